@@ -20,7 +20,7 @@ namespace kunci {
 /// Make one and share it by reference: it is thread-safe, serves any number of keys, keeps no state for a key
 /// that nobody waits for, and lets its threads wait for one together. A forked child may go on using it: it then has a connection and threads of its own, and none of the
 /// parent's locks. Constructing it sends nothing. Guards may outlive it. Destroying it takes at most two
-/// `operation_timeout`s, and that only if a clean-up is still under way: it has one more try, and what comes to the
+/// `operation_timeout`s or 10 s, and that only if a clean-up is still under way: it has one more try, and what comes to the
 /// server later than that (an acquire without an answer that was still on its way) lives for one TTL.
 /// See `LockOperations` for what it does, and README.md for what a lock can promise.
 template <Connection C>

@@ -37,8 +37,8 @@ class LockGuard {
     LockGuard& operator=(const LockGuard&) = delete;
 
     /// Stops the refresher and releases the lock. Never throws, and is back within one refresh that is under
-    /// way (at most `ttl / 6` and `operation_timeout`) and one `operation_timeout`, whatever the server does;
-    /// what could not be released by then, or may yet be executed, is released in the background, for one TTL. A loss
+    /// way and one release, whatever the server does: each takes at most `operation_timeout`, and never more than 5 s.
+    /// What could not be released by then, or may yet be executed, is released in the background, for one TTL. A loss
     /// is told before it returns: it waits for the stop callbacks, and these must not wait for it; and so for the observer, if he
     /// is being told of a refresh.
     ~LockGuard() {

@@ -241,4 +241,23 @@ TEST_CASE("what breaks a rule is brought down to a test of a few lines") {
     CHECK(test.str().find("{.kind = Mishap::Kind::crash", restart) != std::string::npos);
 }
 
+TEST_CASE("a guard ends within seconds on silent servers, though its options have no limit") {
+    const auto servers = GENERATE(1U, 3U);
+    Simulation simulation{{.servers = servers,
+                           .client = {.operation_timeout = kunci::TimeSpan::max()},
+                           .likelihoods = Likelihoods::none()}};
+    auto& client = simulation.client(0);
+    client.start([&] {
+        kunci::Duration left_at{};
+        {
+            const auto guard = client.locks().lock("stock", {.ttl = 72h});
+            for (std::size_t i = 0; i < servers; ++i) simulation.cut(0, i, 100h);
+            left_at = simulation.now();
+        }
+        CHECK(simulation.now() < left_at + 6s);
+    });
+    simulation.run();
+    CHECK(simulation.now() < 20s);  // the client has ended, too
+}
+
 }  // namespace

@@ -305,8 +305,9 @@ class LockClient {
     }
 
     [[nodiscard]] std::optional<Duration> ask_ttl(std::string_view key) {
-        protocol::TimeLeft question{key, transport_->nodes(),
-                                    saturating_add(clock_.now(), options_.operation_timeout)};
+        protocol::TimeLeft question{
+            key, transport_->nodes(),
+            saturating_add(clock_.now(), protocol::patience_of(options_.operation_timeout))};
         try {
             Pump{*transport_, clock_}.run(question);
         } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): the refusal is what counts

@@ -32,7 +32,6 @@
 #include <exception>
 #include <memory>
 #include <mutex>
-#include <new>
 #include <optional>
 #include <stop_token>
 #include <string_view>
@@ -120,10 +119,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
     /// it is called by an observer or a stop callback, a lost lease is given back without waiting for it.
     [[nodiscard]] LockClient::Released release() {
         if (!home_.is_of_this_process()) return false;
-        auto result = release_silently();
-        if (!result) return false;
-        client_->tell_released(key(), *result, client_->clock().now() - acquired_at_);
-        return std::move(*result);
+        return release_within(grant().operation_timeout);
     }
 
     /// As release, but what fails goes on in the background; and then nothing of this tenure runs any more.
@@ -131,7 +127,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
         if (!home_.is_of_this_process() || is_done_.load(std::memory_order_acquire)) return;
         const kunci::detail::CancellationDeferred deferred;
         try {
-            static_cast<void>(release());
+            static_cast<void>(release_within(grant().terms().farewell_timeout()));
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the background does it, or the TTL
         }
         if (is_done_.load(std::memory_order_acquire)) return;
@@ -231,8 +227,15 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
 
     // ---- ending it ------------------------------------------------------------------------------------
 
+    [[nodiscard]] LockClient::Released release_within(Duration time) {
+        auto result = release_silently(time);
+        if (!result) return false;
+        client_->tell_released(key(), *result, client_->clock().now() - acquired_at_);
+        return std::move(*result);
+    }
+
     /// Nothing if it has been released before, or is being released by another thread that must not be waited for.
-    [[nodiscard]] std::optional<LockClient::Released> release_silently() {
+    [[nodiscard]] std::optional<LockClient::Released> release_silently(Duration time) {
         const auto one_at_a_time = enter_release();
         if (!one_at_a_time) return std::nullopt;
         const std::optional<bool> in_time = end();
@@ -241,7 +244,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
             leave_to_background();  // the application's callback must not wait for a server
             return false;
         }
-        std::optional<LockClient::Released> result{drive_release()};
+        std::optional<LockClient::Released> result{drive_release(time)};
         std::unique_lock lock{mutex_};
         // Then there is no refresher any more, no timer looks, and there was no loss to tell.
         is_done_ = *in_time && tenure_.is_finished() && !on_background_thread;
@@ -249,11 +252,10 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
         return result;
     }
 
-    [[nodiscard]] LockClient::Released drive_release() {
+    [[nodiscard]] LockClient::Released drive_release(Duration time) {
         Releasing releasing{*this};
         const TimePoint now = client_->clock().now();
-        const TimePoint deadline = saturating_add(now, client_->options().operation_timeout);
-        releasing.lease.release(now, deadline, false);
+        releasing.lease.release(now, saturating_add(now, time), false);
         Pump{client_->transport(), client_->clock()}.run(releasing.lease);
         stop_telling_refreshes();  // not before: an observer who takes his time must not keep others out
         return client_->conclude_release(releasing.lease);
@@ -419,13 +421,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
 [[nodiscard]] inline std::shared_ptr<TenureKeeper> keep(const std::shared_ptr<LockClient>& client,
                                                         protocol::Lease&& lease, bool own_refresher) {
     LockClient::CleanUp clean_up{*client, lease};
-    std::shared_ptr<TenureKeeper> keeper;
-    try {
-        keeper = std::make_shared<TenureKeeper>(client, std::move(lease));
-    } catch (const std::bad_alloc&) {
-        lease.give_up_least_hold();
-        throw;
-    }
+    auto keeper = std::make_shared<TenureKeeper>(client, std::move(lease));
     clean_up.dismiss();
     try {
         keeper->start(own_refresher);
