@@ -8,7 +8,9 @@
 #include <atomic>
 #include <barrier>
 #include <chrono>
+#include <latch>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <stdexcept>
 #include <stop_token>
@@ -579,6 +581,26 @@ TEST(LockGuard, may_be_released_by_an_observer_who_is_told_of_another) {
     while (!observer.done) std::this_thread::yield();
     EXPECT_FALSE(a.held());
     EXPECT_FALSE(b.held());
+}
+
+TEST(LockGuard, may_shut_locking_down_in_its_loss_callback_while_another_callback_waits_for_that) {
+    ModelBench bench;
+    std::optional locks{kunci::DistributedLock{bench.server.connect(), bench.clock}};
+    const auto a = locks->lock("a", {.ttl = 1s, .auto_refresh = false});
+    const auto b = locks->lock("b", {.ttl = 1s, .auto_refresh = false});
+    std::latch begun{2};
+    std::latch ended{2};
+    std::once_flag once;
+    const auto shut_down = [&] {
+        begun.arrive_and_wait();
+        std::call_once(once, [&] { locks.reset(); });
+        ended.count_down();
+    };
+    const std::stop_callback first{a.stop_token(), shut_down};
+    const std::stop_callback second{b.stop_token(), shut_down};
+    bench.clock.advance(1s);
+    ended.wait();
+    EXPECT_FALSE(locks);
 }
 
 }  // namespace

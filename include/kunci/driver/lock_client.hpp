@@ -6,6 +6,7 @@
 #include <kunci/detail/per_process.hpp>
 #include <kunci/detail/random_bytes.hpp>
 #include <kunci/driver/background_releaser.hpp>
+#include <kunci/driver/background_thread.hpp>
 #include <kunci/driver/checks.hpp>
 #include <kunci/driver/failure.hpp>
 #include <kunci/driver/loss_timer.hpp>
@@ -217,7 +218,9 @@ class LockClient {
 
     /// For the owner of the client: a callback that has destroyed its own guard keeps the client until it has
     /// returned. The clock and the observer may be destroyed right after the client, so it must not outlive this.
+    /// A callback does not wait: another one may be waiting for it, in `std::call_once` for example.
     void await_callbacks() {
+        if (on_background_thread) return;
         const kunci::detail::CancellationDeferred deferred;
         Helpers* helpers = helpers_.find();
         if (helpers == nullptr) return;
