@@ -144,10 +144,7 @@ class SystemClock final : public Clock {
 
     /// The instance that locks use unless they are given another clock. It has no state, and is never destroyed:
     /// guards may live until the very end of the process.
-    static SystemClock& instance() {
-        static detail::Immortal<SystemClock> clock;
-        return clock.value;
-    }
+    static SystemClock& instance() { return detail::immortal<SystemClock>(); }
 
   private:
     static constexpr Duration longest_sleep = std::chrono::hours{24};  // keeps the sum within range

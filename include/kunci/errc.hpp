@@ -168,8 +168,7 @@ namespace detail {
                    static_cast<int>(group_of(static_cast<Errc>(value))) == asked.value();
         }
     };
-    static detail::Immortal<Category> category;
-    return category.value;
+    return detail::immortal<Category>();
 }
 
 [[nodiscard]] inline std::error_code make_error_code(Errc e) noexcept {

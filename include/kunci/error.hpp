@@ -34,10 +34,7 @@ class Error : public std::system_error {
           nodes_{nodes.empty() ? nullptr : std::make_shared<const Nodes>(std::move(nodes))} {}
 
     /// What each server said, in the order in which they were given to the `Redlock`; empty with a single server.
-    [[nodiscard]] const Nodes& nodes() const noexcept {
-        static const detail::Immortal<Nodes> none;
-        return nodes_ ? *nodes_ : none.value;
-    }
+    [[nodiscard]] const Nodes& nodes() const noexcept { return nodes_ ? *nodes_ : detail::immortal<Nodes>(); }
 
     /// The code as the enumeration, for a `switch`.
     [[nodiscard]] Errc errc() const noexcept { return static_cast<Errc>(code().value()); }

@@ -49,8 +49,7 @@ class Reply {
     template <typename Content>
     [[nodiscard]] const Content& content() const noexcept {
         if (const auto* own = std::get_if<Content>(&content_)) return *own;
-        static const detail::Immortal<Content> none;
-        return none.value;
+        return detail::immortal<Content>();
     }
 
     Kind kind_;

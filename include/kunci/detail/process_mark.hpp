@@ -1,5 +1,7 @@
 #pragma once
 
+#include <kunci/detail/immortal.hpp>
+
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -21,8 +23,12 @@ class ProcessMark {
   private:
     using Number = std::atomic<std::uint32_t>;
 
+    struct Page {
+        Number* number = wiped_by_fork();
+    };
+
     [[nodiscard]] static std::uint32_t current() {
-        static Number* const page = wiped_by_fork();
+        Number* const page = immortal<Page>().number;
         if (page == nullptr) return static_cast<std::uint32_t>(::getpid());  // a kernel before 4.14
         const std::uint32_t number = page->load(std::memory_order_acquire);
         return number != 0 ? number : enter_process(*page);
