@@ -44,6 +44,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/driver/refresher.hpp
     include/kunci/driver/server_identities.hpp
     include/kunci/driver/silent_nodes.hpp
+    include/kunci/driver/stop_at_fork.hpp
     include/kunci/driver/submitting.hpp
     include/kunci/driver/tellers.hpp
     include/kunci/driver/tenure_keeper.hpp

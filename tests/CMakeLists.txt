@@ -64,6 +64,7 @@ set(faults_tests
     durations_test.cpp
     errors_test.cpp
     fencing_test.cpp
+    forks_test.cpp
     ghosts_test.cpp
     loss_in_time_test.cpp
     ownership_test.cpp

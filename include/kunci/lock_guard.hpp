@@ -21,7 +21,12 @@ class LockOperations;
 /// Move-only. Obtained from `lock` or `try_lock`; it may be moved to another thread, and outlive the lock object
 /// that it came from. `held`, `remaining`, `valid_until`, `stop_token`, `token` and `release` may be called from
 /// several threads at once; moving and destroying may not run beside them. A guard that was moved from holds
-/// nothing, and neither does one in a forked child: the tenure stays the parent's, which goes on keeping it alive.
+/// nothing.
+///
+/// In a forked child the lock is lost, since it stays the parent's: so call daemon(3) before locking. `held()` is false there,
+/// and stop tokens have stopped (those from before the fork only with libstdc++). The observer is told `lost` when the child first
+/// calls `held`, `remaining` or `stop_token`. Stop callbacks that were registered before the fork run in the parent only, so that
+/// a holder can start other programs.
 class LockGuard {
   public:
     LockGuard(LockGuard&&) noexcept = default;

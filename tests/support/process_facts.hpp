@@ -48,6 +48,16 @@ namespace detail {
     return status;
 }
 
+/// Whether `check` returns true in a forked child. A child that hangs is ended after 20 s.
+[[nodiscard]] bool holds_in_child(const auto& check) {
+    const pid_t child = ::fork();
+    if (child == 0) {
+        ::alarm(20);
+        [&]() noexcept { ::_exit(check() ? 0 : 1); }();
+    }
+    return child > 0 && end_of(child) == 0;
+}
+
 /// Whether a thread of this process sleeps in the kernel (then it waits for something), or has ended.
 [[nodiscard]] inline bool sleeps(pid_t thread) {
     std::ifstream stat{"/proc/self/task/" + std::to_string(thread) + "/stat"};
@@ -86,6 +96,13 @@ namespace detail {
 inline constexpr bool can_fork_among_threads = false;
 #else
 inline constexpr bool can_fork_among_threads = true;
+#endif
+
+/// Whether such a child can also start threads, which ThreadSanitizer cannot follow.
+#ifdef __SANITIZE_THREAD__
+inline constexpr bool children_can_have_threads = false;
+#else
+inline constexpr bool children_can_have_threads = can_fork_among_threads;
 #endif
 
 /// What this process has allocated and not freed. How much of it is resident besides is the allocator's affair, and chance.

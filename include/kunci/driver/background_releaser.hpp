@@ -56,6 +56,9 @@ class BackgroundReleaser {
         thread_.join_unless_self();
     }
 
+    /// In a forked child, instead of destroying it: it no longer keeps the connections alive.
+    void leave_to_parent() noexcept { state_->transport = nullptr; }
+
     /// Takes over a tenure that has ended. If there can be no thread, the key is left to its TTL.
     void take(protocol::Lease lease) noexcept {
         try {
@@ -301,7 +304,7 @@ class BackgroundReleaser {
 
         [[nodiscard]] bool stopping() const { return stop_by.load() != (TimePoint::max)(); }
 
-        const std::shared_ptr<Transport> transport;
+        std::shared_ptr<Transport> transport;
         Clock& clock;
         const Duration operation_timeout;
         const OnFree on_free;

@@ -255,7 +255,10 @@ class LockClient {
               releaser{client.transport_, client.clock_,
                        protocol::patience_of(client.options_.operation_timeout),
                        [&room = client.waiting_room_](const LockKey& key) { room.call(key.view()); }} {}
-        void leave_to_parent() noexcept {}
+        void leave_to_parent() noexcept {
+            refresher.leave_to_parent();
+            releaser.leave_to_parent();
+        }
 
         // Before the timer, which uses them.
         Tellers loss_tellers{Tellers::Urgency::at_once, [this] { loss_timer.wake(); }};

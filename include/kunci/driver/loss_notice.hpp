@@ -4,12 +4,14 @@
 #include <kunci/driver/background_thread.hpp>
 #include <kunci/driver/failure.hpp>
 #include <kunci/driver/lock_client.hpp>
+#include <kunci/driver/stop_at_fork.hpp>
 #include <kunci/error.hpp>
 #include <kunci/observer.hpp>
 #include <kunci/protocol/verdict.hpp>
 #include <kunci/time.hpp>
 
 #include <atomic>
+#include <optional>
 #include <stop_token>
 #include <string>
 #include <string_view>
@@ -25,7 +27,18 @@ class LossNotice {
     /// For nobody's stop token, which takes memory.
     explicit LossNotice(std::nostopstate_t none) : lost_{none} {}
 
-    [[nodiscard]] std::stop_token stop_token() const { return lost_.get_token(); }
+    /// It also stops in a forked child. One thread at a time.
+    [[nodiscard]] std::stop_token stop_token() {
+        if (!in_children_) in_children_.emplace(lost_);
+        return lost_.get_token();
+    }
+
+    /// One that has stopped already.
+    [[nodiscard]] static std::stop_token stopped_token() {
+        std::stop_source source;
+        source.request_stop();
+        return source.get_token();
+    }
 
     /// For who asks for a stop token from now on.
     void stop() noexcept { lost_.request_stop(); }
@@ -65,6 +78,7 @@ class LossNotice {
     }
 
     std::stop_source lost_;
+    std::optional<StopAtFork> in_children_;
     Duration held_for_{0};
     std::string cause_ = {};
     std::atomic<kunci::detail::ThreadId> teller_{0};

@@ -63,6 +63,9 @@ class Refresher {
         thread_.join_unless_self();
     }
 
+    /// In a forked child, instead of destroying it: it no longer keeps the connections alive.
+    void leave_to_parent() noexcept { state_->transport = nullptr; }
+
     /// Refreshes `kept` from `at` on. Throws `std::system_error` if the thread cannot be started.
     void keep(std::shared_ptr<Kept> kept, TimePoint at) {
         thread_.start_once(state_);
@@ -225,7 +228,7 @@ class Refresher {
 
         [[nodiscard]] bool is_full() const { return busy.size() == transport->nodes(); }
 
-        const std::shared_ptr<Transport> transport;
+        std::shared_ptr<Transport> transport;
         Clock& clock;
         Wakeup wakeup;
         Agenda<Kept> agenda;

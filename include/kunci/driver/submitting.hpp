@@ -110,7 +110,7 @@ class Submitting {
             stop_.request_stop();  // last: after what it ends, nothing else is begun
             thread_.join_unless_self();
         }
-        void leave_to_parent() noexcept {}
+        void leave_to_parent() noexcept { node_ = nullptr; }
 
         /// What comes while there is nothing else to execute has been begun by then: it is not left out any more.
         void take(std::shared_ptr<Job> job, std::shared_ptr<Inbox> inbox) {
@@ -168,7 +168,7 @@ class Submitting {
             return first;
         }
 
-        const std::shared_ptr<SingleNode<C>> node_;
+        std::shared_ptr<SingleNode<C>> node_;
         std::stop_source stop_;
         std::mutex mutex_;
         std::list<Order> orders_;  // guarded by mutex_

@@ -59,7 +59,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
 
     /// Nobody has got the lock after all: it is freed without its least hold.
     void withdraw() noexcept {
-        {
+        if (home_.is_of_this_process()) {
             const std::lock_guard lock{mutex_};
             tenure_.give_up_least_hold();
         }
@@ -82,9 +82,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
 
     /// Who is the first to see that the lease is over makes it so for everybody.
     [[nodiscard]] Duration remaining() {
-        // A tenure belongs to the process that acquired it: a forked child has no thread that would keep it alive or
-        // tell its loss, and its parent goes on using it.
-        if (!home_.is_of_this_process()) return Duration::zero();
+        if (notice_fork()) return Duration::zero();
         const TimePoint end = held_until_.load(std::memory_order_acquire);
         if (end == (TimePoint::min)()) return Duration::zero();
         const Duration left = saturating_until(client_->clock().now(), end);
@@ -97,7 +95,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
         return tenure_.valid_until();
     }
     [[nodiscard]] std::stop_token stop_token() {
-        if (!home_.is_of_this_process()) return extras_ ? extras_->notice.stop_token() : std::stop_token{};
+        if (notice_fork()) return LossNotice::stopped_token();
         const std::lock_guard lock{mutex_};
         return extras().notice.stop_token();
     }
@@ -124,7 +122,8 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
 
     /// As release, but what fails goes on in the background; and then nothing of this tenure runs any more.
     void abandon() noexcept {
-        if (!home_.is_of_this_process() || is_done_.load(std::memory_order_acquire)) return;
+        if (!home_.is_of_this_process()) return leave_to_parent();
+        if (is_done_.load(std::memory_order_acquire)) return;
         const kunci::detail::CancellationDeferred deferred;
         try {
             static_cast<void>(release_within(grant().terms().farewell_timeout()));
@@ -223,6 +222,25 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
         }
         client_->loss_timer().look_now(*this);
         return Duration::zero();
+    }
+
+    // ---- in a forked child, where a thread that is not there may hold mutex_ ---------------------------
+
+    /// Whether this is a forked child. The tenure stays the parent's, so it is lost here: the first look tells the observer.
+    [[nodiscard]] bool notice_fork() {
+        if (home_.is_of_this_process()) return false;
+        if (held_until_.exchange((TimePoint::min)()) == (TimePoint::min)()) return true;
+        client_->tell({.kind = Event::Kind::lost,
+                       .key = key(),
+                       .error = make_error_code(Errc::lease_lost),
+                       .detail = "this process was forked, and the lock stays its parent's"});
+        return true;
+    }
+
+    /// The parent's helpers keep this object for ever, so it must not keep the child's connections and threads.
+    void leave_to_parent() noexcept {
+        if (extras_ && extras_->own_refresher) extras_->own_refresher->leave_to_parent();
+        client_ = nullptr;
     }
 
     // ---- ending it ------------------------------------------------------------------------------------
@@ -407,8 +425,8 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
     mutable Mutex mutex_;
     Mutex release_mutex_;
     const kunci::detail::ProcessMark home_;
-    const std::shared_ptr<LockClient> client_;
-    std::unique_ptr<Extras> extras_;  // guarded by mutex_
+    std::shared_ptr<LockClient> client_;  // null in a forked child, once the guard is gone
+    std::unique_ptr<Extras> extras_;      // guarded by mutex_
     const TimePoint acquired_at_;
     // Behind what may throw; guarded by mutex_, but for its grant.
     [[no_unique_address]] protocol::Tenure tenure_;

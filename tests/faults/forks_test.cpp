@@ -1,0 +1,81 @@
+// What a forked child knows of its parent's locks, and what it keeps of its parent's client.
+#include "support/locks_on_redis.hpp"
+#include "support/process_facts.hpp"
+#include "support/recording_observer.hpp"
+
+#include <gtest/gtest.h>
+
+#include <array>
+#include <chrono>
+#include <mutex>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <thread>
+
+namespace kunci::test {
+namespace {
+
+using namespace std::chrono_literals;
+
+TEST(ForkedChild, finds_the_stop_tokens_of_its_parents_locks_stopped) {
+    const RedisServer server;
+    auto locks = client(server);
+    DistributedMutex mutex{locks, "mutex"};
+    const std::scoped_lock locked{mutex};
+    const auto guard = locks.lock("guard");
+    const std::stop_token of_guard = guard.stop_token();
+    const std::stop_token of_ended = locks.lock("ended").stop_token();
+    const std::stop_token of_mutex = mutex.stop_token();
+    EXPECT_TRUE(holds_in_child([&] { return of_guard.stop_requested() && of_mutex.stop_requested(); }));
+    EXPECT_TRUE(holds_in_child([&] { return !of_ended.stop_requested(); }));
+    EXPECT_FALSE(of_guard.stop_requested() || of_mutex.stop_requested());
+    EXPECT_TRUE(guard.held());
+}
+
+TEST(ForkedChild, is_told_the_loss_once_when_it_asks_the_guard) {
+    if (!can_fork_among_threads) return;
+    const RedisServer server;
+    RecordingObserver observer;
+    auto locks = client(server, {.operation_timeout = 10s, .observer = &observer});
+    const auto guard = locks.lock("k");
+    EXPECT_TRUE(holds_in_child([&] {
+        return guard.stop_token().stop_requested() && !guard.held() && observer.count(Event::Kind::lost) == 1;
+    }));
+}
+
+TEST(ForkedChild, runs_its_own_stop_callbacks_and_not_its_parents) {
+    const RedisServer server;
+    auto locks = client(server);
+    const auto guard = locks.lock("k");
+    const std::stop_token lost = guard.stop_token();
+    int calls = 0;
+    const auto count = [&] { ++calls; };
+    std::optional<std::stop_callback<decltype(count)>> callback{std::in_place, lost, count};
+    EXPECT_TRUE(holds_in_child([&] {
+        const int of_parent = calls;
+        callback.emplace(lost, count);
+        return of_parent == 0 && calls == 1;
+    }));
+}
+
+TEST(ForkedChild, keeps_no_connection_and_no_thread_when_its_lock_object_and_guards_are_gone) {
+    if (!children_can_have_threads) return;
+    const RedisServer server;
+    const std::size_t before = open_descriptors();
+    std::optional locks{client(server)};
+    std::optional shared{locks->lock("shared")};
+    std::optional own{locks->lock("own", {.own_refresher = true})};
+    EXPECT_TRUE(holds_in_child([&] {
+        const bool has_locked = locks->lock("child").held();
+        shared.reset();
+        own.reset();
+        locks.reset();
+        return has_locked && open_descriptors() == before &&
+               poll_until([] { return threads_of_this_process() == 1; }, 10s);
+    }));
+    EXPECT_TRUE(shared->release() && own->release());
+}
+
+}  // namespace
+}  // namespace kunci::test
