@@ -34,6 +34,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/driver/condition.hpp
     include/kunci/driver/failure.hpp
     include/kunci/driver/fenced_client.hpp
+    include/kunci/driver/identified_calls.hpp
     include/kunci/driver/lock_client.hpp
     include/kunci/driver/loss_notice.hpp
     include/kunci/driver/loss_timer.hpp

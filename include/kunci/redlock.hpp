@@ -27,6 +27,10 @@ namespace kunci {
 /// The servers must have nothing to do with each other: no replicas, no cluster. One that has restarted without its data must
 /// not vote before the longest TTL has passed: `HiredisOptions::min_uptime`. README.md tells when this is worth it.
 ///
+/// A server has one vote, however many of the addresses lead to it: it is asked who it is at each connect, if the user may send
+/// INFO. While two addresses are known to lead to one server, acquires fail with `Errc::misconfigured`; that ends by itself when
+/// the names are put right. All programs must name the same servers; README.md tells how to replace one.
+///
 /// Thread-safe, and otherwise as `DistributedLock`.
 template <Connection C>
 class Redlock : public LockOperations {

@@ -77,5 +77,20 @@ TEST(ForkedChild, keeps_no_connection_and_no_thread_when_its_lock_object_and_gua
     EXPECT_TRUE(shared->release() && own->release());
 }
 
+TEST(ForkedChild, locks_on_several_servers_though_another_thread_was_in_the_first_acquire) {
+    if (!children_can_have_threads) return;
+    const std::array<RedisServer, 3> servers;
+    for (int i = 0; i < 300; ++i) {
+        Redlock<HiredisConnection> locks{{servers[0].url(), servers[1].url(), servers[2].url()}, unhurried};
+        const auto takes = [&](const std::string& who) {
+            return locks.try_acquire(who + std::to_string(i)).has_value();
+        };
+        const std::jthread first{[&] { EXPECT_TRUE(takes("parent")); }};
+        for (const Deadline fork_at = within(i * 5us); SteadyClock::now() < fork_at;)
+            std::this_thread::yield();
+        ASSERT_TRUE(holds_in_child([&] { return takes("child"); })) << i;
+    }
+}
+
 }  // namespace
 }  // namespace kunci::test

@@ -409,5 +409,61 @@ TEST(Redlock, has_no_thread_that_wakes_while_idle) {
     static_cast<void>(locks);
 }
 
+// ---- names that move, and servers that are replaced -------------------------------------------------------
+
+/// The third address leads to the second server from now on.
+void move_third_name(Servers<3>& servers) {
+    servers[2].relay.lead_to(servers[1].server.port());
+    servers[2].relay.cut();
+}
+
+TEST(Redlock, is_not_granted_by_one_server_to_which_a_second_name_has_moved) {
+    Servers<3> servers;
+    auto locks = servers.client(unhurried);
+    move_third_name(servers);
+    for (const std::size_t i : {0U, 2U}) take_on(servers[i], "lock:k");
+    std::error_code error;
+    EXPECT_FALSE(locks.lock("k", {.wait_timeout = 10s, .fencing = true}, error));
+    EXPECT_EQ(error, make_error_code(Errc::misconfigured)) << error.message();
+}
+
+TEST(Redlock, is_not_kept_alive_by_one_server_to_which_a_second_name_has_moved) {
+    Servers<3> servers;
+    auto locks = servers.client(unhurried);
+    for (const auto* key : {"lock:guard", "lock:token"}) take_on(servers[0], key);
+    const auto guard = locks.lock("guard", {.ttl = 2s, .wait_timeout = 10s});
+    auto token = locks.acquire("token", {.ttl = 60s, .wait_timeout = 10s});
+    move_third_name(servers);
+    std::error_code error;
+    EXPECT_FALSE(locks.refresh(token, 1h, error));
+    EXPECT_LT(token.valid_until(), locks.now() + 60s);
+    ASSERT_TRUE(gone(servers[2].server, "lock:guard", cleaned_up));
+    EXPECT_FALSE(guard.held());
+}
+
+TEST(Redlock, recovers_by_itself_when_a_name_that_had_moved_is_put_right) {
+    Servers<3> servers;
+    auto locks = servers.client(unhurried);
+    move_third_name(servers);
+    std::error_code error;
+    ASSERT_TRUE(poll_until([&] { return !locks.lock("a", {}, error) && error == Errc::misconfigured; }, 10s));
+    servers[2].relay.lead_to(servers[2].server.port());  // nobody closes the connection to the wrong one
+    servers[0].server.kill();
+    EXPECT_TRUE(poll_until([&] { return locks.lock("b", {}, error).has_value(); }, 10s)) << error.message();
+}
+
+TEST(Redlock, excludes_across_old_and_new_lists_once_the_replaced_server_is_stopped) {
+    Servers<3> servers;
+    const RedisServer successor;
+    auto old_list = servers.client();
+    Quorum new_list{{servers[0].server.url(), servers[1].server.url(), successor.url()}, unhurried};
+    servers[2].server.kill();
+    const auto guard = old_list.lock("k", {.wait_timeout = 10s});
+    EXPECT_FALSE(new_list.try_lock("k"));
+    const auto cut_off = refuse_connections(servers[1]);
+    std::error_code error;
+    EXPECT_FALSE(old_list.lock("other", {}, error)) << "it has no majority but the servers of both lists";
+}
+
 }  // namespace
 }  // namespace kunci::test

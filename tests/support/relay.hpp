@@ -62,6 +62,11 @@ class Relay {
         return (tls_ ? "rediss://127.0.0.1:" : "redis://127.0.0.1:") + std::to_string(port_) + "/0";
     }
 
+    /// New connections lead to another server, as if its name had moved; open ones stay where they are.
+    void lead_to(int server_port) {
+        change([&] { server_port_ = server_port; });
+    }
+
     /// Bytes wait where they are, so that TCP's own buffers fill up; none is lost.
     void hold(Way way) {
         set(way, [](Rules& rules) { rules.held = true; });
@@ -360,7 +365,7 @@ class Relay {
         }
     }
 
-    const int server_port_;
+    int server_port_;  // guarded by mutex_
     const bool tls_;
     const int wake_;
     int port_ = 0;

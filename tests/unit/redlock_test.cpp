@@ -76,6 +76,37 @@ TEST_F(RedlockOnModels, asks_each_server_only_once_who_it_is) {
     }
 }
 
+/// A connection that tells no origins, to the server that a name leads to; to none while that is null.
+struct ByName {
+    using Calls = kunci::testing::ImmediateCalls<ByName>;
+
+    kunci::Outcome execute(const kunci::Command& command, kunci::Deadline deadline) const {
+        const InMemoryServer* server = *name;
+        if (server == nullptr) return kunci::Fault::not_sent(Errc::unreachable, "no such host");
+        kunci::Outcome outcome = server->connect().execute(command, deadline);
+        outcome.set_origin(0);
+        return outcome;
+    }
+
+    const std::atomic<const InMemoryServer*>* name;
+};
+
+TEST_F(RedlockOnModels, asks_a_server_again_who_it_is_after_a_fault_if_the_connection_tells_no_origins) {
+    std::array<std::atomic<const InMemoryServer*>, 3> names{&servers_[0], &servers_[1], &servers_[2]};
+    Redlock locks{std::vector<ByName>{{&names[0]}, {&names[1]}, {&names[2]}}, clock_};
+    EXPECT_TRUE(locks.try_acquire("before"));
+    names[2] = nullptr;
+    EXPECT_TRUE(locks.try_acquire("away"));
+    names[2] = &servers_[1];
+    EXPECT_THROW(static_cast<void>(locks.acquire("moved")), kunci::ServerError);
+    names[2] = &servers_[2];
+    int tries = 0;  // the background may be about to tell an older answer
+    std::error_code error;
+    EXPECT_TRUE(
+        kunci::test::poll_until([&] { return locks.acquire(std::to_string(++tries), {}, error).has_value(); },
+                                std::chrono::seconds{10}));
+}
+
 TEST_F(RedlockOnModels, tells_what_each_server_has_said) {
     auto locks = locks_on({0, 1, 2});
     for (const std::size_t i : {0U, 1U}) servers_.at(i).command({"SET", "lock:k", "theirs"});

@@ -33,6 +33,8 @@ namespace kunci {
 //                                     - Thread-safe: called from several threads at once. May throw only
 //                                       what allocation throws.
 //                                     - q need not outlive the call.
+//                                     - A reply should tell its `Outcome::origin()`, by which a Redlock notices that the
+//                                       address leads to another server. Otherwise it notices that only after a fault.
 //
 // Constructing and moving C does not block, and destroying it takes 50 ms at most. Moving is not thread-safe.
 //
@@ -75,6 +77,11 @@ namespace kunci {
 // A C that also meets the AddressedConnection requirements offers, thread-safe:
 //
 //   c.address()         std::string   Where the server is, for messages: "host:port/db", a path. No password.
+//
+// A C that also meets the ReconnectingConnection requirements offers, thread-safe:
+//
+//   c.reconnect()       void          Further commands go over a new connection. What is under way still gets its reply.
+//                                     Does not block. A Redlock calls it while two of its addresses lead to one server.
 
 template <typename C>
 concept Connection = std::movable<C> && requires(C& c, const Command& command, Deadline deadline) {
@@ -113,6 +120,11 @@ concept SubmittingConnection = Connection<C> && std::default_initializable<typen
 template <typename C>
 concept AddressedConnection = Connection<C> && requires(C& c) {
     { c.address() } -> std::convertible_to<std::string>;
+};
+
+template <typename C>
+concept ReconnectingConnection = Connection<C> && requires(C& c) {
+    c.reconnect();
 };
 
 }  // namespace kunci

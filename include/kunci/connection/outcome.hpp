@@ -3,6 +3,7 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/error.hpp>
 
+#include <cstdint>
 #include <string>
 #include <utility>
 #include <variant>
@@ -40,6 +41,7 @@ class Outcome {
     Outcome(const Reply& reply) : value_{reply} {}                 // NOLINT: implicit, an outcome is either
     Outcome(Reply&& reply) noexcept : value_{std::move(reply)} {}  // NOLINT: the same
     Outcome(Fault fault) : value_{std::move(fault)} {}             // NOLINT: the same
+    Outcome(Reply&& reply, std::uint64_t origin) noexcept : value_{std::move(reply)}, origin_{origin} {}
 
     [[nodiscard]] bool has_reply() const noexcept { return std::holds_alternative<Reply>(value_); }
     /// REQUIRES: has_reply().
@@ -47,8 +49,14 @@ class Outcome {
     /// REQUIRES: !has_reply().
     [[nodiscard]] const Fault& fault() const { return std::get<Fault>(value_); }
 
+    /// Replies with the same origin come from the same server; 0 if that is not known. A connection counts it up each time that it
+    /// connects.
+    [[nodiscard]] std::uint64_t origin() const noexcept { return origin_; }
+    void set_origin(std::uint64_t origin) noexcept { origin_ = origin; }
+
   private:
     std::variant<Reply, Fault> value_;
+    std::uint64_t origin_ = 0;
 };
 
 }  // namespace kunci

@@ -83,7 +83,8 @@ class LockClient {
         terms.auto_refresh &= !purpose.token;
         terms.nodes = transport_->nodes();
         terms.nodes_id = nodes_id_;
-        terms.first_contact = terms.nodes > 1 && !has_asked_.exchange(true);
+        terms.first_contact =
+            terms.nodes > 1 && (!has_asked_.exchange(true) || !transport_->misfit().empty());
         terms.time_of_day = time_of_day_.load(std::memory_order_relaxed);
         const kunci::detail::RandomToken token{options_.label};
         Acquired acquired{LockKey{options_.key_prefix, key}, token.view(), terms, seed_of(token, 0)};
@@ -92,10 +93,10 @@ class LockClient {
         const TimePoint started = clock_.now();
         protocol::Acquisition acquisition{
             lease, {started, options.wait_timeout, options.retry_interval}, seed_of(token, 1)};
-        Waiter{{*transport_, clock_, options_, releaser(), waiting_room_}, acquisition, lease}.run(
-            options.cancel);
+        const std::string misfit =
+            Waiter{{*transport_, clock_, options_, releaser(), waiting_room_}, acquisition, lease}.run(
+                options.cancel);
         if (terms.fencing) time_of_day_.store(lease.time_of_day(), std::memory_order_relaxed);
-        const std::string misfit = transport_->misfit();
         if (acquisition.result() == protocol::Acquisition::Result::granted && misfit.empty()) {
             acquired.attempts = acquisition.attempts();
             if (options_.observer != nullptr) acquired.waited = clock_.now() - started;

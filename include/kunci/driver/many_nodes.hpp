@@ -2,17 +2,16 @@
 
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
-#include <kunci/detail/traces.hpp>
+#include <kunci/detail/per_process.hpp>
 #include <kunci/driver/checks.hpp>
+#include <kunci/driver/identified_calls.hpp>
 #include <kunci/driver/server_identities.hpp>
 #include <kunci/driver/submitting.hpp>
 #include <kunci/driver/transport.hpp>
 #include <kunci/protocol/requests.hpp>
 
 #include <cstddef>
-#include <cstdint>
 #include <memory>
-#include <optional>
 #include <stop_token>
 #include <string>
 #include <type_traits>
@@ -27,44 +26,9 @@ class ManyNodes final : public Transport {
     /// A connection that can only execute is given a thread while there is something to send.
     using Node = std::conditional_t<SubmittingConnection<C>, C, Submitting<C>>;
 
-    class OpenCalls final : public Transport::Calls {
-      public:
-        explicit OpenCalls(ManyNodes& owner) : owner_{owner} {}
-
-        void submit(protocol::NodeIndex node, const Command& command, Deadline deadline,
-                    std::uint64_t tag) override {
-            if (!owner_.identities_.knows(node) && !asked_.has(node)) {
-                calls_.submit(owner_.nodes_[node], Command{"INFO"}.add("server"), deadline,
-                              who_are_you | node);
-                asked_.add(node);
-            }
-            calls_.submit(owner_.nodes_[node], command, deadline, tag);
-        }
-        [[nodiscard]] std::optional<Completion> next(Deadline until) override {
-            std::optional<Completion> next = calls_.next(until);
-            for (; next && (next->tag & who_are_you) != 0; next = calls_.next(until)) {
-                owner_.identities_.note(next->tag & ~who_are_you, next->outcome);
-            }
-            return next;
-        }
-        void withdraw(std::optional<std::uint64_t> tag) override {
-            tag ? calls_.withdraw(*tag) : calls_.withdraw();
-        }
-        void wake() noexcept override { calls_.wake(); }
-
-      private:
-        /// Marks the tag of a question of its own, which goes ahead of the first command to a node. No request has it.
-        static constexpr std::uint64_t who_are_you = std::uint64_t{1} << 63U;
-
-        ManyNodes& owner_;
-        kunci::detail::NodeSet asked_;
-        typename Node::Calls calls_;
-    };
-
   public:
     /// Throws `std::invalid_argument` if they cannot make a quorum.
-    ManyNodes(std::vector<C> connections, Clock& clock)
-        : Transport{connections.size()}, identities_{connections.size()} {
+    ManyNodes(std::vector<C> connections, Clock& clock) : Transport{connections.size()}, clock_{clock} {
         nodes_.reserve(connections.size());
         for (C& each : connections) {
             if constexpr (AddressedConnection<C>) addresses_.push_back(each.address());
@@ -84,15 +48,15 @@ class ManyNodes final : public Transport {
 
     [[nodiscard]] bool can_submit() const noexcept override { return true; }
     [[nodiscard]] std::unique_ptr<Transport::Calls> open_calls() override {
-        return std::make_unique<OpenCalls>(*this);
+        return std::make_unique<IdentifiedCalls<Node>>(nodes_, identities_.get(), clock_);
     }
 
     std::string address(protocol::NodeIndex node) override {
         return node < addresses_.size() ? addresses_[node] : std::string{};
     }
 
-    [[nodiscard]] std::string misfit() const override {
-        const auto twins = identities_.twins();
+    [[nodiscard]] std::string misfit() override {
+        const auto twins = identities_.get().twins();
         if (!twins) return {};
         const auto name = [this](protocol::NodeIndex node) {
             return "number " + std::to_string(node + 1) +
@@ -103,7 +67,9 @@ class ManyNodes final : public Transport {
     }
 
   private:
-    ServerIdentities identities_;
+    const Clock& clock_;
+    kunci::detail::PerProcess<ServerIdentities> identities_{
+        [this] { return std::make_unique<ServerIdentities>(nodes()); }};
     std::vector<std::string> addresses_;  // none if the connections do not tell
     std::vector<Node> nodes_;
 };

@@ -66,7 +66,7 @@ class Pump {
 
     /// If that request has not been sent, it never will be: then its outcome says so.
     void withdraw(protocol::NodeIndex node, std::uint64_t id) {
-        if (calls_) calls_->withdraw(tag_of(node, id));
+        if (calls_) calls_->withdraw(Calls::tag_of(node, id));
     }
 
     /// Waits for nothing more: the machine is told what has come, what was not sent, and that nobody brings the rest.
@@ -81,11 +81,7 @@ class Pump {
     }
 
   private:
-    // The tag of a command: the id of its request, and the node in the lowest bits.
-    static constexpr unsigned node_bits = 8;
-    [[nodiscard]] static constexpr std::uint64_t tag_of(protocol::NodeIndex node, std::uint64_t id) {
-        return id << node_bits | node;
-    }
+    using Calls = Transport::Calls;
 
     template <typename Machine>
     [[nodiscard]] Outcome execute(const protocol::Request& request, const Machine& machine,
@@ -117,7 +113,8 @@ class Pump {
     void submit(Machine& machine, const protocol::Request& request) {
         try {
             if (!calls_) calls_ = transport_.open_calls();
-            calls_->submit(request.node, request.command, request.deadline, tag_of(request.node, request.id));
+            calls_->submit(request.node, request.command, request.deadline,
+                           Calls::tag_of(request.node, request.id));
             ++under_way_;
         } catch (const std::exception&) {  // out of memory: the machine must not wait for it
             machine.on_outcome(request.node, request.id, Fault{}, clock_.now());
@@ -130,8 +127,7 @@ class Pump {
         const std::optional<Completion> next = await(until);
         if (!next) return false;
         --under_way_;
-        const auto node = static_cast<protocol::NodeIndex>(next->tag & ((1U << node_bits) - 1));
-        machine.on_outcome(node, next->tag >> node_bits, next->outcome, clock_.now());
+        machine.on_outcome(Calls::node_of(next->tag), Calls::id_of(next->tag), next->outcome, clock_.now());
         return true;
     }
 
@@ -144,7 +140,7 @@ class Pump {
     Transport& transport_;
     Clock& clock_;
     Wakeup* wakeup_;
-    std::unique_ptr<Transport::Calls> calls_;  // while something is under way that was submitted
+    std::unique_ptr<Calls> calls_;  // while something is under way that was submitted
     std::size_t under_way_ = 0;
 };
 

@@ -61,6 +61,8 @@ class Submitting {
         return node_->execute(0, command, deadline, nullptr, nullptr);
     }
 
+    void reconnect() requires ReconnectingConnection<C> { node_->connection().reconnect(); }
+
   private:
     using PerProcess = kunci::detail::PerProcess<Worker>;
 

@@ -29,6 +29,18 @@ class Transport {
         [[nodiscard]] virtual std::optional<Completion> next(Deadline until) = 0;
         /// `tag`: only what was submitted with it; none: everything.
         virtual void withdraw(std::optional<std::uint64_t> tag) = 0;
+
+        /// The tag of a command: the id of its request, and the node in the lowest bits.
+        [[nodiscard]] static constexpr std::uint64_t tag_of(protocol::NodeIndex node, std::uint64_t id) {
+            return id << node_bits | node;
+        }
+        [[nodiscard]] static constexpr protocol::NodeIndex node_of(std::uint64_t tag) {
+            return static_cast<protocol::NodeIndex>(tag & ((1U << node_bits) - 1));
+        }
+        [[nodiscard]] static constexpr std::uint64_t id_of(std::uint64_t tag) { return tag >> node_bits; }
+
+      private:
+        static constexpr unsigned node_bits = 8;
     };
 
     explicit Transport(std::size_t nodes) : nodes_{nodes} {}
@@ -51,8 +63,8 @@ class Transport {
     /// Where the node is, for messages; empty if its connection does not tell.
     [[nodiscard]] virtual std::string address(protocol::NodeIndex node) = 0;
 
-    /// Why the nodes cannot make a quorum together, once that has been found out; otherwise empty.
-    [[nodiscard]] virtual std::string misfit() const { return {}; }
+    /// Why the nodes cannot make a quorum together, while that is known to be so; otherwise empty.
+    [[nodiscard]] virtual std::string misfit() { return {}; }
 
   private:
     const std::size_t nodes_;
@@ -109,6 +121,8 @@ class SingleNode final : public Transport {
         if constexpr (AddressedConnection<C>) return connection_.address();
         return {};
     }
+
+    [[nodiscard]] C& connection() noexcept { return connection_; }
 
   private:
     C connection_;

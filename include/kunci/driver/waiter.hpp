@@ -3,6 +3,7 @@
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
 #include <kunci/detail/random_bytes.hpp>
+#include <kunci/detail/rare_text.hpp>
 #include <kunci/driver/background_releaser.hpp>
 #include <kunci/driver/failure.hpp>
 #include <kunci/driver/pump.hpp>
@@ -45,7 +46,8 @@ class Waiter {
           key_{lease.key()},
           seat_{means.room, key_.view(), acquisition.patience().retry_interval, wakeup_} {}
 
-    void run(const std::stop_token& cancel) {
+    /// Returns why the nodes make no quorum, if that has ended the wait; otherwise nothing.
+    [[nodiscard]] std::string run(const std::stop_token& cancel) {
         const std::stop_callback wake_on_cancel{cancel, [this] { wakeup_.signal(); }};
         // Before the first try: what is finished by the time of a refusal may have been its cause.
         unfinished_ = means_.releaser.unfinished(key_);
@@ -66,6 +68,7 @@ class Waiter {
             }
         }
         pump_.conclude(acquisition_);
+        return misfit_.str();
     }
 
   private:
@@ -93,9 +96,10 @@ class Waiter {
     /// What some nodes have granted must not stand in the way of the next round, of this client or others: it is given back at
     /// once, and never asked for again, since a token that was released is burnt.
     void leave_round(const std::stop_token& cancel) {
-        if (acquisition_.result() == protocol::Acquisition::Result::granted) return;
         pump_.conclude(acquisition_);
-        if (!means_.transport.misfit().empty()) acquisition_.cancel();
+        misfit_ = means_.transport.misfit();
+        if (acquisition_.result() == protocol::Acquisition::Result::granted) return;
+        if (!misfit_.empty()) acquisition_.cancel();
         if (lease_.remains().may_hold_a_key()) give_back_round(cancel);
         lease_.renew(kunci::detail::RandomToken{means_.options.label}.view());
     }
@@ -171,6 +175,7 @@ class Waiter {
     protocol::Lease& lease_;
     const LockKey& key_;
     std::vector<protocol::Lease> unfinished_;
+    kunci::detail::RareText misfit_;
     bool told_waiting_ = false;
     Wakeup wakeup_;
     Pump pump_{means_.transport, means_.clock, &wakeup_};

@@ -143,7 +143,7 @@ class Lease : public LeaseRecord {
         }
         node.exchange.came_from(index);
         node.note_doubt();
-        return apply(node, now) ? &node.exchange.verdict() : nullptr;
+        return apply(node, outcome.origin(), now) ? &node.exchange.verdict() : nullptr;
     }
 
     /// Lets time pass: a held lease that has run out is lost, what is decided does not wait for ever for the rest, and what has
@@ -221,7 +221,7 @@ class Lease : public LeaseRecord {
     }
 
     /// Returns false if there is nothing to tell: the node will be asked again at once, or its trouble is known.
-    bool apply(LeaseNode& node, TimePoint now) {
+    bool apply(LeaseNode& node, std::uint64_t origin, TimePoint now) {
         if (node.exchange.is_acquire()) {
             earlier_rounds_.recognise_holder(node.exchange);
             fencing_.learn_time(node.exchange.verdict(), now);
@@ -229,6 +229,7 @@ class Lease : public LeaseRecord {
         }
         if (node.exchange.verb() == Verb::refresh) node.key.note_refresh(node.exchange.verdict());
         if (node.exchange.verb() == Verb::release) release_.note_answer(node);
+        if (nodes_.size() > 1) refuse_second_vote(node, nodes_, origin, now);
         if (phase_ != Phase::lost && node.worth_repeating(now)) {
             node.progress = LeaseNode::Progress::repeated;
             node.due = now;

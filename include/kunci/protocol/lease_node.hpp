@@ -10,6 +10,7 @@
 #include <kunci/time.hpp>
 
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 
 namespace kunci::protocol {
@@ -28,6 +29,7 @@ struct LeaseNode {
     Progress progress = Progress::open;
     std::optional<TimePoint> due;  ///< When to ask next.
     ReleasePace pace;
+    std::uint64_t server = 0;  ///< The origin of the last yes that has counted; 0 if that is not known.
     // While the lease is held:
     bool in_trouble = false;             ///< The last refresh here has failed.
     std::optional<TimePoint> missed_at;  ///< The key was found gone, and nobody knows why yet.

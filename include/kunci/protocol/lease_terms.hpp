@@ -37,7 +37,7 @@ struct LeaseTerms {
     /// What has to be added to an instant of the lease's clock for the nodes' time since 1970, as far as the client knows it. It
     /// lets several nodes agree on a fencing token at once, and nothing else depends on it.
     Duration time_of_day{0};
-    /// The nodes have never been asked for anything: the first answers tell who they are.
+    /// The nodes have never been asked for anything, or two were one server: the first answers tell who they are.
     bool first_contact = false;
 
     /// The longest that one try to acquire may take. A quorum that cannot be had is not worth much of the lease.

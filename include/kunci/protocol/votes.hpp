@@ -12,8 +12,10 @@
 #include <array>
 #include <cassert>
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <memory>
+#include <new>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -40,6 +42,29 @@ template <typename Predicate>
     const auto nth = instants.begin() + static_cast<std::ptrdiff_t>(quorum - 1);
     std::nth_element(instants.begin(), nth, end, std::greater{});
     return *nth;
+}
+
+/// After an answer of `node` that has come from `server`. A server has one vote: its yes does not count while the lease relies on it
+/// under another address.
+inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::uint64_t server,
+                               TimePoint now) {
+    if (node.exchange.verb() == Verb::release || !node.exchange.said(Verdict::Answer::yes)) return;
+    const auto has_voted = [&](const LeaseNode& other) {
+        return &other != &node && other.server == server && other.key.certain_until() > now;
+    };
+    if (server == 0 || std::ranges::none_of(nodes, has_voted)) {
+        node.server = server;
+        return;
+    }
+    Verdict refusal{.answer = Verdict::Answer::failed,
+                    .code = Errc::misconfigured,
+                    .node = node.exchange.verdict().node,
+                    .in_reply = true};
+    try {
+        refusal.detail = "this server has voted under another address already";
+    } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): then the code says it
+    }
+    node.exchange.overrule(std::move(refusal));
 }
 
 /// How a try stands after the answers that have come.

@@ -40,7 +40,7 @@ class SharedModel {
         std::vector<std::string> arguments;
         for (std::size_t i = 0; i < command.size(); ++i) arguments.emplace_back(command[i]);
         log_.push_back(std::move(arguments));
-        return model_.execute(command, wall_time(now));
+        return {model_.execute(command, wall_time(now)), 1};  // its connections never lead elsewhere
     }
 
     Reply execute_unseen(std::span<const std::string_view> arguments) {

@@ -54,6 +54,7 @@ class Channel {
         }
     }
 
+    std::uint64_t number = 0;            ///< Among the sessions of its client, from 1.
     bool writing = false;                ///< A thread is sending.
     bool reading = false;                ///< A thread is waiting for replies, or taking them in.
     bool proven = false;                 ///< A command was answered.

@@ -73,6 +73,14 @@ class Client {
         return caller.take();
     }
 
+    /// Further commands go to a new session. Thread-safe.
+    void reconnect() noexcept {
+        Hold hold{traffic_.mutex};
+        Channel* channel = traffic_.sessions.current();
+        if (channel != nullptr && traffic_.sessions.may_replace_one()) traffic_.sessions.retire(*channel);
+        traffic_.hand_on(hold);
+    }
+
     /// For who has many calls under way.
     [[nodiscard]] Traffic& traffic() noexcept { return traffic_; }
 

@@ -39,7 +39,7 @@ namespace kunci {
 /// Thread-safe but for moving and destroying. Concurrent calls share the connection: their commands go out together,
 /// urgent ones first, and none waits for the reply to another. A call that ends at its deadline takes nothing from the
 /// others. A moved-from connection can only be destroyed or assigned to. Meets Connection, RecallingConnection,
-/// CancellableConnection, SubmittingConnection and AddressedConnection.
+/// CancellableConnection, SubmittingConnection, AddressedConnection and ReconnectingConnection.
 class HiredisConnection {
   public:
     /// `url` as `parse_redis_url()` reads it. Does not block and does not care whether the server is there.
@@ -91,6 +91,9 @@ class HiredisConnection {
     /// "host:port/db", or the path of the Unix socket: for messages, never with a password.
     [[nodiscard]] std::string address() const { return client_->get().address(); }
 
+    /// Further commands go over a new connection, for which the name is looked up again. What is under way still gets its reply.
+    void reconnect() { client_->get().reconnect(); }
+
   private:
     using PerProcess = detail::PerProcess<hiredis_detail::Client>;
 
@@ -101,5 +104,6 @@ static_assert(Connection<HiredisConnection>);
 static_assert(RecallingConnection<HiredisConnection>);
 static_assert(CancellableConnection<HiredisConnection>);
 static_assert(SubmittingConnection<HiredisConnection>);
+static_assert(ReconnectingConnection<HiredisConnection>);
 
 }  // namespace kunci

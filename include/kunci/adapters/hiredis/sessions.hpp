@@ -17,6 +17,7 @@
 #include <algorithm>
 #include <array>
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -150,12 +151,14 @@ class Sessions {
         channels_.push_back(std::make_unique<Channel>(
             std::move(session), mark != marks_.end() ? mark : nullptr, now, connecting));
         current_ = channels_.back().get();
+        current_->number = ++opened_;
     }
 
     Connector connector_;                     // belongs to who is connecting, except for what is thread-safe
     std::array<SocketMark, 2 * most> marks_;  // more than sessions: dead ones are closed a little later
     Outage outage_;
     bool connecting_ = false;
+    std::uint64_t opened_ = 0;
     Channel* current_ = nullptr;
     std::vector<std::unique_ptr<Channel>> channels_;
 };

@@ -129,8 +129,8 @@ class Slot {
     /// itself.
     virtual bool call(Hold& hold) noexcept = 0;
 
-    void settle(Reply&& reply, Hold& hold) noexcept {
-        outcome_.emplace(std::move(reply));
+    void settle(Reply&& reply, std::uint64_t origin, Hold& hold) noexcept {
+        outcome_.emplace(std::move(reply), origin);
         on_settled(hold);
     }
     void settle(const Fault& fault, Hold& hold) noexcept {

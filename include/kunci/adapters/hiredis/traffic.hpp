@@ -119,7 +119,7 @@ class Traffic {
                     return bury(channel, refusal, hold);
                 }
                 sessions.judge(channel, reply);
-                if (Slot* asker = channel.take_first()) asker->settle(std::move(reply), hold);
+                if (Slot* asker = channel.take_first()) asker->settle(std::move(reply), channel.number, hold);
             }
             channel.replies().clear();
             if (channel.under_way() != 0) channel.note_heard(SteadyClock::now());
