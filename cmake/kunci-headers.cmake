@@ -70,6 +70,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/protocol/earlier_rounds.hpp
     include/kunci/protocol/exchange.hpp
     include/kunci/protocol/fencing_vote.hpp
+    include/kunci/protocol/handicap.hpp
     include/kunci/protocol/key_record.hpp
     include/kunci/protocol/lease.hpp
     include/kunci/protocol/lease_node.hpp

@@ -260,4 +260,23 @@ TEST_CASE("a guard ends within seconds on silent servers, though its options hav
     CHECK(simulation.now() < 20s);  // the client has ended, too
 }
 
+TEST_CASE("a waiter does not rely on waiters whose ttl is too short for the way to the servers") {
+    const auto servers = GENERATE(1U, 3U);
+    Simulation simulation{{.servers = servers, .likelihoods = Likelihoods::none()}};
+    for (std::size_t i = 0; i < servers; ++i) simulation.delay(0, i, 20ms);
+    auto& client = simulation.client(0);
+    for (int i = 0; i < 3; ++i) {
+        client.start([&] {
+            std::error_code error;
+            CHECK_FALSE(client.locks().acquire("stock", {.ttl = 5ms, .wait_timeout = 20s}, error));
+        });
+    }
+    client.start([&] {
+        client.sleep(1s);
+        CHECK(client.locks().try_lock("stock", {.wait_timeout = 10s}));
+        CHECK(simulation.now() < 2s);
+    });
+    simulation.run();
+}
+
 }  // namespace

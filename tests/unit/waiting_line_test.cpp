@@ -29,11 +29,12 @@ constexpr TimePoint beginning{1h};
 /// Somebody who waits, without a thread.
 struct Waiter final : WaitingLine::Place {
     explicit Waiter(Duration interval, Duration wait = 100h)
-        : Place{interval},
-          lease{kunci::LockKey{"", "k"}, "t", {}, 1},
+        : Place{interval, terms},
+          lease{kunci::LockKey{"", "k"}, "t", terms, 1},
           acquisition{lease, {beginning, wait, interval}, 1} {}
     void wake() noexcept override { woken = true; }
 
+    static constexpr kunci::protocol::LeaseTerms terms{};
     Lease lease;
     Acquisition acquisition;
     bool woken = false;

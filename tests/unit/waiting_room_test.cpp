@@ -583,6 +583,19 @@ TEST_F(WaitingRoom, ends_all_waits_at_once_by_what_waiting_cannot_mend) {
     EXPECT_TRUE(bench_.faults.used_up());
 }
 
+TEST_F(WaitingRoom, keeps_an_error_of_fencing_from_a_waiter_that_wants_no_fencing_token) {
+    take();
+    bench_.server.command({"SET", kunci::fencing_counter_key("lock:k"), "no number"});
+    Waiting& fenced = wait({.wait_timeout = 1h, .fencing = true});
+    Waiting& plain = wait();
+    free();
+    let_pass_until_over(fenced, 1s);
+    EXPECT_EQ(fenced.ending().error, Errc::misconfigured);
+    let_pass_until_over(plain, 1s, 1);
+    const Ending ending = plain.ending();
+    EXPECT_TRUE(ending.token) << ending.what;
+}
+
 TEST_F(WaitingRoom, lets_a_waiter_go_at_once_who_is_cancelled) {
     take();
     wait();

@@ -44,7 +44,7 @@ class Waiter {
           acquisition_{acquisition},
           lease_{lease},
           key_{lease.key()},
-          seat_{means.room, key_.view(), acquisition.patience().retry_interval, wakeup_} {}
+          seat_{means.room, key_.view(), acquisition, wakeup_} {}
 
     /// Returns why the nodes make no quorum, if that has ended the wait; otherwise nothing.
     [[nodiscard]] std::string run(const std::stop_token& cancel) {

@@ -34,9 +34,13 @@ class WaitingRoom {
     /// his own thread.
     class Seat final : private protocol::WaitingLine::Place {
       public:
-        /// `wakeup` ends his sleep when there is something to do. It, the room and `key` outlive the seat.
-        Seat(WaitingRoom& room, std::string_view key, Duration retry_interval, Wakeup& wakeup)
-            : Place{retry_interval}, room_{room}, key_{key}, wakeup_{wakeup} {
+        /// `wakeup` ends the waiter's sleep when there is something to do. All arguments outlive the seat.
+        Seat(WaitingRoom& room, std::string_view key, const protocol::Acquisition& acquisition,
+             Wakeup& wakeup)
+            : Place{acquisition.patience().retry_interval, acquisition.terms()},
+              room_{room},
+              key_{key},
+              wakeup_{wakeup} {
             ++room_.present_;
             releases_before_ = room_.releases_;
         }

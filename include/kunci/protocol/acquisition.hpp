@@ -2,6 +2,7 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/error.hpp>
+#include <kunci/protocol/handicap.hpp>
 #include <kunci/protocol/lease.hpp>
 #include <kunci/protocol/trouble_pace.hpp>
 #include <kunci/protocol/wait_report.hpp>
@@ -30,7 +31,8 @@ struct Look {
     TimePoint at;  ///< When it ended.
     LeaseTry state = LeaseTry::refused;
     Verdict verdict = {};
-    Duration time_for_next{0};  ///< What another one may take, by this one.
+    Duration time_for_next{0};                        ///< What another one may take, by this one.
+    std::optional<Handicap> handicap = std::nullopt;  ///< If it may have failed by the options of its waiter.
 };
 
 /// Asks for a lock until it is granted, refused for good, or the wait is over: a state machine on top of a
@@ -110,13 +112,16 @@ class Acquisition {
     [[nodiscard]] std::optional<Look> take_look() {
         if (!std::exchange(has_news_, false)) return std::nullopt;
         const Verdict& verdict = lease_->verdict();
+        const bool failed = lease_->try_state() == LeaseTry::failed;
+        const auto handicap = failed ? Handicap::of(verdict, lease_->terms()) : std::nullopt;
         if (result_ != Result::granted && verdict.code != Errc::lease_lost) {
-            return Look{looked_at_, lease_->try_state(), verdict, time_for_look_};
+            return Look{looked_at_, lease_->try_state(), verdict, time_for_look_, handicap};
         }
         // Granted, if perhaps too late to be of use: for the others that is a lock that somebody holds.
         return Look{.at = looked_at_,
                     .verdict = {.answer = Verdict::Answer::no, .holder_ttl = lease_->terms().ttl},
-                    .time_for_next = time_for_look_};
+                    .time_for_next = time_for_look_,
+                    .handicap = handicap};
     }
 
     /// Notes what others know, of whose looks `looks` are news, and what a look may take by the last of them.
@@ -161,6 +166,7 @@ class Acquisition {
     [[nodiscard]] bool is_looking() const { return trying_; }
     [[nodiscard]] Result result() const { return result_; }
     [[nodiscard]] const Patience& patience() const { return patience_; }
+    [[nodiscard]] const LeaseTerms& terms() const { return lease_->terms(); }
     /// Whether the lock has been found taken, and the wait goes on.
     [[nodiscard]] bool waiting() const { return result_ == Result::pending && !trying_ && report_.refused(); }
     /// Whether the lock could not be asked for and the wait goes on, as far as that is worth telling. True once; why is in

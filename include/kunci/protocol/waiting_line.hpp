@@ -1,12 +1,16 @@
 #pragma once
 
 #include <kunci/protocol/acquisition.hpp>
+#include <kunci/protocol/handicap.hpp>
+#include <kunci/protocol/lease_terms.hpp>
 #include <kunci/protocol/wait_report.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <cstddef>
+#include <optional>
 #include <utility>
 
 namespace kunci::protocol {
@@ -18,12 +22,17 @@ namespace kunci::protocol {
 /// may be his own. Nobody relies on who cannot look: the next one takes over when there is no time left for a look before
 /// the end of a wait, and when a look does not come to its end. He keeps to the pace of the one before, so the number of
 /// looks does not depend on that of the waiters.
+///
+/// A failure that may come from the options of one waiter is told only to waiters with the same `Handicap`. The others do not rely on
+/// those.
 class WaitingLine {
   public:
     /// The place of one waiter.
     class Place {
       public:
-        explicit Place(Duration retry_interval) : retry_interval_{retry_interval} {}
+        /// `terms` outlives this.
+        Place(Duration retry_interval, const LeaseTerms& terms)
+            : retry_interval_{retry_interval}, terms_{terms} {}
         Place(const Place&) = delete;
         Place& operator=(const Place&) = delete;
 
@@ -44,6 +53,7 @@ class WaitingLine {
         }
 
         const Duration retry_interval_;
+        const LeaseTerms& terms_;
         Place* before_ = nullptr;
         Place* behind_ = nullptr;
         std::size_t looks_known_ = 0;
@@ -74,7 +84,7 @@ class WaitingLine {
 
     /// Lets a waiter know how things stand who has not looked himself. If nobody has for a while, the lock may be free.
     void welcome(Acquisition& acquisition, TimePoint now) {
-        acquisition.hear(report_, 0, time_for_look_);
+        if (report_concerns(acquisition.terms())) acquisition.hear(report_, 0, time_for_look_);
         if (saturating_add(looked_at_, patience()) <= now) call(now);
     }
 
@@ -89,7 +99,11 @@ class WaitingLine {
     /// What a waiter has found by a look of his own.
     void note(Place& place, const Look& look) {
         // The time that the holder's key had left counts from the look that has told it.
-        if (report_.note(look.state, look.verdict, false)) looked_at_ = look.at;
+        if (report_.note(look.state, look.verdict, false)) {
+            looked_at_ = look.at;
+            report_is_for_ = look.handicap;
+        }
+        note_handicap(place, look);
         time_for_look_ = look.time_for_next;
         ++looks_;
         ++place.looks_known_;
@@ -104,7 +118,7 @@ class WaitingLine {
     /// Tells a waiter what the others have found since, and when he has to look himself. For each time that he wakes.
     void brief(Place& place, Acquisition& acquisition, TimePoint now) {
         const std::size_t news = looks_ - std::exchange(place.looks_known_, looks_);
-        if (news > 0) acquisition.hear(report_, news, time_for_look_);
+        if (news > 0 && report_concerns(place.terms_)) acquisition.hear(report_, news, time_for_look_);
         const Others others = others_for(place, now);
         const bool called = std::exchange(place.called_, false);
         if (!called && !acquisition.may_own_it() && others.look_until > now) {
@@ -139,11 +153,28 @@ class WaitingLine {
     /// How long after the beginning of a look the next one begins if it has not ended.
     [[nodiscard]] Duration patience() const { return (std::max)(shortest_patience, time_for_look_); }
 
+    [[nodiscard]] bool report_concerns(const LeaseTerms& terms) const {
+        return !report_is_for_ || report_is_for_->concerns(terms);
+    }
+
+    [[nodiscard]] bool is_handicapped(const Place& place) const {
+        return std::ranges::any_of(handicaps_,
+                                   [&](const auto& each) { return each && each->concerns(place.terms_); });
+    }
+
+    /// A handicap lasts until a waiter that has it looks without failing by it.
+    void note_handicap(const Place& place, const Look& look) {
+        if (look.handicap.has_value() == is_handicapped(place)) return;
+        handicaps_[place.terms_.fencing ? 1 : 0] = look.handicap;
+        wake_all();
+    }
+
     /// Only who looks at least as often as he wants to does it for him, too.
-    [[nodiscard]] static Others others_for(const Place& place, TimePoint now) {
+    [[nodiscard]] Others others_for(const Place& place, TimePoint now) const {
         Others others;
         for (const Place* each = place.before_; each != nullptr; each = each->before_) {
             if (each->retry_interval_ > place.retry_interval_) continue;
+            if (is_handicapped(*each) && !is_handicapped(place)) continue;
             others.look_until = (std::max)(others.look_until, each->reliable_until_);
             if (each->rests()) break;
             if (each->hangs(now)) ++others.hanging;
@@ -158,12 +189,13 @@ class WaitingLine {
     }
 
     /// Has those plan anew who relied on him, and who will not be woken by one of them.
-    static void wake_behind(const Place& place) {
+    void wake_behind(const Place& place) const {
         const Place* woken = nullptr;
         for (Place* each = place.behind_; each != nullptr; each = each->behind_) {
             if (!each->rests()) continue;
             if (woken != nullptr && woken->retry_interval_ <= each->retry_interval_) continue;
             each->wake();
+            if (is_handicapped(*each) && !is_handicapped(place)) continue;  // others do not rely on it
             woken = each;
             if (each->retry_interval_ <= place.retry_interval_) return;
         }
@@ -186,8 +218,10 @@ class WaitingLine {
 
     Place* first_ = nullptr;
     Place* last_ = nullptr;
-    WaitReport report_;    // as all of them would tell it
-    TimePoint looked_at_;  // when that was heard
+    WaitReport report_;                                 // as all of them would tell it
+    TimePoint looked_at_;                               // when that was heard
+    std::optional<Handicap> report_is_for_;             // none: all waiters
+    std::array<std::optional<Handicap>, 2> handicaps_;  // without fencing, and with it
     Duration time_for_look_{0};
     std::size_t looks_ = 0;
 };
