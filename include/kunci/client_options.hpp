@@ -15,6 +15,7 @@ namespace kunci {
 /// What holds for all locks of one client; an aggregate for designated initialisers.
 struct ClientOptions {
     /// Stands before the user's key in Redis. Everybody who locks the same thing must use the same one.
+    /// With an empty one, keep the names of locks and data apart: a plain SET overwrites the lock of that name.
     std::string key_prefix = "lock:";
 
     /// How far the clocks of client and server may drift apart, as a part of the elapsed time; the lease is

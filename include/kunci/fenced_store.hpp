@@ -31,6 +31,10 @@ namespace kunci {
 /// the same slot of a cluster, stands a mark: the newest token that was here. It never expires: it lives as long as the data,
 /// so delete both together (`mark_of`), and only when no old holder can come any more.
 ///
+/// The exception is a key that is also a lock key, as with an empty `key_prefix`: the lock stays untouched, and the value stands under
+/// `spare_key_of(key)` from then on. The store knows such a key by the lock's fencing counter, which lives for a day from each acquire.
+/// That takes the right to `~fence*`; without it every key is used as it is, in a second round trip.
+///
 /// Each call takes at most `operation_timeout`, connecting included, and throws a `kunci::Error` as locks do, but waits for
 /// nothing: neither for a server that is loading nor for one that is gone. Thread-safe. Constructing it sends nothing.
 template <Connection C>
@@ -60,6 +64,11 @@ class FencedStore {
     /// The key of the mark that stands beside `key`: `fenced:{KEY}`, unless there are braces in it.
     [[nodiscard]] static std::string mark_of(std::string_view key) {
         return std::string{driver::FencedClient::mark_of(key).view()};
+    }
+
+    /// Where the value stands if `key` is a lock key: `fenced-value:{KEY}`, unless there are braces in it.
+    [[nodiscard]] static std::string spare_key_of(std::string_view key) {
+        return std::string{driver::FencedClient::spare_key_of(key).view()};
     }
 
   private:

@@ -220,10 +220,12 @@ class Generator {
             if (one_in(8)) std::ranges::transform(command[1], command[1].begin(), upper);
             if (one_in(30)) command[1] = pick({"", "abc", std::string(40, 'f')});
         }
-        const std::string key_count = called.has_counter ? "2" : "1";
+        const bool has_spare = (called.name == "fenced_get" || called.name == "fenced_set") && one_in(2);
+        const std::string key_count = has_spare ? "4" : called.has_counter ? "2" : "1";
         command.push_back(one_in(12) ? pick({"0", "1", "2", "3", "9", "-1", "x", "1.0"}) : key_count);
         command.push_back(key());
         if (called.has_counter) command.push_back(pick(counters));
+        if (has_spare) command.insert(command.end(), {pick(counters), key()});
         std::ranges::copy(arguments_for(called.name), std::back_inserter(command));
         return command;
     }

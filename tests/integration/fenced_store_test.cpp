@@ -58,5 +58,37 @@ TEST(FencedStoreOnRedis, survives_restarts_and_closed_connections) {
     EXPECT_EQ(stock.get("stock", FencingToken{11}), "8");
 }
 
+TEST(FencedStoreOnRedis, keeps_a_value_apart_from_a_lock_with_the_same_key) {
+    const RedisServer server;
+    auto locks = client(server, {.key_prefix = "", .operation_timeout = 10s});
+    auto stock = store_on(server);
+    auto guard = locks.lock("stock", {.fencing = true});
+    EXPECT_EQ(stock.get("stock", guard.fencing_token()), std::nullopt) << "the lock's token is a secret";
+    stock.set("stock", "9", guard.fencing_token());
+    EXPECT_TRUE(guard.release());
+    server.command({"DEL", fencing_counter_key("stock")});  // as after a day
+    stock.set("stock", "8", guard.fencing_token());
+    EXPECT_EQ(stock.get("stock", locks.lock("stock", {.fencing = true}).fencing_token()), "8");
+    EXPECT_EQ(server.cli({"GET", "fenced-value:{stock}"}), "8");
+    EXPECT_EQ(stock.spare_key_of("stock"), "fenced-value:{stock}");
+}
+
+TEST(FencedStoreOnRedis, goes_on_with_a_value_that_an_earlier_release_has_written_over_a_lock) {
+    const RedisServer server;
+    server.command({"MSET", "stock", "9", "fenced:{stock}", "10", "fence:{stock}", "10"});
+    auto stock = store_on(server);
+    EXPECT_EQ(stock.get("stock", FencingToken{11}), "9");
+    stock.set("stock", "8", FencingToken{11});
+    EXPECT_EQ(server.cli({"GET", "stock"}), "8");
+}
+
+TEST(FencedStoreOnRedis, serves_a_user_with_rights_to_the_data_and_its_mark_alone) {
+    const RedisServer server;
+    server.command({"ACL", "SETUSER", "default", "resetkeys", "~stock", "~fenced:*"});
+    auto stock = store_on(server);
+    stock.set("stock", "9", FencingToken{11});
+    EXPECT_EQ(stock.get("stock", FencingToken{11}), "9");
+}
+
 }  // namespace
 }  // namespace kunci::test

@@ -40,6 +40,9 @@ class FencedClient {
     [[nodiscard]] static kunci::detail::CompanionKey mark_of(std::string_view key) {
         return kunci::detail::companion_key("fenced:", key);
     }
+    [[nodiscard]] static kunci::detail::CompanionKey spare_key_of(std::string_view key) {
+        return kunci::detail::companion_key("fenced-value:", key);
+    }
 
     [[nodiscard]] std::optional<std::string> get(std::string_view key, FencingToken token) {
         const Reply reply = carry_out({scripts::fenced_get, "read", key, token, std::nullopt});
@@ -58,10 +61,14 @@ class FencedClient {
         std::string_view key;
         FencingToken token;
         std::optional<std::string_view> value;  // none: it only reads
+        bool minds_locks = true;                // it looks whether the key is a lock key
 
         [[nodiscard]] Command command(scripts::Form form) const {
-            Command command = scripts::call(script, form);
+            Command command = scripts::call({script.text, script.sha1, minds_locks ? 4 : 2}, form);
             command.add_key(key).add_key(mark_of(key).view());
+            if (minds_locks) {
+                command.add_key(kunci::detail::fencing_counter(key).view()).add_key(spare_key_of(key).view());
+            }
             command.add(token.value());
             if (value) command.add(*value);
             return command;
@@ -79,9 +86,14 @@ class FencedClient {
     };
 
     /// Returns the answer of the script if it has done its work, and throws in every other case.
-    [[nodiscard]] Reply carry_out(const Request& request) {
+    [[nodiscard]] Reply carry_out(Request request) {
         check(request);
-        const Outcome outcome = ask(request);
+        const Deadline deadline = saturating_add(clock_.now(), operation_timeout_);
+        Outcome outcome = ask(request, deadline);
+        if (denies_a_key(outcome)) {  // the user may have rights to the data and its mark alone
+            request.minds_locks = false;
+            outcome = ask(request, deadline);
+        }
         if (request.is_done(outcome)) return outcome.reply();
         if (request.is_refused(outcome)) {
             const std::string& newest = outcome.reply().elements()[1].text();
@@ -104,8 +116,7 @@ class FencedClient {
     }
 
     /// To read once more does no harm. A write is sent once: its first copy could come after the next write.
-    [[nodiscard]] Outcome ask(const Request& request) {
-        const Deadline deadline = saturating_add(clock_.now(), operation_timeout_);
+    [[nodiscard]] Outcome ask(const Request& request, Deadline deadline) {
         if (request.value) try_idle_link(deadline);
         Outcome outcome = send(request, deadline);
         const bool lost = !outcome.has_reply() && outcome.fault().delivery == Fault::Delivery::maybe_executed;
@@ -131,9 +142,13 @@ class FencedClient {
         return outcome_of([&] { return transport_->execute(0, command, deadline, nullptr, nullptr); });
     }
 
-    [[nodiscard]] static bool wants_text(const Outcome& outcome) {
+    [[nodiscard]] static bool wants_text(const Outcome& outcome) { return has_said(outcome, "NOSCRIPT"); }
+    [[nodiscard]] static bool denies_a_key(const Outcome& outcome) {
+        return has_said(outcome, "NOPERM") && outcome.reply().text().find(" key") != std::string::npos;
+    }
+    [[nodiscard]] static bool has_said(const Outcome& outcome, std::string_view word) {
         return outcome.has_reply() && outcome.reply().is(Reply::Kind::error) &&
-               server_error_word(outcome.reply().text()) == "NOSCRIPT";
+               server_error_word(outcome.reply().text()) == word;
     }
 
     [[noreturn]] static void refuse(const Request& request, const std::string& with, const std::string& why,

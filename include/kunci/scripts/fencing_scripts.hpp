@@ -41,26 +41,31 @@ return {1, left, number, now}
 
 /// Reads a value for a holder of the lock that protects it, unless a newer one has been here. Reading counts as having been
 /// here: what the holder writes next depends on it.
+///
+/// The value stands under the spare key if the data key is a lock key. A fencing counter shows that, unless the data key never
+/// expires, as no lock does. A value that stands under the spare key stays there.
 inline constexpr Script fenced_get{
-    R"lua(-- KEYS: 1 data key, 2 the newest fencing token that was here; ARGV: 1 fencing token; returns {1, the value or nil}, or {0, the newer token}
+    R"lua(-- KEYS: 1 data key, 2 the newest fencing token that was here, 3 the fencing counter of a lock with the data key, 4 the spare key (or both missing); ARGV: 1 fencing token; returns {1, the value or nil}, or {0, the newer token}
 local newest = redis.call('get', KEYS[2]) or '0'
 if tonumber(ARGV[1]) < tonumber(newest) then return {0, newest} end
-local value = redis.call('get', KEYS[1])
+local at = KEYS[4] and (redis.call('get', KEYS[4]) or redis.call('get', KEYS[3]) and redis.call('pttl', KEYS[1]) ~= -1) and 4 or 1
+local value = redis.call('get', KEYS[at])
 if newest ~= ARGV[1] then redis.call('set', KEYS[2], ARGV[1]) end
 return {1, value}
 )lua",
-    "e5b397d79debb78358e1273e5dba6e2f8557fa14", 2};
+    "8b3cfe9c3fffac950850499f5df049764c4a0ac3", 2};
 
-/// Writes a value for a holder of the lock that protects it, unless a newer one has been here.
+/// Writes a value for a holder of the lock that protects it, unless a newer one has been here. Keys as in `fenced_get`.
 inline constexpr Script fenced_set{
-    R"lua(-- KEYS: 1 data key, 2 the newest fencing token that was here; ARGV: 1 fencing token, 2 value; returns {1}, or {0, the newer token}
+    R"lua(-- KEYS: 1 data key, 2 the newest fencing token that was here, 3 the fencing counter of a lock with the data key, 4 the spare key (or both missing); ARGV: 1 fencing token, 2 value; returns {1}, or {0, the newer token}
 local newest = redis.call('get', KEYS[2]) or '0'
 if tonumber(ARGV[1]) < tonumber(newest) then return {0, newest} end
+local at = KEYS[4] and (redis.call('get', KEYS[4]) or redis.call('get', KEYS[3]) and redis.call('pttl', KEYS[1]) ~= -1) and 4 or 1
 if newest ~= ARGV[1] then redis.call('set', KEYS[2], ARGV[1]) end
-redis.call('set', KEYS[1], ARGV[2])
+redis.call('set', KEYS[at], ARGV[2])
 return {1}
 )lua",
-    "2aad3ff2e9d3606dfdf40ec8051f09b4924119cd", 2};
+    "17613d67ef6005ba10ebc571b2a76ce12f71cd4f", 2};
 
 static_assert(detail::digest_matches(fenced_claim));
 static_assert(detail::digest_matches(fenced_get));

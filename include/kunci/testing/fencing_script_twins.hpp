@@ -96,20 +96,30 @@ inline Reply fenced_claim_twin(const ScriptWorld& lua) {
 [[nodiscard]] inline Reply turned_away(const std::string& newest) {
     return Reply::array({Reply::integer(0), Reply::string(newest)});
 }
+/// The key under which the value stands, on their fourth line.
+[[nodiscard]] inline ScriptWorld::Value key_of_value(const ScriptWorld& lua) {
+    const auto exists = [&](std::size_t key) {
+        return !lua.call(4, "get", {lua.key(key)}).is(Reply::Kind::nil);
+    };
+    const bool apart =
+        lua.key(4) && (exists(4) || (exists(3) && lua.call(4, "pttl", {lua.key(1)}).integer() != -1));
+    return lua.key(apart ? 4 : 1);
+}
 
 inline Reply fenced_get_twin(const ScriptWorld& lua) {
     const std::string newest = newest_token(lua);
     if (is_too_old(lua, newest)) return turned_away(newest);
-    const Reply value = lua.call(4, "get", {lua.key(1)});
-    if (newest != lua.argument(1)) lua.call(5, "set", {lua.key(2), lua.argument(1)});
+    const Reply value = lua.call(5, "get", {key_of_value(lua)});
+    if (newest != lua.argument(1)) lua.call(6, "set", {lua.key(2), lua.argument(1)});
     return Reply::array({Reply::integer(1), value});
 }
 
 inline Reply fenced_set_twin(const ScriptWorld& lua) {
     const std::string newest = newest_token(lua);
     if (is_too_old(lua, newest)) return turned_away(newest);
-    if (newest != lua.argument(1)) lua.call(4, "set", {lua.key(2), lua.argument(1)});
-    lua.call(5, "set", {lua.key(1), lua.argument(2)});
+    const ScriptWorld::Value key = key_of_value(lua);
+    if (newest != lua.argument(1)) lua.call(5, "set", {lua.key(2), lua.argument(1)});
+    lua.call(6, "set", {key, lua.argument(2)});
     return Reply::array({Reply::integer(1)});
 }
 
