@@ -36,6 +36,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/driver/fenced_client.hpp
     include/kunci/driver/identified_calls.hpp
     include/kunci/driver/lock_client.hpp
+    include/kunci/driver/lock_rounds.hpp
     include/kunci/driver/loss_notice.hpp
     include/kunci/driver/loss_timer.hpp
     include/kunci/driver/background_thread.hpp

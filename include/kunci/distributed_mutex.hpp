@@ -1,18 +1,24 @@
 #pragma once
 
 #include <kunci/detail/this_thread.hpp>
+#include <kunci/driver/failure.hpp>
+#include <kunci/driver/lock_rounds.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_guard.hpp>
+#include <kunci/lock_key.hpp>
 #include <kunci/lock_operations.hpp>
 #include <kunci/lock_options.hpp>
+#include <kunci/lock_token.hpp>
 
 #include <algorithm>
 #include <chrono>
+#include <memory>
 #include <mutex>
-#include <optional>
 #include <stop_token>
 #include <string>
 #include <string_view>
+#include <system_error>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -25,6 +31,13 @@ namespace kunci {
 /// thread that locked; unlike it, it can be lost while locked: `held()` and `stop_token()` tell. Thread-safe.
 /// The lock object that it is made from outlives it. A forked child makes one of its own: another thread may have
 /// been in the middle of a call of this one.
+///
+/// `std::lock` and `std::scoped_lock` unlock what they have when a further mutex is taken, and begin again. The mutex knows that by a
+/// lock, a failed `try_lock()` of another `DistributedMutex` and the unlock, each within 1 ms of the call before:
+/// - Such an unlock frees the lock at once, whatever `hold_at_least` says.
+/// - Two mutexes for one lock under one `std::lock` would keep each other out for ever. After three rounds each, they share one
+///   tenure until both are unlocked. If their options differ, `try_lock()` throws `std::system_error` with
+///   `std::errc::resource_deadlock_would_occur` instead.
 class DistributedMutex {
   public:
     /// `options.wait_timeout` bounds `lock()`; 0, the default, means without limit, as for any mutex.
@@ -42,16 +55,24 @@ class DistributedMutex {
     void lock() {
         LockOptions options = options_;
         if (options.wait_timeout == TimeSpan{}) options.wait_timeout = (TimeSpan::max)();
-        keep(locks_.lock(key_, options));
+        Rounds rounds{clock_};
+        rounds.note_wait(this);
+        keep(tenure_of(locks_.lock(key_, options)), rounds);
     }
 
     /// True if the lock is ours now, false if somebody else holds it; does not wait.
-    [[nodiscard]] bool try_lock() { return try_for(TimeSpan{}); }
+    [[nodiscard]] bool try_lock() {
+        Rounds rounds{clock_};
+        rounds.note_try(this);
+        return try_for(TimeSpan{}, rounds) || (rounds.goes_in_circles(this) && share(rounds));
+    }
 
     /// As try_lock, but waits for up to `limit`; a limit of 0 or less does not wait.
     template <typename Rep, typename Period>
     [[nodiscard]] bool try_lock_for(const std::chrono::duration<Rep, Period>& limit) {
-        return try_for((std::max)(TimeSpan{limit}, TimeSpan{}));
+        Rounds::end();
+        Rounds rounds{clock_};
+        return try_for((std::max)(TimeSpan{limit}, TimeSpan{}), rounds);
     }
 
     /// As try_lock, but waits until `limit` by its own clock, read once.
@@ -65,49 +86,95 @@ class DistributedMutex {
     /// moved) it ends one that has been lost, if there is one, else the only one there is. Never throws: what
     /// cannot be released now goes on in the background, and the observer sees it.
     void unlock() noexcept {
+        Rounds rounds{clock_};
         // Released outside of the mutex, which must not be held during I/O.
-        const std::optional<Owned> ended = take();
+        const std::shared_ptr<Tenure> ended = take();
+        if (rounds.note_unlock(ended) && ended.use_count() == 1) ended->guard.withdraw();
     }
 
     /// Whether the lock that this thread took is certainly ours at this instant.
     [[nodiscard]] bool held() const {
-        const std::lock_guard lock{mutex_};
-        const auto own = find_own();
-        return own != owned_.end() && own->guard.held();
+        const auto own = use_own();
+        return own && own->guard.held();
     }
 
     /// Stops when the lock that this thread took is lost; a token that never stops if it took none.
     [[nodiscard]] std::stop_token stop_token() const {
-        const std::lock_guard lock{mutex_};
-        const auto own = find_own();
-        return own != owned_.end() ? own->guard.stop_token() : std::stop_token{};
+        const auto own = use_own();
+        return own ? own->guard.stop_token() : std::stop_token{};
     }
 
     /// The number of the tenure that this thread has; empty if it took no lock, or took it without `LockOptions::fencing`.
     [[nodiscard]] FencingToken fencing_token() const {
-        const std::lock_guard lock{mutex_};
-        const auto own = find_own();
-        return own != owned_.end() ? own->guard.fencing_token() : FencingToken{};
+        const auto own = use_own();
+        return own ? own->guard.fencing_token() : FencingToken{};
     }
 
   private:
+    struct Tenure {
+        LockGuard guard;
+        LockOptions options;
+    };
+    using Rounds = driver::LockRounds<Tenure>;
+
     // There is more than one only when a lock was lost: its thread does not know yet, while another has it.
     struct Owned {
         detail::ThreadId owner;
-        LockGuard guard;
+        std::shared_ptr<Tenure> tenure;
     };
 
-    [[nodiscard]] bool try_for(TimeSpan wait) {
+    [[nodiscard]] bool try_for(TimeSpan wait, Rounds& rounds) {
         LockOptions options = options_;
         options.wait_timeout = wait;
         auto guard = locks_.try_lock(key_, options);
-        if (guard) keep(std::move(*guard));
+        if (guard) keep(tenure_of(std::move(*guard)), rounds);
         return guard.has_value();
     }
 
-    void keep(LockGuard guard) {
+    /// Joins the tenure of another mutex of this round, if that is what keeps this one out.
+    [[nodiscard]] bool share(Rounds& rounds) {
+        if (own()) return false;
+        const auto twin = rounds.find_taken([this](const Tenure& each) { return is_of_this_lock(each); });
+        if (!twin) return false;
+        const auto how_held = [](const LockOptions& o) {
+            return std::tie(o.ttl, o.auto_refresh, o.fencing, o.max_hold, o.hold_at_least);
+        };
+        if (how_held(twin->options) != how_held(options_)) {
+            throw std::system_error{std::make_error_code(std::errc::resource_deadlock_would_occur),
+                                    "kunci: two mutexes for " + driver::printable(key_) +
+                                        " with different options are locked together"};
+        }
+        keep(twin, rounds);
+        return true;
+    }
+
+    /// The tenure may be of another lock object, on other servers. So ours are asked whether they have its token.
+    [[nodiscard]] bool is_of_this_lock(const Tenure& tenure) const {
+        const LockToken token = tenure.guard.token();
+        return token.key() == LockKey{locks_.client_->options().key_prefix, key_}.view() &&
+               locks_.refresh(token, tenure.options.ttl);
+    }
+
+    [[nodiscard]] std::shared_ptr<Tenure> tenure_of(LockGuard guard) const {
+        return std::make_shared<Tenure>(Tenure{std::move(guard), options_});
+    }
+
+    void keep(const std::shared_ptr<Tenure>& tenure, Rounds& rounds) {
+        rounds.note_taken(tenure);
         const std::lock_guard lock{mutex_};
-        owned_.push_back({detail::this_thread(), std::move(guard)});
+        owned_.insert(owned_.begin(), {detail::this_thread(), tenure});
+    }
+
+    /// The tenure that this thread took last; null if it took none.
+    [[nodiscard]] std::shared_ptr<Tenure> own() const {
+        const std::lock_guard lock{mutex_};
+        const auto found = find_own();
+        return found != owned_.end() ? found->tenure : nullptr;
+    }
+    /// The same, for the critical section: the next unlock is no back-off.
+    [[nodiscard]] std::shared_ptr<Tenure> use_own() const {
+        Rounds::end();
+        return own();
     }
 
     [[nodiscard]] std::vector<Owned>::const_iterator find_own() const {
@@ -115,26 +182,30 @@ class DistributedMutex {
     }
 
     [[nodiscard]] std::vector<Owned>::const_iterator find_to_unlock() const {
-        if (const auto own = find_own(); own != owned_.end()) return own;
-        const auto lost = std::ranges::find_if(owned_, [](const Owned& each) { return !each.guard.held(); });
-        if (lost != owned_.end()) return lost;
+        if (const auto found = find_own(); found != owned_.end()) return found;
+        const auto is_lost = [&](const Owned& each) {
+            return each.tenure->guard.valid_until() <= clock_.now();
+        };
+        const auto oldest_lost = std::find_if(owned_.rbegin(), owned_.rend(), is_lost);
+        if (oldest_lost != owned_.rend()) return oldest_lost.base() - 1;
         return owned_.size() == 1 ? owned_.begin() : owned_.end();
     }
 
-    [[nodiscard]] std::optional<Owned> take() noexcept {
+    [[nodiscard]] std::shared_ptr<Tenure> take() noexcept {
         const std::lock_guard lock{mutex_};
-        const auto found = owned_.begin() + (find_to_unlock() - owned_.cbegin());
-        if (found == owned_.end()) return std::nullopt;
-        std::optional<Owned> owned{std::move(*found)};
+        const auto found = find_to_unlock();
+        if (found == owned_.end()) return nullptr;
+        std::shared_ptr<Tenure> tenure = found->tenure;
         owned_.erase(found);
-        return owned;
+        return tenure;
     }
 
     LockOperations& locks_;
+    const Clock& clock_ = locks_.client_->clock();
     const std::string key_;
     const LockOptions options_;
     mutable std::mutex mutex_;
-    std::vector<Owned> owned_;  // guarded by mutex_
+    std::vector<Owned> owned_;  // the newest first; guarded by mutex_
 };
 
 }  // namespace kunci

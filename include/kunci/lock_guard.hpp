@@ -99,9 +99,13 @@ class LockGuard {
     }
 
   private:
+    friend class DistributedMutex;
     friend class LockOperations;
 
     explicit LockGuard(std::shared_ptr<driver::TenureKeeper> tenure) : tenure_{std::move(tenure)} {}
+
+    /// Releases a lock that was never used, without its `hold_at_least`. REQUIRES: the guard was not moved from.
+    void withdraw() noexcept { std::exchange(tenure_, nullptr)->withdraw(); }
 
     [[nodiscard]] driver::LockClient::Released release_impl() {
         if (!tenure_) return false;

@@ -166,6 +166,8 @@ class LockOperations {
     }
 
   private:
+    friend class DistributedMutex;
+
     template <typename Value>
     [[nodiscard]] static Value&& value_or_raise(std::variant<Value, driver::Failure>&& result) {
         if (const auto* failure = std::get_if<driver::Failure>(&result)) driver::raise(*failure);

@@ -7,6 +7,7 @@
 #include <chrono>
 #include <mutex>
 #include <stdexcept>
+#include <system_error>
 #include <thread>
 #include <vector>
 
@@ -119,6 +120,88 @@ TEST(DistributedMutex, refuses_what_makes_no_sense_at_once) {
     EXPECT_THROW((DistributedMutex{bench.locks, ""}), std::invalid_argument);
     EXPECT_THROW((DistributedMutex{bench.locks, "k", {.retry_interval = 0ms}}), std::invalid_argument);
     EXPECT_THROW((DistributedMutex{bench.locks, "k", {.ttl = 0ms}}), std::invalid_argument);
+}
+
+TEST(DistributedMutex, does_not_take_a_new_thread_for_one_that_has_ended) {
+    ModelBench bench;
+    DistributedMutex mutex{bench.locks, "k", {.ttl = 3s, .auto_refresh = false}};
+    std::jthread{[&] { mutex.lock(); }}.join();
+    std::jthread{[&] { EXPECT_FALSE(mutex.held()); }}.join();
+}
+
+TEST(DistributedMutex, gives_a_thread_the_tenure_that_it_took_last) {
+    ModelBench bench;
+    DistributedMutex mutex{bench.locks, "k", {.ttl = 3s, .auto_refresh = false}};
+    const std::unique_lock handed_on{mutex};
+    bench.clock.advance(4s);
+    {
+        const std::scoped_lock again{mutex};
+        EXPECT_TRUE(mutex.held());
+    }
+    EXPECT_FALSE(bench.exists("lock:k"));
+}
+
+TEST(DistributedMutex, shares_one_tenure_with_mutexes_for_the_same_lock_under_one_std_lock) {
+    ModelBench bench;
+    DistributedMutex a{bench.locks, "k"};
+    DistributedMutex b{bench.locks, "k"};
+    DistributedMutex c{bench.stranger, "k"};
+    std::lock(a, b, c);
+    EXPECT_FALSE(a.try_lock()) << "it is not recursive";
+    EXPECT_LT(bench.server.command_count(), 60U);
+    for (DistributedMutex* each : {&a, &b, &c}) {
+        EXPECT_TRUE(each->held() && bench.exists("lock:k"));
+        each->unlock();
+    }
+    EXPECT_FALSE(bench.exists("lock:k"));
+}
+
+TEST(DistributedMutex, refuses_to_be_locked_together_with_one_for_the_same_lock_and_other_options) {
+    ModelBench bench;
+    DistributedMutex plain{bench.locks, "k"};
+    DistributedMutex fenced{bench.locks, "k", {.fencing = true}};
+    try {
+        const std::scoped_lock both{plain, fenced};
+        ADD_FAILURE() << "locked";
+    } catch (const std::system_error& e) {
+        EXPECT_EQ(e.code(), std::errc::resource_deadlock_would_occur);
+    }
+    EXPECT_FALSE(bench.exists("lock:k"));
+}
+
+TEST(DistributedMutex, keeps_out_another_mutex_of_the_same_thread_however_often_that_tries) {
+    ModelBench bench;
+    DistributedMutex a{bench.locks, "k"};
+    DistributedMutex b{bench.locks, "k"};
+    for (int i = 0; i < 20; ++i) {
+        const std::scoped_lock locked{a};
+        for (int tries = 0; tries <= i / 10; ++tries) EXPECT_FALSE(b.try_lock());
+    }
+}
+
+TEST(DistributedMutex, leaves_nothing_taken_when_it_backs_off) {
+    ModelBench bench;
+    const auto taken = bench.stranger.acquire("c");
+    DistributedMutex a{bench.locks, "a", {.hold_at_least = 1h}};
+    DistributedMutex b{bench.locks, "b", {.hold_at_least = 1h}};
+    DistributedMutex c{bench.locks, "c"};
+    EXPECT_EQ(std::try_lock(a, b, c), 2);
+    EXPECT_FALSE(bench.exists("lock:a") || bench.exists("lock:b"));
+    { const std::scoped_lock both{a, b}; }
+    EXPECT_TRUE(bench.exists("lock:a") && bench.exists("lock:b"));
+}
+
+TEST(DistributedMutex, stays_taken_for_its_least_hold_after_work_in_which_a_try_has_failed) {
+    ModelBench bench;
+    const auto taken = bench.stranger.acquire("busy");
+    DistributedMutex job{bench.locks, "job", {.hold_at_least = 1h}};
+    DistributedMutex busy{bench.locks, "busy"};
+    {
+        const std::scoped_lock locked{job};
+        bench.clock.advance(1ms);
+        EXPECT_FALSE(busy.try_lock());
+    }
+    EXPECT_TRUE(bench.exists("lock:job"));
 }
 
 }  // namespace
