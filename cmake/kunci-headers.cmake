@@ -139,6 +139,7 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/adapters/hiredis/calls.hpp
     include/kunci/adapters/hiredis/channel.hpp
     include/kunci/adapters/hiredis/client.hpp
+    include/kunci/adapters/hiredis/connect_time.hpp
     include/kunci/adapters/hiredis/connection.hpp
     include/kunci/adapters/hiredis/connector.hpp
     include/kunci/adapters/hiredis/courtesy.hpp

@@ -197,5 +197,39 @@ TEST(Sessions, with_what_is_no_redis_are_told_to_a_crowd_at_once) {
     EXPECT_LE(http.accepted(), 50);
 }
 
+/// A connection whose greeting, a SELECT, takes 300 ms.
+struct SlowToGreet {
+    SlowToGreet() { link.delay(Relay::Way::to_client, 300ms, 300ms); }
+
+    RedisServer server;
+    Relay link{server.port()};
+    HiredisConnection connection{link.url().substr(0, link.url().size() - 1) + "1"};
+};
+
+TEST(Sessions, are_made_for_the_next_calls_when_each_call_has_too_little_time) {
+    SlowToGreet far;
+    const auto is_sent = [&] {
+        static_cast<void>(far.connection.execute(Command{"DBSIZE"}, within(50ms)));
+        return far.server.executed("dbsize") > 0;
+    };
+    EXPECT_TRUE(poll_until(is_sent, 10s));
+    EXPECT_TRUE(far.link.accepted() == 1 || stood_still(200ms)) << far.link.accepted();
+}
+
+TEST(Sessions, are_made_for_submitted_calls_though_connecting_takes_much_longer_than_before) {
+    SlowToGreet far;
+    far.link.heal();
+    ASSERT_TRUE(far.connection.execute(Command{"PING"}, within(10s)).has_reply());
+    far.link.delay(Relay::Way::to_client, 300ms, 300ms);
+    far.connection.reconnect();
+    const auto is_sent = [&] {
+        HiredisConnection::Calls calls;
+        calls.submit(far.connection, Command{"DBSIZE"}, within(50ms), 1);
+        static_cast<void>(calls.next(within(10s)));
+        return far.server.executed("dbsize") > 0;
+    };
+    EXPECT_TRUE(poll_until(is_sent, 20s));
+}
+
 }  // namespace
 }  // namespace kunci::test

@@ -30,7 +30,7 @@
 
 namespace kunci::hiredis_detail {
 
-/// One server for many threads, without a thread of its own.
+/// One server for many threads. It has a thread of its own only to connect for calls that cannot wait for that.
 ///
 /// Every call has a slot, and the threads that call do the work for each other: whoever finds nobody sending sends all
 /// commands that wait, in one piece; whoever finds nobody receiving takes in the replies for all, until its own has come;
@@ -84,9 +84,9 @@ class Client {
     /// For who has many calls under way.
     [[nodiscard]] Traffic& traffic() noexcept { return traffic_; }
 
-    /// Lets a thread of its own connect until the deadline, unless one does already. It also waits for the first reply, since
-    /// only that shows whether the server is of use, or what it is instead. Needs the mutex. The fault if there can be no
-    /// thread.
+    /// Lets a thread of its own connect until the deadline, or for the `ConnectTime`, unless one does already. It also waits for the
+    /// first reply, since only that shows whether the server is of use, or what it is instead.
+    /// Needs the mutex. The fault if there can be no thread.
     [[nodiscard]] std::optional<Fault> connect_for_others(Deadline deadline) {
         if (helping_) return std::nullopt;
         try {
@@ -121,7 +121,10 @@ class Client {
         Channel* channel = traffic_.sessions.current();
         if (channel == nullptr) {
             if (traffic_.queue.is_empty() || traffic_.sessions.connecting()) return false;
-            reach_server(helper, hold);
+            if (!may_connect(helper, hold)) return true;
+            const Deadline end =
+                traffic_.sessions.connect_time().end(helper.now(), helper.limit().deadline());
+            connect(helper, {end, helper.limit().stop()}, hold);
             return true;
         }
         if (channel->proven || channel->reading) return false;
@@ -176,17 +179,33 @@ class Client {
     }
 
     void reach_server(Caller& caller, Hold& hold) {
+        if (!may_connect(caller, hold)) return;
+        if (traffic_.sessions.connect_time().outlasts(caller.limit(), caller.now())) {
+            const bool has_thread = !connect_for_others(caller.limit().deadline());
+            if (has_thread) return caller.sleep(hold, (Deadline::max)());
+        }
+        connect(caller, caller.limit(), hold);
+    }
+
+    /// Whether it is time for an attempt. If not, the caller has slept, or has been told what the last one came to.
+    [[nodiscard]] bool may_connect(Caller& caller, Hold& hold) {
         const Outage& outage = traffic_.sessions.outage();
         if (const Fault* last = outage.answer(caller.now(), caller.limit().deadline())) {
             traffic_.queue.remove(caller);
-            return caller.settle(*last, hold);
+            caller.settle(*last, hold);
+            return false;
         }
-        if (traffic_.sessions.connecting()) return caller.sleep(hold, (Deadline::max)());
-        if (caller.now() < outage.retry_at()) return caller.sleep(hold, outage.retry_at());
+        const bool another_does = traffic_.sessions.connecting();
+        if (!another_does && caller.now() >= outage.retry_at()) return true;
+        caller.sleep(hold, another_does ? (Deadline::max)() : outage.retry_at());
+        return false;
+    }
+
+    void connect(Caller& caller, const Limit& limit, Hold& hold) {
         traffic_.queue.note_attempt();
-        const std::optional<Fault> fault = traffic_.sessions.connect(caller, hold);
+        const std::optional<Fault> fault = traffic_.sessions.connect(caller, limit, hold);
         if (!fault) return;
-        if (caller.limit().has_passed(caller.now())) {  // others may have more time
+        if (limit.has_passed(caller.now())) {  // others may have more time
             traffic_.queue.remove(caller);
             caller.settle(*fault, hold);
         } else {

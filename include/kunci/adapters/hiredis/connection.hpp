@@ -27,6 +27,9 @@ namespace kunci {
 /// one. Every new connection is authenticated and set to its database first. One that owes an answer for much longer than it
 /// takes to connect is given up for a new one, as soon as somebody has waited in vain.
 ///
+/// An attempt to connect goes on for the next calls when its own call has too little time: on a thread of its own, for 0.8 s at
+/// first, later for four times as long as the last one took, and for up to 4 s while attempts run out of time.
+///
 /// A network may forget a connection that is idle, and swallow without a word what is sent on it then. So TCP
 /// probes it each 30 s; and a command that finds it idle for a second or more waits for its answer for half of its
 /// time only, if the other half is enough to connect again. Then it ends as `maybe_executed`, with

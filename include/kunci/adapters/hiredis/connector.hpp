@@ -14,12 +14,14 @@
 #include <kunci/error.hpp>
 #include <kunci/time.hpp>
 
+#include <array>
 #include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 
 namespace kunci::hiredis_detail {
@@ -42,16 +44,18 @@ class Connector {
     [[nodiscard]] const std::string& where() const noexcept { return where_; }
 
     /// Makes one attempt. Empty if there is a session: whether it is of any use, its first reply will show. Every fault
-    /// is `not_sent`.
-    [[nodiscard]] std::optional<Fault> connect(std::unique_ptr<Session>& session, const Limit& limit) {
-        const Addresses addresses = resolver_.resolve(limit);
+    /// is `not_sent`. `wanted_by`: when the call ends that needs it; every address is tried before that.
+    [[nodiscard]] std::optional<Fault> connect(std::unique_ptr<Session>& session, const Limit& limit,
+                                               Deadline wanted_by) {
+        step_ = Step::name;
+        const Addresses addresses = resolver_.resolve(limit, wanted_by);
+        if (SteadyClock::now() >= wanted_by) wanted_by = limit.deadline();
         std::optional<Fault> fault = Fault::not_sent(Errc::name_not_found, where_ + addresses.error);
         std::size_t left = addresses.endpoints.size();
         for (const Endpoint& endpoint : addresses.endpoints) {
             // One address that never answers must not use up the time of those behind it.
-            const TimePoint now = SteadyClock::now();
-            const auto share = saturating_until(now, limit.deadline()) / static_cast<Duration::rep>(left--);
-            fault = try_address(session, endpoint, limit.or_at(saturating_add(now, share)));
+            fault = try_address(session, endpoint, left == 1 ? limit : limit.or_after_part(wanted_by, left));
+            --left;
             // A server that refuses us is reached: its other addresses are no better.
             if (!fault || group_of(fault->code) != Errc::unreachable ||
                 limit.has_passed(SteadyClock::now())) {
@@ -59,6 +63,15 @@ class Connector {
             }
         }
         return fault;
+    }
+
+    /// The fault for a call that ends while an attempt is under way: what that is waiting for.
+    [[nodiscard]] Fault not_yet() const {
+        const Step step = step_;
+        const std::array<std::string_view, 4> names{"name look-up", "connect", "TLS", greeting_.first_step()};
+        return Fault::not_sent(
+            step == Step::name ? Errc::name_not_found : Errc::connect_timeout,
+            where_ + std::string{names[static_cast<std::size_t>(step)]} + ": no answer before the deadline");
     }
 
     /// A session has been of use: the server is no stranger.
@@ -78,16 +91,21 @@ class Connector {
     }
 
   private:
+    enum class Step { name, socket, tls, greeting };
+
     [[nodiscard]] std::optional<Fault> try_address(std::unique_ptr<Session>& session,
                                                    const Endpoint& endpoint, const Limit& limit) {
+        step_ = Step::socket;
         Connected connected = connect_to(endpoint, limit);
         if (!connected.error.empty()) return Fault::not_sent(connected.code, where_ + connected.error);
         connected.socket.allow_brief_waits();
         std::optional<Stream> stream;
+        if (!plain_) step_ = Step::tls;
         if (const auto ending = streams_.open(std::move(connected.socket), endpoint, limit, stream)) {
             return Fault::not_sent(ending->code, where_ + ending->error);
         }
         auto made = std::make_unique<Session>(*std::move(stream));
+        step_ = Step::greeting;
         if (std::optional<Fault> fault = greeting_.exchange(*made, where_, limit)) {
             if (fault->code != Errc::unreachable) return fault;
             std::optional<Fault> reason = tls_wanted(*made, endpoint, limit);
@@ -121,7 +139,8 @@ class Connector {
     bool plain_;
     std::string address_;
     std::string where_;
-    std::optional<Endpoint> reached_;  // where the last session led to
+    std::optional<Endpoint> reached_;       // where the last session led to
+    std::atomic<Step> step_{Step::socket};  // of the attempt that is under way
     // One that is down need not be asked again and again.
     std::atomic<bool> known_without_tls_{false};
 };

@@ -93,6 +93,9 @@ class Greeting {
         return std::nullopt;
     }
 
+    /// As messages call it.
+    [[nodiscard]] std::string_view first_step() const { return steps_.empty() ? "connect" : steps_.front(); }
+
     /// The fault for an error with which the server refused the connection.
     [[nodiscard]] Fault refusal(std::string_view step, const std::string& text,
                                 const std::string& where) const {

@@ -17,9 +17,13 @@ class Outage {
     /// What the last attempt came to, for a call that ends before the next one; null if it may wait for that.
     [[nodiscard]] const Fault* answer(TimePoint now, Deadline deadline) const noexcept {
         if (now >= retry_at()) return nullptr;
-        // What is not Redis, or has no valid certificate, does not get better in the meantime, and many may wait to hear it.
-        const bool is_wrong_server = last_.code == Errc::not_redis || last_.code == Errc::tls_failed;
-        return deadline <= retry_at() || is_wrong_server ? &last_ : nullptr;
+        return deadline <= retry_at() ? &last_ : wrong_server();
+    }
+
+    /// What the last attempt came to, if it has met something that is not Redis or has no valid certificate; otherwise null. That does
+    /// not get better in the meantime, and many may wait to hear it.
+    [[nodiscard]] const Fault* wrong_server() const noexcept {
+        return last_.code == Errc::not_redis || last_.code == Errc::tls_failed ? &last_ : nullptr;
     }
 
     /// An attempt has failed. `since`: when that was known, or when it began if it took a while of its own. A session
@@ -34,7 +38,10 @@ class Outage {
     }
 
     /// A command was answered on a new session: only now it is certain that the server serves us.
-    void ended() noexcept { backoff_.succeeded(); }
+    void ended() noexcept {
+        backoff_.succeeded();
+        last_ = {};
+    }
 
   private:
     Backoff backoff_;

@@ -85,7 +85,8 @@ class Resolver {
         }
     }
 
-    [[nodiscard]] Addresses resolve(const Limit& limit) {
+    /// Where there are addresses to fall back to, it leaves half of the time until `wanted_by` to connect to them.
+    [[nodiscard]] Addresses resolve(const Limit& limit, Deadline wanted_by = (Deadline::max)()) {
         if (!fixed_.endpoints.empty()) return fixed_;
         try {
             if (!pending_)
@@ -94,7 +95,8 @@ class Resolver {
         } catch (const std::system_error& error) {
             return or_last_good({{}, std::string{"name look-up: no thread: "} + error.what(), true});
         }
-        std::optional<Addresses> found = pending_->wait(patience(limit));
+        std::optional<Addresses> found =
+            pending_->wait(last_good_.endpoints.empty() ? limit : limit.or_after_part(wanted_by, 2));
         if (!found) return or_last_good({{}, "name look-up: no answer before the deadline", true});
         pending_.reset();
         if (found->endpoints.empty()) return or_last_good(std::move(*found));
@@ -105,13 +107,6 @@ class Resolver {
   private:
     static Addresses system_look_up(const std::string& host, std::uint16_t port) {
         return get_addresses(host, port, 0);
-    }
-
-    /// Where there are addresses to fall back to, enough time must remain to connect to them.
-    [[nodiscard]] Limit patience(const Limit& limit) const {
-        if (last_good_.endpoints.empty()) return limit;
-        const TimePoint now = SteadyClock::now();
-        return limit.or_at(saturating_add(now, saturating_until(now, limit.deadline()) / 2));
     }
 
     [[nodiscard]] Addresses or_last_good(Addresses failure) const {

@@ -2,6 +2,7 @@
 
 #include <kunci/adapters/hiredis/caller.hpp>
 #include <kunci/adapters/hiredis/channel.hpp>
+#include <kunci/adapters/hiredis/connect_time.hpp>
 #include <kunci/adapters/hiredis/connector.hpp>
 #include <kunci/adapters/hiredis/greeting.hpp>
 #include <kunci/adapters/hiredis/outage.hpp>
@@ -63,22 +64,27 @@ class Sessions {
     [[nodiscard]] bool connecting() const noexcept { return connecting_; }
     /// Why there is no session, and when to try again.
     [[nodiscard]] const Outage& outage() const noexcept { return outage_; }
+    [[nodiscard]] const ConnectTime& connect_time() const noexcept { return connect_time_; }
 
     /// Makes a session, without the mutex meanwhile, or tells why there is none. REQUIRES: nobody connects.
-    [[nodiscard]] std::optional<Fault> connect(Caller& caller, Hold& hold) {
+    [[nodiscard]] std::optional<Fault> connect(Caller& caller, const Limit& limit, Hold& hold) {
         const TimePoint begun = caller.now();
+        // After an attempt that was too short, each address gets its share of the whole time.
+        const Deadline wanted_by = (connect_time_.was_cut_off() ? limit : caller.limit()).deadline();
         std::unique_ptr<Session> session;
         std::optional<Fault> fault;
         std::unique_ptr<Channel> dead = take_dead();
         {
             const Part part{connecting_, hold};
             dead.reset();
-            fault = connector_.connect(session, caller.limit());
+            fault = connector_.connect(session, limit, wanted_by);
         }
         caller.look_at_clock();
         if (fault) {
             outage_.failed(*fault, caller.now());
+            connect_time_.failed(begun, limit.has_passed(caller.now()));
         } else {
+            connect_time_.succeeded(caller.now() - begun);
             open(std::move(session), caller.now(), caller.now() - begun);
         }
         return fault;
@@ -157,6 +163,7 @@ class Sessions {
     Connector connector_;                     // belongs to who is connecting, except for what is thread-safe
     std::array<SocketMark, 2 * most> marks_;  // more than sessions: dead ones are closed a little later
     Outage outage_;
+    ConnectTime connect_time_;
     bool connecting_ = false;
     std::uint64_t opened_ = 0;
     Channel* current_ = nullptr;

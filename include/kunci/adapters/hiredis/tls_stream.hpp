@@ -17,7 +17,6 @@
 
 #include <fcntl.h>
 
-#include <algorithm>
 #include <cstddef>
 #include <memory>
 #include <optional>
@@ -87,9 +86,7 @@ class StreamFactory {
 
   private:
     [[nodiscard]] static Limit soon(const Limit& limit) {
-        const TimePoint now = SteadyClock::now();
-        return limit.or_at(
-            saturating_add(now, (std::min)(saturating_until(now, limit.deadline()) / 2, Backoff::longest)));
+        return limit.or_after_part(limit.deadline(), 2).or_at(SteadyClock::now() + Backoff::longest);
     }
 
     /// Certificates are renewed while a program runs. What cannot be read now, or does not fit together yet, is as it was.

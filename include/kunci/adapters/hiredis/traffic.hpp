@@ -160,6 +160,8 @@ class Traffic {
             return cancelled(sent ? Fault::Delivery::maybe_executed : Fault::Delivery::not_sent);
         }
         if (!sent && sessions.current() == nullptr) {
+            if (const Fault* wrong = sessions.outage().wrong_server()) return *wrong;
+            if (sessions.connecting()) return sessions.server().not_yet();
             return unsent(Errc::connect_timeout, "no connection before the deadline");
         }
         if (!sent) return unsent(Errc::not_sent_in_time, "the deadline came before it could be sent");

@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <cstddef>
 #include <stop_token>
 
 namespace kunci::hiredis_detail {
@@ -28,6 +29,13 @@ class Limit {
     /// The same, but `deadline` at the latest.
     [[nodiscard]] Limit or_at(Deadline deadline) const noexcept {
         return {(std::min)(deadline_, deadline), stop_};
+    }
+
+    /// The same, but no longer than that part of the time from now to `end`.
+    [[nodiscard]] Limit or_after_part(Deadline end, std::size_t parts) const noexcept {
+        const TimePoint now = SteadyClock::now();
+        return or_at(saturating_add(
+            now, saturating_until(now, (std::min)(end, deadline_)) / static_cast<Duration::rep>(parts)));
     }
 
     /// How long to sleep on descriptors. At most a second, since the kernel's clock for that stands still during suspend and
