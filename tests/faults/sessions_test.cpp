@@ -70,6 +70,43 @@ TEST(Sessions, that_the_network_forgot_while_they_were_idle_do_not_cost_a_single
 }
 
 // O86
+TEST(Sessions, that_the_network_forgets_again_and_again_do_not_cost_a_single_try) {
+    const RedisServer server;
+    Relay nat{server.port()};
+    auto locks = client(nat, {.operation_timeout = 1s});
+    warm_up(locks);
+    for (int i = 0; i < 3; ++i) {
+        // From the second time on, the background is the first to meet the dead link: it looks for the SET that was lost.
+        let_pass(550ms);
+        nat.hold_open_connections();
+        let_pass(550ms);
+        std::error_code error;
+        EXPECT_TRUE(locks.try_lock("k", {}, error) || stood_still(100ms)) << i << ": " << error.message();
+    }
+}
+
+// O86
+TEST(Sessions, that_became_idle_while_a_call_waited_on_a_forgotten_one_are_not_used_for_its_repetition) {
+    const RedisServer server;
+    Relay nat{server.port()};
+    HiredisConnection connection{nat.url()};
+    const auto answers = [&](Duration time) {
+        return connection.execute(Command{"PING"}, within(time)).has_reply();
+    };
+    ASSERT_TRUE(answers(10s));
+    let_pass(1100ms);
+    nat.hold_open_connections();
+    HiredisConnection::Calls patient;
+    patient.submit(connection, Command{"PING"}, within(4s), 1);
+    static_cast<void>(patient.next(within(10ms)));  // which sends it
+    EXPECT_FALSE(answers(1s));
+    ASSERT_TRUE(answers(10s));
+    nat.hold_open_connections();
+    ASSERT_TRUE(patient.next(within(10s)));
+    EXPECT_TRUE(answers(2s) || stood_still(100ms));
+}
+
+// O86
 TEST(Sessions, with_a_server_far_away_are_not_given_up_for_being_idle) {
     const RedisServer server;
     Relay link{server.port()};

@@ -54,6 +54,9 @@ class Channel {
         }
     }
 
+    /// So long it may be idle without being doubted.
+    Duration sound_for = link_is_sound_for;
+
     std::uint64_t number = 0;            ///< Among the sessions of its client, from 1.
     bool writing = false;                ///< A thread is sending.
     bool reading = false;                ///< A thread is waiting for replies, or taking them in.
@@ -72,7 +75,7 @@ class Channel {
     void open(TimePoint now) {
         if (under_way() == 0) {
             const Duration unused = now - used_at_;
-            doubtful_ = unused > link_is_sound_for && is_idle_link(session_->fd(), unused);
+            doubtful_ = unused > sound_for && is_idle_link(session_->fd(), unused, sound_for);
             quiet_since_ = now;
         }
         used_at_ = now;
@@ -144,6 +147,11 @@ class Channel {
     void note_look(TimePoint now) noexcept {
         suspect = false;
         looked_at_ = now;
+    }
+
+    /// Whether it has been idle, and the server has not been heard since.
+    [[nodiscard]] bool may_be_forgotten(TimePoint now) const noexcept {
+        return under_way() != 0 ? doubtful_ : now - used_at_ > sound_for;
     }
 
     /// Whether somebody has waited in vain, and the server owes an answer for much longer than it takes to connect again.

@@ -33,7 +33,7 @@ namespace kunci {
 /// A network may forget a connection that is idle, and swallow without a word what is sent on it then. So TCP
 /// probes it each 30 s; and a command that finds it idle for a second or more waits for its answer for half of its
 /// time only, if the other half is enough to connect again. Then it ends as `maybe_executed`, with
-/// `Errc::connection_lost`, and whoever repeats it has a new connection.
+/// `Errc::connection_lost`, and its repetition has a new connection. From then on, 100 ms count as idle.
 ///
 /// Every `execute()` keeps its deadline, whatever name server, network and server do. Raises no SIGPIPE; no
 /// program started by the process inherits its descriptor. After fork() the child closes its copy at the first

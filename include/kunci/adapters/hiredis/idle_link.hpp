@@ -29,19 +29,21 @@ inline void keep_link_alive(int fd) {
 #endif
 }
 
-/// Nobody forgets a link that has been idle for less.
+/// Hardly any network forgets a link that has been idle for less.
 inline constexpr Duration link_is_sound_for = std::chrono::seconds{1};
+/// The same where the network has forgotten one, since nobody knows how soon it did.
+inline constexpr Duration forgettable_link_is_sound_for = std::chrono::milliseconds{100};
 
-/// Whether a TCP connection has been idle for longer than that. `unused`: since the last command that was answered
+/// Whether a TCP connection has been idle for longer than `sound_for`. `unused`: since the last command that was answered
 /// was sent; if the answer took its time, the connection was not idle.
-[[nodiscard]] inline bool is_idle_link(int fd, Duration unused) {
+[[nodiscard]] inline bool is_idle_link(int fd, Duration unused, Duration sound_for) {
     tcp_info info{};
     socklen_t size = sizeof info;
     if (::getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return false;  // a Unix socket
     // Their difference, since these clocks stand still during suspend.
     const std::chrono::milliseconds since_question{info.tcpi_last_data_sent};
     const std::chrono::milliseconds since_answer{info.tcpi_last_data_recv};
-    return unused - std::max<Duration>(since_question - since_answer, Duration::zero()) > link_is_sound_for;
+    return unused - std::max<Duration>(since_question - since_answer, Duration::zero()) > sound_for;
 }
 
 /// Until when to wait for the first answer on an idle link: it may be dead, and only silence tells. Half of the time,

@@ -5,6 +5,7 @@
 #include <kunci/adapters/hiredis/connect_time.hpp>
 #include <kunci/adapters/hiredis/connector.hpp>
 #include <kunci/adapters/hiredis/greeting.hpp>
+#include <kunci/adapters/hiredis/idle_link.hpp>
 #include <kunci/adapters/hiredis/outage.hpp>
 #include <kunci/adapters/hiredis/session.hpp>
 #include <kunci/adapters/hiredis/slot.hpp>
@@ -108,6 +109,14 @@ class Sessions {
         if (!channel.proven) outage_.failed(fault, channel.made_at());
     }
 
+    /// A link that had been idle has not answered. The command is repeated only once, so it must not meet a successor of that link
+    /// that has become idle meanwhile.
+    void note_forgotten(const Channel& channel, TimePoint now) noexcept {
+        network_forgets_ = true;
+        const bool has_successor = current_ != nullptr && current_ != &channel;
+        if (has_successor && current_->may_be_forgotten(now) && may_replace_one()) retire(*current_);
+    }
+
     /// Lets further commands go to a new session.
     void retire(Channel& channel) noexcept {
         channel.retired = true;
@@ -158,6 +167,7 @@ class Sessions {
             std::move(session), mark != marks_.end() ? mark : nullptr, now, connecting));
         current_ = channels_.back().get();
         current_->number = ++opened_;
+        if (network_forgets_) current_->sound_for = forgettable_link_is_sound_for;
     }
 
     Connector connector_;                     // belongs to who is connecting, except for what is thread-safe
@@ -165,6 +175,7 @@ class Sessions {
     Outage outage_;
     ConnectTime connect_time_;
     bool connecting_ = false;
+    bool network_forgets_ = false;
     std::uint64_t opened_ = 0;
     Channel* current_ = nullptr;
     std::vector<std::unique_ptr<Channel>> channels_;

@@ -55,6 +55,7 @@ class Traffic {
             return slot.settle(fault, hold);
         }
         const bool late = slot.limit().has_passed(now);
+        if (!late) sessions.note_forgotten(*channel, now);
         const Recall* undoing = late ? slot.recall() : nullptr;
         channel->abandon(slot);
         slot.settle(fault, hold);  // first: memory may run out behind it
