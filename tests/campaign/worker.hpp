@@ -5,14 +5,17 @@
 
 #include "command_log.hpp"
 #include "log.hpp"
+#include "support/process_facts.hpp"
 
 #include <poll.h>
 
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
+#include <cstdlib>
 #include <cstring>
 #include <functional>
+#include <iostream>
 #include <memory>
 #include <optional>
 #include <random>
@@ -190,7 +193,21 @@ class Worker {
         TenureLog* tenure = enter({lock, thread, called, true, how.fencing}, guard->token());
         if (tenure == nullptr) return;
         tenure->valid_until = guard->valid_until().time_since_epoch().count();
+        if (test::children_can_have_threads && random() % 4 == 0) fork_beside(guard);
         leave(*tenure, [&] { return end_scope(guard); });
+    }
+
+    /// A child that is forked in the middle of everything knows that it has no lock, and ends its guard without touching the parent's.
+    static void fork_beside(std::optional<LockGuard>& guard) {
+        const std::stop_token lost = guard->stop_token();
+        const auto has_nothing = [&] {
+            const bool knows = lost.stop_requested() && !guard->held() && !guard->release();
+            guard.reset();
+            return knows;
+        };
+        if (test::holds_in_child(has_nothing)) return;
+        std::cerr << "a forked child hangs, or believes in its parent's lock\n";
+        std::abort();
     }
 
     /// How a lock was asked for.

@@ -16,6 +16,7 @@ add_simulation(two_threads_each 4000 --servers 1 --threads 2)
 add_simulation(three_servers 4000 --servers 3)
 add_simulation(three_servers_two_threads_each 2000 --servers 3 --threads 2)
 add_simulation(five_servers 4000 --servers 5)
+add_simulation(moving_names 2000 --servers 3 --moving-names)
 add_simulation(storm 4000 --storm --servers 1 --threads 2)
 # Seed 16708: a token that was released by hand forgot that its lock had been asked for twice at one of the servers.
 add_simulation(storm_on_three_servers 4000 --storm --servers 3 --seed 16000)
@@ -48,6 +49,8 @@ endfunction()
 # One compiler is enough for that.
 if(NOT KUNCI_SANITIZE AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     add_mutant(quorum_of_half containment protocol/validity.hpp "nodes / 2 + 1" "nodes / 2" --schedules 10)
+    add_mutant(second_vote_of_one_server containment protocol/votes.hpp "other.server == server" "false"
+        --moving-names --schedules 1000)
     add_mutant(late_command_that_nobody_looks_for ghost protocol/release_plan.hpp
         "!node.exchange.is_definite() || node.key.acquire_pending()" "!node.exchange.is_definite()" --storm --schedules 300)
     add_mutant(largest_number_as_token fencing protocol/fencing_vote.hpp

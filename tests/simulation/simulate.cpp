@@ -23,7 +23,7 @@ namespace {
 
 constexpr std::string_view usage =
     R"(usage: kunci_simulate [--servers N] [--clients N] [--threads N] [--seed N] [--schedules N | --seconds N]
-                      [--storm]
+                      [--storm] [--moving-names]
                       [--trace | --digest | --find RULE]
 
 Simulates clients that contend for a lock while much goes wrong, one schedule for each seed from N on (1), and looks after
@@ -35,6 +35,7 @@ test that shows the same; and exits with 1.
 --threads    of each client, that want the lock (1)
 --schedules  how many (1000); or for how many --seconds of real time
 --storm      in short worlds in which many commands go wrong, without fencing tokens
+--moving-names  now and then the name of one server leads to another
 --trace      prints all that happens in the first schedule
 --digest     prints a number for all that happens in all of them: it is the same wherever this is compiled
 --find       exits with 0 if this rule does not hold, and with 1 if it does, or another is the first that does not
@@ -73,7 +74,7 @@ Settings parse(std::string_view program, const std::vector<std::string_view>& ar
         std::function<void(std::string_view)> set;
         bool has_value = true;
     };
-    const std::array<Option, 10> options{
+    const std::array<Option, 11> options{
         {{"--servers", [&](auto n) { settings.world.servers = number_of(n); }},
          {"--clients", [&](auto n) { settings.world.clients = number_of(n); }},
          {"--threads", [&](auto n) { settings.world.threads = number_of(n); }},
@@ -83,6 +84,7 @@ Settings parse(std::string_view program, const std::vector<std::string_view>& ar
          {"--find", [&](auto rule) { settings.mode = Mode::find, settings.rule = rule; }},
          {"--trace", [&](auto) { settings.mode = Mode::trace; }, false},
          {"--digest", [&](auto) { settings.mode = Mode::digest; }, false},
+         {"--moving-names", [&](auto) { settings.world.likelihoods.moved_name = 1; }, false},
          {"--storm", [&](auto) { settings.storm = true; }, false}}};
     for (std::size_t i = 0; i < arguments.size(); ++i) {
         const auto option = std::ranges::find(options, arguments[i], &Option::name);
@@ -116,7 +118,8 @@ void tell(const Settings& settings, std::uint64_t seed, const testing::BrokenRul
     const testing::World& world = settings.world;
     std::cout << "seed " << seed << ": " << broken.name << ": " << broken.what << "\n\nReplay it with\n    "
               << settings.program << " --servers " << world.servers << " --clients " << world.clients
-              << " --threads " << world.threads << (settings.storm ? " --storm" : "") << " --seed " << seed
+              << " --threads " << world.threads << (settings.storm ? " --storm" : "")
+              << (world.likelihoods.moved_name > 0 ? " --moving-names" : "") << " --seed " << seed
               << " --trace\n\n";
     if (const auto simplest = testing::shrink(world, seed)) write_as_test(std::cout, *simplest);
 }

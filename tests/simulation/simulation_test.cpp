@@ -5,14 +5,18 @@
 
 #include "support/catch.hpp"
 
+#include <algorithm>
+#include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <mutex>
 #include <optional>
+#include <random>
 #include <sstream>
 #include <stdexcept>
 #include <string>
+#include <system_error>
 
 namespace {
 
@@ -277,6 +281,61 @@ TEST_CASE("a waiter does not rely on waiters whose ttl is too short for the way 
         CHECK(simulation.now() < 2s);
     });
     simulation.run();
+}
+
+TEST_CASE("threads that lock two mutexes out of three at once all get their turns, and never meet") {
+    const auto seed = GENERATE(range(0U, 20U));
+    CAPTURE(seed);
+    Simulation simulation{{.servers = 1 + seed % 2 * 2, .likelihoods = Likelihoods::none()}, seed};
+    std::minstd_rand random{seed + 1};
+    std::array<bool, 3> in_use{};
+    int turns = 0;
+    const auto transfer = [&](kunci::testing::SimulatedClient& client) {
+        const std::size_t from = random() % 3;
+        const std::size_t to = random() % 3;  // may be the same
+        kunci::DistributedMutex first{client.locks(), std::to_string(from), {.hold_at_least = 1s}};
+        kunci::DistributedMutex second{client.locks(), std::to_string(to), {.hold_at_least = 1s}};
+        const std::scoped_lock both{first, second};
+        CHECK_FALSE((in_use.at(from) || in_use.at(to)));
+        in_use.at(from) = in_use.at(to) = true;
+        client.sleep(random() % 2000 * 1ms);
+        in_use.at(from) = in_use.at(to) = false;
+        ++turns;
+    };
+    for (std::size_t i = 0; i < 9; ++i) {
+        simulation.client(i % 3).start([&, i] { transfer(simulation.client(i % 3)); });
+    }
+    simulation.run(1min);
+    CHECK(turns == 9);
+}
+
+TEST_CASE("a token that is refreshed by hand relies on no server that it could have heard to be empty") {
+    const auto seed = GENERATE(range(0U, 100U));
+    CAPTURE(seed);
+    const std::size_t servers = 3 + seed % 2 * 2;
+    Simulation simulation{{.servers = servers, .likelihoods = Likelihoods::none()}, seed};
+    std::mt19937 random{seed};
+    auto& client = simulation.client(0);
+    simulation.cut(0, random() % servers, 500ms);
+    client.start([&] {
+        auto token = client.locks().acquire("stock", {.ttl = 30s});
+        for (int round = 0; round < 5; ++round) {
+            client.sleep(1s);
+            // Only a server that will answer loses the key, and it is not the last to be heard.
+            for (std::size_t i = 0; i < servers; ++i) {
+                const auto fate = random() % 6;
+                if (fate == 0) simulation.server(i).command({"DEL", "lock:stock"});
+                if (fate == 1 || fate == 2) simulation.cut(0, i, 500ms);
+                simulation.delay(0, i, fate == 0 ? 0ms : 50ms);
+            }
+            std::error_code error;
+            static_cast<void>(client.locks().refresh(token, 30s, error));
+            const auto watch = simulation.watch(client, token);
+            client.sleep(1ms);
+        }
+    });
+    simulation.run();
+    CHECK_FALSE(simulation.broken());
 }
 
 }  // namespace

@@ -33,8 +33,9 @@ struct Mishap {
         crash,         ///< A server stops, and comes back.
         lost_scripts,  ///< A server forgets the scripts that it knows.
         wrong_time,    ///< The time of day jumps at a server.
+        moved_name,    ///< For one client, the name of a server leads to the next server for a while.
     };
-    static constexpr std::size_t kinds = 13;
+    static constexpr std::size_t kinds = 14;
     static constexpr std::uint32_t none = static_cast<std::uint32_t>(-1);
 
     Kind kind;
@@ -49,7 +50,7 @@ struct Mishap {
     constexpr std::array<std::string_view, Mishap::kinds> names{
         "lost_request", "lost_reply",   "late_request", "second_copy",  "broken_link",
         "no_link",      "server_error", "pause",        "pause_in_use", "cut",
-        "crash",        "lost_scripts", "wrong_time"};
+        "crash",        "lost_scripts", "wrong_time",   "moved_name"};
     return names[static_cast<std::size_t>(kind)];
 }
 
@@ -109,7 +110,8 @@ class Chance {
     enum class Matter : std::uint64_t { rate, time_of_day, latency, latency_of_command, daily_life };
     [[nodiscard]] static constexpr std::uint64_t about(Matter matter, std::uint64_t one,
                                                        std::uint64_t other = 0) {
-        return join(join(static_cast<std::uint64_t>(matter) + Mishap::kinds, one), other);
+        constexpr std::uint64_t first = 13;  // fixed, so that a seed keeps its world when kinds are added
+        return join(join(static_cast<std::uint64_t>(matter) + first, one), other);
     }
     /// One number for two.
     [[nodiscard]] static constexpr std::uint64_t join(std::uint64_t one, std::uint64_t other) {

@@ -177,6 +177,8 @@ class DailyLife {
         const World& world = simulation_.world();
         LockOptions patient = world.lock;
         patient.wait_timeout = longest_wait(world);
+        // A client refuses to lock for a moment after it has found two names on one server.
+        if (world.likelihoods.moved_name > 0) client_.sleep(3 * world.lock.ttl.value());
         std::error_code error;
         {
             const auto guard = client_.locks().lock(key, patient, error);

@@ -56,6 +56,7 @@ class Ghosts final : public Network::Observer {
 
     void on_executed(const Network::Letter& letter) override {
         if (!is_calm_ && !letter.is_copy) return;
+        if (world_.likelihoods.moved_name > 0) return;  // a release may have gone to the wrong server
         const std::string_view key = letter.command.routing_key();
         const Keyspace::Entry* entry = key.empty() ? nullptr : letter.link->server->find(key);
         const auto* token = entry == nullptr ? nullptr : std::get_if<std::string>(&entry->value);

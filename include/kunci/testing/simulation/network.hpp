@@ -48,6 +48,7 @@ class Network {
         Duration last_arrival{0};    // of what is neither late nor lost: that stays in order
         Duration last_reply{0};
         Duration cut_until{0};
+        std::uint64_t session = 1;  // counts up when it leads to another server
     };
 
     /// A command on its way, and its reply.
@@ -61,6 +62,10 @@ class Network {
         bool arrives_ever = true;
         bool is_copy = false;
         std::optional<Reply> reply = std::nullopt;
+        std::uint64_t origin = 0;  // of the reply
+        // As the link was when the command was sent:
+        SimulatedServer* server = link->server;
+        std::uint64_t session = link->session;
     };
     using Sent = std::shared_ptr<Letter>;
 
@@ -168,7 +173,7 @@ class Network {
 
     void arrive(const Sent& letter) {
         Link& link = *letter->link;
-        if (!link.server->is_up()) {
+        if (!letter->server->is_up()) {
             if (refuses_when_down(link))
                 fail_later(letter, latency(*letter, 1), Fault::maybe_executed("simulated: connection reset"));
             return;
@@ -176,7 +181,7 @@ class Network {
         if (timeline_.now() < link.cut_until) return;
         const bool in_trouble = befalls(Mishap::Kind::server_error, *letter, world_.likelihoods.server_error);
         Reply reply = in_trouble ? Reply::error("LOADING Redis is loading the dataset in memory")
-                                 : link.server->execute(letter->command);
+                                 : letter->server->execute(letter->command);
         trace_.note([&](auto& out) {
             out << "server " << link.server_number << "  has done for client " << link.client << ": "
                 << in_words(letter->command) << " -> " << in_words(reply);
@@ -188,8 +193,10 @@ class Network {
         const Duration at = (std::max)(timeline_.now() + latency(*letter, 2), link.last_reply);
         link.last_reply = at;
         letter->reply = std::move(reply);
+        letter->origin = Chance::join(letter->session, letter->server->runs());
         timeline_.plan(at, [this, letter] {
-            if (timeline_.now() >= letter->link->cut_until) settle(*letter, std::move(*letter->reply));
+            if (timeline_.now() >= letter->link->cut_until)
+                settle(*letter, {std::move(*letter->reply), letter->origin});
         });
     }
 

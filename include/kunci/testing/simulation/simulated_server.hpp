@@ -36,6 +36,8 @@ class SimulatedServer {
         is_up_ = true;
     }
     [[nodiscard]] bool is_up() const { return is_up_; }
+    /// How often it has started without data.
+    [[nodiscard]] std::size_t runs() const { return runs_; }
 
     /// Its time of day jumps; it may go backwards.
     void shift_time(Duration by) {

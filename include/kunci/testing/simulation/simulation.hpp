@@ -197,6 +197,8 @@ class Simulation {
                     cut(mishap.client, mishap.server,
                         (std::min)(length_of(mishap, 2), world_.duration - now()));
                 });
+                plan({Mishap::Kind::moved_name, i, j}, likely.moved_name,
+                     [this](const Mishap& mishap) { move_name(mishap); });
             }
         }
         for (std::uint32_t j = 0; j < world_.servers; ++j) {
@@ -232,6 +234,16 @@ class Simulation {
         constexpr double outlasts_a_lease = 0.3;
         const bool is_long = chance_.is_bad(mishap, outlasts_a_lease);
         client(mishap.client).pause(is_long ? length_of(mishap, 3) : length_of(mishap, 1) / 3);
+    }
+
+    void move_name(const Mishap& mishap) {
+        const auto lead_to = [this, &moved = link(mishap.client, mishap.server)](std::size_t number) {
+            moved.server = &server(number % world_.servers);
+            ++moved.session;
+        };
+        lead_to(mishap.server + 1);
+        timeline_.plan((std::min)(now() + length_of(mishap, 3), world_.duration),
+                       [=] { lead_to(mishap.server); });
     }
 
     void crash(const Mishap& mishap) {

@@ -29,9 +29,10 @@ struct Likelihoods {
     double crash = 0.5;
     double lost_scripts = 0.5;
     double wrong_time = 0;
+    double moved_name = 0;
 
     /// Nothing goes wrong by itself.
-    [[nodiscard]] static constexpr Likelihoods none() { return {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}; }
+    [[nodiscard]] static constexpr Likelihoods none() { return {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}; }
 };
 
 /// What is simulated; an aggregate for designated initialisers.
