@@ -100,7 +100,11 @@ class Command {
     }
 
     /// The whole command in wire format.
-    [[nodiscard]] std::string_view wire() const noexcept { return wire_.view().substr(count_ < 10 ? 1 : 0); }
+    [[nodiscard]] std::string_view wire() const noexcept {
+        std::string_view bytes = wire_.view();
+        bytes.remove_prefix(count_ < 10 ? 1 : 0);
+        return bytes;
+    }
 
   private:
     /// The first of what is left, which is shortened by it.

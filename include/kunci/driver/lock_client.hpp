@@ -54,7 +54,7 @@ class LockClient {
 
     /// A lease that is held; or of no more use, and why.
     struct Acquired {
-        Acquired(LockKey key, std::string_view token, const protocol::LeaseTerms& terms, std::uint64_t seed)
+        Acquired(LockKey&& key, std::string_view token, const protocol::LeaseTerms& terms, std::uint64_t seed)
             : lease{std::move(key), token, terms, seed} {}
 
         protocol::Lease lease;
@@ -93,7 +93,7 @@ class LockClient {
         const TimePoint started = clock_.now();
         protocol::Acquisition acquisition{
             lease, {started, options.wait_timeout, options.retry_interval}, seed_of(token, 1)};
-        const std::string misfit =
+        const auto misfit =
             Waiter{{*transport_, clock_, options_, releaser(), waiting_room_}, acquisition, lease}.run(
                 options.cancel);
         if (terms.fencing) time_of_day_.store(lease.time_of_day(), std::memory_order_relaxed);
@@ -104,7 +104,7 @@ class LockClient {
             return acquired;
         }
         acquired.failure = misfit.empty() ? explain(acquisition, lease, purpose.holder_ttl)
-                                          : failure_of_misfit(lease.key().view(), misfit);
+                                          : failure_of_misfit(lease.key().view(), misfit.str());
         tell_not_acquired(lease, *acquired.failure, started);
         clean_up.finish();
         return acquired;

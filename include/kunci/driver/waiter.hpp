@@ -47,7 +47,7 @@ class Waiter {
           seat_{means.room, key_.view(), acquisition, wakeup_} {}
 
     /// Returns why the nodes make no quorum, if that has ended the wait; otherwise nothing.
-    [[nodiscard]] std::string run(const std::stop_token& cancel) {
+    [[nodiscard]] kunci::detail::RareText run(const std::stop_token& cancel) {
         const std::stop_callback wake_on_cancel{cancel, [this] { wakeup_.signal(); }};
         // Before the first try: what is finished by the time of a refusal may have been its cause.
         unfinished_ = means_.releaser.unfinished(key_);
@@ -68,7 +68,7 @@ class Waiter {
             }
         }
         pump_.conclude(acquisition_);
-        return misfit_.str();
+        return std::move(misfit_);
     }
 
   private:

@@ -48,7 +48,7 @@ using kunci::detail::KnownToken;
 /// keeps the votes from dwindling. With one node there is no quorum without it, so a refresh never creates.
 class Lease : public LeaseRecord {
   public:
-    Lease(LockKey key, std::string_view token, const LeaseTerms& terms, std::uint64_t seed)
+    Lease(LockKey&& key, std::string_view token, const LeaseTerms& terms, std::uint64_t seed)
         : LeaseRecord{std::move(key), token, terms, seed} {}
 
     /// One that is held, from what was remembered of it.

@@ -146,7 +146,7 @@ class LeaseRecord {
     }
 
   protected:
-    LeaseRecord(LockKey key, std::string_view token, const LeaseTerms& terms, std::uint64_t seed)
+    LeaseRecord(LockKey&& key, std::string_view token, const LeaseTerms& terms, std::uint64_t seed)
         : key_{std::move(key)}, token_{token}, terms_{terms}, refreshes_{seed}, nodes_(terms.nodes) {}
 
     LeaseRecord(const Grant& grant, const CompactLease& compact)

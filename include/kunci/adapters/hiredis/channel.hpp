@@ -156,10 +156,11 @@ class Channel {
 
     /// Whether somebody has waited in vain, and the server owes an answer for much longer than it takes to connect again.
     [[nodiscard]] bool is_overdue(TimePoint now) const noexcept {
+        if (under_way() == awaited_ || looking) return false;
         constexpr Duration shortest = std::chrono::milliseconds{10};
         constexpr Duration usual = std::chrono::milliseconds{250};
         const Duration bound = (std::max)(std::clamp(usual, 2 * connecting_, 4 * connecting_), shortest);
-        return under_way() != awaited_ && !looking && now - quiet_since_ >= bound;
+        return now - quiet_since_ >= bound;
     }
 
     // ---- sending --------------------------------------------------------------------------------------
