@@ -17,6 +17,8 @@ add_simulation(three_servers 4000 --servers 3)
 add_simulation(three_servers_two_threads_each 2000 --servers 3 --threads 2)
 add_simulation(five_servers 4000 --servers 5)
 add_simulation(moving_names 2000 --servers 3 --moving-names)
+# Seed 205029: what a node had said long ago made it the twin of another, and a client refused to lock.
+add_simulation(moving_names_of_five 500 --servers 5 --moving-names --seed 205000)
 add_simulation(storm 4000 --storm --servers 1 --threads 2)
 # Seed 16708: a token that was released by hand forgot that its lock had been asked for twice at one of the servers.
 add_simulation(storm_on_three_servers 4000 --storm --servers 3 --seed 16000)

@@ -46,7 +46,11 @@ class ServerIdentities {
         const std::lock_guard lock{mutex_};
         nodes_[node].remember(
             {info.origin(), run_id.empty() ? 0 : std::hash<std::string_view>{}(run_id) | 1U});
-        if (!any_twins_) twins_since_ = now;
+        nodes_[node].learnt_at = now;
+        if (!any_twins_) {
+            doubt_old_twins(now);
+            twins_since_ = now;
+        }
         any_twins_ = find_twins().has_value();
     }
 
@@ -79,7 +83,7 @@ class ServerIdentities {
     /// Twins whose names may have been put right by now, which only new sessions show. They count as twins again when those do.
     [[nodiscard]] std::optional<Twins> take_twins_to_reconnect(TimePoint now) {
         const std::lock_guard lock{mutex_};
-        if (now < saturating_add(twins_since_, between_reconnects)) return std::nullopt;
+        if (now < saturating_add(twins_since_, fresh_for)) return std::nullopt;
         const std::optional<Twins> twins = find_twins();
         if (twins) nodes_[twins->first].known = nodes_[twins->second].known = false;
         any_twins_ = find_twins().has_value();
@@ -87,7 +91,8 @@ class ServerIdentities {
     }
 
   private:
-    static constexpr Duration between_reconnects = std::chrono::milliseconds{250};
+    /// So long an answer is reason enough to refuse locks.
+    static constexpr Duration fresh_for = std::chrono::milliseconds{250};
 
     struct Session {
         std::uint64_t origin = 0;  // as its connection tells it
@@ -105,6 +110,7 @@ class ServerIdentities {
         [[nodiscard]] std::uint64_t server() const { return known ? sessions.front().server : 0; }
 
         std::atomic<bool> known{false};  // written with mutex_ held
+        TimePoint learnt_at;             // guarded by mutex_
         std::array<Session, 8>
             sessions;  // the newest first; the others may still owe replies. Guarded by mutex_
     };
@@ -114,6 +120,16 @@ class ServerIdentities {
         if (!reply.is(Reply::Kind::error)) return false;
         return not_executed_error(server_error_word(reply.text())).value_or(Errc::acl_denied) !=
                Errc::acl_denied;
+    }
+
+    /// With mutex_ held. A node may have moved on since it answered, so both are asked again before anybody is refused for it.
+    void doubt_old_twins(TimePoint now) {
+        const std::optional<Twins> twins = find_twins();
+        if (!twins) return;
+        Node& first = nodes_[twins->first];
+        Node& second = nodes_[twins->second];
+        if (now - (std::min)(first.learnt_at, second.learnt_at) > fresh_for)
+            first.known = second.known = false;
     }
 
     /// With mutex_ held.
