@@ -6,18 +6,18 @@ cd "$1"
 
 # Each layer, the headers in it, and the layers that it may include besides itself.
 layers='
-clock       | clock.hpp detail/cancellation.hpp | vocabulary
+clock       | clock.hpp detail/cancellation.hpp detail/lock_rounds.hpp detail/stop_at_fork.hpp | vocabulary
 vocabulary  | version.hpp time.hpp errc.hpp error.hpp detail/* lock_key.hpp lock_token.hpp fencing_token.hpp fencing_gate.hpp observer.hpp lock_options.hpp client_options.hpp |
 connection  | connection/*          | vocabulary
 scripts     | scripts/*             | connection vocabulary
-protocol    | protocol/*            | scripts connection vocabulary
-driver      | driver/*              | protocol scripts connection clock vocabulary
+protocol    | engine/protocol/*          | scripts connection vocabulary
+driver      | engine/driver/* driver/*             | protocol scripts connection clock vocabulary
 guard       | lock_guard.hpp        | driver protocol scripts connection clock vocabulary
 operations  | lock_operations.hpp   | guard driver protocol scripts connection clock vocabulary
 lock        | distributed_lock.hpp redlock.hpp fenced_store.hpp | operations guard driver protocol scripts connection clock vocabulary
 mutex       | distributed_mutex.hpp | lock operations guard driver protocol scripts connection clock vocabulary
 kunci       | kunci.hpp             | mutex lock operations guard driver protocol scripts connection clock vocabulary
-adapters    | adapters/*            | connection clock vocabulary
+adapters    | adapters/* engine/hiredis/*           | connection clock vocabulary
 hiredis     | hiredis.hpp           | adapters connection clock vocabulary
 simulation  | testing/simulation.hpp testing/simulation/* | models lock operations guard driver protocol scripts connection clock vocabulary
 models      | testing/*             | scripts connection clock vocabulary

@@ -1,4 +1,4 @@
-# Every public header, by the target it belongs to. A header on disk that is missing here, or the reverse, is
+# Every header, by the target it belongs to. A header on disk that is missing here, or the reverse, is
 # an error in the project's own build.
 
 set(KUNCI_CORE_HEADERS
@@ -14,6 +14,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/cancellation.hpp
     include/kunci/detail/companion_key.hpp
     include/kunci/detail/immortal.hpp
+    include/kunci/detail/lock_rounds.hpp
     include/kunci/detail/one_or_many.hpp
     include/kunci/detail/per_process.hpp
     include/kunci/detail/process_mark.hpp
@@ -24,36 +25,62 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/small_bytes.hpp
     include/kunci/detail/small_mutex.hpp
     include/kunci/detail/split_mix.hpp
+    include/kunci/detail/stop_at_fork.hpp
     include/kunci/detail/this_thread.hpp
     include/kunci/detail/traces.hpp
     include/kunci/distributed_lock.hpp
     include/kunci/distributed_mutex.hpp
-    include/kunci/driver/agenda.hpp
-    include/kunci/driver/background_releaser.hpp
-    include/kunci/driver/checks.hpp
-    include/kunci/driver/condition.hpp
-    include/kunci/driver/failure.hpp
-    include/kunci/driver/fenced_client.hpp
-    include/kunci/driver/identified_calls.hpp
-    include/kunci/driver/lock_client.hpp
-    include/kunci/driver/lock_rounds.hpp
-    include/kunci/driver/loss_notice.hpp
-    include/kunci/driver/loss_timer.hpp
-    include/kunci/driver/background_thread.hpp
-    include/kunci/driver/many_nodes.hpp
-    include/kunci/driver/pump.hpp
-    include/kunci/driver/refresh_news.hpp
-    include/kunci/driver/refresher.hpp
-    include/kunci/driver/server_identities.hpp
-    include/kunci/driver/silent_nodes.hpp
-    include/kunci/driver/stop_at_fork.hpp
     include/kunci/driver/submitting.hpp
-    include/kunci/driver/tellers.hpp
-    include/kunci/driver/tenure_keeper.hpp
-    include/kunci/driver/telling.hpp
-    include/kunci/driver/transport.hpp
-    include/kunci/driver/waiter.hpp
-    include/kunci/driver/waiting_room.hpp
+    include/kunci/engine/driver/agenda.hpp
+    include/kunci/engine/driver/background_releaser.hpp
+    include/kunci/engine/driver/background_thread.hpp
+    include/kunci/engine/driver/checks.hpp
+    include/kunci/engine/driver/condition.hpp
+    include/kunci/engine/driver/failure.hpp
+    include/kunci/engine/driver/fenced_client.hpp
+    include/kunci/engine/driver/identified_calls.hpp
+    include/kunci/engine/driver/lock_client.hpp
+    include/kunci/engine/driver/loss_notice.hpp
+    include/kunci/engine/driver/loss_timer.hpp
+    include/kunci/engine/driver/many_nodes.hpp
+    include/kunci/engine/driver/pump.hpp
+    include/kunci/engine/driver/refresh_news.hpp
+    include/kunci/engine/driver/refresher.hpp
+    include/kunci/engine/driver/server_identities.hpp
+    include/kunci/engine/driver/silent_nodes.hpp
+    include/kunci/engine/driver/submitting.hpp
+    include/kunci/engine/driver/tellers.hpp
+    include/kunci/engine/driver/telling.hpp
+    include/kunci/engine/driver/tenure_keeper.hpp
+    include/kunci/engine/driver/transport.hpp
+    include/kunci/engine/driver/waiter.hpp
+    include/kunci/engine/driver/waiting_room.hpp
+    include/kunci/engine/protocol/acquisition.hpp
+    include/kunci/engine/protocol/compact_lease.hpp
+    include/kunci/engine/protocol/earlier_rounds.hpp
+    include/kunci/engine/protocol/exchange.hpp
+    include/kunci/engine/protocol/fencing_vote.hpp
+    include/kunci/engine/protocol/handicap.hpp
+    include/kunci/engine/protocol/key_record.hpp
+    include/kunci/engine/protocol/lease.hpp
+    include/kunci/engine/protocol/lease_node.hpp
+    include/kunci/engine/protocol/lease_record.hpp
+    include/kunci/engine/protocol/lease_states.hpp
+    include/kunci/engine/protocol/lease_terms.hpp
+    include/kunci/engine/protocol/refresh_plan.hpp
+    include/kunci/engine/protocol/release_pace.hpp
+    include/kunci/engine/protocol/release_plan.hpp
+    include/kunci/engine/protocol/remains.hpp
+    include/kunci/engine/protocol/requests.hpp
+    include/kunci/engine/protocol/stragglers.hpp
+    include/kunci/engine/protocol/tenure.hpp
+    include/kunci/engine/protocol/time_left.hpp
+    include/kunci/engine/protocol/trouble_pace.hpp
+    include/kunci/engine/protocol/validity.hpp
+    include/kunci/engine/protocol/verdict.hpp
+    include/kunci/engine/protocol/votes.hpp
+    include/kunci/engine/protocol/wait_report.hpp
+    include/kunci/engine/protocol/waiting_line.hpp
     include/kunci/errc.hpp
     include/kunci/error.hpp
     include/kunci/fenced_store.hpp
@@ -66,32 +93,6 @@ set(KUNCI_CORE_HEADERS
     include/kunci/lock_options.hpp
     include/kunci/lock_token.hpp
     include/kunci/observer.hpp
-    include/kunci/protocol/acquisition.hpp
-    include/kunci/protocol/compact_lease.hpp
-    include/kunci/protocol/earlier_rounds.hpp
-    include/kunci/protocol/exchange.hpp
-    include/kunci/protocol/fencing_vote.hpp
-    include/kunci/protocol/handicap.hpp
-    include/kunci/protocol/key_record.hpp
-    include/kunci/protocol/lease.hpp
-    include/kunci/protocol/lease_node.hpp
-    include/kunci/protocol/lease_record.hpp
-    include/kunci/protocol/lease_states.hpp
-    include/kunci/protocol/lease_terms.hpp
-    include/kunci/protocol/refresh_plan.hpp
-    include/kunci/protocol/release_pace.hpp
-    include/kunci/protocol/release_plan.hpp
-    include/kunci/protocol/remains.hpp
-    include/kunci/protocol/requests.hpp
-    include/kunci/protocol/stragglers.hpp
-    include/kunci/protocol/tenure.hpp
-    include/kunci/protocol/time_left.hpp
-    include/kunci/protocol/trouble_pace.hpp
-    include/kunci/protocol/validity.hpp
-    include/kunci/protocol/verdict.hpp
-    include/kunci/protocol/votes.hpp
-    include/kunci/protocol/wait_report.hpp
-    include/kunci/protocol/waiting_line.hpp
     include/kunci/redlock.hpp
     include/kunci/scripts/fencing_scripts.hpp
     include/kunci/scripts/lock_scripts.hpp
@@ -133,43 +134,43 @@ set(KUNCI_CORE_HEADERS
     include/kunci/version.hpp)
 
 set(KUNCI_HIREDIS_HEADERS
-    include/kunci/adapters/hiredis/backoff.hpp
-    include/kunci/adapters/hiredis/bundle.hpp
-    include/kunci/adapters/hiredis/caller.hpp
-    include/kunci/adapters/hiredis/calls.hpp
-    include/kunci/adapters/hiredis/channel.hpp
-    include/kunci/adapters/hiredis/client.hpp
-    include/kunci/adapters/hiredis/connect_time.hpp
     include/kunci/adapters/hiredis/connection.hpp
-    include/kunci/adapters/hiredis/connector.hpp
-    include/kunci/adapters/hiredis/courtesy.hpp
-    include/kunci/adapters/hiredis/endpoint.hpp
-    include/kunci/adapters/hiredis/foreign_protocol.hpp
-    include/kunci/adapters/hiredis/futex.hpp
-    include/kunci/adapters/hiredis/greeting.hpp
-    include/kunci/adapters/hiredis/idle_link.hpp
     include/kunci/adapters/hiredis/options.hpp
-    include/kunci/adapters/hiredis/outage.hpp
-    include/kunci/adapters/hiredis/queue.hpp
     include/kunci/adapters/hiredis/redis_url.hpp
-    include/kunci/adapters/hiredis/reply_parser.hpp
-    include/kunci/adapters/hiredis/resolver.hpp
-    include/kunci/adapters/hiredis/session.hpp
-    include/kunci/adapters/hiredis/sessions.hpp
-    include/kunci/adapters/hiredis/slot.hpp
-    include/kunci/adapters/hiredis/socket.hpp
-    include/kunci/adapters/hiredis/socket_mark.hpp
-    include/kunci/adapters/hiredis/stream.hpp
-    include/kunci/adapters/hiredis/target.hpp
-    include/kunci/adapters/hiredis/tls_files.hpp
-    include/kunci/adapters/hiredis/traffic.hpp
-    include/kunci/adapters/hiredis/wait.hpp
-    include/kunci/adapters/hiredis/waker.hpp
+    include/kunci/engine/hiredis/backoff.hpp
+    include/kunci/engine/hiredis/bundle.hpp
+    include/kunci/engine/hiredis/caller.hpp
+    include/kunci/engine/hiredis/calls.hpp
+    include/kunci/engine/hiredis/channel.hpp
+    include/kunci/engine/hiredis/client.hpp
+    include/kunci/engine/hiredis/connect_time.hpp
+    include/kunci/engine/hiredis/connector.hpp
+    include/kunci/engine/hiredis/courtesy.hpp
+    include/kunci/engine/hiredis/endpoint.hpp
+    include/kunci/engine/hiredis/foreign_protocol.hpp
+    include/kunci/engine/hiredis/futex.hpp
+    include/kunci/engine/hiredis/greeting.hpp
+    include/kunci/engine/hiredis/idle_link.hpp
+    include/kunci/engine/hiredis/outage.hpp
+    include/kunci/engine/hiredis/queue.hpp
+    include/kunci/engine/hiredis/reply_parser.hpp
+    include/kunci/engine/hiredis/resolver.hpp
+    include/kunci/engine/hiredis/session.hpp
+    include/kunci/engine/hiredis/sessions.hpp
+    include/kunci/engine/hiredis/slot.hpp
+    include/kunci/engine/hiredis/socket.hpp
+    include/kunci/engine/hiredis/socket_mark.hpp
+    include/kunci/engine/hiredis/stream.hpp
+    include/kunci/engine/hiredis/target.hpp
+    include/kunci/engine/hiredis/tls_files.hpp
+    include/kunci/engine/hiredis/traffic.hpp
+    include/kunci/engine/hiredis/wait.hpp
+    include/kunci/engine/hiredis/waker.hpp
     include/kunci/hiredis.hpp)
 
 # Included only where there is OpenSSL.
 set(KUNCI_HIREDIS_TLS_HEADERS
-    include/kunci/adapters/hiredis/tls_context.hpp
-    include/kunci/adapters/hiredis/tls_refusal.hpp
-    include/kunci/adapters/hiredis/tls_socket.hpp
-    include/kunci/adapters/hiredis/tls_stream.hpp)
+    include/kunci/engine/hiredis/tls_context.hpp
+    include/kunci/engine/hiredis/tls_refusal.hpp
+    include/kunci/engine/hiredis/tls_socket.hpp
+    include/kunci/engine/hiredis/tls_stream.hpp)

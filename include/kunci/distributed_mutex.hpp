@@ -1,8 +1,8 @@
 #pragma once
 
+#include <kunci/detail/lock_rounds.hpp>
 #include <kunci/detail/this_thread.hpp>
-#include <kunci/driver/failure.hpp>
-#include <kunci/driver/lock_rounds.hpp>
+#include <kunci/engine/driver/failure.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_guard.hpp>
 #include <kunci/lock_key.hpp>
@@ -115,7 +115,7 @@ class DistributedMutex {
         LockGuard guard;
         LockOptions options;
     };
-    using Rounds = driver::LockRounds<Tenure>;
+    using Rounds = detail::LockRounds<Tenure>;
 
     // There is more than one only when a lock was lost: its thread does not know yet, while another has it.
     struct Owned {

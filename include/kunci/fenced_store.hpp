@@ -2,8 +2,8 @@
 
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
-#include <kunci/driver/fenced_client.hpp>
-#include <kunci/driver/transport.hpp>
+#include <kunci/engine/driver/fenced_client.hpp>
+#include <kunci/engine/driver/transport.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/time.hpp>
 

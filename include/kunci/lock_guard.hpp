@@ -1,7 +1,7 @@
 #pragma once
 
-#include <kunci/driver/failure.hpp>
-#include <kunci/driver/tenure_keeper.hpp>
+#include <kunci/engine/driver/failure.hpp>
+#include <kunci/engine/driver/tenure_keeper.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>

@@ -1,8 +1,8 @@
 #pragma once
 
-#include <kunci/driver/failure.hpp>
-#include <kunci/driver/lock_client.hpp>
-#include <kunci/driver/tenure_keeper.hpp>
+#include <kunci/engine/driver/failure.hpp>
+#include <kunci/engine/driver/lock_client.hpp>
+#include <kunci/engine/driver/tenure_keeper.hpp>
 #include <kunci/lock_guard.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>

@@ -3,8 +3,8 @@
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
-#include <kunci/driver/lock_client.hpp>
-#include <kunci/driver/many_nodes.hpp>
+#include <kunci/engine/driver/lock_client.hpp>
+#include <kunci/engine/driver/many_nodes.hpp>
 #include <kunci/lock_operations.hpp>
 
 #include <concepts>

@@ -3,8 +3,8 @@
 // Where the build has OpenSSL.
 
 #include <kunci/adapters/hiredis/redis_url.hpp>
-#include <kunci/adapters/hiredis/tls_context.hpp>
 #include <kunci/connection/command.hpp>
+#include <kunci/engine/hiredis/tls_context.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 #include <kunci/scripts/lock_scripts.hpp>

@@ -1,11 +1,11 @@
-#include <kunci/adapters/hiredis/backoff.hpp>
-#include <kunci/adapters/hiredis/foreign_protocol.hpp>
-#include <kunci/adapters/hiredis/greeting.hpp>
-#include <kunci/adapters/hiredis/idle_link.hpp>
-#include <kunci/adapters/hiredis/resolver.hpp>
-#include <kunci/adapters/hiredis/session.hpp>
-#include <kunci/adapters/hiredis/socket.hpp>
-#include <kunci/adapters/hiredis/wait.hpp>
+#include <kunci/engine/hiredis/backoff.hpp>
+#include <kunci/engine/hiredis/foreign_protocol.hpp>
+#include <kunci/engine/hiredis/greeting.hpp>
+#include <kunci/engine/hiredis/idle_link.hpp>
+#include <kunci/engine/hiredis/resolver.hpp>
+#include <kunci/engine/hiredis/session.hpp>
+#include <kunci/engine/hiredis/socket.hpp>
+#include <kunci/engine/hiredis/wait.hpp>
 #include <kunci/hiredis.hpp>
 
 #include "support/locks_on_redis.hpp"

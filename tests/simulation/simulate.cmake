@@ -50,12 +50,12 @@ endfunction()
 
 # One compiler is enough for that.
 if(NOT KUNCI_SANITIZE AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-    add_mutant(quorum_of_half containment protocol/validity.hpp "nodes / 2 + 1" "nodes / 2" --schedules 10)
-    add_mutant(second_vote_of_one_server containment protocol/votes.hpp "other.server == server" "false"
+    add_mutant(quorum_of_half containment engine/protocol/validity.hpp "nodes / 2 + 1" "nodes / 2" --schedules 10)
+    add_mutant(second_vote_of_one_server containment engine/protocol/votes.hpp "other.server == server" "false"
         --moving-names --schedules 1000)
-    add_mutant(late_command_that_nobody_looks_for ghost protocol/release_plan.hpp
+    add_mutant(late_command_that_nobody_looks_for ghost engine/protocol/release_plan.hpp
         "!node.exchange.is_definite() || node.key.acquire_pending()" "!node.exchange.is_definite()" --storm --schedules 300)
-    add_mutant(largest_number_as_token fencing protocol/fencing_vote.hpp
+    add_mutant(largest_number_as_token fencing engine/protocol/fencing_vote.hpp
         "if (has_granted(node) && !has_it(node)) node.reopen(now);
         }
         return false;"

@@ -10,12 +10,12 @@ failures=0
 # tree HEADER LINE: a small sound tree, with LINE added to HEADER.
 tree() {
     rm -rf "$work/kunci"
-    mkdir -p "$work"/kunci/{adapters,connection,protocol,testing}
+    mkdir -p "$work"/kunci/{adapters,connection,engine/protocol,testing}
     echo '// steady_clock::now()' >"$work/kunci/time.hpp"
     echo '#include <mutex>' >"$work/kunci/clock.hpp"
     echo '#include <kunci/time.hpp>' >"$work/kunci/connection/reply.hpp"
-    printf '#include <vector>\n#include <kunci/connection/reply.hpp>\n' >"$work/kunci/protocol/lease.hpp"
-    printf '#include <kunci/clock.hpp>\n#include <kunci/protocol/lease.hpp>\n' >"$work/kunci/distributed_lock.hpp"
+    printf '#include <vector>\n#include <kunci/connection/reply.hpp>\n' >"$work/kunci/engine/protocol/lease.hpp"
+    printf '#include <kunci/clock.hpp>\n#include <kunci/engine/protocol/lease.hpp>\n' >"$work/kunci/distributed_lock.hpp"
     echo '#include <kunci/distributed_lock.hpp>' >"$work/kunci/kunci.hpp"
     printf '#include <hiredis/hiredis.h>\n#include <sys/socket.h>\n' >"$work/kunci/adapters/client.hpp"
     echo '#include <kunci/clock.hpp>' >"$work/kunci/testing/manual_clock.hpp"
@@ -42,19 +42,19 @@ refuses() { # HEADER LINE EXPECTED
 tree
 output=$(bash "$check" "$work" 2>&1) || fail "refuses a sound tree: $output"
 
-refuses protocol/lease.hpp '#include <kunci/distributed_lock.hpp>' "must not include kunci/distributed_lock.hpp"
-refuses protocol/lease.hpp '#include <kunci/clock.hpp>' 'must not include kunci/clock.hpp'
-refuses protocol/lease.hpp '#include <thread>' '<thread> does not belong'
-refuses protocol/lease.hpp '#  include <sys/socket.h>' '<sys/socket.h> does not belong'
-refuses protocol/lease.hpp 'auto t = SteadyClock::now();' 'looks at a clock'
-refuses connection/reply.hpp '#include <kunci/protocol/lease.hpp>' 'must not include kunci/protocol/lease.hpp'
+refuses engine/protocol/lease.hpp '#include <kunci/distributed_lock.hpp>' "must not include kunci/distributed_lock.hpp"
+refuses engine/protocol/lease.hpp '#include <kunci/clock.hpp>' 'must not include kunci/clock.hpp'
+refuses engine/protocol/lease.hpp '#include <thread>' '<thread> does not belong'
+refuses engine/protocol/lease.hpp '#  include <sys/socket.h>' '<sys/socket.h> does not belong'
+refuses engine/protocol/lease.hpp 'auto t = SteadyClock::now();' 'looks at a clock'
+refuses connection/reply.hpp '#include <kunci/engine/protocol/lease.hpp>' 'must not include kunci/engine/protocol/lease.hpp'
 refuses connection/reply.hpp '#include <hiredis/hiredis.h>' 'only adapters/ may include it'
 refuses time.hpp '#include <condition_variable>' '<condition_variable> does not belong'
 refuses time.hpp '#include <kunci/connection/reply.hpp>' 'must not include kunci/connection/reply.hpp'
 refuses distributed_lock.hpp '#include <kunci/adapters/client.hpp>' 'must not include kunci/adapters/client.hpp'
 refuses distributed_lock.hpp '#include <openssl/sha.h>' 'only adapters/ may include it'
 refuses kunci.hpp '#include <kunci/testing/manual_clock.hpp>' 'must not include kunci/testing/manual_clock.hpp'
-refuses adapters/client.hpp '#include <kunci/protocol/lease.hpp>' 'must not include kunci/protocol/lease.hpp'
+refuses adapters/client.hpp '#include <kunci/engine/protocol/lease.hpp>' 'must not include kunci/engine/protocol/lease.hpp'
 refuses testing/manual_clock.hpp '#include <kunci/distributed_lock.hpp>' 'must not include kunci/distributed_lock.hpp'
 refuses kunci.hpp '#include "time.hpp"' 'include headers as <...>'
 refuses kunci.hpp '#include <kunci/nowhere.hpp>' 'there is no kunci/nowhere.hpp'

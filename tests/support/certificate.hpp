@@ -2,7 +2,7 @@
 
 // Where the build has OpenSSL.
 
-#include <kunci/adapters/hiredis/tls_context.hpp>
+#include <kunci/engine/hiredis/tls_context.hpp>
 
 #include <openssl/bio.h>
 #include <openssl/evp.h>

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/protocol/lease.hpp>
+#include <kunci/engine/protocol/lease.hpp>
 
 #include <gtest/gtest.h>
 

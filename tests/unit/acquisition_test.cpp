@@ -1,4 +1,4 @@
-#include <kunci/protocol/acquisition.hpp>
+#include <kunci/engine/protocol/acquisition.hpp>
 
 #include "support/lease_script.hpp"
 

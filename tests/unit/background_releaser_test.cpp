@@ -1,4 +1,4 @@
-#include <kunci/driver/background_releaser.hpp>
+#include <kunci/engine/driver/background_releaser.hpp>
 #include <kunci/testing.hpp>
 
 #include "support/process_facts.hpp"

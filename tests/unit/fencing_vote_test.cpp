@@ -1,8 +1,8 @@
 // How a lease comes to a fencing token. That the tokens rise whatever the network does is proved by
 // simulation/fencing_search.cpp.
 #include <kunci/detail/companion_key.hpp>
+#include <kunci/engine/protocol/lease.hpp>
 #include <kunci/fencing_gate.hpp>
-#include <kunci/protocol/lease.hpp>
 
 #include "support/lease_script.hpp"
 

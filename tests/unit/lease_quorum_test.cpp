@@ -1,6 +1,6 @@
 // The same machine on several nodes: what an independent quorum rests on.
-#include <kunci/protocol/lease.hpp>
-#include <kunci/protocol/time_left.hpp>
+#include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/time_left.hpp>
 
 #include "support/lease_script.hpp"
 

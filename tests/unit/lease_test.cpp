@@ -1,4 +1,4 @@
-#include <kunci/protocol/lease.hpp>
+#include <kunci/engine/protocol/lease.hpp>
 
 #include "support/lease_script.hpp"
 

@@ -1,4 +1,4 @@
-#include <kunci/driver/loss_timer.hpp>
+#include <kunci/engine/driver/loss_timer.hpp>
 #include <kunci/testing/manual_clock.hpp>
 
 #include <gtest/gtest.h>

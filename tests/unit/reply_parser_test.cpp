@@ -1,4 +1,4 @@
-#include <kunci/adapters/hiredis/reply_parser.hpp>
+#include <kunci/engine/hiredis/reply_parser.hpp>
 
 #include <gtest/gtest.h>
 

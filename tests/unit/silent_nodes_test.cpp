@@ -1,4 +1,4 @@
-#include <kunci/driver/silent_nodes.hpp>
+#include <kunci/engine/driver/silent_nodes.hpp>
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include <kunci/driver/tellers.hpp>
+#include <kunci/engine/driver/tellers.hpp>
 
 #include <gtest/gtest.h>
 

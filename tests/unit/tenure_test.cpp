@@ -1,4 +1,4 @@
-#include <kunci/protocol/tenure.hpp>
+#include <kunci/engine/protocol/tenure.hpp>
 
 #include "support/lease_script.hpp"
 

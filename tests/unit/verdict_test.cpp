@@ -1,5 +1,5 @@
-#include <kunci/protocol/validity.hpp>
-#include <kunci/protocol/verdict.hpp>
+#include <kunci/engine/protocol/validity.hpp>
+#include <kunci/engine/protocol/verdict.hpp>
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include <kunci/protocol/waiting_line.hpp>
+#include <kunci/engine/protocol/waiting_line.hpp>
 
 #include "support/lease_script.hpp"
 

@@ -1,15 +1,15 @@
 #pragma once
 
-#include <kunci/adapters/hiredis/calls.hpp>
-#include <kunci/adapters/hiredis/client.hpp>
 #include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/adapters/hiredis/redis_url.hpp>
-#include <kunci/adapters/hiredis/target.hpp>
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
 #include <kunci/detail/per_process.hpp>
+#include <kunci/engine/hiredis/calls.hpp>
+#include <kunci/engine/hiredis/client.hpp>
+#include <kunci/engine/hiredis/target.hpp>
 #include <kunci/time.hpp>
 
 #include <cstdint>

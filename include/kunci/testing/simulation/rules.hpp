@@ -1,10 +1,10 @@
 #pragma once
 
+#include <kunci/engine/protocol/validity.hpp>
 #include <kunci/fencing_gate.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_guard.hpp>
 #include <kunci/lock_token.hpp>
-#include <kunci/protocol/validity.hpp>
 #include <kunci/testing/keyspace.hpp>
 #include <kunci/testing/simulation/simulated_clock.hpp>
 #include <kunci/testing/simulation/simulated_server.hpp>

@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/detail/scheduler.hpp>
-#include <kunci/driver/background_thread.hpp>
+#include <kunci/engine/driver/background_thread.hpp>
 #include <kunci/testing/simulation/chance.hpp>
 #include <kunci/testing/simulation/fiber.hpp>
 #include <kunci/testing/simulation/timeline.hpp>

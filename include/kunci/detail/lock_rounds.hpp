@@ -1,0 +1,118 @@
+#pragma once
+
+#include <kunci/clock.hpp>
+#include <kunci/detail/this_thread.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <memory>
+#include <utility>
+#include <vector>
+
+namespace kunci::detail {
+
+/// Follows `std::lock` through the calls that one thread makes on mutexes, since it does not tell a mutex that it is at work.
+///
+/// `std::lock` goes in rounds. It waits for one mutex and tries the others. If a try fails it backs off: it unlocks all, and waits for
+/// that one in the next round. It never pauses between two calls, so a pause ends the rounds.
+///
+/// An object lives for one call on a mutex. `Tenure` is what a mutex keeps while it is locked.
+template <typename Tenure>
+class LockRounds {
+  public:
+    /// The rounds are taken along during the call: an observer may lock, and the threads of a simulation share thread-local storage.
+    explicit LockRounds(const Clock& clock) noexcept : clock_{clock} {
+        State* last = last_call();
+        const bool goes_on = last != nullptr && last->thread == this_thread() &&
+                             saturating_until(last->ended_at, clock.now()) < shortest_pause;
+        if (goes_on) state_ = std::exchange(*last, {});
+    }
+    LockRounds(const LockRounds&) = delete;
+    LockRounds& operator=(const LockRounds&) = delete;
+    ~LockRounds() {
+        state_.thread = this_thread();
+        state_.ended_at = clock_.now();
+        if (State* last = last_call()) *last = std::move(state_);
+    }
+
+    /// The thread does something that `std::lock` never does.
+    static void end() noexcept {
+        if (State* last = last_call()) *last = {};
+    }
+
+    /// The thread is about to wait for `mutex`, which begins a round.
+    void note_wait(const void* mutex) {
+        const bool has_backed_off =
+            state_.failed == mutex && std::ranges::all_of(state_.taken, &std::weak_ptr<Tenure>::expired);
+        if (!has_backed_off) state_.waited_for.clear();
+        if (has_backed_off && !goes_in_circles(mutex)) state_.waited_for.push_back(mutex);
+        state_.taken.clear();
+        state_.failed = nullptr;
+    }
+
+    /// The thread is about to try `mutex`. The try counts as failed until `note_taken`.
+    void note_try(const void* mutex) noexcept {
+        if (state_.failed != nullptr) state_ = {};
+        state_.failed = mutex;
+    }
+
+    void note_taken(const std::shared_ptr<Tenure>& tenure) {
+        state_.taken.push_back(tenure);
+        state_.failed = nullptr;
+    }
+
+    /// The thread unlocks `tenure`. Returns whether it backs off, without having used the lock.
+    [[nodiscard]] bool note_unlock(const std::shared_ptr<Tenure>& tenure) noexcept {
+        const bool backs_off =
+            state_.failed != nullptr && find_taken([&](const Tenure& each) { return &each == tenure.get(); });
+        if (!backs_off) state_ = {};
+        return backs_off;
+    }
+
+    /// Whether the thread has backed off for this mutex again and again.
+    [[nodiscard]] bool goes_in_circles(const void* mutex) const {
+        return std::ranges::count(state_.waited_for, mutex) >= circles;
+    }
+
+    /// A tenure that the thread has taken in this round; null if none `is_wanted`.
+    template <typename Predicate>
+    [[nodiscard]] std::shared_ptr<Tenure> find_taken(Predicate is_wanted) const {
+        for (const std::weak_ptr<Tenure>& each : state_.taken) {
+            if (auto tenure = each.lock(); tenure && is_wanted(*tenure)) return tenure;
+        }
+        return nullptr;
+    }
+
+  private:
+    static constexpr Duration shortest_pause = std::chrono::milliseconds{1};
+    static constexpr int circles = 3;
+
+    struct State {
+        ThreadId thread = 0;
+        TimePoint ended_at;
+        std::vector<std::weak_ptr<Tenure>> taken;  // in this round
+        const void* failed = nullptr;              // the mutex whose try has ended this round
+        std::vector<const void*> waited_for;       // mutexes, once for each back-off
+    };
+
+    /// Null when the thread ends: the destructors of static objects may still lock and unlock then.
+    [[nodiscard]] static State* last_call() noexcept {
+        static constinit thread_local bool is_gone = false;
+        struct Kept {
+            Kept() = default;
+            Kept(const Kept&) = delete;
+            Kept& operator=(const Kept&) = delete;
+            ~Kept() { is_gone = true; }
+            State state;
+        };
+        if (is_gone) return nullptr;
+        static thread_local Kept kept;
+        return &kept.state;
+    }
+
+    const Clock& clock_;
+    State state_;
+};
+
+}  // namespace kunci::detail

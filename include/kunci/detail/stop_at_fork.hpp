@@ -1,0 +1,75 @@
+#pragma once
+
+#include <kunci/detail/immortal.hpp>
+
+#include <pthread.h>
+
+#include <atomic>
+#include <cstdint>
+#include <cstring>
+#include <mutex>
+#include <stop_token>
+
+namespace kunci::detail {
+
+/// While it lives, the tokens of a stop source are stopped in every child that the process forks, before fork() returns there.
+///
+/// Callbacks that were registered before the fork do not run in the child. Most children are about to exec, and a callback that
+/// aborts or signals other processes would end work whose lock is held. A callback may also lie on the stack of a thread that
+/// the child does not have. Thread-safe.
+class StopAtFork {
+  public:
+    /// `source` has a stop state, and outlives this.
+    explicit StopAtFork(const std::stop_source& source) : source_{source} {
+        const std::lock_guard lock{all_.mutex};
+        next_ = all_.first;
+        if (next_ != nullptr) next_->before_ = this;
+        all_.first = this;
+    }
+    StopAtFork(const StopAtFork&) = delete;
+    StopAtFork& operator=(const StopAtFork&) = delete;
+    ~StopAtFork() {
+        const std::lock_guard lock{all_.mutex};
+        (before_ != nullptr ? before_->next_ : all_.first) = next_;
+        if (next_ != nullptr) next_->before_ = before_;
+    }
+
+  private:
+    struct All {
+        All() {
+            ::pthread_atfork([] { all().mutex.lock(); }, [] { all().mutex.unlock(); }, stop_all);
+        }
+
+        std::mutex mutex;             // held during a fork, so that the child finds the list whole
+        StopAtFork* first = nullptr;  // guarded by mutex, as are the links
+    };
+
+    [[nodiscard]] static All& all() { return immortal<All>(); }
+
+    static void stop_all() {
+        for (const StopAtFork* each = all().first; each != nullptr; each = each->next_) {
+            stop_without_callbacks(each->source_);
+        }
+        all().mutex.unlock();
+    }
+
+    /// The standard has no way to do this, so it sets the flag where the ABI of libstdc++ has it. With another library it does
+    /// nothing.
+    static void stop_without_callbacks([[maybe_unused]] const std::stop_source& source) noexcept {
+#ifdef __GLIBCXX__
+        using Word = std::atomic<std::uint32_t>;
+        constexpr std::uint32_t stop_requested = 1;
+        static_assert(sizeof source == sizeof(void*));
+        void* state = nullptr;  // two words: the number of owners, and the flags
+        std::memcpy(&state, static_cast<const void*>(&source), sizeof state);
+        static_cast<Word*>(state)[1].fetch_or(stop_requested);
+#endif
+    }
+
+    All& all_ = all();  // a shared library may have a list of its own
+    const std::stop_source& source_;
+    StopAtFork* before_ = nullptr;
+    StopAtFork* next_ = nullptr;
+};
+
+}  // namespace kunci::detail

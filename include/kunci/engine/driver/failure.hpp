@@ -1,0 +1,160 @@
+#pragma once
+
+#include <kunci/engine/driver/transport.hpp>
+#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/engine/protocol/wait_report.hpp>
+#include <kunci/error.hpp>
+
+#include <chrono>
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+namespace kunci::driver {
+
+/// Why an operation did not end as asked, before it is known whether the caller wants an exception.
+struct Failure {
+    Errc code = Errc::maybe_executed;
+    std::string what = {};
+    std::string detail = {};
+    std::string code_word = {};
+    std::optional<std::chrono::milliseconds> holder_ttl = std::nullopt;
+    std::size_t attempts = 0;
+    Error::Nodes nodes = {};
+};
+
+/// A key for messages: what cannot be printed is escaped, what is long is cut.
+[[nodiscard]] inline std::string printable(std::string_view key) {
+    constexpr std::size_t longest = 80;
+    constexpr std::string_view hex = "0123456789abcdef";
+    std::string text = "\"";
+    for (const char c : key.substr(0, longest)) {
+        const auto byte = static_cast<unsigned char>(c);
+        if (byte >= 0x20 && byte < 0x7F && c != '"' && c != '\\') {
+            text += c;
+        } else {
+            text += {'\\', 'x', hex[byte >> 4U], hex[byte & 15U]};
+        }
+    }
+    return text + (key.size() > longest ? "\"..." : "\"");
+}
+
+/// What each of several nodes has said.
+[[nodiscard]] inline Error::Nodes outcomes_of(const protocol::Verdict& common, Transport& transport) {
+    Error::Nodes outcomes;
+    if (common.nodes == nullptr) return outcomes;
+    for (const protocol::Verdict& each : *common.nodes) {
+        const bool agreed = each.answer == protocol::Verdict::Answer::yes;
+        outcomes.push_back({.address = transport.address(each.node),
+                            .error = agreed ? std::error_code{} : make_error_code(each.code),
+                            .detail = each.detail.str()});
+    }
+    return outcomes;
+}
+
+/// What one server has said, and who it is: a fault names the address itself, a server cannot.
+[[nodiscard]] inline std::string words_of_one(const protocol::Verdict& said, Transport& transport) {
+    if (!said.in_reply && !said.detail.empty()) return said.detail.str();
+    const std::string words = said.detail.empty() ? make_error_code(said.code).message() : said.detail.str();
+    const std::string address = transport.address(said.node);
+    return address.empty() ? words : "redis at " + address + ": " + words;
+}
+
+/// What an answer says. Of several nodes, those have something to say that did not agree; but if it is only that somebody else
+/// holds the lock, that goes without saying.
+[[nodiscard]] inline std::string words_of(const protocol::Verdict& verdict, Transport& transport) {
+    if (verdict.nodes == nullptr) {
+        return verdict.detail.empty() ? std::string{} : words_of_one(verdict, transport);
+    }
+    std::string words;
+    std::size_t agreed = 0;
+    bool worth_saying = verdict.answer != protocol::Verdict::Answer::no;
+    for (const protocol::Verdict& each : *verdict.nodes) {
+        if (each.answer == protocol::Verdict::Answer::yes) {
+            ++agreed;
+            continue;
+        }
+        worth_saying |= !each.is_definite() || !each.detail.empty();
+        words += "; " + words_of_one(each, transport);
+    }
+    if (!worth_saying) return {};
+    return std::to_string(agreed) + " of " + std::to_string(verdict.nodes->size()) + " nodes agreed" + words;
+}
+
+/// `doing` is "acquire", "release" or "refresh".
+[[nodiscard]] inline Failure failure_of(std::string_view doing, std::string_view key,
+                                        const protocol::Verdict& verdict, Transport& transport, Errc code) {
+    Failure failure{.code = code,
+                    .detail = words_of(verdict, transport),
+                    .code_word = verdict.code_word.str(),
+                    .nodes = outcomes_of(verdict, transport)};
+    failure.what = "kunci: cannot " + std::string{doing} + ' ' + printable(key);
+    if (!failure.detail.empty()) failure.what += ": " + failure.detail;
+    return failure;
+}
+
+/// The servers make no quorum, whatever they answer.
+[[nodiscard]] inline Failure failure_of_misfit(std::string_view key, const std::string& misfit) {
+    return {.code = Errc::misconfigured,
+            .what = "kunci: cannot acquire " + printable(key) + ": " + misfit,
+            .detail = misfit};
+}
+
+/// Why a release is not certain that has been driven to its end.
+[[nodiscard]] inline Errc code_of_release(const protocol::Verdict& verdict) {
+    // The other nodes' votes may be missing although this one answered.
+    const bool answered =
+        verdict.answer == protocol::Verdict::Answer::yes || verdict.answer == protocol::Verdict::Answer::no;
+    return answered ? Errc::maybe_executed : verdict.code;
+}
+
+/// How sure the cause of a failed wait is; it stands behind the cause.
+[[nodiscard]] inline std::string note_on_wait(const protocol::WaitReport& report) {
+    std::string note;
+    if (!report.refused() && report.times() > 1) {
+        note = "heard " + std::to_string(report.times()) + " times in a row";
+    }
+    if (report.last_was_cut_off()) {
+        note += std::string{note.empty() ? "" : "; "} + "the last try was cut off by the end of the wait";
+    }
+    return note.empty() ? note : " (" + note + ')';
+}
+
+/// A wait that its owner has ended.
+[[nodiscard]] inline Failure failure_of_cancelled_wait(std::string_view key,
+                                                       const protocol::WaitReport& report,
+                                                       Transport& transport) {
+    Failure failure{.code = Errc::cancelled, .what = "kunci: gave up waiting for " + printable(key)};
+    if (report.times() == 0) return failure;
+    failure.nodes = outcomes_of(report.verdict(), transport);
+    if (report.refused()) {
+        failure.what += ", which somebody else holds";
+    } else {
+        failure.detail = words_of(report.verdict(), transport);
+        if (failure.detail.empty()) failure.detail = make_error_code(report.verdict().code).message();
+        failure.what += ", which could not be asked for: " + failure.detail + note_on_wait(report);
+    }
+    return failure;
+}
+
+[[noreturn]] inline void raise(const Failure& failure) {
+    switch (group_of(failure.code)) {
+        case Errc::lock_held:
+            throw LockAcquisitionFailed{failure.what, failure.holder_ttl, failure.attempts, failure.nodes};
+        case Errc::cancelled:
+            throw WaitCancelled{failure.what, failure.nodes};
+        case Errc::lease_lost:
+            throw LeaseLost{failure.what, failure.nodes};
+        case Errc::server_refused:
+        case Errc::not_permitted:
+        case Errc::misconfigured:
+            throw ServerError{failure.code, failure.what, failure.code_word, failure.nodes};
+        default:  // unreachable, maybe_executed
+            break;
+    }
+    throw ConnectionError{failure.code, failure.what, failure.nodes};
+}
+
+}  // namespace kunci::driver

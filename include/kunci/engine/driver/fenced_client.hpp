@@ -1,0 +1,184 @@
+#pragma once
+
+#include <kunci/client_options.hpp>
+#include <kunci/clock.hpp>
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/connection/reply.hpp>
+#include <kunci/detail/companion_key.hpp>
+#include <kunci/engine/driver/failure.hpp>
+#include <kunci/engine/driver/transport.hpp>
+#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/error.hpp>
+#include <kunci/fencing_token.hpp>
+#include <kunci/scripts/fencing_scripts.hpp>
+#include <kunci/scripts/script.hpp>
+#include <kunci/time.hpp>
+
+#include <atomic>
+#include <charconv>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <stdexcept>
+#include <string>
+#include <string_view>
+#include <utility>
+
+namespace kunci::driver {
+
+/// What a `FencedStore` does, whatever its connection: each call is one script and has one deadline. Thread-safe.
+class FencedClient {
+  public:
+    FencedClient(std::unique_ptr<Transport> transport, Clock& clock, TimeSpan operation_timeout)
+        : transport_{std::move(transport)}, clock_{clock}, operation_timeout_{operation_timeout} {
+        validate({.operation_timeout = operation_timeout});
+    }
+
+    [[nodiscard]] static kunci::detail::CompanionKey mark_of(std::string_view key) {
+        return kunci::detail::companion_key("fenced:", key);
+    }
+    [[nodiscard]] static kunci::detail::CompanionKey spare_key_of(std::string_view key) {
+        return kunci::detail::companion_key("fenced-value:", key);
+    }
+
+    [[nodiscard]] std::optional<std::string> get(std::string_view key, FencingToken token) {
+        const Reply reply = carry_out({scripts::fenced_get, "read", key, token, std::nullopt});
+        const Reply& value = reply.elements()[1];
+        return value.is(Reply::Kind::nil) ? std::nullopt : std::optional{value.text()};
+    }
+
+    void set(std::string_view key, std::string_view value, FencingToken token) {
+        static_cast<void>(carry_out({scripts::fenced_set, "write", key, token, value}));
+    }
+
+  private:
+    struct Request {
+        scripts::Script script;
+        std::string_view doing;
+        std::string_view key;
+        FencingToken token;
+        std::optional<std::string_view> value;  // none: it only reads
+        bool minds_locks = true;                // it looks whether the key is a lock key
+
+        [[nodiscard]] Command command(scripts::Form form) const {
+            Command command = scripts::call({script.text, script.sha1, minds_locks ? 4 : 2}, form);
+            command.add_key(key).add_key(mark_of(key).view());
+            if (minds_locks) {
+                command.add_key(kunci::detail::fencing_counter(key).view()).add_key(spare_key_of(key).view());
+            }
+            command.add(token.value());
+            if (value) command.add(*value);
+            return command;
+        }
+
+        /// Whether the outcome is an answer of the script that begins with `first`.
+        [[nodiscard]] bool was_told(const Outcome& outcome, std::int64_t first) const {
+            if (!outcome.has_reply()) return false;
+            const auto& parts = outcome.reply().elements();
+            const std::size_t size = first == 1 && value ? 1 : 2;
+            return parts.size() == size && parts[0] == Reply::integer(first);
+        }
+        [[nodiscard]] bool is_done(const Outcome& outcome) const { return was_told(outcome, 1); }
+        [[nodiscard]] bool is_refused(const Outcome& outcome) const { return was_told(outcome, 0); }
+    };
+
+    /// Returns the answer of the script if it has done its work, and throws in every other case.
+    [[nodiscard]] Reply carry_out(Request request) {
+        check(request);
+        const Deadline deadline = saturating_add(clock_.now(), operation_timeout_);
+        Outcome outcome = ask(request, deadline);
+        if (denies_a_key(outcome)) {  // the user may have rights to the data and its mark alone
+            request.minds_locks = false;
+            outcome = ask(request, deadline);
+        }
+        if (request.is_done(outcome)) return outcome.reply();
+        if (request.is_refused(outcome)) {
+            const std::string& newest = outcome.reply().elements()[1].text();
+            refuse(request, "token " + std::to_string(request.token.value()), newest + " has been here",
+                   token_of(newest));
+        }
+        const protocol::Verdict verdict = verdict_of(outcome);
+        raise(failure_of(request.doing, request.key, verdict, *transport_, verdict.code));
+    }
+
+    static void check(const Request& request) {
+        if (!request.token) {
+            refuse(request, "an empty token", "the lock was taken without LockOptions::fencing",
+                   FencingToken{});
+        }
+        // Lua would take two of them for the same.
+        if (request.token.value() > FencingToken::largest) {
+            throw std::invalid_argument("kunci: a fencing token must be below 2^53");
+        }
+    }
+
+    /// To read once more does no harm. A write is sent once: its first copy could come after the next write.
+    [[nodiscard]] Outcome ask(const Request& request, Deadline deadline) {
+        if (request.value) try_idle_link(deadline);
+        Outcome outcome = send(request, deadline);
+        const bool lost = !outcome.has_reply() && outcome.fault().delivery == Fault::Delivery::maybe_executed;
+        if (lost && !request.value && clock_.now() < deadline) outcome = send(request, deadline);
+        if (outcome.has_reply()) answered_at_.store(clock_.now(), std::memory_order_relaxed);
+        return outcome;
+    }
+
+    /// A connection that was idle may be gone, which the write would be the first to find out. Whatever becomes of this
+    /// command, the connection is there afterwards, or a new one will be made.
+    void try_idle_link(Deadline deadline) {
+        const bool idle =
+            answered_at_.load(std::memory_order_relaxed) < clock_.now() - std::chrono::seconds{1};
+        if (idle) static_cast<void>(send(Command{"PING"}, deadline));
+    }
+
+    [[nodiscard]] Outcome send(const Request& request, Deadline deadline) {
+        Outcome outcome = send(request.command(scripts::Form::digest), deadline);
+        return wants_text(outcome) ? send(request.command(scripts::Form::text), deadline) : outcome;
+    }
+
+    [[nodiscard]] Outcome send(const Command& command, Deadline deadline) {
+        return outcome_of([&] { return transport_->execute(0, command, deadline, nullptr, nullptr); });
+    }
+
+    [[nodiscard]] static bool wants_text(const Outcome& outcome) { return has_said(outcome, "NOSCRIPT"); }
+    [[nodiscard]] static bool denies_a_key(const Outcome& outcome) {
+        return has_said(outcome, "NOPERM") && outcome.reply().text().find(" key") != std::string::npos;
+    }
+    [[nodiscard]] static bool has_said(const Outcome& outcome, std::string_view word) {
+        return outcome.has_reply() && outcome.reply().is(Reply::Kind::error) &&
+               server_error_word(outcome.reply().text()) == word;
+    }
+
+    [[noreturn]] static void refuse(const Request& request, const std::string& with, const std::string& why,
+                                    FencingToken newest) {
+        throw FencedOut{"kunci: cannot " + std::string{request.doing} + ' ' + printable(request.key) +
+                            " with " + with + ", since " + why,
+                        newest};
+    }
+
+    [[nodiscard]] static FencingToken token_of(const std::string& digits) {
+        std::uint64_t number = 0;
+        std::from_chars(digits.data(), digits.data() + digits.size(), number);
+        return FencingToken{number};
+    }
+
+    /// What an outcome means that is no answer of the script.
+    [[nodiscard]] static protocol::Verdict verdict_of(const Outcome& outcome) {
+        if (!outcome.has_reply()) return protocol::detail::interpret_fault(outcome.fault());
+        const bool is_error = outcome.reply().is(Reply::Kind::error) && !wants_text(outcome);
+        protocol::Verdict verdict = is_error ? protocol::detail::interpret_any_error(outcome.reply().text())
+                                             : protocol::detail::unexpected_reply();
+        verdict.in_reply = true;
+        verdict.detail = protocol::detail::without_arguments(verdict.detail.str());
+        return verdict;
+    }
+
+    std::unique_ptr<Transport> transport_;
+    Clock& clock_;
+    const Duration operation_timeout_;
+    std::atomic<TimePoint> answered_at_{(TimePoint::max)()};  // never yet: then there is nothing to try
+};
+
+}  // namespace kunci::driver

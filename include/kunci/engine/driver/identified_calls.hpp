@@ -1,0 +1,117 @@
+#pragma once
+
+#include <kunci/clock.hpp>
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/connection.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/detail/traces.hpp>
+#include <kunci/engine/driver/server_identities.hpp>
+#include <kunci/engine/driver/transport.hpp>
+#include <kunci/engine/protocol/requests.hpp>
+#include <kunci/errc.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <array>
+#include <cstdint>
+#include <list>
+#include <new>
+#include <optional>
+#include <utility>
+#include <vector>
+
+namespace kunci::driver {
+
+/// The commands that one thread has under way to several nodes. Each reply tells by its origin which server it comes from. The first
+/// replies of a new session are held back until its server has said who it is.
+template <SubmittingConnection Node>
+class IdentifiedCalls final : public Transport::Calls {
+  public:
+    /// All of them outlive this.
+    IdentifiedCalls(std::vector<Node>& nodes, ServerIdentities& identities, const Clock& clock)
+        : nodes_{nodes}, identities_{identities}, clock_{clock} {}
+
+    void submit(protocol::NodeIndex node, const Command& command, Deadline deadline,
+                std::uint64_t tag) override {
+        deadlines_[node] = deadline;
+        if (identities_.has_twins()) reconnect_twins();
+        if (identities_.should_ask(node)) ask(node);
+        calls_.submit(nodes_[node], command, deadline, tag);
+    }
+
+    [[nodiscard]] std::optional<Completion> next(Deadline until) override {
+        while (true) {
+            if (std::optional<Completion> held = take_held()) return held;
+            std::optional<Completion> next = calls_.next(until);
+            if (!next || !absorb(*next)) return next;
+        }
+    }
+
+    void withdraw(std::optional<std::uint64_t> tag) override {
+        tag ? calls_.withdraw(*tag) : calls_.withdraw();
+    }
+    void wake() noexcept override { calls_.wake(); }
+
+  private:
+    /// The id of its own questions. Those of requests begin with 1.
+    static constexpr std::uint64_t who_are_you = 0;
+
+    void reconnect_twins() {
+        [[maybe_unused]] const auto twins = identities_.take_twins_to_reconnect(clock_.now());
+        if constexpr (ReconnectingConnection<Node>) {
+            if (!twins) return;
+            nodes_[twins->first].reconnect();
+            nodes_[twins->second].reconnect();
+        }
+    }
+
+    void ask(protocol::NodeIndex node) {
+        if (asking_.has(node)) return;
+        // Urgent, so that no refresh overtakes it.
+        calls_.submit(nodes_[node], Command{"INFO"}.add("server").make_urgent(), deadlines_[node],
+                      tag_of(node, who_are_you));
+        asking_.add(node);
+    }
+
+    /// Returns false if the completion is to be handed out now.
+    [[nodiscard]] bool absorb(Completion& completion) {
+        const protocol::NodeIndex node = node_of(completion.tag);
+        if (id_of(completion.tag) == who_are_you) {
+            asking_.remove(node);
+            identities_.learn(node, completion.outcome, clock_.now());
+            return true;
+        }
+        if (identities_.identify(node, completion.outcome)) return false;
+        try {
+            ask(node);
+            held_.push_back(completion);
+        } catch (const std::bad_alloc&) {
+            completion.outcome = Fault{};
+            return false;
+        }
+        return true;
+    }
+
+    /// One whose question has ended. The reply of a server that is still unknown must not count, so its outcome is unknown.
+    [[nodiscard]] std::optional<Completion> take_held() {
+        const auto found = std::ranges::find_if(
+            held_, [this](const Completion& each) { return !asking_.has(node_of(each.tag)); });
+        if (found == held_.end()) return std::nullopt;
+        if (!identities_.identify(node_of(found->tag), found->outcome)) {
+            found->outcome = Fault{.code = Errc::no_answer};
+        }
+        std::optional<Completion> taken{std::move(*found)};
+        held_.erase(found);
+        return taken;
+    }
+
+    std::vector<Node>& nodes_;
+    ServerIdentities& identities_;
+    const Clock& clock_;
+    kunci::detail::NodeSet asking_;
+    std::array<Deadline, kunci::detail::NodeSet::capacity> deadlines_;  // of the last command to each node
+    std::list<Completion> held_;
+    typename Node::Calls calls_;
+};
+
+}  // namespace kunci::driver

@@ -1,0 +1,401 @@
+#pragma once
+
+#include <kunci/client_options.hpp>
+#include <kunci/clock.hpp>
+#include <kunci/detail/cancellation.hpp>
+#include <kunci/detail/per_process.hpp>
+#include <kunci/detail/random_bytes.hpp>
+#include <kunci/engine/driver/background_releaser.hpp>
+#include <kunci/engine/driver/background_thread.hpp>
+#include <kunci/engine/driver/checks.hpp>
+#include <kunci/engine/driver/failure.hpp>
+#include <kunci/engine/driver/loss_timer.hpp>
+#include <kunci/engine/driver/pump.hpp>
+#include <kunci/engine/driver/refresher.hpp>
+#include <kunci/engine/driver/tellers.hpp>
+#include <kunci/engine/driver/telling.hpp>
+#include <kunci/engine/driver/transport.hpp>
+#include <kunci/engine/driver/waiter.hpp>
+#include <kunci/engine/driver/waiting_room.hpp>
+#include <kunci/engine/protocol/acquisition.hpp>
+#include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/time_left.hpp>
+#include <kunci/lock_key.hpp>
+#include <kunci/lock_options.hpp>
+#include <kunci/lock_token.hpp>
+
+#include <algorithm>
+#include <atomic>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <cstring>
+#include <exception>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+
+namespace kunci::driver {
+
+/// What all locks of one client share: the nodes, the clock, the options and the background helpers; and the
+/// blocking operations, which do nothing but run the state machines. Thread-safe.
+class LockClient {
+  public:
+    LockClient(std::shared_ptr<Transport> transport, Clock& clock, ClientOptions options)
+        : transport_{std::move(transport)}, clock_{clock}, options_{std::move(options)}, helpers_{[this] {
+              return std::make_unique<Helpers>(*this);
+          }} {
+        validate(options_);
+    }
+
+    /// A lease that is held; or of no more use, and why.
+    struct Acquired {
+        Acquired(LockKey&& key, std::string_view token, const protocol::LeaseTerms& terms, std::uint64_t seed)
+            : lease{std::move(key), token, terms, seed} {}
+
+        protocol::Lease lease;
+        std::optional<Failure> failure;
+        /// For the event `acquired`.
+        std::size_t attempts = 0;
+        Duration waited{0};
+    };
+    /// Whether the lock was ours until then.
+    using Released = std::variant<bool, Failure>;
+    /// Whether it is ours.
+    using Refreshed = std::variant<bool, Failure>;
+
+    /// What an acquire is for.
+    struct Purpose {
+        /// Nobody will refresh the lease but by its token.
+        bool token = false;
+        /// A refusal tells how long the holder's key lives on, even where that takes a command of its own.
+        bool holder_ttl = false;
+    };
+
+    /// Runs an acquisition to its end. Throws `std::invalid_argument` for bad arguments. The observer is told of a failure;
+    /// of a lock that is held by `tell_acquired`, as soon as that has a holder.
+    [[nodiscard]] Acquired acquire(std::string_view key, const LockOptions& options, Purpose purpose) {
+        protocol::LeaseTerms terms = terms_of(options_, options);
+        terms.auto_refresh &= !purpose.token;
+        terms.nodes = transport_->nodes();
+        terms.nodes_id = nodes_id_;
+        terms.first_contact =
+            terms.nodes > 1 && (!has_asked_.exchange(true) || !transport_->misfit().empty());
+        terms.time_of_day = time_of_day_.load(std::memory_order_relaxed);
+        const kunci::detail::RandomToken token{options_.label};
+        Acquired acquired{LockKey{options_.key_prefix, key}, token.view(), terms, seed_of(token, 0)};
+        protocol::Lease& lease = acquired.lease;
+        CleanUp clean_up{*this, lease};
+        const TimePoint started = clock_.now();
+        protocol::Acquisition acquisition{
+            lease, {started, options.wait_timeout, options.retry_interval}, seed_of(token, 1)};
+        const auto misfit =
+            Waiter{{*transport_, clock_, options_, releaser(), waiting_room_}, acquisition, lease}.run(
+                options.cancel);
+        if (terms.fencing) time_of_day_.store(lease.time_of_day(), std::memory_order_relaxed);
+        if (acquisition.result() == protocol::Acquisition::Result::granted && misfit.empty()) {
+            acquired.attempts = acquisition.attempts();
+            if (options_.observer != nullptr) acquired.waited = clock_.now() - started;
+            clean_up.dismiss();
+            return acquired;
+        }
+        acquired.failure = misfit.empty() ? explain(acquisition, lease, purpose.holder_ttl)
+                                          : failure_of_misfit(lease.key().view(), misfit.str());
+        tell_not_acquired(lease, *acquired.failure, started);
+        clean_up.finish();
+        return acquired;
+    }
+
+    /// Releases a tenure that is known by its token only.
+    [[nodiscard]] Released release(const LockToken& token, const protocol::KnownToken& past) {
+        if (past.traces.nodes_id != nodes_id_) return release(token, for_these_nodes(past));
+        const bool knows_ttl = past.traces.ttl > Duration::zero();
+        protocol::Lease lease = known(token, {.ttl = knows_ttl ? past.traces.ttl : most_of_unknown_ttl,
+                                              .drift_factor = options_.drift_factor,
+                                              .operation_timeout = options_.operation_timeout});
+        const TimePoint now = clock_.now();
+        lease.release_known(now, saturating_add(now, options_.operation_timeout), past);
+        CleanUp clean_up{*this, lease};
+        Pump{*transport_, clock_}.run(lease);
+        clean_up.dismiss();
+        Released result = conclude_release(lease);
+        tell_released(lease.key().view(), result, Duration::zero());
+        if (lease.leaves_remains()) releaser().take(std::move(lease));
+        return result;
+    }
+
+    /// What a release has come to that has been driven to its end. If the lock may be free now, it goes on at once to who
+    /// has waited longest for it in this process.
+    [[nodiscard]] Released conclude_release(const protocol::Lease& lease) {
+        switch (lease.release_state()) {
+            case protocol::Lease::Release::released:
+                waiting_room_.call(lease.key().view());
+                return true;
+            case protocol::Lease::Release::not_ours:
+                return false;
+            case protocol::Lease::Release::unknown:
+            case protocol::Lease::Release::pending:
+                waiting_room_.call(lease.key().view());
+                break;
+        }
+        return failure("release", lease.key().view(), lease.verdict(), code_of_release(lease.verdict()));
+    }
+
+    void tell_acquired(const LockToken& token, const Acquired& acquired) const {
+        if (options_.observer == nullptr) return;
+        tell({.kind = Event::Kind::acquired,
+              .key = token.key(),
+              .attempts = acquired.attempts,
+              .waited = acquired.waited,
+              .validity_left = saturating_until(clock_.now(), token.valid_until())});
+    }
+
+    void tell_released(std::string_view key, const Released& result, Duration held_for) const {
+        if (options_.observer == nullptr) return;
+        Event event{.kind = Event::Kind::released, .key = key, .held_for = held_for};
+        if (const auto* failure = std::get_if<Failure>(&result)) {
+            event.kind = Event::Kind::release_failed;
+            event.error = make_error_code(failure->code);
+            event.detail = failure->detail;
+        } else if (!std::get<bool>(result)) {
+            event.error = make_error_code(Errc::lease_lost);
+        }
+        tell(event);
+    }
+
+    /// Raises the remaining TTL of a tenure that is known by its token. `past` learns from it, though it may fail.
+    [[nodiscard]] Refreshed refresh(const LockToken& token, protocol::KnownToken& past, TimeSpan ttl) {
+        if (past.traces.nodes_id != nodes_id_) past = for_these_nodes(past);
+        const protocol::LeaseTerms terms = terms_of(options_, ttl);
+        const TimePoint now = clock_.now();
+        protocol::Lease lease = known(token, terms);
+        lease.resume(saturating_add(now, options_.operation_timeout), past);
+        Pump{*transport_, clock_}.run(lease);
+        learn(past, lease);
+        switch (lease.try_state()) {
+            case protocol::Lease::Try::granted:
+                return true;
+            case protocol::Lease::Try::refused:
+                return false;
+            case protocol::Lease::Try::failed:
+            case protocol::Lease::Try::pending:
+                break;
+        }
+        return failure("refresh", token.key(), lease.verdict(), lease.verdict().code);
+    }
+
+    /// Leaves to the background what an operation may leave on a server, however it ends: by a failure, by an exception,
+    /// or because its thread was cancelled. A lock that was not being released by then was never anybody's, so it is freed
+    /// without its least hold.
+    class CleanUp {
+      public:
+        CleanUp(LockClient& client, protocol::Lease& lease) : client_{client}, lease_{&lease} {}
+        CleanUp(const CleanUp&) = delete;
+        CleanUp& operator=(const CleanUp&) = delete;
+        ~CleanUp() { finish(); }
+
+        void finish() noexcept {
+            protocol::Lease* lease = std::exchange(lease_, nullptr);
+            if (lease == nullptr) return;
+            lease->forget_requests();
+            if (lease->phase() != protocol::Lease::Phase::releasing) lease->give_up_least_hold();
+            if (lease->remains().may_hold_a_key()) client_.give_to_releaser(std::move(*lease));
+        }
+
+        /// There is nothing to clean up, or somebody else does it.
+        void dismiss() { lease_ = nullptr; }
+
+      private:
+        LockClient& client_;
+        protocol::Lease* lease_;
+    };
+
+    /// Tells the observer, outside of every lock; what it throws is dropped.
+    void tell(const Event& event) const noexcept { driver::tell(options_.observer, event); }
+
+    /// For the owner of the client: a callback that has destroyed its own guard keeps the client until it has
+    /// returned. The clock and the observer may be destroyed right after the client, so it must not outlive this.
+    /// A callback does not wait: another one may be waiting for it, in `std::call_once` for example.
+    void await_callbacks() {
+        if (on_background_thread) return;
+        const kunci::detail::CancellationDeferred deferred;
+        Helpers* helpers = helpers_.find();
+        if (helpers == nullptr) return;
+        helpers->loss_timer.await_look();
+        helpers->loss_tellers.await_all();
+        helpers->refresh_tellers.await_all();
+    }
+
+    [[nodiscard]] Transport& transport() { return *transport_; }
+    [[nodiscard]] Clock& clock() { return clock_; }
+    [[nodiscard]] const ClientOptions& options() const { return options_; }
+    [[nodiscard]] LossTimer& loss_timer() { return helpers_.get().loss_timer; }
+    /// The one that all guards share who have none of their own.
+    [[nodiscard]] Refresher& refresher() { return helpers_.get().refresher; }
+    [[nodiscard]] std::unique_ptr<Refresher> make_refresher() const {
+        return std::make_unique<Refresher>(transport_, clock_);
+    }
+    [[nodiscard]] Tellers& loss_tellers() { return helpers_.get().loss_tellers; }
+    [[nodiscard]] Tellers& refresh_tellers() { return helpers_.get().refresh_tellers; }
+    [[nodiscard]] BackgroundReleaser& releaser() { return helpers_.get().releaser; }
+
+  private:
+    // What has threads, which a forked child does not inherit.
+    struct Helpers {
+        explicit Helpers(LockClient& client)
+            : loss_timer{client.clock_,
+                         [this] {
+                             refresh_tellers.start_wanted();
+                             loss_tellers.start_wanted();  // last: all of this may be gone then
+                         }},
+              refresher{client.transport_, client.clock_},
+              releaser{client.transport_, client.clock_,
+                       protocol::patience_of(client.options_.operation_timeout),
+                       [&room = client.waiting_room_](const LockKey& key) { room.call(key.view()); }} {}
+        void leave_to_parent() noexcept {
+            refresher.leave_to_parent();
+            releaser.leave_to_parent();
+        }
+
+        // Before the timer, which uses them.
+        Tellers loss_tellers{Tellers::Urgency::at_once, [this] { loss_timer.wake(); }};
+        Tellers refresh_tellers{Tellers::Urgency::in_turn, [this] { loss_timer.wake(); }};
+        LossTimer loss_timer;
+        Refresher refresher;
+        BackgroundReleaser releaser;
+    };
+
+    void give_to_releaser(protocol::Lease lease) noexcept {
+        try {
+            releaser().take(std::move(lease));
+        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the TTL ends the key
+        }
+    }
+
+    [[nodiscard]] Failure failure(std::string_view doing, std::string_view key,
+                                  const protocol::Verdict& verdict, Errc code) {
+        return failure_of(doing, key, verdict, *transport_, code);
+    }
+
+    [[nodiscard]] Failure explain(const protocol::Acquisition& acquisition, const protocol::Lease& lease,
+                                  bool ask_holder_ttl) {
+        const auto key = lease.key().view();
+        const auto& verdict = acquisition.report().verdict();
+        Failure why;
+        switch (acquisition.result()) {
+            case protocol::Acquisition::Result::refused: {
+                why = failure("acquire", key, verdict, Errc::lock_held);
+                auto ttl = verdict.holder_ttl;
+                if (!ttl && ask_holder_ttl) ttl = ask_ttl(key);
+                if (ttl) {
+                    why.holder_ttl = std::chrono::ceil<std::chrono::milliseconds>(*ttl);
+                    why.what += ": its key lives on for " + std::to_string(why.holder_ttl->count()) + " ms";
+                }
+                break;
+            }
+            case protocol::Acquisition::Result::cancelled:
+                why = failure_of_cancelled_wait(key, acquisition.report(), *transport_);
+                break;
+            case protocol::Acquisition::Result::failed:
+            case protocol::Acquisition::Result::pending:
+            case protocol::Acquisition::Result::granted:
+                why = failure("acquire", key, verdict, verdict.code);
+                break;
+        }
+        if (why.code != Errc::cancelled) why.what += note_on_wait(acquisition.report());
+        why.attempts = acquisition.attempts();
+        return why;
+    }
+
+    [[nodiscard]] std::optional<Duration> ask_ttl(std::string_view key) {
+        protocol::TimeLeft question{
+            key, transport_->nodes(),
+            saturating_add(clock_.now(), protocol::patience_of(options_.operation_timeout))};
+        try {
+            Pump{*transport_, clock_}.run(question);
+        } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): the refusal is what counts
+        }
+        return question.answer();
+    }
+
+    /// A token that was rebuilt from its strings does not tell for how long its key may live on a server that is away. So long
+    /// its release is tried again.
+    static constexpr Duration most_of_unknown_ttl = std::chrono::hours{24};
+
+    [[nodiscard]] protocol::KnownToken for_these_nodes(protocol::KnownToken token) const {
+        token.traces = token.traces.for_nodes(nodes_id_);
+        return token;
+    }
+
+    /// Adds to what is known of a token what a refresh of it has shown, though that may have failed as a whole. Where a node
+    /// has refused it, the instant before may have relied on that node.
+    void learn(protocol::KnownToken& token, const protocol::Lease& lease) const {
+        const Duration ttl_before = token.traces.ttl;
+        token.traces = lease.remains().traces();
+        token.traces.ttl = (std::max)(token.traces.ttl, ttl_before);
+        const bool is_over = lease.try_state() == protocol::Lease::Try::refused;
+        if (is_over && !token.knows_validity()) {
+            token.valid_until = clock_.now();
+        } else if (is_over || lease.was_refused_somewhere()) {
+            token.valid_until = (std::min)(token.valid_until, clock_.now());
+        }
+        token.valid_until = (std::max)(token.valid_until, lease.valid_until());
+    }
+
+    [[nodiscard]] protocol::Lease known(const LockToken& token, protocol::LeaseTerms terms) const {
+        terms.nodes = transport_->nodes();
+        terms.nodes_id = nodes_id_;
+        terms.auto_refresh = false;
+        return {LockKey::from_complete(token.key()), token.token(), terms, 0};
+    }
+
+    // Every tenure jitters differently; that its token is random is all that is used.
+    [[nodiscard]] static std::uint64_t seed_of(const kunci::detail::RandomToken& token, std::size_t which) {
+        std::uint64_t seed = 0;
+        std::memcpy(&seed, token.view().data() + which * sizeof seed, sizeof seed);
+        return seed;
+    }
+
+    void tell_not_acquired(const protocol::Lease& lease, const Failure& failure, TimePoint started) const {
+        if (options_.observer == nullptr) return;
+        tell({.kind = failure.code == Errc::lock_held ? Event::Kind::refused : Event::Kind::failed,
+              .key = lease.key().view(),
+              .attempts = failure.attempts,
+              .waited = clock_.now() - started,
+              .error = make_error_code(failure.code),
+              .detail = failure.detail});
+    }
+
+    /// Equal for clients that have the same addresses in the same order. Where addresses are not known, only for this one.
+    [[nodiscard]] static std::uint64_t id_of_nodes(Transport& transport) {
+        if (transport.nodes() == 1) return 0;
+        std::string all;
+        for (protocol::NodeIndex node = 0; node < transport.nodes(); ++node) {
+            const std::string address = transport.address(node);
+            if (address.empty()) return unique_id();
+            all += address + '\n';
+        }
+        return std::hash<std::string>{}(all) | 1U;  // never 0
+    }
+
+    [[nodiscard]] static std::uint64_t unique_id() {
+        static std::atomic<std::uint64_t> last{0};
+        return last += 2;  // even, as no hash is
+    }
+
+    std::shared_ptr<Transport> transport_;
+    Clock& clock_;
+    ClientOptions options_;
+    const std::uint64_t nodes_id_ = id_of_nodes(*transport_);
+    std::atomic<bool> has_asked_{false};
+    // See LeaseTerms: by this machine's clock, until a server has told it.
+    std::atomic<Duration> time_of_day_{clock_.time_of_day() - clock_.now().time_since_epoch()};
+    WaitingRoom waiting_room_{clock_};  // before the helpers, which use it
+    kunci::detail::PerProcess<Helpers> helpers_;
+};
+
+}  // namespace kunci::driver

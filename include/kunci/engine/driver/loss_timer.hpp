@@ -1,0 +1,114 @@
+#pragma once
+
+#include <kunci/clock.hpp>
+#include <kunci/engine/driver/agenda.hpp>
+#include <kunci/engine/driver/background_thread.hpp>
+#include <kunci/time.hpp>
+
+#include <atomic>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <utility>
+
+namespace kunci::driver {
+
+/// Notices in time that a lease has ended. One thread for all leases of a client, started by the first; it does no
+/// I/O, takes no lock that is held during I/O, and runs no code of the application, so nothing that hangs can delay
+/// it. Thread-safe.
+///
+/// A lease is looked at when it would have ended as of the last look, and when the machine was suspended. Refreshing it
+/// does not touch the timer, and a new lease wakes the thread only if it ends before all others.
+class LossTimer {
+  public:
+    /// Something that ends at an instant which may move.
+    class Watched : public Agenda<Watched>::Entry {
+      public:
+        Watched() = default;
+        Watched(const Watched&) = delete;
+        Watched& operator=(const Watched&) = delete;
+        virtual ~Watched() = default;
+
+        /// Called on the timer's thread: has the loss told if there is one, without waiting for that. Returns when to
+        /// look next, or nothing if there is nothing more to watch.
+        virtual std::optional<TimePoint> look(TimePoint now) = 0;
+    };
+
+    /// `chore`: called on the timer's thread once it has started, and after each `wake()`. It must not throw.
+    explicit LossTimer(
+        Clock& clock, std::function<void()> chore = [] {})
+        : state_{std::make_shared<State>(clock, std::move(chore))} {}
+    LossTimer(const LossTimer&) = delete;
+    LossTimer& operator=(const LossTimer&) = delete;
+    ~LossTimer() {
+        state_->stopping = true;
+        state_->wakeup.signal();
+        thread_.join_unless_self();
+    }
+
+    /// Looks at `watched` from `at` on. Throws `std::system_error` if the thread cannot be started.
+    void watch(std::shared_ptr<Watched> watched, TimePoint at) {
+        thread_.start_once(state_);
+        if (state_->agenda.add(std::move(watched), at)) wake();
+    }
+
+    /// Looks at `watched` as soon as possible.
+    void look_now(const Watched& watched) {
+        if (state_->agenda.bring_forward(watched)) wake();
+    }
+
+    /// Has the chore done soon.
+    void wake() { state_->wakeup.signal(); }
+
+    /// No look begins after this; one that is under way is not waited for.
+    void let_go(const Watched& watched) { state_->agenda.let_go(watched); }
+
+    /// The same, but returns when no look at `watched` is under way (unless called from it). Not with anything held
+    /// that a look may want.
+    void forget(const Watched& watched) { state_->agenda.forget(watched); }
+
+    /// Returns when no look is under way, unless called from one.
+    void await_look() { state_->agenda.await_look(); }
+
+  private:
+    // Shared with the thread, which may outlive the timer when the timer is destroyed on it.
+    struct State {
+        State(Clock& c, std::function<void()> f) : clock{c}, chore{std::move(f)} {}
+
+        void run() {
+            while (true) {
+                look_at_due();
+                if (stopping) return;  // then there may be nobody any more for whom to do the chore
+                chore();
+                if (stopping) return;  // and no clock
+                const TimePoint until = agenda.begin_sleep(clock.now());
+                if (until == (TimePoint::max)()) {
+                    clock.sleep_until(wakeup, until);
+                } else if (clock.watch_until(wakeup, until)) {
+                    agenda.bring_all_forward();  // after a suspend the others have overslept
+                }
+            }
+        }
+
+        void look_at_due() {
+            const TimePoint now = clock.now();
+            while (!stopping) {
+                std::shared_ptr<Watched> due = agenda.begin_look(now);
+                if (!due) return;
+                const std::optional<TimePoint> next = due->look(now);
+                agenda.end_look(std::move(due), next);
+            }
+        }
+
+        Clock& clock;
+        const std::function<void()> chore;
+        Wakeup wakeup;
+        Agenda<Watched> agenda;
+        std::atomic<bool> stopping{false};
+    };
+
+    std::shared_ptr<State> state_;
+    ThreadOnDemand thread_;
+};
+
+}  // namespace kunci::driver

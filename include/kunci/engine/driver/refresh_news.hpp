@@ -1,0 +1,78 @@
+#pragma once
+
+#include <kunci/engine/driver/failure.hpp>
+#include <kunci/engine/driver/lock_client.hpp>
+#include <kunci/engine/driver/tellers.hpp>
+#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/error.hpp>
+#include <kunci/observer.hpp>
+#include <kunci/time.hpp>
+
+#include <mutex>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+namespace kunci::driver {
+
+/// What became of the last refresh of a lock, for an observer who takes his time: he misses those that another has followed
+/// meanwhile, and nothing piles up. Thread-safe.
+class RefreshNews final : public Tellers::News {
+  public:
+    struct Refresh {
+        protocol::Verdict verdict;
+        Duration held_for;
+        Duration validity_left;
+    };
+
+    /// Both outlive this.
+    RefreshNews(LockClient& client, std::string_view key) : client_{client}, key_{key} {}
+
+    /// Returns whether this has to be handed in to be told; if not, it is about to be.
+    [[nodiscard]] bool note(Refresh refresh) {
+        const std::lock_guard lock{mutex_};
+        const bool is_news = !last_;
+        last_.emplace(std::move(refresh));
+        return is_news;
+    }
+
+    /// It could not be handed in.
+    void drop() { static_cast<void>(take()); }
+
+    void tell() noexcept override {
+        try {
+            if (const std::optional<Refresh> refresh = take()) tell(*refresh);
+        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; then the observer misses it
+        }
+    }
+
+  private:
+    [[nodiscard]] std::optional<Refresh> take() {
+        const std::lock_guard lock{mutex_};
+        return std::exchange(last_, std::nullopt);
+    }
+
+    void tell(const Refresh& refresh) const {
+        std::string words;
+        Event event{.kind = Event::Kind::refreshed,
+                    .key = key_,
+                    .held_for = refresh.held_for,
+                    .validity_left = refresh.validity_left};
+        if (refresh.verdict.answer != protocol::Verdict::Answer::yes) {
+            event.kind = Event::Kind::refresh_failed;
+            const bool not_ours = refresh.verdict.answer == protocol::Verdict::Answer::no;
+            event.error = make_error_code(not_ours ? Errc::lease_lost : refresh.verdict.code);
+            words = words_of(refresh.verdict, client_.transport());
+            event.detail = words;
+        }
+        client_.tell(event);
+    }
+
+    LockClient& client_;
+    const std::string_view key_;
+    std::mutex mutex_;
+    std::optional<Refresh> last_;  // guarded by mutex_
+};
+
+}  // namespace kunci::driver

@@ -1,0 +1,263 @@
+#pragma once
+
+#include <kunci/clock.hpp>
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/connection.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/detail/per_process.hpp>
+#include <kunci/engine/driver/background_thread.hpp>
+#include <kunci/engine/driver/transport.hpp>
+#include <kunci/error.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <atomic>
+#include <cstdint>
+#include <list>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <system_error>
+#include <utility>
+
+namespace kunci::driver {
+
+/// Any connection as one that meets the SubmittingConnection requirements: a thread executes what is submitted, one command
+/// after the other. It exists only while there is something to execute. Thread-safe but for moving and destroying, which
+/// waits for the command that is being executed: until its deadline, or for 50 ms with a CancellableConnection.
+template <Connection C>
+class Submitting {
+    struct Job;
+    using Jobs = std::list<std::shared_ptr<Job>>;
+    class Worker;
+
+  public:
+    /// The commands that one thread has under way at once; see the requirements.
+    class Calls {
+      public:
+        void submit(Submitting& connection, const Command& command, Deadline deadline, std::uint64_t tag) {
+            book_.get().submit(connection, command, deadline, tag);
+        }
+        [[nodiscard]] std::optional<Completion> next(Deadline until) { return book_.get().next(until); }
+        void withdraw(std::optional<std::uint64_t> tag = std::nullopt) { book_.get().withdraw(tag); }
+        void wake() noexcept {
+            if (Book* book = book_.find()) book->wake();
+        }
+
+      private:
+        class Book;
+        kunci::detail::PerProcess<Book> book_{[] { return std::make_unique<Book>(); }};
+    };
+
+    /// `clock`: the one by which the deadlines are meant; it outlives this.
+    explicit Submitting(C connection, Clock& clock = SystemClock::instance())
+        : clock_{&clock},
+          node_{std::make_shared<SingleNode<C>>(std::move(connection))},
+          worker_{std::make_unique<PerProcess>([node = node_] { return std::make_unique<Worker>(node); })} {}
+
+    Outcome execute(const Command& command, Deadline deadline) {
+        return node_->execute(0, command, deadline, nullptr, nullptr);
+    }
+
+    void reconnect() requires ReconnectingConnection<C> { node_->connection().reconnect(); }
+
+  private:
+    using PerProcess = kunci::detail::PerProcess<Worker>;
+
+    struct Job {
+        Job(Command c, Deadline d, std::uint64_t t) : command{std::move(c)}, deadline{d}, tag{t} {}
+
+        const Command command;
+        const Deadline deadline;
+        const std::uint64_t tag;
+        std::atomic<bool> begun{false};  // or never will be
+        std::optional<Outcome> outcome;
+    };
+
+    /// Where the outcomes for one thread come in. Thread-safe.
+    struct Inbox {
+        void put(Jobs& job) {
+            {
+                const std::lock_guard lock{mutex};
+                ended.splice(ended.end(), job);
+            }
+            wakeup.signal();
+        }
+        [[nodiscard]] std::shared_ptr<Job> take() {
+            const std::lock_guard lock{mutex};
+            if (ended.empty()) return nullptr;
+            std::shared_ptr<Job> first = std::move(ended.front());
+            ended.pop_front();
+            return first;
+        }
+
+        Wakeup wakeup;
+        std::mutex mutex;
+        Jobs ended;  // guarded by mutex
+    };
+
+    /// A thread that executes what is to be sent over one connection. Thread-safe.
+    class Worker {
+      public:
+        explicit Worker(std::shared_ptr<SingleNode<C>> node) : node_{std::move(node)} {}
+        Worker(const Worker&) = delete;
+        Worker& operator=(const Worker&) = delete;
+        ~Worker() {
+            {
+                const std::lock_guard lock{mutex_};
+                orders_.clear();
+            }
+            stop_.request_stop();  // last: after what it ends, nothing else is begun
+            thread_.join_unless_self();
+        }
+        void leave_to_parent() noexcept { node_ = nullptr; }
+
+        /// What comes while there is nothing else to execute has been begun by then: it is not left out any more.
+        void take(std::shared_ptr<Job> job, std::shared_ptr<Inbox> inbox) {
+            std::list<Order> order;
+            order.push_back({{std::move(job)}, std::move(inbox)});
+            const std::lock_guard lock{mutex_};
+            if (running_) return orders_.splice(orders_.end(), order);
+            order.front().begin();
+            try {
+                thread_.start([this, first = order]() mutable { run(std::move(first)); });
+                running_ = true;
+            } catch (const std::system_error& error) {
+                order.front().settle(
+                    Fault::not_sent(Errc::unreachable, std::string{"no thread to send it: "} + error.what()));
+            }
+        }
+
+      private:
+        struct Order {
+            /// Returns false if it is not wanted any more.
+            bool begin() { return !job.front()->begun.exchange(true); }
+            void settle(Outcome&& outcome) {
+                job.front()->outcome = std::move(outcome);
+                inbox->put(job);
+            }
+
+            Jobs job;  // one
+            std::shared_ptr<Inbox> inbox;
+        };
+
+        void run(std::list<Order> order) {
+            const std::stop_token stop = stop_.get_token();
+            while (!order.empty()) {
+                const Job& job = *order.front().job.front();
+                Outcome outcome =
+                    outcome_of([&] { return node_->execute(0, job.command, job.deadline, nullptr, &stop); });
+                // First: whoever is told the outcome finds the connection free for his next command.
+                std::list<Order> following = next();
+                order.front().settle(std::move(outcome));
+                order = std::move(following);
+            }
+        }
+
+        /// The oldest one that is still wanted, begun, or none: then the thread must touch nothing of this any more, since
+        /// another one may have been started.
+        [[nodiscard]] std::list<Order> next() noexcept {
+            std::list<Order> first;
+            const std::lock_guard lock{mutex_};
+            while (!orders_.empty()) {
+                first.splice(first.end(), orders_, orders_.begin());
+                if (first.front().begin()) return first;
+                first.clear();
+            }
+            running_ = false;
+            return first;
+        }
+
+        std::shared_ptr<SingleNode<C>> node_;
+        std::stop_source stop_;
+        std::mutex mutex_;
+        std::list<Order> orders_;  // guarded by mutex_
+        bool running_ = false;     // guarded by mutex_
+        BackgroundThread thread_;  // guarded by mutex_ until the destructor
+    };
+
+    Clock* clock_;
+    std::shared_ptr<SingleNode<C>> node_;
+    std::unique_ptr<PerProcess> worker_;
+};
+
+/// What a thread knows of its commands.
+template <Connection C>
+class Submitting<C>::Calls::Book {
+  public:
+    Book() = default;
+    Book(const Book&) = delete;
+    Book& operator=(const Book&) = delete;
+    ~Book() {
+        for (const auto& job : under_way_) job->begun.store(true);
+    }
+    void leave_to_parent() noexcept {}
+
+    void submit(Submitting& connection, const Command& command, Deadline deadline, std::uint64_t tag) {
+        clock_ = connection.clock_;
+        Jobs job{std::make_shared<Job>(command, deadline, tag)};
+        connection.worker_->get().take(job.front(), inbox_);
+        under_way_.splice(under_way_.end(), job);
+        next_end_ = (std::min)(next_end_, deadline);
+    }
+
+    [[nodiscard]] std::optional<Completion> next(Deadline until) {
+        while (!under_way_.empty()) {
+            if (const std::shared_ptr<Job> job = inbox_->take()) {
+                under_way_.erase(std::ranges::find(under_way_, job));
+                return Completion{job->tag, *std::move(job->outcome)};
+            }
+            const TimePoint now = clock_->now();
+            if (std::optional<Completion> late = end_late_one(now)) return late;
+            if (now >= until || woken_.exchange(false)) break;
+            clock_->sleep_until(inbox_->wakeup, (std::min)(until, next_end_));
+        }
+        return std::nullopt;
+    }
+
+    void withdraw(std::optional<std::uint64_t> tag) {
+        for (const std::shared_ptr<Job>& job : under_way_) {
+            if (tag && job->tag != *tag) continue;
+            Jobs ended{job};
+            if (job->begun.exchange(true)) continue;
+            job->outcome =
+                Fault::not_sent(Errc::not_sent_in_time, "it was not needed any more before it could be sent");
+            inbox_->put(ended);
+        }
+    }
+
+    void wake() noexcept {
+        woken_.store(true);
+        inbox_->wakeup.signal();
+    }
+
+  private:
+    /// Of those that have not been begun: the connection ends the others by itself.
+    [[nodiscard]] std::optional<Completion> end_late_one(TimePoint now) {
+        if (now < next_end_) return std::nullopt;
+        Deadline next_end = (Deadline::max)();
+        for (auto job = under_way_.begin(); job != under_way_.end(); ++job) {
+            if (now < (*job)->deadline) {
+                next_end = (std::min)(next_end, (*job)->deadline);
+            } else if (!(*job)->begun.load()) {
+                Completion late{(*job)->tag, Fault::not_sent(Errc::not_sent_in_time,
+                                                             "the deadline came before it could be sent")};
+                if ((*job)->begun.exchange(true)) continue;
+                under_way_.erase(job);
+                return late;
+            }
+        }
+        next_end_ = next_end;
+        return std::nullopt;
+    }
+
+    std::shared_ptr<Inbox> inbox_ = std::make_shared<Inbox>();
+    std::atomic<bool> woken_{false};
+    Jobs under_way_;                         // in the order in which they came
+    Deadline next_end_ = (Deadline::max)();  // none is late before
+    Clock* clock_ = nullptr;                 // while any are under way
+};
+
+}  // namespace kunci::driver

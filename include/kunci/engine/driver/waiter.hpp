@@ -1,0 +1,185 @@
+#pragma once
+
+#include <kunci/client_options.hpp>
+#include <kunci/clock.hpp>
+#include <kunci/detail/random_bytes.hpp>
+#include <kunci/detail/rare_text.hpp>
+#include <kunci/engine/driver/background_releaser.hpp>
+#include <kunci/engine/driver/failure.hpp>
+#include <kunci/engine/driver/pump.hpp>
+#include <kunci/engine/driver/telling.hpp>
+#include <kunci/engine/driver/transport.hpp>
+#include <kunci/engine/driver/waiting_room.hpp>
+#include <kunci/engine/protocol/acquisition.hpp>
+#include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/error.hpp>
+#include <kunci/lock_key.hpp>
+#include <kunci/observer.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <stop_token>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kunci::driver {
+
+/// A thread that wants a lock: runs its acquisition to the end, asking by itself or waiting together with others.
+class Waiter {
+  public:
+    /// What it uses of its client.
+    struct Means {
+        Transport& transport;
+        Clock& clock;
+        const ClientOptions& options;
+        BackgroundReleaser& releaser;
+        WaitingRoom& room;
+    };
+
+    /// `lease`: that of the acquisition.
+    Waiter(Means means, protocol::Acquisition& acquisition, protocol::Lease& lease)
+        : means_{means},
+          acquisition_{acquisition},
+          lease_{lease},
+          key_{lease.key()},
+          seat_{means.room, key_.view(), acquisition, wakeup_} {}
+
+    /// Returns why the nodes make no quorum, if that has ended the wait; otherwise nothing.
+    [[nodiscard]] kunci::detail::RareText run(const std::stop_token& cancel) {
+        const std::stop_callback wake_on_cancel{cancel, [this] { wakeup_.signal(); }};
+        // Before the first try: what is finished by the time of a refusal may have been its cause.
+        unfinished_ = means_.releaser.unfinished(key_);
+        // Whoever might be locked out by that has to ask, to find out.
+        if (unfinished_.empty() && acquisition_.can_wait_for_others()) seat_.take_behind_others(acquisition_);
+        while (is_pending()) {
+            // Nobody looks without having been told to: the others have to know of it, since they rely on each other.
+            const bool due = acquisition_.is_looking() || seat_.brief(acquisition_);
+            if (cancel.stop_requested()) {
+                acquisition_.cancel();
+                break;
+            }
+            const bool busy = due && pump_.step(acquisition_, &cancel);
+            if (acquisition_.take_end_of_look()) {
+                note_look(cancel);
+            } else if (!busy && is_pending()) {
+                sleep();
+            }
+        }
+        pump_.conclude(acquisition_);
+        return std::move(misfit_);
+    }
+
+  private:
+    [[nodiscard]] bool is_pending() const {
+        return acquisition_.result() == protocol::Acquisition::Result::pending;
+    }
+
+    /// One that has ended.
+    void note_look(const std::stop_token& cancel) {
+        // Who was granted the lock at his first try, or does not wait, has nothing to do with the others.
+        if (seat_.taken() || (is_pending() && !acquisition_.once())) {
+            if (const auto look = acquisition_.take_look()) seat_.tell(*look);
+        }
+        if (acquisition_.refused_at_first()) note_unfinished();  // before this round is one of them
+        if (means_.transport.nodes() > 1) leave_round(cancel);
+        const bool may_be_free = acquisition_.refused_at_first() && give_back(cancel);
+        if (may_be_free) {
+            means_.room.call(key_.view());
+            // Who waits takes his turn.
+            if (!seat_.taken()) acquisition_.ask_once_more(means_.clock.now());
+        }
+        if (acquisition_.take_trouble()) tell_trouble();
+    }
+
+    /// What some nodes have granted must not stand in the way of the next round, of this client or others: it is given back at
+    /// once, and never asked for again, since a token that was released is burnt.
+    void leave_round(const std::stop_token& cancel) {
+        pump_.conclude(acquisition_);
+        misfit_ = means_.transport.misfit();
+        if (acquisition_.result() == protocol::Acquisition::Result::granted) return;
+        if (!misfit_.empty()) acquisition_.cancel();
+        if (lease_.remains().may_hold_a_key()) give_back_round(cancel);
+        lease_.renew(kunci::detail::RandomToken{means_.options.label}.view());
+    }
+
+    /// If the next round follows at once, its commands go behind the releases, on the same streams: the background could come
+    /// too late on a busy machine, and the round would find what this one was given. A quorum has just answered, so this takes
+    /// one round trip.
+    void give_back_round(const std::stop_token& cancel) {
+        protocol::Lease round = lease_;
+        if (is_pending() && lease_.vote_was_split()) {
+            const TimePoint now = means_.clock.now();
+            round.release(now, saturating_add(now, means_.options.operation_timeout), false);
+            Pump{means_.transport, means_.clock, &wakeup_}.run(round, &cancel);
+            if (round.release_is_certain() && !round.leaves_remains()) return;
+        }
+        means_.releaser.take(std::move(round));
+    }
+
+    void sleep() {
+        if (acquisition_.waiting() && !acquisition_.once() && !std::exchange(told_waiting_, true)) {
+            tell(means_.options.observer, event(Event::Kind::waiting));
+            return;  // that may have taken long, or gone on in a forked child
+        }
+        means_.clock.sleep_until(wakeup_, acquisition_.wake_at());
+    }
+
+    /// Adds what this client has had yet to give back since the acquire began.
+    void note_unfinished() {
+        for (protocol::Lease& added : means_.releaser.unfinished(key_)) {
+            const bool known = std::ranges::any_of(
+                unfinished_, [&](const protocol::Lease& each) { return each.token() == added.token(); });
+            if (!known) unfinished_.push_back(std::move(added));
+        }
+    }
+
+    /// Releases now what this client had yet to give back on that key: it must not be locked out by itself until the background
+    /// comes round. All of it takes one operation timeout at the most, and ends with the wait. Returns whether there was
+    /// something and the servers have answered.
+    [[nodiscard]] bool give_back(const std::stop_token& cancel) {
+        const Deadline deadline = (std::min)(
+            acquisition_.ends_at(), saturating_add(means_.clock.now(), means_.options.operation_timeout));
+        bool answered = false;
+        for (protocol::Lease& lease : unfinished_) {
+            const TimePoint now = means_.clock.now();
+            if (now >= deadline) break;
+            lease.forget_requests();
+            lease.release(now, deadline, false);
+            Pump{means_.transport, means_.clock, &wakeup_}.run(lease, &cancel);
+            answered |= lease.release_is_certain();
+        }
+        return answered;
+    }
+
+    void tell_trouble() const {
+        if (means_.options.observer == nullptr) return;
+        const protocol::Verdict& verdict = acquisition_.report().verdict();
+        const std::string words = words_of(verdict, means_.transport);
+        Event trouble = event(Event::Kind::trouble);
+        trouble.error = make_error_code(verdict.code);
+        trouble.detail = words;
+        tell(means_.options.observer, trouble);
+    }
+
+    [[nodiscard]] Event event(Event::Kind kind) const {
+        return {.kind = kind,
+                .key = key_.view(),
+                .attempts = acquisition_.attempts(),
+                .waited = means_.clock.now() - acquisition_.patience().started};
+    }
+
+    const Means means_;
+    protocol::Acquisition& acquisition_;
+    protocol::Lease& lease_;
+    const LockKey& key_;
+    std::vector<protocol::Lease> unfinished_;
+    kunci::detail::RareText misfit_;
+    bool told_waiting_ = false;
+    Wakeup wakeup_;
+    Pump pump_{means_.transport, means_.clock, &wakeup_};
+    WaitingRoom::Seat seat_;
+};
+
+}  // namespace kunci::driver

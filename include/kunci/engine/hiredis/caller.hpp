@@ -1,0 +1,97 @@
+#pragma once
+
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/connection/recall.hpp>
+#include <kunci/engine/hiredis/courtesy.hpp>
+#include <kunci/engine/hiredis/futex.hpp>
+#include <kunci/engine/hiredis/slot.hpp>
+#include <kunci/engine/hiredis/wait.hpp>
+#include <kunci/time.hpp>
+
+#include <pthread.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <new>
+#include <optional>
+#include <stop_token>
+#include <utility>
+
+namespace kunci::hiredis_detail {
+
+/// A thread that waits for one call, on whose stack this lives. Everything needs the client's mutex, except
+/// `is_settled()`, and `take()` after that.
+class Caller final : public Slot {
+  public:
+    Caller(const Command& command, const Recall* recall, const Limit& limit, TimePoint now)
+        : Slot{command, recall, limit}, now_{now} {}
+
+    /// When the thread has last looked at the clock.
+    [[nodiscard]] TimePoint now() const noexcept { return now_; }
+    void look_at_clock() noexcept { now_ = SteadyClock::now(); }
+
+    [[nodiscard]] bool is_settled() const noexcept {
+        return state_.load(std::memory_order_acquire) == settled;
+    }
+    /// REQUIRES: it is settled. Throws `std::bad_alloc` if there was no memory for the outcome.
+    [[nodiscard]] Outcome take() {
+        if (!outcome()) throw std::bad_alloc{};
+        return *std::move(outcome());
+    }
+
+    bool call(Hold& hold) noexcept override {
+        const std::uint32_t before = call_out(state_);
+        if (before == asleep) hold.wake_later(&state_);
+        return before == asleep || before == dozing;
+    }
+
+    /// Sleeps without the mutex until it is called, settled, or its limit has come. If it is settled, the mutex is not
+    /// taken again. A thread that is cancelled notices within a second.
+    /// `courtesy`: in a crowd, to let others go first before it falls asleep; else null.
+    void sleep(Hold& hold, Deadline until, Courtesy* courtesy = nullptr) {
+        until = (std::min)({until, limit().deadline(), patience()});
+        state_.store(dozing);
+        hold.release();
+        {
+            const auto wake = [this] {
+                if (call_out(state_) == asleep) wake_sleeper(&state_);
+            };
+            std::optional<std::stop_callback<decltype(wake)>> on_stop;
+            if (limit().stop() != nullptr) on_stop.emplace(*limit().stop(), wake);
+            if (courtesy != nullptr) doze(*courtesy);
+            fall_asleep(until);
+        }
+        if (is_settled()) return;
+        hold.regain();
+        if (!is_settled()) state_.store(awake);
+    }
+
+  private:
+    void on_settled(Hold& hold) noexcept override {
+        const Futex* word = &state_;
+        // From the exchange on its thread may be gone, and this with it.
+        if (state_.exchange(settled, std::memory_order_acq_rel) == asleep) hold.wake_later(word);
+    }
+
+    void doze(Courtesy& courtesy) const noexcept {
+        constexpr int worthwhile = 2;  // a third time gains hardly anything
+        for (int i = 0; i < worthwhile && state_.load() == dozing; ++i) courtesy.let_others_go_first();
+    }
+
+    void fall_asleep(Deadline until) {
+        constexpr Duration longest = std::chrono::seconds{1};  // its clock stands still during suspend
+        std::uint32_t expected = dozing;
+        state_.compare_exchange_strong(expected, asleep);
+        for (look_at_clock(); now_ < until && state_.load() == asleep; look_at_clock()) {
+            sleep_on(state_, asleep, (std::min)(saturating_until(now_, until), longest));
+            ::pthread_testcancel();
+        }
+    }
+
+    TimePoint now_;
+    Futex state_{awake};
+};
+
+}  // namespace kunci::hiredis_detail

@@ -1,0 +1,123 @@
+#pragma once
+
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/connection.hpp>
+#include <kunci/engine/hiredis/bundle.hpp>
+#include <kunci/engine/hiredis/client.hpp>
+#include <kunci/engine/hiredis/wait.hpp>
+#include <kunci/engine/hiredis/waker.hpp>
+#include <kunci/time.hpp>
+
+#include <poll.h>
+#include <time.h>
+
+#include <algorithm>
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+#include <list>
+#include <optional>
+#include <vector>
+
+namespace kunci::hiredis_detail {
+
+/// The commands that one thread has under way at once, to any number of servers: it sleeps on all their sockets together.
+class Calls {
+  public:
+    Calls() = default;
+    Calls(const Calls&) = delete;
+    Calls& operator=(const Calls&) = delete;
+    ~Calls() = default;
+
+    /// In a forked child, instead of destroying it: another thread may have been changing it.
+    void leave_to_parent() noexcept {}
+
+    void submit(Client& client, const Command& command, Deadline deadline, std::uint64_t tag) {
+        bundle_for(client).add(command, deadline, tag);
+    }
+
+    [[nodiscard]] std::optional<Completion> next(Deadline until) {
+        if (ended_.empty()) wait(until);
+        if (ended_.empty()) return std::nullopt;
+        Completion first = ended_.front()->take();
+        ended_.pop_front();
+        return first;
+    }
+
+    /// `tag`: only what was submitted with it.
+    void withdraw(std::optional<std::uint64_t> tag) {
+        for (Bundle& each : bundles_) each.withdraw(tag);
+    }
+
+    /// Thread-safe.
+    void wake() noexcept {
+        woken_.store(true);
+        waker_.call();
+    }
+
+  private:
+    /// The thread does for others what callers do for each other, until it ceases to wait, in whatever way.
+    struct Service {
+        explicit Service(Calls& c) : calls{c} {}
+        Service(const Service&) = delete;
+        Service& operator=(const Service&) = delete;
+        ~Service() {
+            calls.waker_.leave();  // first, so that it does not call itself
+            for (Bundle& each : calls.bundles_) each.hand_on();
+        }
+        Calls& calls;
+    };
+
+    [[nodiscard]] Bundle& bundle_for(Client& client) {
+        for (Bundle& each : bundles_) {
+            if (&each.client() == &client) return each;
+        }
+        bundles_.remove_if([](const Bundle& each) { return each.under_way() == 0; });
+        return bundles_.emplace_back(client, waker_);
+    }
+
+    void wait(Deadline until) {
+        const Service service{*this};
+        for (bool looked = false; true; looked = true) {
+            waker_.listen();
+            const TimePoint now = SteadyClock::now();
+            bool under_way = false;
+            for (Bundle& each : bundles_) {
+                if (each.under_way() == 0) continue;
+                each.tend(now, ended_);
+                under_way = true;
+            }
+            if (!ended_.empty() || !under_way) return;
+            if (now >= until ? looked : woken_.exchange(false)) return;
+            sleep(until, now);
+        }
+    }
+
+    void sleep(Deadline until, TimePoint now) {
+        polls_.assign(1, {waker_.fd(), POLLIN, 0});
+        for (Bundle& each : bundles_) {
+            if (each.under_way() != 0) until = (std::min)(until, each.watch(polls_));
+        }
+        Duration time = waker_.fall_asleep() ? Limit{until}.longest_sleep(now) : Duration::zero();
+        constexpr Duration longest_deaf = std::chrono::milliseconds{10};
+        if (polls_.front().fd < 0) time = (std::min)(time, longest_deaf);  // nobody can wake it
+        if (poll_for(time) <= 0) return;
+        if (polls_.front().revents != 0) waker_.clear();
+        for (Bundle& each : bundles_) each.receive(polls_);
+    }
+
+    /// Not poll(2), whose whole milliseconds are longer than many a server takes to answer.
+    [[nodiscard]] int poll_for(Duration time) {
+        const auto seconds = std::chrono::floor<std::chrono::seconds>(time);
+        const timespec timeout{seconds.count(), (time - seconds).count()};
+        return ::ppoll(polls_.data(), polls_.size(), &timeout, nullptr);
+    }
+
+    Waker waker_;
+    std::atomic<bool> woken_{false};
+    std::list<Bundle> bundles_;
+    Bundle::Calls ended_;  // whose outcome is yet to be given out
+    std::vector<pollfd> polls_;
+};
+
+}  // namespace kunci::hiredis_detail

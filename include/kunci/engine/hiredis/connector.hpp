@@ -1,0 +1,148 @@
+#pragma once
+
+#include <kunci/adapters/hiredis/options.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/engine/hiredis/endpoint.hpp>
+#include <kunci/engine/hiredis/foreign_protocol.hpp>
+#include <kunci/engine/hiredis/greeting.hpp>
+#include <kunci/engine/hiredis/resolver.hpp>
+#include <kunci/engine/hiredis/session.hpp>
+#include <kunci/engine/hiredis/socket.hpp>
+#include <kunci/engine/hiredis/stream.hpp>
+#include <kunci/engine/hiredis/target.hpp>
+#include <kunci/engine/hiredis/wait.hpp>
+#include <kunci/error.hpp>
+#include <kunci/time.hpp>
+
+#include <array>
+#include <atomic>
+#include <chrono>
+#include <cstddef>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+namespace kunci::hiredis_detail {
+
+/// Makes sessions with one server. One thread at a time, except for what is `const` and `served()`.
+class Connector {
+  public:
+    /// Does not block. Throws `std::invalid_argument` if the target cannot be used.
+    explicit Connector(const Target& target)
+        : streams_{target},
+          resolver_{target.url},
+          greeting_{target.url, checked_min_uptime(target.options)},
+          plain_{!target.url.tls},
+          address_{target.url.address()},
+          where_{"redis at " + address_ + ": "} {}
+
+    [[nodiscard]] const std::string& address() const noexcept { return address_; }
+
+    /// Begins every message about this server.
+    [[nodiscard]] const std::string& where() const noexcept { return where_; }
+
+    /// Makes one attempt. Empty if there is a session: whether it is of any use, its first reply will show. Every fault
+    /// is `not_sent`. `wanted_by`: when the call ends that needs it; every address is tried before that.
+    [[nodiscard]] std::optional<Fault> connect(std::unique_ptr<Session>& session, const Limit& limit,
+                                               Deadline wanted_by) {
+        step_ = Step::name;
+        const Addresses addresses = resolver_.resolve(limit, wanted_by);
+        if (SteadyClock::now() >= wanted_by) wanted_by = limit.deadline();
+        std::optional<Fault> fault = Fault::not_sent(Errc::name_not_found, where_ + addresses.error);
+        std::size_t left = addresses.endpoints.size();
+        for (const Endpoint& endpoint : addresses.endpoints) {
+            // One address that never answers must not use up the time of those behind it.
+            fault = try_address(session, endpoint, left == 1 ? limit : limit.or_after_part(wanted_by, left));
+            --left;
+            // A server that refuses us is reached: its other addresses are no better.
+            if (!fault || group_of(fault->code) != Errc::unreachable ||
+                limit.has_passed(SteadyClock::now())) {
+                break;
+            }
+        }
+        return fault;
+    }
+
+    /// The fault for a call that ends while an attempt is under way: what that is waiting for.
+    [[nodiscard]] Fault not_yet() const {
+        const Step step = step_;
+        const std::array<std::string_view, 4> names{"name look-up", "connect", "TLS", greeting_.first_step()};
+        return Fault::not_sent(
+            step == Step::name ? Errc::name_not_found : Errc::connect_timeout,
+            where_ + std::string{names[static_cast<std::size_t>(step)]} + ": no answer before the deadline");
+    }
+
+    /// A session has been of use: the server is no stranger.
+    void served() noexcept { known_without_tls_.store(false, std::memory_order_relaxed); }
+
+    /// The fault where no Redis can have seen what was sent on the last session that was made; `last` is what it ended
+    /// with. To find out may take another connection, and a second.
+    [[nodiscard]] std::optional<Fault> not_redis(const Session& session, const Ending& last,
+                                                 const Limit& limit) {
+        if (last.code == Errc::not_redis) return Fault::not_sent(last.code, where_ + last.error);
+        return last.code == Errc::connection_lost ? tls_wanted(session, *reached_, limit) : std::nullopt;
+    }
+
+    /// The fault for what the server said when it closed a new session.
+    [[nodiscard]] Fault refusal(const std::string& text) const {
+        return greeting_.refusal("refused", text, where_);
+    }
+
+  private:
+    enum class Step { name, socket, tls, greeting };
+
+    [[nodiscard]] std::optional<Fault> try_address(std::unique_ptr<Session>& session,
+                                                   const Endpoint& endpoint, const Limit& limit) {
+        step_ = Step::socket;
+        Connected connected = connect_to(endpoint, limit);
+        if (!connected.error.empty()) return Fault::not_sent(connected.code, where_ + connected.error);
+        connected.socket.allow_brief_waits();
+        std::optional<Stream> stream;
+        if (!plain_) step_ = Step::tls;
+        if (const auto ending = streams_.open(std::move(connected.socket), endpoint, limit, stream)) {
+            return Fault::not_sent(ending->code, where_ + ending->error);
+        }
+        auto made = std::make_unique<Session>(*std::move(stream));
+        step_ = Step::greeting;
+        if (std::optional<Fault> fault = greeting_.exchange(*made, where_, limit)) {
+            if (fault->code != Errc::unreachable) return fault;
+            std::optional<Fault> reason = tls_wanted(*made, endpoint, limit);
+            return reason ? reason : fault;
+        }
+        session = std::move(made);
+        reached_ = endpoint;
+        return std::nullopt;
+    }
+
+    /// The fault if a server that hung up without a word did so because it wants TLS.
+    [[nodiscard]] std::optional<Fault> tls_wanted(const Session& session, const Endpoint& endpoint,
+                                                  const Limit& limit) {
+        if (!plain_ || !session.is_silent() || known_without_tls_.load(std::memory_order_relaxed) ||
+            limit.has_passed(SteadyClock::now())) {
+            return std::nullopt;
+        }
+        constexpr Duration longest = std::chrono::seconds{1};  // for two round trips
+        const auto answer =
+            answer_to_false_record(endpoint, limit.or_at(saturating_add(SteadyClock::now(), longest)));
+        if (!answer) return std::nullopt;  // next time, perhaps
+        const bool without = !begins_tls(*answer);
+        known_without_tls_.store(without, std::memory_order_relaxed);
+        if (without) return std::nullopt;
+        return Fault::not_sent(Errc::not_redis, where_ + not_redis_but(wants_tls));
+    }
+
+    StreamFactory streams_;
+    Resolver resolver_;
+    Greeting greeting_;
+    bool plain_;
+    std::string address_;
+    std::string where_;
+    std::optional<Endpoint> reached_;       // where the last session led to
+    std::atomic<Step> step_{Step::socket};  // of the attempt that is under way
+    // One that is down need not be asked again and again.
+    std::atomic<bool> known_without_tls_{false};
+};
+
+}  // namespace kunci::hiredis_detail

@@ -1,0 +1,161 @@
+#pragma once
+
+#include <kunci/adapters/hiredis/redis_url.hpp>
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/connection/reply.hpp>
+#include <kunci/connection/server_error.hpp>
+#include <kunci/connection/server_info.hpp>
+#include <kunci/engine/hiredis/session.hpp>
+#include <kunci/engine/hiredis/wait.hpp>
+#include <kunci/error.hpp>
+
+#include <algorithm>
+#include <charconv>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <vector>
+
+namespace kunci::hiredis_detail {
+
+/// The step of a greeting that asks a server for its age, as messages call it.
+inline constexpr std::string_view asking_for_uptime = "INFO for min_uptime";
+
+/// Why a server does not serve us, in its own words: `text` is the error that it answered to `step`.
+[[nodiscard]] inline Errc classify_refusal(std::string_view step, std::string_view text) {
+    const std::string_view word = server_error_word(text);
+    if (const auto known = not_executed_error(word)) return *known;
+    if (word == "DENIED") return Errc::not_permitted;  // protected mode
+    if (text.starts_with("ERR max number of clients")) return Errc::too_many_clients;
+    if (step == asking_for_uptime) return Errc::misconfigured;  // it has no INFO, and will have none
+    if (word == "ERR" && step == "AUTH") return Errc::not_permitted;
+    return word == "ERR" && step == "SELECT" ? Errc::no_such_database : Errc::server_refused;
+}
+
+/// Whether an error is how a server turns a whole connection away. Without a greeting it is heard only in place of
+/// the first reply, and nothing was executed.
+[[nodiscard]] inline bool refuses_the_connection(std::string_view text) {
+    return text.starts_with("ERR max number of clients") || text.starts_with("DENIED ");
+}
+
+/// Whether it comes from a replica: the address may lead to the new master by now.
+[[nodiscard]] inline bool is_said_by_a_replica(std::string_view text) {
+    const std::string_view word = server_error_word(text);
+    return word == "READONLY" || word == "MASTERDOWN";
+}
+
+/// How long a server has been up at least, by its reply to INFO; empty if that does not tell.
+[[nodiscard]] inline std::optional<std::chrono::seconds> least_uptime(std::string_view info) {
+    const std::string_view digits = info_field(info, "uptime_in_seconds").value_or("");
+    std::int64_t told = 0;
+    const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), told);
+    if (error != std::errc{} || end != digits.data() + digits.size()) return std::nullopt;
+    // Redis takes the difference of two times in whole seconds: from 0.9 to 2.0 it counts two.
+    return std::chrono::seconds{(std::max)(told, std::int64_t{1}) - 1};
+}
+
+/// What is said on a new connection before anything else: who we are, and which database we mean. All of it
+/// goes out at once; where there is nothing to say, nothing is sent.
+class Greeting {
+  public:
+    /// `min_uptime`: a server that has not been up for so long does not serve us; 0: it is not asked.
+    explicit Greeting(const RedisUrl& url, std::chrono::seconds min_uptime = {})
+        : password_{url.password}, min_uptime_{min_uptime} {
+        if (url.has_credentials()) {
+            Command auth{"AUTH"};
+            if (!url.user.empty()) auth.add(url.user);
+            say("AUTH", auth.add(url.password));
+        }
+        if (url.database != 0) say("SELECT", Command{"SELECT"}.add(url.database));
+        if (min_uptime_.count() != 0) say(asking_for_uptime, Command{"INFO"}.add("server"));
+        // With TLS 1.3 only an answer shows that our certificate is accepted, too.
+        if (url.tls && steps_.empty()) say("PING", Command{"PING"});
+    }
+
+    /// Sends it and checks the answers; empty if the server serves us. `where` begins the fault's message.
+    [[nodiscard]] std::optional<Fault> exchange(Session& session, const std::string& where,
+                                                const Limit& limit) const {
+        if (steps_.empty()) return std::nullopt;
+        const std::string unsent = session.send(bytes_, limit);
+        std::vector<Reply> replies;
+        std::optional<Ending> ending;
+        for (std::size_t i = 0; i < steps_.size(); ++i) {
+            // Also if sending failed: a server that refuses a connection says why before it closes it.
+            while (replies.size() <= i && !ending) ending = session.receive(replies, limit);
+            if (replies.size() <= i) return no_answer(steps_[i], *ending, unsent, where);
+            if (std::optional<Fault> fault = judge(steps_[i], replies[i], where)) return fault;
+        }
+        return std::nullopt;
+    }
+
+    /// As messages call it.
+    [[nodiscard]] std::string_view first_step() const { return steps_.empty() ? "connect" : steps_.front(); }
+
+    /// The fault for an error with which the server refused the connection.
+    [[nodiscard]] Fault refusal(std::string_view step, const std::string& text,
+                                const std::string& where) const {
+        return Fault::not_sent(classify_refusal(step, text),
+                               where + std::string{step} + ": " + harmless(text),
+                               text.substr(0, text.find(' ')));
+    }
+
+  private:
+    /// The fault if this answer means that the server does not serve us.
+    [[nodiscard]] std::optional<Fault> judge(std::string_view step, const Reply& reply,
+                                             const std::string& where) const {
+        if (reply.is(Reply::Kind::error)) {
+            // PING only proves the stream: that this user may not PING does not matter.
+            if (step == "PING" && reply.text().starts_with("NOPERM")) return std::nullopt;
+            return refusal(step, reply.text(), where);
+        }
+        return step == asking_for_uptime ? judge_uptime(reply.text(), where) : std::nullopt;
+    }
+
+    [[nodiscard]] std::optional<Fault> judge_uptime(std::string_view info, const std::string& where) const {
+        const std::optional<std::chrono::seconds> uptime = least_uptime(info);
+        if (!uptime) {
+            return Fault::not_sent(Errc::misconfigured, where + std::string{asking_for_uptime} +
+                                                            ": no uptime_in_seconds in the reply");
+        }
+        if (*uptime >= min_uptime_) return std::nullopt;
+        return Fault::not_sent(Errc::too_young, where + "it has been up for " +
+                                                    std::to_string(uptime->count()) +
+                                                    " s, and has no vote before " +
+                                                    std::to_string(min_uptime_.count()) + " s (min_uptime)");
+    }
+
+    [[nodiscard]] Fault no_answer(std::string_view step, const Ending& ending, const std::string& unsent,
+                                  const std::string& where) const {
+        if (ending.code == Errc::not_redis) return Fault::not_sent(ending.code, where + ending.error);
+        if (ending.code == Errc::tls_failed) return Fault::not_sent(ending.code, where + ending.error);
+        return Fault::not_sent(ending.code == Errc::no_answer ? Errc::connect_timeout : Errc::unreachable,
+                               where + std::string{step} + ": " + (unsent.empty() ? ending.error : unsent));
+    }
+
+    void say(std::string_view step, const Command& command) {
+        bytes_.append(command.wire());
+        steps_.push_back(step);
+    }
+
+    /// Servers and proxies that do not know AUTH quote its arguments in their error.
+    [[nodiscard]] std::string harmless(std::string text) const {
+        text = text.substr(0, text.find(", with args beginning with"));
+        if (password_.empty()) return text;
+        for (std::size_t at = 0; (at = text.find(password_, at)) != std::string::npos; at += 3) {
+            text.replace(at, password_.size(), "***");
+        }
+        return text;
+    }
+
+    std::string password_;
+    std::chrono::seconds min_uptime_;
+    std::string bytes_;
+    std::vector<std::string_view> steps_;  // literals
+};
+
+}  // namespace kunci::hiredis_detail

@@ -1,0 +1,121 @@
+#pragma once
+
+#include <kunci/connection/reply.hpp>
+#include <kunci/engine/hiredis/foreign_protocol.hpp>
+#include <kunci/engine/hiredis/reply_parser.hpp>
+#include <kunci/engine/hiredis/socket.hpp>
+#include <kunci/engine/hiredis/stream.hpp>
+#include <kunci/engine/hiredis/wait.hpp>
+#include <kunci/errc.hpp>
+#include <kunci/time.hpp>
+
+#include <poll.h>
+
+#include <array>
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace kunci::hiredis_detail {
+
+/// One connection from the first byte to the last: bytes out, replies in. One thread at a time may send, and one receive.
+class Session {
+  public:
+    explicit Session(Stream stream) : stream_{std::move(stream)} {}
+    Session(const Session&) = delete;
+    Session& operator=(const Session&) = delete;
+    ~Session() = default;
+
+    [[nodiscard]] int fd() const noexcept { return stream_.fd(); }
+
+    /// Not a byte has ever come in.
+    [[nodiscard]] bool is_silent() const noexcept { return silent_; }
+
+    // ---- without waiting, or briefly ------------------------------------------------------------------
+
+    /// Sends as much as there is room for now. REQUIRES: `bytes` is not empty; after "again", it begins as before.
+    [[nodiscard]] IoResult send(std::string_view bytes) { return stream_.send(bytes); }
+
+    /// Takes in what has come, and adds the replies that it completes. Empty if the session goes on: then poll() sees what
+    /// comes next.
+    [[nodiscard]] std::optional<Ending> receive(std::vector<Reply>& replies, Wait wait = Wait::no) {
+        std::array<char, 16 * 1024> buffer;  // NOLINT: received into
+        while (true) {
+            const IoResult result = stream_.receive(buffer.data(), buffer.size(), wait);
+            if (result.status == IoResult::Status::again) return std::nullopt;
+            if (result.status != IoResult::Status::done) return ending_of(result);
+            std::optional<Ending> ending = parse({buffer.data(), result.bytes}, replies);
+            if (ending || !stream_.has_more()) return ending;
+        }
+    }
+
+    /// Bytes beyond the last reply have come in.
+    [[nodiscard]] bool has_more() const noexcept { return parser_.has_more(); }
+
+    /// Ends it such that what was sent is still delivered.
+    void finish() { stream_.finish(); }
+
+    // ---- for who has it to himself --------------------------------------------------------------------
+
+    /// Sends all of it. The text of an error, or empty.
+    [[nodiscard]] std::string send(std::string_view bytes, const Limit& limit) {
+        while (!bytes.empty()) {
+            const IoResult result = stream_.send(bytes);
+            if (result.status == IoResult::Status::failed) return result.error.str();
+            bytes.remove_prefix(result.bytes);
+            if (bytes.empty()) break;
+            if (wait_ready(fd(), POLLOUT, limit) == 0 || limit.has_passed(SteadyClock::now())) {
+                return "send: no room before the deadline";
+            }
+        }
+        return {};
+    }
+
+    /// Waits for at least one reply. The limit holds however the bytes come in; it looks once, however late it is.
+    [[nodiscard]] std::optional<Ending> receive(std::vector<Reply>& replies, const Limit& limit) {
+        const std::size_t before = replies.size();
+        while (stream_.has_more() || wait_ready(fd(), POLLIN, limit) != 0) {
+            if (std::optional<Ending> ending = receive(replies)) return ending;
+            if (replies.size() != before) return std::nullopt;
+            if (limit.has_passed(SteadyClock::now())) break;
+        }
+        return Ending{"no answer before the deadline", Errc::no_answer};
+    }
+
+  private:
+    [[nodiscard]] static Ending ending_of(const IoResult& result) {
+        if (result.status == IoResult::Status::failed) return {result.error.str(), result.code};
+        return {"the server closed the connection before it had answered"};
+    }
+
+    [[nodiscard]] std::optional<Ending> parse(std::string_view bytes, std::vector<Reply>& replies) {
+        if (std::exchange(silent_, false)) {
+            const std::string_view stranger = foreign_protocol(bytes);
+            if (!stranger.empty()) return Ending{not_redis_but(stranger), Errc::not_redis};
+        }
+        while (parser_.is_at_rest() && take_short_reply(bytes, replies)) {
+            if (bytes.empty()) return std::nullopt;
+        }
+        for (; true; bytes = {}) {
+            switch (parser_.advance(bytes)) {
+                case ReplyParser::Progress::complete:
+                    replies.push_back(parser_.take());
+                    if (parser_.has_more()) break;
+                    return std::nullopt;
+                case ReplyParser::Progress::incomplete:
+                    return std::nullopt;
+                case ReplyParser::Progress::malformed:
+                    return Ending{"malformed reply: " + parser_.error(), Errc::bad_reply};
+            }
+        }
+    }
+
+    Stream stream_;
+    ReplyParser parser_;
+    bool silent_ = true;  // until the first byte
+};
+
+}  // namespace kunci::hiredis_detail

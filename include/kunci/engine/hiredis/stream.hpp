@@ -1,0 +1,43 @@
+#pragma once
+
+#include <kunci/engine/hiredis/endpoint.hpp>
+#include <kunci/engine/hiredis/socket.hpp>
+#include <kunci/engine/hiredis/target.hpp>
+#include <kunci/engine/hiredis/wait.hpp>
+
+#include <optional>
+#include <stdexcept>
+#include <utility>
+
+// The build defines KUNCI_TLS where it links OpenSSL.
+#ifdef KUNCI_TLS
+#include <kunci/engine/hiredis/tls_stream.hpp>
+#else
+
+namespace kunci::hiredis_detail {
+
+/// What a session talks through. Without TLS it is the socket itself.
+using Stream = Socket;
+
+/// Makes streams of connected sockets.
+class StreamFactory {
+  public:
+    /// Throws `std::invalid_argument` if the URL asks for TLS.
+    explicit StreamFactory(const Target& target) {
+        if (target.url.tls) {
+            throw std::invalid_argument(
+                "kunci: rediss:// needs TLS, and this program was built without OpenSSL (Debian and Ubuntu: "
+                "libssl-dev)");
+        }
+    }
+
+    /// The stream, or why there is none.
+    [[nodiscard]] std::optional<Ending> open(Socket socket, const Endpoint& /*endpoint*/,
+                                             const Limit& /*limit*/, std::optional<Stream>& stream) const {
+        stream.emplace(std::move(socket));
+        return std::nullopt;
+    }
+};
+
+}  // namespace kunci::hiredis_detail
+#endif

@@ -1,0 +1,30 @@
+#pragma once
+
+#include <kunci/adapters/hiredis/options.hpp>
+#include <kunci/adapters/hiredis/redis_url.hpp>
+#include <kunci/engine/hiredis/tls_files.hpp>
+
+#include <string_view>
+#include <utility>
+
+namespace kunci::hiredis_detail {
+
+/// All that a connection is made from, read and checked once: a forked child, which may have given up the right to read a
+/// key, has the same. A value.
+struct Target {
+    /// Throws `std::invalid_argument` if URL, options or the files that they name cannot be used.
+    Target(std::string_view address, HiredisOptions how)
+        : url{parse_redis_url(address)}, options{std::move(how)} {
+        if (url.tls) {
+            tls_files = read_tls_files(options);
+        } else {
+            reject_tls_options(options);
+        }
+    }
+
+    RedisUrl url;
+    HiredisOptions options;
+    TlsFiles tls_files;
+};
+
+}  // namespace kunci::hiredis_detail

@@ -1,0 +1,212 @@
+#pragma once
+
+// Included by tls_stream.hpp, where the build has OpenSSL.
+
+#include <kunci/engine/hiredis/target.hpp>
+#include <kunci/engine/hiredis/tls_files.hpp>
+
+#include <arpa/inet.h>
+#include <netinet/in.h>
+#include <openssl/bio.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/ssl.h>
+#include <openssl/x509v3.h>
+#include <sys/stat.h>
+
+#include <cstddef>
+#include <memory>
+#include <new>
+#include <stdexcept>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kunci::hiredis_detail {
+
+/// Each of OpenSSL's types has a function that frees it.
+template <auto function>
+struct FreedBy {
+    template <typename T>
+    void operator()(T* object) const noexcept {
+        function(object);
+    }
+};
+using OpensslBio = std::unique_ptr<BIO, FreedBy<&::BIO_free>>;
+using OpensslCertificate = std::unique_ptr<X509, FreedBy<&::X509_free>>;
+using OpensslKey = std::unique_ptr<EVP_PKEY, FreedBy<&::EVP_PKEY_free>>;
+using OpensslContext = std::unique_ptr<SSL_CTX, FreedBy<&::SSL_CTX_free>>;
+using OpensslSession = std::unique_ptr<SSL, FreedBy<&::SSL_free>>;
+
+/// What OpenSSL first complained about on this thread; it forgets it then.
+[[nodiscard]] inline std::string openssl_complaint() {
+    const unsigned long error = ::ERR_peek_error();
+    ::ERR_clear_error();
+    const char* reason = ::ERR_reason_error_string(error);
+    return reason != nullptr ? reason : "OpenSSL's error " + std::to_string(error);
+}
+
+/// How a server is to be known, and what it is shown: the same for all connections of one client. Made for one process;
+/// immutable, so any thread may use it.
+class TlsContext {
+  public:
+    /// Throws `std::invalid_argument` if a certificate or the key is of no use.
+    explicit TlsContext(const Target& target)
+        : name_{name_of(target)},
+          is_address_{is_address(name_)},
+          accepts_anybody_{target.options.tls_dangerously_accept_anybody},
+          context_{make()} {
+        const HiredisOptions& options = target.options;
+        constexpr int oldest = TLS1_2_VERSION;  // the system may ask for more
+        if (SSL_CTX_get_min_proto_version(context_.get()) < oldest) {
+            SSL_CTX_set_min_proto_version(context_.get(), oldest);
+        }
+        ::SSL_CTX_set_options(context_.get(), SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);
+        SSL_CTX_set_mode(context_.get(), SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
+        require_name();
+        trust(options, target.tls_files.authorities);
+        show_certificate(options, target.tls_files);
+        ::ERR_clear_error();
+    }
+
+    /// The name or address that the server's certificate must bear.
+    [[nodiscard]] const std::string& name() const noexcept { return name_; }
+
+    /// Whether it only looks as if there were a check.
+    [[nodiscard]] bool accepts_anybody() const noexcept { return accepts_anybody_; }
+
+    /// A client's end of a connection, without a stream.
+    [[nodiscard]] OpensslSession start() const {
+        OpensslSession session{::SSL_new(context_.get())};
+        if (!session) throw std::bad_alloc{};
+        // RFC 6066: an address is no server name.
+        if (!is_address_) SSL_set_tlsext_host_name(session.get(), name_.c_str());
+        ::SSL_set_connect_state(session.get());
+        return session;
+    }
+
+  private:
+    /// Without a clean-up of OpenSSL at the exit of the process, which would take away what threads still use that keep
+    /// locks alive until the very end. Whoever uses OpenSSL before has decided that already.
+    [[nodiscard]] static OpensslContext make() {
+        ::OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, nullptr);
+        ::ERR_clear_error();
+        OpensslContext context{::SSL_CTX_new(::TLS_client_method())};
+        if (!context) throw std::invalid_argument("kunci: no TLS with this OpenSSL: " + openssl_complaint());
+        return context;
+    }
+
+    /// As certificates spell it: without the zone of an address or the dot at the end of a name. OpenSSL would take an empty
+    /// name for any, and one that begins with a dot for any below it.
+    [[nodiscard]] static std::string name_of(const Target& target) {
+        std::string name =
+            target.options.tls_server_name.empty() ? target.url.host : target.options.tls_server_name;
+        if (name.find(':') != std::string::npos) name = name.substr(0, name.find('%'));
+        if (name.ends_with('.')) name.pop_back();
+        constexpr std::size_t longest = 255;  // of which a server can be told (RFC 6066)
+        if (name.empty() || name.starts_with('.') || name.size() > longest ||
+            name.find('\0') != std::string::npos) {
+            throw std::invalid_argument("kunci: no certificate can bear the name '" + name + "'");
+        }
+        return name;
+    }
+    [[nodiscard]] static bool is_address(const std::string& name) {
+        in6_addr ignored{};  // has room for either kind
+        return ::inet_pton(AF_INET, name.c_str(), &ignored) == 1 ||
+               ::inet_pton(AF_INET6, name.c_str(), &ignored) == 1;
+    }
+
+    void require_name() {
+        X509_VERIFY_PARAM* rules = ::SSL_CTX_get0_param(context_.get());
+        ::X509_VERIFY_PARAM_set_hostflags(rules, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
+        const int accepted = is_address_ ? ::X509_VERIFY_PARAM_set1_ip_asc(rules, name_.c_str())
+                                         : ::X509_VERIFY_PARAM_set1_host(rules, name_.c_str(), name_.size());
+        if (accepted != 1) throw std::bad_alloc{};
+    }
+
+    void trust(const HiredisOptions& options, const std::string& authorities) {
+        if (!options.tls_ca_file.empty()) {
+            X509_STORE* store = ::SSL_CTX_get_cert_store(context_.get());
+            for (const auto& each : certificates("tls_ca_file", options.tls_ca_file, authorities)) {
+                if (::X509_STORE_add_cert(store, each.get()) != 1) refuse("tls_ca_file", options.tls_ca_file);
+            }
+        }
+        if (const std::string& directory = options.tls_ca_directory; !directory.empty()) {
+            struct stat facts {};
+            if (::stat(directory.c_str(), &facts) != 0 || !S_ISDIR(facts.st_mode)) {
+                refuse_tls_option("tls_ca_directory", directory, "there is no such directory");
+            }
+            if (::SSL_CTX_load_verify_locations(context_.get(), nullptr, directory.c_str()) != 1) {
+                refuse("tls_ca_directory", directory);
+            }
+        }
+        if (options.tls_ca_file.empty() && options.tls_ca_directory.empty()) {
+            ::SSL_CTX_set_default_verify_paths(context_.get());
+        }
+    }
+
+    void show_certificate(const HiredisOptions& options, const TlsFiles& files) {
+        if (options.tls_cert_file.empty() != options.tls_key_file.empty()) {
+            throw std::invalid_argument("kunci: tls_cert_file and tls_key_file need each other");
+        }
+        if (options.tls_cert_file.empty()) return;
+        const auto chain = certificates("tls_cert_file", options.tls_cert_file, files.certificates);
+        if (::SSL_CTX_use_certificate(context_.get(), chain.front().get()) != 1) {
+            refuse("tls_cert_file", options.tls_cert_file);
+        }
+        for (auto each = chain.begin() + 1; each != chain.end(); ++each) {
+            if (SSL_CTX_add1_chain_cert(context_.get(), each->get()) != 1) {
+                refuse("tls_cert_file", options.tls_cert_file);
+            }
+        }
+        const OpensslBio text = memory(files.key);
+        const OpensslKey key{::PEM_read_bio_PrivateKey(text.get(), nullptr, &no_passphrase, nullptr)};
+        if (!key && files.key.find("ENCRYPTED") != std::string::npos) {
+            refuse_tls_option("tls_key_file", options.tls_key_file,
+                              "it has a passphrase, which kunci does not ask for");
+        }
+        if (!key || ::SSL_CTX_use_PrivateKey(context_.get(), key.get()) != 1) {
+            refuse("tls_key_file", options.tls_key_file);
+        }
+        if (::SSL_CTX_check_private_key(context_.get()) != 1) {  // one of another kind gets so far
+            refuse_tls_option("tls_key_file", options.tls_key_file, "it does not belong to tls_cert_file");
+        }
+    }
+
+    [[noreturn]] static void refuse(const std::string& option, const std::string& path) {
+        refuse_tls_option(option, path, openssl_complaint());
+    }
+
+    /// All in a PEM text, at least one.
+    [[nodiscard]] static std::vector<OpensslCertificate> certificates(const std::string& option,
+                                                                      const std::string& path,
+                                                                      const std::string& pem) {
+        const OpensslBio text = memory(pem);
+        std::vector<OpensslCertificate> all;
+        const auto read = [&] {
+            return OpensslCertificate{::PEM_read_bio_X509_AUX(text.get(), nullptr, &no_passphrase, nullptr)};
+        };
+        for (OpensslCertificate each = read(); each; each = read()) all.push_back(std::move(each));
+        const bool at_end = ERR_GET_REASON(::ERR_peek_last_error()) == PEM_R_NO_START_LINE;
+        if (!at_end) refuse(option, path);
+        if (all.empty()) refuse_tls_option(option, path, "it contains no certificate in PEM format");
+        ::ERR_clear_error();
+        return all;
+    }
+
+    /// OpenSSL would ask for it on the terminal.
+    static int no_passphrase(char* /*buffer*/, int /*size*/, int /*writes*/, void* /*data*/) { return -1; }
+
+    [[nodiscard]] static OpensslBio memory(const std::string& text) {
+        OpensslBio bio{::BIO_new_mem_buf(text.data(), static_cast<int>(text.size()))};
+        if (!bio) throw std::bad_alloc{};
+        return bio;
+    }
+
+    std::string name_;
+    bool is_address_;
+    bool accepts_anybody_;
+    OpensslContext context_;
+};
+
+}  // namespace kunci::hiredis_detail

@@ -1,0 +1,57 @@
+#pragma once
+
+#include <kunci/adapters/hiredis/options.hpp>
+#include <kunci/engine/hiredis/socket.hpp>
+
+#include <errno.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <array>
+#include <cstddef>
+#include <stdexcept>
+#include <string>
+
+namespace kunci::hiredis_detail {
+
+/// What the files contain that the `tls_` options name; empty where they name none. A value.
+struct TlsFiles {
+    std::string authorities;
+    std::string certificates;
+    std::string key;
+
+    friend bool operator==(const TlsFiles&, const TlsFiles&) = default;
+};
+
+[[noreturn]] inline void refuse_tls_option(const std::string& option, const std::string& path,
+                                           const std::string& why) {
+    throw std::invalid_argument("kunci: " + option + " '" + path + "' cannot be used: " + why);
+}
+
+/// No program that is started meanwhile inherits the descriptor, which may be that of a key. `flags`: for open(2).
+[[nodiscard]] inline std::string read_tls_file(const std::string& option, const std::string& path,
+                                               int flags) {
+    std::string contents;
+    if (path.empty()) return contents;
+    const Socket file{::open(path.c_str(), O_RDONLY | O_CLOEXEC | flags)};  // it closes any descriptor
+    if (file.fd() < 0) refuse_tls_option(option, path, error_text(errno));
+    std::array<char, 4096> buffer;  // NOLINT: read into
+    while (true) {
+        const ssize_t got = ::read(file.fd(), buffer.data(), buffer.size());
+        if (got == 0) return contents;
+        if (got > 0) {
+            contents.append(buffer.data(), static_cast<std::size_t>(got));
+        } else if (errno != EINTR) {
+            refuse_tls_option(option, path, error_text(errno));
+        }
+    }
+}
+
+/// Throws `std::invalid_argument` if one cannot be read. `flags`: for open(2).
+[[nodiscard]] inline TlsFiles read_tls_files(const HiredisOptions& options, int flags = 0) {
+    return {read_tls_file("tls_ca_file", options.tls_ca_file, flags),
+            read_tls_file("tls_cert_file", options.tls_cert_file, flags),
+            read_tls_file("tls_key_file", options.tls_key_file, flags)};
+}
+
+}  // namespace kunci::hiredis_detail

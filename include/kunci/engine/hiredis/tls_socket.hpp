@@ -1,0 +1,261 @@
+#pragma once
+
+// Included by stream.hpp, where the build has OpenSSL.
+
+#include <kunci/detail/cancellation.hpp>
+#include <kunci/detail/rare_text.hpp>
+#include <kunci/engine/hiredis/foreign_protocol.hpp>
+#include <kunci/engine/hiredis/socket.hpp>
+#include <kunci/engine/hiredis/tls_context.hpp>
+#include <kunci/engine/hiredis/tls_refusal.hpp>
+#include <kunci/engine/hiredis/wait.hpp>
+#include <kunci/errc.hpp>
+#include <kunci/time.hpp>
+
+#include <openssl/bio.h>
+#include <openssl/err.h>
+#include <openssl/ssl.h>
+#include <openssl/x509_vfy.h>
+
+#include <array>
+#include <cstddef>
+#include <memory>
+#include <mutex>
+#include <new>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+namespace kunci::hiredis_detail {
+
+/// TLS over a connected socket. OpenSSL only turns bytes into records and back. The socket is read here, in one call to the
+/// kernel, and without the mutex: who waits for the server holds up nobody who sends.
+///
+/// One thread at a time may send, and one receive.
+class TlsSocket {
+  public:
+    TlsSocket(Socket socket, std::shared_ptr<const TlsContext> context)
+        : socket_{std::move(socket)},
+          context_{std::move(context)},
+          record_io_{make_record_io()},
+          session_{context_->start()} {
+        BIO* bio = ::BIO_new(record_io_.get());
+        if (bio == nullptr) throw std::bad_alloc{};
+        ::BIO_set_data(bio, this);
+        ::BIO_set_init(bio, 1);
+        ::SSL_set_bio(session_.get(), bio, bio);  // which owns it now
+        SSL_set_app_data(session_.get(), this);
+        if (context_->accepts_anybody()) {
+            ::SSL_set_verify(session_.get(), SSL_VERIFY_NONE, nullptr);
+        } else {
+            ::SSL_set_verify(session_.get(), SSL_VERIFY_PEER, &note_bad_certificate);
+        }
+    }
+    TlsSocket(const TlsSocket&) = delete;
+    TlsSocket& operator=(const TlsSocket&) = delete;
+    ~TlsSocket() = default;
+
+    [[nodiscard]] int fd() const noexcept { return socket_.fd(); }
+
+    /// Makes sure who the server is; empty if that is so. After `connect_timeout` it may be called again, and goes on.
+    [[nodiscard]] std::optional<Ending> shake_hands(const Limit& limit) {
+        do {
+            const int state = advance_handshake();
+            if (state == SSL_ERROR_NONE) {
+                has_more_ = !unread_.empty();
+                return std::nullopt;
+            }
+            const bool reads = state == SSL_ERROR_WANT_READ;
+            if (!reads && state != SSL_ERROR_WANT_WRITE) return give_up_handshake(failure(state));
+            if (!(reads ? socket_.wait_to_receive(limit) : socket_.wait_to_send(limit))) break;
+            if (!reads) continue;
+            const IoResult result = socket_.receive(records_.data(), records_.size());
+            if (result.status == IoResult::Status::again) continue;
+            if (result.status != IoResult::Status::done) return give_up_handshake(result);
+            unread_ = {records_.data(), result.bytes};
+            if (std::exchange(silent_, false) && !begins_tls(unread_)) return ending_without_tls(unread_);
+        } while (!limit.has_passed(SteadyClock::now()));  // also if the server never ceases to send
+        return Ending{"TLS: no answer before the deadline", Errc::connect_timeout};
+    }
+
+    /// Not a byte has ever come in.
+    [[nodiscard]] bool is_silent() const noexcept { return silent_; }
+
+    /// A record that is out in part only does not count: nobody can read it. REQUIRES: after "again", `bytes` begin as
+    /// before and are no fewer.
+    [[nodiscard]] IoResult send(std::string_view bytes) {
+        const detail::CancellationDeferred deferred;
+        const std::lock_guard lock{mutex_};
+        ::ERR_clear_error();
+        std::size_t sent = 0;
+        const int result = ::SSL_write_ex(session_.get(), bytes.data(), bytes.size(), &sent);
+        record_is_cut_ = result != 1;
+        return result == 1 ? IoResult::done(sent) : failure(::SSL_get_error(session_.get(), result));
+    }
+
+    /// As that of a plain socket. REQUIRES: `size` is not 0.
+    [[nodiscard]] IoResult receive(char* buffer, std::size_t size, Wait wait) {
+        if (ending_) return *ending_;
+        std::size_t came = 0;
+        if (!has_more_) {
+            IoResult result = socket_.receive(records_.data(), records_.size(), wait);
+            if (result.status != IoResult::Status::done) return result;
+            came = result.bytes;
+        }
+        const detail::CancellationDeferred deferred;
+        const std::lock_guard lock{mutex_};
+        if (came != 0) unread_ = {records_.data(), came};
+        return decipher(buffer, size);
+    }
+
+    /// Whether `receive()` has something that the kernel does not know of. For the thread that receives.
+    [[nodiscard]] bool has_more() const noexcept { return has_more_; }
+
+    /// As that of a plain socket; first it tells the server that nothing is missing, if there is room for that.
+    void finish() {
+        {
+            const detail::CancellationDeferred deferred;
+            const std::lock_guard lock{mutex_};
+            // The rest of a cut record would go out first, and what is in it may have been sent elsewhere since.
+            if (!record_is_cut_) ::SSL_shutdown(session_.get());
+            ::ERR_clear_error();
+        }
+        socket_.finish();
+    }
+
+  private:
+    using RecordIo = std::unique_ptr<BIO_METHOD, FreedBy<&::BIO_meth_free>>;
+
+    [[nodiscard]] int advance_handshake() {
+        const detail::CancellationDeferred deferred;  // it may read the certificates of authorities
+        ::ERR_clear_error();
+        const int result = ::SSL_do_handshake(session_.get());
+        return result == 1 ? SSL_ERROR_NONE : ::SSL_get_error(session_.get(), result);
+    }
+
+    [[nodiscard]] static Ending give_up_handshake(const IoResult& why) {
+        if (why.status == IoResult::Status::closed) {
+            return {"TLS: the server closed the connection during the handshake", Errc::unreachable};
+        }
+        return {why.error.str(), why.code == Errc::tls_failed ? why.code : Errc::unreachable};
+    }
+
+    [[nodiscard]] IoResult decipher(char* buffer, std::size_t size) {
+        std::size_t total = 0;
+        do {
+            ::ERR_clear_error();
+            std::size_t bytes = 0;
+            const int result = ::SSL_read_ex(session_.get(), buffer + total, size - total, &bytes);
+            if (result != 1) {
+                IoResult why = failure(::SSL_get_error(session_.get(), result));
+                has_more_ = why.status != IoResult::Status::again;
+                if (total == 0) return why;
+                if (has_more_) ending_ = std::move(why);  // to be told behind what came before it
+                return IoResult::done(total);
+            }
+            total += bytes;
+            heard_ = true;
+            has_more_ = !unread_.empty() || ::SSL_pending(session_.get()) != 0;
+        } while (has_more_ && total != size);
+        return IoResult::done(total);
+    }
+
+    // ---- what went wrong ------------------------------------------------------------------------------
+
+    /// `state`: what OpenSSL says of a call that did not do what it was to do.
+    [[nodiscard]] IoResult failure(int state) {
+        if (state == SSL_ERROR_WANT_READ || state == SSL_ERROR_WANT_WRITE) return IoResult::again();
+        if (state == SSL_ERROR_ZERO_RETURN) return IoResult::closed();
+        // Once: behind a broken way there may be last words that say more.
+        if (const auto trouble = std::exchange(trouble_, {}); !trouble.empty()) {
+            return IoResult::failed("TLS: " + trouble.str());
+        }
+        if (!bad_certificate_.empty()) return refused(bad_certificate_);
+        const unsigned long error = ::ERR_peek_error();
+        const std::string complaint = openssl_complaint();
+        const int alert = ERR_GET_REASON(error) - SSL_AD_REASON_OFFSET;
+        constexpr int last_alert = 255;
+        if (ERR_GET_LIB(error) != ERR_LIB_SSL || alert < 0 || alert > last_alert) return refused(complaint);
+        const bool asked = ::SSL_get0_peer_CA_list(session_.get()) != nullptr;
+        const bool shown = ::SSL_get_certificate(session_.get()) != nullptr;
+        const std::string_view advice = explain_alert(alert, asked, shown);
+        if (advice.empty()) return IoResult::failed("TLS: the server says '" + complaint + "'");
+        return refused(std::string{advice}.append(" ('").append(complaint).append("')"));
+    }
+    /// Until the server has said something of its own, nobody there has heard of us.
+    [[nodiscard]] IoResult refused(const std::string& why) const {
+        IoResult result = IoResult::failed("TLS: " + why);
+        if (!heard_) result.code = Errc::tls_failed;
+        return result;
+    }
+
+    static int note_bad_certificate(int is_good, X509_STORE_CTX* check) noexcept {
+        if (is_good != 0) return is_good;
+        const void* session = ::X509_STORE_CTX_get_ex_data(check, ::SSL_get_ex_data_X509_STORE_CTX_idx());
+        auto& self = *static_cast<TlsSocket*>(SSL_get_app_data(static_cast<const SSL*>(session)));
+        try {
+            self.bad_certificate_ = describe_bad_certificate(check, self.context_->name());
+        } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): it is refused without many words
+        }
+        return 0;
+    }
+
+    // ---- what OpenSSL calls for its records -----------------------------------------------------------
+
+    [[nodiscard]] static RecordIo make_record_io() {
+        RecordIo io{::BIO_meth_new(BIO_TYPE_SOURCE_SINK, "kunci")};
+        if (!io) throw std::bad_alloc{};
+        ::BIO_meth_set_read(io.get(), &give_records);
+        ::BIO_meth_set_write(io.get(), &take_records);
+        ::BIO_meth_set_ctrl(io.get(), [](BIO* /*bio*/, int request, long /*number*/, void* /*data*/) {
+            return request == BIO_CTRL_FLUSH ? 1L : 0L;  // nothing is kept back
+        });
+        return io;
+    }
+
+    static int give_records(BIO* bio, char* buffer, int size) noexcept {
+        BIO_clear_retry_flags(bio);
+        std::string_view& unread = static_cast<TlsSocket*>(::BIO_get_data(bio))->unread_;
+        if (unread.empty()) {
+            BIO_set_retry_read(bio);
+            return -1;
+        }
+        const std::size_t given = unread.copy(buffer, static_cast<std::size_t>(size));
+        unread.remove_prefix(given);
+        return static_cast<int>(given);
+    }
+
+    static int take_records(BIO* bio, const char* records, int size) noexcept {
+        BIO_clear_retry_flags(bio);
+        auto& self = *static_cast<TlsSocket*>(::BIO_get_data(bio));
+        try {
+            const IoResult result = self.socket_.send({records, static_cast<std::size_t>(size)});
+            if (result.status == IoResult::Status::done) return static_cast<int>(result.bytes);
+            if (result.status == IoResult::Status::again) BIO_set_retry_write(bio);
+            self.trouble_ = result.error;
+        } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): it has failed, without many words
+        }
+        return -1;
+    }
+
+    Socket socket_;
+    std::shared_ptr<const TlsContext> context_;
+    RecordIo record_io_;
+
+    std::mutex mutex_;          // guards what both directions use: the session, and what it calls
+    OpensslSession session_;    // before record_io_ is gone
+    detail::RareText trouble_;  // of the socket
+    std::string bad_certificate_;
+    std::string_view unread_;  // what OpenSSL has not taken of the records
+    bool record_is_cut_ = false;
+    bool heard_ = false;
+
+    // The rest belongs to who is receiving.
+    std::array<char, 16 * 1024> records_;  // NOLINT: received into
+    std::optional<IoResult> ending_;
+    bool has_more_ = false;
+    bool silent_ = true;
+};
+
+}  // namespace kunci::hiredis_detail

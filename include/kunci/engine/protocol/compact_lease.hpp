@@ -1,0 +1,66 @@
+#pragma once
+
+#include <kunci/engine/protocol/key_record.hpp>
+#include <kunci/engine/protocol/lease_terms.hpp>
+#include <kunci/fencing_token.hpp>
+#include <kunci/time.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <cstring>
+#include <memory>
+#include <string_view>
+
+// A lease that is held needs little from one refresh to the next. So many of them take little memory, and everything here is
+// small for that.
+
+namespace kunci::protocol {
+
+/// The lock key and the token of a lease, in one piece of memory of just their size.
+class LeaseName {
+  public:
+    LeaseName(std::string_view key, std::string_view token)
+        : bytes_{new char[key.size() + token.size()]},
+          key_size_{static_cast<std::uint32_t>(key.size())},
+          token_size_{static_cast<std::uint32_t>(token.size())} {
+        std::memcpy(bytes_.get(), key.data(), key.size());
+        std::memcpy(bytes_.get() + key.size(), token.data(), token.size());
+    }
+
+    [[nodiscard]] std::string_view key() const noexcept { return {bytes_.get(), key_size_}; }
+    [[nodiscard]] std::string_view token() const noexcept { return {bytes_.get() + key_size_, token_size_}; }
+
+  private:
+    std::unique_ptr<char[]> bytes_;
+    std::uint32_t key_size_;  // at most max_key_length
+    std::uint32_t token_size_;
+};
+
+/// What a lease was granted. None of it changes while it is held.
+struct Grant {
+    LeaseName name;
+    Duration ttl;
+    double drift_factor;
+    Duration operation_timeout;
+    TimePoint refresh_until;  ///< No refresh is sent from then on; `TimePoint::min()`: none at all.
+    TimePoint taken_until;    ///< As `LeaseRecord::taken_until()`.
+    FencingToken fencing_token;
+
+    [[nodiscard]] bool auto_refresh() const { return refresh_until != (TimePoint::min)(); }
+
+    /// Of a lease on one node; what mattered for the grant alone is left out.
+    [[nodiscard]] LeaseTerms terms() const {
+        return {.ttl = ttl,
+                .drift_factor = drift_factor,
+                .operation_timeout = operation_timeout,
+                .auto_refresh = auto_refresh()};
+    }
+};
+
+/// What else there is to know of a lease on one node whose last command has succeeded, while nothing is under way.
+struct CompactLease {
+    KeyRecord key;
+    TimePoint refresh_at;  ///< `TimePoint::max()`: never.
+};
+
+}  // namespace kunci::protocol

@@ -1,0 +1,86 @@
+#pragma once
+
+#include <kunci/connection/outcome.hpp>
+#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/error.hpp>
+#include <kunci/scripts/script.hpp>
+#include <kunci/time.hpp>
+
+#include <cstdint>
+#include <new>
+#include <string_view>
+#include <utility>
+
+namespace kunci::protocol {
+
+/// One request to one node and its answer: the request that is under way, or the last one.
+class Exchange {
+  public:
+    /// `id`: from 1.
+    void begin(std::uint64_t id, Verb verb, TimePoint now, Deadline deadline) {
+        awaited_ = id;
+        verb_ = verb;
+        sent_at_ = now;
+        deadline_ = deadline;
+    }
+
+    [[nodiscard]] bool under_way() const { return awaited_ != 0; }
+    [[nodiscard]] bool awaits(std::uint64_t id) const { return awaited_ == id; }
+
+    /// Nobody will bring the outcome.
+    void forget() { awaited_ = 0; }
+
+    /// Notes the outcome. Returns false if the request must be sent again at once, since the server wants to see the
+    /// text of the script.
+    bool settle(const Outcome& outcome, std::string_view secret) {
+        awaited_ = 0;
+        verdict_ = read(outcome, secret);
+        if (!said(Verdict::Answer::no_script)) {
+            form_ = scripts::Form::digest;
+            return true;
+        }
+        if (std::exchange(form_, scripts::Form::text) == scripts::Form::digest) return false;
+        form_ = scripts::Form::digest;
+        verdict_ = {.answer = Verdict::Answer::failed,
+                    .code = Errc::misconfigured,
+                    .permanent = true,
+                    .detail = "NOSCRIPT in answer to the text of a script",
+                    .code_word = "NOSCRIPT"};
+        return true;
+    }
+
+    /// What the answer is taken for, where more is known than it says.
+    void overrule(Verdict verdict) { verdict_ = std::move(verdict); }
+    void overrule(Errc code) { verdict_.code = code; }
+    void came_from(std::size_t node) { verdict_.node = node; }
+
+    [[nodiscard]] Verb verb() const { return verb_; }
+    [[nodiscard]] bool is_acquire() const { return verb_ == Verb::set || verb_ == Verb::claim; }
+    /// How the next script is to be sent.
+    [[nodiscard]] scripts::Form form() const { return form_; }
+    [[nodiscard]] TimePoint sent_at() const { return sent_at_; }
+    [[nodiscard]] TimePoint deadline() const { return deadline_; }
+
+    [[nodiscard]] const Verdict& verdict() const { return verdict_; }
+    [[nodiscard]] bool said(Verdict::Answer answer) const { return verdict_.answer == answer; }
+    [[nodiscard]] bool is_definite() const { return verdict_.is_definite(); }
+
+  private:
+    // An answer that there is no memory to read is one that never came: it proves nothing, and the plan goes on.
+    [[nodiscard]] Verdict read(const Outcome& outcome, std::string_view secret) const {
+        try {
+            return interpret(verb_, outcome, secret);
+        } catch (const std::bad_alloc&) {
+            return {};
+        }
+    }
+
+    std::uint64_t awaited_ = 0;  // the id of the request without an answer, or 0
+    Verb verb_ = Verb::set;
+    scripts::Form form_ = scripts::Form::digest;
+    TimePoint sent_at_;
+    TimePoint deadline_;
+    Verdict verdict_;
+};
+
+}  // namespace kunci::protocol

@@ -1,0 +1,238 @@
+#pragma once
+
+#include <kunci/connection/command.hpp>
+#include <kunci/detail/small_bytes.hpp>
+#include <kunci/detail/traces.hpp>
+#include <kunci/engine/protocol/compact_lease.hpp>
+#include <kunci/engine/protocol/earlier_rounds.hpp>
+#include <kunci/engine/protocol/fencing_vote.hpp>
+#include <kunci/engine/protocol/key_record.hpp>
+#include <kunci/engine/protocol/lease_node.hpp>
+#include <kunci/engine/protocol/lease_states.hpp>
+#include <kunci/engine/protocol/lease_terms.hpp>
+#include <kunci/engine/protocol/refresh_plan.hpp>
+#include <kunci/engine/protocol/release_plan.hpp>
+#include <kunci/engine/protocol/remains.hpp>
+#include <kunci/engine/protocol/requests.hpp>
+#include <kunci/engine/protocol/stragglers.hpp>
+#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/engine/protocol/votes.hpp>
+#include <kunci/fencing_token.hpp>
+#include <kunci/lock_key.hpp>
+#include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <cstring>
+#include <memory>
+#include <optional>
+#include <string_view>
+#include <utility>
+
+namespace kunci::protocol {
+
+/// What is known of a lease, and what follows from it. A `Lease` changes it.
+class LeaseRecord {
+  public:
+    using Phase = LeasePhase;
+    using Try = LeaseTry;
+    using Release = LeaseRelease;
+
+    [[nodiscard]] Phase phase() const { return phase_; }
+    [[nodiscard]] Try try_state() const { return try_state_; }
+    [[nodiscard]] Release release_state() const { return release_state_; }
+
+    /// Until when the lock is certainly ours: until then a quorum of nodes holds our token.
+    [[nodiscard]] TimePoint valid_until() const { return certain_until(nodes_, terms_.quorum()); }
+
+    [[nodiscard]] Remains remains() const { return {nodes_, terms_}; }
+
+    /// Whether the holder knows the result of the release.
+    [[nodiscard]] bool release_is_certain() const {
+        return release_state_ == Release::released || release_state_ == Release::not_ours;
+    }
+    /// Whether a release that has ended leaves something to the background: a command may yet revive the tenure, or nodes
+    /// that the result did not depend on may still have the key.
+    [[nodiscard]] bool leaves_remains() const {
+        return remains().may_revive() || (release_is_certain() && remains().may_hold_a_key());
+    }
+
+    /// Whether a release of it may make the lock free for others. What a round was given that has failed on several nodes has
+    /// kept nobody out but for that moment.
+    [[nodiscard]] bool may_free_the_lock() const { return nodes_.size() == 1 || was_granted_; }
+
+    /// Whether nobody has got the lock in the last try, though it was refused.
+    [[nodiscard]] bool vote_was_split() const {
+        return try_state_ == Try::refused && nodes_.size() > 1 &&
+               protocol::vote_was_split(nodes_, terms_.quorum());
+    }
+
+    /// Whether every node has answered the release, which goes on only in case of a late acquire.
+    [[nodiscard]] bool only_echoes() const {
+        return std::ranges::all_of(
+            nodes_, [](const LeaseNode& node) { return node.answered() || node.pace.echoing(); });
+    }
+
+    /// Whether a node has said no in the last operation, though a quorum may have agreed.
+    [[nodiscard]] bool was_refused_somewhere() const {
+        return std::ranges::any_of(
+            nodes_, [](const LeaseNode& node) { return node.exchange.said(Verdict::Answer::no); });
+    }
+
+    /// Why the last operation is not done.
+    [[nodiscard]] const Verdict& verdict() const {
+        return common_verdict_ ? *common_verdict_ : nodes_.front().exchange.verdict();
+    }
+
+    /// Until when the lock stays taken, though it is released before; `TimePoint::min()` if it does not.
+    [[nodiscard]] TimePoint taken_until() const { return release_.taken_until(); }
+
+    /// Empty if the terms do not ask for one, or nothing was granted.
+    [[nodiscard]] FencingToken fencing_token() const { return fencing_.token(); }
+    /// As in the terms, or as the nodes have told meanwhile.
+    [[nodiscard]] Duration time_of_day() const { return fencing_.time_of_day(); }
+
+    [[nodiscard]] const LockKey& key() const { return key_; }
+    [[nodiscard]] std::string_view token() const { return token_.view(); }
+    [[nodiscard]] const LeaseTerms& terms() const { return terms_; }
+
+    /// The token-checked delete of this tenure, for a request that wants to be recalled. By text, since nobody
+    /// will be there to send it when the server does not know the digest.
+    [[nodiscard]] Command recall_command() const {
+        return LockCommands{key_.view(), token_.view()}.release(scripts::Form::text, std::nullopt);
+    }
+
+    /// When `next_request` must be called at the latest, though nothing else happens; `busy` as there.
+    [[nodiscard]] TimePoint wake_at(kunci::detail::NodeSet busy = {}) const {
+        TimePoint wake = phase_ == Phase::held ? valid_until() : stragglers_.wake_at();
+        for (std::size_t i = 0; i < nodes_.size(); ++i) {
+            const LeaseNode& node = nodes_[i];
+            if (node.due && !node.exchange.under_way() && !busy.has(i)) wake = (std::min)(wake, *node.due);
+        }
+        return wake;
+    }
+
+    /// Whether the outcomes of requests that are under way can still change something.
+    [[nodiscard]] bool awaits_outcomes() const {
+        if (phase_ == Phase::acquiring || phase_ == Phase::resuming) return try_state_ == Try::pending;
+        return phase_ == Phase::releasing || (phase_ == Phase::held && terms_.auto_refresh);
+    }
+
+    /// Whether any request has no outcome yet.
+    [[nodiscard]] bool has_requests() const {
+        return std::ranges::any_of(nodes_, [](const LeaseNode& node) { return node.exchange.under_way(); });
+    }
+
+    // ---- remembering it in little memory -----------------------------------------------------------------
+
+    /// REQUIRES: it is held.
+    [[nodiscard]] Grant grant() const {
+        return {.name = {key_.view(), token_.view()},
+                .ttl = terms_.ttl,
+                .drift_factor = terms_.drift_factor,
+                .operation_timeout = terms_.operation_timeout,
+                .refresh_until = terms_.auto_refresh ? refreshes_.until() : (TimePoint::min)(),
+                .taken_until = taken_until(),
+                .fencing_token = fencing_token()};
+    }
+
+    /// With the grant, all that matters until its next refresh; nothing where more does.
+    [[nodiscard]] std::optional<CompactLease> compact() const {
+        const LeaseNode& node = nodes_.front();
+        if (phase_ != Phase::held || nodes_.size() > 1 || !node.is_compact()) return std::nullopt;
+        return CompactLease{node.key, node.due.value_or((TimePoint::max)())};
+    }
+
+  protected:
+    LeaseRecord(LockKey&& key, std::string_view token, const LeaseTerms& terms, std::uint64_t seed)
+        : key_{std::move(key)}, token_{token}, terms_{terms}, refreshes_{seed}, nodes_(terms.nodes) {}
+
+    LeaseRecord(const Grant& grant, const CompactLease& compact)
+        : LeaseRecord{LockKey::from_complete(grant.name.key()), grant.name.token(), grant.terms(),
+                      seed_of(grant, compact)} {
+        refreshes_.go_on(grant.refresh_until);
+        release_.keep_taken_until(grant.taken_until);
+        LeaseNode& node = nodes_[0];
+        node.key = compact.key;
+        node.exchange.overrule({.answer = Verdict::Answer::yes});
+        if (compact.refresh_at != (TimePoint::max)()) node.due = compact.refresh_at;
+        phase_ = Phase::held;
+        try_state_ = Try::granted;
+    }
+
+    // ---- what a node is asked -------------------------------------------------------------------------
+
+    [[nodiscard]] Command make_command(Verb verb, scripts::Form form, TimePoint now) const {
+        const LockCommands commands{key_.view(), token_.view()};
+        switch (verb) {
+            case Verb::claim:
+                return terms_.fencing ? fencing_.claim(commands, form, terms_)
+                                      : commands.claim(form, terms_.ttl);
+            case Verb::refresh:
+                // Who only knows the token does not know what its holder has set.
+                return commands.refresh(
+                    form, terms_.ttl,
+                    phase_ == Phase::held ? std::optional{terms_.most_left()} : std::nullopt);
+            case Verb::release:
+                return commands.release(form, release_.keep_for(now));
+            case Verb::set:
+                break;
+        }
+        return commands.set(terms_.ttl);
+    }
+
+    [[nodiscard]] Verb next_verb(const LeaseNode& node) const {
+        if (phase_ == Phase::releasing) return Verb::release;
+        if (phase_ == Phase::resuming) return Verb::refresh;
+        if (phase_ == Phase::held) {
+            const bool missing = nodes_.size() > 1 && !node.key.is(KeyRecord::Standing::ours);
+            return missing ? Verb::claim : Verb::refresh;
+        }
+        // Once asked, the key may hold our token already, or the holder's time left is worth knowing.
+        const bool by_script = terms_.fencing || node.key.touched() || !earlier_rounds_.is_empty();
+        return by_script ? Verb::claim : Verb::set;
+    }
+
+    [[nodiscard]] Deadline request_deadline(TimePoint now) const {
+        if (phase_ == Phase::held) {
+            return (std::min)(saturating_add(now, terms_.refresh_timeout()), valid_until());
+        }
+        return (std::min)(
+            saturating_add(now, terms_.operation_timeout),
+            phase_ == Phase::releasing ? release_.ends_at(terms_.operation_timeout) : try_deadline_);
+    }
+
+    /// Another one for each refresh of each lease.
+    [[nodiscard]] static std::uint64_t seed_of(const Grant& grant, const CompactLease& compact) {
+        const std::string_view token = grant.name.token();
+        std::uint64_t seed = 0;
+        std::memcpy(&seed, token.data(), (std::min)(token.size(), sizeof seed));
+        return seed + static_cast<std::uint64_t>(compact.key.certain_until().time_since_epoch().count());
+    }
+
+    LockKey key_;
+    kunci::detail::SmallBytes<40> token_;
+    LeaseTerms terms_;
+    FencingVote fencing_{terms_.time_of_day};
+    RefreshPlan refreshes_;
+    ReleasePlan release_;
+    LeaseNodes nodes_;
+
+    Phase phase_ = Phase::idle;
+    Try try_state_ = Try::pending;
+    Release release_state_ = Release::pending;
+    TimePoint try_deadline_ = (TimePoint::max)();
+    bool last_ = false;  // nothing follows the try
+    TimePoint resume_until_ = (TimePoint::max)();
+    std::uint64_t last_id_ = 0;
+
+    // What matters with several nodes only.
+    EarlierRounds earlier_rounds_;
+    bool was_granted_ = true;  // before it was released
+    Stragglers stragglers_{terms_.ttl};
+    std::shared_ptr<const Verdict> common_verdict_;
+};
+
+}  // namespace kunci::protocol

@@ -1,0 +1,105 @@
+#pragma once
+
+#include <kunci/connection/command.hpp>
+#include <kunci/detail/companion_key.hpp>
+#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/scripts/fencing_scripts.hpp>
+#include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/time.hpp>
+
+#include <chrono>
+#include <concepts>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string_view>
+
+namespace kunci::protocol {
+
+/// The position of a node in the configuration, from 0.
+using NodeIndex = std::size_t;
+
+/// Something to send now, to one node.
+struct Request {
+    /// `make()` returns the command, which thus stays where it is made.
+    template <std::invocable Make>
+    Request(NodeIndex to, std::uint64_t number, Verb what, const Make& make, Deadline until, bool may_recall)
+        : node{to}, id{number}, verb{what}, command{make()}, deadline{until}, recall{may_recall} {}
+
+    NodeIndex node;
+    /// Goes back to the machine with the outcome.
+    std::uint64_t id;
+    Verb verb;
+    Command command;
+    Deadline deadline;
+    /// If the deadline passes without an answer, the lock is given up: a connection that can then sends the
+    /// lease's release behind it (see RecallingConnection).
+    bool recall;
+};
+
+/// How a lock is asked for, and kept. REQUIRES: every duration is whole milliseconds, at least one.
+class LockCommands {
+  public:
+    /// What they refer to outlives this.
+    LockCommands(std::string_view key, std::string_view token) : key_{key}, token_{token} {}
+
+    /// `SET key token NX EX seconds`, with `PX milliseconds` where the TTL is not whole seconds.
+    [[nodiscard]] Command set(Duration ttl) const {
+        Command command = Command::formatted("$3\r\nSET\r\n", 1);
+        command.add_key(key_).add(token_);
+        if (ttl % std::chrono::seconds{1} == Duration::zero()) {
+            command.add_formatted("$2\r\nNX\r\n$2\r\nEX\r\n", 2).add(ttl / std::chrono::seconds{1});
+        } else {
+            command.add_formatted("$2\r\nNX\r\n$2\r\nPX\r\n", 2).add(in_ms(ttl));
+        }
+        return command;
+    }
+
+    [[nodiscard]] Command claim(scripts::Form form, Duration ttl) const {
+        Command command = call(scripts::claim, form);
+        command.add(in_ms(ttl));
+        return command;
+    }
+
+    /// A claim that also gives the tenure a number, of at least `least`. `most_off`: how far that may be from the server's time
+    /// since 1970; further away, the nearest that may be is taken.
+    [[nodiscard]] Command fenced_claim(scripts::Form form, Duration ttl, std::integral auto least,
+                                       std::optional<Duration> most_off) const {
+        Command command = scripts::call(scripts::fenced_claim, form);
+        command.add_key(key_).add_key(kunci::detail::fencing_counter(key_).view());
+        command.add(token_).add(in_ms(ttl)).add(least);
+        if (most_off) command.add(*most_off / std::chrono::microseconds{1});
+        return command;
+    }
+
+    /// `most_left`: if more is left of the key's time than that, it is brought down to `ttl`.
+    [[nodiscard]] Command refresh(scripts::Form form, Duration ttl, std::optional<Duration> most_left) const {
+        Command command = call(scripts::refresh, form);
+        command.add(in_ms(ttl));
+        if (most_left) command.add(in_ms(*most_left));
+        command.make_urgent();
+        return command;
+    }
+
+    /// `keep_for`: leaves the key taken for so long, instead of deleting it.
+    [[nodiscard]] Command release(scripts::Form form, std::optional<Duration> keep_for) const {
+        Command command = call(scripts::release, form);
+        if (keep_for) command.add(in_ms(*keep_for));
+        command.make_urgent();
+        return command;
+    }
+
+  private:
+    [[nodiscard]] static std::int64_t in_ms(Duration time) { return time / std::chrono::milliseconds{1}; }
+
+    [[nodiscard]] Command call(const scripts::Script& script, scripts::Form form) const {
+        Command command = scripts::call(script, form);
+        command.add_key(key_).add(token_);
+        return command;
+    }
+
+    std::string_view key_;
+    std::string_view token_;
+};
+
+}  // namespace kunci::protocol

@@ -1,0 +1,64 @@
+#pragma once
+
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/engine/protocol/requests.hpp>
+#include <kunci/engine/protocol/validity.hpp>
+#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/time.hpp>
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string_view>
+
+namespace kunci::protocol {
+
+/// Asks how long the key lives on that has refused us: a machine like `Lease`, for one question to each node. Enough is known
+/// when a quorum has answered.
+class TimeLeft {
+  public:
+    /// `key` outlives this.
+    TimeLeft(std::string_view key, std::size_t nodes, Deadline deadline)
+        : key_{key}, nodes_{nodes}, deadline_{deadline} {}
+
+    [[nodiscard]] std::optional<Request> next_request(TimePoint /*now*/) {
+        if (asked_ == nodes_) return std::nullopt;
+        const auto make = [this] { return Command{"PTTL"}.add_key(key_); };
+        ++asked_;
+        return Request{asked_ - 1, asked_, Verb::claim, make, deadline_, false};
+    }
+
+    void on_outcome(NodeIndex /*node*/, std::uint64_t /*id*/, const Outcome& outcome, TimePoint /*now*/) {
+        if (!outcome.has_reply() || !outcome.reply().is(Reply::Kind::integer)) return;
+        ++answers_;
+        const std::int64_t left = outcome.reply().integer();
+        if (left == no_expiry) endless_ = true;
+        // One that lives longer may be what a round of ours has left.
+        if (left > 0 && (shortest_ == 0 || left < shortest_)) shortest_ = left;
+    }
+
+    [[nodiscard]] TimePoint wake_at() const { return deadline_; }
+    [[nodiscard]] bool awaits_outcomes() const { return answers_ < quorum_of(nodes_); }
+    void forget_requests() {}
+
+    /// Nothing if it has no expiry, if it is gone, or if that could not be found out.
+    [[nodiscard]] std::optional<std::chrono::milliseconds> answer() const {
+        if (awaits_outcomes() || endless_ || shortest_ <= 0) return std::nullopt;
+        return std::chrono::milliseconds{shortest_};
+    }
+
+  private:
+    static constexpr std::int64_t no_expiry = -1;
+
+    std::string_view key_;
+    std::size_t nodes_;
+    Deadline deadline_;
+    std::size_t asked_ = 0;
+    std::size_t answers_ = 0;
+    std::int64_t shortest_ = 0;
+    bool endless_ = false;
+};
+
+}  // namespace kunci::protocol

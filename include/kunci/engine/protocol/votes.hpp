@@ -1,0 +1,193 @@
+#pragma once
+
+#include <kunci/detail/traces.hpp>
+#include <kunci/engine/protocol/key_record.hpp>
+#include <kunci/engine/protocol/lease_node.hpp>
+#include <kunci/engine/protocol/lease_states.hpp>
+#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/errc.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <array>
+#include <cassert>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <new>
+#include <optional>
+#include <utility>
+#include <vector>
+
+// What the nodes of a lease say together. `quorum` is how many must agree.
+
+namespace kunci::protocol {
+
+/// More than anybody has use for: each costs a command per lock, and five can miss two.
+inline constexpr std::size_t most_nodes = kunci::detail::NodeSet::capacity - 1;
+
+template <typename Predicate>
+[[nodiscard]] std::size_t count_nodes(const LeaseNodes& nodes, Predicate predicate) {
+    return static_cast<std::size_t>(std::ranges::count_if(nodes, predicate));
+}
+
+/// Until when at least a quorum of nodes certainly hold our token: the quorum-th largest of their instants.
+[[nodiscard]] inline TimePoint certain_until(const LeaseNodes& nodes, std::size_t quorum) {
+    const auto until = [](const LeaseNode& node) { return node.key.certain_until(); };
+    if (nodes.size() == 1) return until(nodes.front());
+    assert(nodes.size() <= most_nodes);
+    std::array<TimePoint, most_nodes> instants;
+    const auto end = std::ranges::transform(nodes, instants.begin(), until).out;
+    const auto nth = instants.begin() + static_cast<std::ptrdiff_t>(quorum - 1);
+    std::nth_element(instants.begin(), nth, end, std::greater{});
+    return *nth;
+}
+
+/// After an answer of `node` that has come from `server`. A server has one vote: its yes does not count while the lease relies on it
+/// under another address.
+inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::uint64_t server,
+                               TimePoint now) {
+    if (node.exchange.verb() == Verb::release || !node.exchange.said(Verdict::Answer::yes)) return;
+    const auto has_voted = [&](const LeaseNode& other) {
+        return &other != &node && other.server == server && other.key.certain_until() > now;
+    };
+    if (server == 0 || std::ranges::none_of(nodes, has_voted)) {
+        node.server = server;
+        return;
+    }
+    Verdict refusal{.answer = Verdict::Answer::failed,
+                    .code = Errc::misconfigured,
+                    .node = node.exchange.verdict().node,
+                    .in_reply = true};
+    try {
+        refusal.detail = "this server has voted under another address already";
+    } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): then the code says it
+    }
+    node.exchange.overrule(std::move(refusal));
+}
+
+/// How a try stands after the answers that have come.
+[[nodiscard]] inline LeaseTry count_votes(const LeaseNodes& nodes, std::size_t quorum) {
+    std::size_t answered = 0;
+    std::size_t yes = 0;
+    std::size_t no = 0;
+    for (const auto& node : nodes) {
+        if (!node.answered()) continue;
+        ++answered;
+        if (node.exchange.said(Verdict::Answer::yes)) ++yes;
+        if (node.exchange.said(Verdict::Answer::no)) ++no;
+    }
+    const std::size_t can_miss = nodes.size() - quorum;
+    if (yes >= quorum) return LeaseTry::granted;
+    if (no > can_miss) return LeaseTry::refused;
+    return answered - yes > can_miss ? LeaseTry::failed : LeaseTry::pending;
+}
+
+/// Whether enough nodes can vote, and have not all voted for us: somebody else wants it, too. Who then waited for nodes that
+/// may never answer would stand in his way, and he in ours.
+[[nodiscard]] inline bool is_contended(const LeaseNodes& nodes, std::size_t quorum) {
+    const auto voted = [](const LeaseNode& node) { return node.answered() && node.exchange.is_definite(); };
+    const auto refused = [](const LeaseNode& node) {
+        return node.answered() && node.exchange.said(Verdict::Answer::no);
+    };
+    return count_nodes(nodes, voted) >= quorum && count_nodes(nodes, refused) > 0;
+}
+
+/// What the answers to a release come to; unknown if they do not tell, or do not yet. A node that certainly had the token and
+/// says nothing has it still, which keeps nobody out once a quorum is free of it.
+[[nodiscard]] inline LeaseRelease result_of_release(const LeaseNodes& nodes, std::size_t quorum) {
+    const auto released = [](const LeaseNode& node) { return node.key.is(KeyRecord::Standing::released); };
+    const auto absent = [&](const LeaseNode& node) {
+        return !released(node) && node.answered() &&
+               (!node.key.touched() || node.exchange.said(Verdict::Answer::no));
+    };
+    const auto silent = [&](const LeaseNode& node) {
+        return node.had_it_last && !released(node) && !absent(node);
+    };
+    const std::size_t ended = count_nodes(nodes, released);
+    const std::size_t missing = count_nodes(nodes, absent);
+    const bool is_free = ended + missing >= quorum;
+    if (is_free && ended + count_nodes(nodes, silent) >= quorum) return LeaseRelease::released;
+    return missing > nodes.size() - quorum ? LeaseRelease::not_ours : LeaseRelease::unknown;
+}
+
+/// Whether nobody has got the lock in a round that was refused, since too many asked for it at once. A holder who has a
+/// quorum refuses all of it; who he is, only the answers to claims tell.
+[[nodiscard]] inline bool vote_was_split(const LeaseNodes& nodes, std::size_t quorum) {
+    bool any_yes = false;
+    bool any_named = false;
+    std::size_t most = 0;
+    for (const LeaseNode& node : nodes) {
+        any_yes |= node.answered() && node.exchange.said(Verdict::Answer::yes);
+        any_named |= node.answered() && node.exchange.verdict().holder_is_earlier_round;
+        const std::int64_t holder = node.exchange.verdict().holder;
+        if (!node.answered() || !node.exchange.said(Verdict::Answer::no) || holder == 0) continue;
+        any_named = true;
+        most = (std::max)(most, count_nodes(nodes, [holder](const LeaseNode& other) {
+                              return other.answered() && other.exchange.verdict().holder == holder;
+                          }));
+    }
+    return any_named ? most < quorum : any_yes;
+}
+
+namespace detail {
+
+/// How long the key of him lives on who refuses us on most of the nodes, if the answers tell. Others may be remains of a
+/// round that has failed, our own included.
+[[nodiscard]] inline std::optional<Duration> holder_ttl(const std::vector<Verdict>& verdicts) {
+    const Verdict* holder = nullptr;
+    std::ptrdiff_t most = 0;
+    for (const Verdict& each : verdicts) {
+        if (each.answer != Verdict::Answer::no || each.holder == 0) continue;
+        const auto votes = std::ranges::count(verdicts, each.holder, &Verdict::holder);
+        const bool ends_sooner =
+            holder != nullptr && votes == most && each.holder_ttl && each.holder_ttl < holder->holder_ttl;
+        if (votes > most || ends_sooner) holder = &each;
+        most = (std::max)(most, votes);
+    }
+    return holder != nullptr ? holder->holder_ttl : std::nullopt;
+}
+
+/// What most of the nodes say that could not do what they were asked; of as many, the first.
+[[nodiscard]] inline Errc most_frequent_failure(const std::vector<Verdict>& verdicts) {
+    std::ptrdiff_t most = 0;
+    Errc code = Errc::maybe_executed;
+    for (const Verdict& each : verdicts) {
+        const auto says_the_same = [&](const Verdict& other) {
+            return !other.is_definite() && other.code == each.code;
+        };
+        const auto count = std::ranges::count_if(verdicts, says_the_same);
+        if (each.is_definite() || count <= most) continue;
+        most = count;
+        code = each.code;
+    }
+    return code;
+}
+
+}  // namespace detail
+
+/// What several nodes say together of why something is not done.
+[[nodiscard]] inline Verdict common_verdict(const LeaseNodes& nodes, std::size_t quorum) {
+    std::vector<Verdict> all;
+    for (const LeaseNode& node : nodes) {
+        all.push_back(node.exchange.under_way() ? Verdict{.detail = "no answer yet"}
+                                                : node.exchange.verdict());
+        all.back().node = all.size() - 1;
+    }
+    const auto refused = [](const Verdict& each) { return each.answer == Verdict::Answer::no; };
+    const auto hopeless = [](const Verdict& each) { return !each.is_definite() && each.permanent; };
+    const auto can_miss = static_cast<std::ptrdiff_t>(nodes.size() - quorum);
+    Verdict common{.code = detail::most_frequent_failure(all)};
+    if (std::ranges::count_if(all, refused) > can_miss) {
+        common.answer = Verdict::Answer::no;
+        common.holder_ttl = detail::holder_ttl(all);
+    }
+    const auto first = std::ranges::find(all, common.code, &Verdict::code);
+    if (first != all.end()) common.code_word = first->code_word;
+    common.permanent = std::ranges::count_if(all, hopeless) > can_miss;
+    common.nodes = std::make_shared<const std::vector<Verdict>>(std::move(all));
+    return common;
+}
+
+}  // namespace kunci::protocol
