@@ -34,13 +34,26 @@ set_property(CACHE KUNCI_BUILD_COMMAND PROPERTY STRINGS AUTO ON OFF)
 include(cmake/kunci-headers.cmake)
 find_package(Threads REQUIRED)
 
+# kunci_add_headers(<target> <header>...). Those that users include must compile alone, which the tests verify.
+function(kunci_add_headers target)
+    set(inner_pattern "/(detail/|engine/|scripts/|simulation/|src\\.hpp)")
+    set(outer ${ARGN})
+    set(inner ${ARGN})
+    list(FILTER outer EXCLUDE REGEX "${inner_pattern}")
+    list(FILTER inner INCLUDE REGEX "${inner_pattern}")
+    target_sources(${target} INTERFACE
+        FILE_SET HEADERS BASE_DIRS include FILES ${outer}
+        FILE_SET inner_headers TYPE HEADERS BASE_DIRS include FILES ${inner})
+    set_target_properties(${target} PROPERTIES
+        VERIFY_INTERFACE_HEADER_SETS ${KUNCI_BUILD_TESTS} INTERFACE_HEADER_SETS_TO_VERIFY HEADERS)
+endfunction()
+
 # The core: no third party, no compiler flags. Whoever links it gets C++20, threads and the include path.
 add_library(kunci INTERFACE)
 add_library(kunci::kunci ALIAS kunci)
 target_compile_features(kunci INTERFACE cxx_std_20)
 target_link_libraries(kunci INTERFACE Threads::Threads)
-target_sources(kunci INTERFACE FILE_SET HEADERS BASE_DIRS include FILES ${KUNCI_CORE_HEADERS})
-set_target_properties(kunci PROPERTIES VERIFY_INTERFACE_HEADER_SETS ${KUNCI_BUILD_TESTS})
+kunci_add_headers(kunci ${KUNCI_CORE_HEADERS})
 
 # The adapter for hiredis, only where hiredis is.
 if(KUNCI_WITH_HIREDIS)
@@ -57,25 +70,21 @@ if(TARGET kunci::hiredis_client)
     add_library(kunci_hiredis INTERFACE)
     add_library(kunci::hiredis ALIAS kunci_hiredis)
     target_link_libraries(kunci_hiredis INTERFACE kunci::kunci kunci::hiredis_client)
-    target_sources(kunci_hiredis INTERFACE
-        FILE_SET HEADERS BASE_DIRS include FILES ${KUNCI_HIREDIS_HEADERS}
-        FILE_SET tls_headers TYPE HEADERS BASE_DIRS include FILES ${KUNCI_HIREDIS_TLS_HEADERS})
-    set_target_properties(kunci_hiredis PROPERTIES
-        EXPORT_NAME hiredis
-        VERIFY_INTERFACE_HEADER_SETS ${KUNCI_BUILD_TESTS})
+    kunci_add_headers(kunci_hiredis ${KUNCI_HIREDIS_HEADERS} ${KUNCI_HIREDIS_TLS_HEADERS})
+    set_target_properties(kunci_hiredis PROPERTIES EXPORT_NAME hiredis)
     if(NOT KUNCI_HAS_TLS)
         if(KUNCI_WITH_TLS AND NOT KUNCI_WITH_TLS STREQUAL "AUTO")
             message(FATAL_ERROR "kunci: KUNCI_WITH_TLS is ${KUNCI_WITH_TLS}, but OpenSSL 1.1.1 or newer was not found. "
                                 "Install it (Debian and Ubuntu: libssl-dev).")
         endif()
         message(STATUS "kunci: no TLS, so no rediss:// (KUNCI_WITH_TLS is ${KUNCI_WITH_TLS})")
-        # Its headers are not used then, and do not compile.
-        set_target_properties(kunci_hiredis PROPERTIES INTERFACE_HEADER_SETS_TO_VERIFY HEADERS)
     endif()
 else()
     set(KUNCI_HAS_HIREDIS OFF)
     message(STATUS "kunci: no kunci::hiredis target (KUNCI_WITH_HIREDIS is ${KUNCI_WITH_HIREDIS})")
 endif()
+
+include(cmake/kunci-compiled.cmake)
 
 if(KUNCI_INSTALL)
     include(cmake/kunci-install.cmake)

@@ -7,19 +7,21 @@ cd "$1"
 # Each layer, the headers in it, and the layers that it may include besides itself.
 layers='
 clock       | clock.hpp detail/cancellation.hpp detail/lock_rounds.hpp detail/stop_at_fork.hpp | vocabulary
+seam        | detail/engine.hpp detail/store.hpp | clock vocabulary
+transport   | detail/transport.hpp detail/connections.hpp | connection clock vocabulary
+door        | detail/door.hpp engine/definitions.hpp | driver transport seam clock vocabulary
 vocabulary  | version.hpp time.hpp errc.hpp error.hpp detail/* lock_key.hpp lock_token.hpp fencing_token.hpp fencing_gate.hpp observer.hpp lock_options.hpp client_options.hpp |
 connection  | connection/*          | vocabulary
 scripts     | scripts/*             | connection vocabulary
-protocol    | engine/protocol/*          | scripts connection vocabulary
-driver      | engine/driver/* driver/*             | protocol scripts connection clock vocabulary
-guard       | lock_guard.hpp        | driver protocol scripts connection clock vocabulary
-operations  | lock_operations.hpp   | guard driver protocol scripts connection clock vocabulary
-lock        | distributed_lock.hpp redlock.hpp fenced_store.hpp | operations guard driver protocol scripts connection clock vocabulary
-mutex       | distributed_mutex.hpp | lock operations guard driver protocol scripts connection clock vocabulary
-kunci       | kunci.hpp             | mutex lock operations guard driver protocol scripts connection clock vocabulary
-adapters    | adapters/* engine/hiredis/*           | connection clock vocabulary
-hiredis     | hiredis.hpp           | adapters connection clock vocabulary
-simulation  | testing/simulation.hpp testing/simulation/* | models lock operations guard driver protocol scripts connection clock vocabulary
+protocol    | engine/protocol/*     | scripts connection vocabulary
+driver      | engine/driver/* driver/submitting.hpp | protocol scripts transport seam connection clock vocabulary
+face        | locks.hpp lock_guard.hpp lock_operations.hpp distributed_mutex.hpp | seam clock vocabulary
+lock        | distributed_lock.hpp redlock.hpp fenced_store.hpp | face door transport connection clock vocabulary
+kunci       | kunci.hpp             | lock face connection clock vocabulary
+adapters    | adapters/* engine/hiredis/* | connection clock vocabulary
+hiredis     | hiredis.hpp           | adapters kunci
+src         | src.hpp               | adapters door
+simulation  | testing/simulation.hpp testing/simulation/* | models lock face driver protocol scripts connection clock vocabulary
 models      | testing/*             | scripts connection clock vocabulary
 testing     | testing.hpp           | models scripts connection clock vocabulary
 '
@@ -60,7 +62,7 @@ check_include() { # WHERE TARGET LAYER ALLOWED
     local where=$1 target=$2 from=$3 may=$4 layer allowed
     if [[ $target != kunci/* ]]; then
         if [[ ! $target =~ $standard_or_system && $third_party_layers != *" $from "* ]]; then
-            offend "$where: <$target> is neither a standard nor a system header; only adapters/ may include it"
+            offend "$where: <$target> is neither a standard nor a system header; only adapters may include it"
         fi
         if [[ $pure_layers == *" $from "* && $target =~ $impure_includes ]]; then
             offend "$where: <$target> does not belong into the layer '$from', which is free of threads and I/O"

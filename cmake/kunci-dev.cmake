@@ -1,4 +1,4 @@
-# What only the project's own tests and examples need. Nothing here touches the library's targets.
+# What only the project's own tests and examples need. Nothing here reaches who links the library's targets.
 
 set(KUNCI_SANITIZE "" CACHE STRING "Sanitizer of the tests: empty, address (with undefined behaviour), thread")
 set_property(CACHE KUNCI_SANITIZE PROPERTY STRINGS "" address thread)
@@ -38,14 +38,36 @@ else()
         # g++ 12 suspects the insides of std::string and std::variant where it inlines much (GCC bug 105651).
         $<$<CXX_COMPILER_ID:GNU>:-Wno-restrict -Wno-array-bounds -Wno-stringop-overread -Wno-stringop-overflow>)
 endif()
+if(KUNCI_SANITIZE AND CMAKE_CXX_COMPILER_ID MATCHES "Clang")  # the tests ask for the macro that g++ defines
+    string(TOUPPER "__SANITIZE_${KUNCI_SANITIZE}__" kunci_sanitizer_macro)
+    target_compile_definitions(kunci_dev_settings INTERFACE ${kunci_sanitizer_macro})
+endif()
 target_compile_options(kunci_dev_settings INTERFACE ${kunci_sanitizers})
 target_link_options(kunci_dev_settings INTERFACE ${kunci_sanitizers})
 
-# kunci_add_program(<target> <standard> <source>...): one program in the house's settings, over all of kunci
-# that there is.
+# kunci_optimise(<target>): for code that runs for longer than it compiles. A test runs once, so the others are left unoptimised.
+function(kunci_optimise target)
+    target_compile_options(${target} PRIVATE $<$<CONFIG:>:$<IF:$<BOOL:${KUNCI_SANITIZE}>,-O1,-O2>>)
+endfunction()
+
+# What users of g++ may ask for beyond the usual warnings. It takes the optimiser.
+set(KUNCI_FURTHER_WARNINGS "$<$<CXX_COMPILER_ID:GNU>:-Wlogical-op;-Wnull-dereference>")
+
+target_link_libraries(kunci_compiled PRIVATE kunci_dev_settings)
+kunci_optimise(kunci_compiled)
+if(KUNCI_BUILD_TESTS AND NOT KUNCI_SANITIZE)
+    target_compile_options(kunci_compiled PRIVATE "${KUNCI_FURTHER_WARNINGS}")
+endif()
+
+# kunci_add_program(<target> <standard> [HEADER_ONLY] <source>...): one program in the house's settings, over all of kunci
+# that there is. It links kunci::compiled unless HEADER_ONLY.
 function(kunci_add_program target standard)
-    add_executable(${target} ${ARGN})
+    cmake_parse_arguments(PARSE_ARGV 2 arg "HEADER_ONLY" "" "")
+    add_executable(${target} ${arg_UNPARSED_ARGUMENTS})
     target_link_libraries(${target} PRIVATE kunci::kunci kunci_dev_settings)
+    if(NOT arg_HEADER_ONLY)
+        target_link_libraries(${target} PRIVATE kunci::compiled)
+    endif()
     if(TARGET kunci::hiredis)
         target_link_libraries(${target} PRIVATE kunci::hiredis)
     endif()

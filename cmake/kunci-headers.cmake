@@ -13,10 +13,15 @@ set(KUNCI_CORE_HEADERS
     include/kunci/connection/server_info.hpp
     include/kunci/detail/cancellation.hpp
     include/kunci/detail/companion_key.hpp
+    include/kunci/detail/connections.hpp
+    include/kunci/detail/door.hpp
+    include/kunci/detail/engine.hpp
     include/kunci/detail/immortal.hpp
     include/kunci/detail/lock_rounds.hpp
+    include/kunci/detail/mode.hpp
     include/kunci/detail/one_or_many.hpp
     include/kunci/detail/per_process.hpp
+    include/kunci/detail/printable.hpp
     include/kunci/detail/process_mark.hpp
     include/kunci/detail/random_bytes.hpp
     include/kunci/detail/rare_text.hpp
@@ -26,11 +31,14 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/small_mutex.hpp
     include/kunci/detail/split_mix.hpp
     include/kunci/detail/stop_at_fork.hpp
+    include/kunci/detail/store.hpp
     include/kunci/detail/this_thread.hpp
     include/kunci/detail/traces.hpp
+    include/kunci/detail/transport.hpp
     include/kunci/distributed_lock.hpp
     include/kunci/distributed_mutex.hpp
     include/kunci/driver/submitting.hpp
+    include/kunci/engine/definitions.hpp
     include/kunci/engine/driver/agenda.hpp
     include/kunci/engine/driver/background_releaser.hpp
     include/kunci/engine/driver/background_thread.hpp
@@ -40,6 +48,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/driver/fenced_client.hpp
     include/kunci/engine/driver/identified_calls.hpp
     include/kunci/engine/driver/lock_client.hpp
+    include/kunci/engine/driver/lock_engine.hpp
     include/kunci/engine/driver/loss_notice.hpp
     include/kunci/engine/driver/loss_timer.hpp
     include/kunci/engine/driver/many_nodes.hpp
@@ -92,12 +101,14 @@ set(KUNCI_CORE_HEADERS
     include/kunci/lock_operations.hpp
     include/kunci/lock_options.hpp
     include/kunci/lock_token.hpp
+    include/kunci/locks.hpp
     include/kunci/observer.hpp
     include/kunci/redlock.hpp
     include/kunci/scripts/fencing_scripts.hpp
     include/kunci/scripts/lock_scripts.hpp
     include/kunci/scripts/script.hpp
     include/kunci/scripts/sha1.hpp
+    include/kunci/src.hpp
     include/kunci/testing.hpp
     include/kunci/testing/command_table.hpp
     include/kunci/testing/data_commands.hpp
@@ -146,6 +157,7 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/hiredis/connect_time.hpp
     include/kunci/engine/hiredis/connector.hpp
     include/kunci/engine/hiredis/courtesy.hpp
+    include/kunci/engine/hiredis/definitions.hpp
     include/kunci/engine/hiredis/endpoint.hpp
     include/kunci/engine/hiredis/foreign_protocol.hpp
     include/kunci/engine/hiredis/futex.hpp

@@ -7,7 +7,7 @@ include(CMakePackageConfigHelpers)
 set(kunci_package_dir "${CMAKE_INSTALL_DATADIR}/cmake/kunci")
 set(kunci_pkgconfig_dir "${CMAKE_INSTALL_DATADIR}/pkgconfig")
 
-install(TARGETS kunci EXPORT kunci-targets FILE_SET HEADERS)
+install(TARGETS kunci EXPORT kunci-targets FILE_SET HEADERS FILE_SET inner_headers)
 install(EXPORT kunci-targets NAMESPACE kunci:: DESTINATION "${kunci_package_dir}")
 
 configure_package_config_file(
@@ -17,6 +17,8 @@ configure_package_config_file(
 write_basic_package_version_file(
     "${PROJECT_BINARY_DIR}/kunci-config-version.cmake" COMPATIBILITY SameMinorVersion ARCH_INDEPENDENT)
 install(FILES
+        "${CMAKE_CURRENT_LIST_DIR}/kunci-compiled.cmake"
+        "${CMAKE_CURRENT_LIST_DIR}/kunci.cpp"
         "${PROJECT_BINARY_DIR}/kunci-config.cmake"
         "${PROJECT_BINARY_DIR}/kunci-config-version.cmake"
     DESTINATION "${kunci_package_dir}")
@@ -39,7 +41,7 @@ endfunction()
 kunci_install_pc(kunci)
 
 if(KUNCI_HAS_HIREDIS)
-    install(TARGETS kunci_hiredis EXPORT kunci-hiredis-targets FILE_SET HEADERS FILE_SET tls_headers)
+    install(TARGETS kunci_hiredis EXPORT kunci-hiredis-targets FILE_SET HEADERS FILE_SET inner_headers)
     install(EXPORT kunci-hiredis-targets NAMESPACE kunci:: DESTINATION "${kunci_package_dir}")
     install(FILES "${CMAKE_CURRENT_LIST_DIR}/kunci-find-hiredis.cmake" DESTINATION "${kunci_package_dir}")
 

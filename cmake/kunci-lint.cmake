@@ -12,8 +12,13 @@ list(FILTER formatted EXCLUDE REGEX "/tests/usage/")  # given from outside, to b
 kunci_add_test(lint.clang_format LABEL lint COMMAND "${KUNCI_CLANG_FORMAT}" --dry-run -Werror ${formatted})
 
 file(GLOB_RECURSE tidied CONFIGURE_DEPENDS RELATIVE "${PROJECT_SOURCE_DIR}" "${PROJECT_SOURCE_DIR}/examples/*.cpp")
-list(APPEND tidied tests/odr/second.cpp)
+list(APPEND tidied tests/odr/second.cpp tests/odr/plugin.cpp tests/odr/plugin_host.cpp)
 foreach(file IN LISTS tidied)
+    # The analyzer follows calls only into code that it sees, so some programs are checked header-only.
+    set(mode "")
+    if(file MATCHES "examples/(02|11)_")
+        set(mode --extra-arg=-UKUNCI_COMPILED)
+    endif()
     kunci_add_test(lint.clang_tidy.${file} LABEL lint COMMAND "${KUNCI_CLANG_TIDY}"
-        -p "${PROJECT_BINARY_DIR}" --quiet "${PROJECT_SOURCE_DIR}/${file}")
+        -p "${PROJECT_BINARY_DIR}" --quiet ${mode} "${PROJECT_SOURCE_DIR}/${file}")
 endforeach()

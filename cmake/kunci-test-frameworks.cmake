@@ -9,12 +9,9 @@ if(NOT Catch2_FOUND)
 endif()
 include(Catch)
 
-# What every test includes, compiled once per program; and several test files at a time, since most of the time goes
-# into what they have in common.
-function(kunci_compile_together target framework)
-    target_precompile_headers(${target} PRIVATE ${framework}
-        <chrono> <condition_variable> <functional> <mutex> <optional> <string> <thread> <vector>)
-    set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 6)
+# Many test files at a time, since most of the time goes into what they have in common.
+function(kunci_compile_together target)
+    set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 22)
 endfunction()
 
 # kunci_add_gtest(<folder> SOURCES <file>...)
@@ -24,7 +21,7 @@ function(kunci_add_gtest folder)
         set(target kunci_${folder}_tests)
         kunci_add_program(${target} 20 ${arg_SOURCES})
         target_link_libraries(${target} PRIVATE GTest::gtest GTest::gtest_main)
-        kunci_compile_together(${target} <gtest/gtest.h>)
+        kunci_compile_together(${target})
         gtest_discover_tests(${target} TEST_PREFIX ${folder}. NO_PRETTY_VALUES DISCOVERY_TIMEOUT ${KUNCI_HANG_LIMIT}
             PROPERTIES LABELS ${folder} TIMEOUT ${KUNCI_HANG_LIMIT})
     endif()
@@ -47,14 +44,12 @@ function(kunci_add_catch2 folder)
         kunci_add_program(${target} 20 ${arg_SOURCES})
         if(Catch2_VERSION VERSION_GREATER_EQUAL 3)
             target_link_libraries(${target} PRIVATE Catch2::Catch2WithMain)
-            kunci_compile_together(${target} <catch2/catch_all.hpp>)
         else()
             target_link_libraries(${target} PRIVATE Catch2::Catch2)
             target_sources(${target} PRIVATE support/catch_main.cpp)
-            set_source_files_properties(support/catch_main.cpp PROPERTIES
-                SKIP_PRECOMPILE_HEADERS ON SKIP_UNITY_BUILD_INCLUSION ON)
-            kunci_compile_together(${target} <catch2/catch.hpp>)
+            set_source_files_properties(support/catch_main.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
         endif()
+        kunci_compile_together(${target})
         catch_discover_tests(${target} TEST_PREFIX ${folder}.
             PROPERTIES LABELS ${folder} TIMEOUT ${KUNCI_HANG_LIMIT})
     endif()

@@ -32,9 +32,10 @@ foreach(file IN LISTS examples)
         set(target kunci_example_${name})
     endif()
     kunci_add_program(${target} 20 ${file})
-    # What users of g++ may ask for beyond the usual warnings, over all of kunci.
-    if(KUNCI_BUILD_TESTS AND name MATCHES "^(01|09)" AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-        target_compile_options(${target} PRIVATE -O2 -Wlogical-op -Wnull-dereference)
+    if(KUNCI_BUILD_TESTS AND name MATCHES "^(01|09)")  # the headers that the compiled library leaves out
+        target_compile_options(${target} PRIVATE -O2 "${KUNCI_FURTHER_WARNINGS}")
+    elseif(name MATCHES "simulating")
+        kunci_optimise(${target})
     endif()
     if(NOT KUNCI_BUILD_TESTS OR target STREQUAL "cron_worker")
         continue()

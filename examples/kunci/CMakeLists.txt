@@ -9,8 +9,11 @@ add_executable(kunci_command
     watchdog.cpp)
 set_target_properties(kunci_command PROPERTIES
     OUTPUT_NAME kunci CXX_STANDARD 20 CXX_STANDARD_REQUIRED ON CXX_EXTENSIONS OFF)
+if(NOT CMAKE_EXPORT_COMPILE_COMMANDS)  # linters and editors need a command for each file
+    set_target_properties(kunci_command PROPERTIES UNITY_BUILD ON)
+endif()
 target_compile_definitions(kunci_command PRIVATE KUNCI_VERSION_STRING="${PROJECT_VERSION}")
-target_link_libraries(kunci_command PRIVATE kunci::hiredis CLI11::CLI11 nlohmann_json::nlohmann_json)
+target_link_libraries(kunci_command PRIVATE kunci::compiled CLI11::CLI11 nlohmann_json::nlohmann_json)
 # Where there is one. It starts faster by a fifth then, and on machines that have an older library.
 include(CheckLinkerFlag)
 check_linker_flag(CXX "-static-libstdc++" KUNCI_HAS_STATIC_LIBSTDCXX)
@@ -21,6 +24,7 @@ if(KUNCI_BUILD_TESTS)
     target_link_libraries(kunci_command PRIVATE kunci_dev_settings)
 elseif(NOT CMAKE_BUILD_TYPE AND NOT CMAKE_CONFIGURATION_TYPES)
     target_compile_options(kunci_command PRIVATE -O2)  # it is installed, and nobody has said how to build
+    target_compile_options(kunci_compiled PRIVATE -O2)
 endif()
 
 if(KUNCI_INSTALL)

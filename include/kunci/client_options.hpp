@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <cmath>
 #include <cstddef>
 #include <stdexcept>
 #include <string>
@@ -37,7 +36,8 @@ struct ClientOptions {
 
 /// Throws `std::invalid_argument`, naming the option, if a value makes no sense.
 inline void validate(const ClientOptions& options) {
-    if (!std::isfinite(options.drift_factor) || options.drift_factor < 0 || options.drift_factor >= 1) {
+    const bool drift_in_range = options.drift_factor >= 0 && options.drift_factor < 1;  // false for a NaN
+    if (!drift_in_range) {
         throw std::invalid_argument("kunci: drift_factor must be at least 0 and less than 1, not " +
                                     std::to_string(options.drift_factor));
     }

@@ -3,8 +3,8 @@
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
-#include <kunci/engine/driver/lock_client.hpp>
-#include <kunci/engine/driver/transport.hpp>
+#include <kunci/detail/connections.hpp>
+#include <kunci/detail/door.hpp>
 #include <kunci/lock_operations.hpp>
 
 #include <memory>
@@ -32,8 +32,9 @@ class DistributedLock : public LockOperations {
 
     /// As above, on another clock, which outlives this and every guard: for tests.
     DistributedLock(C connection, Clock& clock, ClientOptions options = {})
-        : LockOperations{std::make_shared<driver::LockClient>(
-              std::make_shared<driver::SingleNode<C>>(std::move(connection)), clock, std::move(options))} {}
+        : LockOperations{
+              detail::make_engine(detail::make_transport<detail::SingleNode<C>>(std::move(connection)), clock,
+                                  std::move(options))} {}
 
     DistributedLock(DistributedLock&&) noexcept = default;
     DistributedLock& operator=(DistributedLock&&) noexcept = default;

@@ -1,8 +1,8 @@
 #pragma once
 
 #include <kunci/detail/lock_rounds.hpp>
+#include <kunci/detail/printable.hpp>
 #include <kunci/detail/this_thread.hpp>
-#include <kunci/engine/driver/failure.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_guard.hpp>
 #include <kunci/lock_key.hpp>
@@ -141,7 +141,7 @@ class DistributedMutex {
         };
         if (how_held(twin->options) != how_held(options_)) {
             throw std::system_error{std::make_error_code(std::errc::resource_deadlock_would_occur),
-                                    "kunci: two mutexes for " + driver::printable(key_) +
+                                    "kunci: two mutexes for " + detail::printable(key_) +
                                         " with different options are locked together"};
         }
         keep(twin, rounds);
@@ -151,7 +151,7 @@ class DistributedMutex {
     /// The tenure may be of another lock object, on other servers. So ours are asked whether they have its token.
     [[nodiscard]] bool is_of_this_lock(const Tenure& tenure) const {
         const LockToken token = tenure.guard.token();
-        return token.key() == LockKey{locks_.client_->options().key_prefix, key_}.view() &&
+        return token.key() == LockKey{locks_.engine_->key_prefix(), key_}.view() &&
                locks_.refresh(token, tenure.options.ttl);
     }
 
@@ -201,7 +201,7 @@ class DistributedMutex {
     }
 
     LockOperations& locks_;
-    const Clock& clock_ = locks_.client_->clock();
+    const Clock& clock_ = locks_.engine_->clock();
     const std::string key_;
     const LockOptions options_;
     mutable std::mutex mutex_;

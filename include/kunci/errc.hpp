@@ -156,14 +156,17 @@ namespace detail {
 }  // namespace detail
 
 /// The category of `Errc`; its name is "kunci".
-[[nodiscard]] inline const std::error_category& error_category() noexcept {
+// Exported, so that the shared libraries of a program have one category: an error is made where the locks were made.
+[[nodiscard, gnu::visibility("default"), gnu::noinline]] inline const std::error_category&
+error_category() noexcept {
     class Category final : public std::error_category {
         [[nodiscard]] const char* name() const noexcept override { return "kunci"; }
         [[nodiscard]] std::string message(int value) const override {
             return std::string{detail::message_of(static_cast<Errc>(value))};
         }
         [[nodiscard]] bool equivalent(int value, const std::error_condition& asked) const noexcept override {
-            if (asked.category() != *this) return false;
+            // By name, since a plug-in may still have a category of its own.
+            if (std::string_view{asked.category().name()} != name()) return false;
             return value == asked.value() ||
                    static_cast<int>(group_of(static_cast<Errc>(value))) == asked.value();
         }

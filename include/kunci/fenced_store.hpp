@@ -2,8 +2,8 @@
 
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
-#include <kunci/engine/driver/fenced_client.hpp>
-#include <kunci/engine/driver/transport.hpp>
+#include <kunci/detail/connections.hpp>
+#include <kunci/detail/door.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/time.hpp>
 
@@ -46,33 +46,33 @@ class FencedStore {
 
     /// As above, on another clock, which outlives this: for tests.
     FencedStore(C connection, Clock& clock, TimeSpan operation_timeout = std::chrono::seconds{1})
-        : client_{std::make_unique<driver::FencedClient>(
-              std::make_unique<driver::SingleNode<C>>(std::move(connection)), clock, operation_timeout)} {}
+        : store_{detail::make_store(detail::make_transport<detail::SingleNode<C>>(std::move(connection)),
+                                    clock, operation_timeout)} {}
 
     /// The value, or nothing if there is none. Throws `FencedOut` if a newer holder has been here, or if `token` is empty.
     [[nodiscard]] std::optional<std::string> get(std::string_view key, FencingToken token) {
-        return client_->get(key, token);
+        return store_->get(key, token);
     }
 
     /// Writes the value, and removes the key's expiry if it had one. Throws `FencedOut` as `get` does; then nothing was written.
     /// After an error of the group `Errc::maybe_executed` it is not known whether it was, or still will be. The same call may be
     /// repeated; before writing anything else take the lock anew, since what comes late is refused once the next token was here.
     void set(std::string_view key, std::string_view value, FencingToken token) {
-        client_->set(key, value, token);
+        store_->set(key, value, token);
     }
 
     /// The key of the mark that stands beside `key`: `fenced:{KEY}`, unless there are braces in it.
     [[nodiscard]] static std::string mark_of(std::string_view key) {
-        return std::string{driver::FencedClient::mark_of(key).view()};
+        return std::string{detail::Store::mark_of(key).view()};
     }
 
     /// Where the value stands if `key` is a lock key: `fenced-value:{KEY}`, unless there are braces in it.
     [[nodiscard]] static std::string spare_key_of(std::string_view key) {
-        return std::string{driver::FencedClient::spare_key_of(key).view()};
+        return std::string{detail::Store::spare_key_of(key).view()};
     }
 
   private:
-    std::unique_ptr<driver::FencedClient> client_;
+    std::unique_ptr<detail::Store> store_;
 };
 
 }  // namespace kunci

@@ -1,6 +1,7 @@
 #pragma once
 
-// What a program includes that locks through hiredis; it links hiredis (target kunci::hiredis).
+// For the file that connects: HiredisConnection, and all of kunci.hpp. Link the target kunci::hiredis or kunci::compiled.
 #include <kunci/adapters/hiredis/connection.hpp>
 #include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/adapters/hiredis/redis_url.hpp>
+#include <kunci/kunci.hpp>

@@ -1,7 +1,7 @@
 #pragma once
 
-#include <kunci/engine/driver/failure.hpp>
-#include <kunci/engine/driver/tenure_keeper.hpp>
+#include <kunci/detail/engine.hpp>
+#include <kunci/error.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
@@ -10,7 +10,6 @@
 #include <stop_token>
 #include <system_error>
 #include <utility>
-#include <variant>
 
 namespace kunci {
 
@@ -53,7 +52,7 @@ class LockGuard {
     /// Whether the lock is certainly ours at this instant: false from `valid_until()` on, and for ever once it
     /// was lost or released. It asks the clock, not the server, and depends on no thread.
     /// A process can be paused right behind this call: critical writes also need a check at the resource.
-    [[nodiscard]] bool held() const { return tenure_ && tenure_->held(); }
+    [[nodiscard]] bool held() const { return remaining() > Duration::zero(); }
 
     /// How much of the lease is left; 0 if it is not held.
     [[nodiscard]] Duration remaining() const { return tenure_ ? tenure_->remaining() : Duration::zero(); }
@@ -84,35 +83,24 @@ class LockGuard {
     /// Releases now. True: it was ours until now, and is free. False: it was not ours any more (expired, taken,
     /// or released before). When it returns or throws, `held()` is false, and no refresh of this tenure will
     /// ever be sent. Throws an `Error` if no answer tells which; then it may be called again.
-    [[nodiscard]] bool release() {
-        auto result = release_impl();
-        if (const auto* failure = std::get_if<driver::Failure>(&result)) driver::raise(*failure);
-        return std::get<bool>(result);
-    }
+    [[nodiscard]] bool release() { return tenure_ && tenure_->release(nullptr); }
 
     /// As release(), but reports through `error`, and then returns false. Throws only what memory throws.
     [[nodiscard]] bool release(std::error_code& error) {
-        const auto result = release_impl();
-        const auto* failure = std::get_if<driver::Failure>(&result);
-        error = failure != nullptr ? make_error_code(failure->code) : std::error_code{};
-        return failure == nullptr && std::get<bool>(result);
+        error.clear();
+        return tenure_ && tenure_->release(&error);
     }
 
   private:
     friend class DistributedMutex;
     friend class LockOperations;
 
-    explicit LockGuard(std::shared_ptr<driver::TenureKeeper> tenure) : tenure_{std::move(tenure)} {}
+    explicit LockGuard(std::shared_ptr<detail::HeldLock> tenure) : tenure_{std::move(tenure)} {}
 
     /// Releases a lock that was never used, without its `hold_at_least`. REQUIRES: the guard was not moved from.
     void withdraw() noexcept { std::exchange(tenure_, nullptr)->withdraw(); }
 
-    [[nodiscard]] driver::LockClient::Released release_impl() {
-        if (!tenure_) return false;
-        return tenure_->release();
-    }
-
-    std::shared_ptr<driver::TenureKeeper> tenure_;
+    std::shared_ptr<detail::HeldLock> tenure_;
 };
 
 }  // namespace kunci

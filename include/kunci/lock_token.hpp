@@ -15,6 +15,7 @@
 namespace kunci {
 
 namespace driver {
+class LockEngine;
 class TenureKeeper;
 }  // namespace driver
 
@@ -55,7 +56,7 @@ class LockToken {
     }
 
   private:
-    friend class LockOperations;
+    friend class driver::LockEngine;
     friend class driver::TenureKeeper;
 
     LockKey key_;

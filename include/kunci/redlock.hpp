@@ -3,8 +3,8 @@
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
-#include <kunci/engine/driver/lock_client.hpp>
-#include <kunci/engine/driver/many_nodes.hpp>
+#include <kunci/detail/connections.hpp>
+#include <kunci/detail/door.hpp>
 #include <kunci/lock_operations.hpp>
 
 #include <concepts>
@@ -47,9 +47,9 @@ class Redlock : public LockOperations {
 
     /// On another clock, which outlives this and every guard: for tests.
     Redlock(std::vector<C> servers, Clock& clock, ClientOptions options = {})
-        : LockOperations{std::make_shared<driver::LockClient>(
-              std::make_shared<driver::ManyNodes<C>>(std::move(servers), clock), clock, std::move(options))} {
-    }
+        : LockOperations{detail::make_engine(
+              detail::make_quorum(detail::make_transport<detail::Connections<C>>(std::move(servers)), clock),
+              clock, std::move(options))} {}
 
     Redlock(Redlock&&) noexcept = default;
     Redlock& operator=(Redlock&&) noexcept = default;

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <kunci/detail/connections.hpp>
+#include <kunci/engine/driver/refresher.hpp>
 #include <kunci/kunci.hpp>
 #include <kunci/testing.hpp>
 
@@ -61,7 +63,7 @@ class Registering {
 
     testing::InMemoryServer server_{SystemClock::instance()};
     driver::Refresher refresher_{
-        std::make_shared<driver::SingleNode<testing::InMemoryConnection>>(server_.connect()),
+        std::make_shared<detail::SingleNode<testing::InMemoryConnection>>(server_.connect()),
         SystemClock::instance()};
     const TimePoint due_ = SteadyClock::now() + std::chrono::hours{1};
     std::vector<std::shared_ptr<Resting>> others_;

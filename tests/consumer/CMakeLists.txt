@@ -48,14 +48,14 @@ kunci_add_refusal(other_minor_version "${CMAKE_CURRENT_SOURCE_DIR}/refused" "com
 set(needs_prefix find_package_core unknown_component other_minor_version)
 
 if(TARGET kunci::hiredis)
-    kunci_add_consumer(find_package -DCMAKE_PREFIX_PATH=${prefix} -DKUNCI_VERSION=${PROJECT_VERSION}
-        -DCMAKE_BUILD_TYPE=Release)  # some warnings come from the optimiser only
+    kunci_add_consumer(find_package -DCMAKE_PREFIX_PATH=${prefix} -DKUNCI_VERSION=${PROJECT_VERSION})
+    kunci_add_consumer(find_package_compiled -DCMAKE_PREFIX_PATH=${prefix})
     kunci_add_consumer(add_subdirectory -DKUNCI_SOURCE=${PROJECT_SOURCE_DIR} -DKUNCI_WITH_TLS=OFF)
     kunci_add_consumer(fetch_content -DKUNCI_SOURCE=${PROJECT_SOURCE_DIR})
     add_test(NAME consumer.pkg_config COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/pkg_config/build-and-run.sh"
         "${CMAKE_CXX_COMPILER}" "${prefix}" "${made}/pkg_config")
     kunci_consumer_properties(consumer.pkg_config)
-    list(APPEND needs_prefix find_package pkg_config)
+    list(APPEND needs_prefix find_package find_package_compiled pkg_config)
 endif()
 
 foreach(test IN LISTS needs_prefix)

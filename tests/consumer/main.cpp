@@ -1,4 +1,4 @@
-// A program of somebody who uses kunci, in two units that both include all of it. Needs no server.
+// A program of somebody who uses kunci: this file makes the locks, the other one is given them. Needs no server.
 
 #include <kunci/kunci.hpp>
 #include <kunci/testing.hpp>
@@ -11,6 +11,10 @@
 
 #ifdef CONSUMER_WITH_HIREDIS
 #include <kunci/hiredis.hpp>
+#endif
+
+#if defined(KUNCI_COMPILED) && defined(KUNCI_TLS)
+#error "KUNCI_TLS is a private matter of the compiled library"
 #endif
 
 using namespace std::chrono_literals;
@@ -34,12 +38,13 @@ int main() {
     kunci::testing::ManualClock clock;
     kunci::testing::InMemoryServer server{clock};
     kunci::DistributedLock locks{server.connect(), clock};
+    kunci::DistributedLock others{server.connect(), clock};
 
     auto mine = locks.try_acquire("daily-notif", {.ttl = 30s});
     if (!mine) return failed("the lock is free");
-    if (takes_the_lock(server, clock)) return failed("the lock is taken");
+    if (takes_the_lock(others)) return failed("the lock is taken");
     clock.advance(31s);
-    if (!takes_the_lock(server, clock)) return failed("the lock has expired");
+    if (!takes_the_lock(others)) return failed("the lock has expired");
     if (locks.release(*mine)) return failed("somebody else's lock stays");
 
 #ifdef CONSUMER_WITH_HIREDIS

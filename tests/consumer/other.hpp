@@ -1,5 +1,5 @@
 #pragma once
 
-#include <kunci/testing.hpp>
+#include <kunci/locks.hpp>
 
-bool takes_the_lock(kunci::testing::InMemoryServer& server, kunci::testing::ManualClock& clock);
+bool takes_the_lock(kunci::LockOperations& locks);

@@ -84,7 +84,7 @@ class Usurped : public ServerFault {
     ~Usurped() override { try_to_run({"DEL", "lock:k"}); }
 };
 
-struct Trouble {
+struct NodeTrouble {
     std::string name;
     BeginTrouble begin;
     bool lets_acquire = false;
@@ -92,7 +92,7 @@ struct Trouble {
     bool is_over_at_once = false;
 };
 
-void PrintTo(const Trouble& trouble, std::ostream* out) {
+void PrintTo(const NodeTrouble& trouble, std::ostream* out) {
     *out << trouble.name;
 }
 
@@ -105,7 +105,7 @@ std::shared_ptr<void> freeze_server(Bench& bench) {
     return {&bench.server, [](RedisServer* server) { server->resume(); }};
 }
 
-std::vector<Trouble> troubles() {
+std::vector<NodeTrouble> node_troubles() {
     return {
         {"dead", kill_server},
         {"refusing", refuse_connections},
@@ -123,7 +123,7 @@ std::vector<Trouble> troubles() {
     };
 }
 
-class RedlockOnFive : public ::testing::TestWithParam<Trouble> {
+class RedlockOnFive : public ::testing::TestWithParam<NodeTrouble> {
   protected:
     /// It lasts as long as what this returns. None is over before all have begun.
     [[nodiscard]] std::vector<std::shared_ptr<void>> trouble(std::size_t how_many) {
@@ -137,7 +137,7 @@ class RedlockOnFive : public ::testing::TestWithParam<Trouble> {
     Quorum locks_ = servers_.client();
 };
 
-INSTANTIATE_TEST_SUITE_P(With, RedlockOnFive, ::testing::ValuesIn(troubles()),
+INSTANTIATE_TEST_SUITE_P(With, RedlockOnFive, ::testing::ValuesIn(node_troubles()),
                          [](const auto& each) { return each.param.name; });
 
 // O58, O59

@@ -1,6 +1,7 @@
 // The lock on a real server: what it sends, how long it holds, and what happens when somebody dies.
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
+#include <kunci/scripts/lock_scripts.hpp>
 
 #include "support/actor.hpp"
 #include "support/child_process.hpp"

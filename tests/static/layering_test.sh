@@ -15,7 +15,7 @@ tree() {
     echo '#include <mutex>' >"$work/kunci/clock.hpp"
     echo '#include <kunci/time.hpp>' >"$work/kunci/connection/reply.hpp"
     printf '#include <vector>\n#include <kunci/connection/reply.hpp>\n' >"$work/kunci/engine/protocol/lease.hpp"
-    printf '#include <kunci/clock.hpp>\n#include <kunci/engine/protocol/lease.hpp>\n' >"$work/kunci/distributed_lock.hpp"
+    printf '#include <kunci/clock.hpp>\n#include <kunci/connection/reply.hpp>\n' >"$work/kunci/distributed_lock.hpp"
     echo '#include <kunci/distributed_lock.hpp>' >"$work/kunci/kunci.hpp"
     printf '#include <hiredis/hiredis.h>\n#include <sys/socket.h>\n' >"$work/kunci/adapters/client.hpp"
     echo '#include <kunci/clock.hpp>' >"$work/kunci/testing/manual_clock.hpp"
@@ -48,16 +48,19 @@ refuses engine/protocol/lease.hpp '#include <thread>' '<thread> does not belong'
 refuses engine/protocol/lease.hpp '#  include <sys/socket.h>' '<sys/socket.h> does not belong'
 refuses engine/protocol/lease.hpp 'auto t = SteadyClock::now();' 'looks at a clock'
 refuses connection/reply.hpp '#include <kunci/engine/protocol/lease.hpp>' 'must not include kunci/engine/protocol/lease.hpp'
-refuses connection/reply.hpp '#include <hiredis/hiredis.h>' 'only adapters/ may include it'
+refuses connection/reply.hpp '#include <hiredis/hiredis.h>' 'only adapters may include it'
 refuses time.hpp '#include <condition_variable>' '<condition_variable> does not belong'
 refuses time.hpp '#include <kunci/connection/reply.hpp>' 'must not include kunci/connection/reply.hpp'
 refuses distributed_lock.hpp '#include <kunci/adapters/client.hpp>' 'must not include kunci/adapters/client.hpp'
-refuses distributed_lock.hpp '#include <openssl/sha.h>' 'only adapters/ may include it'
+refuses distributed_lock.hpp '#include <openssl/sha.h>' 'only adapters may include it'
 refuses kunci.hpp '#include <kunci/testing/manual_clock.hpp>' 'must not include kunci/testing/manual_clock.hpp'
 refuses adapters/client.hpp '#include <kunci/engine/protocol/lease.hpp>' 'must not include kunci/engine/protocol/lease.hpp'
 refuses testing/manual_clock.hpp '#include <kunci/distributed_lock.hpp>' 'must not include kunci/distributed_lock.hpp'
 refuses kunci.hpp '#include "time.hpp"' 'include headers as <...>'
 refuses kunci.hpp '#include <kunci/nowhere.hpp>' 'there is no kunci/nowhere.hpp'
+refuses distributed_lock.hpp '#include <kunci/engine/protocol/lease.hpp>' 'must not include kunci/engine/protocol/lease.hpp'
+refuses locks.hpp '#include <kunci/engine/protocol/lease.hpp>' 'must not include kunci/engine/protocol/lease.hpp'
+refuses locks.hpp '#include <kunci/distributed_lock.hpp>' 'must not include kunci/distributed_lock.hpp'
 refuses stray.hpp '#include <vector>' 'belongs to no layer'
 
 [ "$failures" -eq 0 ] || exit 1

@@ -3,7 +3,7 @@
 # Mostly static_asserts: compiling is the test.
 kunci_add_gtest(static SOURCES ${static_tests})
 
-# Every header compiles alone. Usually built before (tests/run does), so that this has nothing left to do.
+# Every header for users compiles alone. Usually built before (tests/run does), so that this has nothing left to do.
 add_test(NAME static.headers_compile_alone
     COMMAND "${CMAKE_COMMAND}" --build "${PROJECT_BINARY_DIR}" --target all_verify_interface_header_sets)
 set_tests_properties(static.headers_compile_alone PROPERTIES LABELS static TIMEOUT ${KUNCI_HANG_LIMIT} COST 2000)
@@ -41,9 +41,20 @@ endif()
 kunci_add_test(static.one_definition_in_two_units LABEL static COMMAND kunci_odr)
 kunci_add_test(static.core_brings_no_third_party LABEL static COMMAND kunci_core_alone)
 
+add_library(kunci_plugin MODULE odr/plugin.cpp)
+target_link_libraries(kunci_plugin PRIVATE kunci::kunci kunci_dev_settings)
+set_target_properties(kunci_plugin PROPERTIES CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
+kunci_add_program(kunci_plugin_host 20 odr/plugin_host.cpp)
+target_compile_definitions(kunci_plugin_host PRIVATE KUNCI_PLUGIN="$<TARGET_FILE:kunci_plugin>")
+target_link_libraries(kunci_plugin_host PRIVATE ${CMAKE_DL_LIBS})
+kunci_add_test(static.a_plugin_understands_errors LABEL static COMMAND kunci_plugin_host)
+
+kunci_add_test(static.weight LABEL static
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/weight_test.sh" "${CMAKE_CXX_COMPILER}" "${PROJECT_SOURCE_DIR}/include")
+
 foreach(file IN LISTS compile_fail_tests)
     cmake_path(GET file STEM name)
-    set(compile "${CMAKE_CXX_COMPILER};-std=c++20;-I${PROJECT_SOURCE_DIR}/include;-Wall;-Wextra;-Werror=unused-result")
+    set(compile "${CMAKE_CXX_COMPILER};-std=c++20;-DKUNCI_COMPILED;-I${PROJECT_SOURCE_DIR}/include;-Wall;-Wextra;-Werror=unused-result")
     kunci_add_test(static.compile_fail.${name} LABEL static COMMAND "${CMAKE_COMMAND}"
         "-DCOMPILE=${compile}" -DSOURCE=${CMAKE_CURRENT_SOURCE_DIR}/compile_fail/${file}
         -P "${PROJECT_SOURCE_DIR}/cmake/check-compile-fail.cmake")

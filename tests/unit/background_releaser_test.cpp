@@ -1,3 +1,4 @@
+#include <kunci/detail/connections.hpp>
 #include <kunci/engine/driver/background_releaser.hpp>
 #include <kunci/testing.hpp>
 
@@ -19,8 +20,8 @@ namespace {
 
 using namespace std::chrono_literals;
 using kunci::TimePoint;
+using kunci::detail::SingleNode;
 using kunci::driver::BackgroundReleaser;
-using kunci::driver::SingleNode;
 using kunci::protocol::Lease;
 using kunci::test::sleeps;
 

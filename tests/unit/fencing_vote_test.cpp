@@ -35,7 +35,7 @@ using Phase = kunci::protocol::Lease::Phase;
 using Try = kunci::protocol::Lease::Try;
 
 constexpr LeaseTerms one_node{.ttl = 10s, .fencing = true};
-constexpr LeaseTerms five_nodes{.nodes = 5, .ttl = 10s, .fencing = true, .time_of_day = 5h};
+constexpr LeaseTerms five_with_fencing{.nodes = 5, .ttl = 10s, .fencing = true, .time_of_day = 5h};
 
 Outcome granted(std::int64_t number, std::int64_t ttl_before = -2,
                 std::chrono::microseconds time_of_day = 6h) {
@@ -115,7 +115,7 @@ std::vector<Request> begin_with_numbers(LeaseScript& s, const std::vector<std::i
 
 // Its release finds the key that the first claim has made, and the second may be executed after that.
 TEST(FencingOnFiveNodes, token_knows_of_a_second_claim_that_has_no_answer) {
-    LeaseScript s{five_nodes};
+    LeaseScript s{five_with_fencing};
     begin_with_numbers(s, {3, 8, 8, 3});
     const std::vector<Request> again = s.requests();
     ASSERT_EQ(again.size(), 2U);
@@ -134,7 +134,7 @@ TEST(FencingOnFiveNodes, token_knows_of_a_second_claim_that_has_no_answer) {
 }
 
 TEST(FencingOnFiveNodes, all_are_proposed_the_same_time_of_day) {
-    LeaseScript s{five_nodes};
+    LeaseScript s{five_with_fencing};
     s.lease.begin(s.now + 1s, true);
     std::vector<Request> requests;
     while (auto next = s.lease.next_request(s.now)) {
@@ -148,7 +148,7 @@ TEST(FencingOnFiveNodes, all_are_proposed_the_same_time_of_day) {
 }
 
 TEST(FencingOnFiveNodes, next_proposal_goes_by_the_clock_of_the_nodes) {
-    LeaseScript s{five_nodes};  // takes it for six o'clock
+    LeaseScript s{five_with_fencing};  // takes it for six o'clock
     s.lease.begin(s.now + 1s, true);
     for (const Request& each : s.requests()) s.answer(each, granted(1, -2, 20h));
     EXPECT_EQ(s.lease.time_of_day(), 19h);
@@ -159,7 +159,7 @@ TEST(FencingOnFiveNodes, next_proposal_goes_by_the_clock_of_the_nodes) {
 }
 
 TEST(FencingOnFiveNodes, three_that_agree_are_enough) {
-    LeaseScript s{five_nodes};
+    LeaseScript s{five_with_fencing};
     s.lease.begin(s.now + 1s, true);
     const auto requests = s.requests();
     s.answer(requests[4], granted(20));
@@ -173,7 +173,7 @@ TEST(FencingOnFiveNodes, three_that_agree_are_enough) {
 }
 
 TEST(FencingOnFiveNodes, those_with_a_lower_number_are_asked_to_accept_the_largest) {
-    LeaseScript s{five_nodes};
+    LeaseScript s{five_with_fencing};
     begin_with_numbers(s, {20, 22, 21});
     EXPECT_EQ(s.lease.phase(), Phase::acquiring);
     const auto second_round = s.requests();
@@ -190,7 +190,7 @@ TEST(FencingOnFiveNodes, those_with_a_lower_number_are_asked_to_accept_the_large
 }
 
 TEST(FencingOnFiveNodes, second_round_waits_for_its_answers_only) {
-    LeaseScript s{five_nodes};
+    LeaseScript s{five_with_fencing};
     s.lease.begin(s.now + 1s, true);
     const auto requests = s.requests();
     s.answer(requests[0], LeaseScript::claim_refused(1000));
@@ -206,7 +206,7 @@ TEST(FencingOnFiveNodes, second_round_waits_for_its_answers_only) {
 }
 
 TEST(FencingOnFiveNodes, late_node_helps_where_another_one_hangs_in_the_second_round) {
-    LeaseScript s{five_nodes};
+    LeaseScript s{five_with_fencing};
     const auto requests = begin_with_numbers(s, {22, 22, 21});
     EXPECT_EQ(s.requests().size(), 1U);  // and no answer
     s.answer(requests[3], granted(20));
@@ -232,7 +232,7 @@ TEST(FencingOnFiveNodes, node_that_has_a_larger_number_meanwhile_leads_to_one_mo
 }
 
 TEST(FencingOnFiveNodes, lock_is_not_granted_if_the_second_round_outlasts_the_lease) {
-    LeaseScript s{five_nodes};
+    LeaseScript s{five_with_fencing};
     begin_with_numbers(s, {20, 22, 22}, kunci::TimePoint::max());
     const Request second = s.request();
     s.now += 10s;

@@ -1,3 +1,4 @@
+#include <kunci/scripts/fencing_scripts.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/scripts/sha1.hpp>
 
@@ -49,15 +50,16 @@ TEST_P(EveryScript, is_called_by_digest_first_and_by_text_after_that) {
     const auto by_digest = kunci::scripts::call(script, Form::digest);
     EXPECT_EQ(by_digest.name(), "EVALSHA");
     EXPECT_EQ(by_digest[1], sha1(script.text));
-    EXPECT_EQ(by_digest[2], "1");
+    EXPECT_EQ(by_digest[2], std::string_view(&script.keys, 1));
     const auto by_text = kunci::scripts::call(script, Form::text);
     EXPECT_EQ(by_text.name(), "EVAL");
     EXPECT_EQ(by_text[1], script.text);
-    EXPECT_EQ(by_text[2], "1");
+    EXPECT_EQ(by_text[2], std::string_view(&script.keys, 1));
 }
 
 INSTANTIATE_TEST_SUITE_P(Scripts, EveryScript,
                          testing::Values(kunci::scripts::claim, kunci::scripts::refresh,
-                                         kunci::scripts::release));
+                                         kunci::scripts::release, kunci::scripts::fenced_claim,
+                                         kunci::scripts::fenced_get, kunci::scripts::fenced_set));
 
 }  // namespace

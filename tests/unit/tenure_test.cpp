@@ -20,11 +20,11 @@ using kunci::protocol::Verb;
 using kunci::test::LeaseScript;
 using kunci::test::line_of;
 
-constexpr LeaseTerms ten_seconds{.ttl = 10s};
+constexpr LeaseTerms ten_second_tenure{.ttl = 10s};
 
 class TenureTest : public testing::Test {
   protected:
-    static Tenure granted(TimePoint now, LeaseTerms terms = ten_seconds) {
+    static Tenure granted(TimePoint now, LeaseTerms terms = ten_second_tenure) {
         LeaseScript script{terms};
         script.now = now;
         script.acquire();

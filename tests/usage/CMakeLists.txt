@@ -9,7 +9,10 @@ kunci_check_list("${CMAKE_CURRENT_SOURCE_DIR}" "*.cpp" ${usage_with_redis} ${usa
 function(kunci_add_usage file standard)
     cmake_path(GET file STEM name)
     set(target kunci_usage_${name}_${standard})
-    kunci_add_program(${target} ${standard} ${file})
+    if(target MATCHES "cron_20|redlock_23")  # each compiles the engine anew, so one for each standard
+        set(mode HEADER_ONLY)
+    endif()
+    kunci_add_program(${target} ${standard} ${mode} ${file})
     target_compile_options(${target} PRIVATE -O2)  # as users do: some warnings come from the optimiser only
     add_dependencies(kunci_usage ${target})
     kunci_add_test(usage.${name}_${standard} LABEL usage ${ARGN}

@@ -67,8 +67,4 @@ return {1}
 )lua",
     "17613d67ef6005ba10ebc571b2a76ce12f71cd4f", 2};
 
-static_assert(detail::digest_matches(fenced_claim));
-static_assert(detail::digest_matches(fenced_get));
-static_assert(detail::digest_matches(fenced_set));
-
 }  // namespace kunci::scripts

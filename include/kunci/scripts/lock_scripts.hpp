@@ -3,7 +3,6 @@
 #include <kunci/scripts/script.hpp>
 #include <kunci/scripts/sha1.hpp>
 
-#include <algorithm>
 #include <cstdint>
 #include <string_view>
 
@@ -62,15 +61,5 @@ if not redis.pcall('set', KEYS[1], 'released', 'px', ARGV[2]).err then return 1 
 return redis.call('pexpire', KEYS[1], ARGV[2])
 )lua",
     "730888dcb927761340bf72a0d05dc7b4445e7d09", 1};
-
-namespace detail {
-[[nodiscard]] constexpr bool digest_matches(const Script& script) {
-    return std::ranges::equal(sha1_hex(script.text), script.sha1);
-}
-}  // namespace detail
-
-static_assert(detail::digest_matches(claim));
-static_assert(detail::digest_matches(refresh));
-static_assert(detail::digest_matches(release));
 
 }  // namespace kunci::scripts

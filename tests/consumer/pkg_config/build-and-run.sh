@@ -9,7 +9,7 @@ mkdir -p "$folder"
 read -ra flags < <(pkg-config --cflags kunci-hiredis)
 read -ra libraries < <(pkg-config --libs kunci-hiredis)
 for unit in main other; do
-    "$compiler" -std=c++20 -O2 -Wall -Wextra -Wpedantic -Werror -DCONSUMER_WITH_HIREDIS "${flags[@]}" \
+    "$compiler" -std=c++20 -Wall -Wextra -Wpedantic -Werror -DCONSUMER_WITH_HIREDIS "${flags[@]}" \
         -c "$sources/$unit.cpp" -o "$folder/$unit.o"
 done
 "$compiler" "$folder/main.o" "$folder/other.o" "${libraries[@]}" -o "$folder/consumer"

@@ -6,16 +6,14 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
-#include <kunci/detail/per_process.hpp>
-#include <kunci/engine/hiredis/calls.hpp>
-#include <kunci/engine/hiredis/client.hpp>
-#include <kunci/engine/hiredis/target.hpp>
+#include <kunci/detail/mode.hpp>
 #include <kunci/time.hpp>
 
 #include <cstdint>
 #include <memory>
 #include <optional>
 #include <stop_token>
+#include <string>
 #include <string_view>
 
 namespace kunci {
@@ -48,59 +46,54 @@ class HiredisConnection {
     /// `url` as `parse_redis_url()` reads it. Does not block and does not care whether the server is there.
     /// Throws `std::invalid_argument`, without the password, if the URL, an option or a file that it names is of no
     /// use, or if the URL asks for TLS and the program was built without OpenSSL.
-    explicit HiredisConnection(std::string_view url, const HiredisOptions& options = {})
-        : client_{std::make_unique<PerProcess>([target = hiredis_detail::Target{url, options}] {
-              return std::make_unique<hiredis_detail::Client>(target);
-          })} {}
+    KUNCI_INLINE explicit HiredisConnection(std::string_view url, const HiredisOptions& options = {});
+    KUNCI_INLINE HiredisConnection(HiredisConnection&& other) noexcept;
+    KUNCI_INLINE HiredisConnection& operator=(HiredisConnection&& other) noexcept;
+    KUNCI_INLINE ~HiredisConnection();
 
     /// Sends the command and waits for the reply until the deadline. A `not_sent` fault is of the group
     /// `Errc::unreachable`, or, where the server refused the connection, of `not_permitted` (password, ACL),
     /// `misconfigured` (no such database; no Redis at all) or `server_refused`. Throws `std::bad_alloc` only.
-    [[nodiscard]] Outcome execute(const Command& command, Deadline deadline) {
-        return client_->get().execute(command, deadline, nullptr);
-    }
+    [[nodiscard]] KUNCI_INLINE Outcome execute(const Command& command, Deadline deadline);
 
     /// The same; if the deadline passes after the command went out whole, `recall` is written behind it.
-    [[nodiscard]] Outcome execute(const Command& command, Deadline deadline, const Recall& recall) {
-        return client_->get().execute(command, deadline, &recall);
-    }
+    [[nodiscard]] KUNCI_INLINE Outcome execute(const Command& command, Deadline deadline,
+                                               const Recall& recall);
 
     /// The same, where `recall` may be null; ends within 50 ms of a request to stop, as if the deadline had passed, with
     /// `Errc::cancelled`.
-    [[nodiscard]] Outcome execute(const Command& command, Deadline deadline, const Recall* recall,
-                                  const std::stop_token& stop) {
-        return client_->get().execute(command, {deadline, &stop}, recall);
-    }
+    [[nodiscard]] KUNCI_INLINE Outcome execute(const Command& command, Deadline deadline,
+                                               const Recall* recall, const std::stop_token& stop);
 
     /// Many commands of one thread at once, to any number of servers, as the SubmittingConnection requirements say. It waits
     /// for all of them together; a thread of its own connects where that is needed, and ends when that is done.
     class Calls {
       public:
-        void submit(HiredisConnection& connection, const Command& command, Deadline deadline,
-                    std::uint64_t tag) {
-            calls_.get().submit(connection.client_->get(), command, deadline, tag);
-        }
-        [[nodiscard]] std::optional<Completion> next(Deadline until) { return calls_.get().next(until); }
-        void withdraw(std::optional<std::uint64_t> tag = std::nullopt) { calls_.get().withdraw(tag); }
-        void wake() noexcept {
-            if (hiredis_detail::Calls* calls = calls_.find()) calls->wake();
-        }
+        KUNCI_INLINE Calls();
+        Calls(const Calls&) = delete;
+        Calls& operator=(const Calls&) = delete;
+        KUNCI_INLINE ~Calls();
+
+        KUNCI_INLINE void submit(HiredisConnection& connection, const Command& command, Deadline deadline,
+                                 std::uint64_t tag);
+        [[nodiscard]] KUNCI_INLINE std::optional<Completion> next(Deadline until);
+        KUNCI_INLINE void withdraw(std::optional<std::uint64_t> tag = std::nullopt);
+        KUNCI_INLINE void wake() noexcept;
 
       private:
-        detail::PerProcess<hiredis_detail::Calls> calls_{
-            [] { return std::make_unique<hiredis_detail::Calls>(); }};
+        struct State;
+        std::unique_ptr<State> state_;
     };
 
     /// "host:port/db", or the path of the Unix socket: for messages, never with a password.
-    [[nodiscard]] std::string address() const { return client_->get().address(); }
+    [[nodiscard]] KUNCI_INLINE std::string address() const;
 
     /// Further commands go over a new connection, for which the name is looked up again. What is under way still gets its reply.
-    void reconnect() { client_->get().reconnect(); }
+    KUNCI_INLINE void reconnect();
 
   private:
-    using PerProcess = detail::PerProcess<hiredis_detail::Client>;
-
-    std::unique_ptr<PerProcess> client_;
+    struct State;
+    std::unique_ptr<State> state_;
 };
 
 static_assert(Connection<HiredisConnection>);
@@ -110,3 +103,7 @@ static_assert(SubmittingConnection<HiredisConnection>);
 static_assert(ReconnectingConnection<HiredisConnection>);
 
 }  // namespace kunci
+
+#ifndef KUNCI_COMPILED
+#include <kunci/engine/hiredis/definitions.hpp>
+#endif

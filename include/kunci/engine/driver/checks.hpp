@@ -51,8 +51,9 @@ inline void check(const LockOptions& options) {
     }
 }
 
-/// Throws `std::invalid_argument` unless such nodes make a quorum worth its name. `addresses`: as far as they are known.
-inline void check_nodes(std::size_t nodes, const std::vector<std::string>& addresses) {
+/// Throws `std::invalid_argument` unless such nodes make a quorum worth its name. `addresses`: one for each, empty if unknown.
+inline void check_nodes(const std::vector<std::string>& addresses) {
+    const std::size_t nodes = addresses.size();
     if (nodes < 3 || nodes % 2 == 0 || nodes > protocol::most_nodes) {
         throw std::invalid_argument("kunci: a Redlock needs an odd number of servers from 3 to " +
                                     std::to_string(protocol::most_nodes) + ", not " + std::to_string(nodes) +
@@ -61,7 +62,7 @@ inline void check_nodes(std::size_t nodes, const std::vector<std::string>& addre
                                          : ""));
     }
     for (auto each = addresses.begin(); each != addresses.end(); ++each) {
-        if (std::find(addresses.begin(), each, *each) != each) {
+        if (!each->empty() && std::find(addresses.begin(), each, *each) != each) {
             throw std::invalid_argument("kunci: the server " + *each +
                                         " is given twice to a Redlock: it would have two votes");
         }

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/printable.hpp>
 #include <kunci/engine/driver/transport.hpp>
 #include <kunci/engine/protocol/verdict.hpp>
 #include <kunci/engine/protocol/wait_report.hpp>
@@ -10,7 +11,9 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <system_error>
 #include <utility>
+#include <variant>
 
 namespace kunci::driver {
 
@@ -24,22 +27,6 @@ struct Failure {
     std::size_t attempts = 0;
     Error::Nodes nodes = {};
 };
-
-/// A key for messages: what cannot be printed is escaped, what is long is cut.
-[[nodiscard]] inline std::string printable(std::string_view key) {
-    constexpr std::size_t longest = 80;
-    constexpr std::string_view hex = "0123456789abcdef";
-    std::string text = "\"";
-    for (const char c : key.substr(0, longest)) {
-        const auto byte = static_cast<unsigned char>(c);
-        if (byte >= 0x20 && byte < 0x7F && c != '"' && c != '\\') {
-            text += c;
-        } else {
-            text += {'\\', 'x', hex[byte >> 4U], hex[byte & 15U]};
-        }
-    }
-    return text + (key.size() > longest ? "\"..." : "\"");
-}
 
 /// What each of several nodes has said.
 [[nodiscard]] inline Error::Nodes outcomes_of(const protocol::Verdict& common, Transport& transport) {
@@ -90,7 +77,7 @@ struct Failure {
                     .detail = words_of(verdict, transport),
                     .code_word = verdict.code_word.str(),
                     .nodes = outcomes_of(verdict, transport)};
-    failure.what = "kunci: cannot " + std::string{doing} + ' ' + printable(key);
+    failure.what = "kunci: cannot " + std::string{doing} + ' ' + kunci::detail::printable(key);
     if (!failure.detail.empty()) failure.what += ": " + failure.detail;
     return failure;
 }
@@ -98,7 +85,7 @@ struct Failure {
 /// The servers make no quorum, whatever they answer.
 [[nodiscard]] inline Failure failure_of_misfit(std::string_view key, const std::string& misfit) {
     return {.code = Errc::misconfigured,
-            .what = "kunci: cannot acquire " + printable(key) + ": " + misfit,
+            .what = "kunci: cannot acquire " + kunci::detail::printable(key) + ": " + misfit,
             .detail = misfit};
 }
 
@@ -126,7 +113,8 @@ struct Failure {
 [[nodiscard]] inline Failure failure_of_cancelled_wait(std::string_view key,
                                                        const protocol::WaitReport& report,
                                                        Transport& transport) {
-    Failure failure{.code = Errc::cancelled, .what = "kunci: gave up waiting for " + printable(key)};
+    Failure failure{.code = Errc::cancelled,
+                    .what = "kunci: gave up waiting for " + kunci::detail::printable(key)};
     if (report.times() == 0) return failure;
     failure.nodes = outcomes_of(report.verdict(), transport);
     if (report.refused()) {
@@ -155,6 +143,21 @@ struct Failure {
             break;
     }
     throw ConnectionError{failure.code, failure.what, failure.nodes};
+}
+
+/// Returns whether `failure` is null. A failure is written to `error`, or thrown if that is null.
+[[nodiscard]] inline bool report(const Failure* failure, std::error_code* error) {
+    if (error != nullptr) {
+        *error = failure != nullptr ? make_error_code(failure->code) : std::error_code{};
+    } else if (failure != nullptr) {
+        raise(*failure);
+    }
+    return failure == nullptr;
+}
+
+/// Returns the answer, or false for a failure, which is reported as above.
+[[nodiscard]] inline bool report(const std::variant<bool, Failure>& answer, std::error_code* error) {
+    return report(std::get_if<Failure>(&answer), error) && std::get<bool>(answer);
 }
 
 }  // namespace kunci::driver

@@ -6,6 +6,8 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/companion_key.hpp>
+#include <kunci/detail/printable.hpp>
+#include <kunci/detail/store.hpp>
 #include <kunci/engine/driver/failure.hpp>
 #include <kunci/engine/driver/transport.hpp>
 #include <kunci/engine/protocol/verdict.hpp>
@@ -30,27 +32,20 @@
 namespace kunci::driver {
 
 /// What a `FencedStore` does, whatever its connection: each call is one script and has one deadline. Thread-safe.
-class FencedClient {
+class FencedClient final : public kunci::detail::Store {
   public:
     FencedClient(std::unique_ptr<Transport> transport, Clock& clock, TimeSpan operation_timeout)
         : transport_{std::move(transport)}, clock_{clock}, operation_timeout_{operation_timeout} {
         validate({.operation_timeout = operation_timeout});
     }
 
-    [[nodiscard]] static kunci::detail::CompanionKey mark_of(std::string_view key) {
-        return kunci::detail::companion_key("fenced:", key);
-    }
-    [[nodiscard]] static kunci::detail::CompanionKey spare_key_of(std::string_view key) {
-        return kunci::detail::companion_key("fenced-value:", key);
-    }
-
-    [[nodiscard]] std::optional<std::string> get(std::string_view key, FencingToken token) {
+    [[nodiscard]] std::optional<std::string> get(std::string_view key, FencingToken token) override {
         const Reply reply = carry_out({scripts::fenced_get, "read", key, token, std::nullopt});
         const Reply& value = reply.elements()[1];
         return value.is(Reply::Kind::nil) ? std::nullopt : std::optional{value.text()};
     }
 
-    void set(std::string_view key, std::string_view value, FencingToken token) {
+    void set(std::string_view key, std::string_view value, FencingToken token) override {
         static_cast<void>(carry_out({scripts::fenced_set, "write", key, token, value}));
     }
 
@@ -153,8 +148,8 @@ class FencedClient {
 
     [[noreturn]] static void refuse(const Request& request, const std::string& with, const std::string& why,
                                     FencingToken newest) {
-        throw FencedOut{"kunci: cannot " + std::string{request.doing} + ' ' + printable(request.key) +
-                            " with " + with + ", since " + why,
+        throw FencedOut{"kunci: cannot " + std::string{request.doing} + ' ' +
+                            kunci::detail::printable(request.key) + " with " + with + ", since " + why,
                         newest};
     }
 

@@ -15,20 +15,19 @@
 #include <array>
 #include <cstdint>
 #include <list>
+#include <memory>
 #include <new>
 #include <optional>
 #include <utility>
-#include <vector>
 
 namespace kunci::driver {
 
 /// The commands that one thread has under way to several nodes. Each reply tells by its origin which server it comes from. The first
 /// replies of a new session are held back until its server has said who it is.
-template <SubmittingConnection Node>
 class IdentifiedCalls final : public Transport::Calls {
   public:
-    /// All of them outlive this.
-    IdentifiedCalls(std::vector<Node>& nodes, ServerIdentities& identities, const Clock& clock)
+    /// All of them outlive this. REQUIRES: `nodes` can submit.
+    IdentifiedCalls(Transport& nodes, ServerIdentities& identities, const Clock& clock)
         : nodes_{nodes}, identities_{identities}, clock_{clock} {}
 
     void submit(protocol::NodeIndex node, const Command& command, Deadline deadline,
@@ -36,40 +35,36 @@ class IdentifiedCalls final : public Transport::Calls {
         deadlines_[node] = deadline;
         if (identities_.has_twins()) reconnect_twins();
         if (identities_.should_ask(node)) ask(node);
-        calls_.submit(nodes_[node], command, deadline, tag);
+        calls_->submit(node, command, deadline, tag);
     }
 
     [[nodiscard]] std::optional<Completion> next(Deadline until) override {
         while (true) {
             if (std::optional<Completion> held = take_held()) return held;
-            std::optional<Completion> next = calls_.next(until);
+            std::optional<Completion> next = calls_->next(until);
             if (!next || !absorb(*next)) return next;
         }
     }
 
-    void withdraw(std::optional<std::uint64_t> tag) override {
-        tag ? calls_.withdraw(*tag) : calls_.withdraw();
-    }
-    void wake() noexcept override { calls_.wake(); }
+    void withdraw(std::optional<std::uint64_t> tag) override { calls_->withdraw(tag); }
+    void wake() noexcept override { calls_->wake(); }
 
   private:
     /// The id of its own questions. Those of requests begin with 1.
     static constexpr std::uint64_t who_are_you = 0;
 
     void reconnect_twins() {
-        [[maybe_unused]] const auto twins = identities_.take_twins_to_reconnect(clock_.now());
-        if constexpr (ReconnectingConnection<Node>) {
-            if (!twins) return;
-            nodes_[twins->first].reconnect();
-            nodes_[twins->second].reconnect();
-        }
+        const auto twins = identities_.take_twins_to_reconnect(clock_.now());
+        if (!twins) return;
+        nodes_.reconnect(twins->first);
+        nodes_.reconnect(twins->second);
     }
 
     void ask(protocol::NodeIndex node) {
         if (asking_.has(node)) return;
         // Urgent, so that no refresh overtakes it.
-        calls_.submit(nodes_[node], Command{"INFO"}.add("server").make_urgent(), deadlines_[node],
-                      tag_of(node, who_are_you));
+        calls_->submit(node, Command{"INFO"}.add("server").make_urgent(), deadlines_[node],
+                       tag_of(node, who_are_you));
         asking_.add(node);
     }
 
@@ -105,13 +100,13 @@ class IdentifiedCalls final : public Transport::Calls {
         return taken;
     }
 
-    std::vector<Node>& nodes_;
+    Transport& nodes_;
     ServerIdentities& identities_;
     const Clock& clock_;
     kunci::detail::NodeSet asking_;
     std::array<Deadline, kunci::detail::NodeSet::capacity> deadlines_;  // of the last command to each node
     std::list<Completion> held_;
-    typename Node::Calls calls_;
+    std::unique_ptr<Transport::Calls> calls_ = nodes_.open_calls();
 };
 
 }  // namespace kunci::driver

@@ -145,13 +145,13 @@ class LockClient {
         return failure("release", lease.key().view(), lease.verdict(), code_of_release(lease.verdict()));
     }
 
-    void tell_acquired(const LockToken& token, const Acquired& acquired) const {
+    void tell_acquired(std::string_view key, TimePoint valid_until, const Acquired& acquired) const {
         if (options_.observer == nullptr) return;
         tell({.kind = Event::Kind::acquired,
-              .key = token.key(),
+              .key = key,
               .attempts = acquired.attempts,
               .waited = acquired.waited,
-              .validity_left = saturating_until(clock_.now(), token.valid_until())});
+              .validity_left = saturating_until(clock_.now(), valid_until)});
     }
 
     void tell_released(std::string_view key, const Released& result, Duration held_for) const {

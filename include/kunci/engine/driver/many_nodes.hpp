@@ -2,6 +2,7 @@
 
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
+#include <kunci/detail/connections.hpp>
 #include <kunci/detail/per_process.hpp>
 #include <kunci/engine/driver/checks.hpp>
 #include <kunci/engine/driver/identified_calls.hpp>
@@ -14,64 +15,76 @@
 #include <memory>
 #include <stop_token>
 #include <string>
-#include <type_traits>
 #include <utility>
 #include <vector>
 
 namespace kunci::driver {
 
-/// Several servers, each behind a connection of its own.
-template <Connection C>
+/// The servers of a Redlock. It learns who each of them is, so that none has two votes.
 class ManyNodes final : public Transport {
-    /// A connection that can only execute is given a thread while there is something to send.
-    using Node = std::conditional_t<SubmittingConnection<C>, C, Submitting<C>>;
-
   public:
     /// Throws `std::invalid_argument` if they cannot make a quorum.
-    ManyNodes(std::vector<C> connections, Clock& clock) : Transport{connections.size()}, clock_{clock} {
-        nodes_.reserve(connections.size());
-        for (C& each : connections) {
-            if constexpr (AddressedConnection<C>) addresses_.push_back(each.address());
-            if constexpr (SubmittingConnection<C>) {
-                nodes_.push_back(std::move(each));
-            } else {
-                nodes_.emplace_back(std::move(each), clock);
-            }
-        }
-        check_nodes(nodes(), addresses_);
+    ManyNodes(std::unique_ptr<Transport> servers, Clock& clock) : Transport{servers->nodes()}, clock_{clock} {
+        for (protocol::NodeIndex node = 0; node < nodes(); ++node)
+            addresses_.push_back(servers->address(node));
+        check_nodes(addresses_);
+        servers_ = servers->can_submit() ? std::move(servers) : with_threads(std::move(servers), clock);
     }
 
     Outcome execute(protocol::NodeIndex node, const Command& command, Deadline deadline,
                     const Recall* /*recall*/, const std::stop_token* /*stop*/) override {
-        return nodes_[node].execute(command, deadline);
+        return servers_->execute(node, command, deadline, nullptr, nullptr);
     }
 
     [[nodiscard]] bool can_submit() const noexcept override { return true; }
     [[nodiscard]] std::unique_ptr<Transport::Calls> open_calls() override {
-        return std::make_unique<IdentifiedCalls<Node>>(nodes_, identities_.get(), clock_);
+        return std::make_unique<IdentifiedCalls>(*servers_, identities_.get(), clock_);
     }
 
-    std::string address(protocol::NodeIndex node) override {
-        return node < addresses_.size() ? addresses_[node] : std::string{};
-    }
+    std::string address(protocol::NodeIndex node) override { return addresses_[node]; }
+    void reconnect(protocol::NodeIndex node) override { servers_->reconnect(node); }
 
     [[nodiscard]] std::string misfit() override {
         const auto twins = identities_.get().twins();
         if (!twins) return {};
         const auto name = [this](protocol::NodeIndex node) {
             return "number " + std::to_string(node + 1) +
-                   (addresses_.empty() ? "" : " (" + addresses_[node] + ')');
+                   (addresses_[node].empty() ? "" : " (" + addresses_[node] + ')');
         };
         return "the servers " + name(twins->first) + " and " + name(twins->second) +
                " of this Redlock are one and the same: it would have two votes";
     }
 
   private:
+    /// One node of a transport as a connection.
+    struct Node {
+        Outcome execute(const Command& command, Deadline deadline) const {
+            return transport->execute(index, command, deadline, nullptr, nullptr);
+        }
+        Outcome execute(const Command& command, Deadline deadline, const Recall* recall,
+                        const std::stop_token& stop) const {
+            return transport->execute(index, command, deadline, recall, &stop);
+        }
+        void reconnect() const { transport->reconnect(index); }
+
+        std::shared_ptr<Transport> transport;
+        protocol::NodeIndex index;
+    };
+
+    /// A connection that can only execute is given a thread while there is something to send.
+    [[nodiscard]] static std::unique_ptr<Transport> with_threads(const std::shared_ptr<Transport>& servers,
+                                                                 Clock& clock) {
+        std::vector<Submitting<Node>> each;
+        for (protocol::NodeIndex node = 0; node < servers->nodes(); ++node)
+            each.emplace_back(Node{servers, node}, clock);
+        return std::make_unique<kunci::detail::Connections<Submitting<Node>>>(std::move(each));
+    }
+
     const Clock& clock_;
     kunci::detail::PerProcess<ServerIdentities> identities_{
         [this] { return std::make_unique<ServerIdentities>(nodes()); }};
-    std::vector<std::string> addresses_;  // none if the connections do not tell
-    std::vector<Node> nodes_;
+    std::vector<std::string> addresses_;  // empty strings if the connections do not tell
+    std::unique_ptr<Transport> servers_;
 };
 
 }  // namespace kunci::driver

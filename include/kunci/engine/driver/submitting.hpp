@@ -4,6 +4,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/connections.hpp>
 #include <kunci/detail/per_process.hpp>
 #include <kunci/engine/driver/background_thread.hpp>
 #include <kunci/engine/driver/transport.hpp>
@@ -54,14 +55,14 @@ class Submitting {
     /// `clock`: the one by which the deadlines are meant; it outlives this.
     explicit Submitting(C connection, Clock& clock = SystemClock::instance())
         : clock_{&clock},
-          node_{std::make_shared<SingleNode<C>>(std::move(connection))},
+          node_{std::make_shared<kunci::detail::SingleNode<C>>(std::move(connection))},
           worker_{std::make_unique<PerProcess>([node = node_] { return std::make_unique<Worker>(node); })} {}
 
     Outcome execute(const Command& command, Deadline deadline) {
         return node_->execute(0, command, deadline, nullptr, nullptr);
     }
 
-    void reconnect() requires ReconnectingConnection<C> { node_->connection().reconnect(); }
+    void reconnect() requires ReconnectingConnection<C> { node_->reconnect(0); }
 
   private:
     using PerProcess = kunci::detail::PerProcess<Worker>;
@@ -101,7 +102,7 @@ class Submitting {
     /// A thread that executes what is to be sent over one connection. Thread-safe.
     class Worker {
       public:
-        explicit Worker(std::shared_ptr<SingleNode<C>> node) : node_{std::move(node)} {}
+        explicit Worker(std::shared_ptr<Transport> node) : node_{std::move(node)} {}
         Worker(const Worker&) = delete;
         Worker& operator=(const Worker&) = delete;
         ~Worker() {
@@ -170,7 +171,7 @@ class Submitting {
             return first;
         }
 
-        std::shared_ptr<SingleNode<C>> node_;
+        std::shared_ptr<Transport> node_;
         std::stop_source stop_;
         std::mutex mutex_;
         std::list<Order> orders_;  // guarded by mutex_
@@ -179,7 +180,7 @@ class Submitting {
     };
 
     Clock* clock_;
-    std::shared_ptr<SingleNode<C>> node_;
+    std::shared_ptr<Transport> node_;
     std::unique_ptr<PerProcess> worker_;
 };
 

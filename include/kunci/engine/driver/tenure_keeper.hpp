@@ -3,6 +3,7 @@
 #include <kunci/clock.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/cancellation.hpp>
+#include <kunci/detail/engine.hpp>
 #include <kunci/detail/process_mark.hpp>
 #include <kunci/detail/small_mutex.hpp>
 #include <kunci/detail/traces.hpp>
@@ -35,6 +36,7 @@
 #include <optional>
 #include <stop_token>
 #include <string_view>
+#include <system_error>
 #include <utility>
 #include <variant>
 
@@ -46,6 +48,7 @@ namespace kunci::driver {
 ///
 /// Whether the lease is held is compared with the clock at every look, so it needs no thread to be true.
 class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
+                           public kunci::detail::HeldLock,
                            public Tellers::News,
                            public LossTimer::Watched,
                            public Refresher::Kept {
@@ -57,8 +60,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
           tenure_{std::move(lease)},
           held_until_{tenure_.valid_until()} {}
 
-    /// Nobody has got the lock after all: it is freed without its least hold.
-    void withdraw() noexcept {
+    void withdraw() noexcept override {
         if (home_.is_of_this_process()) {
             const std::lock_guard lock{mutex_};
             tenure_.give_up_least_hold();
@@ -78,10 +80,10 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
         if (refreshes) refresher().keep(shared_from_this(), refresh_at);
     }
 
-    [[nodiscard]] bool held() { return remaining() > Duration::zero(); }
+    [[nodiscard]] std::string_view key() const { return grant().name.key(); }
 
     /// Who is the first to see that the lease is over makes it so for everybody.
-    [[nodiscard]] Duration remaining() {
+    [[nodiscard]] Duration remaining() override {
         if (notice_fork()) return Duration::zero();
         const TimePoint end = held_until_.load(std::memory_order_acquire);
         if (end == (TimePoint::min)()) return Duration::zero();
@@ -89,18 +91,18 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
         return left > Duration::zero() ? left : look_closely();
     }
 
-    [[nodiscard]] TimePoint valid_until() const {
+    [[nodiscard]] TimePoint valid_until() const override {
         if (!home_.is_of_this_process()) return (TimePoint::min)();
         const std::lock_guard lock{mutex_};
         return tenure_.valid_until();
     }
-    [[nodiscard]] std::stop_token stop_token() {
+    [[nodiscard]] std::stop_token stop_token() override {
         if (notice_fork()) return LossNotice::stopped_token();
         const std::lock_guard lock{mutex_};
         return extras().notice.stop_token();
     }
-    [[nodiscard]] FencingToken fencing_token() const { return grant().fencing_token; }
-    [[nodiscard]] LockToken token() const {
+    [[nodiscard]] FencingToken fencing_token() const override { return grant().fencing_token; }
+    [[nodiscard]] LockToken token() const override {
         LockToken token{LockKey::from_complete(key()), grant().name.token(), valid_until()};
         token.fencing_token_ = fencing_token();
         token.known_.taken_until = grant().taken_until;
@@ -115,13 +117,11 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
     /// Ends the tenure: true if it was ours until now, false if it had ended before. A failure leaves it to be
     /// tried again. When it returns, no refresh of this tenure will ever be sent. On a background thread, where
     /// it is called by an observer or a stop callback, a lost lease is given back without waiting for it.
-    [[nodiscard]] LockClient::Released release() {
-        if (!home_.is_of_this_process()) return false;
-        return release_within(grant().operation_timeout);
+    [[nodiscard]] bool release(std::error_code* error) override {
+        return report(home_.is_of_this_process() ? release_within(grant().operation_timeout) : false, error);
     }
 
-    /// As release, but what fails goes on in the background; and then nothing of this tenure runs any more.
-    void abandon() noexcept {
+    void abandon() noexcept override {
         if (!home_.is_of_this_process()) return leave_to_parent();
         if (is_done_.load(std::memory_order_acquire)) return;
         const kunci::detail::CancellationDeferred deferred;
@@ -203,7 +203,6 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
 
     /// What never changes, and needs no mutex.
     [[nodiscard]] const protocol::Grant& grant() const { return tenure_.grant(); }
-    [[nodiscard]] std::string_view key() const { return grant().name.key(); }
 
     /// With mutex_ held, after every step of the tenure.
     void publish() {

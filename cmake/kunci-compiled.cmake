@@ -1,0 +1,23 @@
+# kunci::compiled: the engine as a static library, with HiredisConnection where there is kunci::hiredis. Used by kunci's own
+# build and, installed with it, by kunci-config.cmake.
+#
+# It is built from source in the user's build, and only if something links it. No binary is shipped: types of the standard
+# library cross its interface, so the flags must agree.
+
+if(TARGET kunci::compiled)
+    return()
+endif()
+
+add_library(kunci_compiled STATIC EXCLUDE_FROM_ALL "${CMAKE_CURRENT_LIST_DIR}/kunci.cpp")
+set_target_properties(kunci_compiled PROPERTIES POSITION_INDEPENDENT_CODE ON)  # a shared library may link it
+target_compile_definitions(kunci_compiled PUBLIC KUNCI_COMPILED)
+target_link_libraries(kunci_compiled PUBLIC kunci::kunci)
+if(TARGET kunci::hiredis)
+    target_link_libraries(kunci_compiled PRIVATE kunci::hiredis)
+else()
+    target_compile_definitions(kunci_compiled PRIVATE KUNCI_NO_HIREDIS)
+endif()
+
+# With an alias, a user could not export a library of his own that links it.
+add_library(kunci::compiled INTERFACE IMPORTED GLOBAL)
+target_link_libraries(kunci::compiled INTERFACE kunci_compiled)

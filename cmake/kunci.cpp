@@ -1,0 +1,2 @@
+// The one source of the target kunci::compiled.
+#include <kunci/src.hpp>

@@ -1,0 +1,92 @@
+#pragma once
+
+#include <kunci/connection/connection.hpp>
+#include <kunci/detail/transport.hpp>
+
+#include <array>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kunci::detail {
+
+/// Connections of one type as a `Transport`, one for each node. This is all that kunci compiles for a type of connection.
+template <Connection C, typename Container = std::vector<C>>
+class Connections : public Transport {
+  public:
+    explicit Connections(Container&& connections)
+        : Transport{connections.size()}, connections_(std::move(connections)) {}
+
+    Outcome execute(NodeIndex node, const Command& command, Deadline deadline, const Recall* recall,
+                    const std::stop_token* stop) final {
+        C& connection = connections_[node];
+        if constexpr (CancellableConnection<C>) {
+            if (stop != nullptr) return connection.execute(command, deadline, recall, *stop);
+        }
+        if constexpr (RecallingConnection<C>) {
+            if (recall != nullptr) return connection.execute(command, deadline, *recall);
+        }
+        return connection.execute(command, deadline);
+    }
+
+    [[nodiscard]] bool can_submit() const noexcept final { return SubmittingConnection<C>; }
+
+    [[nodiscard]] std::unique_ptr<Calls> open_calls() final {
+        if constexpr (SubmittingConnection<C>) {
+            // make_unique would have the user's file instantiate a second unique_ptr.
+            return std::unique_ptr<Calls>{new OpenCalls<C>{connections_.data()}};
+        } else {
+            return nullptr;
+        }
+    }
+
+    std::string address([[maybe_unused]] NodeIndex node) final {
+        if constexpr (AddressedConnection<C>) return connections_[node].address();
+        return {};
+    }
+
+    void reconnect([[maybe_unused]] NodeIndex node) final {
+        if constexpr (ReconnectingConnection<C>) connections_[node].reconnect();
+    }
+
+  private:
+    template <SubmittingConnection S>
+    class OpenCalls final : public Calls {
+      public:
+        explicit OpenCalls(S* connections) : connections_{connections} {}
+
+        void submit(NodeIndex node, const Command& command, Deadline deadline, std::uint64_t tag) override {
+            calls_.submit(connections_[node], command, deadline, tag);
+        }
+        [[nodiscard]] std::optional<Completion> next(Deadline until) override { return calls_.next(until); }
+        void withdraw(std::optional<std::uint64_t> tag) override {
+            tag ? calls_.withdraw(*tag) : calls_.withdraw();
+        }
+        void wake() noexcept override { calls_.wake(); }
+
+      private:
+        S* connections_;
+        typename S::Calls calls_;
+    };
+
+    Container connections_;
+};
+
+/// One server behind one connection.
+template <Connection C>
+class SingleNode final : public Connections<C, std::array<C, 1>> {
+  public:
+    explicit SingleNode(C connection) : SingleNode::Connections{std::array<C, 1>{std::move(connection)}} {}
+};
+
+/// A new transport. Like `std::make_unique`, but quicker to compile.
+template <typename Kind, typename From>
+[[nodiscard]] std::unique_ptr<Transport> make_transport(From from) {
+    return std::unique_ptr<Transport>{new Kind(std::move(from))};
+}
+
+}  // namespace kunci::detail

@@ -1,0 +1,32 @@
+#pragma once
+
+#include <kunci/client_options.hpp>
+#include <kunci/clock.hpp>
+#include <kunci/detail/engine.hpp>
+#include <kunci/detail/mode.hpp>
+#include <kunci/detail/store.hpp>
+#include <kunci/detail/transport.hpp>
+#include <kunci/time.hpp>
+
+#include <memory>
+
+namespace kunci::detail {
+
+// The one door to the engine. Only the constructors of DistributedLock, Redlock and FencedStore call these functions, so only a
+// file that makes one of them emits the engine's code. All throw `std::invalid_argument` for what makes no sense.
+
+[[nodiscard]] KUNCI_INLINE std::shared_ptr<Engine> make_engine(std::unique_ptr<Transport> transport,
+                                                               Clock& clock, ClientOptions&& options);
+
+/// The servers of a Redlock, as `make_engine` needs them.
+[[nodiscard]] KUNCI_INLINE std::unique_ptr<Transport> make_quorum(std::unique_ptr<Transport> servers,
+                                                                  Clock& clock);
+
+[[nodiscard]] KUNCI_INLINE std::unique_ptr<Store> make_store(std::unique_ptr<Transport> transport,
+                                                             Clock& clock, TimeSpan operation_timeout);
+
+}  // namespace kunci::detail
+
+#ifndef KUNCI_COMPILED
+#include <kunci/engine/definitions.hpp>
+#endif

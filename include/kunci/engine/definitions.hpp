@@ -1,0 +1,27 @@
+#pragma once
+
+#include <kunci/detail/door.hpp>
+#include <kunci/engine/driver/fenced_client.hpp>
+#include <kunci/engine/driver/lock_engine.hpp>
+#include <kunci/engine/driver/many_nodes.hpp>
+
+#include <memory>
+#include <utility>
+
+namespace kunci::detail {
+
+KUNCI_INLINE std::shared_ptr<Engine> make_engine(std::unique_ptr<Transport> transport, Clock& clock,
+                                                 ClientOptions&& options) {
+    return std::make_shared<driver::LockEngine>(std::move(transport), clock, std::move(options));
+}
+
+KUNCI_INLINE std::unique_ptr<Transport> make_quorum(std::unique_ptr<Transport> servers, Clock& clock) {
+    return std::make_unique<driver::ManyNodes>(std::move(servers), clock);
+}
+
+KUNCI_INLINE std::unique_ptr<Store> make_store(std::unique_ptr<Transport> transport, Clock& clock,
+                                               TimeSpan operation_timeout) {
+    return std::make_unique<driver::FencedClient>(std::move(transport), clock, operation_timeout);
+}
+
+}  // namespace kunci::detail

@@ -1,0 +1,120 @@
+#pragma once
+
+#include <kunci/client_options.hpp>
+#include <kunci/clock.hpp>
+#include <kunci/detail/engine.hpp>
+#include <kunci/engine/driver/checks.hpp>
+#include <kunci/engine/driver/failure.hpp>
+#include <kunci/engine/driver/lock_client.hpp>
+#include <kunci/engine/driver/tenure_keeper.hpp>
+#include <kunci/engine/driver/transport.hpp>
+#include <kunci/lock_options.hpp>
+#include <kunci/lock_token.hpp>
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <string_view>
+#include <system_error>
+#include <utility>
+#include <variant>
+
+namespace kunci::driver {
+
+/// Turns the results of a `LockClient` into what an application gets: guards, tokens, exceptions and error codes. Thread-safe.
+class LockEngine final : public kunci::detail::Engine {
+    using IfHeld = kunci::detail::IfHeld;
+
+  public:
+    LockEngine(std::shared_ptr<Transport> transport, Clock& clock, ClientOptions options)
+        : client_{std::make_shared<LockClient>(std::move(transport), clock, std::move(options))} {}
+
+    std::shared_ptr<kunci::detail::HeldLock> lock(std::string_view key, const LockOptions& options,
+                                                  IfHeld if_held, std::error_code* error) override {
+        auto acquired = client_->acquire(key, options, {.holder_ttl = throws_refusal(if_held, error)});
+        if (!is_granted(acquired, if_held, error)) return nullptr;
+        auto keeper = keep(client_, std::move(acquired.lease), options.own_refresher);
+        if (client_->options().observer != nullptr) tell_acquired(*keeper, acquired);
+        return keeper;
+    }
+
+    std::optional<LockToken> acquire(std::string_view key, const LockOptions& options, IfHeld if_held,
+                                     std::error_code* error) override {
+        auto acquired =
+            client_->acquire(key, options, {.token = true, .holder_ttl = throws_refusal(if_held, error)});
+        if (!is_granted(acquired, if_held, error)) return std::nullopt;
+        return token_of(acquired);
+    }
+
+    bool release(LockToken& token, std::error_code* error) override {
+        token.burnt_ = true;
+        const auto result = client_->release(token, token.known_);
+        const auto* failure = std::get_if<Failure>(&result);
+        if (failure == nullptr) token.known_.valid_until = (TimePoint::min)();
+        token.known_.release_in_doubt =
+            failure != nullptr &&
+            (token.known_.release_in_doubt || group_of(failure->code) == Errc::maybe_executed);
+        return report(result, error);
+    }
+
+    bool release(const LockToken& token, std::error_code* error) override {
+        return report(client_->release(token, token.known_), error);
+    }
+
+    /// The token learns from each outcome, a failure too.
+    bool refresh(LockToken& token, TimeSpan ttl, std::error_code* error) override {
+        if (token.burnt_) return report(LockClient::Refreshed{false}, error);
+        return report(
+            client_->refresh(token, token.known_, (std::min)(ttl, TimeSpan{token.longest_refresh_})), error);
+    }
+
+    bool refresh(const LockToken& token, TimeSpan ttl, std::error_code* error) override {
+        LockToken copy = token;
+        copy.known_.valid_until = (TimePoint::min)();
+        return refresh(copy, ttl, error);
+    }
+
+    void validate(std::string_view key, const LockOptions& options) const override {
+        static_cast<void>(LockKey{key_prefix(), key});
+        static_cast<void>(terms_of(client_->options(), options));
+    }
+
+    std::string_view key_prefix() const override { return client_->options().key_prefix; }
+    const Clock& clock() const override { return client_->clock(); }
+    void await_callbacks() override { client_->await_callbacks(); }
+
+  private:
+    /// Only the exception tells the holder's TTL, which may cost a command.
+    [[nodiscard]] static bool throws_refusal(IfHeld if_held, const std::error_code* error) {
+        return if_held == IfHeld::fail && error == nullptr;
+    }
+
+    [[nodiscard]] static bool is_granted(const LockClient::Acquired& acquired, IfHeld if_held,
+                                         std::error_code* error) {
+        const auto& failure = acquired.failure;
+        const bool is_error = failure && (failure->code != Errc::lock_held || if_held == IfHeld::fail);
+        return report(is_error ? &*failure : nullptr, error) && !failure;
+    }
+
+    /// Never empty. It is made inside the optional, since moving a token copies its bytes.
+    [[nodiscard]] std::optional<LockToken> token_of(LockClient::Acquired& acquired) const {
+        protocol::Lease& lease = acquired.lease;
+        LockClient::CleanUp clean_up{*client_, lease};  // if there is no memory for a long key
+        std::optional<LockToken> token{std::in_place, lease.key(), lease.token(), lease.valid_until()};
+        clean_up.dismiss();
+        token->fencing_token_ = lease.fencing_token();
+        token->known_.traces = lease.remains().traces();
+        token->known_.taken_until = lease.taken_until();
+        client_->tell_acquired(token->key(), token->valid_until(), acquired);
+        return token;
+    }
+
+    /// The lock is being refreshed by now, so the observer may take its time. It must not throw: no guard has the lock yet.
+    void tell_acquired(const TenureKeeper& keeper, const LockClient::Acquired& acquired) const noexcept {
+        client_->tell_acquired(keeper.key(), keeper.valid_until(), acquired);
+    }
+
+    std::shared_ptr<LockClient> client_;
+};
+
+}  // namespace kunci::driver

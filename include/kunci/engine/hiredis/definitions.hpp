@@ -1,0 +1,77 @@
+#pragma once
+
+#include <kunci/adapters/hiredis/connection.hpp>
+#include <kunci/detail/per_process.hpp>
+#include <kunci/engine/hiredis/calls.hpp>
+#include <kunci/engine/hiredis/client.hpp>
+#include <kunci/engine/hiredis/target.hpp>
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <string_view>
+
+namespace kunci {
+
+struct HiredisConnection::State : detail::PerProcess<hiredis_detail::Client> {
+    using PerProcess::PerProcess;
+};
+
+KUNCI_INLINE HiredisConnection::HiredisConnection(std::string_view url, const HiredisOptions& options)
+    : state_{std::make_unique<State>([target = hiredis_detail::Target{url, options}] {
+          return std::make_unique<hiredis_detail::Client>(target);
+      })} {}
+KUNCI_INLINE HiredisConnection::HiredisConnection(HiredisConnection&& other) noexcept = default;
+KUNCI_INLINE HiredisConnection& HiredisConnection::operator=(HiredisConnection&& other) noexcept = default;
+KUNCI_INLINE HiredisConnection::~HiredisConnection() = default;
+
+KUNCI_INLINE Outcome HiredisConnection::execute(const Command& command, Deadline deadline) {
+    return state_->get().execute(command, deadline, nullptr);
+}
+
+KUNCI_INLINE Outcome HiredisConnection::execute(const Command& command, Deadline deadline,
+                                                const Recall& recall) {
+    return state_->get().execute(command, deadline, &recall);
+}
+
+KUNCI_INLINE Outcome HiredisConnection::execute(const Command& command, Deadline deadline,
+                                                const Recall* recall, const std::stop_token& stop) {
+    return state_->get().execute(command, {deadline, &stop}, recall);
+}
+
+KUNCI_INLINE std::string HiredisConnection::address() const {
+    return state_->get().address();
+}
+
+KUNCI_INLINE void HiredisConnection::reconnect() {
+    state_->get().reconnect();
+}
+
+struct HiredisConnection::Calls::State : detail::PerProcess<hiredis_detail::Calls> {
+    using PerProcess::PerProcess;
+};
+
+KUNCI_INLINE HiredisConnection::Calls::Calls()
+    : state_{std::make_unique<State>([] { return std::make_unique<hiredis_detail::Calls>(); })} {}
+KUNCI_INLINE HiredisConnection::Calls::~Calls() = default;
+
+KUNCI_INLINE void HiredisConnection::Calls::submit(HiredisConnection& connection, const Command& command,
+                                                   Deadline deadline, std::uint64_t tag) {
+    state_->get().submit(connection.state_->get(), command, deadline, tag);
+}
+
+KUNCI_INLINE std::optional<Completion> HiredisConnection::Calls::next(Deadline until) {
+    return state_->get().next(until);
+}
+
+KUNCI_INLINE void HiredisConnection::Calls::withdraw(std::optional<std::uint64_t> tag) {
+    state_->get().withdraw(tag);
+}
+
+KUNCI_INLINE void HiredisConnection::Calls::wake() noexcept {
+    if (hiredis_detail::Calls* calls = state_->find()) calls->wake();
+}
+
+}  // namespace kunci

@@ -1,0 +1,18 @@
+#pragma once
+
+// Compiles kunci's engine once for a whole program. Include it in exactly one file, and define KUNCI_COMPILED for all files. The CMake
+// target kunci::compiled does both.
+//
+// Only this file needs the headers of hiredis, and only this file reads these macros:
+//   KUNCI_TLS          speak rediss://; link OpenSSL then
+//   KUNCI_NO_HIREDIS   leave HiredisConnection out, for a program with a connection of its own
+
+#ifndef KUNCI_COMPILED
+#error "kunci: <kunci/src.hpp> needs -DKUNCI_COMPILED, for every file of the program"
+#endif
+
+#include <kunci/engine/definitions.hpp>
+
+#ifndef KUNCI_NO_HIREDIS
+#include <kunci/engine/hiredis/definitions.hpp>
+#endif

@@ -1,0 +1,53 @@
+#!/usr/bin/env bash
+# weight_test.sh COMPILER INCLUDE: what kunci adds to a user's file stays small, and its two modes do not mix.
+# It checks bytes and headers, since seconds depend on the machine.
+set -euo pipefail
+compiler=$1 include=$2
+sources=$(cd "$(dirname "${BASH_SOURCE[0]}")/weight" && pwd)
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+cd "$work"
+
+fail() {
+    printf 'FAILED: %s\n' "$*"
+    exit 1
+}
+
+compile() { # NAME OPTION...: makes NAME.o, and lists its headers in NAME.d
+    "$compiler" -std=c++20 -O0 -I"$include" -MD -c -o "$1.o" "${@:2}"
+}
+
+is_light() { # NAME
+    local bytes
+    bytes=$(size "$1.o" | awk 'NR == 2 { print $1 }')
+    echo "$1: $bytes bytes of code"
+    [ "$bytes" -lt 64000 ] || fail "$1 has 64 KB of code or more"
+    nm -C "$1.o" >symbols
+    if grep -E 'kunci::(driver|protocol|scripts|hiredis_detail)::' symbols; then fail "$1 has code of the engine"; fi
+}
+
+sees_none_of() { # NAME PATTERN
+    grep -q kunci/lock_guard.hpp "$1.d" || fail "the headers of $1 were not listed"
+    if grep -E "$2" "$1.d"; then fail "$1 includes the headers above"; fi
+}
+
+compile uses "$sources/uses.cpp"
+is_light uses
+sees_none_of uses 'kunci/(engine/|scripts/|connection/|adapters/|detail/door|detail/mode)'
+
+compile uses_with_everything "$sources/uses.cpp" -include kunci/kunci.hpp
+is_light uses_with_everything
+
+compile makes "$sources/makes.cpp" -DKUNCI_COMPILED
+is_light makes
+sees_none_of makes 'kunci/(engine|scripts)/|hiredis/hiredis\.h|openssl/'
+
+# By hand and without hiredis. A file that only uses locks belongs to no mode, so it links with either.
+printf '#include <kunci/src.hpp>\nint main() {}\n' >engine.cpp
+compile engine engine.cpp -DKUNCI_COMPILED -DKUNCI_NO_HIREDIS
+"$compiler" -pthread engine.o uses.o || fail 'src.hpp does not link without hiredis'
+if said=$("$compiler" -pthread engine.o uses_with_everything.o 2>&1); then fail 'a mixture of both modes links'; fi
+[[ $said == *kunci_compiled_and_header_only_files_are_mixed* ]] || fail "of a mixture the linker says: $said"
+
+if said=$(compile forgotten engine.cpp -Wfatal-errors 2>&1); then fail 'src.hpp compiles without KUNCI_COMPILED'; fi
+[[ $said == *'needs -DKUNCI_COMPILED'* ]] || fail "of src.hpp without KUNCI_COMPILED the compiler says: $said"
