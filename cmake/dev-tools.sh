@@ -26,16 +26,18 @@ missing_redis() {
 missing_test_needs() {
     has_command ccache || echo ccache
     has_header openssl/ssl.h || echo libssl-dev
-    has_command sqlite3 || echo sqlite3 # runs the SQL of the README
     has_header gtest/gtest.h || echo libgtest-dev
     has_header catch2/catch_all.hpp || has_header catch2/catch.hpp || echo catch2
 }
-missing_command_needs() { # of the program kunci, and of the checks of what comes with it
+missing_command_needs() { # of the program kunci, and of its tests
     has_header CLI/CLI.hpp || echo libcli11-dev
     has_header nlohmann/json.hpp || echo nlohmann-json3-dev
+    has_command ps || echo procps
+}
+missing_check_tools() { # of the checks of scripts and documents
+    has_command sqlite3 || echo sqlite3 # runs the SQL of the README
     has_command shellcheck || echo shellcheck
     has_command mandoc || echo mandoc
-    has_command ps || echo procps
 }
 missing_measuring_tools() { # of the benchmarks, which also run without
     has_command valgrind || echo valgrind
@@ -60,6 +62,16 @@ install_packages() {
     "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get update -qq
     "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive \
         apt-get install -y -qq --no-install-recommends "$@" >/dev/null
+}
+
+# install_clang_sanitizers: their runtime, and what puts names into their reports. The packages are named by clang's version.
+install_clang_sanitizers() {
+    local version packages=()
+    version=$(clang++ -dumpversion | cut -d. -f1)
+    echo 'int main() {}' | clang++ -fsanitize=address -x c++ - -o /dev/null 2>/dev/null ||
+        packages+=("libclang-rt-$version-dev")
+    has_command llvm-symbolizer || has_command "llvm-symbolizer-$version" || packages+=("llvm-$version")
+    install_packages "${packages[@]}"
 }
 
 # require_version NAME AT_LEAST ACTUAL

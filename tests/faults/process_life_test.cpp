@@ -202,7 +202,8 @@ TEST(ProcessLife, signal_handlers_of_the_program_never_run_on_its_threads) {
     const auto blocks = [](pid_t thread, int signal) {
         return (blocked_signals(thread) >> static_cast<unsigned>(signal - 1) & 1U) != 0;
     };
-    for (const auto& [thread, sleeps] : sleeps_of_threads()) {
+    for (const auto& each : sleeps_of_threads()) {
+        const pid_t thread = each.first;
         if (before.contains(thread)) continue;
         EXPECT_TRUE(blocks(thread, SIGUSR1)) << thread;
         // While it is being started, it blocks all of them.
