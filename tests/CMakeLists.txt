@@ -32,6 +32,7 @@ set(threaded_unit_tests
     distributed_lock_test.cpp
     distributed_mutex_test.cpp
     faulty_connection_test.cpp
+    fiber_test.cpp
     ghosts_test.cpp
     in_memory_server_test.cpp
     lock_guard_test.cpp
@@ -159,6 +160,9 @@ if(TARGET kunci::hiredis)
     include(campaign/campaign.cmake)
 endif()
 kunci_add_catch2(simulation SOURCES ${simulation_tests})
+if(KUNCI_SANITIZE)
+    kunci_optimise(kunci_simulation_tests)
+endif()
 include(simulation/fencing_search.cmake)
 include(simulation/simulate.cmake)
 

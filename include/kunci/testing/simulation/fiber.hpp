@@ -123,8 +123,9 @@ class Fiber {
         std::memcpy(of_thread, next.exceptions_.data(), sizeof exceptions_);
     }
 
-    // The sanitizers have to know which stack is in use.
-    void announce([[maybe_unused]] Fiber& next) {
+    // The sanitizers have to know which stack is in use. Always inline: ThreadSanitizer would take a return from here off the
+    // call stack of `next`.
+    [[gnu::always_inline]] void announce([[maybe_unused]] Fiber& next) {
 #if defined(KUNCI_FIBERS_UNDER_ASAN)
         __sanitizer_start_switch_fiber(&sanitizer_, next.stack_, next.stack_size_);
         came_from() = this;
