@@ -18,6 +18,6 @@ else()
     target_compile_definitions(kunci_compiled PRIVATE KUNCI_NO_HIREDIS)
 endif()
 
-# With an alias, a user could not export a library of his own that links it.
+# With an alias, users could not export a library of their own that links it.
 add_library(kunci::compiled INTERFACE IMPORTED GLOBAL)
 target_link_libraries(kunci::compiled INTERFACE kunci_compiled)
