@@ -15,7 +15,9 @@
 namespace kunci {
 
 namespace driver {
+template <typename>
 class LockEngine;
+template <typename>
 class TenureKeeper;
 }  // namespace driver
 
@@ -56,7 +58,9 @@ class LockToken {
     }
 
   private:
+    template <typename>
     friend class driver::LockEngine;
+    template <typename>
     friend class driver::TenureKeeper;
 
     LockKey key_;

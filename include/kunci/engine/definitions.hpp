@@ -10,18 +10,27 @@
 
 namespace kunci::detail {
 
-KUNCI_INLINE std::shared_ptr<Engine> make_engine(std::unique_ptr<Transport> transport, Clock& clock,
-                                                 ClientOptions&& options) {
-    return std::make_shared<driver::LockEngine>(std::move(transport), clock, std::move(options));
+template <typename OnDemand>
+std::shared_ptr<Engine> make_engine(std::unique_ptr<Transport> transport, Clock& clock,
+                                    ClientOptions&& options) {
+    return std::make_shared<driver::LockEngine<OnDemand>>(std::move(transport), clock, std::move(options));
 }
 
-KUNCI_INLINE std::unique_ptr<Transport> make_quorum(std::unique_ptr<Transport> servers, Clock& clock) {
-    return std::make_unique<driver::ManyNodes>(std::move(servers), clock);
+template <typename OnDemand>
+std::unique_ptr<Transport> make_quorum(std::unique_ptr<Transport> servers, Clock& clock) {
+    return std::make_unique<driver::ManyNodes<OnDemand>>(std::move(servers), clock);
 }
 
-KUNCI_INLINE std::unique_ptr<Store> make_store(std::unique_ptr<Transport> transport, Clock& clock,
-                                               TimeSpan operation_timeout) {
-    return std::make_unique<driver::FencedClient>(std::move(transport), clock, operation_timeout);
+template <typename OnDemand>
+std::unique_ptr<Store> make_store(std::unique_ptr<Transport> transport, Clock& clock,
+                                  TimeSpan operation_timeout) {
+    return std::make_unique<driver::FencedClient<OnDemand>>(std::move(transport), clock, operation_timeout);
 }
+
+#ifdef KUNCI_COMPILED  // then only src.hpp includes this
+template std::shared_ptr<Engine> make_engine<>(std::unique_ptr<Transport>, Clock&, ClientOptions&&);
+template std::unique_ptr<Transport> make_quorum<>(std::unique_ptr<Transport>, Clock&);
+template std::unique_ptr<Store> make_store<>(std::unique_ptr<Transport>, Clock&, TimeSpan);
+#endif
 
 }  // namespace kunci::detail

@@ -22,6 +22,7 @@
 namespace kunci::driver {
 
 /// Turns the results of a `LockClient` into what an application gets: guards, tokens, exceptions and error codes. Thread-safe.
+template <typename OnDemand>  // see door.hpp
 class LockEngine final : public kunci::detail::Engine {
     using IfHeld = kunci::detail::IfHeld;
 
@@ -33,7 +34,7 @@ class LockEngine final : public kunci::detail::Engine {
                                                   IfHeld if_held, std::error_code* error) override {
         auto acquired = client_->acquire(key, options, {.holder_ttl = throws_refusal(if_held, error)});
         if (!is_granted(acquired, if_held, error)) return nullptr;
-        auto keeper = keep(client_, std::move(acquired.lease), options.own_refresher);
+        auto keeper = keep<OnDemand>(client_, std::move(acquired.lease), options.own_refresher);
         if (client_->options().observer != nullptr) tell_acquired(*keeper, acquired);
         return keeper;
     }
@@ -110,7 +111,8 @@ class LockEngine final : public kunci::detail::Engine {
     }
 
     /// The lock is being refreshed by now, so the observer may take its time. It must not throw: no guard has the lock yet.
-    void tell_acquired(const TenureKeeper& keeper, const LockClient::Acquired& acquired) const noexcept {
+    void tell_acquired(const TenureKeeper<OnDemand>& keeper,
+                       const LockClient::Acquired& acquired) const noexcept {
         client_->tell_acquired(keeper.key(), keeper.valid_until(), acquired);
     }
 

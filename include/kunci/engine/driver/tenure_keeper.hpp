@@ -47,7 +47,8 @@ namespace kunci::driver {
 /// timer, and who tells its loss.
 ///
 /// Whether the lease is held is compared with the clock at every look, so it needs no thread to be true.
-class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
+template <typename OnDemand>  // see door.hpp
+class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDemand>>,
                            public kunci::detail::HeldLock,
                            public Tellers::News,
                            public LossTimer::Watched,
@@ -76,8 +77,8 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
         // A connection that executes one command at a time would let each lock wait for all others.
         const bool alone = own_refresher || !client_->transport().can_submit();
         if (refreshes && alone) extras().own_refresher = client_->make_refresher();
-        client_->loss_timer().watch(shared_from_this(), held_until_.load());
-        if (refreshes) refresher().keep(shared_from_this(), refresh_at);
+        client_->loss_timer().watch(this->shared_from_this(), held_until_.load());
+        if (refreshes) refresher().keep(this->shared_from_this(), refresh_at);
     }
 
     [[nodiscard]] std::string_view key() const { return grant().name.key(); }
@@ -349,7 +350,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
 
     // The application's callbacks run then, so neither the timer nor whoever found the loss waits for them.
     void announce_loss() noexcept {
-        if (take_loss()) client_->loss_tellers().tell(shared_from_this());
+        if (take_loss()) client_->loss_tellers().tell(this->shared_from_this());
     }
 
     [[nodiscard]] bool take_loss() noexcept {
@@ -415,7 +416,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
             if (!news) news = std::make_unique<RefreshNews>(*client_, key());
             const Duration left = saturating_until(now, held_until_.load(std::memory_order_relaxed));
             if (!news->note({verdict, now - acquired_at_, left})) return;
-            if (!client_->refresh_tellers().tell({shared_from_this(), news.get()})) news->drop();
+            if (!client_->refresh_tellers().tell({this->shared_from_this(), news.get()})) news->drop();
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; then the observer misses it
         }
     }
@@ -435,10 +436,11 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper>,
 
 /// What stands behind a new guard, at work. If there is no memory or no thread for it, the lock is given back, and what was
 /// wrong is thrown. REQUIRES: `lease` is held.
-[[nodiscard]] inline std::shared_ptr<TenureKeeper> keep(const std::shared_ptr<LockClient>& client,
-                                                        protocol::Lease&& lease, bool own_refresher) {
+template <typename OnDemand>
+[[nodiscard]] std::shared_ptr<TenureKeeper<OnDemand>> keep(const std::shared_ptr<LockClient>& client,
+                                                           protocol::Lease&& lease, bool own_refresher) {
     LockClient::CleanUp clean_up{*client, lease};
-    auto keeper = std::make_shared<TenureKeeper>(client, std::move(lease));
+    auto keeper = std::make_shared<TenureKeeper<OnDemand>>(client, std::move(lease));
     clean_up.dismiss();
     try {
         keeper->start(own_refresher);
