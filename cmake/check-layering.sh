@@ -6,7 +6,7 @@ cd "$1"
 
 # Each layer, the headers in it, and the layers that it may include besides itself.
 layers='
-clock       | clock.hpp detail/cancellation.hpp detail/lock_rounds.hpp detail/stop_at_fork.hpp | vocabulary
+clock       | clock.hpp detail/cancellation.hpp detail/lock_rounds.hpp detail/start_thread.hpp detail/stop_at_fork.hpp | vocabulary
 seam        | detail/engine.hpp detail/store.hpp | clock vocabulary
 transport   | detail/transport.hpp detail/connections.hpp | connection clock vocabulary
 door        | detail/door.hpp engine/definitions.hpp | driver transport seam clock vocabulary

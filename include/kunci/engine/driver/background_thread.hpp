@@ -3,9 +3,10 @@
 #include <kunci/detail/cancellation.hpp>
 #include <kunci/detail/process_mark.hpp>
 #include <kunci/detail/scheduler.hpp>
-#include <kunci/detail/signals_blocked.hpp>
+#include <kunci/detail/start_thread.hpp>
 
 #include <atomic>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <thread>
@@ -17,8 +18,7 @@ namespace kunci::driver {
 /// has been called from it, and must not wait for another of these threads, which may be waiting for it.
 inline thread_local bool on_background_thread = false;
 
-/// A thread that no signal sent to the application is ever delivered to: a handler must not run on a thread that its
-/// author does not know. In a simulation it is one of those that the scheduler runs. One thread at a time, except for
+/// A thread from `start_thread`, or in a simulation one of those that the scheduler runs. One thread at a time, except for
 /// `is_current()`.
 class BackgroundThread {
   public:
@@ -34,19 +34,17 @@ class BackgroundThread {
 
     /// Throws `std::system_error` if there can be no further thread. REQUIRES: there is none yet, or it has nothing to do any
     /// more: then it is joined.
-    template <typename Body>
-    void start(Body body) {
+    void start(std::function<void()> body) {
         join_unless_self();
-        auto run = [body = std::move(body)]() mutable {
+        std::function<void()> run = [body = std::move(body)] {
             on_background_thread = true;
             body();
         };
         if (auto* const scheduler = kunci::detail::Scheduler::current()) {
             simulated_ = scheduler->start(std::move(run));
-            return;
+        } else {
+            handle_.thread = kunci::detail::start_thread(std::move(run));
         }
-        const kunci::detail::SignalsBlocked blocked;  // the new thread inherits the mask
-        handle_.thread = std::thread{std::move(run)};
     }
 
     /// False in a forked child, where there is no such thread.

@@ -4,7 +4,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
 #include <kunci/detail/cancellation.hpp>
-#include <kunci/detail/signals_blocked.hpp>
+#include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/hiredis/caller.hpp>
 #include <kunci/engine/hiredis/channel.hpp>
 #include <kunci/engine/hiredis/courtesy.hpp>
@@ -91,8 +91,7 @@ class Client {
         if (helping_) return std::nullopt;
         try {
             if (helper_.joinable()) helper_.join();  // it needs the mutex no more
-            const detail::SignalsBlocked blocked;    // the new thread inherits the mask
-            helper_ = std::thread{[this, deadline] { help(deadline); }};
+            helper_ = detail::start_thread([this, deadline] { help(deadline); });
         } catch (const std::system_error& error) {
             return traffic_.unsent(Errc::unreachable, std::string{"no thread to connect: "} + error.what());
         }

@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/adapters/hiredis/redis_url.hpp>
-#include <kunci/detail/signals_blocked.hpp>
+#include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/hiredis/endpoint.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
 #include <kunci/time.hpp>
@@ -18,7 +18,6 @@
 #include <optional>
 #include <string>
 #include <system_error>
-#include <thread>
 #include <utility>
 
 namespace kunci::hiredis_detail {
@@ -31,8 +30,9 @@ class LookUp {
 
     /// Throws `std::system_error` if no thread can be started.
     explicit LookUp(Function function) : state_{std::make_shared<State>()} {
-        const detail::SignalsBlocked blocked;
-        std::thread{[state = state_, function = std::move(function)] { run(*state, function); }}.detach();
+        detail::start_thread([state = state_, function = std::move(function)] {
+            run(*state, function);
+        }).detach();
     }
 
     /// Waits for the addresses; empty if the limit comes first. They are given once.
