@@ -38,6 +38,7 @@ TEST(ProcessMark, is_of_another_process_in_children_and_grandchildren) {
 }
 
 struct Counted {
+    Counted() { ++made; }
     void leave_to_parent() noexcept { ++left; }
     ~Counted() { ++destroyed; }
     static inline int made = 0;
@@ -47,12 +48,9 @@ struct Counted {
 
 TEST(PerProcess, makes_one_value_here_and_another_in_a_child_which_leaves_the_inherited_one_alone) {
     Counted::made = Counted::destroyed = Counted::left = 0;
-    const auto make = [] {
-        ++Counted::made;
-        return std::make_unique<Counted>();
-    };
+
     {
-        PerProcess<Counted> value{make};
+        PerProcess<Counted> value;
         const Counted* here = &value.get();
         EXPECT_EQ(&value.get(), here);
         EXPECT_TRUE(in_a_child([&] {
@@ -67,9 +65,20 @@ TEST(PerProcess, makes_one_value_here_and_another_in_a_child_which_leaves_the_in
     EXPECT_EQ(Counted::left, 0);
 }
 
+TEST(PerProcess, makes_the_value_of_a_child_from_the_same_source) {
+    struct Numbered {
+        explicit Numbered(int first) : number{first} {}
+        void leave_to_parent() noexcept {}
+        int number;
+    };
+    PerProcess<Numbered, int> value{7};
+    EXPECT_EQ(++value.get().number, 8);
+    EXPECT_TRUE(in_a_child([&] { return value.find() == nullptr && value.get().number == 7; }));
+}
+
 TEST(PerProcess, is_not_destroyed_by_a_child_that_never_used_it) {
     Counted::made = Counted::destroyed = Counted::left = 0;
-    auto value = std::make_unique<PerProcess<Counted>>([] { return std::make_unique<Counted>(); });
+    auto value = std::make_unique<PerProcess<Counted>>();
     EXPECT_TRUE(in_a_child([&] {
         value.reset();
         return Counted::destroyed == 0 && Counted::left == 1;

@@ -46,9 +46,7 @@ namespace kunci::driver {
 class LockClient {
   public:
     LockClient(std::shared_ptr<Transport> transport, Clock& clock, ClientOptions options)
-        : transport_{std::move(transport)}, clock_{clock}, options_{std::move(options)}, helpers_{[this] {
-              return std::make_unique<Helpers>(*this);
-          }} {
+        : transport_{std::move(transport)}, clock_{clock}, options_{std::move(options)}, helpers_{*this} {
         validate(options_);
     }
 
@@ -395,7 +393,7 @@ class LockClient {
     // See LeaseTerms: by this machine's clock, until a server has told it.
     std::atomic<Duration> time_of_day_{clock_.time_of_day() - clock_.now().time_since_epoch()};
     WaitingRoom waiting_room_{clock_};  // before the helpers, which use it
-    kunci::detail::PerProcess<Helpers> helpers_;
+    kunci::detail::PerProcess<Helpers, LockClient&> helpers_;
 };
 
 }  // namespace kunci::driver

@@ -82,8 +82,7 @@ class ManyNodes final : public Transport {
     }
 
     const Clock& clock_;
-    kunci::detail::PerProcess<ServerIdentities> identities_{
-        [this] { return std::make_unique<ServerIdentities>(nodes()); }};
+    kunci::detail::PerProcess<ServerIdentities, std::size_t> identities_{nodes()};
     std::vector<std::string> addresses_;  // empty strings if the connections do not tell
     std::unique_ptr<Transport> servers_;
 };

@@ -49,14 +49,14 @@ class Submitting {
 
       private:
         class Book;
-        kunci::detail::PerProcess<Book> book_{[] { return std::make_unique<Book>(); }};
+        kunci::detail::PerProcess<Book> book_;
     };
 
     /// `clock`: the one by which the deadlines are meant; it outlives this.
     explicit Submitting(C connection, Clock& clock = SystemClock::instance())
         : clock_{&clock},
           node_{std::make_shared<kunci::detail::SingleNode<C>>(std::move(connection))},
-          worker_{std::make_unique<PerProcess>([node = node_] { return std::make_unique<Worker>(node); })} {}
+          worker_{std::make_unique<PerProcess>(node_)} {}
 
     Outcome execute(const Command& command, Deadline deadline) {
         return node_->execute(0, command, deadline, nullptr, nullptr);
@@ -65,7 +65,7 @@ class Submitting {
     void reconnect() requires ReconnectingConnection<C> { node_->reconnect(0); }
 
   private:
-    using PerProcess = kunci::detail::PerProcess<Worker>;
+    using PerProcess = kunci::detail::PerProcess<Worker, std::shared_ptr<Transport>>;
 
     struct Job {
         Job(Command c, Deadline d, std::uint64_t t) : command{std::move(c)}, deadline{d}, tag{t} {}

@@ -11,7 +11,6 @@
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <memory>
 #include <mutex>
 #include <string>
 #include <string_view>
@@ -141,7 +140,7 @@ class WaitingRoom {
     std::atomic<std::size_t> present_{0};     // seats, taken or not
     std::atomic<std::size_t> size_{0};        // lines; written with their mutex held
     std::atomic<std::uint64_t> releases_{0};  // as far as somebody was present
-    kunci::detail::PerProcess<Lines> lines_{[] { return std::make_unique<Lines>(); }};
+    kunci::detail::PerProcess<Lines> lines_;
 };
 
 }  // namespace kunci::driver

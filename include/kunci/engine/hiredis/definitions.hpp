@@ -15,14 +15,12 @@
 
 namespace kunci {
 
-struct HiredisConnection::State : detail::PerProcess<hiredis_detail::Client> {
+struct HiredisConnection::State : detail::PerProcess<hiredis_detail::Client, hiredis_detail::Target> {
     using PerProcess::PerProcess;
 };
 
 KUNCI_INLINE HiredisConnection::HiredisConnection(std::string_view url, const HiredisOptions& options)
-    : state_{std::make_unique<State>([target = hiredis_detail::Target{url, options}] {
-          return std::make_unique<hiredis_detail::Client>(target);
-      })} {}
+    : state_{std::make_unique<State>(hiredis_detail::Target{url, options})} {}
 KUNCI_INLINE HiredisConnection::HiredisConnection(HiredisConnection&& other) noexcept = default;
 KUNCI_INLINE HiredisConnection& HiredisConnection::operator=(HiredisConnection&& other) noexcept = default;
 KUNCI_INLINE HiredisConnection::~HiredisConnection() = default;
@@ -49,12 +47,9 @@ KUNCI_INLINE void HiredisConnection::reconnect() {
     state_->get().reconnect();
 }
 
-struct HiredisConnection::Calls::State : detail::PerProcess<hiredis_detail::Calls> {
-    using PerProcess::PerProcess;
-};
+struct HiredisConnection::Calls::State : detail::PerProcess<hiredis_detail::Calls> {};
 
-KUNCI_INLINE HiredisConnection::Calls::Calls()
-    : state_{std::make_unique<State>([] { return std::make_unique<hiredis_detail::Calls>(); })} {}
+KUNCI_INLINE HiredisConnection::Calls::Calls() : state_{std::make_unique<State>()} {}
 KUNCI_INLINE HiredisConnection::Calls::~Calls() = default;
 
 KUNCI_INLINE void HiredisConnection::Calls::submit(HiredisConnection& connection, const Command& command,
