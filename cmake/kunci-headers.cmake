@@ -17,6 +17,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/door.hpp
     include/kunci/detail/engine.hpp
     include/kunci/detail/immortal.hpp
+    include/kunci/detail/jitter.hpp
     include/kunci/detail/lock_rounds.hpp
     include/kunci/detail/mode.hpp
     include/kunci/detail/one_or_many.hpp

@@ -1,10 +1,11 @@
 #pragma once
 
+#include <kunci/detail/jitter.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
 #include <chrono>
-#include <random>
+#include <cstdint>
 
 namespace kunci::hiredis_detail {
 
@@ -20,9 +21,7 @@ class Backoff {
 
     /// `at`: when it was known, or when an attempt began that took a while of its own.
     void failed(TimePoint at) {
-        const Duration::rep half = delay_.count() / 2;
-        std::uniform_int_distribution<Duration::rep> jitter{0, half};
-        retry_at_ = saturating_add(at, delay_ - Duration{jitter(random_)});
+        retry_at_ = saturating_add(at, delay_ - jitter_.up_to(delay_ / 2));
         delay_ = (std::min)(delay_ * 2, longest);
     }
 
@@ -35,8 +34,7 @@ class Backoff {
     Duration delay_ = shortest;
     TimePoint retry_at_ = (TimePoint::min)();
     // Nothing depends on these numbers being secret; the clock tells the clients apart.
-    std::minstd_rand random_{static_cast<std::minstd_rand::result_type>(
-        SteadyClock::now().time_since_epoch().count() & 0x7FFFFFFF)};
+    detail::Jitter jitter_{static_cast<std::uint64_t>(SteadyClock::now().time_since_epoch().count())};
 };
 
 }  // namespace kunci::hiredis_detail

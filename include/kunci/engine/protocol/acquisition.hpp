@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/command.hpp>
+#include <kunci/detail/jitter.hpp>
 #include <kunci/engine/protocol/handicap.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/trouble_pace.hpp>
@@ -279,7 +280,7 @@ class Acquisition {
     Lease* lease_;
     Patience patience_;
     TimePoint give_up_at_;
-    Jitter jitter_;
+    kunci::detail::Jitter jitter_;
     TimePoint try_began_;
     TimePoint try_deadline_;
     bool trying_ = false;

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/detail/split_mix.hpp>
 #include <kunci/engine/protocol/validity.hpp>
 #include <kunci/time.hpp>
 
@@ -64,21 +63,6 @@ struct LeaseTerms {
     [[nodiscard]] Duration refresh_retry_interval() const {
         return std::max<Duration>(ttl / 20, std::chrono::milliseconds{1});
     }
-};
-
-/// Spreads instants, so that clients do not march in step.
-class Jitter {
-  public:
-    explicit Jitter(std::uint64_t seed) : state_{seed} {}
-
-    /// A duration from 0 to `most`.
-    [[nodiscard]] Duration up_to(Duration most) {
-        const std::uint64_t number = kunci::detail::split_mix(state_);
-        return Duration{static_cast<Duration::rep>(number % (static_cast<std::uint64_t>(most.count()) + 1))};
-    }
-
-  private:
-    std::uint64_t state_;
 };
 
 }  // namespace kunci::protocol

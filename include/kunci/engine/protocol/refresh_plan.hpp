@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/jitter.hpp>
 #include <kunci/engine/protocol/key_record.hpp>
 #include <kunci/engine/protocol/lease_node.hpp>
 #include <kunci/engine/protocol/lease_terms.hpp>
@@ -88,7 +89,7 @@ class RefreshPlan {
         return (std::max)(saturating_add(last.sent_at(), gap), saturating_add(now, gap / 2));
     }
 
-    Jitter jitter_;
+    kunci::detail::Jitter jitter_;
     TimePoint until_ = (TimePoint::max)();
     TimePoint together_until_ = (TimePoint::min)();
 };
