@@ -13,7 +13,6 @@
 #include <string_view>
 #include <system_error>
 #include <utility>
-#include <variant>
 
 namespace kunci::driver {
 
@@ -26,6 +25,12 @@ struct Failure {
     std::optional<std::chrono::milliseconds> holder_ttl = std::nullopt;
     std::size_t attempts = 0;
     Error::Nodes nodes = {};
+};
+
+/// What a release or a refresh has come to.
+struct Result {
+    bool was_ours = false;  ///< False after a failure.
+    std::optional<Failure> failure = std::nullopt;
 };
 
 /// What each of several nodes has said.
@@ -155,9 +160,9 @@ struct Failure {
     return failure == nullptr;
 }
 
-/// Returns the answer, or false for a failure, which is reported as above.
-[[nodiscard]] inline bool report(const std::variant<bool, Failure>& answer, std::error_code* error) {
-    return report(std::get_if<Failure>(&answer), error) && std::get<bool>(answer);
+/// Returns whether the lock was ours. A failure is reported as above.
+[[nodiscard]] inline bool report(const Result& result, std::error_code* error) {
+    return report(result.failure ? &*result.failure : nullptr, error) && result.was_ours;
 }
 
 }  // namespace kunci::driver

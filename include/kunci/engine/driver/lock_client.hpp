@@ -37,7 +37,6 @@
 #include <string>
 #include <string_view>
 #include <utility>
-#include <variant>
 
 namespace kunci::driver {
 
@@ -61,10 +60,6 @@ class LockClient {
         std::size_t attempts = 0;
         Duration waited{0};
     };
-    /// Whether the lock was ours until then.
-    using Released = std::variant<bool, Failure>;
-    /// Whether it is ours.
-    using Refreshed = std::variant<bool, Failure>;
 
     /// What an acquire is for.
     struct Purpose {
@@ -109,7 +104,7 @@ class LockClient {
     }
 
     /// Releases a tenure that is known by its token only.
-    [[nodiscard]] Released release(const LockToken& token, const protocol::KnownToken& past) {
+    [[nodiscard]] Result release(const LockToken& token, const protocol::KnownToken& past) {
         if (past.traces.nodes_id != nodes_id_) return release(token, for_these_nodes(past));
         const bool knows_ttl = past.traces.ttl > Duration::zero();
         protocol::Lease lease = known(token, {.ttl = knows_ttl ? past.traces.ttl : most_of_unknown_ttl,
@@ -120,7 +115,7 @@ class LockClient {
         CleanUp clean_up{*this, lease};
         Pump{*transport_, clock_}.run(lease);
         clean_up.dismiss();
-        Released result = conclude_release(lease);
+        Result result = conclude_release(lease);
         tell_released(lease.key().view(), result, Duration::zero());
         if (lease.leaves_remains()) releaser().take(std::move(lease));
         return result;
@@ -128,19 +123,20 @@ class LockClient {
 
     /// What a release has come to that has been driven to its end. If the lock may be free now, it goes on at once to who
     /// has waited longest for it in this process.
-    [[nodiscard]] Released conclude_release(const protocol::Lease& lease) {
+    [[nodiscard]] Result conclude_release(const protocol::Lease& lease) {
         switch (lease.release_state()) {
             case protocol::Lease::Release::released:
                 waiting_room_.call(lease.key().view());
-                return true;
+                return {.was_ours = true};
             case protocol::Lease::Release::not_ours:
-                return false;
+                return {};
             case protocol::Lease::Release::unknown:
             case protocol::Lease::Release::pending:
                 waiting_room_.call(lease.key().view());
                 break;
         }
-        return failure("release", lease.key().view(), lease.verdict(), code_of_release(lease.verdict()));
+        return {.failure = failure("release", lease.key().view(), lease.verdict(),
+                                   code_of_release(lease.verdict()))};
     }
 
     void tell_acquired(std::string_view key, TimePoint valid_until, const Acquired& acquired) const {
@@ -152,21 +148,21 @@ class LockClient {
               .validity_left = saturating_until(clock_.now(), valid_until)});
     }
 
-    void tell_released(std::string_view key, const Released& result, Duration held_for) const {
+    void tell_released(std::string_view key, const Result& result, Duration held_for) const {
         if (options_.observer == nullptr) return;
         Event event{.kind = Event::Kind::released, .key = key, .held_for = held_for};
-        if (const auto* failure = std::get_if<Failure>(&result)) {
+        if (const auto& failure = result.failure) {
             event.kind = Event::Kind::release_failed;
             event.error = make_error_code(failure->code);
             event.detail = failure->detail;
-        } else if (!std::get<bool>(result)) {
+        } else if (!result.was_ours) {
             event.error = make_error_code(Errc::lease_lost);
         }
         tell(event);
     }
 
     /// Raises the remaining TTL of a tenure that is known by its token. `past` learns from it, though it may fail.
-    [[nodiscard]] Refreshed refresh(const LockToken& token, protocol::KnownToken& past, TimeSpan ttl) {
+    [[nodiscard]] Result refresh(const LockToken& token, protocol::KnownToken& past, TimeSpan ttl) {
         if (past.traces.nodes_id != nodes_id_) past = for_these_nodes(past);
         const protocol::LeaseTerms terms = terms_of(options_, ttl);
         const TimePoint now = clock_.now();
@@ -176,14 +172,14 @@ class LockClient {
         learn(past, lease);
         switch (lease.try_state()) {
             case protocol::Lease::Try::granted:
-                return true;
+                return {.was_ours = true};
             case protocol::Lease::Try::refused:
-                return false;
+                return {};
             case protocol::Lease::Try::failed:
             case protocol::Lease::Try::pending:
                 break;
         }
-        return failure("refresh", token.key(), lease.verdict(), lease.verdict().code);
+        return {.failure = failure("refresh", token.key(), lease.verdict(), lease.verdict().code)};
     }
 
     /// Leaves to the background what an operation may leave on a server, however it ends: by a failure, by an exception,

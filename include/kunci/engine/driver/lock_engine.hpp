@@ -17,7 +17,6 @@
 #include <string_view>
 #include <system_error>
 #include <utility>
-#include <variant>
 
 namespace kunci::driver {
 
@@ -49,12 +48,11 @@ class LockEngine final : public kunci::detail::Engine {
 
     bool release(LockToken& token, std::error_code* error) override {
         token.burnt_ = true;
-        const auto result = client_->release(token, token.known_);
-        const auto* failure = std::get_if<Failure>(&result);
-        if (failure == nullptr) token.known_.valid_until = (TimePoint::min)();
+        const Result result = client_->release(token, token.known_);
+        const auto& failure = result.failure;
+        if (!failure) token.known_.valid_until = (TimePoint::min)();
         token.known_.release_in_doubt =
-            failure != nullptr &&
-            (token.known_.release_in_doubt || group_of(failure->code) == Errc::maybe_executed);
+            failure && (token.known_.release_in_doubt || group_of(failure->code) == Errc::maybe_executed);
         return report(result, error);
     }
 
@@ -64,7 +62,7 @@ class LockEngine final : public kunci::detail::Engine {
 
     /// The token learns from each outcome, a failure too.
     bool refresh(LockToken& token, TimeSpan ttl, std::error_code* error) override {
-        if (token.burnt_) return report(LockClient::Refreshed{false}, error);
+        if (token.burnt_) return report(Result{}, error);
         return report(
             client_->refresh(token, token.known_, (std::min)(ttl, TimeSpan{token.longest_refresh_})), error);
     }

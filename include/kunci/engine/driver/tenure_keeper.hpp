@@ -38,7 +38,6 @@
 #include <string_view>
 #include <system_error>
 #include <utility>
-#include <variant>
 
 namespace kunci::driver {
 
@@ -119,7 +118,8 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
     /// tried again. When it returns, no refresh of this tenure will ever be sent. On a background thread, where
     /// it is called by an observer or a stop callback, a lost lease is given back without waiting for it.
     [[nodiscard]] bool release(std::error_code* error) override {
-        return report(home_.is_of_this_process() ? release_within(grant().operation_timeout) : false, error);
+        return report(home_.is_of_this_process() ? release_within(grant().operation_timeout) : Result{},
+                      error);
     }
 
     void abandon() noexcept override {
@@ -245,24 +245,24 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
 
     // ---- ending it ------------------------------------------------------------------------------------
 
-    [[nodiscard]] LockClient::Released release_within(Duration time) {
+    [[nodiscard]] Result release_within(Duration time) {
         auto result = release_silently(time);
-        if (!result) return false;
+        if (!result) return {};
         client_->tell_released(key(), *result, client_->clock().now() - acquired_at_);
         return std::move(*result);
     }
 
     /// Nothing if it has been released before, or is being released by another thread that must not be waited for.
-    [[nodiscard]] std::optional<LockClient::Released> release_silently(Duration time) {
+    [[nodiscard]] std::optional<Result> release_silently(Duration time) {
         const auto one_at_a_time = enter_release();
         if (!one_at_a_time) return std::nullopt;
         const std::optional<bool> in_time = end();
         if (!in_time) return std::nullopt;
         if (!*in_time && on_background_thread) {
             leave_to_background();  // the application's callback must not wait for a server
-            return false;
+            return Result{};
         }
-        std::optional<LockClient::Released> result{drive_release(time)};
+        std::optional<Result> result{drive_release(time)};
         std::unique_lock lock{mutex_};
         // Then there is no refresher any more, no timer looks, and there was no loss to tell.
         is_done_ = *in_time && tenure_.is_finished() && !on_background_thread;
@@ -270,7 +270,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         return result;
     }
 
-    [[nodiscard]] LockClient::Released drive_release(Duration time) {
+    [[nodiscard]] Result drive_release(Duration time) {
         Releasing releasing{*this};
         const TimePoint now = client_->clock().now();
         releasing.lease.release(now, saturating_add(now, time), false);
