@@ -18,7 +18,6 @@
 #include <string>
 #include <string_view>
 #include <system_error>
-#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -136,16 +135,18 @@ class DistributedMutex {
         if (own()) return false;
         const auto twin = rounds.find_taken([this](const Tenure& each) { return is_of_this_lock(each); });
         if (!twin) return false;
-        const auto how_held = [](const LockOptions& o) {
-            return std::tie(o.ttl, o.auto_refresh, o.fencing, o.max_hold, o.hold_at_least);
-        };
-        if (how_held(twin->options) != how_held(options_)) {
+        if (!is_held_alike(twin->options, options_)) {
             throw std::system_error{std::make_error_code(std::errc::resource_deadlock_would_occur),
                                     "kunci: two mutexes for " + detail::printable(key_) +
                                         " with different options are locked together"};
         }
         keep(twin, rounds);
         return true;
+    }
+
+    [[nodiscard]] static bool is_held_alike(const LockOptions& a, const LockOptions& b) {
+        return a.ttl == b.ttl && a.auto_refresh == b.auto_refresh && a.fencing == b.fencing &&
+               a.max_hold == b.max_hold && a.hold_at_least == b.hold_at_least;
     }
 
     /// The tenure may be of another lock object, on other servers. So ours are asked whether they have its token.
@@ -162,14 +163,14 @@ class DistributedMutex {
     void keep(const std::shared_ptr<Tenure>& tenure, Rounds& rounds) {
         rounds.note_taken(tenure);
         const std::lock_guard lock{mutex_};
-        owned_.insert(owned_.begin(), {detail::this_thread(), tenure});
+        owned_.push_back({detail::this_thread(), tenure});
     }
 
     /// The tenure that this thread took last; null if it took none.
     [[nodiscard]] std::shared_ptr<Tenure> own() const {
         const std::lock_guard lock{mutex_};
-        const auto found = find_own();
-        return found != owned_.end() ? found->tenure : nullptr;
+        const Owned* found = find_own();
+        return found != nullptr ? found->tenure : nullptr;
     }
     /// The same, for the critical section: the next unlock is no back-off.
     [[nodiscard]] std::shared_ptr<Tenure> use_own() const {
@@ -177,26 +178,28 @@ class DistributedMutex {
         return own();
     }
 
-    [[nodiscard]] std::vector<Owned>::const_iterator find_own() const {
-        return std::ranges::find(owned_, detail::this_thread(), &Owned::owner);
+    [[nodiscard]] const Owned* find_own() const {
+        const Owned* newest = nullptr;
+        for (const Owned& each : owned_) {
+            if (each.owner == detail::this_thread()) newest = &each;
+        }
+        return newest;
     }
 
-    [[nodiscard]] std::vector<Owned>::const_iterator find_to_unlock() const {
-        if (const auto found = find_own(); found != owned_.end()) return found;
-        const auto is_lost = [&](const Owned& each) {
-            return each.tenure->guard.valid_until() <= clock_.now();
-        };
-        const auto oldest_lost = std::find_if(owned_.rbegin(), owned_.rend(), is_lost);
-        if (oldest_lost != owned_.rend()) return oldest_lost.base() - 1;
-        return owned_.size() == 1 ? owned_.begin() : owned_.end();
+    [[nodiscard]] const Owned* find_to_unlock() const {
+        if (const Owned* found = find_own()) return found;
+        for (const Owned& each : owned_) {
+            if (each.tenure->guard.valid_until() <= clock_.now()) return &each;
+        }
+        return owned_.size() == 1 ? owned_.data() : nullptr;
     }
 
     [[nodiscard]] std::shared_ptr<Tenure> take() noexcept {
         const std::lock_guard lock{mutex_};
-        const auto found = find_to_unlock();
-        if (found == owned_.end()) return nullptr;
+        const Owned* found = find_to_unlock();
+        if (found == nullptr) return nullptr;
         std::shared_ptr<Tenure> tenure = found->tenure;
-        owned_.erase(found);
+        owned_.erase(owned_.begin() + (found - owned_.data()));
         return tenure;
     }
 
@@ -205,7 +208,7 @@ class DistributedMutex {
     const std::string key_;
     const LockOptions options_;
     mutable std::mutex mutex_;
-    std::vector<Owned> owned_;  // the newest first; guarded by mutex_
+    std::vector<Owned> owned_;  // the oldest first; guarded by mutex_
 };
 
 }  // namespace kunci

@@ -43,8 +43,7 @@ class LockRounds {
 
     /// The thread is about to wait for `mutex`, which begins a round.
     void note_wait(const void* mutex) {
-        const bool has_backed_off =
-            state_.failed == mutex && std::ranges::all_of(state_.taken, &std::weak_ptr<Tenure>::expired);
+        const bool has_backed_off = state_.failed == mutex && !holds_any();
         if (!has_backed_off) state_.waited_for.clear();
         if (has_backed_off && !goes_in_circles(mutex)) state_.waited_for.push_back(mutex);
         state_.taken.clear();
@@ -72,7 +71,7 @@ class LockRounds {
 
     /// Whether the thread has backed off for this mutex again and again.
     [[nodiscard]] bool goes_in_circles(const void* mutex) const {
-        return std::ranges::count(state_.waited_for, mutex) >= circles;
+        return std::count(state_.waited_for.begin(), state_.waited_for.end(), mutex) >= circles;
     }
 
     /// A tenure that the thread has taken in this round; null if none `is_wanted`.
@@ -95,6 +94,13 @@ class LockRounds {
         const void* failed = nullptr;              // the mutex whose try has ended this round
         std::vector<const void*> waited_for;       // mutexes, once for each back-off
     };
+
+    [[nodiscard]] bool holds_any() const noexcept {
+        for (const std::weak_ptr<Tenure>& each : state_.taken) {
+            if (!each.expired()) return true;
+        }
+        return false;
+    }
 
     /// Null when the thread ends: the destructors of static objects may still lock and unlock then.
     [[nodiscard]] static State* last_call() noexcept {
