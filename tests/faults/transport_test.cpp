@@ -4,6 +4,7 @@
 #include "support/monitor.hpp"
 #include "support/process_facts.hpp"
 #include "support/recording_observer.hpp"
+#include "support/reserved_port.hpp"
 #include "support/server_faults.hpp"
 #include "support/wall_clock.hpp"
 
@@ -85,7 +86,8 @@ TEST(Transport, keeps_every_limit_on_a_link_that_has_gone_silent_also_after_it_c
 
 /// What it takes to handle so long a key, on this machine and under a sanitizer, without any link.
 std::chrono::nanoseconds time_to_handle(std::string_view key) {
-    auto to_nobody = client(scheme() + "127.0.0.1:" + std::to_string(detail::probably_free_port()));
+    const ReservedPort nobody;
+    auto to_nobody = client(scheme() + "127.0.0.1:" + std::to_string(nobody.number()));
     std::error_code error;
     const auto handling = time_of([&] { EXPECT_FALSE(to_nobody.try_lock(key, {}, error)); });
     EXPECT_TRUE(error == Errc::unreachable) << error.message();

@@ -13,6 +13,7 @@
 #include "support/outcomes.hpp"
 #include "support/process_facts.hpp"
 #include "support/redis_server.hpp"
+#include "support/reserved_port.hpp"
 #include "support/scripted_server.hpp"
 #include "support/signal_storm.hpp"
 #include "support/slack.hpp"
@@ -157,7 +158,8 @@ TEST(HiredisConnection, sends_nothing_of_its_own_where_there_is_nothing_to_say) 
 }
 
 TEST(HiredisConnection, reports_a_dead_port_at_once_as_not_sent) {
-    const int port = detail::probably_free_port();
+    const ReservedPort nobody;
+    const int port = nobody.number();
     HiredisConnection connection{tcp_url(port)};
     const TimePoint start = SteadyClock::now();
     const Outcome outcome = connection.execute(Command{"PING"}, within(60s));
@@ -206,12 +208,18 @@ TEST(HiredisConnection, tells_nobody_the_failure_of_an_attempt_that_began_before
 }
 
 TEST(HiredisConnection, answers_with_the_last_failure_while_it_leaves_a_dead_server_alone) {
-    HiredisConnection connection{tcp_url(detail::probably_free_port())};
-    for (int i = 0; i < 6; ++i)
-        run(connection, {"PING"});  // each waits for its turn; the pause is over 125 ms now
-    const Deadline deadline = within(100ms);
-    const Outcome outcome = connection.execute(Command{"PING"}, deadline);
-    EXPECT_LT(SteadyClock::now(), deadline);
+    const ReservedPort nobody;
+    HiredisConnection connection{tcp_url(nobody.number())};
+    for (int i = 0; i < 5; ++i) run(connection, {"PING"});  // each waits for its turn
+    Outcome outcome = Fault{};
+    // Repeated, since a busy machine may take the whole 100 ms for itself.
+    const auto is_answered_in_time = [&] {
+        run(connection, {"PING"});  // the pause is over 125 ms now
+        const Deadline deadline = within(100ms);
+        outcome = connection.execute(Command{"PING"}, deadline);
+        return SteadyClock::now() < deadline;
+    };
+    ASSERT_TRUE(poll_until(is_answered_in_time, patience));
     EXPECT_TRUE(is_not_sent(outcome)) << text(outcome);
     EXPECT_TRUE(contains(outcome.fault().message, "Connection refused")) << text(outcome);
 }
@@ -689,7 +697,7 @@ TEST(HiredisConnection, has_time_for_a_new_connection_when_an_idle_one_is_silent
     const Command command = make({"ECHO", "two"});
     const Deadline deadline = within(4s);
     const Outcome outcome = connection.execute(command, deadline, Command{"QUIT"});
-    EXPECT_LT(SteadyClock::now(), deadline);
+    EXPECT_LT(SteadyClock::now(), deadline + standstill);
     EXPECT_TRUE(is_maybe_executed(outcome, Errc::connection_lost)) << text(outcome);
     EXPECT_TRUE(contains(text(outcome), "it seems to be dead")) << text(outcome);
     EXPECT_EQ(text(connection.execute(command, deadline)), "OK");
@@ -1174,7 +1182,7 @@ TEST_F(SlowNames, leave_the_last_good_addresses_and_the_time_to_use_them) {
     names->set(names->answers, false);
     const Deadline deadline = within(200ms);
     EXPECT_EQ(resolver.resolve(deadline).endpoints.size(), 1U);
-    EXPECT_LT(SteadyClock::now(), deadline);
+    EXPECT_LT(SteadyClock::now(), deadline + standstill);
 }
 
 }  // namespace

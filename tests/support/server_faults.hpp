@@ -3,6 +3,7 @@
 #include "child_process.hpp"
 #include "raw_client.hpp"
 #include "redis_server.hpp"
+#include "reserved_port.hpp"
 
 #include <sys/stat.h>
 #include <unistd.h>
@@ -131,9 +132,12 @@ class FailingDisk : public ServerFault {
 class Demoted : public ServerFault {
   public:
     explicit Demoted(const RedisServer& server) : ServerFault{server} {
-        run({"REPLICAOF", "127.0.0.1", std::to_string(detail::probably_free_port())});
+        run({"REPLICAOF", "127.0.0.1", std::to_string(master_.number())});
     }
     ~Demoted() override { try_to_run({"REPLICAOF", "NO", "ONE"}); }
+
+  private:
+    ReservedPort master_;  // or the server of another test might get it
 };
 
 /// MASTERDOWN, for every command: as above, and it does not answer with old data.
