@@ -1,17 +1,13 @@
 // Whether the lock was still ours at its release is an answer that somebody should look at.
 // EXPECT: ignoring return value
 
-#include <kunci/kunci.hpp>
-#include <kunci/testing.hpp>
+#include <kunci/locks.hpp>
 
-int main() {
-    kunci::testing::ManualClock clock;
-    kunci::testing::InMemoryServer server{clock};
-    kunci::DistributedLock locks{server.connect(), clock};
+bool use(kunci::LockOperations& locks) {
     const kunci::LockToken token = locks.acquire("daily-notif");
 #ifdef REJECT
     locks.release(token);
 #else
-    return locks.release(token) ? 0 : 1;
+    return locks.release(token);
 #endif
 }

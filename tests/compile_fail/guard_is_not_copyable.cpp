@@ -1,20 +1,16 @@
 // Two guards of one tenure would release it twice; a guard is moved.
 // EXPECT: deleted.*LockGuard|LockGuard.*deleted
 
-#include <kunci/kunci.hpp>
-#include <kunci/testing.hpp>
+#include <kunci/locks.hpp>
 
 #include <utility>
 
-int main() {
-    kunci::testing::ManualClock clock;
-    kunci::testing::InMemoryServer server{clock};
-    kunci::DistributedLock locks{server.connect(), clock};
+bool use(kunci::LockOperations& locks) {
     auto guard = locks.lock("daily-notif");
 #ifdef REJECT
     auto second = guard;
 #else
     auto second = std::move(guard);
 #endif
-    return second.held() ? 0 : 1;
+    return second.held();
 }

@@ -1,19 +1,15 @@
 // Releasing by the key alone would touch the lock of whoever holds it now.
 // EXPECT: no matching function|no matching member function|cannot convert|could not convert
 
-#include <kunci/kunci.hpp>
-#include <kunci/testing.hpp>
+#include <kunci/locks.hpp>
 
 #include <string>
 
-int main() {
-    kunci::testing::ManualClock clock;
-    kunci::testing::InMemoryServer server{clock};
-    kunci::DistributedLock locks{server.connect(), clock};
+bool use(kunci::LockOperations& locks) {
     const std::string key = "daily-notif";
 #ifdef REJECT
-    return locks.release(key) ? 0 : 1;
+    return locks.release(key);
 #else
-    return locks.release(locks.acquire(key)) ? 0 : 1;
+    return locks.release(locks.acquire(key));
 #endif
 }

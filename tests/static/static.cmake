@@ -54,7 +54,7 @@ kunci_add_test(static.weight LABEL static
 
 foreach(file IN LISTS compile_fail_tests)
     cmake_path(GET file STEM name)
-    set(compile "${CMAKE_CXX_COMPILER};-std=c++20;-DKUNCI_COMPILED;-I${PROJECT_SOURCE_DIR}/include;-Wall;-Wextra;-Werror=unused-result")
+    set(compile "${CMAKE_CXX_COMPILER};-std=c++20;-I${PROJECT_SOURCE_DIR}/include;-Wall;-Wextra;-Werror=unused-result")
     kunci_add_test(static.compile_fail.${name} LABEL static COMMAND "${CMAKE_COMMAND}"
         "-DCOMPILE=${compile}" -DSOURCE=${CMAKE_CURRENT_SOURCE_DIR}/compile_fail/${file}
         -P "${PROJECT_SOURCE_DIR}/cmake/check-compile-fail.cmake")
