@@ -72,6 +72,8 @@ class RedisServer {
         for (int attempt = 1; attempt <= attempts; ++attempt) {
             port_ = detail::probably_free_port();
             if (start()) return;
+            // Asked only now: that takes as long as to start the server.
+            has_debug_option_ = detail::knows_enable_debug_command();
         }
         throw std::runtime_error("redis-server does not start: " + log());
     }
@@ -178,7 +180,7 @@ class RedisServer {
         option("--logfile", directory_.file("log"));
         option("--save", "");
         option("--appendonly", "no");
-        if (detail::knows_enable_debug_command()) option("--enable-debug-command", "local");
+        if (has_debug_option_) option("--enable-debug-command", "local");
         line.insert(line.end(), extra_args_.begin(), extra_args_.end());
         line.insert(line.end(), more_args_.begin(), more_args_.end());
         return line;
@@ -210,6 +212,7 @@ class RedisServer {
     std::vector<std::string> more_args_;
     TemporaryDirectory directory_;
     int port_ = 0;
+    bool has_debug_option_ = true;
     std::unique_ptr<ChildProcess> process_;
 };
 
