@@ -144,7 +144,7 @@ if(TARGET kunci::hiredis)
         *.gives_up_at_the_deadline_* *.keeps_the_deadline_while_it_authenticates)
     kunci_repeat_over_tls(integration "HiredisConnection.*-${heard_first}")
     if(NOT KUNCI_SANITIZE)  # which has seen all of the connection by then
-        kunci_repeat_over_tls(conformance "*/HiredisConnection.*:*/Redis.*")
+        kunci_repeat_over_tls(conformance "*/HiredisConnection.*:*/Redis")
         kunci_repeat_over_tls(faults "Transport.*:ProcessLife.*:*LossInTime.*")
     endif()
     set_property(DIRECTORY APPEND PROPERTY TEST_INCLUDE_FILES "${CMAKE_CURRENT_SOURCE_DIR}/faults/crowds.cmake")
