@@ -22,8 +22,7 @@ endfunction()
 kunci_check_list("${PROJECT_SOURCE_DIR}" "include/*.hpp"
     ${KUNCI_CORE_HEADERS} ${KUNCI_HIREDIS_HEADERS} ${KUNCI_HIREDIS_TLS_HEADERS})
 
-# The flags of everything that is compiled here, as a target to link privately. Instrumented code is not asked
-# for warnings: what the optimiser then makes of the standard library looks suspicious to it.
+# The flags of everything that is compiled here, as a target to link privately.
 add_library(kunci_dev_settings INTERFACE)
 target_compile_options(kunci_dev_settings INTERFACE -UNDEBUG)  # a test's assert() is there to be evaluated
 if(KUNCI_SANITIZE STREQUAL "address")
@@ -32,9 +31,11 @@ elseif(KUNCI_SANITIZE STREQUAL "thread")
     set(kunci_sanitizers -fsanitize=thread -fno-omit-frame-pointer)
 elseif(KUNCI_SANITIZE)
     message(FATAL_ERROR "kunci: KUNCI_SANITIZE is '${KUNCI_SANITIZE}'; it may be empty, 'address' or 'thread'")
-else()
+endif()
+# g++ is not asked for warnings on instrumented code: what its optimiser then makes of the standard library looks suspicious to it.
+if(NOT KUNCI_SANITIZE OR CMAKE_CXX_COMPILER_ID MATCHES "Clang")
     target_compile_options(kunci_dev_settings INTERFACE
-        -Wall -Wextra -Wpedantic -Wconversion -Wshadow -Werror
+        -Wall -Wextra -Wpedantic -Wconversion -Wshadow -Werror $<$<CXX_COMPILER_ID:Clang>:-Wreserved-identifier>
         # g++ 12 suspects the insides of std::string and std::variant where it inlines much (GCC bug 105651).
         $<$<CXX_COMPILER_ID:GNU>:-Wno-restrict -Wno-array-bounds -Wno-stringop-overread -Wno-stringop-overflow>)
 endif()

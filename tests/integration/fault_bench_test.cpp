@@ -140,7 +140,7 @@ TEST_F(RelayTest, resets_connections_and_refuses_new_ones) {
     relay_.cut();
     EXPECT_TRUE(is_broken(client_));
     relay_.refuse();
-    EXPECT_THROW(RawClient::tcp(relay_.port()), std::runtime_error);
+    EXPECT_THROW(static_cast<void>(RawClient::tcp(relay_.port())), std::runtime_error);
     relay_.accept();
     client_ = RawClient::tcp(relay_.port());
     EXPECT_EQ(client_.command({"PING"}).text(), "PONG");

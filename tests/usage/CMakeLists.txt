@@ -13,7 +13,7 @@ function(kunci_add_usage file standard)
         set(mode HEADER_ONLY)
     endif()
     kunci_add_program(${target} ${standard} ${mode} ${file})
-    target_compile_options(${target} PRIVATE -O2)  # as users do: some warnings come from the optimiser only
+    target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-O2>)  # g++ gives some warnings only when it optimises
     add_dependencies(kunci_usage ${target})
     kunci_add_test(usage.${name}_${standard} LABEL usage ${ARGN}
         COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/run-usage.sh" ${name} $<TARGET_FILE:${target}>)
