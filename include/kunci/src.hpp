@@ -16,3 +16,13 @@
 #ifndef KUNCI_NO_HIREDIS
 #include <kunci/engine/hiredis/definitions.hpp>
 #endif
+
+#include <memory>
+
+namespace kunci::detail {
+
+template std::shared_ptr<Engine> make_engine<>(std::unique_ptr<Transport>, Clock&, ClientOptions&&);
+template std::unique_ptr<Transport> make_quorum<>(std::unique_ptr<Transport>, Clock&);
+template std::unique_ptr<Store> make_store<>(std::unique_ptr<Transport>, Clock&, TimeSpan);
+
+}  // namespace kunci::detail

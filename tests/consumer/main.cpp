@@ -47,6 +47,10 @@ int main() {
     if (!takes_the_lock(others)) return failed("the lock has expired");
     if (locks.release(*mine)) return failed("somebody else's lock stays");
 
+    kunci::FencedStore store{server.connect(), clock};
+    store.set("report", "sent", kunci::FencingToken{1});
+    if (store.get("report", kunci::FencingToken{2}) != "sent") return failed("the store keeps a value");
+
 #ifdef CONSUMER_WITH_HIREDIS
     // It connects on first use, so no server is missed here.
     kunci::DistributedLock real{kunci::HiredisConnection{"redis://127.0.0.1:1/0"}};

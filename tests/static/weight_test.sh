@@ -35,7 +35,7 @@ compile uses "$sources/uses.cpp"
 is_light uses
 sees_none_of uses 'kunci/(engine/|scripts/|connection/|adapters/|detail/door|detail/mode)'
 
-compile uses_with_everything "$sources/uses.cpp" -include kunci/kunci.hpp
+compile uses_with_everything "$sources/uses.cpp" -include "$sources/engine_stays_shut.hpp"
 is_light uses_with_everything
 
 compile makes "$sources/makes.cpp" -DKUNCI_COMPILED

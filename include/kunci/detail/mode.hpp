@@ -1,7 +1,7 @@
 #pragma once
 
 // kunci is header-only unless KUNCI_COMPILED is defined. Then the functions that lead into engine/ are only declared, and
-// <kunci/src.hpp> defines them. KUNCI_INLINE stands before each of them.
+// <kunci/src.hpp> defines them. KUNCI_INLINE stands before those that are not templates.
 //
 // A function that is inline in some files only breaks the one-definition rule. So each mode defines the variable below in its own
 // way, and the linker refuses the mixture and prints its name. It is hidden, since a shared library may have a mode of its own.

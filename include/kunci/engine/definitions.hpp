@@ -27,10 +27,4 @@ std::unique_ptr<Store> make_store(std::unique_ptr<Transport> transport, Clock& c
     return std::make_unique<driver::FencedClient<OnDemand>>(std::move(transport), clock, operation_timeout);
 }
 
-#ifdef KUNCI_COMPILED  // then only src.hpp includes this
-template std::shared_ptr<Engine> make_engine<>(std::unique_ptr<Transport>, Clock&, ClientOptions&&);
-template std::unique_ptr<Transport> make_quorum<>(std::unique_ptr<Transport>, Clock&);
-template std::unique_ptr<Store> make_store<>(std::unique_ptr<Transport>, Clock&, TimeSpan);
-#endif
-
 }  // namespace kunci::detail

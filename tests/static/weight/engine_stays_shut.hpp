@@ -1,0 +1,19 @@
+#pragma once
+
+// Included before a file that makes no locks. The file no longer compiles if something instantiates the engine, since these
+// classes are never completed.
+
+#include <kunci/kunci.hpp>
+
+namespace kunci::driver {
+
+template <>
+class FencedClient<void>;
+template <>
+class LockEngine<void>;
+template <>
+class ManyNodes<void>;
+template <>
+class TenureKeeper<void>;
+
+}  // namespace kunci::driver
