@@ -47,7 +47,8 @@ function(kunci_add_catch2 folder)
         else()
             target_link_libraries(${target} PRIVATE Catch2::Catch2)
             target_sources(${target} PRIVATE support/catch_main.cpp)
-            set_source_files_properties(support/catch_main.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON COMPILE_OPTIONS -O0)
+            set_source_files_properties(support/catch_main.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
+                COMPILE_OPTIONS "-O0;-fno-sanitize=all")  # only Catch2 itself is in it
         endif()
         kunci_compile_together(${target})
         catch_discover_tests(${target} TEST_PREFIX ${folder}.
