@@ -96,9 +96,8 @@ class LockOperations {
     /// Raises the time the lock still lives to `ttl`; it never shortens it. True: it is ours, and `token` knows
     /// its new `valid_until()`. False: it is not ours any more; a tenure that is over is never revived. If it
     /// throws, `token` knows what is left: as much as before, or longer, unless one of several servers has refused it and the
-    /// rest are too few. Then `valid_until()` has come. A token of a guard is refreshed to
-    /// twice the guard's TTL at most, since the guard brings back what is beyond; whoever rebuilds such a token from its
-    /// strings has to see to that himself.
+    /// rest are too few. Then `valid_until()` has come. A guard's token may be refreshed for longer
+    /// than the guard's TTL, by any process. That time holds until the lock is released, as the guard does when it ends.
     [[nodiscard]] bool refresh(LockToken& token, TimeSpan ttl) {
         return engine_->refresh(token, ttl, nullptr);
     }

@@ -68,7 +68,6 @@ class LockToken {
     detail::KnownToken known_;
     FencingToken fencing_token_;
     bool burnt_ = false;  // its release was asked for: it must never hold a lock again
-    Duration longest_refresh_ = (Duration::max)();  // a guard that keeps the lock alive would cut back more
 };
 
 /// Who holds a lock, as far as its token tells, which is the value of the lock key in Redis: the `ClientOptions::label` of its

@@ -195,6 +195,12 @@ TEST(Durations, step_of_the_servers_wall_clock_ends_the_lock_and_the_holder_is_t
     EXPECT_EQ(server.cli({"EXISTS", "lock:k"}), "0") << "it is not created again";
 }
 
+/// Whether so many more refreshes come. Each asks for PTTL once.
+bool await_refreshes(const RedisServer& server, std::size_t count) {
+    const std::size_t before = server.executed("pttl");
+    return poll_until([&] { return server.executed("pttl") >= before + count; }, 10s);
+}
+
 // O89
 TEST(Durations, step_back_of_the_servers_wall_clock_outlives_a_dead_holder_by_one_refresh_at_most) {
     WallClock clock;
@@ -207,6 +213,32 @@ TEST(Durations, step_back_of_the_servers_wall_clock_outlives_a_dead_holder_by_on
     EXPECT_EQ(holder.ask("held k"), "yes");
     holder.kill();
     EXPECT_TRUE(gone(server, "lock:k", 1s + slack));
+}
+
+TEST(Durations, longer_refresh_by_another_process_outlives_the_guard) {
+    const RedisServer server;
+    Actor holder{server.url()};
+    ASSERT_EQ(holder.ask("lock k 600 10000"), "locked");
+    // Read from the server: the guard cannot know that anybody has it.
+    LockToken token{"lock:k", server.command({"GET", "lock:k"}).text()};
+    ASSERT_TRUE(client(server).refresh(token, 1min));
+    ASSERT_TRUE(await_refreshes(server, 2));
+    holder.kill();
+    EXPECT_GE(SteadyClock::now() + pttl(server) + slack, token.valid_until());
+}
+
+// The refresh finds an hour left, so it writes nothing that the guard could see.
+TEST(Durations, longer_refresh_holds_though_the_servers_wall_clock_was_set_back_before_it) {
+    WallClock clock;
+    const RedisServer server{{}, clock.environment()};
+    auto locks = client(server);
+    const auto guard = locks.lock("k", {.ttl = 1s, .wait_timeout = 10s});
+    LockToken token = guard.token();
+    clock.step(-1h);
+    ASSERT_TRUE(client(server).refresh(token, 1min));
+    ASSERT_TRUE(await_refreshes(server, 2));
+    EXPECT_GE(token.valid_until(), SteadyClock::now() + 30s);
+    EXPECT_GE(SteadyClock::now() + pttl(server) + slack, token.valid_until());
 }
 
 // O92

@@ -30,7 +30,7 @@ class HeldLock {
     [[nodiscard]] virtual TimePoint valid_until() const = 0;
     [[nodiscard]] virtual std::stop_token stop_token() = 0;
     [[nodiscard]] virtual FencingToken fencing_token() const = 0;
-    [[nodiscard]] virtual LockToken token() const = 0;
+    [[nodiscard]] virtual LockToken token() = 0;
 
     [[nodiscard]] virtual bool release(std::error_code* error) = 0;
     /// Releases, and leaves to the background what fails. Nothing of this tenure runs afterwards.

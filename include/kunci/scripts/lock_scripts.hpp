@@ -38,18 +38,22 @@ return {1, left}
     return digest;
 }
 
-/// Extend only: it never creates, so a tenure that is over stays over. It never shortens either, so a late duplicate is
-/// harmless; except that the holder may name the most that can be left of his own TTLs. More than that is left when the
-/// server's clock was set back, and would keep everybody out for as long if he died.
+/// Extends the key and never creates it, so a tenure that is over stays over. A late duplicate is harmless.
+///
+/// It shortens the key in one case: the server's clock was set back. The key would then outlive a dead holder by that step. The
+/// proof is that far more than `ttl` is left, though the key still ends at the time of day that its holder expects. A longer
+/// refresh by somebody else moves that time. A user without the right to TIME has no proof.
 inline constexpr Script refresh{
-    R"lua(-- KEYS: 1 lock key; ARGV: 1 token, 2 ttl in ms, 3 the most that may be left, in ms (or missing); returns the ttl before (-1: there was none), or -2 if the token does not hold it
+    R"lua(-- KEYS: 1 lock key; ARGV: 1 token, 2 ttl in ms, 3 when the holder expects the key to end, in ms since 1970 (or missing); returns the ttl before (-1: there was none), or -2 if the token does not hold it
 if tonumber(ARGV[2]) < 1 then return redis.error_reply('ERR kunci: the ttl must be at least 1 ms') end
 if redis.call('get', KEYS[1]) ~= ARGV[1] then return -2 end
-local left = redis.call('pttl', KEYS[1])
-if left < tonumber(ARGV[2]) or (ARGV[3] and left > tonumber(ARGV[3])) then redis.call('pexpire', KEYS[1], ARGV[2]) end
+local left, ttl, expected = redis.call('pttl', KEYS[1]), tonumber(ARGV[2]), tonumber(ARGV[3] or '')
+local time = expected and left > 2 * ttl and redis.pcall('time')
+local set_back = time and time[1] and math.abs(time[1] * 1000 + time[2] / 1000 + left - expected) <= ttl
+if left < ttl or set_back then redis.call('pexpire', KEYS[1], ARGV[2]) end
 return left
 )lua",
-    "7c31ea2f027026e585dd1dba61426d179d2d509c", 1};
+    "9883b6e31fe823799c75e62eb3ed18958f9c6efa", 1};
 
 /// Compare, then delete, or leave it taken for a while: nobody else's lock is ever touched. What is left there is not the
 /// token, so that nothing late can prolong it; unless the server is out of memory.

@@ -9,6 +9,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cmath>
 #include <string_view>
 
 // kunci's Lua scripts in C++, line for line, so that the model server needs no Lua. A test compares them with
@@ -35,9 +36,11 @@ inline Reply refresh_twin(const ScriptWorld& lua) {
     if (lua.number(2, 2) < 1) return ttl_too_short();
     if (!holds(lua.call(3, "get", {lua.key(1)}), lua.argument(1))) return Reply::integer(-2);
     const double left = lua.call_number(4, "pttl", {lua.key(1)});
-    if (left < lua.number(5, 2) || (lua.argument(3) && left > lua.number(5, 3))) {
-        lua.call(5, "pexpire", {lua.key(1), lua.argument(2)});
-    }
+    const double ttl = lua.number(4, 2);
+    const ScriptWorld::Number expected = ScriptWorld::to_number(lua.argument(3));
+    const bool set_back =
+        expected && left > 2 * ttl && std::abs(time_of_server(lua) / 1000 + left - *expected) <= ttl;
+    if (left < ttl || set_back) lua.call(7, "pexpire", {lua.key(1), lua.argument(2)});
     return lua_integer(left);
 }
 

@@ -11,7 +11,6 @@
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
 
-#include <algorithm>
 #include <memory>
 #include <optional>
 #include <string_view>
@@ -63,8 +62,7 @@ class LockEngine final : public kunci::detail::Engine {
     /// The token learns from each outcome, a failure too.
     bool refresh(LockToken& token, TimeSpan ttl, std::error_code* error) override {
         if (token.burnt_) return report(Result{}, error);
-        return report(
-            client_->refresh(token, token.known_, (std::min)(ttl, TimeSpan{token.longest_refresh_})), error);
+        return report(client_->refresh(token, token.known_, ttl), error);
     }
 
     bool refresh(const LockToken& token, TimeSpan ttl, std::error_code* error) override {

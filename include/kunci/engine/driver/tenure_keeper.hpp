@@ -102,13 +102,13 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         return extras().notice.stop_token();
     }
     [[nodiscard]] FencingToken fencing_token() const override { return grant().fencing_token; }
-    [[nodiscard]] LockToken token() const override {
+    [[nodiscard]] LockToken token() override {
         LockToken token{LockKey::from_complete(key()), grant().name.token(), valid_until()};
         token.fencing_token_ = fencing_token();
         token.known_.taken_until = grant().taken_until;
-        if (grant().auto_refresh()) token.longest_refresh_ = grant().terms().most_left();
         if (home_.is_of_this_process()) {
             const std::lock_guard lock{mutex_};
+            tenure_.share_token();
             token.known_.traces = tenure_.traces();
         }
         return token;

@@ -108,6 +108,9 @@ class Lease : public LeaseRecord {
     /// Nobody has had the lock after all, or it was lost: a release frees it at once, whatever `hold_at_least` says.
     void give_up_least_hold() { release_.keep_taken_until((TimePoint::min)()); }
 
+    /// Others may know the token from now on. No refresh shortens the key any more.
+    void share_token() { token_is_shared_ = true; }
+
     /// Nobody will bring the outcomes of the requests that are under way.
     void forget_requests() {
         for (auto& node : nodes_) node.forget_request();
@@ -203,7 +206,7 @@ class Lease : public LeaseRecord {
         const Verb verb = next_verb(node);
         if (terms_.fencing) fencing_.propose(now);
         // First what may throw for want of memory: then the node still waits to be asked.
-        const auto make = [&] { return make_command(verb, node.exchange.form(), now); };
+        const auto make = [&] { return make_command(verb, node, now); };
         std::optional<Request> request{std::in_place,
                                        index,
                                        last_id_ + 1,

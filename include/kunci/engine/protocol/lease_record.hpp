@@ -135,7 +135,8 @@ class LeaseRecord {
                 .operation_timeout = terms_.operation_timeout,
                 .refresh_until = terms_.auto_refresh ? refreshes_.until() : (TimePoint::min)(),
                 .taken_until = taken_until(),
-                .fencing_token = fencing_token()};
+                .fencing_token = fencing_token(),
+                .time_of_day = time_of_day()};
     }
 
     /// With the grant, all that matters until its next refresh; nothing where more does.
@@ -164,23 +165,29 @@ class LeaseRecord {
 
     // ---- what a node is asked -------------------------------------------------------------------------
 
-    [[nodiscard]] Command make_command(Verb verb, scripts::Form form, TimePoint now) const {
+    [[nodiscard]] Command make_command(Verb verb, const LeaseNode& node, TimePoint now) const {
+        const scripts::Form form = node.exchange.form();
         const LockCommands commands{key_.view(), token_.view()};
         switch (verb) {
             case Verb::claim:
                 return terms_.fencing ? fencing_.claim(commands, form, terms_)
                                       : commands.claim(form, terms_.ttl);
             case Verb::refresh:
-                // Who only knows the token does not know what its holder has set.
-                return commands.refresh(
-                    form, terms_.ttl,
-                    phase_ == Phase::held ? std::optional{terms_.most_left()} : std::nullopt);
+                return commands.refresh(form, terms_.ttl, expected_end(node));
             case Verb::release:
                 return commands.release(form, release_.keep_for(now));
             case Verb::set:
                 break;
         }
         return commands.set(terms_.ttl);
+    }
+
+    /// When the key on this node should end, as a time since 1970. With it, a refresh may shorten the key. So it is empty if
+    /// somebody else may have refreshed the token: after a step of the clock, that refresh leaves no trace on the server.
+    [[nodiscard]] std::optional<Duration> expected_end(const LeaseNode& node) const {
+        const TimePoint end = node.key.certain_until();
+        if (phase_ != Phase::held || token_is_shared_ || end == (TimePoint::min)()) return std::nullopt;
+        return end.time_since_epoch() + time_of_day();
     }
 
     [[nodiscard]] Verb next_verb(const LeaseNode& node) const {
@@ -225,6 +232,7 @@ class LeaseRecord {
     Release release_state_ = Release::pending;
     TimePoint try_deadline_ = (TimePoint::max)();
     bool last_ = false;  // nothing follows the try
+    bool token_is_shared_ = false;
     TimePoint resume_until_ = (TimePoint::max)();
     std::uint64_t last_id_ = 0;
 

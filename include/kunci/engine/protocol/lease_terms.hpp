@@ -34,7 +34,7 @@ struct LeaseTerms {
     /// Whether the tenure gets a fencing token.
     bool fencing = false;
     /// What has to be added to an instant of the lease's clock for the nodes' time since 1970, as far as the client knows it. It
-    /// lets several nodes agree on a fencing token at once, and nothing else depends on it.
+    /// lets several nodes agree on a fencing token at once, and shows a server's clock that was set back. Exclusion does not rely on it.
     Duration time_of_day{0};
     /// The nodes have never been asked for anything, or two were one server: the first answers tell who they are.
     bool first_contact = false;
@@ -58,8 +58,6 @@ struct LeaseTerms {
         return (std::min)(patience_of(operation_timeout),
                           std::max<Duration>(ttl / 6, std::chrono::seconds{1}));
     }
-    /// The most that can be left on the server of a TTL that only this tenure has set. Its copies may have set some more.
-    [[nodiscard]] Duration most_left() const { return 2 * ttl; }
     [[nodiscard]] Duration refresh_retry_interval() const {
         return std::max<Duration>(ttl / 20, std::chrono::milliseconds{1});
     }

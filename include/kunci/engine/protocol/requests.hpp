@@ -72,11 +72,12 @@ class LockCommands {
         return command;
     }
 
-    /// `most_left`: if more is left of the key's time than that, it is brought down to `ttl`.
-    [[nodiscard]] Command refresh(scripts::Form form, Duration ttl, std::optional<Duration> most_left) const {
+    /// `expected_end`: the time since 1970 at which the key should end, for `scripts::refresh` to notice a clock that was set back.
+    [[nodiscard]] Command refresh(scripts::Form form, Duration ttl,
+                                  std::optional<Duration> expected_end) const {
         Command command = call(scripts::refresh, form);
         command.add(in_ms(ttl));
-        if (most_left) command.add(in_ms(*most_left));
+        if (expected_end) command.add(in_ms(*expected_end));
         command.make_urgent();
         return command;
     }

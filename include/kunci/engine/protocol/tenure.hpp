@@ -44,7 +44,9 @@ class Tenure {
         if (!lease_ && now >= grant_.refresh_until)
             compact_.refresh_at = (TimePoint::max)();  // the caller is late
         if (!lease_ && (busy.has(0) || now < compact_.refresh_at)) return std::nullopt;
-        return expanded().next_request(now, busy);
+        Lease& lease = expanded();
+        if (token_is_shared_) lease.share_token();
+        return lease.next_request(now, busy);
     }
 
     /// As `Lease::on_outcome`; null also for a refresh that succeeded when the tenure was over: it prolongs nothing. With
@@ -81,6 +83,9 @@ class Tenure {
         on_time(now);
         return is_held();
     }
+
+    /// As `Lease::share_token`.
+    void share_token() noexcept { token_is_shared_ = true; }
 
     /// The holder has done: from here on it is not held, and never refreshed. Returns false if it had been lost before.
     bool end(TimePoint now) noexcept {
@@ -222,6 +227,7 @@ class Tenure {
     bool is_releasing_ = false;
     bool release_is_certain_ = false;
     bool cleaned_up_ = false;
+    bool token_is_shared_ = false;
 };
 
 }  // namespace kunci::protocol
