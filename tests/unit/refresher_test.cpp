@@ -1,5 +1,6 @@
 // One thread that keeps any number of locks alive: what the tests of guards, which have it behind them, do not show.
 #include <kunci/kunci.hpp>
+#include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/testing.hpp>
 
 #include "support/process_facts.hpp"
@@ -69,7 +70,7 @@ struct Traffic {
     std::size_t most_under_way = 0;
 };
 
-/// A connection on which the answers to submitted commands wait until the test lets them go. What is executed is answered at
+/// A connection on which the answers to submitted refreshes wait until the test lets them go. Everything else is answered at
 /// once.
 class SlowLink {
   public:
@@ -82,20 +83,16 @@ class SlowLink {
         void submit(SlowLink& link, const Command& command, Deadline deadline, std::uint64_t tag) {
             link_ = &link;
             ended_.push_back({tag, link.execute(command, deadline)});
+            is_slow_ =
+                command[1] == kunci::scripts::refresh.sha1 || command[1] == kunci::scripts::refresh.text;
+            if (!is_slow_) return;
             Traffic& traffic = *link.traffic_;
             const std::lock_guard lock{traffic.mutex};
             traffic.most_under_way = std::max(traffic.most_under_way, ++traffic.under_way);
             traffic.changed.notify_all();
         }
         std::optional<Completion> next(Deadline until) {
-            if (ended_.empty()) return std::nullopt;
-            Traffic& traffic = *link_->traffic_;
-            std::unique_lock lock{traffic.mutex};
-            if (until != (Deadline::min)()) {
-                traffic.changed.wait(lock, [&] { return !traffic.held || woken_.exchange(false); });
-            }
-            if (traffic.held) return std::nullopt;
-            --traffic.under_way;
+            if (ended_.empty() || (is_slow_ && !is_let_go(until))) return std::nullopt;
             std::optional<Completion> first{std::move(ended_.front())};
             ended_.pop_front();
             return first;
@@ -108,7 +105,18 @@ class SlowLink {
         }
 
       private:
+        bool is_let_go(Deadline until) {
+            Traffic& traffic = *link_->traffic_;
+            std::unique_lock lock{traffic.mutex};
+            if (until != (Deadline::min)()) {
+                traffic.changed.wait(lock, [&] { return !traffic.held || woken_.exchange(false); });
+            }
+            if (!traffic.held) --traffic.under_way;
+            return !traffic.held;
+        }
+
         SlowLink* link_ = nullptr;
+        bool is_slow_ = false;  // a thread submits only refreshes, or none
         std::deque<Completion> ended_;
         std::atomic<bool> woken_ = false;
     };

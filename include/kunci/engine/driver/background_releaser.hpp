@@ -135,7 +135,7 @@ class BackgroundReleaser {
             while (fetch()) {
                 asked_at_once = 0;
                 try {
-                    pump.step(*this) ? pump.take_what_has_come(*this) : rest();
+                    pump.step_together(*this) ? pump.take_what_has_come(*this) : rest();
                 } catch (...) {  // out of memory: the TTL ends the keys
                     under_way.clear();
                     leases.clear();
@@ -166,12 +166,12 @@ class BackgroundReleaser {
             return true;
         }
 
-        /// With mutex held. Of several nodes, all leases have been asked for at once, so new ones go first; one node is asked for
-        /// one after the other.
+        /// With mutex held. New leases go first where all are asked for at once. A connection that can only execute takes
+        /// them in their order.
         void add_incoming() noexcept {
             if (incoming.empty()) return;
             const auto first_new = incoming.begin();
-            const auto place = transport->nodes() > 1 ? next : leases.end();
+            const auto place = transport->can_submit() ? next : leases.end();
             leases.splice(place, incoming);
             if (next == place) next = first_new;
         }
