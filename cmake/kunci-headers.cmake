@@ -54,10 +54,13 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/driver/loss_notice.hpp
     include/kunci/engine/driver/loss_timer.hpp
     include/kunci/engine/driver/many_nodes.hpp
+    include/kunci/engine/driver/nodes_id.hpp
     include/kunci/engine/driver/pump.hpp
     include/kunci/engine/driver/refresh_news.hpp
     include/kunci/engine/driver/refresher.hpp
+    include/kunci/engine/driver/script_probes.hpp
     include/kunci/engine/driver/server_identities.hpp
+    include/kunci/engine/driver/server_news.hpp
     include/kunci/engine/driver/silent_nodes.hpp
     include/kunci/engine/driver/submitting.hpp
     include/kunci/engine/driver/tellers.hpp
@@ -66,9 +69,13 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/driver/transport.hpp
     include/kunci/engine/driver/waiter.hpp
     include/kunci/engine/driver/waiting_room.hpp
+    include/kunci/engine/driver/watched_nodes.hpp
+    include/kunci/engine/protocol/acquire_verbs.hpp
     include/kunci/engine/protocol/acquisition.hpp
+    include/kunci/engine/protocol/attendance.hpp
     include/kunci/engine/protocol/compact_lease.hpp
     include/kunci/engine/protocol/earlier_rounds.hpp
+    include/kunci/engine/protocol/error_phrases.hpp
     include/kunci/engine/protocol/exchange.hpp
     include/kunci/engine/protocol/fencing_vote.hpp
     include/kunci/engine/protocol/handicap.hpp
@@ -83,6 +90,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/release_plan.hpp
     include/kunci/engine/protocol/remains.hpp
     include/kunci/engine/protocol/requests.hpp
+    include/kunci/engine/protocol/script_text.hpp
     include/kunci/engine/protocol/stragglers.hpp
     include/kunci/engine/protocol/tenure.hpp
     include/kunci/engine/protocol/time_left.hpp

@@ -11,7 +11,7 @@ include(Catch)
 
 # Many test files at a time, since most of the time goes into what they have in common.
 function(kunci_compile_together target)
-    set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 22)
+    set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 25)
 endfunction()
 
 # kunci_add_gtest(<folder> SOURCES <file>...)

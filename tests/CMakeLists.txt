@@ -3,7 +3,9 @@
 # over the simulator or draws its input at random.
 
 set(unit_tests
+    acquire_verbs_test.cpp
     acquisition_test.cpp
+    attendance_test.cpp
     campaign_checker_test.cpp
     clock_test.cpp
     command_test.cpp
@@ -68,10 +70,13 @@ set(faults_tests
     forks_test.cpp
     ghosts_test.cpp
     loss_in_time_test.cpp
+    new_server_test.cpp
     ownership_test.cpp
     process_life_test.cpp
     redlock_test.cpp
+    redundancy_test.cpp
     refreshing_test.cpp
+    scripts_test.cpp
     server_conditions_test.cpp
     sessions_test.cpp
     shared_connection_test.cpp

@@ -17,7 +17,7 @@ struct LockOptions {
     /// whole milliseconds.
     TimeSpan ttl = std::chrono::seconds{30};
 
-    /// How long to wait for a lock that somebody else holds, and for a server that cannot answer now. 0: try
+    /// How long to wait for a lock that somebody else holds, and for a server that cannot answer now. 0 or less: try
     /// once. `TimeSpan::max()`: without limit. However short it is, the first try has 100 ms; and `lock` and
     /// `acquire` may take one more command to tell how long the holder's key lives on. Where so many ask several servers at
     /// once that nobody gets enough of them, each asks again a few times after some milliseconds, also with 0.

@@ -9,7 +9,7 @@
 namespace kunci {
 
 /// Something that happened to a lock. The views are valid during the call only. The secret token is never in
-/// it.
+/// it. Later versions may add kinds at the end, so a `switch` needs a default.
 struct Event {
     enum class Kind {
         acquired,  ///< The lock was granted.
@@ -25,6 +25,9 @@ struct Event {
         released,        ///< Released, or found to be over already (then `error` is `Errc::lease_lost`).
         release_failed,  ///< The release got no answer. A guard's destructor leaves it to the background, for up to
                          ///< one TTL; after a call of release() it is the caller's turn.
+        server_missed,  ///< A server of a Redlock takes no part, for the reason in `error` and `detail`. Locks work while a quorum
+        ///< is left. Told once per outage, at most every 10 s for a server, just before another event.
+        server_back,  ///< It takes part again.
     };
 
     Kind kind = Kind::acquired;
@@ -35,6 +38,8 @@ struct Event {
     Duration validity_left{0};     ///< How much of the lease is left.
     std::error_code error = {};    ///< An `Errc`, or none.
     std::string_view detail = {};  ///< The server's or the operating system's words, if any.
+    std::string_view server =
+        {};  ///< The address, with `server_missed` and `server_back`. These have no key.
 };
 
 /// Watches what happens to the locks of a client, for logs and metrics. Called from the threads that use the

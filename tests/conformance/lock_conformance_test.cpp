@@ -290,12 +290,45 @@ TEST_P(LockConformance, reports_through_an_error_code_instead_of_throwing) {
     EXPECT_FALSE(error);
 }
 
+TEST_P(LockConformance, tries_once_when_the_wait_is_computed_from_a_deadline_that_has_passed) {
+    const auto guard = a_.lock("k", {.wait_timeout = -5ms});
+    try {
+        static_cast<void>(b_.lock("k", {.wait_timeout = std::chrono::hours::min()}));
+        ADD_FAILURE() << "granted twice";
+    } catch (const LockAcquisitionFailed& refusal) {
+        EXPECT_LE(refusal.attempts(), 2U);  // of several servers, one may not have the key yet
+    }
+}
+
+TEST_P(LockConformance, says_when_it_is_refused_by_its_own_guard) {
+    const auto is_said_by = [](LockOperations& locks) {
+        try {
+            static_cast<void>(locks.lock("k"));
+        } catch (const LockAcquisitionFailed& refusal) {
+            return std::string_view{refusal.what()}.find("held by this process; locks are not reentrant") !=
+                   std::string_view::npos;
+        }
+        ADD_FAILURE() << "granted twice";
+        return false;
+    };
+    auto first = a_.lock("k");
+    EXPECT_TRUE(is_said_by(a_));
+    EXPECT_FALSE(is_said_by(b_));
+    ASSERT_TRUE(first.release());
+    const auto other_key = a_.lock("other");
+    const auto second = b_.lock("k", {.wait_timeout = 10s});
+    EXPECT_FALSE(is_said_by(a_));
+}
+
 TEST_P(LockConformance, refuses_options_that_make_no_sense_before_anything_is_sent) {
     const std::vector<LockOptions> bad{
-        {.ttl = 0ms},           {.ttl = -5s},
-        {.ttl = 999us},         {.ttl = 2ms},
-        {.ttl = 24h * 36526},   {.ttl = std::chrono::hours::max()},
-        {.wait_timeout = -1ms}, {.retry_interval = 0ms},
+        {.ttl = 0ms},
+        {.ttl = -5s},
+        {.ttl = 999us},
+        {.ttl = 2ms},
+        {.ttl = 24h * 36526},
+        {.ttl = std::chrono::hours::max()},
+        {.retry_interval = 0ms},
         {.max_hold = -1s},
     };
     for (const auto& options : bad) {

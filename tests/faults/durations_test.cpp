@@ -119,7 +119,6 @@ TEST(Durations, wait_and_ttl_know_nothing_of_each_other) {
         EXPECT_GE(took, 700ms - slack);
         EXPECT_LE(took, 700ms + slack);
     }
-    EXPECT_THROW(static_cast<void>(waiter.try_lock("k", {.wait_timeout = -1ms})), std::invalid_argument);
     EXPECT_TRUE(waiter.try_lock("free", {.wait_timeout = 0ms}));
 }
 

@@ -181,7 +181,7 @@ TEST_F(UnknownOutcomes, of_an_acquire_that_was_given_up_are_recalled_on_the_same
     Monitor monitor{server_};
     for (int i = 0; i < 5; ++i) {
         auto locks = client(server_, {.operation_timeout = 500ms});
-        ASSERT_FALSE(locks.refresh(LockToken{"lock:none", "none"}, 1s));  // connects
+        warm_up(locks);
         server_.pause();
         std::error_code error;
         EXPECT_FALSE(locks.try_acquire("k", {.ttl = 30s}, error));
@@ -193,7 +193,7 @@ TEST_F(UnknownOutcomes, of_an_acquire_that_was_given_up_are_recalled_on_the_same
     int recalled = 0;
     for (std::size_t i = 0; i < seen.size(); ++i) {
         const auto& words = seen[i].arguments;
-        if (words[0] != "SET") continue;
+        if (words[0] != "SET" || words[1] != "lock:k") continue;
         // What comes next on that connection is the release of this very token.
         const auto next =
             std::ranges::find_if(seen.begin() + static_cast<std::ptrdiff_t>(i) + 1, seen.end(),

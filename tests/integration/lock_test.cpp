@@ -101,7 +101,7 @@ TEST(LockOnRedis, sends_nothing_of_a_tenure_after_its_release) {
             !set && (command[1] == scripts::release.sha1 || command[1] == scripts::release.text);
         ASSERT_TRUE(release || !released.contains(token)) << "a command after the release";
         sets += command[0] == "SET" ? 1U : 0U;
-        if (release) released.insert(token);
+        if (release && !token.starts_with("probe:")) released.insert(token);
     }
     EXPECT_EQ(sets, static_cast<std::size_t>(cycles));
     EXPECT_EQ(released.size(), static_cast<std::size_t>(cycles));

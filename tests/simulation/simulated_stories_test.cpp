@@ -94,12 +94,13 @@ SCENARIO("the answer to the command that took the lock is lost") {
 SCENARIO("a command that takes the lock arrives when that has long been given back") {
     GIVEN("a connection that broke with the command on its way, and a second one that was faster") {
         Simulation world{
-            calm(1, {{.kind = Mishap::Kind::broken_link, .client = 0, .server = 0, .number = 0}})};
+            calm(1, {{.kind = Mishap::Kind::broken_link, .client = 0, .server = 0, .number = 2}})};
         auto& client = world.client(0);
         auto& other = world.client(1);
-        world.delay(0, 0, 3s);
-        world.at(1us, [&] { world.delay(0, 0, 0s); });
         client.start([&] {
+            CHECK(client.locks().try_acquire("warm-up"));  // commands 0 and 1: the probe, and SET
+            world.delay(0, 0, 3s - world.now());
+            world.at(world.now() + 1us, [&] { world.delay(0, 0, 0s); });
             CHECK(client.locks().lock("report", {.ttl = 1min}).release());
             CHECK(world.now() < 1s);
             client.sleep(1min);

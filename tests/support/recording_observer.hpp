@@ -19,14 +19,17 @@ class RecordingObserver final : public Observer {
         Event event;  // without its views
         std::string key;
         std::string detail;
+        std::string server;
     };
 
     void on_event(const Event& event) override {
         {
             const std::lock_guard lock{mutex_};
-            seen_.push_back({event, std::string{event.key}, std::string{event.detail}});
+            seen_.push_back(
+                {event, std::string{event.key}, std::string{event.detail}, std::string{event.server}});
             seen_.back().event.key = {};
             seen_.back().event.detail = {};
+            seen_.back().event.server = {};
         }
         changed_.notify_all();
     }

@@ -129,10 +129,18 @@ TEST(Acquisition, waits_out_a_passing_trouble) {
     Attempt a{5s};
     const auto server = [&](const Request&, TimePoint now) {
         return now < a.start + 2s ? LeaseScript::error("LOADING Redis is loading the dataset in memory")
-                                  : LeaseScript::claimed();
+                                  : LeaseScript::ok();
     };
     EXPECT_EQ(a.run(server), Result::granted);
     EXPECT_LE(a.elapsed(), 2050ms);
+}
+
+TEST(Acquisition, soon_asks_for_the_holders_ttl_when_a_set_after_a_trouble_is_refused) {
+    Attempt a{1min, 20s};
+    a.run([&](const Request& request, TimePoint now) {
+        return a.asked.size() == 1 ? LeaseScript::error("LOADING") : busy(request, now);
+    });
+    EXPECT_LE(a.asked.at(2) - a.asked.at(1), 50ms);
 }
 
 TEST(Acquisition, does_not_hammer_a_server_that_cuts_every_connection) {

@@ -347,6 +347,7 @@ TEST_F(FencedStoreTest, tells_answers_that_no_script_gives) {
 TEST_F(FencedStoreTest, repeats_no_value_in_a_message) {
     breaking_.reply(
         Reply::error("ERR unknown command 'EVALSHA', with args beginning with: 'stock' 'secret' "));
+    breaking_.reply(Reply::error("ERR unknown command 'EVAL', with args beginning with: 'stock' 'secret' "));
     const auto error = error_of<ServerError>([&] { store_.set("stock", "secret", older); });
     EXPECT_EQ(std::string{error.what()}.find("secret"), std::string::npos) << error.what();
 }

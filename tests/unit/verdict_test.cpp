@@ -126,6 +126,27 @@ INSTANTIATE_TEST_SUITE_P(
         ErrorCase{"NOPERM this user has no permissions", Answer::failed, Errc::acl_denied, true},
         ErrorCase{"ERR The user executing the script can't run this command or subcommand script: 7c05",
                   Answer::failed, Errc::acl_denied, true},
+        ErrorCase{"ERR Error running script (call to f_7c05): @user_script:7: @user_script: 7: The user "
+                  "executing the script can't run this command or subcommand",
+                  Answer::failed, Errc::acl_denied, true},
+        ErrorCase{"ERR The user executing the script can't access at least one of the keys mentioned in the "
+                  "command arguments",
+                  Answer::failed, Errc::acl_denied, true},
+        ErrorCase{"ERR ACL failure in script: User app has no permissions to run the 'time' command script: "
+                  "7c05, on @user_script:7.",
+                  Answer::failed, Errc::acl_denied, true},
+        ErrorCase{"ERR ACL failure in script: No permissions to access a key", Answer::failed,
+                  Errc::acl_denied, true},
+        ErrorCase{"ERR Error running script (call to f_7c05): @user_script:6: @user_script: 6: Lua script "
+                  "attempted to execute a write command while the cluster is down and readonly",
+                  Answer::failed, Errc::cluster_down, false},
+        ErrorCase{"ERR Script attempted to execute a write command while the cluster is down and readonly",
+                  Answer::failed, Errc::cluster_down, false},
+        ErrorCase{"ERR Can not execute a write command 'set' while the cluster is down and readonly",
+                  Answer::failed, Errc::cluster_down, false},
+        ErrorCase{"ERR Out of memory", Answer::failed, Errc::out_of_memory, false},
+        ErrorCase{"ERR max concurrent connections exceeded", Answer::failed, Errc::too_many_clients, false},
+        ErrorCase{"ERR Unknown Redis command called from script", Answer::failed, Errc::misconfigured, true},
         ErrorCase{"MOVED 3999 127.0.0.1:6381", Answer::failed, Errc::wrong_node, true},
         ErrorCase{"CROSSSLOT Keys in request don't hash to the same slot", Answer::failed, Errc::cross_slot,
                   true},
@@ -140,6 +161,26 @@ INSTANTIATE_TEST_SUITE_P(
 TEST(Verdict, asks_for_the_text_of_a_script_the_server_has_forgotten) {
     const auto error = Reply::error("NOSCRIPT No matching script. Please use EVAL.");
     EXPECT_EQ(interpret(Verb::release, error).answer, Answer::no_script);
+}
+
+TEST(Verdict, asks_for_the_text_of_a_script_where_evalsha_is_refused) {
+    for (const char* text :
+         {"NOPERM this user has no permissions to run the 'evalsha' command or its subcommand",
+          "NOPERM User app has no permissions to run the 'evalsha' command",
+          "ERR unknown command `EVALSHA`, with args beginning with: `7c05`, "}) {
+        EXPECT_EQ(interpret(Verb::release, Reply::error(text)).answer, Answer::no_script) << text;
+    }
+}
+
+TEST(Verdict, says_that_scripts_are_needed_where_there_are_none) {
+    for (const char* text :
+         {"ERR unknown command 'EVAL', with args beginning with: 'lock:EVALSHA Out of memory'",
+          "ERR This instance has Lua scripting support disabled"}) {
+        const Verdict verdict = interpret(Verb::release, Reply::error(text));
+        EXPECT_EQ(verdict.answer, Answer::failed) << text;
+        EXPECT_EQ(verdict.code, Errc::misconfigured) << text;
+        EXPECT_NE(verdict.detail.str().find("Lua scripts"), std::string::npos) << text;
+    }
 }
 
 TEST(Verdict, takes_another_type_under_our_name_for_somebody_elses_key) {
@@ -171,11 +212,11 @@ TEST(Verdict, knows_that_a_wrong_password_does_not_mend_itself) {
 }
 
 TEST(Verdict, never_quotes_the_secret) {
-    // What redis-server 7 says where EVALSHA was renamed away.
-    const auto told =
-        interpret(Verb::release, Reply::error("ERR unknown command 'EVALSHA', with args beginning with: "
-                                              "'819c' '1' 'lock:x' 'the-secret' "));
-    EXPECT_EQ(told.detail, "ERR unknown command 'EVALSHA'");
+    // What redis-server 7 says where SET was renamed away.
+    const auto told = interpret(
+        Verb::set,
+        Reply::error("ERR unknown command 'SET', with args beginning with: 'lock:x' 'the-secret' "));
+    EXPECT_TRUE(told.detail.str().starts_with("ERR unknown command 'SET' (kunci needs")) << told.detail.str();
     const auto repeated = interpret(Verb::set, Reply::error("ERR the-secret and the-secret"));
     EXPECT_EQ(repeated.detail, "ERR <token> and <token>");
 }

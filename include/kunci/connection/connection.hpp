@@ -77,6 +77,7 @@ namespace kunci {
 // A C that also meets the AddressedConnection requirements offers, thread-safe:
 //
 //   c.address()         std::string   Where the server is, for messages: "host:port/db", a path. No password.
+//                                     Before its first SET, a lock checks by one script that such a server runs scripts.
 //
 // A C that also meets the ReconnectingConnection requirements offers, thread-safe:
 //

@@ -53,6 +53,26 @@ class Agenda {
         for (Due& each : heap_) each.at = (TimePoint::min)();
     }
 
+    /// Has all items looked at soon: `batch` of them now, and as many more after each `pause`. For the thread that looks.
+    void spread_from(TimePoint now, std::size_t batch, Duration pause) {
+        const std::lock_guard lock{mutex_};
+        // The bound grows with the place, so no parent in the heap becomes later than its children.
+        for (std::size_t place = 0; place < heap_.size(); ++place) {
+            heap_[place].at =
+                (std::min)(heap_[place].at, now + pause * static_cast<Duration::rep>(place / batch));
+        }
+    }
+
+    /// Whether `is_so(item)` for some item. It is called with the mutex held.
+    template <typename Predicate>
+    [[nodiscard]] bool has_any(Predicate is_so) {
+        const std::lock_guard lock{mutex_};
+        for (const Due& each : heap_) {
+            if (is_so(*each.item)) return true;
+        }
+        return false;
+    }
+
     /// No look at `item` begins after this; one that is under way is not waited for.
     void let_go(const Item& item) {
         std::shared_ptr<Item> owner;  // perhaps the last: it is released when the mutex is free

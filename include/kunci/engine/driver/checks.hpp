@@ -37,9 +37,6 @@ inline constexpr Duration longest_ttl = std::chrono::hours{24} * 365 * 100;
 
 /// Throws `std::invalid_argument`, naming the option, if a value makes no sense.
 inline void check(const LockOptions& options) {
-    if (options.wait_timeout < TimeSpan{}) {
-        throw std::invalid_argument("kunci: wait_timeout must not be negative");
-    }
     if (options.retry_interval <= TimeSpan{}) {
         throw std::invalid_argument("kunci: retry_interval must be positive");
     }

@@ -10,6 +10,7 @@
 #include <kunci/detail/store.hpp>
 #include <kunci/engine/driver/failure.hpp>
 #include <kunci/engine/driver/transport.hpp>
+#include <kunci/engine/protocol/error_phrases.hpp>
 #include <kunci/engine/protocol/verdict.hpp>
 #include <kunci/error.hpp>
 #include <kunci/fencing_token.hpp>
@@ -138,13 +139,12 @@ class FencedClient final : public kunci::detail::Store {
         return outcome_of([&] { return transport_->execute(0, command, deadline, nullptr, nullptr); });
     }
 
-    [[nodiscard]] static bool wants_text(const Outcome& outcome) { return has_said(outcome, "NOSCRIPT"); }
-    [[nodiscard]] static bool denies_a_key(const Outcome& outcome) {
-        return has_said(outcome, "NOPERM") && outcome.reply().text().find(" key") != std::string::npos;
+    [[nodiscard]] static bool wants_text(const Outcome& outcome) {
+        return is_error(outcome) && protocol::wants_script_text(outcome.reply().text());
     }
-    [[nodiscard]] static bool has_said(const Outcome& outcome, std::string_view word) {
-        return outcome.has_reply() && outcome.reply().is(Reply::Kind::error) &&
-               server_error_word(outcome.reply().text()) == word;
+    [[nodiscard]] static bool denies_a_key(const Outcome& outcome) {
+        return is_error(outcome) && server_error_word(outcome.reply().text()) == "NOPERM" &&
+               outcome.reply().text().find(" key") != std::string::npos;
     }
 
     [[noreturn]] static void refuse(const Request& request, const std::string& with, const std::string& why,
@@ -163,11 +163,11 @@ class FencedClient final : public kunci::detail::Store {
     /// What an outcome means that is no answer of the script.
     [[nodiscard]] static protocol::Verdict verdict_of(const Outcome& outcome) {
         if (!outcome.has_reply()) return protocol::detail::interpret_fault(outcome.fault());
-        const bool is_error = outcome.reply().is(Reply::Kind::error) && !wants_text(outcome);
-        protocol::Verdict verdict = is_error ? protocol::detail::interpret_any_error(outcome.reply().text())
-                                             : protocol::detail::unexpected_reply();
+        protocol::Verdict verdict = is_error(outcome) && !wants_text(outcome)
+                                        ? protocol::detail::interpret_any_error(outcome.reply().text())
+                                        : protocol::detail::unexpected_reply();
         verdict.in_reply = true;
-        verdict.detail = protocol::detail::without_arguments(verdict.detail.str());
+        verdict.detail = std::string{protocol::without_arguments(verdict.detail.str())};
         return verdict;
     }
 

@@ -10,13 +10,16 @@
 #include <kunci/engine/driver/checks.hpp>
 #include <kunci/engine/driver/failure.hpp>
 #include <kunci/engine/driver/loss_timer.hpp>
+#include <kunci/engine/driver/nodes_id.hpp>
 #include <kunci/engine/driver/pump.hpp>
 #include <kunci/engine/driver/refresher.hpp>
+#include <kunci/engine/driver/script_probes.hpp>
 #include <kunci/engine/driver/tellers.hpp>
 #include <kunci/engine/driver/telling.hpp>
 #include <kunci/engine/driver/transport.hpp>
 #include <kunci/engine/driver/waiter.hpp>
 #include <kunci/engine/driver/waiting_room.hpp>
+#include <kunci/engine/driver/watched_nodes.hpp>
 #include <kunci/engine/protocol/acquisition.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/time_left.hpp>
@@ -31,7 +34,6 @@
 #include <cstdint>
 #include <cstring>
 #include <exception>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -42,12 +44,19 @@ namespace kunci::driver {
 
 /// What all locks of one client share: the nodes, the clock, the options and the background helpers; and the
 /// blocking operations, which do nothing but run the state machines. Thread-safe.
-class LockClient {
+class LockClient final : WatchedNodes::Listener {
   public:
     LockClient(std::shared_ptr<Transport> transport, Clock& clock, ClientOptions options)
-        : transport_{std::move(transport)}, clock_{clock}, options_{std::move(options)}, helpers_{*this} {
+        : transport_{std::make_shared<WatchedNodes>(std::move(transport), clock, options.observer)},
+          clock_{clock},
+          options_{std::move(options)},
+          helpers_{*this} {
         validate(options_);
+        transport_->set_listener(this);
     }
+    LockClient(const LockClient&) = delete;
+    LockClient& operator=(const LockClient&) = delete;
+    ~LockClient() { transport_->set_listener(nullptr); }
 
     /// A lease that is held; or of no more use, and why.
     struct Acquired {
@@ -79,16 +88,20 @@ class LockClient {
         terms.first_contact =
             terms.nodes > 1 && (!has_asked_.exchange(true) || !transport_->misfit().empty());
         terms.time_of_day = time_of_day_.load(std::memory_order_relaxed);
+        terms.unprobed = probes_.unprobed();
         const kunci::detail::RandomToken token{options_.label};
         Acquired acquired{LockKey{options_.key_prefix, key}, token.view(), terms, seed_of(token, 0)};
         protocol::Lease& lease = acquired.lease;
         CleanUp clean_up{*this, lease};
         const TimePoint started = clock_.now();
         protocol::Acquisition acquisition{
-            lease, {started, options.wait_timeout, options.retry_interval}, seed_of(token, 1)};
+            lease,
+            {started, (std::max)(options.wait_timeout.value(), Duration::zero()), options.retry_interval},
+            seed_of(token, 1)};
         const auto misfit =
             Waiter{{*transport_, clock_, options_, releaser(), waiting_room_}, acquisition, lease}.run(
                 options.cancel);
+        if (!terms.unprobed.empty()) probes_.note(lease.unprobed());
         if (terms.fencing) time_of_day_.store(lease.time_of_day(), std::memory_order_relaxed);
         if (acquisition.result() == protocol::Acquisition::Result::granted && misfit.empty()) {
             acquired.attempts = acquisition.attempts();
@@ -209,7 +222,10 @@ class LockClient {
     };
 
     /// Tells the observer, outside of every lock; what it throws is dropped.
-    void tell(const Event& event) const noexcept { driver::tell(options_.observer, event); }
+    void tell(const Event& event) const noexcept {
+        transport_->tell_news();
+        driver::tell(options_.observer, event);
+    }
 
     /// For the owner of the client: a callback that has destroyed its own guard keeps the client until it has
     /// returned. The clock and the observer may be destroyed right after the client, so it must not outlive this.
@@ -224,7 +240,7 @@ class LockClient {
         helpers->refresh_tellers.await_all();
     }
 
-    [[nodiscard]] Transport& transport() { return *transport_; }
+    [[nodiscard]] WatchedNodes& transport() { return *transport_; }
     [[nodiscard]] Clock& clock() { return clock_; }
     [[nodiscard]] const ClientOptions& options() const { return options_; }
     [[nodiscard]] LossTimer& loss_timer() { return helpers_.get().loss_timer; }
@@ -263,6 +279,11 @@ class LockClient {
         BackgroundReleaser releaser;
     };
 
+    /// The timer knows every guard. Its look at one brings the refresh forward.
+    void on_new_server() noexcept override {
+        if (Helpers* helpers = helpers_.find()) helpers->loss_timer.look_at_all_soon();
+    }
+
     void give_to_releaser(protocol::Lease lease) noexcept {
         try {
             releaser().take(std::move(lease));
@@ -285,6 +306,8 @@ class LockClient {
                 why = failure("acquire", key, verdict, Errc::lock_held);
                 auto ttl = verdict.holder_ttl;
                 if (!ttl && ask_holder_ttl) ttl = ask_ttl(key);
+                if (ask_holder_ttl && loss_timer().watches(key))
+                    why.what += ": held by this process; locks are not reentrant";
                 if (ttl) {
                     why.holder_ttl = std::chrono::ceil<std::chrono::milliseconds>(*ttl);
                     why.what += ": its key lives on for " + std::to_string(why.holder_ttl->count()) + " ms";
@@ -364,27 +387,11 @@ class LockClient {
               .detail = failure.detail});
     }
 
-    /// Equal for clients that have the same addresses in the same order. Where addresses are not known, only for this one.
-    [[nodiscard]] static std::uint64_t id_of_nodes(Transport& transport) {
-        if (transport.nodes() == 1) return 0;
-        std::string all;
-        for (protocol::NodeIndex node = 0; node < transport.nodes(); ++node) {
-            const std::string address = transport.address(node);
-            if (address.empty()) return unique_id();
-            all += address + '\n';
-        }
-        return std::hash<std::string>{}(all) | 1U;  // never 0
-    }
-
-    [[nodiscard]] static std::uint64_t unique_id() {
-        static std::atomic<std::uint64_t> last{0};
-        return last += 2;  // even, as no hash is
-    }
-
-    std::shared_ptr<Transport> transport_;
+    std::shared_ptr<WatchedNodes> transport_;
     Clock& clock_;
     ClientOptions options_;
     const std::uint64_t nodes_id_ = id_of_nodes(*transport_);
+    ScriptProbes probes_{*transport_};
     std::atomic<bool> has_asked_{false};
     // See LeaseTerms: by this machine's clock, until a server has told it.
     std::atomic<Duration> time_of_day_{clock_.time_of_day() - clock_.now().time_since_epoch()};

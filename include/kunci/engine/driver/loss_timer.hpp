@@ -6,9 +6,11 @@
 #include <kunci/time.hpp>
 
 #include <atomic>
+#include <chrono>
 #include <functional>
 #include <memory>
 #include <optional>
+#include <string_view>
 #include <utility>
 
 namespace kunci::driver {
@@ -32,6 +34,9 @@ class LossTimer {
         /// Called on the timer's thread: has the loss told if there is one, without waiting for that. Returns when to
         /// look next, or nothing if there is nothing more to watch.
         virtual std::optional<TimePoint> look(TimePoint now) = 0;
+
+        /// Whether it is the lease of this lock key. Takes no lock.
+        [[nodiscard]] virtual bool is_of(std::string_view /*key*/) const { return false; }
     };
 
     /// `chore`: called on the timer's thread once it has started, and after each `wake()`. It must not throw.
@@ -55,6 +60,17 @@ class LossTimer {
     /// Looks at `watched` as soon as possible.
     void look_now(const Watched& watched) {
         if (state_->agenda.bring_forward(watched)) wake();
+    }
+
+    /// Looks at everything soon, 25 000 leases a second. A look may cause a refresh, and those that are due must not wait behind many.
+    void look_at_all_soon() {
+        state_->wants_all = true;
+        wake();
+    }
+
+    /// Whether a lease of this lock key is watched. Its time grows with the number of leases.
+    [[nodiscard]] bool watches(std::string_view key) {
+        return state_->agenda.has_any([key](const Watched& each) { return each.is_of(key); });
     }
 
     /// Has the chore done soon.
@@ -92,6 +108,7 @@ class LossTimer {
 
         void look_at_due() {
             const TimePoint now = clock.now();
+            if (wants_all.exchange(false)) agenda.spread_from(now, 250, std::chrono::milliseconds{10});
             while (!stopping) {
                 std::shared_ptr<Watched> due = agenda.begin_look(now);
                 if (!due) return;
@@ -105,6 +122,7 @@ class LossTimer {
         Wakeup wakeup;
         Agenda<Watched> agenda;
         std::atomic<bool> stopping{false};
+        std::atomic<bool> wants_all{false};
     };
 
     std::shared_ptr<State> state_;

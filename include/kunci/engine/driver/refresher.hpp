@@ -72,6 +72,11 @@ class Refresher {
         if (state_->agenda.add(std::move(kept), at)) wake();
     }
 
+    /// Asks `kept` for its next refresh now, since that was brought forward.
+    void look_now(const Kept& kept) {
+        if (state_->agenda.bring_forward(kept)) wake();
+    }
+
     /// Has the thread look at the clock: it may have overslept.
     void wake() { state_->wakeup.signal(); }
 

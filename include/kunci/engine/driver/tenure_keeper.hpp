@@ -82,6 +82,8 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
 
     [[nodiscard]] std::string_view key() const { return grant().name.key(); }
 
+    [[nodiscard]] bool is_of(std::string_view lock_key) const override { return lock_key == key(); }
+
     /// Who is the first to see that the lease is over makes it so for everybody.
     [[nodiscard]] Duration remaining() override {
         if (notice_fork()) return Duration::zero();
@@ -150,9 +152,11 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         publish();
         const TimePoint valid_until = tenure_.valid_until();
         const bool overslept = tenure_.wake_at() <= now;
+        const bool hurried = tenure_.refresh_if_older(client_->transport().new_server_at(), now);
         lock.unlock();
         if (held) {
             if (overslept) refresher().wake();
+            if (hurried) refresher().look_now(*this);
             return valid_until;
         }
         announce_loss();
@@ -405,6 +409,8 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         const protocol::Verdict* settled = tenure_.on_outcome(node, id, outcome, now);
         publish();
         if (was_held && settled != nullptr) tell_refresh(*settled, now);
+        tenure_.refresh_if_older(client_->transport().new_server_at(),
+                                 now);  // the old server may have answered
         tenure_.compact();
     }
 

@@ -12,6 +12,10 @@ namespace kunci::driver {
 
 using kunci::detail::Transport;
 
+[[nodiscard]] inline bool is_error(const Outcome& outcome) {
+    return outcome.has_reply() && outcome.reply().is(Reply::Kind::error);
+}
+
 /// What `execute()` of a connection returns. What it throws proves nothing about the command, so that becomes an unknown
 /// outcome.
 template <typename Execute>

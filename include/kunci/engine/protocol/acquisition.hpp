@@ -226,6 +226,7 @@ class Acquisition {
             return;
         }
         report_.note(state, lease_->verdict(), cut_off);
+        set_was_refused_ = lease_->set_was_refused();
         split_votes_ = lease_->vote_was_split() ? split_votes_ + 1 : 0;
         if (split_votes_ > 0 && split_votes_ <= most_split_votes) return look_at(after_split_vote(now));
         if (once() || is_hopeless() || now >= give_up_at_) {
@@ -264,8 +265,8 @@ class Acquisition {
     /// When to look after a look at `last` that has `failed`, or has found what the report tells.
     [[nodiscard]] TimePoint next_look(TimePoint last, bool failed) {
         const auto& holder_ttl = report_.verdict().holder_ttl;
-        // The first refusal, of a plain SET, does not tell how long the holder's key lives: look again soon.
-        const bool told_nothing = tries_ <= 1 && !holder_ttl;
+        // The refusal of a plain SET does not tell how long the holder's key lives: look again soon.
+        const bool told_nothing = (tries_ <= 1 || set_was_refused_) && !holder_ttl;
         const Duration longest = failed         ? longest_pause_after_failure
                                  : told_nothing ? longest_first_pause
                                                 : (Duration::max)();
@@ -286,6 +287,7 @@ class Acquisition {
     bool trying_ = false;
     bool ends_with_wait_ = false;  // the deadline of the try is that of the wait
     bool may_own_it_ = false;
+    bool set_was_refused_ = false;                 // in its last try
     Duration time_for_look_ = margin_of_last_try;  // what the next one may take, by the last
     TimePoint look_at_ = (TimePoint::min)();
     TimePoint looked_at_;

@@ -45,7 +45,7 @@ class KeyRecord {
             refresh_pending_ = true;
         } else if (verb == Verb::release) {
             release_pending_ = true;
-        } else {
+        } else if (verb != Verb::probe) {
             ++acquires_pending_;
         }
     }

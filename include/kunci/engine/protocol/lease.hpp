@@ -108,6 +108,13 @@ class Lease : public LeaseRecord {
     /// Nobody has had the lock after all, or it was lost: a release frees it at once, whatever `hold_at_least` says.
     void give_up_least_hold() { release_.keep_taken_until((TimePoint::min)()); }
 
+    /// Brings the next refresh forward to `now` on each node that was last asked before `since`. Returns whether there was one.
+    bool refresh_if_older(TimePoint since, TimePoint now) {
+        bool any = false;
+        for (LeaseNode& node : nodes_) any |= node.ask_now_if_older(since, now);
+        return any;
+    }
+
     /// Others may know the token from now on. No refresh shortens the key any more.
     void share_token() { token_is_shared_ = true; }
 
@@ -146,6 +153,8 @@ class Lease : public LeaseRecord {
         }
         node.exchange.came_from(index);
         node.note_doubt();
+        if (!node.exchange.said(Verdict::Answer::yes)) verbs_.note(index, node.exchange);
+        if (node.exchange.verb() == Verb::probe && go_on_after_probe(node, now)) return nullptr;
         return apply(node, outcome.origin(), now) ? &node.exchange.verdict() : nullptr;
     }
 
@@ -203,7 +212,7 @@ class Lease : public LeaseRecord {
 
     [[nodiscard]] std::optional<Request> make_request(NodeIndex index, TimePoint now) {
         LeaseNode& node = nodes_[index];
-        const Verb verb = next_verb(node);
+        const Verb verb = next_verb(index);
         if (terms_.fencing) fencing_.propose(now);
         // First what may throw for want of memory: then the node still waits to be asked.
         const auto make = [&] { return make_command(verb, node, now); };
@@ -213,14 +222,25 @@ class Lease : public LeaseRecord {
                                        verb,
                                        make,
                                        request_deadline(now),
-                                       last_ && phase_ == Phase::acquiring};
+                                       last_ && phase_ == Phase::acquiring && verb != Verb::probe};
         if (verb == Verb::release) node.key.give_up_certainty();
         if (phase_ == Phase::held && nodes_.size() > 1) refreshes_.refresh_together(terms_, now);
-        node.key.note_sent();
+        if (verb != Verb::probe) node.key.note_sent();
         node.due.reset();
         node.exchange.begin(++last_id_, verb, now, request->deadline);
         stragglers_.note_request(now);
         return request;
+    }
+
+    /// Returns whether the node is asked for the lock next. The answer to a probe is no vote.
+    [[nodiscard]] bool go_on_after_probe(LeaseNode& node, TimePoint now) {
+        if (!node.exchange.is_definite()) return false;
+        node.exchange.overrule({.answer = Verdict::Answer::failed,
+                                .code = Errc::not_sent_in_time,
+                                .node = node.exchange.verdict().node});
+        const bool is_trying = phase_ == Phase::acquiring && try_state_ == Try::pending;
+        if (is_trying) node.reopen(now);
+        return is_trying;
     }
 
     /// Returns false if there is nothing to tell: the node will be asked again at once, or its trouble is known.

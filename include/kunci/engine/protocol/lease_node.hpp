@@ -45,6 +45,13 @@ struct LeaseNode {
         due = at;
     }
 
+    /// Returns whether the next question was brought forward to `now`, since the last one was sent before `since`.
+    bool ask_now_if_older(TimePoint since, TimePoint now) {
+        const bool is_older = due && *due > now && exchange.sent_at() < since;
+        if (is_older) due = now;
+        return is_older;
+    }
+
     /// What is known of the key if nobody will bring the outcome of the request that is under way.
     [[nodiscard]] KeyRecord key_without_answer() const {
         KeyRecord known = key;

@@ -3,6 +3,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/detail/small_bytes.hpp>
 #include <kunci/detail/traces.hpp>
+#include <kunci/engine/protocol/acquire_verbs.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/earlier_rounds.hpp>
 #include <kunci/engine/protocol/fencing_vote.hpp>
@@ -80,6 +81,16 @@ class LeaseRecord {
         return std::ranges::any_of(
             nodes_, [](const LeaseNode& node) { return node.exchange.said(Verdict::Answer::no); });
     }
+
+    /// Whether a plain SET was refused in the last try. That does not tell how long the holder's key lives.
+    [[nodiscard]] bool set_was_refused() const {
+        return std::ranges::any_of(nodes_, [](const LeaseNode& node) {
+            return node.exchange.verb() == Verb::set && node.exchange.said(Verdict::Answer::no);
+        });
+    }
+
+    /// As in the terms, without the nodes that have run a probe since.
+    [[nodiscard]] kunci::detail::NodeSet unprobed() const { return verbs_.unprobed(); }
 
     /// Why the last operation is not done.
     [[nodiscard]] const Verdict& verdict() const {
@@ -176,6 +187,8 @@ class LeaseRecord {
                 return commands.refresh(form, terms_.ttl, expected_end(node));
             case Verb::release:
                 return commands.release(form, release_.keep_for(now));
+            case Verb::probe:
+                return commands.probe();
             case Verb::set:
                 break;
         }
@@ -190,16 +203,15 @@ class LeaseRecord {
         return end.time_since_epoch() + time_of_day();
     }
 
-    [[nodiscard]] Verb next_verb(const LeaseNode& node) const {
+    [[nodiscard]] Verb next_verb(NodeIndex index) const {
         if (phase_ == Phase::releasing) return Verb::release;
         if (phase_ == Phase::resuming) return Verb::refresh;
-        if (phase_ == Phase::held) {
-            const bool missing = nodes_.size() > 1 && !node.key.is(KeyRecord::Standing::ours);
-            return missing ? Verb::claim : Verb::refresh;
-        }
-        // Once asked, the key may hold our token already, or the holder's time left is worth knowing.
-        const bool by_script = terms_.fencing || node.key.touched() || !earlier_rounds_.is_empty();
-        return by_script ? Verb::claim : Verb::set;
+        const KeyRecord& key = nodes_[index].key;
+        const bool is_held = phase_ == Phase::held;
+        if (is_held && (nodes_.size() == 1 || key.is(KeyRecord::Standing::ours))) return Verb::refresh;
+        if (terms_.fencing) return Verb::claim;
+        const Verb verb = verbs_.next(index, key, !is_held && !key.touched() && earlier_rounds_.is_empty());
+        return is_held && verb == Verb::probe ? Verb::claim : verb;
     }
 
     [[nodiscard]] Deadline request_deadline(TimePoint now) const {
@@ -223,6 +235,7 @@ class LeaseRecord {
     kunci::detail::SmallBytes<40> token_;
     LeaseTerms terms_;
     FencingVote fencing_{terms_.time_of_day};
+    AcquireVerbs verbs_{terms_.unprobed};
     RefreshPlan refreshes_;
     ReleasePlan release_;
     LeaseNodes nodes_;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/validity.hpp>
 #include <kunci/time.hpp>
 
@@ -38,6 +39,8 @@ struct LeaseTerms {
     Duration time_of_day{0};
     /// The nodes have never been asked for anything, or two were one server: the first answers tell who they are.
     bool first_contact = false;
+    /// The nodes that have to show that they run scripts before they are asked for the lock.
+    kunci::detail::NodeSet unprobed = {};
 
     /// The longest that one try to acquire may take. A quorum that cannot be had is not worth much of the lease.
     [[nodiscard]] Duration try_timeout() const {

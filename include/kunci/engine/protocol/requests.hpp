@@ -12,6 +12,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <string_view>
 
 namespace kunci::protocol {
@@ -87,6 +88,13 @@ class LockCommands {
         Command command = call(scripts::release, form);
         if (keep_for) command.add(in_ms(*keep_for));
         command.make_urgent();
+        return command;
+    }
+
+    /// A release with a token that no lock has, so it is harmless however late it comes. By text, so that it takes one round trip.
+    [[nodiscard]] Command probe() const {
+        Command command = scripts::call(scripts::release, scripts::Form::text);
+        command.add_key(key_).add("probe:" + std::string{token_});
         return command;
     }
 

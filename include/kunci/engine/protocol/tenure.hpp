@@ -67,6 +67,17 @@ class Tenure {
         return busy.has(0) ? end : (std::min)(end, compact_.refresh_at);
     }
 
+    /// As `Lease::refresh_if_older`: for a server that may have changed at `since`.
+    bool refresh_if_older(TimePoint since, TimePoint now) noexcept {
+        if (!is_held()) return false;
+        if (lease_) return lease_->refresh_if_older(since, now);
+        const TimePoint sent_at = compact_.key.certain_until() - validity(grant_.ttl, grant_.drift_factor);
+        const bool is_planned = compact_.refresh_at > now && compact_.refresh_at != (TimePoint::max)();
+        if (!is_planned || sent_at >= since) return false;
+        compact_.refresh_at = now;
+        return true;
+    }
+
     /// To be called when the verdict on a refresh is no longer needed: gives back the memory that it took.
     void compact() noexcept {
         if (!lease_ || !is_held()) return;

@@ -3,6 +3,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/server_error.hpp>
 #include <kunci/detail/rare_text.hpp>
+#include <kunci/engine/protocol/error_phrases.hpp>
 #include <kunci/error.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/time.hpp>
@@ -26,6 +27,7 @@ enum class Verb {
     claim,  ///< The script: mine? extend. Free? take. Else refused. Safe after an attempt of unknown outcome.
     refresh,  ///< Extend if it is ours.
     release,  ///< Delete if it is ours.
+    probe,    ///< A script that changes nothing: can this user run scripts here at all?
 };
 
 /// What one answer means for a lock.
@@ -79,14 +81,6 @@ namespace detail {
 /// What an error of the server says of any command.
 [[nodiscard]] inline Verdict interpret_any_error(const std::string& text) {
     const auto word = server_error_word(text);
-    // Our scripts write last, so a command that an ACL forbids in them has stopped them before.
-    if (text.find("user executing the script can't run") != std::string::npos) {
-        return {.answer = Verdict::Answer::failed,
-                .code = Errc::acl_denied,
-                .permanent = true,
-                .detail = text,
-                .code_word = "NOPERM"};
-    }
     // Our scripts check everything before they write.
     if (text.starts_with("ERR kunci: ")) {
         return {.answer = Verdict::Answer::failed,
@@ -98,15 +92,21 @@ namespace detail {
     if (const auto code = not_executed_error(word)) {
         return {Verdict::Answer::failed, *code, is_permanent(*code), text, std::string{word}, {}};
     }
+    if (const ErrorPhrase* known = find_phrase(text)) {
+        return {.answer = Verdict::Answer::failed,
+                .code = known->code,
+                .permanent = is_permanent(known->code),
+                .detail = std::string{without_arguments(text)}.append(known->hint),
+                .code_word = std::string{known->code_word}};
+    }
     return {Verdict::Answer::unknown, Errc::server_refused, true, text, std::string{word}, {}};
 }
 
 /// What it says of a lock.
 [[nodiscard]] inline Verdict interpret_error(const std::string& text) {
-    const auto word = server_error_word(text);
-    if (word == "NOSCRIPT") return {.answer = Verdict::Answer::no_script};
+    if (wants_script_text(text)) return {.answer = Verdict::Answer::no_script};
     // Another type under our name is not our token, so it is somebody else's key.
-    if (word == "WRONGTYPE")
+    if (server_error_word(text) == "WRONGTYPE")
         return {.answer = Verdict::Answer::no, .code = Errc::lock_held, .detail = text, .holder = 1};
     return interpret_any_error(text);
 }
@@ -165,20 +165,15 @@ namespace detail {
                         "the server no longer holds it for us: the key was deleted, evicted, taken, or "
                         "lost in a restart or failover"};
         case Verb::release:
+        case Verb::probe:
             if (reply.is(Reply::Kind::integer)) return yes_if(reply.integer() == 1);
             break;
     }
     return unexpected_reply();
 }
 
-/// Redis repeats the arguments of a command that it does not know: they must not get into a message.
-[[nodiscard]] inline std::string without_arguments(std::string text) {
-    text.resize((std::min)(text.size(), text.find(", with args beginning with")));
-    return text;
-}
-
 [[nodiscard]] inline std::string without_secret(std::string text, std::string_view secret) {
-    text = without_arguments(std::move(text));
+    text.resize(without_arguments(text).size());
     for (auto at = text.find(secret); at != std::string::npos; at = text.find(secret, at)) {
         text.replace(at, secret.size(), "<token>");
         at += std::string_view{"<token>"}.size();

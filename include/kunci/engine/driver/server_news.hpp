@@ -1,0 +1,85 @@
+#pragma once
+
+#include <kunci/connection/outcome.hpp>
+#include <kunci/connection/reply.hpp>
+#include <kunci/engine/driver/failure.hpp>
+#include <kunci/engine/driver/telling.hpp>
+#include <kunci/engine/driver/transport.hpp>
+#include <kunci/engine/protocol/attendance.hpp>
+#include <kunci/engine/protocol/error_phrases.hpp>
+#include <kunci/engine/protocol/requests.hpp>
+#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/observer.hpp>
+#include <kunci/time.hpp>
+
+#include <array>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <utility>
+
+namespace kunci::driver {
+
+/// Collects which servers of a Redlock are missed or back, until a thread comes that may call the observer. Thread-safe.
+class ServerNews {
+  public:
+    void leave_to_parent() noexcept {}
+
+    /// Takes the outcome of any command. Throws `std::bad_alloc`.
+    void note(protocol::NodeIndex index, const Outcome& outcome, TimePoint now) {
+        std::optional<protocol::Verdict> failure = failure_in(outcome);
+        const std::lock_guard lock{mutex_};
+        Node& node = nodes_[index];
+        if (!failure) return node.attendance.note_answer(shows_a_write(outcome.reply()));
+        failure->node = index;
+        if (node.attendance.note_failure(failure->code, failure->in_reply, now))
+            node.cause = *std::move(failure);
+    }
+
+    /// Tells what is new. Throws `std::bad_alloc`.
+    void tell(Observer& observer, Transport& transport, TimePoint now) {
+        for (protocol::NodeIndex index = 0; index < transport.nodes(); ++index) {
+            std::unique_lock lock{mutex_};
+            const auto news = nodes_[index].attendance.take_news(now);
+            if (!news) continue;
+            const protocol::Verdict cause = nodes_[index].cause;
+            lock.unlock();
+            const bool missed = news == protocol::Attendance::News::missed;
+            const std::string words = missed ? words_of_one(cause, transport) : std::string{};
+            std::string server = transport.address(index);
+            if (server.empty()) server = "number " + std::to_string(index + 1);
+            driver::tell(&observer, {.kind = missed ? Event::Kind::server_missed : Event::Kind::server_back,
+                                     .error = missed ? make_error_code(cause.code) : std::error_code{},
+                                     .detail = words,
+                                     .server = server});
+        }
+    }
+
+  private:
+    struct Node {
+        protocol::Attendance attendance;
+        protocol::Verdict cause;  // why it is missed
+    };
+
+    [[nodiscard]] static std::optional<protocol::Verdict> failure_in(const Outcome& outcome) {
+        if (!outcome.has_reply()) return protocol::detail::interpret_fault(outcome.fault());
+        if (!is_error(outcome)) return std::nullopt;
+        protocol::Verdict verdict = protocol::detail::interpret_error(
+            std::string{protocol::without_arguments(outcome.reply().text())});
+        if (verdict.is_definite() || verdict.answer == protocol::Verdict::Answer::no_script)
+            return std::nullopt;
+        verdict.in_reply = true;
+        return verdict;
+    }
+
+    /// Whether it is the yes to a SET, a claim, a refresh or a release.
+    [[nodiscard]] static bool shows_a_write(const Reply& reply) {
+        const Reply& first = reply.elements().empty() ? reply : reply.elements().front();
+        return first.is(Reply::Kind::status) || (first.is(Reply::Kind::integer) && first.integer() > 0);
+    }
+
+    std::mutex mutex_;
+    std::array<Node, kunci::detail::NodeSet::capacity> nodes_;  // guarded by mutex_
+};
+
+}  // namespace kunci::driver

@@ -1,0 +1,27 @@
+#pragma once
+
+#include <kunci/connection/command.hpp>
+#include <kunci/scripts/fencing_scripts.hpp>
+#include <kunci/scripts/lock_scripts.hpp>
+
+#include <cstddef>
+
+namespace kunci::protocol {
+
+/// The same call with EVAL, if `command` calls a script of a lock with EVALSHA. Any other command stays as it is.
+[[nodiscard]] inline Command with_script_text(const Command& command) {
+    if (command.name() != "EVALSHA") return command;
+    const auto arguments = command.arguments();
+    for (const scripts::Script* script :
+         {&scripts::claim, &scripts::refresh, &scripts::release, &scripts::fenced_claim}) {
+        if (arguments[1] != script->sha1) continue;
+        Command by_text = scripts::call(*script, scripts::Form::text);
+        by_text.add_key(arguments[3]);
+        for (std::size_t i = 4; i < command.size(); ++i) by_text.add(arguments[i]);
+        if (command.is_urgent()) by_text.make_urgent();
+        return by_text;
+    }
+    return command;
+}
+
+}  // namespace kunci::protocol
