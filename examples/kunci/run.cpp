@@ -271,6 +271,10 @@ class Run final : public Observer {
             case Kind::protected_:
                 say("the command runs as another user, and cannot be ended: let that one run kunci");
                 break;
+            case Kind::hidden:
+                say("processes have left the command's group, and cannot be ended without /proc; waiting for "
+                    "them");
+                break;
             case Kind::ended:
                 status_ = static_cast<int>(report.value);
                 ended_at_ = SteadyClock::now();

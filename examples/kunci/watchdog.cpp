@@ -22,7 +22,6 @@
 #include <chrono>
 #include <cstdint>
 #include <optional>
-#include <set>
 #include <string>
 #include <system_error>
 #include <utility>
@@ -221,9 +220,10 @@ class Watch {
 
     /// To every process of the job: the one that we know may be a shell, and the work be done by others.
     void send(int signal) {
-        std::set<pid_t> groups = job_.look(group_).groups;
-        if (!command_ended_) groups.insert(group_);  // later the number may be somebody else's
-        for (const pid_t group : groups) deliver(group, signal);
+        Job::Processes left = job_.look(group_);
+        if (!command_ended_) left.groups.insert(group_);  // later the number may be somebody else's
+        for (const pid_t group : left.groups) deliver(group, signal);
+        if (left.are_hidden && !std::exchange(hidden_told_, true)) tell(Report::Kind::hidden, 0);
     }
 
     /// What the user sends. A process with a group of its own hears it when the command has ended by it: until then, whoever has
@@ -266,6 +266,7 @@ class Watch {
     bool childless_ = false;
     bool asked_to_end_ = false;
     bool protected_ = false;
+    bool hidden_told_ = false;
     TimePoint valid_until_ = (TimePoint::max)();
     TimePoint last_chance_ = (TimePoint::max)();
     TimePoint kill_again_at_ = (TimePoint::min)();

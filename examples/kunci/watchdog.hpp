@@ -31,6 +31,7 @@ class Watchdog {
             stopped,      ///< value: the signal that has stopped the command.
             ending,       ///< The command was asked to end, since its lease does.
             protected_,   ///< The command cannot be ended: it runs as another user.
+            hidden,       ///< Processes of the command cannot be ended: /proc does not show them.
             ended,        ///< value: how the command has ended, as waitpid(2) tells it.
         };
         Kind kind;

@@ -10,6 +10,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstddef>
 #include <filesystem>
 #include <memory>
 #include <optional>
@@ -421,6 +422,84 @@ TEST(Supervision, is_fit_for_the_first_process_of_a_container) {
     const int code = program.exit_code();
     if (program.err().starts_with("unshare")) GTEST_SKIP() << "no namespaces here: " << program.err();
     EXPECT_EQ(code, 5) << program.err();
+}
+
+/// `kunci run` where /proc tells less than usual. It gets namespaces of its own, so that mounts touch nobody else.
+class SupervisionWithoutProc : public ::testing::Test {
+  protected:
+    void SetUp() override {
+        Program trial{{"--user", "--map-root-user", "--mount", "mount", "-t", "tmpfs", "none", "/proc"},
+                      {.program = "unshare"}};
+        if (trial.exit_code() != 0) GTEST_SKIP() << "no namespaces here: " << trial.err();
+    }
+
+    /// The script runs when an empty folder covers `hidden`. In that, $PPID is the watchdog.
+    [[nodiscard]] std::unique_ptr<Program> run(const std::string& hidden, const std::string& text,
+                                               const Arguments& options = {}) const {
+        Arguments arguments{"--user", "--map-root-user", "--mount", KUNCI_COMMAND};
+        const Arguments own = script("mount -t tmpfs none " + hidden + " || exit; " + text, options);
+        arguments.insert(arguments.end(), own.begin(), own.end());
+        return std::make_unique<Program>(arguments,
+                                         Program::Settings{.url = server.url(), .program = "unshare"});
+    }
+
+    static bool ends(pid_t process) {
+        return poll_until([&] { return ::kill(process, 0) != 0; }, 10s);
+    }
+
+    const std::string all_of_proc = "/proc";
+    const std::string lists_of_children = "/proc/$PPID/task";  // as in a kernel without CONFIG_PROC_CHILDREN
+    const RedisServer server;
+};
+
+TEST_F(SupervisionWithoutProc, keeps_the_lock_for_what_the_command_has_left) {
+    for (const std::string& hidden : {all_of_proc, lists_of_children}) {
+        const auto program = run(hidden, "sleep 60 & echo \"process $!\"", {"--ttl", "1500ms"});
+        const pid_t process = std::stoi(program->line("process "));
+        ASSERT_TRUE(ends(group_of(*program)));
+        const std::size_t refreshes = server.executed("pexpire");
+        const auto has_refreshed = [&] { return server.executed("pexpire") > refreshes; };
+        EXPECT_TRUE(poll_until([&] { return has_refreshed() || !program->process().running(); }, 10s));
+        EXPECT_EQ(server.cli({"EXISTS", "lock:k"}), "1") << hidden;
+        ::kill(process, SIGKILL);
+        EXPECT_EQ(program->exit_code(), 0) << program->err();
+        EXPECT_EQ(server.cli({"EXISTS", "lock:k"}), "0") << hidden;
+    }
+}
+
+TEST_F(SupervisionWithoutProc, ends_what_the_command_has_left_in_its_group) {
+    const auto program = run(all_of_proc, "sleep 60 & echo \"process $!\"", {"--ttl", "1500ms"});
+    const pid_t process = std::stoi(program->line("process "));
+    ASSERT_TRUE(ends(group_of(*program)));
+    server.command({"DEL", "lock:k"});
+    EXPECT_EQ(program->exit_code(), 74);
+    EXPECT_TRUE(ends(process));
+}
+
+TEST_F(SupervisionWithoutProc, says_what_it_cannot_end_and_waits_for_it) {
+    const auto program =
+        run(all_of_proc, "setsid sh -c 'echo \"process $$\"; exec sleep 60' & wait", {"--ttl", "1s"});
+    const pid_t process = std::stoi(program->line("process "));
+    server.command({"DEL", "lock:k"});
+    EXPECT_TRUE(poll_until([&] { return program->err().find("without /proc") != std::string::npos; }, 10s));
+    EXPECT_TRUE(program->process().running());
+    ::kill(process, SIGKILL);
+    EXPECT_EQ(program->exit_code(), 74);
+}
+
+TEST_F(SupervisionWithoutProc, finds_other_groups_without_the_lists_of_children) {
+    const auto program = run(lists_of_children, with_pids(groups_of_their_own[0]), {"--ttl", "1s"});
+    const pid_t process = std::stoi(program->line("process "));
+    server.command({"DEL", "lock:k"});
+    EXPECT_EQ(program->exit_code(), 74);
+    EXPECT_TRUE(ends(process));
+}
+
+TEST_F(SupervisionWithoutProc, lets_a_daemon_go_without_the_lists_of_children) {
+    const auto program = run(lists_of_children, "setsid -f sh -c 'echo \"process $$\"; exec sleep 60'");
+    const pid_t daemon = std::stoi(program->line("process "));
+    EXPECT_EQ(program->exit_code(20s), 0);
+    EXPECT_EQ(::kill(daemon, SIGKILL), 0);
 }
 
 }  // namespace
