@@ -1,25 +1,26 @@
 // `kunci doctor`: what it finds on servers that are set up well and badly, and whether its advice helps.
 #include "program.hpp"
+#include "stand_in.hpp"
 #include "support/child_process.hpp"
-#include "support/loopback.hpp"
+#include "support/cluster.hpp"
 #include "support/redis_server.hpp"
 #include "support/resp_framer.hpp"
 
 #include <gtest/gtest.h>
 #include <nlohmann/json.hpp>
-#include <sys/socket.h>
-#include <unistd.h>
 
 #include <array>
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
+#include <filesystem>
+#include <fstream>
 #include <iterator>
-#include <map>
+#include <limits>
+#include <optional>
 #include <sstream>
-#include <stdexcept>
 #include <string>
 #include <string_view>
-#include <thread>
 #include <utility>
 #include <vector>
 
@@ -38,6 +39,9 @@ struct Diagnosis {
     /// "ok", "warn", "bad"; empty if there was no such check.
     [[nodiscard]] std::string grade(std::string_view check, std::size_t server = 0) const {
         return part(check, "grade", document["servers"][server]["checks"]);
+    }
+    [[nodiscard]] std::string found(std::string_view check) const {
+        return part(check, "found", document["servers"][0]["checks"]);
     }
     [[nodiscard]] std::string advice(std::string_view check, std::size_t server = 0) const {
         return part(check, "advice", document["servers"][server]["checks"]);
@@ -76,51 +80,20 @@ std::string url_of_worker(const RedisServer& server) {
     return "redis://worker:sesame@127.0.0.1:" + std::to_string(server.port());
 }
 
-/// Answers commands as it is told, and all others with NOPERM; one connection after another.
-class FakeServer {
-  public:
-    explicit FakeServer(std::map<std::string, std::string> answers)
-        : answers_{std::move(answers)}, listener_{::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)} {
-        url_ = "redis://127.0.0.1:" + std::to_string(listen_on_loopback(listener_));
-        thread_ = std::thread{[this] { serve(); }};
-    }
-    FakeServer(const FakeServer&) = delete;
-    FakeServer& operator=(const FakeServer&) = delete;
-    /// REQUIRES: its clients have gone.
-    ~FakeServer() {
-        ::shutdown(listener_, SHUT_RDWR);
-        thread_.join();
-        ::close(listener_);
-    }
+bool mentions(const std::string& text, const std::string& part) {
+    return text.find(part) != std::string::npos;
+}
 
-    [[nodiscard]] const std::string& url() const { return url_; }
+/// What the doctor says of a server that answers INFO so, and all else as a real one. A space parts the fields.
+Diagnosis diagnose_by_info(std::string fields) {
+    for (std::size_t at = 0; (at = fields.find(' ')) != std::string::npos;) fields.replace(at, 1, "\r\n");
+    const StandIn server{StandIn::Answers{{"INFO", Reply::string(fields + "\r\n")}}};
+    return diagnose(server.url());
+}
 
-  private:
-    void serve() const {
-        for (int client = 0; (client = ::accept4(listener_, nullptr, nullptr, SOCK_CLOEXEC)) >= 0;
-             ::close(client)) {
-            RespFramer requests;
-            std::array<char, 4096> heard{};
-            for (ssize_t size = 0; (size = ::recv(client, heard.data(), heard.size(), 0)) > 0;) {
-                requests.feed({heard.data(), static_cast<std::size_t>(size)});
-                while (const auto request = requests.next()) {
-                    const auto known = answers_.find(RespFramer::name_of(*request));
-                    const std::string answer =
-                        known == answers_.end() ? "-NOPERM to run the command\r\n" : known->second;
-                    ::send(client, answer.data(), answer.size(), MSG_NOSIGNAL);
-                }
-            }
-        }
-    }
-
-    const std::map<std::string, std::string> answers_;
-    const int listener_;
-    std::string url_;
-    std::thread thread_;
-};
-
-std::string bulk(const std::string& text) {
-    return '$' + std::to_string(text.size()) + "\r\n" + text + "\r\n";
+Diagnosis diagnose_by_time(const Reply& time) {
+    const StandIn server{StandIn::Answers{{"TIME", time}}};
+    return diagnose(server.url());
 }
 
 TEST(Doctor, finds_nothing_wrong_with_a_good_server_and_leaves_nothing_there) {
@@ -160,6 +133,7 @@ TEST(Doctor, finds_out_whether_locks_can_be_evicted) {
     EXPECT_EQ(diagnosis.exit_code, 1);
     EXPECT_EQ(diagnosis.document["fit"], false);
     EXPECT_EQ(diagnosis.grade("eviction"), "bad");
+    EXPECT_PRED2(mentions, diagnosis.advice("eviction"), "parameter group");
 }
 
 TEST(Doctor, notices_when_locks_do_not_work_though_they_are_allowed) {
@@ -191,7 +165,7 @@ TEST(Doctor, knows_which_rights_are_missing_and_how_to_give_them) {
     const RedisServer server;
     const std::vector<std::pair<std::string, std::string>> lacks{
         {"+@all ~lock:* ~fence* -time", " +time"},
-        {"+@all ~lock:* ~fence* -get -evalsha", " +evalsha +get"},
+        {"+@all ~lock:* ~fence* -get -eval", " +eval +get"},
         {"+@all ~lock:*", " ~fence*"},
         {"+@all ~fence*", " ~lock:*"},
         {"+info", " +del +eval +evalsha +get +pexpire +pttl +set +time ~fence* ~lock:*"}};
@@ -281,15 +255,163 @@ TEST(Doctor, sees_that_servers_make_no_quorum) {
     EXPECT_EQ(twice.common_grade("servers"), "bad");
 }
 
-TEST(Doctor, notices_an_old_version_and_a_clock_that_is_wrong) {
-    const FakeServer server{
-        {{"INFO", bulk("redis_version:4.0.14\r\nrole:master\r\nconnected_slaves:0\r\nmaxmemory:0\r\n")},
-         {"TIME", "*2\r\n" + bulk("1000000000") + bulk("0")}}};
-    const Diagnosis diagnosis = diagnose(server.url());
-    EXPECT_EQ(diagnosis.exit_code, 1);
-    EXPECT_EQ(diagnosis.grade("version"), "bad");
+TEST(Doctor, notices_a_clock_that_is_wrong) {
+    const Diagnosis diagnosis =
+        diagnose_by_time(Reply::array({Reply::string("1000000000"), Reply::string("0")}));
+    EXPECT_EQ(diagnosis.exit_code, 0);
     EXPECT_EQ(diagnosis.grade("clock"), "warn");
-    EXPECT_EQ(diagnosis.grade("role"), "ok");
+    EXPECT_PRED2(mentions, diagnosis.found("clock"), "d behind ours");
+}
+
+TEST(Doctor, reads_a_time_that_comes_as_integers) {
+    const StandIn dragonfly{[](const std::string& request) -> std::optional<Reply> {
+        if (RespFramer::name_of(request) != "TIME") return std::nullopt;
+        const auto now = std::chrono::system_clock::now().time_since_epoch();
+        return Reply::array({Reply::integer(now / 1s), Reply::integer(now % 1s / 1us)});
+    }};
+    const Diagnosis diagnosis = diagnose(dragonfly.url());
+    EXPECT_EQ(diagnosis.exit_code, 0);
+    EXPECT_EQ(diagnosis.grade("clock"), "ok");
+}
+
+TEST(Doctor, goes_on_whatever_the_answer_to_time_is) {
+    for (const Reply& seconds : {Reply::string("noon"), Reply::string(std::string(30, '9')), Reply::nil()}) {
+        const Diagnosis diagnosis = diagnose_by_time(Reply::array({seconds, Reply::string("0")}));
+        EXPECT_EQ(diagnosis.found("clock"), "could not be read");
+        EXPECT_EQ(diagnosis.advice("clock"), "");
+        EXPECT_EQ(diagnosis.grade("locks"), "ok");
+    }
+    const Reply largest = Reply::integer(std::numeric_limits<std::int64_t>::max());
+    EXPECT_PRED2(mentions, diagnose_by_time(Reply::array({largest, largest})).found("clock"),
+                 "ahead of ours");
+}
+
+TEST(Doctor, calls_a_server_by_its_own_name_and_version) {
+    EXPECT_EQ(diagnose_by_info("redis_version:7.0.15").found("version"), "7.0.15");
+    EXPECT_EQ(
+        diagnose_by_info("redis_version:7.2.4 server_name:valkey valkey_version:9.1.0").found("version"),
+        "Valkey 9.1.0");
+}
+
+TEST(Doctor, tries_fencing_tokens_whatever_the_version_is) {
+    const Diagnosis kvrocks = diagnose_by_info("redis_version:4.0.0 kvrocks_version:2.14.0");
+    EXPECT_EQ(kvrocks.exit_code, 0) << kvrocks.text;
+    EXPECT_EQ(kvrocks.grade("locks"), "ok");
+
+    const StandIn old{[](const std::string& request) -> std::optional<Reply> {
+        if (!RespFramer::name_of(request).starts_with("EVAL") || !mentions(request, "fence:"))
+            return std::nullopt;
+        return Reply::error(
+            "ERR Error running script: Write commands not allowed after non deterministic commands");
+    }};
+    const Diagnosis diagnosis = diagnose(old.url());
+    EXPECT_EQ(diagnosis.exit_code, 1);
+    EXPECT_EQ(diagnosis.grade("locks"), "bad");
+    EXPECT_PRED2(mentions, diagnosis.advice("locks"), "--no-fencing");
+}
+
+TEST(Doctor, only_warns_of_what_the_server_does_not_tell) {
+    const Diagnosis diagnosis = diagnose_by_info("uptime_in_seconds:7");
+    EXPECT_EQ(diagnosis.exit_code, 0);
+    for (const char* check : {"version", "role", "eviction", "persistence"}) {
+        EXPECT_EQ(diagnosis.grade(check), "warn") << check;
+        EXPECT_PRED2(mentions, diagnosis.found(check), "not told");
+    }
+    EXPECT_EQ(diagnose_by_info("maxmemory_policy:volatile-lru").grade("eviction"), "warn");
+}
+
+TEST(Doctor, names_the_versions_whose_scripts_ignore_min_replicas) {
+    const auto with_setting = [](const std::string& version) {
+        return diagnose_by_info("redis_version:" + version + " min_slaves_good_slaves:1");
+    };
+    for (const char* version : {"5.0.14", "6.0.16", "6.2.0", "6.2.6"}) {
+        const Diagnosis diagnosis = with_setting(version);
+        EXPECT_EQ(diagnosis.grade("replicas"), "warn") << version;
+        EXPECT_PRED2(mentions, diagnosis.found("replicas"), "6.2.0 to 6.2.6");
+    }
+    for (const char* version : {"6.0.17", "6.2.7", "6.2.10", "7.0.0"}) {
+        EXPECT_EQ(with_setting(version).grade("replicas"), "") << version;
+    }
+    EXPECT_EQ(diagnose_by_info("redis_version:6.0.16").grade("replicas"), "");
+}
+
+TEST(Doctor, refuses_an_active_replica_of_keydb) {
+    const Diagnosis diagnosis = diagnose_by_info("role:active-replica connected_slaves:1");
+    EXPECT_EQ(diagnosis.exit_code, 1);
+    EXPECT_EQ(diagnosis.grade("role"), "bad");
+}
+
+TEST(Doctor, says_that_kunci_needs_scripts) {
+    const RedisServer renamed{{"--rename-command", "EVAL", "", "--rename-command", "EVALSHA", ""}};
+    const Reply disabled = Reply::error("ERR This instance has Lua scripting support disabled");
+    const StandIn garnet{StandIn::Answers{{"EVAL", disabled}, {"EVALSHA", disabled}}};
+    for (const std::string& url : {renamed.url(), garnet.url()}) {
+        const Diagnosis diagnosis = diagnose(url);
+        EXPECT_EQ(diagnosis.exit_code, 1);
+        EXPECT_EQ(diagnosis.grade("commands"), "bad");
+        EXPECT_PRED2(mentions, diagnosis.found("commands"), "missing: EVAL (ERR");
+        EXPECT_PRED2(mentions, diagnosis.advice("commands"), "needs Lua scripts");
+        EXPECT_EQ(diagnosis.grade("rights"), "");
+    }
+    EXPECT_EQ(renamed.cli({"DBSIZE"}), "0");
+}
+
+TEST(Doctor, is_content_with_eval_where_evalsha_is_forbidden) {
+    const RedisServer server;
+    server.command({"ACL", "SETUSER", "worker", "on", ">sesame", "+@all", "-evalsha", "~*"});
+    const Diagnosis diagnosis = diagnose(url_of_worker(server));
+    EXPECT_EQ(diagnosis.grade("rights"), "ok");
+    EXPECT_EQ(diagnosis.exit_code, 0) << diagnosis.text;
+}
+
+TEST(Doctor, notices_a_select_that_does_nothing) {
+    const RedisServer server;
+    EXPECT_EQ(diagnose("redis://127.0.0.1:" + std::to_string(server.port()) + "/3").grade("database"), "ok");
+    EXPECT_FALSE(mentions(server.cli({"INFO", "keyspace"}), "keys="));
+
+    const StandIn cloud{StandIn::Answers{{"SELECT", Reply::status("OK")}}};
+    const Diagnosis diagnosis = diagnose(cloud.url() + "/3");
+    EXPECT_EQ(diagnosis.exit_code, 0);
+    EXPECT_EQ(diagnosis.grade("database"), "warn");
+    EXPECT_PRED2(mentions, diagnosis.advice("database"), "--key-prefix");
+    EXPECT_EQ(cloud.real_server().cli({"DBSIZE"}), "0");
+}
+
+TEST(Doctor, sends_the_user_from_a_sentinel_to_its_master) {
+    const RedisServer master;
+    const TemporaryDirectory directory;
+    const std::string port = std::to_string(detail::probably_free_port());
+    std::ofstream{directory.file("conf")} << "bind 127.0.0.1\nport " << port << "\ndir " << directory.path()
+                                          << "\nlogfile log\nunixsocket " << directory.file("socket")
+                                          << "\nsentinel monitor main 127.0.0.1 " << master.port() << " 1\n";
+    const ChildProcess sentinel{{detail::server_program(), directory.file("conf"), "--sentinel"}};
+    ASSERT_TRUE(poll_until([&] { return std::filesystem::exists(directory.file("socket")); }, 60s))
+        << content_of(directory.file("log"));
+    const Diagnosis diagnosis = diagnose("redis://127.0.0.1:" + port);
+    EXPECT_EQ(diagnosis.exit_code, 1);
+    EXPECT_EQ(diagnosis.grade("role"), "bad");
+    EXPECT_PRED2(mentions, diagnosis.advice("role"),
+                 "127.0.0.1:" + std::to_string(master.port()) + " (main)");
+    for (const char* check : {"eviction", "clock", "rights"}) EXPECT_EQ(diagnosis.grade(check), "") << check;
+
+    EXPECT_PRED2(mentions, diagnose_by_info("server_mode:sentinel").found("role"),
+                 "sentinel");  // Valkey's field
+}
+
+TEST(Doctor, finds_that_one_node_of_a_cluster_serves_only_some_locks) {
+    const Cluster cluster;
+    for (const RedisServer* node : {&cluster.first(), &cluster.second()}) {
+        const Diagnosis diagnosis = diagnose(*node);
+        EXPECT_EQ(diagnosis.exit_code, 1);
+        EXPECT_EQ(diagnosis.grade("cluster"), "bad");
+        EXPECT_EQ(diagnosis.grade("locks"), "");
+    }
+    const bool first_has_it = cluster.first().command({"CLUSTER", "KEYSLOT", "lock"}).integer() < 8192;
+    const Diagnosis cured =
+        diagnose(first_has_it ? cluster.first() : cluster.second(), {"--key-prefix", "{lock}:"});
+    EXPECT_EQ(cured.exit_code, 0) << cured.text;
+    EXPECT_EQ(cured.grade("cluster"), "ok");
+    EXPECT_EQ(cured.grade("locks"), "ok");
 }
 
 }  // namespace

@@ -1,0 +1,101 @@
+#pragma once
+
+#include <kunci/error.hpp>
+
+#include "answers.hpp"
+#include "findings.hpp"
+#include "info_checks.hpp"
+#include "options.hpp"
+#include "patient.hpp"
+#include "rights_check.hpp"
+#include "trial_checks.hpp"
+
+#include <exception>
+#include <optional>
+#include <string>
+#include <utility>
+
+namespace kunci::command {
+
+/// What `kunci doctor` has found on one server.
+struct Diagnosis {
+    std::string address;
+    std::string run_id = {};  ///< Empty if it is not told.
+    Findings findings = {};
+    std::string error = {};  ///< Why the examination has ended early; empty if it has not.
+};
+
+/// Runs the checks on one server in their order. It leaves out those whose result would mislead there.
+class Examination {
+  public:
+    Examination(const std::string& url, const ServerOptions& servers) : patient_{url, servers} {}
+
+    /// What goes wrong is a finding, so that it does not hide the findings on other servers.
+    [[nodiscard]] Diagnosis examine() {
+        try {
+            look();
+        } catch (const Error& error) {
+            give_up(text_of(error), remedy(error));
+        } catch (const std::exception& error) {
+            give_up(error.what(), "");
+        }
+        return diagnosis_;
+    }
+
+  private:
+    void look() {
+        add(check_round_trip(patient_));
+        const std::optional<Info> info = ask_for_info();
+        if (info) {
+            diagnosis_.run_id = (*info)["run_id"];
+            add(check_version(*info));
+            add(check_role(*info));
+            if (info->is_sentinel()) return;
+            add(check_min_replicas(*info));
+            add(check_eviction(*info));
+            add(check_persistence(patient_, *info));
+        }
+        add(check_clock(patient_));
+        const bool is_replica = info && info->is_replica();
+        if (info && info->is_cluster_node() && !is_replica && !passes(check_cluster(patient_))) return;
+        if (!has_rights() || is_replica) return;
+        add(check_locks(patient_));
+        add(check_database(patient_));
+    }
+
+    [[nodiscard]] std::optional<Info> ask_for_info() {
+        const Reply reply = patient_.ask({"INFO"});
+        if (!reply.is(Reply::Kind::error)) return Info{reply.text()};
+        const std::string unchecked = ": version, role, eviction and persistence are not checked";
+        if (is_error(reply, "NOPERM")) {
+            add(Finding{Grade::warn, "info", "forbidden" + unchecked, grant(patient_.url().user, " +info")});
+        } else {
+            add(Finding{Grade::warn, "info", "not told" + unchecked});
+        }
+        return std::nullopt;
+    }
+
+    [[nodiscard]] bool has_rights() {
+        bool has_all = true;
+        for (const Finding& finding : RightsCheck{patient_}.run()) has_all = passes(finding) && has_all;
+        return has_all;
+    }
+
+    void add(std::optional<Finding> finding) {
+        if (finding) diagnosis_.findings.push_back(std::move(*finding));
+    }
+    /// Adds the finding, too.
+    [[nodiscard]] bool passes(const Finding& finding) {
+        add(finding);
+        return finding.grade != Grade::bad;
+    }
+    void give_up(const std::string& why, const std::string& advice) {
+        diagnosis_.error = why;
+        add(Finding{Grade::bad, "reachable", why, advice});
+    }
+
+    Patient patient_;
+    Diagnosis diagnosis_{patient_.address()};
+};
+
+}  // namespace kunci::command

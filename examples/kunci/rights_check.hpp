@@ -1,0 +1,105 @@
+#pragma once
+
+// The check of `kunci doctor` that tries each command that kunci needs.
+
+#include <kunci/connection/reply.hpp>
+#include <kunci/connection/server_error.hpp>
+
+#include "findings.hpp"
+#include "patient.hpp"
+
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace kunci::command {
+
+/// Tells commands that the user may not use ("rights") from commands that the server does not have ("commands").
+class RightsCheck {
+  public:
+    explicit RightsCheck(Patient& patient) : patient_{patient} {}
+
+    [[nodiscard]] Findings run() {
+        const std::string_view lock = patient_.lock_key();
+        const std::string_view counter = patient_.counter_key();
+        probe("+set", locks_, {"SET", lock, "probe", "NX", "PX", "10000"});
+        probe("+get", locks_, {"GET", lock});
+        probe("+pttl", locks_, {"PTTL", lock});
+        probe("+pexpire", locks_, {"PEXPIRE", lock, "10000"});
+        probe("+del", locks_, {"DEL", lock});
+        probe("+eval", "", {"EVAL", "return 1", "0"});
+        probe("+time", "", {"TIME"});
+        probe("+get", fences_, {"GET", counter});
+        probe("+set", fences_, {"SET", counter, "0", "PX", "10000"});
+        probe("+del", fences_, {"DEL", counter});
+        // EVALSHA only saves bytes. It is asked for together with EVAL, and never by itself.
+        if (refused_.contains("+eval") && is_error(patient_.ask({"EVALSHA", "none", "0"}), "NOPERM")) {
+            refused_.insert("+evalsha");
+        }
+        return findings();
+    }
+
+  private:
+    /// `keys`: the right to the command's key; empty if it has none.
+    void probe(const std::string& right, const std::string& keys,
+               const std::vector<std::string_view>& command) {
+        const Reply reply = patient_.ask(command);
+        if (is_error(reply, "NOPERM")) {
+            const bool is_about_keys = !keys.empty() && reply.text().find("to run the") == std::string::npos;
+            refused_.insert(is_about_keys ? keys : right);
+            return;
+        }
+        unproven_.erase(keys);
+        if (!says_command_is_absent(reply)) return;
+        if (absent_.empty()) first_words_ = reply.text().substr(0, reply.text().find(", with args"));
+        absent_.emplace(command.front());
+    }
+
+    /// Servers have many words for that, so every error counts but those that tell of a state of the server.
+    [[nodiscard]] static bool says_command_is_absent(const Reply& reply) {
+        return reply.is(Reply::Kind::error) && !not_executed_error(server_error_word(reply.text())) &&
+               !reply.text().starts_with("ERR Out of memory");  // Dragonfly's OOM
+    }
+
+    [[nodiscard]] Findings findings() {
+        Findings all;
+        if (!absent_.empty()) {
+            all.push_back({Grade::bad, "commands", "missing:" + listed(absent_) + " (" + first_words_ + ')',
+                           advice_on_absent_commands()});
+        }
+        refused_.merge(unproven_);
+        if (!refused_.empty()) {
+            const std::string rights = listed(refused_);
+            all.push_back({Grade::bad, "rights", "missing:" + rights, grant(patient_.url().user, rights)});
+        }
+        if (all.empty()) all.push_back({Grade::ok, "rights", "all that locks and fencing tokens need"});
+        return all;
+    }
+
+    [[nodiscard]] std::string advice_on_absent_commands() const {
+        if (absent_.contains("SET"))
+            return "point the URL at a server that keeps data, which a sentinel does not";
+        if (absent_.contains("EVAL")) {
+            return "kunci needs Lua scripts to refresh and release locks: switch them on, or use another "
+                   "server";
+        }
+        return "take back rename-command, or use another server";
+    }
+
+    [[nodiscard]] static std::string listed(const std::set<std::string>& words) {
+        std::string text;
+        for (const std::string& word : words) text += ' ' + word;
+        return text;
+    }
+
+    Patient& patient_;
+    const std::string locks_ = '~' + patient_.options().client.key_prefix + '*';
+    const std::string fences_ = "~fence*";
+    std::set<std::string> unproven_{locks_, fences_};  // rights to keys, until a command could use such a key
+    std::set<std::string> refused_;
+    std::set<std::string> absent_;
+    std::string first_words_;  // what the server said of the first absent command
+};
+
+}  // namespace kunci::command

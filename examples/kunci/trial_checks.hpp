@@ -1,0 +1,168 @@
+#pragma once
+
+// The checks of `kunci doctor` that send commands of their own.
+
+#include <kunci/kunci.hpp>
+
+#include "answers.hpp"
+#include "findings.hpp"
+#include "info_checks.hpp"
+#include "patient.hpp"
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <system_error>
+#include <vector>
+
+namespace kunci::command {
+
+[[nodiscard]] inline Finding check_round_trip(Patient& patient) {
+    patient.require({"PING"}, "NOPERM");  // also connects
+    std::array<Duration, 5> times{};
+    for (Duration& time : times) {
+        const TimePoint start = SteadyClock::now();
+        patient.ask({"PING"});
+        time = SteadyClock::now() - start;
+    }
+    std::ranges::nth_element(times, times.begin() + 2);
+    return {Grade::ok, "reachable", "round trip " + readable(times[2])};
+}
+
+/// One node is enough if it has all slots, or if the key prefix puts all locks into one of its slots.
+/// The keys are the same in each run, so that the answer is, too.
+[[nodiscard]] inline Finding check_cluster(Patient& patient) {
+    constexpr int keys = 64;
+    for (int i = 0; i < keys; ++i) {
+        const std::string key = patient.options().client.key_prefix + "kunci-doctor:" + std::to_string(i);
+        const Reply reply = patient.ask({"GET", key});
+        if (is_error(reply, "NOPERM")) {
+            return {Grade::warn, "cluster", "a node of a cluster; its slots could not be tried"};
+        }
+        if (!is_error(reply, "MOVED")) continue;
+        return {
+            Grade::bad, "cluster",
+            "one node of a cluster, which refuses the locks of other nodes (" + reply.text() + ')',
+            "use a server without cluster mode; or put all locks into one slot, with a --key-prefix such as "
+            "'{lock}:', and point the URL at the node that has it"};
+    }
+    return {Grade::ok, "cluster",
+            "a node of a cluster that sent none of " + std::to_string(keys) + " keys elsewhere"};
+}
+
+/// With one server, a lock that is forgotten is noticed by its holder. Of several, none may vote that has forgotten one.
+[[nodiscard]] inline Finding check_persistence(Patient& patient, const Info& info) {
+    if (patient.options().connection.min_uptime > TimeSpan{}) {
+        return {Grade::ok, "persistence", "not needed, with --min-uptime"};
+    }
+    const bool alone = patient.options().urls.size() == 1;
+    const auto may_forget = [alone](Grade grade, const std::string& why) {
+        return Finding{grade, "persistence", why + ": a restart may lose locks that are held",
+                       std::string{"use --min-uptime with the longest ttl, or set appendonly yes"} +
+                           (alone ? "" : " and appendfsync always")};
+    };
+    if (info["aof_enabled"].empty()) return may_forget(Grade::warn, "not told");
+    if (info["aof_enabled"] != "1")
+        return may_forget(alone ? Grade::warn : Grade::bad, "no append-only file");
+    if (alone) return {Grade::ok, "persistence", "append-only file"};
+    const std::vector<Reply> setting = patient.ask({"CONFIG", "GET", "appendfsync"}).elements();
+    if (setting.size() != 2) return may_forget(Grade::warn, "appendfsync is unknown");
+    if (setting[1].text() != "always") return may_forget(Grade::bad, "appendfsync is " + setting[1].text());
+    return {Grade::ok, "persistence", "append-only file, appendfsync always"};
+}
+
+/// A number, whether it comes as an integer or as a string.
+[[nodiscard]] inline std::optional<std::int64_t> number_in(const Reply& reply) {
+    if (reply.is(Reply::Kind::integer)) return reply.integer();
+    std::int64_t number = 0;
+    const char* end = reply.text().data() + reply.text().size();
+    const auto [stop, error] = std::from_chars(reply.text().data(), end, number);
+    return error == std::errc{} && stop == end ? std::optional{number} : std::nullopt;
+}
+
+/// The time since 1970 in an answer to TIME. Redis sends two strings, Dragonfly two integers.
+/// The result is floating point, so that no number can make it overflow.
+[[nodiscard]] inline std::optional<std::chrono::duration<double>> time_in(const Reply& reply) {
+    if (reply.elements().size() != 2) return std::nullopt;
+    const std::optional<std::int64_t> seconds = number_in(reply.elements()[0]);
+    const std::optional<std::int64_t> microseconds = number_in(reply.elements()[1]);
+    if (!seconds || !microseconds) return std::nullopt;
+    return std::chrono::duration<double>{static_cast<double>(*seconds) +
+                                         static_cast<double>(*microseconds) / 1e6};
+}
+
+[[nodiscard]] inline Finding check_clock(Patient& patient) {
+    using std::chrono::system_clock;
+    const auto before = system_clock::now();
+    const Reply reply = patient.ask({"TIME"});
+    const auto half_way = (system_clock::now() - before) / 2;  // so far off the answer may be
+    const auto time = time_in(reply);
+    if (!time) {
+        return {Grade::warn, "clock", "could not be read",
+                is_error(reply, "NOPERM") ? grant(patient.url().user, " +time") : ""};
+    }
+    const auto ahead = *time - (before + half_way).time_since_epoch();
+    const std::string offset =
+        readable(std::chrono::abs(ahead)) + (ahead.count() < 0 ? " behind" : " ahead of") + " ours";
+    if (std::chrono::abs(ahead) <= std::chrono::milliseconds{500} + half_way)
+        return {Grade::ok, "clock", offset};
+    return {Grade::warn, "clock",
+            offset + ", by which kunci run --once-per goes; fencing tokens of several servers take longer",
+            "let NTP set both"};
+}
+
+/// Does with a lock of its own what kunci does with every lock: first without a fencing token, then with one.
+[[nodiscard]] inline Finding check_locks(Patient& patient) {
+    Finding finding{Grade::ok, "locks", "acquired, refreshed and released, also with a fencing token"};
+    bool plain_lock_works = false;
+    try {
+        DistributedLock locks{patient.connect_again(), patient.options().client};
+        for (const bool fencing : {false, true}) {
+            constexpr std::chrono::seconds ttl{10};
+            const LockToken token = locks.acquire(patient.lock_name(), {.ttl = ttl, .fencing = fencing});
+            const bool kept = locks.refresh(token, ttl);
+            if (!locks.release(token) || !kept) throw LeaseLost{"a lock was lost within moments"};
+            plain_lock_works = true;
+        }
+    } catch (const Error& error) {
+        finding = {Grade::bad, "locks", error.what(), remedy(error)};
+        // Only the group's own code: its members are states that pass, and say nothing about fencing.
+        if (plain_lock_works && error.code() == make_error_code(Errc::server_refused)) {
+            finding.found = "they work, but not with a fencing token: " + finding.found;
+            finding.advice =
+                "use Redis 5 or later without lua-replicate-commands no, or kunci run --no-fencing";
+        }
+    }
+    patient.ask({"DEL", patient.counter_key()});
+    return finding;
+}
+
+/// Redis Software and Redis Cloud accept SELECT and do nothing. A key that is also seen in db 0 shows that.
+/// Says nothing if the URL names db 0, or if the user may not look there.
+[[nodiscard]] inline std::optional<Finding> check_database(Patient& patient) {
+    const std::string database = std::to_string(patient.url().database);
+    if (database == "0") return std::nullopt;
+    if (patient.ask({"SET", patient.lock_key(), "probe", "PX", "10000"}).is(Reply::Kind::error))
+        return std::nullopt;
+    std::optional<Finding> finding;
+    if (!patient.ask({"SELECT", "0"}).is(Reply::Kind::error)) {
+        const Reply seen = patient.ask({"GET", patient.lock_key()});
+        patient.require({"SELECT", database});
+        if (seen.is(Reply::Kind::nil))
+            finding = {Grade::ok, "database", "db " + database + " has keys of its own"};
+        if (seen.is(Reply::Kind::string)) {
+            finding = {
+                Grade::warn, "database",
+                "db " + database + " has the same keys as db 0: locks of one name meet, whatever the db",
+                "give each application a --key-prefix (key_prefix) of its own"};
+        }
+    }
+    patient.ask({"DEL", patient.lock_key()});
+    return finding;
+}
+
+}  // namespace kunci::command

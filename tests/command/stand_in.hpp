@@ -1,0 +1,104 @@
+#pragma once
+
+#include <kunci/connection/reply.hpp>
+
+#include "support/loopback.hpp"
+#include "support/raw_client.hpp"
+#include "support/redis_server.hpp"
+#include "support/resp_framer.hpp"
+
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <array>
+#include <cstddef>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <thread>
+#include <utility>
+#include <vector>
+
+namespace kunci::test {
+
+/// Plays a server that the tests cannot start, such as Dragonfly. It answers some requests as the test says, and passes all
+/// others to a real server of its own.
+class StandIn {
+  public:
+    /// Gets the bytes of a request. Returns the answer, or nothing to let the real server answer.
+    using Rule = std::function<std::optional<Reply>(const std::string&)>;
+    /// By the name of the command.
+    using Answers = std::map<std::string, Reply>;
+
+    explicit StandIn(Rule rule) : rule_{std::move(rule)} {}
+    explicit StandIn(Answers answers)
+        : StandIn{[answers = std::move(answers)](const std::string& request) -> std::optional<Reply> {
+              const auto known = answers.find(RespFramer::name_of(request));
+              if (known == answers.end()) return std::nullopt;
+              return known->second;
+          }} {}
+    StandIn(const StandIn&) = delete;
+    StandIn& operator=(const StandIn&) = delete;
+    /// REQUIRES: its clients have gone.
+    ~StandIn() {
+        ::shutdown(listener_, SHUT_RDWR);
+        thread_.join();
+        ::close(listener_);
+    }
+
+    [[nodiscard]] std::string url() const { return "redis://127.0.0.1:" + std::to_string(port_); }
+    [[nodiscard]] const RedisServer& real_server() const { return server_; }
+
+  private:
+    void accept_clients() const {
+        std::vector<std::jthread> clients;
+        for (int client = 0; (client = ::accept4(listener_, nullptr, nullptr, SOCK_CLOEXEC)) >= 0;) {
+            clients.emplace_back([this, client] { serve(client); });
+        }
+    }
+
+    void serve(int client) const {
+        RawClient real = server_.control();
+        RespFramer requests;
+        std::array<char, 4096> heard{};
+        for (ssize_t size = 0; (size = ::recv(client, heard.data(), heard.size(), 0)) > 0;) {
+            requests.feed({heard.data(), static_cast<std::size_t>(size)});
+            while (const auto request = requests.next()) {
+                const std::optional<Reply> own = rule_(*request);
+                if (!own) real.send_bytes(*request);
+                const std::string answer = bytes_of(own ? *own : real.read_reply());
+                ::send(client, answer.data(), answer.size(), MSG_NOSIGNAL);
+            }
+        }
+        ::close(client);
+    }
+
+    [[nodiscard]] static std::string bytes_of(const Reply& reply) {
+        switch (reply.kind()) {
+            case Reply::Kind::nil:
+                return "$-1\r\n";
+            case Reply::Kind::status:
+                return '+' + reply.text() + "\r\n";
+            case Reply::Kind::error:
+                return '-' + reply.text() + "\r\n";
+            case Reply::Kind::integer:
+                return ':' + std::to_string(reply.integer()) + "\r\n";
+            case Reply::Kind::string:
+                return '$' + std::to_string(reply.text().size()) + "\r\n" + reply.text() + "\r\n";
+            case Reply::Kind::array:
+                break;
+        }
+        std::string bytes = '*' + std::to_string(reply.elements().size()) + "\r\n";
+        for (const Reply& element : reply.elements()) bytes += bytes_of(element);
+        return bytes;
+    }
+
+    const Rule rule_;
+    const RedisServer server_;
+    const int listener_ = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    const int port_ = listen_on_loopback(listener_);
+    std::thread thread_{[this] { accept_clients(); }};
+};
+
+}  // namespace kunci::test
