@@ -8,6 +8,8 @@
 #include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
 
+#include "error_words.hpp"
+
 #include <gtest/gtest.h>
 
 #include <chrono>
@@ -79,12 +81,10 @@ TYPED_TEST_P(ConnectionConformance, every_kind_of_reply_arrives_as_such) {
 }
 
 TYPED_TEST_P(ConnectionConformance, a_server_error_is_a_reply_with_its_words) {
-    EXPECT_EQ(this->ask({"GET"}), Reply::error("ERR wrong number of arguments for 'get' command"));
+    EXPECT_EQ(first_words(this->ask({"GET"}), 5), "ERR wrong number of arguments");
     EXPECT_EQ(this->ask({"RPUSH", "list", "a"}), Reply::integer(1));
-    EXPECT_EQ(this->ask({"GET", "list"}),
-              Reply::error("WRONGTYPE Operation against a key holding the wrong kind of value"));
-    EXPECT_EQ(this->ask({"SET", "k", "v", "PX", "0"}),
-              Reply::error("ERR invalid expire time in 'set' command"));
+    EXPECT_EQ(first_words(this->ask({"GET", "list"})), "WRONGTYPE");
+    EXPECT_EQ(first_words(this->ask({"SET", "k", "v", "PX", "0"}), 4), "ERR invalid expire time");
     EXPECT_EQ(this->ask({"PING"}), Reply::status("PONG")) << "an error ends nothing";
 }
 
@@ -116,13 +116,12 @@ TYPED_TEST_P(ConnectionConformance, a_command_may_have_as_many_arguments_as_fit)
 }
 
 TYPED_TEST_P(ConnectionConformance, an_unknown_digest_is_answered_noscript_until_the_text_has_come) {
-    const Reply noscript = Reply::error("NOSCRIPT No matching script. Please use EVAL.");
     using scripts::Form;
-    EXPECT_EQ(this->evaluate(scripts::release, Form::digest, {"k", "t"}), noscript);
+    EXPECT_EQ(first_words(this->evaluate(scripts::release, Form::digest, {"k", "t"})), "NOSCRIPT");
     EXPECT_EQ(this->evaluate(scripts::release, Form::text, {"k", "t"}), Reply::integer(0));
     EXPECT_EQ(this->evaluate(scripts::release, Form::digest, {"k", "t"}), Reply::integer(0));
     EXPECT_EQ(this->backend_.command({"SCRIPT", "FLUSH"}), this->ok());
-    EXPECT_EQ(this->evaluate(scripts::release, Form::digest, {"k", "t"}), noscript);
+    EXPECT_EQ(first_words(this->evaluate(scripts::release, Form::digest, {"k", "t"})), "NOSCRIPT");
 }
 
 TYPED_TEST_P(ConnectionConformance, scripts_answer_what_their_first_line_says) {
@@ -144,9 +143,7 @@ TYPED_TEST_P(ConnectionConformance, scripts_answer_what_their_first_line_says) {
 
 TYPED_TEST_P(ConnectionConformance, an_error_inside_a_script_is_a_reply) {
     EXPECT_EQ(this->ask({"RPUSH", "list", "a"}), Reply::integer(1));
-    EXPECT_EQ(this->evaluate(scripts::release, scripts::Form::text, {"list", "t"}),
-              Reply::error("WRONGTYPE Operation against a key holding the wrong kind of value script: " +
-                           std::string{scripts::release.sha1} + ", on @user_script:2."));
+    EXPECT_EQ(first_words(this->evaluate(scripts::release, scripts::Form::text, {"list", "t"})), "WRONGTYPE");
     EXPECT_EQ(this->evaluate(scripts::claim, scripts::Form::text, {"k", "t", "0"}),
               Reply::error("ERR kunci: the ttl must be at least 1 ms"));
 }

@@ -1,9 +1,11 @@
 #include <kunci/connection/reply.hpp>
+#include <kunci/connection/server_info.hpp>
 #include <kunci/scripts/fencing_scripts.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/scripts/script.hpp>
 #include <kunci/testing/model_redis.hpp>
 
+#include "error_words.hpp"
 #include "support/raw_client.hpp"
 #include "support/redis_server.hpp"
 
@@ -69,10 +71,20 @@ constexpr std::array<NamedScript, 6> all_scripts{{
     {"fenced_set", scripts::fenced_set, true},
 }};
 
+/// The model imitates Redis 7.0. This is how the real server stands to that.
+enum class Age { older, same, newer };
+
+[[nodiscard]] Age age_of(const kunci::test::RedisServer& server) {
+    const std::string info = server.cli({"INFO", "server"});
+    const std::string version{kunci::info_field(info, "redis_version").value()};  // Valkey says 7.2.4
+    return version.starts_with("7.0.") ? Age::same : std::stoi(version) < 7 ? Age::older : Age::newer;
+}
+
 /// Draws one command after the other; the same ones for the same seed.
 class Generator {
   public:
-    explicit Generator(std::uint64_t seed) : random_{seed} {}
+    /// It leaves out the commands that a server of this age carries out in another way than Redis 7.0. kunci sends none of those.
+    explicit Generator(std::uint64_t seed, Age age = Age::same) : random_{seed}, age_{age} {}
 
     Arguments next() {
         Arguments command = draw();
@@ -82,10 +94,21 @@ class Generator {
             command.push_back(pick({"foo", "", "px", "xx-large"}));
         }
         if (one_in(4)) change_case(command.front());
-        return command;
+        return is_alike_on_the_server(command) ? command : next();
     }
 
   private:
+    [[nodiscard]] bool is_alike_on_the_server(const Arguments& command) const {
+        const auto has_any_of = [&](const Arguments& words) {
+            return std::ranges::find_first_of(command, words) != command.end();
+        };
+        // Each version has its own limits for a time to live, and its own way to print a large number of Lua.
+        const Arguments huge{"9223372036854775807", "-9223372036854775808", "9000000000000000000",
+                             "9223372036854775"};
+        if (age_ != Age::same && has_any_of(huge)) return false;
+        return age_ != Age::older || !has_any_of({"sync", "SYNC", "async"});  // options of Redis 6.2
+    }
+
     // std::uniform_int_distribution is not the same everywhere; a little bias does no harm here.
     std::size_t below(std::size_t bound) { return static_cast<std::size_t>(random_() % bound); }
     bool one_in(std::size_t n) { return below(n) == 0; }
@@ -244,6 +267,7 @@ class Generator {
     static char upper(char c) { return c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c; }
 
     std::mt19937_64 random_;
+    Age age_;
 };
 
 [[nodiscard]] Reply ask_model(ModelRedis& model, const Arguments& command, WallTime now) {
@@ -302,7 +326,8 @@ class Generator {
 /// One sequence, played to a fresh model and to a server that is emptied first.
 class Duel {
   public:
-    Duel(kunci::test::RawClient& redis, std::uint64_t seed) : redis_{redis}, generator_{seed} {
+    Duel(kunci::test::RawClient& redis, Age age, std::uint64_t seed)
+        : redis_{redis}, age_{age}, generator_{seed, age} {
         redis_.command({"FLUSHALL"});
         redis_.command({"SCRIPT", "FLUSH"});
     }
@@ -339,14 +364,23 @@ class Duel {
         const WallTime now = time_of_day();
         for (std::size_t i = 0; i < batch.size(); ++i) {
             const Reply actual = ask_model(model_, batch[i], now);
-            if (equal_but_for_elapsed_time(expected[i], actual)) continue;
+            if (agree(expected[i], actual)) continue;
             return played_ + "--> " + to_text(batch[i]) + "\nRedis: " + kunci::test::to_text(expected[i]) +
                    "\nmodel: " + kunci::test::to_text(actual);
         }
         return std::nullopt;
     }
 
+    /// Other versions have other words behind the first of an error. Those of kunci's own scripts are the same everywhere.
+    [[nodiscard]] bool agree(const Reply& real, const Reply& model) const {
+        if (age_ == Age::same || !model.is(Reply::Kind::error) || model.text().starts_with("ERR kunci:")) {
+            return equal_but_for_elapsed_time(real, model);
+        }
+        return kunci::test::first_words(real) == kunci::test::first_words(model);
+    }
+
     kunci::test::RawClient& redis_;
+    Age age_;
     ModelRedis model_;
     Generator generator_;
     std::string played_;
@@ -355,8 +389,9 @@ class Duel {
 TEST(ModelRedis, answers_random_commands_as_a_real_server_does) {
     const kunci::test::RedisServer server;
     kunci::test::RawClient redis = server.control();
+    const Age age = age_of(server);
     for (std::uint64_t seed = 1; seed <= sequences; ++seed) {
-        const std::optional<std::string> difference = Duel{redis, seed}.first_difference();
+        const std::optional<std::string> difference = Duel{redis, age, seed}.first_difference();
         ASSERT_FALSE(difference) << "seed " << seed << '\n' << *difference;
     }
 }

@@ -7,6 +7,7 @@
 #include <kunci/time.hpp>
 
 #include "connection_conformance.hpp"
+#include "error_words.hpp"
 
 #include <gtest/gtest.h>
 
@@ -83,7 +84,7 @@ TYPED_TEST_P(SubmissionConformance, commands_of_one_connection_are_executed_in_o
 TYPED_TEST_P(SubmissionConformance, a_server_error_is_a_reply_and_ends_nothing) {
     this->submit({"GET"}, 1);
     this->submit({"PING"}, 2);
-    EXPECT_EQ(this->reply_to(1), Reply::error("ERR wrong number of arguments for 'get' command"));
+    EXPECT_EQ(first_words(this->reply_to(1), 5), "ERR wrong number of arguments");
     EXPECT_EQ(this->reply_to(2), Reply::status("PONG"));
 }
 
