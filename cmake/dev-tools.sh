@@ -1,4 +1,4 @@
-# Shell functions that tests/run, examples/run and cmake/with-redis.sh share. To be sourced by bash.
+# Shell functions that tests/run, tests/matrix/run, examples/run and cmake/with-redis.sh share. To be sourced by bash.
 # shellcheck shell=bash
 
 say() { printf '\n== %s\n' "$*"; }
@@ -80,7 +80,15 @@ require_version() {
         die "$1 $2 or newer is needed, this is $3"
 }
 
-# prepare_redis_server FOLDER: sets KUNCI_TEST_REDIS_SERVER to a redis-server program.
+# count_tests LOG: prints how many tests failed and how many ran, by the log of ctest; "0 0" if it has no summary.
+count_tests() {
+    local counts
+    counts=$(sed -nE 's/\x1b\[[0-9;]*m//g; s/^[0-9]+% tests passed, ([0-9]+) tests failed out of ([0-9]+)$/\1 \2/p' "$1")
+    echo "${counts:-0 0}"
+}
+
+# prepare_redis_server FOLDER: sets KUNCI_TEST_REDIS_SERVER to a redis-server program. If it is set, it may also
+# name a valkey-server.
 #
 # Where there is none, the package redis-server is not what we install: it would start a system service on
 # port 6379 and leave it running. The package redis-tools has the very same program and no service:
@@ -95,8 +103,8 @@ prepare_redis_server() {
             ln -sfn "$(command -v redis-check-rdb)" "$KUNCI_TEST_REDIS_SERVER"
         fi
     fi
-    "$KUNCI_TEST_REDIS_SERVER" --version | grep -q '^Redis server' ||
-        die "$KUNCI_TEST_REDIS_SERVER is no redis-server"
+    "$KUNCI_TEST_REDIS_SERVER" --version | grep -qE '^(Redis|Valkey) server v=' ||
+        die "$KUNCI_TEST_REDIS_SERVER is neither a redis-server nor a valkey-server"
     export KUNCI_TEST_REDIS_SERVER
 }
 

@@ -1,0 +1,29 @@
+#pragma once
+
+#include "support/over_tls.hpp"
+#include "support/redis_server.hpp"
+
+#include <iterator>
+#include <sstream>
+#include <stdexcept>
+#include <string>
+#include <vector>
+
+namespace kunci::test {
+
+/// What README.md says that a user needs: for locks, and for everything.
+inline const std::string rights_for_locks = "+set +get +del +pttl +pexpire +evalsha +eval ~lock:*";
+inline const std::string rights_for_everything = rights_for_locks + " +select +info +time ~fence*";
+
+/// Makes a user with these rules of ACL SETUSER, and returns the URL that logs it in.
+[[nodiscard]] inline std::string account(const RedisServer& server, const std::string& rules,
+                                         int database = 0) {
+    std::istringstream words{"ACL SETUSER worker reset on >sesame " + rules};
+    const Reply reply =
+        server.command(std::vector<std::string>{std::istream_iterator<std::string>{words}, {}});
+    if (reply.is(Reply::Kind::error)) throw std::runtime_error(reply.text());
+    return scheme() + "worker:sesame@127.0.0.1:" + std::to_string(server.port()) + '/' +
+           std::to_string(database);
+}
+
+}  // namespace kunci::test
