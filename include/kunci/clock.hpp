@@ -61,6 +61,13 @@ class Wakeup {
         return std::exchange(signalled_, false);
     }
 
+    /// Sleeps until `signal()`, and takes the signal.
+    void wait() {
+        std::unique_lock lock{mutex_};
+        condition_.wait(lock, [this] { return signalled_; });
+        signalled_ = false;
+    }
+
     /// Sleeps until `signal()`, and leaves it pending: for a clock that counts who sleeps, and takes the signal in
     /// the same step in which it ceases to count the sleeper.
     void await() {

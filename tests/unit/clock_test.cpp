@@ -27,6 +27,14 @@ TEST(Wakeup, is_used_up_by_one_sleep) {
     EXPECT_FALSE(wakeup.wait_for(1ms));
 }
 
+TEST(Wakeup, is_used_up_by_a_sleep_without_a_limit) {
+    Wakeup wakeup;
+    std::jthread sleeper{[&] { wakeup.wait(); }};
+    wakeup.signal();
+    sleeper.join();
+    EXPECT_FALSE(wakeup.pending());
+}
+
 TEST(Wakeup, ends_the_sleep_of_another_thread) {
     Wakeup wakeup;
     std::jthread sleeper{[&] { EXPECT_TRUE(wakeup.wait_for(1h)); }};

@@ -26,6 +26,17 @@ TEST(Command, is_in_wire_format_from_the_start) {
     EXPECT_EQ(command.wire(), "*3\r\n$3\r\nSET\r\n$4\r\na\r\nb\r\n$0\r\n\r\n");
 }
 
+TEST(Command, splits_its_wire_format_into_header_and_body_for_any_number_of_arguments) {
+    Command command{"X"};
+    std::string body = "$1\r\nX\r\n";
+    while (command.size() < Command::capacity) {
+        command.add("y");
+        body += "$1\r\ny\r\n";
+        EXPECT_EQ(command.header().view(), "*" + std::to_string(command.size()) + "\r\n");
+        EXPECT_EQ(command.body(), body);
+    }
+}
+
 TEST(Command, takes_any_bytes_and_any_length) {
     const std::string long_key(100'000, '\0');
     Command command{"GET"};

@@ -79,7 +79,7 @@ class Command {
     /// The argument at `index`, valid until the command is changed, moved or destroyed. It is looked for from the first on.
     [[nodiscard]] std::string_view operator[](std::size_t index) const noexcept {
         assert(index < count_);
-        std::string_view rest = wire_.view().substr(header_size);
+        std::string_view rest = body();
         for (; index > 0; --index) static_cast<void>(take_argument(rest));
         return take_argument(rest);
     }
@@ -87,7 +87,7 @@ class Command {
     /// All of them, in one pass; each as long valid as with `[]`.
     [[nodiscard]] std::array<std::string_view, capacity> arguments() const noexcept {
         std::array<std::string_view, capacity> all;
-        std::string_view rest = wire_.view().substr(header_size);
+        std::string_view rest = body();
         for (std::size_t i = 0; i < count_; ++i) all[i] = take_argument(rest);
         return all;
     }
@@ -105,6 +105,14 @@ class Command {
         bytes.remove_prefix(count_ < 10 ? 1 : 0);
         return bytes;
     }
+
+    /// The first line of `wire()`, such as "*3\r\n", as a copy. Its `view()` gives the bytes.
+    [[nodiscard]] detail::SmallBytes<24> header() const {
+        return detail::SmallBytes<24>{wire().substr(0, wire().size() - body().size())};
+    }
+
+    /// The rest of `wire()`: the arguments.
+    [[nodiscard]] std::string_view body() const noexcept { return wire_.view().substr(header_size); }
 
   private:
     /// The first of what is left, which is shortened by it.

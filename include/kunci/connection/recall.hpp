@@ -22,6 +22,10 @@ class Recall {
 
     [[nodiscard]] Command command() const { return make_(source_); }
 
+    /// Lets a connection declare its third parameter as `const Command& recall`. Without this, such a connection would compile
+    /// and never be asked to recall. It costs that connection one more command made for each acquire.
+    operator Command() const { return command(); }  // NOLINT: implicit, as said above
+
   private:
     const void* source_;
     Command (*make_)(const void* source);

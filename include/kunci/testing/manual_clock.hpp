@@ -60,6 +60,14 @@ class ManualClock final : public Clock {
 
     /// Waits until at least `count` threads sleep on this clock, so that a test may move it without
     /// overtaking them. Returns false if `patience`, in real time, ran out first.
+    ///
+    /// A lock object that has guards puts these threads to sleep:
+    /// - One timer, which tells of lost locks.
+    /// - One refresher for all guards with `auto_refresh`. So on an `InMemoryConnection` await 2, however many guards there are.
+    /// - A guard with `own_refresher` has its own instead. So has every guard of a `DistributedLock` whose connection is no
+    ///   SubmittingConnection. So behind a `FaultyConnection` await 1 more than there are guards.
+    ///
+    /// Add 1 for each thread that waits for a lock, and 1 while a failed release is repeated in the background.
     [[nodiscard]] bool await_sleepers(std::size_t count, TimeSpan patience = std::chrono::seconds{10}) const {
         std::unique_lock lock{mutex_};
         const auto until = std::chrono::steady_clock::now() + std::min<Duration>(patience, longest_wait);

@@ -25,8 +25,11 @@ namespace kunci::testing {
 /// a snapshot. Not thread-safe.
 class ModelRedis {
   public:
+    /// A server whose `run_id` is 40 zeros. Not explicit, so that `= {}` makes one.
+    ModelRedis() : ModelRedis{std::string(40, '0')} {}
+
     /// `run_id` and `started_at` are what INFO tells of this run of the server.
-    explicit ModelRedis(std::string run_id = std::string(40, '0'), WallTime started_at = {})
+    explicit ModelRedis(std::string run_id, WallTime started_at = {})
         : state_{{}, {}, std::move(run_id), started_at} {}
 
     /// Executes `command` at `now`. As in Redis, the time stands still while it executes.
