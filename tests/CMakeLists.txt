@@ -184,6 +184,7 @@ if(NOT KUNCI_SANITIZE)
     if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")  # one compiler is enough
         include(simulation/mutants.cmake)
     endif()
+    include(released/released.cmake)
     add_subdirectory(usage)
     add_subdirectory(consumer)
     include(static/static.cmake)
