@@ -36,3 +36,8 @@ foreach(class IN LISTS quorum_classes)
     # Six at once on two processors: hardly a command was answered in its 150 ms.
     set_tests_properties(campaign.${class}-on-five-servers PROPERTIES RESOURCE_LOCK crowd)
 endforeach()
+
+# One build is enough: the release is the same in all of them.
+if(NOT KUNCI_SANITIZE AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+    include(${CMAKE_CURRENT_LIST_DIR}/last_release.cmake)
+endif()

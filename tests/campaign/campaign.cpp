@@ -5,7 +5,8 @@
 #include "story.hpp"
 #include "support/number_of.hpp"
 #include "support/slack.hpp"
-#include "worker.hpp"
+#include "versions.hpp"
+#include "worker_arguments.hpp"
 #include "world.hpp"
 
 #include <algorithm>
@@ -27,22 +28,41 @@ namespace kunci::campaign {
 namespace {
 
 constexpr std::string_view usage =
-    R"(usage: kunci_campaign [--class NAME]... [--servers N] [--seconds N] [--seed S] [--markdown]
+    R"(usage: kunci_campaign [--class NAME]... [--servers N] [--seconds N] [--seed S] [--last-release] [--markdown]
 
 Runs a campaign for each class of faults that is named (or for all of them), N seconds each (20), with the
 faults that the seed S (1) decides. The locks are on one server, or on N (odd, from 3) of which only a minority is
 disturbed at a time. Exits with 1 if a rule of a lock was broken; then it says which, tells all
 that client and server have seen of the token in question, and how to run the same campaign again. --markdown
 prints a table.
+
+With --last-release, every second process runs the last release of kunci instead of this tree. That needs a build
+with g++, without a sanitizer, in a clone that has the history.
 )";
+
+/// The program that is a worker of the last release; empty if this build has none.
+#ifdef KUNCI_RELEASED_WORKER
+constexpr std::string_view released_worker = KUNCI_RELEASED_WORKER;
+#else
+constexpr std::string_view released_worker;
+#endif
 
 struct Settings {
     std::vector<const FaultClass*> classes;
     std::chrono::seconds time{20};
     std::uint64_t seed = 1;
     std::size_t servers = 1;
+    bool last_release = false;
     bool markdown = false;
 };
+
+/// Why these settings cannot run that class; empty if they can.
+std::string_view obstacle_to(const FaultClass& faults, const Settings& settings) {
+    if (!faults.is_for(settings.servers)) return "needs several servers";
+    if (settings.last_release && faults.scale.processes == 1)
+        return "has one process, so it cannot mix versions";
+    return {};
+}
 
 const FaultClass* class_named(std::string_view name) {
     const auto* found = std::ranges::find(fault_classes, name, &FaultClass::name);
@@ -65,6 +85,10 @@ Settings parse(const std::vector<std::string>& arguments) {
             settings.seed = test::number_of(value());
         } else if (arguments[i] == "--servers") {
             settings.servers = test::number_of(value());
+        } else if (arguments[i] == "--last-release") {
+            if (released_worker.empty())
+                throw std::invalid_argument("built without the last release; see --help");
+            settings.last_release = true;
         } else if (arguments[i] == "--markdown") {
             settings.markdown = true;
         } else {
@@ -73,12 +97,12 @@ Settings parse(const std::vector<std::string>& arguments) {
     }
     if (settings.classes.empty()) {
         for (const auto& each : fault_classes) {
-            if (each.is_for(settings.servers)) settings.classes.push_back(&each);
+            if (obstacle_to(each, settings).empty()) settings.classes.push_back(&each);
         }
     }
     for (const auto* each : settings.classes) {
-        if (!each->is_for(settings.servers)) {
-            throw std::invalid_argument(std::string{each->name} + " needs several servers");
+        if (const auto obstacle = obstacle_to(*each, settings); !obstacle.empty()) {
+            throw std::invalid_argument(std::string{each->name} + ' ' + std::string{obstacle});
         }
     }
     return settings;
@@ -115,6 +139,25 @@ void judge_second_rounds(const Settings& settings, const FaultClass& faults, con
     }
 }
 
+/// With the last release: the run proves nothing about the two versions unless locks went back and forth between them.
+void judge_handovers(const Settings& settings, const FaultClass& faults, const Handovers& handovers,
+                     std::vector<Violation>& violations) {
+    const std::string what = "locks went " + std::to_string(handovers.to_release) +
+                             " times to the last release, and " + std::to_string(handovers.to_tree) +
+                             " times back to this tree";
+    if (!settings.markdown) std::cout << faults.name << ": " << what << '\n';
+    constexpr std::size_t fewest = 5;
+    if (std::min(handovers.to_release, handovers.to_tree) < fewest) violations.push_back({"campaign", what});
+}
+
+/// Which processes ran the last release, so that the reader knows whose fault a violation is.
+void print_released(const std::set<int>& processes) {
+    if (processes.empty()) return;
+    std::cout << "  processes of the last release:";
+    for (const int each : processes) std::cout << ' ' << each;
+    std::cout << '\n';
+}
+
 /// What is told of so many tokens whose rules were broken.
 constexpr std::size_t most_stories = 3;
 
@@ -142,7 +185,7 @@ void note_stalls_of_the_machine(History& history) {
 bool run(const Settings& settings, const FaultClass& faults, const std::string& program) {
     Scale scale = faults.scale;
     scale.servers = settings.servers;
-    World world{program, scale, settings.seed};
+    World world{{program, std::string{settings.last_release ? released_worker : ""}}, scale, settings.seed};
     auto injected = disturb(world, faults, settings.time, settings.seed);
     world.settle();
     History history = world.history();
@@ -156,26 +199,18 @@ bool run(const Settings& settings, const FaultClass& faults, const std::string& 
         violations.push_back({"campaign", "hardly a lock was acquired, so nothing is proved"});
     }
     judge_second_rounds(settings, faults, history, violations);
+    if (settings.last_release) {
+        judge_handovers(settings, faults, handovers_of(history.tenures, world.released()), violations);
+    }
     print(settings, faults, history, world.log(), violations.size());
     print(violations, history);
     if (!violations.empty()) {
+        print_released(world.released());
         std::cout << "  again: kunci_campaign --class " << faults.name << " --servers " << settings.servers
-                  << " --seconds " << settings.time.count() << " --seed " << settings.seed << '\n';
+                  << " --seconds " << settings.time.count() << " --seed " << settings.seed
+                  << (settings.last_release ? " --last-release\n" : "\n");
     }
     return violations.empty();
-}
-
-void work(const std::vector<std::string>& arguments) {
-    const SharedLog log{arguments.at(0)};
-    Worker{{.urls = {arguments.begin() + 7, arguments.end()},
-            .process = static_cast<int>(test::number_of(arguments.at(1))),
-            .threads = static_cast<int>(test::number_of(arguments.at(2))),
-            .locks = static_cast<int>(test::number_of(arguments.at(3))),
-            .ttl = std::chrono::milliseconds{test::number_of(arguments.at(4))},
-            .seed = test::number_of(arguments.at(5)),
-            .min_uptime = std::chrono::seconds{test::number_of(arguments.at(6))}},
-           *log}
-        .run();
 }
 
 int main_of(std::vector<std::string> arguments) {

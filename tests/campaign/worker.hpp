@@ -28,6 +28,13 @@
 
 namespace kunci::campaign {
 
+// This file is also compiled with the headers of the last release. What only the tree can do needs a switch like this one.
+#ifdef KUNCI_TEST_LAST_RELEASE
+inline constexpr bool forks_beside_guards = false;  // that release does not stop a guard's token in the child
+#else
+inline constexpr bool forks_beside_guards = test::children_can_have_threads;
+#endif
+
 /// What a worker process does.
 struct WorkerSettings {
     std::vector<std::string> urls;  ///< Of the server, or of several that make a quorum.
@@ -193,7 +200,7 @@ class Worker {
         TenureLog* tenure = enter({lock, thread, called, true, how.fencing}, guard->token());
         if (tenure == nullptr) return;
         tenure->valid_until = guard->valid_until().time_since_epoch().count();
-        if (test::children_can_have_threads && random() % 4 == 0) fork_beside(guard);
+        if (forks_beside_guards && random() % 4 == 0) fork_beside(guard);
         leave(*tenure, [&] { return end_scope(guard); });
     }
 

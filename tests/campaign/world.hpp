@@ -19,6 +19,7 @@
 #include <filesystem>
 #include <memory>
 #include <mutex>
+#include <set>
 #include <stdexcept>
 #include <string>
 #include <utility>
@@ -37,12 +38,18 @@ struct Scale {
     std::size_t servers = 1;
 };
 
+/// The programs that workers run.
+struct Programs {
+    std::string tree;
+    std::string last_release = {};  ///< For every second seat. If it is empty, all run the tree.
+};
+
 /// What faults are injected into: a server, or several that make a quorum, and worker processes that reach each of them
 /// through a relay of their own.
 class World {
   public:
-    World(std::string program, const Scale& scale, std::uint64_t seed)
-        : program_{std::move(program)},
+    World(Programs programs, const Scale& scale, std::uint64_t seed)
+        : programs_{std::move(programs)},
           scale_{scale},
           seed_{seed},
           log_path_{directory_.file("log")},
@@ -68,6 +75,8 @@ class World {
     [[nodiscard]] std::size_t seats() const { return seats_.size(); }
     [[nodiscard]] const Scale& scale() const { return scale_; }
     [[nodiscard]] Log& log() const { return *log_; }
+    /// The numbers of the processes that run the last release, or ran it.
+    [[nodiscard]] const std::set<int>& released() const { return released_; }
 
     /// Kills a server, and starts it again without its data. Returns when it has a vote again.
     void restart_without_data(std::size_t number) {
@@ -170,7 +179,9 @@ class World {
 
     void start_worker(std::size_t seat) {
         const int number = next_number_++;
-        std::vector<std::string> arguments{program_,
+        const bool is_released = seat % 2 == 1 && !programs_.last_release.empty();
+        if (is_released) released_.insert(number);
+        std::vector<std::string> arguments{is_released ? programs_.last_release : programs_.tree,
                                            "--worker",
                                            log_path_,
                                            std::to_string(number),
@@ -200,7 +211,7 @@ class World {
         }
     }
 
-    std::string program_;
+    Programs programs_;
     Scale scale_;
     std::uint64_t seed_;
     test::TemporaryDirectory directory_;
@@ -215,6 +226,7 @@ class World {
     int next_number_ = 0;
     std::vector<Pause> pauses_;
     std::vector<int> killed_;
+    std::set<int> released_;
     std::vector<std::string> broken_;
     ClockWatch clock_watch_;
 };
