@@ -19,8 +19,8 @@ face        | locks.hpp lock_guard.hpp lock_operations.hpp distributed_mutex.hpp
 lock        | distributed_lock.hpp redlock.hpp fenced_store.hpp | face door transport connection clock vocabulary
 kunci       | kunci.hpp             | lock face connection clock vocabulary
 adapters    | adapters/* engine/hiredis/* | connection clock vocabulary
-hiredis     | hiredis.hpp           | adapters kunci
-src         | src.hpp               | adapters door
+hiredis     | hiredis.hpp           | adapters kunci vocabulary
+src         | src.hpp               | adapters door vocabulary
 simulation  | testing/simulation.hpp testing/simulation/* | models lock face driver protocol scripts connection clock vocabulary
 models      | testing/*             | scripts connection clock vocabulary
 testing     | testing.hpp           | models scripts connection clock vocabulary

@@ -31,6 +31,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/small_bytes.hpp
     include/kunci/detail/small_mutex.hpp
     include/kunci/detail/split_mix.hpp
+    include/kunci/detail/standard.hpp
     include/kunci/detail/start_thread.hpp
     include/kunci/detail/stop_at_fork.hpp
     include/kunci/detail/store.hpp

@@ -1,7 +1,12 @@
 #pragma once
 
 // For the file that connects: HiredisConnection, and all of kunci.hpp. Link the target kunci::hiredis or kunci::compiled.
+
+#include <kunci/detail/standard.hpp>
+
+#ifdef KUNCI_HAS_CXX20
 #include <kunci/adapters/hiredis/connection.hpp>
 #include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/kunci.hpp>
+#endif

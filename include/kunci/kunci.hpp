@@ -21,6 +21,9 @@
 //   engine/protocol/   the state machines: no I/O, no clock, no thread
 //   engine/hiredis/    the Redis client behind HiredisConnection
 
+#include <kunci/detail/standard.hpp>
+
+#ifdef KUNCI_HAS_CXX20
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
@@ -30,3 +33,4 @@
 #include <kunci/fenced_store.hpp>
 #include <kunci/locks.hpp>
 #include <kunci/redlock.hpp>
+#endif

@@ -13,6 +13,9 @@
 //   observer.hpp           Observer: what happens to the locks, for logs
 //   lock_key.hpp           LockKey, striped_key
 
+#include <kunci/detail/standard.hpp>
+
+#ifdef KUNCI_HAS_CXX20
 #include <kunci/distributed_mutex.hpp>
 #include <kunci/error.hpp>
 #include <kunci/fencing_gate.hpp>
@@ -25,3 +28,4 @@
 #include <kunci/observer.hpp>
 #include <kunci/time.hpp>
 #include <kunci/version.hpp>
+#endif

@@ -7,6 +7,10 @@
 //   KUNCI_TLS          speak rediss://; link OpenSSL then
 //   KUNCI_NO_HIREDIS   leave HiredisConnection out, for a program with a connection of its own
 
+#include <kunci/detail/standard.hpp>
+
+#ifdef KUNCI_HAS_CXX20
+
 #ifndef KUNCI_COMPILED
 #error "kunci: <kunci/src.hpp> needs -DKUNCI_COMPILED, for every file of the program"
 #endif
@@ -26,3 +30,5 @@ template std::unique_ptr<Transport> make_quorum<>(std::unique_ptr<Transport>, Cl
 template std::unique_ptr<Store> make_store<>(std::unique_ptr<Transport>, Clock&, TimeSpan);
 
 }  // namespace kunci::detail
+
+#endif  // KUNCI_HAS_CXX20
