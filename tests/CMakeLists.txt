@@ -110,6 +110,7 @@ set(compile_fail_tests
     discarded_release.cpp
     discarded_try_lock.cpp
     guard_is_not_copyable.cpp
+    number_is_not_a_time.cpp
     string_is_not_a_token.cpp
     token_is_not_a_key.cpp)
 

@@ -61,6 +61,16 @@ class TimeSpan {
     friend constexpr auto operator<=>(TimeSpan, TimeSpan) = default;
 
   private:
+#if __has_attribute(unavailable)
+    // Makes the compiler point at the 30 in `.ttl = 30`. Private, since g++ would otherwise report to
+    // `std::is_convertible` that a number converts.
+    template <typename Number>
+    requires std::is_arithmetic_v<Number>
+    __attribute__((
+        unavailable("a time needs a unit: write 30s or 500ms (using namespace std::chrono_literals)")))
+    TimeSpan(Number);  // NOLINT: implicit, to be chosen
+#endif
+
     template <typename Rep, typename Period>
     static constexpr Duration saturate(std::chrono::duration<Rep, Period> d) {
         using Factor = std::ratio_divide<Period, std::nano>;
