@@ -111,6 +111,7 @@ set(compile_fail_tests
     discarded_try_lock.cpp
     guard_is_not_copyable.cpp
     number_is_not_a_time.cpp
+    options_in_the_order_of_aa1be34.cpp
     string_is_not_a_token.cpp
     token_is_not_a_key.cpp)
 
