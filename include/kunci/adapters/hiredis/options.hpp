@@ -34,6 +34,16 @@ struct HiredisOptions {
     /// for example. The server is told it, too, unless it is an address.
     std::string tls_server_name = {};
 
+    /// Ignored; do not use. It takes the sixth value of an initialiser without names. One release read that value as
+    /// `tls_verify`, the next as its opposite. So only an option that is set by name switches the check of certificates off.
+    bool unnamed_sixth = false;
+
+    /// Do not use. It takes the seventh value of an initialiser without names, which counts as `min_uptime` while that is 0.
+    TimeSpan unnamed_seventh = {};
+
+    /// False means the same as `tls_dangerously_accept_anybody`. Either of the two switches the check off.
+    bool tls_verify = true;
+
     /// Takes any certificate, of anybody: who stands between client and server can read and change everything, and grant a
     /// lock to all. For experiments only.
     bool tls_dangerously_accept_anybody = false;
@@ -49,21 +59,25 @@ struct HiredisOptions {
 
 namespace hiredis_detail {
 
+/// Whether the check of the server's certificate is switched off.
+[[nodiscard]] inline bool accepts_any_certificate(const HiredisOptions& options) {
+    return !options.tls_verify || options.tls_dangerously_accept_anybody;
+}
+
 /// For a connection without TLS: an option that nothing reads would leave its user in a false safety.
 inline void reject_tls_options(const HiredisOptions& options) {
     if (!options.tls_ca_file.empty() || !options.tls_ca_directory.empty() || !options.tls_cert_file.empty() ||
         !options.tls_key_file.empty() || !options.tls_server_name.empty() ||
-        options.tls_dangerously_accept_anybody) {
+        accepts_any_certificate(options)) {
         throw std::invalid_argument("kunci: a tls_ option is set, but the URL does not begin with rediss://");
     }
 }
 
 /// `min_uptime` in whole seconds, as servers count. Throws `std::invalid_argument` if it makes no sense.
 [[nodiscard]] inline std::chrono::seconds checked_min_uptime(const HiredisOptions& options) {
-    if (options.min_uptime < TimeSpan{}) {
-        throw std::invalid_argument("kunci: min_uptime must not be negative");
-    }
-    return std::chrono::ceil<std::chrono::seconds>(options.min_uptime.value());
+    const TimeSpan least = options.min_uptime != TimeSpan{} ? options.min_uptime : options.unnamed_seventh;
+    if (least < TimeSpan{}) throw std::invalid_argument("kunci: min_uptime must not be negative");
+    return std::chrono::ceil<std::chrono::seconds>(least.value());
 }
 
 }  // namespace hiredis_detail

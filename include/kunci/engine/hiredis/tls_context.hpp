@@ -54,7 +54,7 @@ class TlsContext {
     explicit TlsContext(const Target& target)
         : name_{name_of(target)},
           is_address_{is_address(name_)},
-          accepts_anybody_{target.options.tls_dangerously_accept_anybody},
+          accepts_anybody_{accepts_any_certificate(target.options)},
           context_{make()} {
         const HiredisOptions& options = target.options;
         constexpr int oldest = TLS1_2_VERSION;  // the system may ask for more
