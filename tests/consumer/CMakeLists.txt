@@ -58,6 +58,12 @@ if(TARGET kunci::hiredis)
     list(APPEND needs_prefix find_package find_package_compiled pkg_config)
 endif()
 
+if(KUNCI_HAS_TLS)
+    add_test(NAME consumer.tls_macro COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/tls_macro/build-and-run.sh"
+        "${CMAKE_CXX_COMPILER}" "${PROJECT_SOURCE_DIR}/include" "${made}/tls_macro")
+    kunci_consumer_properties(consumer.tls_macro)
+endif()
+
 foreach(test IN LISTS needs_prefix)
     set_tests_properties(consumer.${test} PROPERTIES FIXTURES_REQUIRED kunci_prefix)
 endforeach()

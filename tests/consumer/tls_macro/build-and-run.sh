@@ -1,0 +1,34 @@
+#!/usr/bin/env bash
+# build-and-run.sh COMPILER INCLUDE FOLDER: builds a program by hand, with each macro for TLS and with none.
+set -euo pipefail
+compiler=$1 include=$2 folder=$3
+sources=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+mkdir -p "$folder"
+cd "$folder"
+
+fail() {
+    echo "$*" >&2
+    exit 1
+}
+
+read -ra flags < <(pkg-config --cflags hiredis openssl && echo)
+read -ra libraries < <(pkg-config --libs hiredis openssl)
+compile() { # OBJECT SOURCE FLAG...
+    "$compiler" -std=c++20 -Wall -Wextra -Wpedantic -Werror -fPIC -I"$include" "${flags[@]}" "${@:3}" \
+        -c "$sources/$2" -o "$1"
+}
+link_program() { "$compiler" -pthread "$@" "${libraries[@]}" -o program; }
+
+compile main.o main.cpp -DKUNCI_HIREDIS_TLS=1
+compile with.o part.cpp -DKUNCI_TLS=1
+compile without.o part.cpp
+
+link_program main.o with.o || fail 'the old and the new macro do not link together'
+./program || fail 'the old macro gives no TLS'
+
+"$compiler" -shared without.o -o libwithout.so
+for parts in 'main.o without.o' 'without.o main.o' 'main.o libwithout.so'; do
+    read -ra files <<<"$parts"
+    if said=$(link_program "${files[@]}" 2>&1); then fail "a mixture links: $parts"; fi
+    [[ $said == *kunci_files_with_and_without_tls_are_mixed* ]] || fail "of $parts the linker says: $said"
+done

@@ -1,0 +1,3 @@
+// Another file of the same program.
+
+#include <kunci/adapters/hiredis/connection.hpp>
