@@ -60,6 +60,7 @@ set(integration_tests
     fenced_store_test.cpp
     hiredis_connection_test.cpp
     lock_test.cpp
+    lone_master_test.cpp
     released_options_test.cpp
     tls_test.cpp)
 

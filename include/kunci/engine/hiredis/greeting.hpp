@@ -49,6 +49,12 @@ inline constexpr std::string_view asking_for_uptime = "INFO for min_uptime";
     return word == "READONLY" || word == "MASTERDOWN";
 }
 
+/// Whether it may come from a master that has been replaced: its replicas have left for the new one. A healthy master that has lost
+/// its replicas says the same.
+[[nodiscard]] inline bool is_said_by_a_lone_master(std::string_view text) {
+    return server_error_word(text) == "NOREPLICAS";
+}
+
 /// How long a server has been up at least, by its reply to INFO; empty if that does not tell.
 [[nodiscard]] inline std::optional<std::chrono::seconds> least_uptime(std::string_view info) {
     const std::string_view digits = info_field(info, "uptime_in_seconds").value_or("");

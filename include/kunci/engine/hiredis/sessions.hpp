@@ -18,10 +18,12 @@
 
 #include <algorithm>
 #include <array>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -97,7 +99,7 @@ class Sessions {
     void judge(Channel& channel, const Reply& reply) {
         // Some errors are a server's last words: it closes the connection behind them.
         channel.suspect = reply.is(Reply::Kind::error);
-        if (channel.suspect && is_said_by_a_replica(reply.text())) retire(channel);
+        if (channel.suspect) judge_error(channel, reply.text());
         if (!std::exchange(channel.proven, true)) {
             outage_.ended();
             connector_.served();
@@ -161,6 +163,18 @@ class Sessions {
   private:
     static constexpr std::size_t most = 8;
 
+    /// Gives the session up if the address may lead to another master by now.
+    void judge_error(Channel& channel, std::string_view text) {
+        if (is_said_by_a_replica(text)) return retire(channel);
+        if (channel.retired || !is_said_by_a_lone_master(text)) return;
+        // It may be the right server all the same, and must not get a new connection for each command then.
+        constexpr Duration pause = std::chrono::seconds{1};
+        const TimePoint now = SteadyClock::now();
+        if (now < stay_with_lone_master_until_) return;
+        stay_with_lone_master_until_ = now + pause;
+        retire(channel);
+    }
+
     void open(std::unique_ptr<Session> session, TimePoint now, Duration connecting) {
         auto* mark = std::ranges::find_if(marks_, &SocketMark::is_free);
         channels_.push_back(std::make_unique<Channel>(
@@ -176,6 +190,7 @@ class Sessions {
     ConnectTime connect_time_;
     bool connecting_ = false;
     bool network_forgets_ = false;
+    TimePoint stay_with_lone_master_until_ = (TimePoint::min)();
     std::uint64_t opened_ = 0;
     Channel* current_ = nullptr;
     std::vector<std::unique_ptr<Channel>> channels_;
