@@ -43,6 +43,16 @@ TEST(RedisUrl, gives_every_part_of_a_full_url) {
     EXPECT_EQ(url.database, 12);
 }
 
+TEST(RedisUrl, takes_the_schemes_of_valkey) {
+    const RedisUrl plain = parse_redis_url("valkey://h/2");
+    EXPECT_FALSE(plain.tls);
+    EXPECT_EQ(plain.address(), "h:6379/2");
+    const RedisUrl secure = parse_redis_url("Valkeys://worker:s3cret@h:7000");
+    EXPECT_TRUE(secure.tls);
+    EXPECT_EQ(secure.password, "s3cret");
+    EXPECT_EQ(secure.address(), "h:7000/0");
+}
+
 TEST(RedisUrl, takes_a_password_without_a_user) {
     const RedisUrl url = parse_redis_url("redis://:s3cret@h");
     EXPECT_EQ(url.user, "");

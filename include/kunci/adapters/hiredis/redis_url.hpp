@@ -18,7 +18,7 @@ namespace kunci {
 
 /// Where a Redis server is and who asks, as a URL says it. A value; not thread-safe.
 struct RedisUrl {
-    bool tls = false;           ///< The scheme was `rediss`.
+    bool tls = false;           ///< The scheme was `rediss` or `valkeys`.
     std::string host;           ///< A name or an address, IPv6 without brackets; empty for a Unix socket.
     std::uint16_t port = 6379;  ///< Means nothing for a Unix socket.
     std::string socket_path;    ///< The path of the Unix socket; empty for TCP.
@@ -52,8 +52,10 @@ class RedisUrlParser {
         const std::string scheme = take_scheme();
         if (scheme == "unix") {
             parse_unix();
-        } else if (scheme == "redis" || scheme == "rediss") {
-            url_.tls = scheme == "rediss";
+        } else if (scheme == "redis" || scheme == "valkey") {
+            parse_tcp();
+        } else if (scheme == "rediss" || scheme == "valkeys") {
+            url_.tls = true;
             parse_tcp();
         } else {
             fail("has the unknown scheme '" + scheme + "'; expected " + forms());
@@ -67,7 +69,8 @@ class RedisUrlParser {
     }
 
     static std::string forms() {
-        return "redis://[user[:password]@]host[:port][/db], the same with rediss://, or "
+        return "redis://[user[:password]@]host[:port][/db], the same with rediss://, valkey:// or "
+               "valkeys://, or "
                "unix://[user[:password]@]/path[?db=n]";
     }
 
@@ -262,7 +265,7 @@ class RedisUrlParser {
 /// Parses `redis://[user[:password]@]host[:port][/db]`, `rediss://` likewise, or
 /// `unix://[user[:password]@]/path[?db=n]`. User, password and path are percent-decoded; an IPv6 address
 /// stands in brackets; without a port it is 6379, without a db 0. `redis://:password@host` has a password
-/// and no user.
+/// and no user. `valkey://` means the same as `redis://`, and `valkeys://` as `rediss://`.
 ///
 /// Throws `std::invalid_argument` that says which part is wrong and what was expected, never a password.
 [[nodiscard]] inline RedisUrl parse_redis_url(std::string_view url) {
