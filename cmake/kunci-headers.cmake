@@ -168,6 +168,7 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/hiredis/connect_time.hpp
     include/kunci/engine/hiredis/connector.hpp
     include/kunci/engine/hiredis/courtesy.hpp
+    include/kunci/engine/hiredis/credential_source.hpp
     include/kunci/engine/hiredis/definitions.hpp
     include/kunci/engine/hiredis/endpoint.hpp
     include/kunci/engine/hiredis/foreign_protocol.hpp
@@ -176,6 +177,7 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/hiredis/idle_link.hpp
     include/kunci/engine/hiredis/outage.hpp
     include/kunci/engine/hiredis/queue.hpp
+    include/kunci/engine/hiredis/renewal.hpp
     include/kunci/engine/hiredis/reply_parser.hpp
     include/kunci/engine/hiredis/resolver.hpp
     include/kunci/engine/hiredis/session.hpp

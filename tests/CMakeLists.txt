@@ -56,6 +56,8 @@ set(conformance_tests
     model_equals_redis_test.cpp)
 
 set(integration_tests
+    connection_age_test.cpp
+    credentials_test.cpp
     fault_bench_test.cpp
     fenced_store_test.cpp
     hiredis_connection_test.cpp

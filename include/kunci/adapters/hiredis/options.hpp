@@ -3,10 +3,17 @@
 #include <kunci/time.hpp>
 
 #include <chrono>
+#include <functional>
 #include <stdexcept>
 #include <string>
 
 namespace kunci {
+
+/// What a connection logs in with.
+struct RedisCredentials {
+    std::string user = {};  ///< Empty: the user of the URL, or else the server's default user.
+    std::string password = {};
+};
 
 /// What a URL does not say about a connection; an aggregate for designated initialisers. The `tls_` options
 /// belong to `rediss://` URLs and are refused with any other.
@@ -55,6 +62,27 @@ struct HiredisOptions {
     ///
     /// Asked with each new connection, in the same round trip; the user needs the right to `INFO`.
     TimeSpan min_uptime = {};
+
+    /// Gives user and password for each new connection: for tokens that expire. The URL must have no password then.
+    ///
+    /// It is called when the server has been reached, and with TLS when its certificate has been accepted. While the server refuses
+    /// the login, that happens several times a second, so keep a token that is costly to get.
+    ///
+    /// It runs on a thread of its own, one call at a time for each `HiredisConnection`. So commands keep their deadlines while it is
+    /// slow: they fail with `Errc::connect_timeout`, and its late result serves the next attempt. The destructor of the connection
+    /// waits for a call that is under way, so the function needs a time limit of its own.
+    ///
+    /// If it throws, the attempt fails with `Errc::unreachable` and is repeated like any other. The exception's text is not shown,
+    /// since it may quote a secret: log it in the function.
+    ///
+    /// A forked child calls its own copy of the function, which must not need a thread or a mutex of the parent.
+    std::function<RedisCredentials()> credentials = {};
+
+    /// A connection is replaced before it is so old, for servers that end one after a time; 0: never. At least 100 ms otherwise.
+    ///
+    /// A thread makes the new connection after three quarters of this time, while the old one still carries the commands. If that
+    /// fails, it tries again. After 95 % the old one takes no further command in any case.
+    TimeSpan max_connection_age = {};
 };
 
 namespace hiredis_detail {
@@ -78,6 +106,15 @@ inline void reject_tls_options(const HiredisOptions& options) {
     const TimeSpan least = options.min_uptime != TimeSpan{} ? options.min_uptime : options.unnamed_seventh;
     if (least < TimeSpan{}) throw std::invalid_argument("kunci: min_uptime must not be negative");
     return std::chrono::ceil<std::chrono::seconds>(least.value());
+}
+
+/// `max_connection_age`. Throws `std::invalid_argument` if it makes no sense.
+[[nodiscard]] inline Duration checked_max_connection_age(const HiredisOptions& options) {
+    constexpr TimeSpan shortest = std::chrono::milliseconds{100};
+    if (options.max_connection_age != TimeSpan{} && options.max_connection_age < shortest) {
+        throw std::invalid_argument("kunci: max_connection_age must be at least 100 ms, or 0 for no limit");
+    }
+    return options.max_connection_age;
 }
 
 }  // namespace hiredis_detail

@@ -68,6 +68,7 @@ class Channel {
 
     [[nodiscard]] const Session& session() const noexcept { return *session_; }
     [[nodiscard]] TimePoint made_at() const noexcept { return made_at_; }
+    [[nodiscard]] Duration connecting_took() const noexcept { return connecting_; }
 
     // ---- commands -------------------------------------------------------------------------------------
 

@@ -9,6 +9,7 @@
 #include <kunci/engine/hiredis/channel.hpp>
 #include <kunci/engine/hiredis/courtesy.hpp>
 #include <kunci/engine/hiredis/outage.hpp>
+#include <kunci/engine/hiredis/renewal.hpp>
 #include <kunci/engine/hiredis/slot.hpp>
 #include <kunci/engine/hiredis/target.hpp>
 #include <kunci/engine/hiredis/traffic.hpp>
@@ -30,7 +31,8 @@
 
 namespace kunci::hiredis_detail {
 
-/// One server for many threads. It has a thread of its own only to connect for calls that cannot wait for that.
+/// One server for many threads. It has threads of its own only to connect: for calls that cannot wait for that, and to replace
+/// a session that grows too old.
 ///
 /// Every call has a slot, and the threads that call do the work for each other: whoever finds nobody sending sends all
 /// commands that wait, in one piece; whoever finds nobody receiving takes in the replies for all, until its own has come;
@@ -38,7 +40,8 @@ namespace kunci::hiredis_detail {
 /// caller does what he would do with the socket to himself, and many share the cost of each write and read.
 class Client {
   public:
-    explicit Client(const Target& target) : traffic_{target} {}
+    explicit Client(const Target& target)
+        : traffic_{target}, renewal_{traffic_, checked_max_connection_age(target.options)} {}
     Client(const Client&) = delete;
     Client& operator=(const Client&) = delete;
     ~Client() {
@@ -202,7 +205,8 @@ class Client {
 
     void connect(Caller& caller, const Limit& limit, Hold& hold) {
         traffic_.queue.note_attempt();
-        const std::optional<Fault> fault = traffic_.sessions.connect(caller, limit, hold);
+        std::optional<Fault> fault = renewal_.start();
+        if (!fault) fault = traffic_.sessions.connect(caller, limit, hold);
         if (!fault) return;
         if (limit.has_passed(caller.now())) {  // others may have more time
             traffic_.queue.remove(caller);
@@ -284,6 +288,7 @@ class Client {
     std::stop_source stop_;
     bool helping_ = false;  // guarded by the mutex, as is the thread until the destructor
     std::thread helper_;
+    Renewal renewal_;
 };
 
 }  // namespace kunci::hiredis_detail

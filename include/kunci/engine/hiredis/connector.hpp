@@ -1,7 +1,9 @@
 #pragma once
 
 #include <kunci/adapters/hiredis/options.hpp>
+#include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/engine/hiredis/credential_source.hpp>
 #include <kunci/engine/hiredis/endpoint.hpp>
 #include <kunci/engine/hiredis/foreign_protocol.hpp>
 #include <kunci/engine/hiredis/greeting.hpp>
@@ -33,7 +35,11 @@ class Connector {
     explicit Connector(const Target& target)
         : streams_{target},
           resolver_{target.url},
-          greeting_{target.url, checked_min_uptime(target.options)},
+          url_{target.url},
+          min_uptime_{checked_min_uptime(target.options)},
+          is_renewed_{target.options.max_connection_age != TimeSpan{}},
+          greeting_{greeting_for(url_)},
+          credentials_{target.options.credentials},
           plain_{!target.url.tls},
           address_{target.url.address()},
           where_{"redis at " + address_ + ": "} {}
@@ -68,7 +74,9 @@ class Connector {
     /// The fault for a call that ends while an attempt is under way: what that is waiting for.
     [[nodiscard]] Fault not_yet() const {
         const Step step = step_;
-        const std::array<std::string_view, 4> names{"name look-up", "connect", "TLS", greeting_.first_step()};
+        const std::array<std::string_view, 5> names{
+            "name look-up", "connect", "TLS", "credentials",
+            credentials_.has_function() ? "AUTH" : greeting_.first_step()};
         return Fault::not_sent(
             step == Step::name ? Errc::name_not_found : Errc::connect_timeout,
             where_ + std::string{names[static_cast<std::size_t>(step)]} + ": no answer before the deadline");
@@ -91,7 +99,7 @@ class Connector {
     }
 
   private:
-    enum class Step { name, socket, tls, greeting };
+    enum class Step { name, socket, tls, credentials, greeting };
 
     [[nodiscard]] std::optional<Fault> try_address(std::unique_ptr<Session>& session,
                                                    const Endpoint& endpoint, const Limit& limit) {
@@ -105,15 +113,38 @@ class Connector {
             return Fault::not_sent(ending->code, where_ + ending->error);
         }
         auto made = std::make_unique<Session>(*std::move(stream));
-        step_ = Step::greeting;
-        if (std::optional<Fault> fault = greeting_.exchange(*made, where_, limit)) {
-            if (fault->code != Errc::unreachable) return fault;
-            std::optional<Fault> reason = tls_wanted(*made, endpoint, limit);
-            return reason ? reason : fault;
-        }
+        std::optional<Fault> fault = credentials_.has_function() ? log_in(*made, endpoint, limit)
+                                                                 : greet(greeting_, *made, endpoint, limit);
+        if (fault) return fault;
         session = std::move(made);
         reached_ = endpoint;
         return std::nullopt;
+    }
+
+    /// Greets with the credentials that the user's function gives now.
+    [[nodiscard]] std::optional<Fault> log_in(Session& session, const Endpoint& endpoint,
+                                              const Limit& limit) {
+        step_ = Step::credentials;
+        RedisCredentials given;
+        if (std::optional<Fault> fault = credentials_.ask(given, where_, limit)) return fault;
+        RedisUrl login = url_;
+        if (!given.user.empty()) login.user = std::move(given.user);
+        login.password = std::move(given.password);
+        return greet(greeting_for(login), session, endpoint, limit);
+    }
+
+    [[nodiscard]] std::optional<Fault> greet(const Greeting& greeting, Session& session,
+                                             const Endpoint& endpoint, const Limit& limit) {
+        step_ = Step::greeting;
+        std::optional<Fault> fault = greeting.exchange(session, where_, limit);
+        if (!fault || fault->code != Errc::unreachable) return fault;
+        std::optional<Fault> reason = tls_wanted(session, endpoint, limit);
+        return reason ? reason : fault;
+    }
+
+    /// A session that replaces a working one must have been answered first: the server may have no room for it.
+    [[nodiscard]] Greeting greeting_for(const RedisUrl& login) const {
+        return Greeting{login, min_uptime_, is_renewed_};
     }
 
     /// The fault if a server that hung up without a word did so because it wants TLS.
@@ -135,7 +166,11 @@ class Connector {
 
     StreamFactory streams_;
     Resolver resolver_;
-    Greeting greeting_;
+    RedisUrl url_;
+    std::chrono::seconds min_uptime_;
+    bool is_renewed_;
+    Greeting greeting_;  // with the credentials of the URL
+    CredentialSource credentials_;
     bool plain_;
     std::string address_;
     std::string where_;

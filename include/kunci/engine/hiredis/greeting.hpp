@@ -70,7 +70,8 @@ inline constexpr std::string_view asking_for_uptime = "INFO for min_uptime";
 class Greeting {
   public:
     /// `min_uptime`: a server that has not been up for so long does not serve us; 0: it is not asked.
-    explicit Greeting(const RedisUrl& url, std::chrono::seconds min_uptime = {})
+    /// `needs_answer`: it sends PING if there is nothing else to say.
+    explicit Greeting(const RedisUrl& url, std::chrono::seconds min_uptime = {}, bool needs_answer = false)
         : password_{url.password}, min_uptime_{min_uptime} {
         if (url.has_credentials()) {
             Command auth{"AUTH"};
@@ -80,7 +81,7 @@ class Greeting {
         if (url.database != 0) say("SELECT", Command{"SELECT"}.add(url.database));
         if (min_uptime_.count() != 0) say(asking_for_uptime, Command{"INFO"}.add("server"));
         // With TLS 1.3 only an answer shows that our certificate is accepted, too.
-        if (url.tls && steps_.empty()) say("PING", Command{"PING"});
+        if ((url.tls || needs_answer) && steps_.empty()) say("PING", Command{"PING"});
     }
 
     /// Sends it and checks the answers; empty if the server serves us. `where` begins the fault's message.

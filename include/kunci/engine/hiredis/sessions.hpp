@@ -93,6 +93,21 @@ class Sessions {
         return fault;
     }
 
+    /// Makes a session, without the mutex meanwhile, and retires the current one in its favour. Returns whether that worked. A
+    /// failure is no outage, since the current session still serves. REQUIRES: nobody connects; the greeting is not empty.
+    [[nodiscard]] bool replace_current(const Limit& limit, Hold& hold) {
+        const TimePoint begun = SteadyClock::now();
+        std::unique_ptr<Session> session;
+        {
+            const Part part{connecting_, hold};
+            if (connector_.connect(session, limit, limit.deadline())) return false;
+        }
+        const TimePoint now = SteadyClock::now();
+        if (current_ != nullptr) retire(*current_);
+        open(std::move(session), now, now - begun);
+        return true;
+    }
+
     // ---- their health ---------------------------------------------------------------------------------
 
     /// What a reply says of the server and its session.

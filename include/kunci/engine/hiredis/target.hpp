@@ -4,6 +4,7 @@
 #include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/engine/hiredis/tls_files.hpp>
 
+#include <stdexcept>
 #include <string_view>
 #include <utility>
 
@@ -15,6 +16,10 @@ struct Target {
     /// Throws `std::invalid_argument` if URL, options or the files that they name cannot be used.
     Target(std::string_view address, HiredisOptions how)
         : url{parse_redis_url(address)}, options{std::move(how)} {
+        if (options.credentials && !url.password.empty()) {
+            throw std::invalid_argument(
+                "kunci: the URL has a password, and the option credentials is set: give only one of them");
+        }
         if (url.tls) {
             tls_files = read_tls_files(options);
         } else {

@@ -1,0 +1,105 @@
+#pragma once
+
+#include <kunci/clock.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/detail/cancellation.hpp>
+#include <kunci/detail/start_thread.hpp>
+#include <kunci/engine/hiredis/channel.hpp>
+#include <kunci/engine/hiredis/sessions.hpp>
+#include <kunci/engine/hiredis/slot.hpp>
+#include <kunci/engine/hiredis/traffic.hpp>
+#include <kunci/engine/hiredis/wait.hpp>
+#include <kunci/errc.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <new>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <system_error>
+#include <thread>
+
+namespace kunci::hiredis_detail {
+
+/// Replaces a session before it reaches `HiredisOptions::max_connection_age`. A thread of its own does that, so no command waits
+/// for the new session, and none has to look at the age of the old one.
+class Renewal {
+  public:
+    /// `max_age`: 0 for no limit; there is no thread then. `traffic` outlives this.
+    Renewal(Traffic& traffic, Duration max_age) : traffic_{traffic}, max_age_{max_age} {}
+    Renewal(const Renewal&) = delete;
+    Renewal& operator=(const Renewal&) = delete;
+    ~Renewal() {
+        const detail::CancellationDeferred deferred;
+        stop_.request_stop();
+        wakeup_.signal();
+        if (thread_.joinable()) thread_.join();
+    }
+
+    /// Starts the thread if it is needed and does not run yet. Returns the fault if there can be none. Needs the mutex.
+    [[nodiscard]] std::optional<Fault> start() {
+        if (max_age_ == Duration::zero() || thread_.joinable()) return std::nullopt;
+        try {
+            thread_ = detail::start_thread([this] { run(); });
+        } catch (const std::system_error& error) {
+            return traffic_.unsent(Errc::unreachable,
+                                   std::string{"no thread for max_connection_age: "} + error.what());
+        }
+        return std::nullopt;
+    }
+
+  private:
+    void run() {
+        const std::stop_token stop = stop_.get_token();
+        while (!stop.stop_requested()) {
+            Hold hold{traffic_.mutex};
+            const TimePoint next = step(stop, hold);
+            traffic_.hand_on(hold);
+            SystemClock::instance().watch_until(wakeup_, next);
+        }
+    }
+
+    /// Does what is due, and returns when to look again. A session that is made meanwhile is not due before that.
+    [[nodiscard]] TimePoint step(const std::stop_token& stop, Hold& hold) {
+        const TimePoint now = SteadyClock::now();
+        Channel* channel = traffic_.sessions.current();
+        if (channel == nullptr) return saturating_add(now, max_age_ / 4);
+        // The server counts the time of the greeting, too. But a session that was slow to make must still be of use.
+        const TimePoint born = channel->made_at() - (std::min)(channel->connecting_took(), max_age_ / 2);
+        const TimePoint due = saturating_add(born, max_age_ - max_age_ / 4);
+        const TimePoint end =
+            saturating_add(born, max_age_ - max_age_ / 20);  // the rest is for the last replies
+        if (now < due) return due;
+        if (now >= end) {
+            traffic_.sessions.retire(*channel);
+            return now;
+        }
+        if (replace({end, &stop}, hold)) return now;
+        constexpr Duration longest_pause = std::chrono::seconds{5};
+        return (std::min)(end, SteadyClock::now() + (std::min)(max_age_ / 50, longest_pause));
+    }
+
+    /// Makes one attempt. Returns whether a new session takes the commands now.
+    [[nodiscard]] bool replace(const Limit& limit, Hold& hold) {
+        Sessions& sessions = traffic_.sessions;
+        if (sessions.connecting() || !sessions.may_replace_one()) return false;
+        // Short, since callers wait for this attempt if the old session breaks meanwhile.
+        constexpr Duration usual = std::chrono::seconds{1};
+        const TimePoint now = SteadyClock::now();
+        try {
+            return sessions.replace_current(limit.or_at(sessions.connect_time().end(now, now + usual)), hold);
+        } catch (const std::bad_alloc&) {
+            return false;
+        }
+    }
+
+    Traffic& traffic_;
+    const Duration max_age_;
+    std::stop_source stop_;
+    Wakeup wakeup_;
+    std::thread thread_;  // guarded by the mutex until the destructor
+};
+
+}  // namespace kunci::hiredis_detail
