@@ -176,6 +176,7 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/hiredis/greeting.hpp
     include/kunci/engine/hiredis/idle_link.hpp
     include/kunci/engine/hiredis/outage.hpp
+    include/kunci/engine/hiredis/pem_text.hpp
     include/kunci/engine/hiredis/queue.hpp
     include/kunci/engine/hiredis/renewal.hpp
     include/kunci/engine/hiredis/reply_parser.hpp

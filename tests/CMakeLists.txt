@@ -63,6 +63,7 @@ set(integration_tests
     hiredis_connection_test.cpp
     lock_test.cpp
     lone_master_test.cpp
+    pem_files_test.cpp
     released_options_test.cpp
     tls_test.cpp)
 

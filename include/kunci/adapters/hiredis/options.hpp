@@ -21,6 +21,8 @@ struct RedisCredentials {
 /// Their files are read by the constructor, and again for each new connection to the server, so that a renewed
 /// certificate is used without a restart; what cannot be read then is used as it was.
 ///
+/// A PEM file may have any line ends, byte order marks, indentation, and text around its certificates. It may be UTF-16.
+///
 /// TLS empties OpenSSL's queue of errors of the calling thread. OpenSSL takes everything back when the process exits if somebody
 /// has used it before kunci did; locks that other threads keep alive must have ended by then.
 struct HiredisOptions {

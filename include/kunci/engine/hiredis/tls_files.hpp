@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/adapters/hiredis/options.hpp>
+#include <kunci/engine/hiredis/pem_text.hpp>
 #include <kunci/engine/hiredis/socket.hpp>
 
 #include <errno.h>
@@ -14,7 +15,7 @@
 
 namespace kunci::hiredis_detail {
 
-/// What the files contain that the `tls_` options name; empty where they name none. A value.
+/// What the files contain that the `tls_` options name, after `tidy_pem()`; empty where they name none. A value.
 struct TlsFiles {
     std::string authorities;
     std::string certificates;
@@ -38,7 +39,7 @@ struct TlsFiles {
     std::array<char, 4096> buffer;  // NOLINT: read into
     while (true) {
         const ssize_t got = ::read(file.fd(), buffer.data(), buffer.size());
-        if (got == 0) return contents;
+        if (got == 0) return tidy_pem(contents);
         if (got > 0) {
             contents.append(buffer.data(), static_cast<std::size_t>(got));
         } else if (errno != EINTR) {
