@@ -62,6 +62,9 @@ struct HiredisOptions {
     /// `hold_at_least` in use by anybody here, it cannot. Until then it is refused with `Errc::too_young`, which is waited
     /// out. That goes for refreshes, too, so a server that keeps its data over a restart should not be made to wait.
     ///
+    /// The server counts its uptime by its wall clock. One that starts with a clock that is behind, and is then set right, gets its
+    /// vote too early.
+    ///
     /// Asked with each new connection, in the same round trip; the user needs the right to `INFO`.
     TimeSpan min_uptime = {};
 

@@ -26,12 +26,18 @@ namespace kunci::hiredis_detail {
 /// The step of a greeting that asks a server for its age, as messages call it.
 inline constexpr std::string_view asking_for_uptime = "INFO for min_uptime";
 
+/// Whether the server has as many connections as it allows. The second wording is that of Upstash.
+[[nodiscard]] inline bool tells_of_too_many_clients(std::string_view text) {
+    return text.starts_with("ERR max number of clients") ||
+           text.starts_with("ERR max concurrent connections exceeded");
+}
+
 /// Why a server does not serve us, in its own words: `text` is the error that it answered to `step`.
 [[nodiscard]] inline Errc classify_refusal(std::string_view step, std::string_view text) {
     const std::string_view word = server_error_word(text);
     if (const auto known = not_executed_error(word)) return *known;
     if (word == "DENIED") return Errc::not_permitted;  // protected mode
-    if (text.starts_with("ERR max number of clients")) return Errc::too_many_clients;
+    if (tells_of_too_many_clients(text)) return Errc::too_many_clients;
     if (step == asking_for_uptime) return Errc::misconfigured;  // it has no INFO, and will have none
     if (word == "ERR" && step == "AUTH") return Errc::not_permitted;
     return word == "ERR" && step == "SELECT" ? Errc::no_such_database : Errc::server_refused;
@@ -40,7 +46,7 @@ inline constexpr std::string_view asking_for_uptime = "INFO for min_uptime";
 /// Whether an error is how a server turns a whole connection away. Without a greeting it is heard only in place of
 /// the first reply, and nothing was executed.
 [[nodiscard]] inline bool refuses_the_connection(std::string_view text) {
-    return text.starts_with("ERR max number of clients") || text.starts_with("DENIED ");
+    return tells_of_too_many_clients(text) || text.starts_with("DENIED ");
 }
 
 /// Whether it comes from a replica: the address may lead to the new master by now.
@@ -72,7 +78,7 @@ class Greeting {
     /// `min_uptime`: a server that has not been up for so long does not serve us; 0: it is not asked.
     /// `needs_answer`: it sends PING if there is nothing else to say.
     explicit Greeting(const RedisUrl& url, std::chrono::seconds min_uptime = {}, bool needs_answer = false)
-        : password_{url.password}, min_uptime_{min_uptime} {
+        : password_{url.password}, has_user_{!url.user.empty()}, min_uptime_{min_uptime} {
         if (url.has_credentials()) {
             Command auth{"AUTH"};
             if (!url.user.empty()) auth.add(url.user);
@@ -107,7 +113,7 @@ class Greeting {
     [[nodiscard]] Fault refusal(std::string_view step, const std::string& text,
                                 const std::string& where) const {
         return Fault::not_sent(classify_refusal(step, text),
-                               where + std::string{step} + ": " + harmless(text),
+                               where + std::string{step} + ": " + harmless(text) + advice(step, text),
                                text.substr(0, text.find(' ')));
     }
 
@@ -149,6 +155,15 @@ class Greeting {
         steps_.push_back(step);
     }
 
+    /// What to do about an error whose words do not tell it; otherwise empty.
+    [[nodiscard]] const char* advice(std::string_view step, std::string_view text) const {
+        const bool knows_no_users =
+            step == "AUTH" && has_user_ && text.starts_with("ERR wrong number of arguments");
+        return knows_no_users
+                   ? " (Redis before 6.0 has no users: leave out the user, as in redis://:password@host)"
+                   : "";
+    }
+
     /// Servers and proxies that do not know AUTH quote its arguments in their error.
     [[nodiscard]] std::string harmless(std::string text) const {
         text = text.substr(0, text.find(", with args beginning with"));
@@ -160,6 +175,7 @@ class Greeting {
     }
 
     std::string password_;
+    bool has_user_;
     std::chrono::seconds min_uptime_;
     std::string bytes_;
     std::vector<std::string_view> steps_;  // literals

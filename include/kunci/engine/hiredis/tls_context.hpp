@@ -89,7 +89,9 @@ class TlsContext {
     /// Without a clean-up of OpenSSL at the exit of the process, which would take away what threads still use that keep
     /// locks alive until the very end. Whoever uses OpenSSL before has decided that already.
     [[nodiscard]] static OpensslContext make() {
+#ifdef OPENSSL_INIT_NO_ATEXIT  // OpenSSL 1.1.1 and 1.1.1a lack it
         ::OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, nullptr);
+#endif
         ::ERR_clear_error();
         OpensslContext context{::SSL_CTX_new(::TLS_client_method())};
         if (!context) throw std::invalid_argument("kunci: no TLS with this OpenSSL: " + openssl_complaint());
@@ -195,7 +197,9 @@ class TlsContext {
     }
 
     /// OpenSSL would ask for it on the terminal.
-    static int no_passphrase(char* /*buffer*/, int /*size*/, int /*writes*/, void* /*data*/) { return -1; }
+    static int no_passphrase(char* /*buffer*/, int /*size*/, int /*writes*/, void* /*data*/) {
+        return -1;
+    }
 
     [[nodiscard]] static OpensslBio memory(const std::string& text) {
         OpensslBio bio{::BIO_new_mem_buf(text.data(), static_cast<int>(text.size()))};

@@ -29,6 +29,12 @@
 
 namespace kunci::hiredis_detail {
 
+/// The type of kunci's BIO. It is asked for only once, since OpenSSL has few numbers to give.
+[[nodiscard]] inline int record_io_type() {
+    static const int index = ::BIO_get_new_index();
+    return BIO_TYPE_SOURCE_SINK | (index > 0 ? index : 0);  // it works without a number, too
+}
+
 /// TLS over a connected socket. OpenSSL only turns bytes into records and back. The socket is read here, in one call to the
 /// kernel, and without the mutex: who waits for the server holds up nobody who sends.
 ///
@@ -134,11 +140,14 @@ class TlsSocket {
         return result == 1 ? SSL_ERROR_NONE : ::SSL_get_error(session_.get(), result);
     }
 
-    [[nodiscard]] static Ending give_up_handshake(const IoResult& why) {
-        if (why.status == IoResult::Status::closed) {
-            return {"TLS: the server closed the connection during the handshake", Errc::unreachable};
-        }
-        return {why.error.str(), why.code == Errc::tls_failed ? why.code : Errc::unreachable};
+    [[nodiscard]] Ending give_up_handshake(const IoResult& why) const {
+        const bool closed = why.status == IoResult::Status::closed;
+        if (!closed && why.code == Errc::tls_failed) return {why.error.str(), why.code};
+        std::string message =
+            closed ? "TLS: the server closed the connection during the handshake" : why.error.str();
+        // A full server cannot say so before the handshake. It hangs up, which may also arrive as a reset.
+        if (silent_) message += "; a server with TLS hangs up like this when it has reached maxclients";
+        return {std::move(message), Errc::unreachable};
     }
 
     [[nodiscard]] IoResult decipher(char* buffer, std::size_t size) {
@@ -204,7 +213,7 @@ class TlsSocket {
     // ---- what OpenSSL calls for its records -----------------------------------------------------------
 
     [[nodiscard]] static RecordIo make_record_io() {
-        RecordIo io{::BIO_meth_new(BIO_TYPE_SOURCE_SINK, "kunci")};
+        RecordIo io{::BIO_meth_new(record_io_type(), "kunci")};
         if (!io) throw std::bad_alloc{};
         ::BIO_meth_set_read(io.get(), &give_records);
         ::BIO_meth_set_write(io.get(), &take_records);
