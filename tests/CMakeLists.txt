@@ -64,6 +64,7 @@ set(integration_tests
     lock_test.cpp
     lone_master_test.cpp
     pem_files_test.cpp
+    redis_lock_test.cpp
     refusal_words_test.cpp
     released_options_test.cpp
     tls_test.cpp)

@@ -7,7 +7,9 @@
 #include <kunci/detail/door.hpp>
 #include <kunci/lock_operations.hpp>
 
+#include <concepts>
 #include <memory>
+#include <string_view>
 #include <utility>
 
 namespace kunci {
@@ -16,6 +18,8 @@ namespace kunci {
 ///
 ///     kunci::DistributedLock locks{kunci::HiredisConnection{"redis://127.0.0.1:6379/0"}};
 ///     if (auto guard = locks.try_lock("daily-notif", {.ttl = 30s})) { ... }
+///
+/// As a member of a class it needs its full type. With hiredis that is `kunci::RedisLock locks{"redis://127.0.0.1:6379/0"};`.
 ///
 /// Make one and share it by reference: it is thread-safe, serves any number of keys, keeps no state for a key
 /// that nobody waits for, and lets its threads wait for one together. A forked child may go on using it: it then has a connection and threads of its own, and none of the
@@ -30,7 +34,15 @@ class DistributedLock : public LockOperations {
     explicit DistributedLock(C connection, ClientOptions options = {})
         : DistributedLock{std::move(connection), SystemClock::instance(), std::move(options)} {}
 
-    /// As above, on another clock, which outlives this and every guard: for tests.
+    /// The same, from the URL that the connection is made of. Also throws what making the connection throws.
+    // A template, and not for a URL that converts to C by itself: calls of the constructor above must not become ambiguous.
+    template <std::convertible_to<std::string_view> Url>
+    requires(std::constructible_from<C, const Url&> &&
+             !std::convertible_to<const Url&, C>) explicit DistributedLock(const Url& url,
+                                                                           ClientOptions options = {})
+        : DistributedLock{C(url), std::move(options)} {}
+
+    /// As the first, on another clock, which outlives this and every guard: for tests.
     DistributedLock(C connection, Clock& clock, ClientOptions options = {})
         : LockOperations{
               detail::make_engine(detail::make_transport<detail::SingleNode<C>>(std::move(connection)), clock,

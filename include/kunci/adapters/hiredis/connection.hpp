@@ -102,6 +102,14 @@ static_assert(CancellableConnection<HiredisConnection>);
 static_assert(SubmittingConnection<HiredisConnection>);
 static_assert(ReconnectingConnection<HiredisConnection>);
 
+template <Connection C>
+class DistributedLock;  // in distributed_lock.hpp, which hiredis.hpp includes
+
+/// Locks on one Redis server, with hiredis. Unlike a bare `DistributedLock`, this name also works for a member of a class.
+///
+///     kunci::RedisLock locks{"redis://127.0.0.1:6379/0"};
+using RedisLock = DistributedLock<HiredisConnection>;
+
 }  // namespace kunci
 
 #ifndef KUNCI_COMPILED
