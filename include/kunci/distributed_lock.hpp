@@ -14,6 +14,15 @@
 
 namespace kunci {
 
+namespace detail {
+
+/// A text that makes a `C`, but does not convert to one by itself: that would fit two constructors of `DistributedLock`.
+template <typename Url, typename C>
+concept UrlFor = std::convertible_to<const Url&, std::string_view> &&
+    std::constructible_from<C, const Url&> && !std::convertible_to<const Url&, C>;
+
+}  // namespace detail
+
 /// Locks on one Redis server, behind any `Connection`: the main type of this library.
 ///
 ///     kunci::DistributedLock locks{kunci::HiredisConnection{"redis://127.0.0.1:6379/0"}};
@@ -35,11 +44,8 @@ class DistributedLock : public LockOperations {
         : DistributedLock{std::move(connection), SystemClock::instance(), std::move(options)} {}
 
     /// The same, from the URL that the connection is made of. Also throws what making the connection throws.
-    // A template, and not for a URL that converts to C by itself: calls of the constructor above must not become ambiguous.
-    template <std::convertible_to<std::string_view> Url>
-    requires(std::constructible_from<C, const Url&> &&
-             !std::convertible_to<const Url&, C>) explicit DistributedLock(const Url& url,
-                                                                           ClientOptions options = {})
+    template <detail::UrlFor<C> Url>
+    explicit DistributedLock(const Url& url, ClientOptions options = {})
         : DistributedLock{C(url), std::move(options)} {}
 
     /// As the first, on another clock, which outlives this and every guard: for tests.
