@@ -189,6 +189,7 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/hiredis/stream.hpp
     include/kunci/engine/hiredis/target.hpp
     include/kunci/engine/hiredis/tls_files.hpp
+    include/kunci/engine/hiredis/tls_mode.hpp
     include/kunci/engine/hiredis/traffic.hpp
     include/kunci/engine/hiredis/wait.hpp
     include/kunci/engine/hiredis/waker.hpp

@@ -3,6 +3,7 @@
 #include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/engine/hiredis/tls_files.hpp>
+#include <kunci/engine/hiredis/tls_mode.hpp>
 
 #include <stdexcept>
 #include <string_view>
@@ -16,6 +17,7 @@ struct Target {
     /// Throws `std::invalid_argument` if URL, options or the files that they name cannot be used.
     Target(std::string_view address, HiredisOptions how)
         : url{parse_redis_url(address)}, options{std::move(how)} {
+        reject_mixed_tls_modes();
         if (options.credentials && !url.password.empty()) {
             throw std::invalid_argument(
                 "kunci: the URL has a password, and the option credentials is set: give only one of them");
