@@ -147,6 +147,7 @@ TEST_F(Credentials, whose_function_still_runs_are_awaited_by_the_destructor) {
     EXPECT_TRUE(returned);
 }
 
+#ifndef __SANITIZE_THREAD__  // it ends a forked child that starts a thread
 TEST_F(Credentials, are_asked_for_again_by_a_forked_child) {
     HiredisConnection connection{server_.url(), asking()};
     EXPECT_EQ(text(run(connection, {"ACL", "WHOAMI"})), "app");
@@ -159,6 +160,7 @@ TEST_F(Credentials, are_asked_for_again_by_a_forked_child) {
     EXPECT_EQ(text(run(connection, {"ACL", "WHOAMI"})), "app");
     EXPECT_EQ(calls_, 1) << "the parent keeps its connection";
 }
+#endif
 
 }  // namespace
 }  // namespace kunci::test
