@@ -217,7 +217,7 @@ TEST(Lease, is_refreshed_after_a_third_of_the_ttl) {
     s.now = due;
     const auto request = s.request();
     EXPECT_EQ(line_of(request.command),
-              "EVALSHA " + std::string{kunci::scripts::refresh.sha1} + " 1 lock:k token 10000 3609898");
+              "EVALSHA " + std::string{kunci::scripts::refresh.sha1} + " 1 lock:k token 10000");
     s.now += 20ms;
     EXPECT_EQ(s.answer(request, LeaseScript::integer(6667))->answer, kunci::protocol::Verdict::Answer::yes);
     EXPECT_EQ(s.lease.valid_until(), due + validity);

@@ -88,7 +88,7 @@ TEST_F(TenureTest, goes_on_from_its_compact_form_as_before) {
         EXPECT_FALSE(tenure_.next_request(now_ - 1ms));
         const Request refresh = tenure_.next_request(now_).value();
         EXPECT_EQ(line_of(refresh.command).substr(0, 8), "EVALSHA ");
-        EXPECT_NE(line_of(refresh.command).find(" lock:k token 9000 "), std::string::npos);
+        EXPECT_TRUE(line_of(refresh.command).ends_with(" lock:k token 9000"));
         EXPECT_FALSE(tenure_.next_request(now_)) << "one at a time";
         EXPECT_EQ(answer(refresh, LeaseScript::integer(6000))->answer, kunci::protocol::Verdict::Answer::yes);
         tenure_.compact();

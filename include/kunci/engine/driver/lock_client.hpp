@@ -87,7 +87,7 @@ class LockClient final : WatchedNodes::Listener {
         terms.nodes_id = nodes_id_;
         terms.first_contact =
             terms.nodes > 1 && (!has_asked_.exchange(true) || !transport_->misfit().empty());
-        terms.time_of_day = time_of_day_.load(std::memory_order_relaxed);
+        terms.time_of_day = time_of_day();
         terms.unprobed = probes_.unprobed();
         const kunci::detail::RandomToken token{options_.label};
         Acquired acquired{LockKey{options_.key_prefix, key}, token.view(), terms, seed_of(token, 0)};
@@ -241,6 +241,7 @@ class LockClient final : WatchedNodes::Listener {
     }
 
     [[nodiscard]] WatchedNodes& transport() { return *transport_; }
+    [[nodiscard]] Duration time_of_day() const { return time_of_day_.load(std::memory_order_relaxed); }
     [[nodiscard]] Clock& clock() { return clock_; }
     [[nodiscard]] const ClientOptions& options() const { return options_; }
     [[nodiscard]] LossTimer& loss_timer() { return helpers_.get().loss_timer; }

@@ -384,7 +384,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
 
     std::optional<protocol::Request> next_refresh(TimePoint now, kunci::detail::NodeSet busy) override {
         const std::lock_guard lock{mutex_};
-        return tenure_.next_request(now, busy);
+        return tenure_.next_request(now, busy, client_->time_of_day());
     }
 
     std::optional<TimePoint> next_refresh_at(TimePoint now, kunci::detail::NodeSet busy) noexcept override {

@@ -45,7 +45,6 @@ struct Grant {
     TimePoint refresh_until;  ///< No refresh is sent from then on; `TimePoint::min()`: none at all.
     TimePoint taken_until;    ///< As `LeaseRecord::taken_until()`.
     FencingToken fencing_token;
-    Duration time_of_day;  ///< As in `LeaseTerms`.
 
     [[nodiscard]] bool auto_refresh() const { return refresh_until != (TimePoint::min)(); }
 
@@ -54,8 +53,7 @@ struct Grant {
         return {.ttl = ttl,
                 .drift_factor = drift_factor,
                 .operation_timeout = operation_timeout,
-                .auto_refresh = auto_refresh(),
-                .time_of_day = time_of_day};
+                .auto_refresh = auto_refresh()};
     }
 };
 

@@ -115,8 +115,8 @@ class Lease : public LeaseRecord {
         return any;
     }
 
-    /// Others may know the token from now on. No refresh shortens the key any more.
-    void share_token() { token_is_shared_ = true; }
+    /// Lets refreshes shorten the key on a node whose clock was set back from `time_of_day` (as in `LeaseTerms`). Empty: never.
+    void mend_clock_steps(std::optional<Duration> time_of_day) { usual_time_of_day_ = time_of_day; }
 
     /// Nobody will bring the outcomes of the requests that are under way.
     void forget_requests() {

@@ -146,8 +146,7 @@ class LeaseRecord {
                 .operation_timeout = terms_.operation_timeout,
                 .refresh_until = terms_.auto_refresh ? refreshes_.until() : (TimePoint::min)(),
                 .taken_until = taken_until(),
-                .fencing_token = fencing_token(),
-                .time_of_day = time_of_day()};
+                .fencing_token = fencing_token()};
     }
 
     /// With the grant, all that matters until its next refresh; nothing where more does.
@@ -195,12 +194,11 @@ class LeaseRecord {
         return commands.set(terms_.ttl);
     }
 
-    /// When the key on this node should end, as a time since 1970. With it, a refresh may shorten the key. So it is empty if
-    /// somebody else may have refreshed the token: after a step of the clock, that refresh leaves no trace on the server.
+    /// When the key on this node should end, as a time since 1970. With it, a refresh may shorten the key.
     [[nodiscard]] std::optional<Duration> expected_end(const LeaseNode& node) const {
         const TimePoint end = node.key.certain_until();
-        if (phase_ != Phase::held || token_is_shared_ || end == (TimePoint::min)()) return std::nullopt;
-        return end.time_since_epoch() + time_of_day();
+        if (!usual_time_of_day_ || end == (TimePoint::min)()) return std::nullopt;
+        return end.time_since_epoch() + *usual_time_of_day_;
     }
 
     [[nodiscard]] Verb next_verb(NodeIndex index) const {
@@ -244,8 +242,8 @@ class LeaseRecord {
     Try try_state_ = Try::pending;
     Release release_state_ = Release::pending;
     TimePoint try_deadline_ = (TimePoint::max)();
-    bool last_ = false;  // nothing follows the try
-    bool token_is_shared_ = false;
+    bool last_ = false;                          // nothing follows the try
+    std::optional<Duration> usual_time_of_day_;  // see Lease::mend_clock_steps
     TimePoint resume_until_ = (TimePoint::max)();
     std::uint64_t last_id_ = 0;
 

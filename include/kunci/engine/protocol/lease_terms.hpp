@@ -35,7 +35,7 @@ struct LeaseTerms {
     /// Whether the tenure gets a fencing token.
     bool fencing = false;
     /// What has to be added to an instant of the lease's clock for the nodes' time since 1970, as far as the client knows it. It
-    /// lets several nodes agree on a fencing token at once, and shows a server's clock that was set back. Exclusion does not rely on it.
+    /// lets several nodes agree on a fencing token at once, and nothing else depends on it.
     Duration time_of_day{0};
     /// The nodes have never been asked for anything, or two were one server: the first answers tell who they are.
     bool first_contact = false;

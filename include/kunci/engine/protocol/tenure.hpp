@@ -38,14 +38,15 @@ class Tenure {
 
     // ---- driving it -----------------------------------------------------------------------------------
 
-    /// As `Lease::next_request`: refreshes while it is held, nothing else.
-    [[nodiscard]] std::optional<Request> next_request(TimePoint now, kunci::detail::NodeSet busy = {}) {
+    /// As `Lease::next_request`: refreshes while it is held, nothing else. `time_of_day`: as for `Lease::mend_clock_steps`.
+    [[nodiscard]] std::optional<Request> next_request(TimePoint now, kunci::detail::NodeSet busy = {},
+                                                      std::optional<Duration> time_of_day = std::nullopt) {
         if (!held(now)) return std::nullopt;
         if (!lease_ && now >= grant_.refresh_until)
             compact_.refresh_at = (TimePoint::max)();  // the caller is late
         if (!lease_ && (busy.has(0) || now < compact_.refresh_at)) return std::nullopt;
         Lease& lease = expanded();
-        if (token_is_shared_) lease.share_token();
+        lease.mend_clock_steps(token_is_shared_ ? std::nullopt : time_of_day);
         return lease.next_request(now, busy);
     }
 
@@ -95,7 +96,8 @@ class Tenure {
         return is_held();
     }
 
-    /// As `Lease::share_token`.
+    /// Others may know the token from now on, so no refresh shortens the key any more. After a step of the server's clock, their
+    /// longer refresh would leave no trace there.
     void share_token() noexcept { token_is_shared_ = true; }
 
     /// The holder has done: from here on it is not held, and never refreshed. Returns false if it had been lost before.
