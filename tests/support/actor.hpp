@@ -40,8 +40,8 @@ class Actor {
     void resume() { process_.resume(); }
     void kill() { process_.kill(); }
     [[nodiscard]] pid_t pid() const { return process_.pid(); }
-    [[nodiscard]] std::optional<int> wait_for_exit(const Patience& patience) {
-        return process_.wait_for_exit(patience);
+    [[nodiscard]] std::optional<int> wait_for_exit(const Patience& longest_wait) {
+        return process_.wait_for_exit(longest_wait);
     }
 
   private:

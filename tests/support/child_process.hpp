@@ -32,13 +32,13 @@
 
 namespace kunci::test {
 
-/// Asks `done` again every millisecond, for what the system offers no event for; false if `patience` passed
+/// Asks `done` again every millisecond, for what the system offers no event for; false if `longest_wait` passed
 /// first.
 template <typename Predicate>
-bool poll_until(Predicate done, const Patience& patience) {
+bool poll_until(Predicate done, const Patience& longest_wait) {
     const auto start = std::chrono::steady_clock::now();
     while (true) {
-        const bool last = std::chrono::steady_clock::now() - start >= patience.now();
+        const bool last = std::chrono::steady_clock::now() - start >= longest_wait.now();
         if (done()) return true;
         if (last) return false;
         ::poll(nullptr, 0, 1);
@@ -146,8 +146,8 @@ class ChildProcess {
     }
 
     /// Its exit code, or 128 and the number of the signal that ended it; empty if it does not end in time.
-    [[nodiscard]] std::optional<int> wait_for_exit(const Patience& patience) {
-        if (!poll_until([this] { return !running(); }, patience)) return std::nullopt;
+    [[nodiscard]] std::optional<int> wait_for_exit(const Patience& longest_wait) {
+        if (!poll_until([this] { return !running(); }, longest_wait)) return std::nullopt;
         return exit_code_;
     }
 
@@ -162,8 +162,8 @@ class ChildProcess {
 
     /// The next line of its output. Throws `std::runtime_error` if it ended or does not come in time.
     /// REQUIRES: piped.
-    [[nodiscard]] std::string read_line(std::chrono::milliseconds patience) {
-        const auto deadline = std::chrono::steady_clock::now() + patience;
+    [[nodiscard]] std::string read_line(std::chrono::milliseconds longest_wait) {
+        const auto deadline = std::chrono::steady_clock::now() + longest_wait;
         std::size_t end = 0;
         while ((end = output_.find('\n')) == std::string::npos) {
             const auto left =

@@ -89,8 +89,8 @@ inline void let_pass(std::chrono::milliseconds time) {
 }
 
 /// Whether the key is gone in time.
-inline bool gone(const RedisServer& server, std::string_view key, const Patience& patience) {
-    return poll_until([&] { return server.command({"EXISTS", key}).integer() == 0; }, patience);
+inline bool gone(const RedisServer& server, std::string_view key, const Patience& longest_wait) {
+    return poll_until([&] { return server.command({"EXISTS", key}).integer() == 0; }, longest_wait);
 }
 
 }  // namespace kunci::test
