@@ -70,6 +70,7 @@ set(integration_tests
     tls_test.cpp)
 
 set(faults_tests
+    burst_test.cpp
     crowds_test.cpp
     durations_test.cpp
     errors_test.cpp

@@ -155,14 +155,17 @@ class Channel {
         return under_way() != 0 ? doubtful_ : now - used_at_ > sound_for;
     }
 
-    /// Whether somebody has waited in vain, and the server owes an answer for much longer than it takes to connect again.
+    /// Whether a call has left without its answer, and the server has been silent for much longer than it takes to connect again.
+    /// Behind a proxy, connecting is far quicker than any answer. So a short silence counts only after a missed deadline.
     [[nodiscard]] bool is_overdue(TimePoint now) const noexcept {
         if (under_way() == awaited_ || looking) return false;
         constexpr Duration shortest = std::chrono::milliseconds{10};
         constexpr Duration usual = std::chrono::milliseconds{250};
-        const Duration bound = (std::max)(std::clamp(usual, 2 * connecting_, 4 * connecting_), shortest);
-        return now - quiet_since_ >= bound;
+        const Duration bound = std::clamp(usual, 2 * connecting_, 4 * connecting_);
+        return now - quiet_since_ >=
+               (std::max)(bound, missed_deadline_at_ >= quiet_since_ ? shortest : usual);
     }
+    void note_missed_deadline(TimePoint now) noexcept { missed_deadline_at_ = now; }
 
     // ---- sending --------------------------------------------------------------------------------------
 
@@ -288,6 +291,7 @@ class Channel {
     TimePoint made_at_;
     TimePoint used_at_;  // when a command was last added
     TimePoint looked_at_ = (TimePoint::min)();
+    TimePoint missed_deadline_at_ = (TimePoint::min)();
     TimePoint quiet_since_;  // while commands are under way
     bool doubtful_ = false;  // the link was idle, and has not been heard of since
 

@@ -56,6 +56,7 @@ class Traffic {
         }
         const bool late = slot.limit().has_passed(now);
         if (!late) sessions.note_forgotten(*channel, now);
+        if (now >= slot.limit().deadline()) channel->note_missed_deadline(now);
         const Recall* undoing = late ? slot.recall() : nullptr;
         channel->abandon(slot);
         slot.settle(fault, hold);  // first: memory may run out behind it
