@@ -78,7 +78,7 @@ check_include() { # WHERE TARGET LAYER ALLOWED
 }
 
 set -f # patterns stay patterns
-headers=$(find kunci -type f | LC_ALL=C sort)
+headers=$(find kunci -type f ! -name README.md | LC_ALL=C sort)
 [ -n "$headers" ] || offend "$1/kunci: no headers there"
 for header in $headers; do
     layer_of "$header"
