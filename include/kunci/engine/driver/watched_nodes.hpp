@@ -113,8 +113,9 @@ class WatchedNodes final : public Transport {
         return known_[node].needs_text.load(std::memory_order_relaxed);
     }
 
-    [[nodiscard]] Outcome execute_by_text(protocol::NodeIndex node, const Command& command, Deadline deadline,
-                                          const Recall* recall, const std::stop_token* stop) {
+    [[nodiscard, gnu::noinline]] Outcome execute_by_text(protocol::NodeIndex node, const Command& command,
+                                                         Deadline deadline, const Recall* recall,
+                                                         const std::stop_token* stop) {
         return inner_->execute(node, protocol::with_script_text(command), deadline, recall, stop);
     }
 
@@ -124,7 +125,7 @@ class WatchedNodes final : public Transport {
         if (!is_usual || news_) note_closely(node, outcome);
     }
 
-    void note_closely(protocol::NodeIndex node, const Outcome& outcome) noexcept {
+    [[gnu::noinline]] void note_closely(protocol::NodeIndex node, const Outcome& outcome) noexcept {
         if (is_error(outcome)) {
             note_error(known_[node], outcome.reply().text());
         } else if (outcome.origin() != 0) {

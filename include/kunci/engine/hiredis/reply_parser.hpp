@@ -140,12 +140,11 @@ struct ReaderCallbacks {
 /// Takes a reply off the front that is one short line, as nearly all answers to a lock's commands are. Returns false if
 /// the bytes begin with anything else. hiredis would need twenty times as many instructions for it.
 [[nodiscard]] inline bool take_short_reply(std::string_view& bytes, std::vector<Reply>& replies) {
-    constexpr std::size_t longest = 32;
-    const std::size_t end = bytes.substr(0, longest).find('\r');
-    if (end == std::string_view::npos || end < 2 || end + 1 >= bytes.size() || bytes[end + 1] != '\n') {
-        return false;
-    }
-    const std::string_view text = bytes.substr(1, end - 1);
+    const std::size_t longest = (std::min)(bytes.size(), std::size_t{32});
+    std::size_t end = 0;
+    while (end < longest && bytes[end] != '\r') ++end;  // for three bytes, quicker than memchr
+    if (end == longest || end < 2 || end + 1 >= bytes.size() || bytes[end + 1] != '\n') return false;
+    const std::string_view text{bytes.data() + 1, end - 1};
     if (bytes[0] == ':') {
         std::int64_t number = 0;
         const auto [stop, error] = std::from_chars(text.data(), text.data() + text.size(), number);

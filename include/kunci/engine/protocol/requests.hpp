@@ -92,7 +92,7 @@ class LockCommands {
     }
 
     /// A release with a token that no lock has, so it is harmless however late it comes. By text, so that it takes one round trip.
-    [[nodiscard]] Command probe() const {
+    [[nodiscard, gnu::cold]] Command probe() const {
         Command command = scripts::call(scripts::release, scripts::Form::text);
         command.add_key(key_).add("probe:" + std::string{token_});
         return command;
