@@ -81,6 +81,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/fencing_vote.hpp
     include/kunci/engine/protocol/handicap.hpp
     include/kunci/engine/protocol/key_record.hpp
+    include/kunci/engine/protocol/known_token.hpp
     include/kunci/engine/protocol/lease.hpp
     include/kunci/engine/protocol/lease_node.hpp
     include/kunci/engine/protocol/lease_record.hpp

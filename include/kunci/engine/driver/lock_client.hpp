@@ -21,6 +21,7 @@
 #include <kunci/engine/driver/waiting_room.hpp>
 #include <kunci/engine/driver/watched_nodes.hpp>
 #include <kunci/engine/protocol/acquisition.hpp>
+#include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/time_left.hpp>
 #include <kunci/lock_key.hpp>
@@ -182,7 +183,7 @@ class LockClient final : WatchedNodes::Listener {
         protocol::Lease lease = known(token, terms);
         lease.resume(saturating_add(now, options_.operation_timeout), past);
         Pump{*transport_, clock_}.run(lease);
-        learn(past, lease);
+        protocol::learn_from_refresh(past, lease, clock_.now());
         switch (lease.try_state()) {
             case protocol::Lease::Try::granted:
                 return {.was_ours = true};
@@ -347,21 +348,6 @@ class LockClient final : WatchedNodes::Listener {
     [[nodiscard]] protocol::KnownToken for_these_nodes(protocol::KnownToken token) const {
         token.traces = token.traces.for_nodes(nodes_id_);
         return token;
-    }
-
-    /// Adds to what is known of a token what a refresh of it has shown, though that may have failed as a whole. Where a node
-    /// has refused it, the instant before may have relied on that node.
-    void learn(protocol::KnownToken& token, const protocol::Lease& lease) const {
-        const Duration ttl_before = token.traces.ttl;
-        token.traces = lease.remains().traces();
-        token.traces.ttl = (std::max)(token.traces.ttl, ttl_before);
-        const bool is_over = lease.try_state() == protocol::Lease::Try::refused;
-        if (is_over && !token.knows_validity()) {
-            token.valid_until = clock_.now();
-        } else if (is_over || lease.was_refused_somewhere()) {
-            token.valid_until = (std::min)(token.valid_until, clock_.now());
-        }
-        token.valid_until = (std::max)(token.valid_until, lease.valid_until());
     }
 
     [[nodiscard]] protocol::Lease known(const LockToken& token, protocol::LeaseTerms terms) const {
