@@ -68,8 +68,9 @@ TEST_F(BackgroundReleaserTest, releases_what_it_is_given) {
 TEST_F(BackgroundReleaserTest, starts_again_after_it_had_nothing_to_do) {
     BackgroundReleaser releaser{transport_, clock_, 1s};
     for (int i = 0; i < 20; ++i) {
-        releaser.take(acquired("k"));
-        while (exists("k")) std::this_thread::yield();
+        const std::string key = std::to_string(i);
+        releaser.take(acquired(key));
+        while (exists(key)) std::this_thread::yield();
     }
 }
 
@@ -89,7 +90,7 @@ TEST_F(BackgroundReleaserTest, keeps_trying_and_then_leaves_it_to_the_ttl) {
     EXPECT_LT(clock_.now(), start + 25s) << "it must be the release that ended it, not the TTL";
 
     faults_.cut_link();
-    releaser.take(acquired("k"));
+    releaser.take(acquired("other"));
     while (clock_.await_sleepers(1, 50ms)) clock_.advance(1s);
     EXPECT_LE(clock_.now(), start + 45s) << "it must not go on for ever";
 }
@@ -149,6 +150,16 @@ TEST_F(BackgroundReleaserTest, names_what_is_unfinished_until_it_is_finished) {
         std::this_thread::yield();
     }
     EXPECT_FALSE(exists("k"));
+}
+
+TEST_F(BackgroundReleaserTest, looks_after_a_tenure_once_however_often_it_is_handed_in) {
+    server_.command({"SCRIPT", "LOAD", kunci::scripts::release.text});
+    const auto before = server_.command_count();
+    {
+        BackgroundReleaser releaser{transport_, clock_, 1s};
+        for (int i = 0; i < 100; ++i) releaser.take(in_doubt("k"));
+    }
+    EXPECT_LE(server_.command_count() - before, 2U) << "its first try, and its last";
 }
 
 // Hundreds of acquires in doubt, as after an outage, and a connection that others want to use, too.

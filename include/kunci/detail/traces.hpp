@@ -27,6 +27,8 @@ class NodeSet {
     [[nodiscard]] bool empty() const noexcept { return bits_ == 0; }
     [[nodiscard]] std::size_t size() const noexcept { return static_cast<std::size_t>(std::popcount(bits_)); }
 
+    friend bool operator==(NodeSet, NodeSet) = default;
+
   private:
     std::uint32_t bits_ = 0;
 };

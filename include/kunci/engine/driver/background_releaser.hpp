@@ -66,8 +66,9 @@ class BackgroundReleaser {
             lease.forget_requests();
             lease.release(now, saturating_add(now, lease.terms().ttl), true);
             const std::lock_guard lock{state_->mutex};
+            if (state_->has_just_taken(lease, now)) return;
             state_->incoming.push_back(std::move(lease));
-            state_->remember(state_->incoming.back());
+            state_->remember(state_->incoming.back(), now);
             if (!state_->running) {
                 thread_.start([state = state_] { state->run(); });
                 state_->running = true;
@@ -85,7 +86,8 @@ class BackgroundReleaser {
         const std::lock_guard lock{state_->mutex};
         for (auto each = state_->unfinished.lower_bound({std::string{key.view()}, {}});
              each != state_->unfinished.end() && each->first.first == key.view(); ++each) {
-            if (each->second.remains().may_lock_others_out()) found.push_back(each->second);
+            const protocol::Lease& lease = each->second.lease;
+            if (lease.remains().may_lock_others_out()) found.push_back(lease);
         }
         return found;
     }
@@ -109,6 +111,12 @@ class BackgroundReleaser {
     [[nodiscard]] static Name name_of(const protocol::Lease& lease) {
         return {std::string{lease.key().view()}, std::string{lease.token()}};
     }
+
+    /// A lease as it was taken over.
+    struct Taken {
+        protocol::Lease lease;
+        TimePoint at;
+    };
 
     /// A release that has no answer yet.
     struct Question {
@@ -275,9 +283,19 @@ class BackgroundReleaser {
         }
 
         /// With mutex held.
-        void remember(const protocol::Lease& lease) {
-            unfinished.emplace(name_of(lease), lease);
+        void remember(const protocol::Lease& lease, TimePoint now) {
+            unfinished.insert_or_assign(name_of(lease), Taken{lease, now});
             unfinished_count.store(unfinished.size(), std::memory_order_release);
+        }
+
+        /// With mutex held. A caller that repeats a failed release in a loop hands in the same tenure each time.
+        [[nodiscard]] bool has_just_taken(const protocol::Lease& lease, TimePoint now) const {
+            const auto found = unfinished.find(name_of(lease));
+            if (found == unfinished.end() || now - found->second.at >= operation_timeout) return false;
+            const kunci::detail::Traces known = found->second.lease.remains().traces();
+            const kunci::detail::Traces told = lease.remains().traces();
+            return known.absent == told.absent && known.in_doubt == told.in_doubt &&
+                   known.asked_again == told.asked_again;
         }
 
         void forget(const protocol::Lease& lease) {
@@ -324,9 +342,9 @@ class BackgroundReleaser {
 
         std::atomic<std::size_t> unfinished_count{0};
         std::mutex mutex;
-        std::map<Name, protocol::Lease> unfinished;  // as they were taken over; guarded by mutex
-        std::list<protocol::Lease> incoming;         // guarded by mutex
-        bool running = false;                        // guarded by mutex
+        std::map<Name, Taken> unfinished;     // guarded by mutex
+        std::list<protocol::Lease> incoming;  // guarded by mutex
+        bool running = false;                 // guarded by mutex
     };
 
     std::shared_ptr<State> state_;
