@@ -93,6 +93,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/remains.hpp
     include/kunci/engine/protocol/requests.hpp
     include/kunci/engine/protocol/script_text.hpp
+    include/kunci/engine/protocol/send_window.hpp
     include/kunci/engine/protocol/stragglers.hpp
     include/kunci/engine/protocol/tenure.hpp
     include/kunci/engine/protocol/time_left.hpp

@@ -19,6 +19,7 @@ set(unit_tests
     redis_url_test.cpp
     reply_parser_test.cpp
     scripts_test.cpp
+    send_window_test.cpp
     silent_nodes_test.cpp
     server_info_test.cpp
     small_bytes_test.cpp

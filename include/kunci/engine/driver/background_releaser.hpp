@@ -9,6 +9,7 @@
 #include <kunci/engine/driver/transport.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/requests.hpp>
+#include <kunci/engine/protocol/send_window.hpp>
 #include <kunci/engine/protocol/verdict.hpp>
 #include <kunci/lock_key.hpp>
 
@@ -174,12 +175,12 @@ class BackgroundReleaser {
             return true;
         }
 
-        /// With mutex held. New leases go first where all are asked for at once. A connection that can only execute takes
+        /// With mutex held. Of several nodes, all leases have been asked for at once, so new ones go first. One node is asked for
         /// them in their order.
         void add_incoming() noexcept {
             if (incoming.empty()) return;
             const auto first_new = incoming.begin();
-            const auto place = transport->can_submit() ? next : leases.end();
+            const auto place = transport->nodes() > 1 ? next : leases.end();
             leases.splice(place, incoming);
             if (next == place) next = first_new;
         }
@@ -191,7 +192,7 @@ class BackgroundReleaser {
             if (now >= ends_at()) next = leases.end();
             const kunci::detail::NodeSet busy = resting(now);
             for (; next != leases.end(); ++next) {
-                if (asked_at_once == most_at_once) return std::nullopt;
+                if (asked_at_once == most_at_once || is_window_full()) return std::nullopt;
                 const bool is_echo = next->only_echoes();
                 if (is_echo && !echoes) continue;
                 auto request = next->next_request(now, busy);
@@ -212,7 +213,12 @@ class BackgroundReleaser {
             const auto found = under_way.find(id);
             if (found == under_way.end()) return;
             const Question question = found->second;
-            if (!outcome.has_reply()) silent.note_silence(node, question.sent_at);
+            if (outcome.has_reply()) {
+                window.note_answer(now - question.sent_at, under_way.size());
+            } else {
+                silent.note_silence(node, question.sent_at);
+                window.note_silence();
+            }
             under_way.erase(found);
             protocol::Lease& lease = *question.lease;
             const bool had_answer = lease.only_echoes();
@@ -230,6 +236,7 @@ class BackgroundReleaser {
         }
 
         [[nodiscard]] TimePoint wake_at() const {
+            if (is_window_full()) return ends_at();                 // an outcome comes first
             if (next != leases.begin()) return (TimePoint::min)();  // there are more to be asked for
             TimePoint wake = ends_at();
             const TimePoint now = clock.now();
@@ -253,6 +260,11 @@ class BackgroundReleaser {
         [[nodiscard]] kunci::detail::NodeSet resting(TimePoint now) const {
             if (transport->nodes() == 1 || stopping()) return {};
             return silent.resting(now);
+        }
+
+        /// Several nodes rest instead, one by one. The last round has no time to go slowly.
+        [[nodiscard]] bool is_window_full() const {
+            return transport->nodes() == 1 && !stopping() && under_way.size() >= window.size();
         }
 
         [[nodiscard]] Duration rest_after_echo(Duration took) const {
@@ -335,6 +347,7 @@ class BackgroundReleaser {
         std::uint64_t last_id = 0;
         std::size_t asked_at_once = 0;
         SilentNodes silent;
+        protocol::SendWindow window{operation_timeout / rests_per_operation_timeout};
         bool echoes = false;  // they are due in this round
         TimePoint echo_from = (TimePoint::min)();
         TimePoint last_echo_ended = (TimePoint::min)();
