@@ -67,6 +67,13 @@ TEST(AcquireVerbs, probe_before_the_first_set_with_a_token_that_holds_nothing) {
     EXPECT_EQ(s.lease.try_state(), LeaseTry::granted);
 }
 
+// No Redis answers so, but a user's test double may.
+TEST(AcquireVerbs, probe_that_is_answered_with_yes_is_not_repeated) {
+    LeaseScript s{{.unprobed = detail::NodeSet::all()}};
+    EXPECT_EQ(try_with(s, LeaseScript::integer(1)), Verb::probe);
+    EXPECT_EQ(s.request().verb, Verb::set);
+}
+
 TEST(AcquireVerbs, probe_without_an_answer_leaves_nothing_to_release) {
     LeaseScript s{{.unprobed = detail::NodeSet::all()}};
     EXPECT_EQ(try_with(s, LeaseScript::maybe_executed()), Verb::probe);

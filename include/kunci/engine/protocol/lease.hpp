@@ -153,8 +153,9 @@ class Lease : public LeaseRecord {
         }
         node.exchange.came_from(index);
         node.note_doubt();
-        if (!node.exchange.said(Verdict::Answer::yes)) verbs_.note(index, node.exchange);
-        if (node.exchange.verb() == Verb::probe && go_on_after_probe(node, now)) return nullptr;
+        const bool is_probe = node.exchange.verb() == Verb::probe;
+        if (is_probe || !node.exchange.said(Verdict::Answer::yes)) verbs_.note(index, node.exchange);
+        if (is_probe && go_on_after_probe(node, now)) return nullptr;
         return apply(node, outcome.origin(), now) ? &node.exchange.verdict() : nullptr;
     }
 
