@@ -409,8 +409,8 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         const protocol::Verdict* settled = tenure_.on_outcome(node, id, outcome, now);
         publish();
         if (was_held && settled != nullptr) tell_refresh(*settled, now);
-        tenure_.refresh_if_older(client_->transport().new_server_at(),
-                                 now);  // the old server may have answered
+        // The old server may have answered.
+        tenure_.refresh_if_older(client_->transport().new_server_at(), now);
         tenure_.compact();
     }
 

@@ -58,8 +58,8 @@ class WatchedNodes final : public Transport {
     void tell_news() noexcept {
         try {
             if (news_) news_->get().tell(*observer_, *this, clock_.now());
-        } catch (
-            const std::exception&) {  // NOLINT(bugprone-empty-catch): out of memory; the observer misses it
+        } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch)
+                                           // Out of memory; the observer misses it.
         }
     }
 
@@ -133,8 +133,8 @@ class WatchedNodes final : public Transport {
         }
         try {
             if (news_) news_->get().note(node, outcome, clock_.now());
-        } catch (const std::
-                     exception&) {  // NOLINT(bugprone-empty-catch): out of memory; the next outcome tells it
+        } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch)
+                                           // Out of memory; the next outcome tells it.
         }
     }
 
