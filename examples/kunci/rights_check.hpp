@@ -52,7 +52,7 @@ class RightsCheck {
         }
         unproven_.erase(keys);
         if (!says_command_is_absent(reply)) return;
-        if (absent_.empty()) first_words_ = reply.text().substr(0, reply.text().find(", with args"));
+        if (absent_.empty()) first_words_ = without_arguments(reply.text());
         absent_.emplace(command.front());
     }
 

@@ -53,6 +53,11 @@ inline constexpr std::array not_executed_errors{
     return text.substr(0, text.find(' '));
 }
 
+/// An error without the arguments that Redis quotes of an unknown command. They hold the user's key and the secret token.
+[[nodiscard]] inline std::string_view without_arguments(std::string_view error) {
+    return error.substr(0, error.find(", with args beginning with"));
+}
+
 /// What a server error with this first word is called here, if Redis gives it before it touches a key.
 [[nodiscard]] inline std::optional<Errc> not_executed_error(std::string_view word) {
     const auto* rule = std::ranges::find(detail::not_executed_errors, word, &detail::ServerErrorRule::word);

@@ -167,7 +167,7 @@ class FencedClient final : public kunci::detail::Store {
                                         ? protocol::detail::interpret_any_error(outcome.reply().text())
                                         : protocol::detail::unexpected_reply();
         verdict.in_reply = true;
-        verdict.detail = std::string{protocol::without_arguments(verdict.detail.str())};
+        verdict.detail = std::string{without_arguments(verdict.detail.str())};
         return verdict;
     }
 

@@ -2,11 +2,11 @@
 
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
+#include <kunci/connection/server_error.hpp>
 #include <kunci/engine/driver/failure.hpp>
 #include <kunci/engine/driver/telling.hpp>
 #include <kunci/engine/driver/transport.hpp>
 #include <kunci/engine/protocol/attendance.hpp>
-#include <kunci/engine/protocol/error_phrases.hpp>
 #include <kunci/engine/protocol/requests.hpp>
 #include <kunci/engine/protocol/verdict.hpp>
 #include <kunci/observer.hpp>
@@ -64,8 +64,8 @@ class ServerNews {
     [[nodiscard]] static std::optional<protocol::Verdict> failure_in(const Outcome& outcome) {
         if (!outcome.has_reply()) return protocol::detail::interpret_fault(outcome.fault());
         if (!is_error(outcome)) return std::nullopt;
-        protocol::Verdict verdict = protocol::detail::interpret_error(
-            std::string{protocol::without_arguments(outcome.reply().text())});
+        protocol::Verdict verdict =
+            protocol::detail::interpret_error(std::string{without_arguments(outcome.reply().text())});
         if (verdict.is_definite() || verdict.answer == protocol::Verdict::Answer::no_script)
             return std::nullopt;
         verdict.in_reply = true;

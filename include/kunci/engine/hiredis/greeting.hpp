@@ -166,7 +166,7 @@ class Greeting {
 
     /// Servers and proxies that do not know AUTH quote its arguments in their error.
     [[nodiscard]] std::string harmless(std::string text) const {
-        text = text.substr(0, text.find(", with args beginning with"));
+        text.resize(without_arguments(text).size());
         if (password_.empty()) return text;
         for (std::size_t at = 0; (at = text.find(password_, at)) != std::string::npos; at += 3) {
             text.replace(at, password_.size(), "***");

@@ -33,11 +33,6 @@ inline constexpr std::array error_phrases{
     ErrorPhrase{"Unknown Redis command called from", Errc::misconfigured, "ERR"},
 };
 
-/// An error without the arguments that Redis quotes of an unknown command. They hold the user's key and the secret token.
-[[nodiscard]] inline std::string_view without_arguments(std::string_view error) {
-    return error.substr(0, error.find(", with args beginning with"));
-}
-
 /// Null if the error has none of the phrases.
 [[nodiscard]] inline const ErrorPhrase* find_phrase(std::string_view error) {
     for (const ErrorPhrase& each : error_phrases) {
