@@ -258,6 +258,7 @@ class Run final : public Observer {
                 detach({STDIN_FILENO, STDOUT_FILENO});
                 break;
             case Kind::not_started:
+                group_ = 0;
                 start_error_ = static_cast<int>(report.value);
                 say("cannot run " + options_.command.front() + ": " +
                     std::generic_category().message(start_error_));

@@ -145,17 +145,14 @@ class Watch {
         ::unsetenv("KUNCI_FENCING_TOKEN");  // that of another lock, if we are run by another kunci
         if (fencing_token != 0) ::setenv("KUNCI_FENCING_TOKEN", std::to_string(fencing_token).c_str(), 1);
         const pid_t watchdog = ::getpid();
-        // The child borrows our memory until it is the command, or has left there why it cannot be.
+        // The child borrows our memory until it is the command, or has noted there that exec failed.
         // NOLINTNEXTLINE(clang-analyzer-security.insecureAPI.vfork): posix_spawn has no PR_SET_PDEATHSIG
         const pid_t command = ::vfork();
         // NOLINTNEXTLINE(clang-analyzer-unix.Vfork): it makes system calls only
         if (command == 0) become_command(watchdog, in_foreground);
-        if (command < 0 || exec_error_ != 0) {
-            tell(Report::Kind::not_started, command < 0 ? errno : exec_error_);
-            ::_exit(0);
-        }
+        if (command < 0) tell(Report::Kind::not_started, errno);
+        if (command < 0 || exec_failed_) ::_exit(0);
         group_ = command;
-        tell(Report::Kind::started, group_);
         detach({STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO});
     }
 
@@ -165,9 +162,12 @@ class Watch {
         if (in_foreground) ::tcsetpgrp(STDIN_FILENO, ::getpid());
         ::prctl(PR_SET_PDEATHSIG, SIGKILL);
         if (::getppid() != watchdog) ::_exit(1);  // it has ended before the kernel could have told us
+        // Reported before the exec: kunci must know of the command even if the watchdog is killed right after it.
+        tell(Report::Kind::started, ::getpid());
         signals_.restore();
         ::execvp(arguments_.front(), arguments_.data());
-        exec_error_ = errno;
+        tell(Report::Kind::not_started, errno);
+        exec_failed_ = true;
         if (in_foreground) ::tcsetpgrp(STDIN_FILENO, in_front);
         ::_exit(1);
     }
@@ -258,8 +258,8 @@ class Watch {
     Duration grace_;
     Duration margin_;
     std::vector<char*> arguments_;
-    volatile int exec_error_ = 0;  // set by the child
-    pid_t group_ = 0;              // that of the command, whose process id it is; 0: not started
+    volatile bool exec_failed_ = false;  // set by the child
+    pid_t group_ = 0;                    // that of the command, whose process id it is; 0: not started
     Job job_;
     bool command_ended_ = false;
     int passed_on_ = 0;  // the last signal that the command was to end by

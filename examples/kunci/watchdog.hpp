@@ -27,7 +27,7 @@ class Watchdog {
     struct Report {
         enum class Kind : std::int64_t {
             started,      ///< value: the process group of the command.
-            not_started,  ///< value: the errno of exec.
+            not_started,  ///< value: the errno of fork or exec. It takes back a `started`.
             stopped,      ///< value: the signal that has stopped the command.
             ending,       ///< The command was asked to end, since its lease does.
             protected_,   ///< The command cannot be ended: it runs as another user.

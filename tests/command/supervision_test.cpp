@@ -256,6 +256,16 @@ TEST(Supervision, ends_the_command_if_the_watchdog_is_killed) {
     EXPECT_EQ(server.cli({"EXISTS", "lock:k"}), "0");
 }
 
+// The command may run before the watchdog gets the processor back. That happens in about one round of fifteen.
+TEST(Supervision, ends_the_command_if_the_watchdog_is_killed_as_the_command_starts) {
+    const RedisServer server;
+    for (int round = 0; round < 100; ++round) {
+        Program program{server, script("sleep 60 & kill -KILL $PPID; wait")};
+        ASSERT_EQ(program.exit_code(), 128 + SIGKILL) << program.err();
+        ASSERT_TRUE(has_ended(group_of(program)));
+    }
+}
+
 TEST(Supervision, ends_also_what_the_command_has_left_if_the_watchdog_is_killed) {
     const RedisServer server;
     Program program{server, script("sleep 60 & echo \"watchdog $PPID\"")};
