@@ -6,6 +6,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/clock.hpp
     include/kunci/connection/command.hpp
     include/kunci/connection/connection.hpp
+    include/kunci/connection/error_phrases.hpp
     include/kunci/connection/outcome.hpp
     include/kunci/connection/recall.hpp
     include/kunci/connection/reply.hpp
@@ -76,7 +77,6 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/attendance.hpp
     include/kunci/engine/protocol/compact_lease.hpp
     include/kunci/engine/protocol/earlier_rounds.hpp
-    include/kunci/engine/protocol/error_phrases.hpp
     include/kunci/engine/protocol/exchange.hpp
     include/kunci/engine/protocol/fencing_vote.hpp
     include/kunci/engine/protocol/handicap.hpp
@@ -92,6 +92,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/release_plan.hpp
     include/kunci/engine/protocol/remains.hpp
     include/kunci/engine/protocol/requests.hpp
+    include/kunci/engine/protocol/script_errors.hpp
     include/kunci/engine/protocol/script_text.hpp
     include/kunci/engine/protocol/send_window.hpp
     include/kunci/engine/protocol/stragglers.hpp

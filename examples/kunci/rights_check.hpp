@@ -2,8 +2,10 @@
 
 // The check of `kunci doctor` that tries each command that kunci needs.
 
+#include <kunci/connection/error_phrases.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
+#include <kunci/errc.hpp>
 
 #include "findings.hpp"
 #include "patient.hpp"
@@ -59,7 +61,7 @@ class RightsCheck {
     /// Servers have many words for that, so every error counts but those that tell of a state of the server.
     [[nodiscard]] static bool says_command_is_absent(const Reply& reply) {
         return reply.is(Reply::Kind::error) && !not_executed_error(server_error_word(reply.text())) &&
-               !reply.text().starts_with("ERR Out of memory");  // Dragonfly's OOM
+               !kunci::detail::has_phrase_for(Errc::out_of_memory, reply.text());
     }
 
     [[nodiscard]] Findings findings() {

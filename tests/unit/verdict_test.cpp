@@ -145,6 +145,7 @@ INSTANTIATE_TEST_SUITE_P(
         ErrorCase{"ERR Can not execute a write command 'set' while the cluster is down and readonly",
                   Answer::failed, Errc::cluster_down, false},
         ErrorCase{"ERR Out of memory", Answer::failed, Errc::out_of_memory, false},
+        ErrorCase{"ERR max number of clients reached", Answer::failed, Errc::too_many_clients, false},
         ErrorCase{"ERR max concurrent connections exceeded", Answer::failed, Errc::too_many_clients, false},
         ErrorCase{"ERR Unknown Redis command called from script", Answer::failed, Errc::misconfigured, true},
         ErrorCase{"MOVED 3999 127.0.0.1:6381", Answer::failed, Errc::wrong_node, true},

@@ -10,7 +10,7 @@
 #include <kunci/detail/store.hpp>
 #include <kunci/engine/driver/failure.hpp>
 #include <kunci/engine/driver/transport.hpp>
-#include <kunci/engine/protocol/error_phrases.hpp>
+#include <kunci/engine/protocol/script_errors.hpp>
 #include <kunci/engine/protocol/verdict.hpp>
 #include <kunci/error.hpp>
 #include <kunci/fencing_token.hpp>

@@ -6,8 +6,8 @@
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/driver/server_news.hpp>
 #include <kunci/engine/driver/transport.hpp>
-#include <kunci/engine/protocol/error_phrases.hpp>
 #include <kunci/engine/protocol/requests.hpp>
+#include <kunci/engine/protocol/script_errors.hpp>
 #include <kunci/engine/protocol/script_text.hpp>
 #include <kunci/observer.hpp>
 #include <kunci/time.hpp>

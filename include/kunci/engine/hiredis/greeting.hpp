@@ -2,6 +2,7 @@
 
 #include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/connection/command.hpp>
+#include <kunci/connection/error_phrases.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
@@ -26,10 +27,9 @@ namespace kunci::hiredis_detail {
 /// The step of a greeting that asks a server for its age, as messages call it.
 inline constexpr std::string_view asking_for_uptime = "INFO for min_uptime";
 
-/// Whether the server has as many connections as it allows. The second wording is that of Upstash.
+/// Whether the server has as many connections as it allows.
 [[nodiscard]] inline bool tells_of_too_many_clients(std::string_view text) {
-    return text.starts_with("ERR max number of clients") ||
-           text.starts_with("ERR max concurrent connections exceeded");
+    return text.starts_with("ERR max ") && kunci::detail::has_phrase_for(Errc::too_many_clients, text);
 }
 
 /// Why a server does not serve us, in its own words: `text` is the error that it answered to `step`.

@@ -1,9 +1,10 @@
 #pragma once
 
+#include <kunci/connection/error_phrases.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/server_error.hpp>
 #include <kunci/detail/rare_text.hpp>
-#include <kunci/engine/protocol/error_phrases.hpp>
+#include <kunci/engine/protocol/script_errors.hpp>
 #include <kunci/error.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/time.hpp>
@@ -92,7 +93,7 @@ namespace detail {
     if (const auto code = not_executed_error(word)) {
         return {Verdict::Answer::failed, *code, is_permanent(*code), text, std::string{word}, {}};
     }
-    if (const ErrorPhrase* known = find_phrase(text)) {
+    if (const auto* known = kunci::detail::find_phrase(text)) {
         return {.answer = Verdict::Answer::failed,
                 .code = known->code,
                 .permanent = is_permanent(known->code),

@@ -8,7 +8,7 @@
 
 // Server errors whose first word, ERR, says nothing. They are known by a phrase in their text.
 
-namespace kunci::protocol {
+namespace kunci::detail {
 
 /// A phrase that shows that a command has left the lock key as it was. Inside a script that is so because ours write it last.
 struct ErrorPhrase {
@@ -26,8 +26,9 @@ inline constexpr std::array error_phrases{
     ErrorPhrase{"ACL failure in script: ", Errc::acl_denied, "NOPERM"},          // Redis 7.2, Valkey
     ErrorPhrase{"while the cluster is down", Errc::cluster_down, "CLUSTERDOWN"},
     ErrorPhrase{"slot not served", Errc::cluster_down, "CLUSTERDOWN"},
-    ErrorPhrase{" Out of memory", Errc::out_of_memory, "OOM"},                          // Dragonfly
-    ErrorPhrase{"max concurrent connections exceeded", Errc::too_many_clients, "ERR"},  // Upstash
+    ErrorPhrase{" Out of memory", Errc::out_of_memory, "OOM"},  // Dragonfly
+    ErrorPhrase{"ERR max number of clients", Errc::too_many_clients, "ERR"},
+    ErrorPhrase{"ERR max concurrent connections exceeded", Errc::too_many_clients, "ERR"},  // Upstash
     ErrorPhrase{"ERR unknown command", Errc::misconfigured, "ERR", needs_scripts},
     ErrorPhrase{"scripting support disabled", Errc::misconfigured, "ERR", needs_scripts},  // Garnet
     ErrorPhrase{"Unknown Redis command called from", Errc::misconfigured, "ERR"},
@@ -41,16 +42,10 @@ inline constexpr std::array error_phrases{
     return nullptr;
 }
 
-/// Whether the server does not know EVALSHA, or this user may not send it. EVAL may still work.
-[[nodiscard]] inline bool refuses_evalsha(std::string_view error) {
-    if (error.starts_with("NOPERM ")) return error.find("'evalsha' command") != std::string_view::npos;
-    return error.starts_with("ERR unknown command") &&
-           without_arguments(error).find("EVALSHA") != std::string_view::npos;
+/// Whether the error has a phrase that stands for `code`.
+[[nodiscard]] inline bool has_phrase_for(Errc code, std::string_view error) {
+    const ErrorPhrase* known = find_phrase(error);
+    return known != nullptr && known->code == code;
 }
 
-/// Whether a script that was called by its digest should be sent as text.
-[[nodiscard]] inline bool wants_script_text(std::string_view error) {
-    return server_error_word(error) == "NOSCRIPT" || refuses_evalsha(error);
-}
-
-}  // namespace kunci::protocol
+}  // namespace kunci::detail

@@ -1,0 +1,23 @@
+#pragma once
+
+#include <kunci/connection/server_error.hpp>
+
+#include <string_view>
+
+// Server errors that ask for a script's text in place of its digest.
+
+namespace kunci::protocol {
+
+/// Whether the server does not know EVALSHA, or this user may not send it. EVAL may still work.
+[[nodiscard]] inline bool refuses_evalsha(std::string_view error) {
+    if (error.starts_with("NOPERM ")) return error.find("'evalsha' command") != std::string_view::npos;
+    return error.starts_with("ERR unknown command") &&
+           without_arguments(error).find("EVALSHA") != std::string_view::npos;
+}
+
+/// Whether a script that was called by its digest should be sent as text.
+[[nodiscard]] inline bool wants_script_text(std::string_view error) {
+    return server_error_word(error) == "NOSCRIPT" || refuses_evalsha(error);
+}
+
+}  // namespace kunci::protocol
