@@ -48,13 +48,13 @@ class BurstOfCancellations : public ::testing::Test {
     Locks locks_ = client(relay_, {.operation_timeout = operation_timeout});
 };
 
-TEST_F(BurstOfCancellations, leaves_no_key_for_longer_than_two_operation_timeouts_and_needs_few_connections) {
+TEST_F(BurstOfCancellations, leaves_no_key_for_longer_than_two_operation_timeouts_and_keeps_the_connection) {
     const std::size_t connections = relay_.accepted();
     for (std::size_t round = 0; round < rounds; ++round) cancel_on_their_way(round);
     EXPECT_TRUE(poll_until([&] { return server_.command({"DBSIZE"}).integer() == 0; },
                            2 * operation_timeout + slack));
-    // Not one for each round. A silence of 250 ms on a busy machine still renews the connection.
-    EXPECT_TRUE(relay_.accepted() <= connections + 3 || stood_still(200ms)) << relay_.accepted();
+    // Answers that lie unread for 250 ms count as a silence, and a few stalls in a row add up to that.
+    EXPECT_TRUE(relay_.accepted() == connections || stood_still(100ms)) << relay_.accepted();
 }
 
 }  // namespace

@@ -241,8 +241,10 @@ class Relay {
     void run() {
         std::unique_lock lock{mutex_};
         while (!stopping_) {
-            std::vector<pollfd> interests = interests_now();
-            const int timeout = time_to_next();
+            // One instant for both: a message that falls due between two readings of the clock would wake nobody.
+            const auto now = Clock::now();
+            std::vector<pollfd> interests = interests_at(now);
+            const int timeout = time_to_next(now);
             lock.unlock();
             ::poll(interests.data(), interests.size(), timeout);
             lock.lock();
@@ -258,10 +260,9 @@ class Relay {
         }
     }
 
-    [[nodiscard]] std::vector<pollfd> interests_now() const {
+    [[nodiscard]] std::vector<pollfd> interests_at(Clock::time_point now) const {
         std::vector<pollfd> interests{{wake_, POLLIN, 0}};
         if (listener_ >= 0) interests.push_back({listener_, POLLIN, 0});
-        const auto now = Clock::now();
         for (const auto& link : links_) {
             if (!link.held) add_interests(interests, link.to_server, to_server_, now);
             add_interests(interests, link.to_client, to_client_, now);
@@ -277,10 +278,9 @@ class Relay {
     }
 
     /// For poll(), in milliseconds.
-    [[nodiscard]] int time_to_next() const {
+    [[nodiscard]] int time_to_next(Clock::time_point now) const {
         constexpr std::chrono::milliseconds longest{1000};
         auto left = longest;
-        const auto now = Clock::now();
         const auto consider = [&](std::optional<Clock::time_point> at) {
             if (at && *at > now) {
                 left = std::min(left, std::chrono::ceil<std::chrono::milliseconds>(*at - now));
