@@ -69,7 +69,11 @@ TEST(NewServer, of_a_redlock_has_its_locks_refreshed) {
         });
     };
     warm_up(locks, is_everywhere);
+    // The first two grant it. A lease rests on the servers that answered first, and may end if one of those loses the key.
+    servers[2].pause();
     const auto guard = locks.lock("k", {.ttl = long_ttl});
+    servers[2].resume();
+    ASSERT_TRUE(poll_until([&] { return is_everywhere("lock:k"); }, 10s));
     const TimePoint before = guard.valid_until();
     servers[2].kill();
     servers[2].restart();
