@@ -9,18 +9,18 @@ layers='
 clock       | clock.hpp detail/cancellation.hpp detail/lock_rounds.hpp detail/start_thread.hpp detail/stop_at_fork.hpp | vocabulary
 seam        | detail/engine.hpp detail/store.hpp | clock vocabulary
 transport   | detail/transport.hpp detail/connections.hpp | connection clock vocabulary
-door        | detail/door.hpp engine/definitions.hpp | driver transport seam clock vocabulary
+factory     | detail/factory.hpp engine/definitions.hpp | driver transport seam clock vocabulary
 vocabulary  | version.hpp time.hpp errc.hpp error.hpp detail/* lock_key.hpp lock_token.hpp fencing_token.hpp fencing_gate.hpp observer.hpp lock_options.hpp client_options.hpp |
 connection  | connection/*          | vocabulary
 scripts     | scripts/*             | connection vocabulary
 protocol    | engine/protocol/*     | scripts connection vocabulary
 driver      | engine/driver/* driver/submitting.hpp | protocol scripts transport seam connection clock vocabulary
 face        | locks.hpp lock_guard.hpp lock_operations.hpp distributed_mutex.hpp | seam clock vocabulary
-lock        | distributed_lock.hpp redlock.hpp fenced_store.hpp | face door transport connection clock vocabulary
+lock        | distributed_lock.hpp redlock.hpp fenced_store.hpp | face factory transport connection clock vocabulary
 kunci       | kunci.hpp             | lock face connection clock vocabulary
 adapters    | adapters/* engine/hiredis/* | connection clock vocabulary
 hiredis     | hiredis.hpp           | adapters kunci vocabulary
-src         | src.hpp               | adapters door vocabulary
+src         | src.hpp               | adapters factory vocabulary
 simulation  | testing/simulation.hpp testing/simulation/* | models lock face driver protocol scripts connection clock vocabulary
 models      | testing/*             | scripts connection clock vocabulary
 testing     | testing.hpp           | models scripts connection clock vocabulary

@@ -15,8 +15,8 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/cancellation.hpp
     include/kunci/detail/companion_key.hpp
     include/kunci/detail/connections.hpp
-    include/kunci/detail/door.hpp
     include/kunci/detail/engine.hpp
+    include/kunci/detail/factory.hpp
     include/kunci/detail/immortal.hpp
     include/kunci/detail/jitter.hpp
     include/kunci/detail/lock_rounds.hpp
@@ -43,9 +43,9 @@ set(KUNCI_CORE_HEADERS
     include/kunci/distributed_mutex.hpp
     include/kunci/driver/submitting.hpp
     include/kunci/engine/definitions.hpp
-    include/kunci/engine/driver/agenda.hpp
     include/kunci/engine/driver/background_releaser.hpp
     include/kunci/engine/driver/background_thread.hpp
+    include/kunci/engine/driver/callback_executor.hpp
     include/kunci/engine/driver/checks.hpp
     include/kunci/engine/driver/condition.hpp
     include/kunci/engine/driver/failure.hpp
@@ -53,33 +53,31 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/driver/identified_calls.hpp
     include/kunci/engine/driver/lock_client.hpp
     include/kunci/engine/driver/lock_engine.hpp
-    include/kunci/engine/driver/loss_notice.hpp
+    include/kunci/engine/driver/loss_notifier.hpp
     include/kunci/engine/driver/loss_timer.hpp
     include/kunci/engine/driver/many_nodes.hpp
     include/kunci/engine/driver/nodes_id.hpp
+    include/kunci/engine/driver/notify.hpp
     include/kunci/engine/driver/pump.hpp
-    include/kunci/engine/driver/refresh_news.hpp
+    include/kunci/engine/driver/refresh_events.hpp
     include/kunci/engine/driver/refresher.hpp
     include/kunci/engine/driver/script_probes.hpp
+    include/kunci/engine/driver/server_events.hpp
     include/kunci/engine/driver/server_identities.hpp
-    include/kunci/engine/driver/server_news.hpp
     include/kunci/engine/driver/silent_nodes.hpp
     include/kunci/engine/driver/submitting.hpp
-    include/kunci/engine/driver/tellers.hpp
-    include/kunci/engine/driver/telling.hpp
     include/kunci/engine/driver/tenure_keeper.hpp
+    include/kunci/engine/driver/timer_queue.hpp
     include/kunci/engine/driver/transport.hpp
     include/kunci/engine/driver/waiter.hpp
     include/kunci/engine/driver/waiting_room.hpp
     include/kunci/engine/driver/watched_nodes.hpp
     include/kunci/engine/protocol/acquire_verbs.hpp
     include/kunci/engine/protocol/acquisition.hpp
-    include/kunci/engine/protocol/attendance.hpp
     include/kunci/engine/protocol/compact_lease.hpp
     include/kunci/engine/protocol/earlier_rounds.hpp
     include/kunci/engine/protocol/exchange.hpp
     include/kunci/engine/protocol/fencing_vote.hpp
-    include/kunci/engine/protocol/handicap.hpp
     include/kunci/engine/protocol/key_record.hpp
     include/kunci/engine/protocol/known_token.hpp
     include/kunci/engine/protocol/lease.hpp
@@ -87,8 +85,9 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/lease_record.hpp
     include/kunci/engine/protocol/lease_states.hpp
     include/kunci/engine/protocol/lease_terms.hpp
+    include/kunci/engine/protocol/node_health.hpp
     include/kunci/engine/protocol/refresh_plan.hpp
-    include/kunci/engine/protocol/release_pace.hpp
+    include/kunci/engine/protocol/release_backoff.hpp
     include/kunci/engine/protocol/release_plan.hpp
     include/kunci/engine/protocol/remains.hpp
     include/kunci/engine/protocol/requests.hpp
@@ -97,8 +96,9 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/send_window.hpp
     include/kunci/engine/protocol/stragglers.hpp
     include/kunci/engine/protocol/tenure.hpp
-    include/kunci/engine/protocol/time_left.hpp
-    include/kunci/engine/protocol/trouble_pace.hpp
+    include/kunci/engine/protocol/trouble_throttle.hpp
+    include/kunci/engine/protocol/try_constraints.hpp
+    include/kunci/engine/protocol/ttl_query.hpp
     include/kunci/engine/protocol/validity.hpp
     include/kunci/engine/protocol/verdict.hpp
     include/kunci/engine/protocol/votes.hpp
@@ -162,22 +162,23 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/adapters/hiredis/connection.hpp
     include/kunci/adapters/hiredis/options.hpp
     include/kunci/adapters/hiredis/redis_url.hpp
+    include/kunci/engine/hiredis/adaptive_yield.hpp
     include/kunci/engine/hiredis/backoff.hpp
-    include/kunci/engine/hiredis/bundle.hpp
     include/kunci/engine/hiredis/caller.hpp
     include/kunci/engine/hiredis/calls.hpp
     include/kunci/engine/hiredis/channel.hpp
     include/kunci/engine/hiredis/client.hpp
     include/kunci/engine/hiredis/connect_time.hpp
     include/kunci/engine/hiredis/connector.hpp
-    include/kunci/engine/hiredis/courtesy.hpp
     include/kunci/engine/hiredis/credential_source.hpp
     include/kunci/engine/hiredis/definitions.hpp
+    include/kunci/engine/hiredis/dispatcher.hpp
     include/kunci/engine/hiredis/endpoint.hpp
     include/kunci/engine/hiredis/foreign_protocol.hpp
     include/kunci/engine/hiredis/futex.hpp
-    include/kunci/engine/hiredis/greeting.hpp
     include/kunci/engine/hiredis/idle_link.hpp
+    include/kunci/engine/hiredis/login.hpp
+    include/kunci/engine/hiredis/multiplexer.hpp
     include/kunci/engine/hiredis/outage.hpp
     include/kunci/engine/hiredis/pem_text.hpp
     include/kunci/engine/hiredis/queue.hpp
@@ -193,7 +194,6 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/hiredis/target.hpp
     include/kunci/engine/hiredis/tls_files.hpp
     include/kunci/engine/hiredis/tls_mode.hpp
-    include/kunci/engine/hiredis/traffic.hpp
     include/kunci/engine/hiredis/wait.hpp
     include/kunci/engine/hiredis/waker.hpp
     include/kunci/hiredis.hpp)

@@ -5,23 +5,23 @@
 set(unit_tests
     acquire_verbs_test.cpp
     acquisition_test.cpp
-    attendance_test.cpp
     campaign_checker_test.cpp
     clock_test.cpp
     command_test.cpp
     errc_test.cpp
-    fencing_vote_test.cpp
     fenced_store_test.cpp
+    fencing_vote_test.cpp
     lease_quorum_test.cpp
     lease_test.cpp
     lock_key_test.cpp
     lock_token_test.cpp
+    node_health_test.cpp
     redis_url_test.cpp
     reply_parser_test.cpp
     scripts_test.cpp
     send_window_test.cpp
-    silent_nodes_test.cpp
     server_info_test.cpp
+    silent_nodes_test.cpp
     small_bytes_test.cpp
     tenure_test.cpp
     time_test.cpp
@@ -32,6 +32,7 @@ set(unit_tests
 # Those that start threads.
 set(threaded_unit_tests
     background_releaser_test.cpp
+    callback_executor_test.cpp
     distributed_lock_test.cpp
     distributed_mutex_test.cpp
     faulty_connection_test.cpp
@@ -39,7 +40,6 @@ set(threaded_unit_tests
     ghosts_test.cpp
     in_memory_server_test.cpp
     lock_guard_test.cpp
-    tellers_test.cpp
     loss_timer_test.cpp
     manual_clock_test.cpp
     process_mark_test.cpp

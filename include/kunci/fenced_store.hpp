@@ -3,7 +3,7 @@
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/detail/connections.hpp>
-#include <kunci/detail/door.hpp>
+#include <kunci/detail/factory.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/time.hpp>
 

@@ -15,7 +15,7 @@
 //   testing/       the parts of testing.hpp, and the simulation
 //
 // These folders are private, and may change with any version:
-//   detail/            helpers; engine.hpp is the seam that locks.hpp calls through, door.hpp makes what is behind it
+//   detail/            helpers; engine.hpp is the seam that locks.hpp calls through, factory.hpp makes what is behind it
 //   scripts/           the Lua texts, which the engine sends and the model Redis knows
 //   engine/driver/     threads and blocking calls, which run the state machines
 //   engine/protocol/   the state machines: no I/O, no clock, no thread

@@ -4,7 +4,7 @@
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/detail/connections.hpp>
-#include <kunci/detail/door.hpp>
+#include <kunci/detail/factory.hpp>
 #include <kunci/lock_operations.hpp>
 
 #include <concepts>

@@ -1,7 +1,7 @@
 #include <kunci/engine/hiredis/backoff.hpp>
 #include <kunci/engine/hiredis/foreign_protocol.hpp>
-#include <kunci/engine/hiredis/greeting.hpp>
 #include <kunci/engine/hiredis/idle_link.hpp>
+#include <kunci/engine/hiredis/login.hpp>
 #include <kunci/engine/hiredis/resolver.hpp>
 #include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/socket.hpp>
@@ -1019,28 +1019,28 @@ TEST(Session, gives_a_reply_that_is_there_already_however_late_it_is_asked_for) 
     EXPECT_EQ(replies, std::vector<Reply>{Reply::integer(7)});
 }
 
-TEST(Greeting, hears_why_a_server_closed_the_connection_before_it_was_greeted) {
+TEST(Login, hears_why_a_server_closed_the_connection_before_it_was_greeted) {
     using namespace hiredis_detail;
     SocketPair pair;
     EXPECT_TRUE(ScriptedServer::write(pair.theirs.fd(), "-ERR max number of clients reached\r\n"));
     pair.theirs.finish();
     Session session{Stream{std::move(pair.ours)}};
-    const Greeting greeting{parse_redis_url("redis://h/1")};
-    const std::optional<Fault> fault = greeting.exchange(session, "here: ", within(patience));
+    const Login login{parse_redis_url("redis://h/1")};
+    const std::optional<Fault> fault = login.exchange(session, "here: ", within(patience));
     ASSERT_TRUE(fault);
     EXPECT_EQ(fault->code, Errc::too_many_clients);
     EXPECT_EQ(fault->message, "here: SELECT: ERR max number of clients reached");
 }
 
-TEST(Greeting, gives_a_server_the_age_that_it_has_for_certain) {
+TEST(Login, gives_a_server_the_age_that_it_has_for_certain) {
     using namespace hiredis_detail;
-    const Greeting greeting{parse_redis_url("redis://h/1"), 60s};
+    const Login login{parse_redis_url("redis://h/1"), 60s};
     const auto refusal_of = [&](const std::string& info) {
         SocketPair pair;
         const std::string size = std::to_string(info.size());
         EXPECT_TRUE(ScriptedServer::write(pair.theirs.fd(), "+OK\r\n$" + size + "\r\n" + info + "\r\n"));
         Session session{Stream{std::move(pair.ours)}};
-        const std::optional<Fault> fault = greeting.exchange(session, "", within(patience));
+        const std::optional<Fault> fault = login.exchange(session, "", within(patience));
         return fault ? make_error_code(fault->code).message() + ": " + fault->message : "";
     };
     const std::string too_young = make_error_code(Errc::too_young).message() + ": it has been up for ";
@@ -1057,7 +1057,7 @@ TEST(Greeting, gives_a_server_the_age_that_it_has_for_certain) {
     }
 }
 
-TEST(Greeting, tells_the_refusals_of_a_server_apart) {
+TEST(Login, tells_the_refusals_of_a_server_apart) {
     using hiredis_detail::classify_refusal;
     EXPECT_EQ(classify_refusal("AUTH", "WRONGPASS invalid"), Errc::wrong_password);
     EXPECT_EQ(classify_refusal("AUTH", "ERR invalid password"), Errc::not_permitted);

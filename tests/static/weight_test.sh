@@ -33,7 +33,7 @@ sees_none_of() { # NAME PATTERN
 
 compile uses "$sources/uses.cpp"
 is_light uses
-sees_none_of uses 'kunci/(engine/|scripts/|connection/|adapters/|detail/door|detail/mode)'
+sees_none_of uses 'kunci/(engine/|scripts/|connection/|adapters/|detail/factory|detail/mode)'
 
 compile uses_with_everything "$sources/uses.cpp" -include "$sources/engine_stays_shut.hpp"
 is_light uses_with_everything

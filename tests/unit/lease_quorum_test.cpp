@@ -1,6 +1,6 @@
 // The same machine on several nodes: what an independent quorum rests on.
 #include <kunci/engine/protocol/lease.hpp>
-#include <kunci/engine/protocol/time_left.hpp>
+#include <kunci/engine/protocol/ttl_query.hpp>
 
 #include "support/lease_script.hpp"
 
@@ -579,8 +579,8 @@ TEST(LeaseOnThreeNodes, was_lost_though_a_node_that_never_had_it_says_so_late) {
     EXPECT_EQ(s.lease.release_state(), Lease::Release::not_ours);
 }
 
-TEST(TimeLeft, is_known_when_a_quorum_has_told) {
-    kunci::protocol::TimeLeft question{"lock:k", 3, TimePoint{1s}};
+TEST(TtlQuery, is_known_when_a_quorum_has_told) {
+    kunci::protocol::TtlQuery question{"lock:k", 3, TimePoint{1s}};
     std::vector<Request> requests;
     while (auto next = question.next_request(TimePoint{})) requests.push_back(*std::move(next));
     ASSERT_EQ(requests.size(), 3U);

@@ -19,7 +19,7 @@ using kunci::TimePoint;
 using kunci::protocol::Acquisition;
 using kunci::protocol::Lease;
 using kunci::protocol::LeaseTry;
-using kunci::protocol::Look;
+using kunci::protocol::PollResult;
 using kunci::protocol::Verdict;
 using kunci::protocol::WaitingLine;
 using kunci::test::LeaseScript;

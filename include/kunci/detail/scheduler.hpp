@@ -37,12 +37,12 @@ class Scheduler {
     ~Scheduler() = default;
 
     /// While it lives, `scheduler` is in charge of the calling thread.
-    class Charge {
+    class Scope {
       public:
-        explicit Charge(Scheduler& scheduler) : before_{in_charge} { in_charge = &scheduler; }
-        Charge(const Charge&) = delete;
-        Charge& operator=(const Charge&) = delete;
-        ~Charge() { in_charge = before_; }
+        explicit Scope(Scheduler& scheduler) : before_{in_charge} { in_charge = &scheduler; }
+        Scope(const Scope&) = delete;
+        Scope& operator=(const Scope&) = delete;
+        ~Scope() { in_charge = before_; }
 
       private:
         Scheduler* before_;

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/detail/door.hpp>
+#include <kunci/detail/factory.hpp>
 #include <kunci/engine/driver/fenced_client.hpp>
 #include <kunci/engine/driver/lock_engine.hpp>
 #include <kunci/engine/driver/many_nodes.hpp>

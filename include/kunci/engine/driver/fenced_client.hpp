@@ -33,7 +33,7 @@
 namespace kunci::driver {
 
 /// What a `FencedStore` does, whatever its connection: each call is one script and has one deadline. Thread-safe.
-template <typename OnDemand>  // see door.hpp
+template <typename OnDemand>  // see factory.hpp
 class FencedClient final : public kunci::detail::Store {
   public:
     FencedClient(std::unique_ptr<Transport> transport, Clock& clock, TimeSpan operation_timeout)

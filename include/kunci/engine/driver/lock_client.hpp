@@ -7,15 +7,15 @@
 #include <kunci/detail/random_bytes.hpp>
 #include <kunci/engine/driver/background_releaser.hpp>
 #include <kunci/engine/driver/background_thread.hpp>
+#include <kunci/engine/driver/callback_executor.hpp>
 #include <kunci/engine/driver/checks.hpp>
 #include <kunci/engine/driver/failure.hpp>
 #include <kunci/engine/driver/loss_timer.hpp>
 #include <kunci/engine/driver/nodes_id.hpp>
+#include <kunci/engine/driver/notify.hpp>
 #include <kunci/engine/driver/pump.hpp>
 #include <kunci/engine/driver/refresher.hpp>
 #include <kunci/engine/driver/script_probes.hpp>
-#include <kunci/engine/driver/tellers.hpp>
-#include <kunci/engine/driver/telling.hpp>
 #include <kunci/engine/driver/transport.hpp>
 #include <kunci/engine/driver/waiter.hpp>
 #include <kunci/engine/driver/waiting_room.hpp>
@@ -23,7 +23,7 @@
 #include <kunci/engine/protocol/acquisition.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/protocol/lease.hpp>
-#include <kunci/engine/protocol/time_left.hpp>
+#include <kunci/engine/protocol/ttl_query.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
@@ -237,8 +237,8 @@ class LockClient final : WatchedNodes::Listener {
         Helpers* helpers = helpers_.find();
         if (helpers == nullptr) return;
         helpers->loss_timer.await_look();
-        helpers->loss_tellers.await_all();
-        helpers->refresh_tellers.await_all();
+        helpers->loss_executor.await_all();
+        helpers->refresh_executor.await_all();
     }
 
     [[nodiscard]] WatchedNodes& transport() { return *transport_; }
@@ -251,8 +251,8 @@ class LockClient final : WatchedNodes::Listener {
     [[nodiscard]] std::unique_ptr<Refresher> make_refresher() const {
         return std::make_unique<Refresher>(transport_, clock_);
     }
-    [[nodiscard]] Tellers& loss_tellers() { return helpers_.get().loss_tellers; }
-    [[nodiscard]] Tellers& refresh_tellers() { return helpers_.get().refresh_tellers; }
+    [[nodiscard]] CallbackExecutor& loss_executor() { return helpers_.get().loss_executor; }
+    [[nodiscard]] CallbackExecutor& refresh_executor() { return helpers_.get().refresh_executor; }
     [[nodiscard]] BackgroundReleaser& releaser() { return helpers_.get().releaser; }
 
   private:
@@ -261,8 +261,8 @@ class LockClient final : WatchedNodes::Listener {
         explicit Helpers(LockClient& client)
             : loss_timer{client.clock_,
                          [this] {
-                             refresh_tellers.start_wanted();
-                             loss_tellers.start_wanted();  // last: all of this may be gone then
+                             refresh_executor.start_wanted();
+                             loss_executor.start_wanted();  // last: all of this may be gone then
                          }},
               refresher{client.transport_, client.clock_},
               releaser{client.transport_, client.clock_,
@@ -274,8 +274,8 @@ class LockClient final : WatchedNodes::Listener {
         }
 
         // Before the timer, which uses them.
-        Tellers loss_tellers{Tellers::Urgency::at_once, [this] { loss_timer.wake(); }};
-        Tellers refresh_tellers{Tellers::Urgency::in_turn, [this] { loss_timer.wake(); }};
+        CallbackExecutor loss_executor{CallbackExecutor::Urgency::at_once, [this] { loss_timer.wake(); }};
+        CallbackExecutor refresh_executor{CallbackExecutor::Urgency::in_turn, [this] { loss_timer.wake(); }};
         LossTimer loss_timer;
         Refresher refresher;
         BackgroundReleaser releaser;
@@ -331,7 +331,7 @@ class LockClient final : WatchedNodes::Listener {
     }
 
     [[nodiscard]] std::optional<Duration> ask_ttl(std::string_view key) {
-        protocol::TimeLeft question{
+        protocol::TtlQuery question{
             key, transport_->nodes(),
             saturating_add(clock_.now(), protocol::patience_of(options_.operation_timeout))};
         try {

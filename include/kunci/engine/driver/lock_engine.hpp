@@ -20,7 +20,7 @@
 namespace kunci::driver {
 
 /// Turns the results of a `LockClient` into what an application gets: guards, tokens, exceptions and error codes. Thread-safe.
-template <typename OnDemand>  // see door.hpp
+template <typename OnDemand>  // see factory.hpp
 class LockEngine final : public kunci::detail::Engine {
     using IfHeld = kunci::detail::IfHeld;
 

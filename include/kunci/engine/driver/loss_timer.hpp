@@ -1,8 +1,8 @@
 #pragma once
 
 #include <kunci/clock.hpp>
-#include <kunci/engine/driver/agenda.hpp>
 #include <kunci/engine/driver/background_thread.hpp>
+#include <kunci/engine/driver/timer_queue.hpp>
 #include <kunci/time.hpp>
 
 #include <atomic>
@@ -24,7 +24,7 @@ namespace kunci::driver {
 class LossTimer {
   public:
     /// Something that ends at an instant which may move.
-    class Watched : public Agenda<Watched>::Entry {
+    class Watched : public TimerQueue<Watched>::Entry {
       public:
         Watched() = default;
         Watched(const Watched&) = delete;
@@ -54,12 +54,12 @@ class LossTimer {
     /// Looks at `watched` from `at` on. Throws `std::system_error` if the thread cannot be started.
     void watch(std::shared_ptr<Watched> watched, TimePoint at) {
         thread_.start_once(state_);
-        if (state_->agenda.add(std::move(watched), at)) wake();
+        if (state_->timers.add(std::move(watched), at)) wake();
     }
 
     /// Looks at `watched` as soon as possible.
     void look_now(const Watched& watched) {
-        if (state_->agenda.bring_forward(watched)) wake();
+        if (state_->timers.bring_forward(watched)) wake();
     }
 
     /// Looks at everything soon, 25 000 leases a second. A look may cause a refresh, and those that are due must not wait behind many.
@@ -70,21 +70,21 @@ class LossTimer {
 
     /// Whether a lease of this lock key is watched. Its time grows with the number of leases.
     [[nodiscard]] bool watches(std::string_view key) {
-        return state_->agenda.has_any([key](const Watched& each) { return each.is_of(key); });
+        return state_->timers.has_any([key](const Watched& each) { return each.is_of(key); });
     }
 
     /// Has the chore done soon.
     void wake() { state_->wakeup.signal(); }
 
     /// No look begins after this; one that is under way is not waited for.
-    void let_go(const Watched& watched) { state_->agenda.let_go(watched); }
+    void let_go(const Watched& watched) { state_->timers.let_go(watched); }
 
     /// The same, but returns when no look at `watched` is under way (unless called from it). Not with anything held
     /// that a look may want.
-    void forget(const Watched& watched) { state_->agenda.forget(watched); }
+    void forget(const Watched& watched) { state_->timers.forget(watched); }
 
     /// Returns when no look is under way, unless called from one.
-    void await_look() { state_->agenda.await_look(); }
+    void await_look() { state_->timers.await_look(); }
 
   private:
     // Shared with the thread, which may outlive the timer when the timer is destroyed on it.
@@ -97,30 +97,30 @@ class LossTimer {
                 if (stopping) return;  // then there may be nobody any more for whom to do the chore
                 chore();
                 if (stopping) return;  // and no clock
-                const TimePoint until = agenda.begin_sleep(clock.now());
+                const TimePoint until = timers.begin_sleep(clock.now());
                 if (until == (TimePoint::max)()) {
                     clock.sleep_until(wakeup, until);
                 } else if (clock.watch_until(wakeup, until)) {
-                    agenda.bring_all_forward();  // after a suspend the others have overslept
+                    timers.bring_all_forward();  // after a suspend the others have overslept
                 }
             }
         }
 
         void look_at_due() {
             const TimePoint now = clock.now();
-            if (wants_all.exchange(false)) agenda.spread_from(now, 250, std::chrono::milliseconds{10});
+            if (wants_all.exchange(false)) timers.spread_from(now, 250, std::chrono::milliseconds{10});
             while (!stopping) {
-                std::shared_ptr<Watched> due = agenda.begin_look(now);
+                std::shared_ptr<Watched> due = timers.begin_look(now);
                 if (!due) return;
                 const std::optional<TimePoint> next = due->look(now);
-                agenda.end_look(std::move(due), next);
+                timers.end_look(std::move(due), next);
             }
         }
 
         Clock& clock;
         const std::function<void()> chore;
         Wakeup wakeup;
-        Agenda<Watched> agenda;
+        TimerQueue<Watched> timers;
         std::atomic<bool> stopping{false};
         std::atomic<bool> wants_all{false};
     };

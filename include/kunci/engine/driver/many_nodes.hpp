@@ -21,7 +21,7 @@
 namespace kunci::driver {
 
 /// The servers of a Redlock. It learns who each of them is, so that none has two votes.
-template <typename OnDemand>  // see door.hpp
+template <typename OnDemand>  // see factory.hpp
 class ManyNodes final : public Transport {
   public:
     /// Throws `std::invalid_argument` if they cannot make a quorum.

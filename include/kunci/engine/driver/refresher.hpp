@@ -3,10 +3,10 @@
 #include <kunci/clock.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/traces.hpp>
-#include <kunci/engine/driver/agenda.hpp>
 #include <kunci/engine/driver/background_thread.hpp>
 #include <kunci/engine/driver/condition.hpp>
 #include <kunci/engine/driver/pump.hpp>
+#include <kunci/engine/driver/timer_queue.hpp>
 #include <kunci/engine/driver/transport.hpp>
 #include <kunci/engine/protocol/requests.hpp>
 #include <kunci/time.hpp>
@@ -33,7 +33,7 @@ namespace kunci::driver {
 class Refresher {
   public:
     /// A lease that is kept alive. Thread-safe; none of its functions waits for anything.
-    class Kept : public Agenda<Kept>::Entry {
+    class Kept : public TimerQueue<Kept>::Entry {
       public:
         Kept() = default;
         Kept(const Kept&) = delete;
@@ -69,12 +69,12 @@ class Refresher {
     /// Refreshes `kept` from `at` on. Throws `std::system_error` if the thread cannot be started.
     void keep(std::shared_ptr<Kept> kept, TimePoint at) {
         thread_.start_once(state_);
-        if (state_->agenda.add(std::move(kept), at)) wake();
+        if (state_->timers.add(std::move(kept), at)) wake();
     }
 
     /// Asks `kept` for its next refresh now, since that was brought forward.
     void look_now(const Kept& kept) {
-        if (state_->agenda.bring_forward(kept)) wake();
+        if (state_->timers.bring_forward(kept)) wake();
     }
 
     /// Has the thread look at the clock: it may have overslept.
@@ -87,7 +87,7 @@ class Refresher {
     /// any has no outcome yet; there can be no new ones, since the tenure is over. With several nodes answers are ignored,
     /// since some may be dead. With a connection that can only execute, the thread comes to it after its present command.
     void forget(const Kept& kept, bool has_requests, Answers answers) {
-        state_->agenda.forget(kept);
+        state_->timers.forget(kept);
         if (has_requests) state_->see_off(kept, answers);
     }
 
@@ -106,22 +106,22 @@ class Refresher {
     };
 
     /// Somebody who waits until nothing of a lease is under way any more; on his stack.
-    struct Farewell {
+    struct DrainWaiter {
         const Kept& kept;
         const Answers answers;
-        Farewell* next;
+        DrainWaiter* next;
         bool over = false;
     };
 
     /// A look that has begun; it ends in whatever way.
     struct Look {
-        Look(Agenda<Kept>& a, std::shared_ptr<Kept> k, TimePoint n)
-            : agenda{a}, kept{std::move(k)}, next{n} {}
+        Look(TimerQueue<Kept>& a, std::shared_ptr<Kept> k, TimePoint n)
+            : timers{a}, kept{std::move(k)}, next{n} {}
         Look(const Look&) = delete;
         Look& operator=(const Look&) = delete;
-        ~Look() { agenda.end_look(std::move(kept), next); }
+        ~Look() { timers.end_look(std::move(kept), next); }
 
-        Agenda<Kept>& agenda;
+        TimerQueue<Kept>& timers;
         std::shared_ptr<Kept> kept;
         std::optional<TimePoint> next;
     };
@@ -137,7 +137,7 @@ class Refresher {
                 try {
                     if (somebody_leaves) see_off_all(pump);
                     if (!pump.step_together(*this))
-                        clock.sleep_until(wakeup, agenda.begin_sleep(clock.now()));
+                        clock.sleep_until(wakeup, timers.begin_sleep(clock.now()));
                     pump.take_what_has_come(*this);
                 } catch (...) {
                     wakeup.wait_for(rest_after_failure);
@@ -150,7 +150,7 @@ class Refresher {
         /// Returns when the thread has done with `kept`.
         void see_off(const Kept& kept, Answers answers) {
             std::unique_lock lock{mutex};
-            Farewell mine{kept, transport->nodes() > 1 ? Answers::ignore : answers, farewells};
+            DrainWaiter mine{kept, transport->nodes() > 1 ? Answers::ignore : answers, farewells};
             farewells = &mine;
             somebody_leaves = true;
             wakeup.signal();
@@ -159,7 +159,7 @@ class Refresher {
 
         void see_off_all(Pump& pump) {
             const std::lock_guard lock{mutex};
-            for (Farewell** each = &farewells; *each != nullptr;) {
+            for (DrainWaiter** each = &farewells; *each != nullptr;) {
                 if ((*each)->answers == Answers::ignore) take_back(pump, (*each)->kept);
                 if (has_questions((*each)->kept)) {
                     each = &(*each)->next;
@@ -190,7 +190,7 @@ class Refresher {
 
         [[nodiscard]] std::optional<protocol::Request> next_request(TimePoint now) {
             while (!stopping && !is_full()) {
-                std::shared_ptr<Kept> due = agenda.begin_look(now);
+                std::shared_ptr<Kept> due = timers.begin_look(now);
                 if (!due) break;
                 if (auto request = look_at(std::move(due), now)) return request;
             }
@@ -198,7 +198,7 @@ class Refresher {
         }
 
         [[nodiscard]] std::optional<protocol::Request> look_at(std::shared_ptr<Kept> due, TimePoint now) {
-            Look look{agenda, std::move(due), saturating_add(now, rest_after_failure)};
+            Look look{timers, std::move(due), saturating_add(now, rest_after_failure)};
             // First, since nothing may fail behind the request. One that is not needed is there for the next.
             Question& question = questions[last_id + 1];
             auto request = look.kept->next_refresh(now, busy);
@@ -219,14 +219,14 @@ class Refresher {
             busy.remove(node);
             if (!question.kept) return;
             // So that who forgets it waits for this, too.
-            agenda.begin_look_at(*question.kept);
-            Look look{agenda, std::move(question.kept), now};
+            timers.begin_look_at(*question.kept);
+            Look look{timers, std::move(question.kept), now};
             look.kept->on_outcome(node, question.id, outcome, now);
             look.next = look.kept->next_refresh_at(now, busy);
         }
 
         [[nodiscard]] TimePoint wake_at() {
-            return is_full() ? (TimePoint::max)() : agenda.begin_sleep(clock.now());
+            return is_full() ? (TimePoint::max)() : timers.begin_sleep(clock.now());
         }
         [[nodiscard]] bool awaits_outcomes() const { return !stopping; }
         void forget_requests() {}
@@ -236,7 +236,7 @@ class Refresher {
         std::shared_ptr<Transport> transport;
         Clock& clock;
         Wakeup wakeup;
-        Agenda<Kept> agenda;
+        TimerQueue<Kept> timers;
         std::atomic<bool> stopping{false};
         // The thread's own:
         std::map<std::uint64_t, Question> questions;
@@ -246,7 +246,7 @@ class Refresher {
 
         std::atomic<bool> somebody_leaves{false};  // written with mutex held
         std::mutex mutex;
-        Farewell* farewells = nullptr;  // guarded by mutex, as are those it leads to
+        DrainWaiter* farewells = nullptr;  // guarded by mutex, as are those it leads to
         Condition seen_off;
     };
 

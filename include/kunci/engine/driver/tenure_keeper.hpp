@@ -8,14 +8,14 @@
 #include <kunci/detail/small_mutex.hpp>
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/driver/background_thread.hpp>
+#include <kunci/engine/driver/callback_executor.hpp>
 #include <kunci/engine/driver/failure.hpp>
 #include <kunci/engine/driver/lock_client.hpp>
-#include <kunci/engine/driver/loss_notice.hpp>
+#include <kunci/engine/driver/loss_notifier.hpp>
 #include <kunci/engine/driver/loss_timer.hpp>
 #include <kunci/engine/driver/pump.hpp>
-#include <kunci/engine/driver/refresh_news.hpp>
+#include <kunci/engine/driver/refresh_events.hpp>
 #include <kunci/engine/driver/refresher.hpp>
-#include <kunci/engine/driver/tellers.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/requests.hpp>
@@ -46,10 +46,10 @@ namespace kunci::driver {
 /// timer, and who tells its loss.
 ///
 /// Whether the lease is held is compared with the clock at every look, so it needs no thread to be true.
-template <typename OnDemand>  // see door.hpp
+template <typename OnDemand>  // see factory.hpp
 class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDemand>>,
                            public kunci::detail::HeldLock,
-                           public Tellers::News,
+                           public CallbackExecutor::Task,
                            public LossTimer::Watched,
                            public Refresher::Kept {
   public:
@@ -99,7 +99,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         return tenure_.valid_until();
     }
     [[nodiscard]] std::stop_token stop_token() override {
-        if (notice_fork()) return LossNotice::stopped_token();
+        if (notice_fork()) return LossNotifier::stopped_token();
         const std::lock_guard lock{mutex_};
         return extras().notice.stop_token();
     }
@@ -142,7 +142,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
             if (Extras* extras = find_extras()) extras->notice.tell_own_early(*client_, key());
         } else {
             client_->loss_timer().forget(*this);
-            client_->loss_tellers().settle(*this);
+            client_->loss_executor().settle(*this);
         }
     }
 
@@ -187,9 +187,9 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
 
     /// What most tenures have no need of.
     struct Extras {
-        LossNotice notice;
+        LossNotifier notice;
         std::unique_ptr<Refresher> own_refresher;  // null: it has the one that all share
-        std::unique_ptr<RefreshNews> news;
+        std::unique_ptr<RefreshEvents> news;
     };
 
     /// With mutex_ held, once others know of this.
@@ -321,9 +321,9 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         const Extras* extras = find_extras();
         if (extras == nullptr || !extras->news) return;
         if (on_background_thread) {
-            client_->refresh_tellers().let_go(*extras->news);
+            client_->refresh_executor().let_go(*extras->news);
         } else {
-            client_->refresh_tellers().forget(*extras->news);
+            client_->refresh_executor().forget(*extras->news);
         }
     }
 
@@ -354,7 +354,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
 
     // The application's callbacks run then, so neither the timer nor whoever found the loss waits for them.
     void announce_loss() noexcept {
-        if (take_loss()) client_->loss_tellers().tell(this->shared_from_this());
+        if (take_loss()) client_->loss_executor().tell(this->shared_from_this());
     }
 
     [[nodiscard]] bool take_loss() noexcept {
@@ -370,7 +370,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
 
     void tell() noexcept override {
         if (Extras* extras = find_extras()) return extras->notice.tell(*client_, key());
-        LossNotice notice{std::nostopstate};
+        LossNotifier notice{std::nostopstate};
         notice.note(client_->clock().now() - acquired_at_, nullptr, client_->transport());
         notice.tell(*client_, key());
     }
@@ -418,11 +418,11 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
     void tell_refresh(const protocol::Verdict& verdict, TimePoint now) noexcept {
         if (client_->options().observer == nullptr) return;
         try {
-            std::unique_ptr<RefreshNews>& news = extras().news;
-            if (!news) news = std::make_unique<RefreshNews>(*client_, key());
+            std::unique_ptr<RefreshEvents>& news = extras().news;
+            if (!news) news = std::make_unique<RefreshEvents>(*client_, key());
             const Duration left = saturating_until(now, held_until_.load(std::memory_order_relaxed));
             if (!news->note({verdict, now - acquired_at_, left})) return;
-            if (!client_->refresh_tellers().tell({this->shared_from_this(), news.get()})) news->drop();
+            if (!client_->refresh_executor().tell({this->shared_from_this(), news.get()})) news->drop();
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; then the observer misses it
         }
     }

@@ -6,8 +6,8 @@
 #include <kunci/detail/rare_text.hpp>
 #include <kunci/engine/driver/background_releaser.hpp>
 #include <kunci/engine/driver/failure.hpp>
+#include <kunci/engine/driver/notify.hpp>
 #include <kunci/engine/driver/pump.hpp>
-#include <kunci/engine/driver/telling.hpp>
 #include <kunci/engine/driver/transport.hpp>
 #include <kunci/engine/driver/waiting_room.hpp>
 #include <kunci/engine/protocol/acquisition.hpp>

@@ -65,7 +65,7 @@ class WaitingRoom {
         }
 
         /// Tells the others what he has found by a look of his own. Takes the seat if it is not taken.
-        void tell(const protocol::Look& look) {
+        void tell(const protocol::PollResult& look) {
             Lines& lines = room_.lines_.get();
             const std::lock_guard lock{lines.mutex};
             if (lines_ != &lines) {

@@ -4,7 +4,7 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/detail/per_process.hpp>
 #include <kunci/detail/traces.hpp>
-#include <kunci/engine/driver/server_news.hpp>
+#include <kunci/engine/driver/server_events.hpp>
 #include <kunci/engine/driver/transport.hpp>
 #include <kunci/engine/protocol/requests.hpp>
 #include <kunci/engine/protocol/script_errors.hpp>
@@ -80,7 +80,7 @@ class WatchedNodes final : public Transport {
     [[nodiscard]] std::string misfit() override { return inner_->misfit(); }
 
   private:
-    using News = kunci::detail::PerProcess<ServerNews>;
+    using News = kunci::detail::PerProcess<ServerEvents>;
 
     struct Node {
         std::atomic<std::uint64_t> origin{0};

@@ -3,7 +3,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
-#include <kunci/engine/hiredis/courtesy.hpp>
+#include <kunci/engine/hiredis/adaptive_yield.hpp>
 #include <kunci/engine/hiredis/futex.hpp>
 #include <kunci/engine/hiredis/slot.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
@@ -50,7 +50,7 @@ class Caller final : public Slot {
     /// Sleeps without the mutex until it is called, settled, or its limit has come. If it is settled, the mutex is not
     /// taken again. A thread that is cancelled notices within a second.
     /// `courtesy`: in a crowd, to let others go first before it falls asleep; else null.
-    void sleep(Hold& hold, Deadline until, Courtesy* courtesy = nullptr) {
+    void sleep(Hold& hold, Deadline until, AdaptiveYield* yielder = nullptr) {
         until = (std::min)({until, limit().deadline(), patience()});
         state_.store(dozing);
         hold.release();
@@ -60,7 +60,7 @@ class Caller final : public Slot {
             };
             std::optional<std::stop_callback<decltype(wake)>> on_stop;
             if (limit().stop() != nullptr) on_stop.emplace(*limit().stop(), wake);
-            if (courtesy != nullptr) doze(*courtesy);
+            if (yielder != nullptr) doze(*yielder);
             fall_asleep(until);
         }
         if (is_settled()) return;
@@ -75,9 +75,9 @@ class Caller final : public Slot {
         if (state_.exchange(settled, std::memory_order_acq_rel) == asleep) hold.wake_later(word);
     }
 
-    void doze(Courtesy& courtesy) const noexcept {
+    void doze(AdaptiveYield& yielder) const noexcept {
         constexpr int worthwhile = 2;  // a third time gains hardly anything
-        for (int i = 0; i < worthwhile && state_.load() == dozing; ++i) courtesy.let_others_go_first();
+        for (int i = 0; i < worthwhile && state_.load() == dozing; ++i) yielder.let_others_go_first();
     }
 
     void fall_asleep(Deadline until) {

@@ -2,8 +2,8 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
-#include <kunci/engine/hiredis/bundle.hpp>
 #include <kunci/engine/hiredis/client.hpp>
+#include <kunci/engine/hiredis/multiplexer.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
 #include <kunci/engine/hiredis/waker.hpp>
 #include <kunci/time.hpp>
@@ -33,7 +33,7 @@ class Calls {
     void leave_to_parent() noexcept {}
 
     void submit(Client& client, const Command& command, Deadline deadline, std::uint64_t tag) {
-        bundle_for(client).add(command, deadline, tag);
+        multiplexer_for(client).add(command, deadline, tag);
     }
 
     [[nodiscard]] std::optional<Completion> next(Deadline until) {
@@ -46,7 +46,7 @@ class Calls {
 
     /// `tag`: only what was submitted with it.
     void withdraw(std::optional<std::uint64_t> tag) {
-        for (Bundle& each : bundles_) each.withdraw(tag);
+        for (Multiplexer& each : multiplexers_) each.withdraw(tag);
     }
 
     /// Thread-safe.
@@ -63,17 +63,17 @@ class Calls {
         Service& operator=(const Service&) = delete;
         ~Service() {
             calls.waker_.leave();  // first, so that it does not call itself
-            for (Bundle& each : calls.bundles_) each.hand_on();
+            for (Multiplexer& each : calls.multiplexers_) each.hand_on();
         }
         Calls& calls;
     };
 
-    [[nodiscard]] Bundle& bundle_for(Client& client) {
-        for (Bundle& each : bundles_) {
+    [[nodiscard]] Multiplexer& multiplexer_for(Client& client) {
+        for (Multiplexer& each : multiplexers_) {
             if (&each.client() == &client) return each;
         }
-        bundles_.remove_if([](const Bundle& each) { return each.under_way() == 0; });
-        return bundles_.emplace_back(client, waker_);
+        multiplexers_.remove_if([](const Multiplexer& each) { return each.under_way() == 0; });
+        return multiplexers_.emplace_back(client, waker_);
     }
 
     void wait(Deadline until) {
@@ -82,7 +82,7 @@ class Calls {
             waker_.listen();
             const TimePoint now = SteadyClock::now();
             bool under_way = false;
-            for (Bundle& each : bundles_) {
+            for (Multiplexer& each : multiplexers_) {
                 if (each.under_way() == 0) continue;
                 each.tend(now, ended_);
                 under_way = true;
@@ -95,7 +95,7 @@ class Calls {
 
     void sleep(Deadline until, TimePoint now) {
         polls_.assign(1, {waker_.fd(), POLLIN, 0});
-        for (Bundle& each : bundles_) {
+        for (Multiplexer& each : multiplexers_) {
             if (each.under_way() != 0) until = (std::min)(until, each.watch(polls_));
         }
         Duration time = waker_.fall_asleep() ? Limit{until}.longest_sleep(now) : Duration::zero();
@@ -103,7 +103,7 @@ class Calls {
         if (polls_.front().fd < 0) time = (std::min)(time, longest_deaf);  // nobody can wake it
         if (poll_for(time) <= 0) return;
         if (polls_.front().revents != 0) waker_.clear();
-        for (Bundle& each : bundles_) each.receive(polls_);
+        for (Multiplexer& each : multiplexers_) each.receive(polls_);
     }
 
     /// Not poll(2), whose whole milliseconds are longer than many a server takes to answer.
@@ -115,8 +115,8 @@ class Calls {
 
     Waker waker_;
     std::atomic<bool> woken_{false};
-    std::list<Bundle> bundles_;
-    Bundle::Calls ended_;  // whose outcome is yet to be given out
+    std::list<Multiplexer> multiplexers_;
+    Multiplexer::Calls ended_;  // whose outcome is yet to be given out
     std::vector<pollfd> polls_;
 };
 

@@ -5,14 +5,14 @@
 #include <kunci/connection/recall.hpp>
 #include <kunci/detail/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
+#include <kunci/engine/hiredis/adaptive_yield.hpp>
 #include <kunci/engine/hiredis/caller.hpp>
 #include <kunci/engine/hiredis/channel.hpp>
-#include <kunci/engine/hiredis/courtesy.hpp>
+#include <kunci/engine/hiredis/dispatcher.hpp>
 #include <kunci/engine/hiredis/outage.hpp>
 #include <kunci/engine/hiredis/renewal.hpp>
 #include <kunci/engine/hiredis/slot.hpp>
 #include <kunci/engine/hiredis/target.hpp>
-#include <kunci/engine/hiredis/traffic.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
 #include <kunci/error.hpp>
 #include <kunci/time.hpp>
@@ -85,7 +85,7 @@ class Client {
     }
 
     /// For who has many calls under way.
-    [[nodiscard]] Traffic& traffic() noexcept { return traffic_; }
+    [[nodiscard]] Dispatcher& traffic() noexcept { return traffic_; }
 
     /// Lets a thread of its own connect until the deadline, or for the `ConnectTime`, unless one does already. It also waits for the
     /// first reply, since only that shows whether the server is of use, or what it is instead.
@@ -168,7 +168,7 @@ class Client {
         if ((!sent || channel->has_unsent()) && channel->can_send()) return write(*channel, caller, hold);
         if (!channel->reading && (sent || channel->is_broken())) return read(*channel, caller, hold);
         if (channel->wants_writer() && channel->is_blocked()) return await_room(*channel, caller, hold);
-        caller.sleep(hold, (Deadline::max)(), channel->is_crowded() ? &courtesy_ : nullptr);
+        caller.sleep(hold, (Deadline::max)(), channel->is_crowded() ? &yielder_ : nullptr);
     }
 
     void leave(Caller& caller, Hold& hold) noexcept {
@@ -226,7 +226,7 @@ class Client {
             // The others of a crowd are about to call, too: one write for all is cheaper than one for each.
             if (channel.is_crowded()) {
                 const Part part{channel.writing, hold};
-                courtesy_.let_others_go_first();
+                yielder_.let_others_go_first();
             }
             if (channel.is_broken()) return;
             traffic_.send(channel, caller.now(), hold);
@@ -283,8 +283,8 @@ class Client {
         return caller.limit().or_at((std::min)(caller.patience(), caller.now() + longest));
     }
 
-    Traffic traffic_;
-    Courtesy courtesy_;
+    Dispatcher traffic_;
+    AdaptiveYield yielder_;
     std::stop_source stop_;
     bool helping_ = false;  // guarded by the mutex, as is the thread until the destructor
     std::thread helper_;

@@ -6,7 +6,7 @@
 #include <kunci/engine/hiredis/credential_source.hpp>
 #include <kunci/engine/hiredis/endpoint.hpp>
 #include <kunci/engine/hiredis/foreign_protocol.hpp>
-#include <kunci/engine/hiredis/greeting.hpp>
+#include <kunci/engine/hiredis/login.hpp>
 #include <kunci/engine/hiredis/resolver.hpp>
 #include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/socket.hpp>
@@ -38,7 +38,7 @@ class Connector {
           url_{target.url},
           min_uptime_{checked_min_uptime(target.options)},
           is_renewed_{target.options.max_connection_age != TimeSpan{}},
-          greeting_{greeting_for(url_)},
+          login_{login_for(url_)},
           credentials_{target.options.credentials},
           plain_{!target.url.tls},
           address_{target.url.address()},
@@ -76,7 +76,7 @@ class Connector {
         const Step step = step_;
         const std::array<std::string_view, 5> names{
             "name look-up", "connect", "TLS", "credentials",
-            credentials_.has_function() ? "AUTH" : greeting_.first_step()};
+            credentials_.has_function() ? "AUTH" : login_.first_step()};
         return Fault::not_sent(
             step == Step::name ? Errc::name_not_found : Errc::connect_timeout,
             where_ + std::string{names[static_cast<std::size_t>(step)]} + ": no answer before the deadline");
@@ -95,11 +95,11 @@ class Connector {
 
     /// The fault for what the server said when it closed a new session.
     [[nodiscard]] Fault refusal(const std::string& text) const {
-        return greeting_.refusal("refused", text, where_);
+        return login_.refusal("refused", text, where_);
     }
 
   private:
-    enum class Step { name, socket, tls, credentials, greeting };
+    enum class Step { name, socket, tls, credentials, login };
 
     [[nodiscard]] std::optional<Fault> try_address(std::unique_ptr<Session>& session,
                                                    const Endpoint& endpoint, const Limit& limit) {
@@ -114,7 +114,7 @@ class Connector {
         }
         auto made = std::make_unique<Session>(*std::move(stream));
         std::optional<Fault> fault = credentials_.has_function() ? log_in(*made, endpoint, limit)
-                                                                 : greet(greeting_, *made, endpoint, limit);
+                                                                 : greet(login_, *made, endpoint, limit);
         if (fault) return fault;
         session = std::move(made);
         reached_ = endpoint;
@@ -130,21 +130,21 @@ class Connector {
         RedisUrl login = url_;
         if (!given.user.empty()) login.user = std::move(given.user);
         login.password = std::move(given.password);
-        return greet(greeting_for(login), session, endpoint, limit);
+        return greet(login_for(login), session, endpoint, limit);
     }
 
-    [[nodiscard]] std::optional<Fault> greet(const Greeting& greeting, Session& session,
-                                             const Endpoint& endpoint, const Limit& limit) {
-        step_ = Step::greeting;
-        std::optional<Fault> fault = greeting.exchange(session, where_, limit);
+    [[nodiscard]] std::optional<Fault> greet(const Login& login, Session& session, const Endpoint& endpoint,
+                                             const Limit& limit) {
+        step_ = Step::login;
+        std::optional<Fault> fault = login.exchange(session, where_, limit);
         if (!fault || fault->code != Errc::unreachable) return fault;
         std::optional<Fault> reason = tls_wanted(session, endpoint, limit);
         return reason ? reason : fault;
     }
 
     /// A session that replaces a working one must have been answered first: the server may have no room for it.
-    [[nodiscard]] Greeting greeting_for(const RedisUrl& login) const {
-        return Greeting{login, min_uptime_, is_renewed_};
+    [[nodiscard]] Login login_for(const RedisUrl& login) const {
+        return Login{login, min_uptime_, is_renewed_};
     }
 
     /// The fault if a server that hung up without a word did so because it wants TLS.
@@ -169,7 +169,7 @@ class Connector {
     RedisUrl url_;
     std::chrono::seconds min_uptime_;
     bool is_renewed_;
-    Greeting greeting_;  // with the credentials of the URL
+    Login login_;  // with the credentials of the URL
     CredentialSource credentials_;
     bool plain_;
     std::string address_;

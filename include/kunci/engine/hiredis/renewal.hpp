@@ -5,9 +5,9 @@
 #include <kunci/detail/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/hiredis/channel.hpp>
+#include <kunci/engine/hiredis/dispatcher.hpp>
 #include <kunci/engine/hiredis/sessions.hpp>
 #include <kunci/engine/hiredis/slot.hpp>
-#include <kunci/engine/hiredis/traffic.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
@@ -28,7 +28,7 @@ namespace kunci::hiredis_detail {
 class Renewal {
   public:
     /// `max_age`: 0 for no limit; there is no thread then. `traffic` outlives this.
-    Renewal(Traffic& traffic, Duration max_age) : traffic_{traffic}, max_age_{max_age} {}
+    Renewal(Dispatcher& traffic, Duration max_age) : traffic_{traffic}, max_age_{max_age} {}
     Renewal(const Renewal&) = delete;
     Renewal& operator=(const Renewal&) = delete;
     ~Renewal() {
@@ -95,7 +95,7 @@ class Renewal {
         }
     }
 
-    Traffic& traffic_;
+    Dispatcher& traffic_;
     const Duration max_age_;
     std::stop_source stop_;
     Wakeup wakeup_;

@@ -6,8 +6,8 @@
 #include <kunci/engine/hiredis/channel.hpp>
 #include <kunci/engine/hiredis/connect_time.hpp>
 #include <kunci/engine/hiredis/connector.hpp>
-#include <kunci/engine/hiredis/greeting.hpp>
 #include <kunci/engine/hiredis/idle_link.hpp>
+#include <kunci/engine/hiredis/login.hpp>
 #include <kunci/engine/hiredis/outage.hpp>
 #include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/slot.hpp>

@@ -2,9 +2,9 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/detail/jitter.hpp>
-#include <kunci/engine/protocol/handicap.hpp>
 #include <kunci/engine/protocol/lease.hpp>
-#include <kunci/engine/protocol/trouble_pace.hpp>
+#include <kunci/engine/protocol/trouble_throttle.hpp>
+#include <kunci/engine/protocol/try_constraints.hpp>
 #include <kunci/engine/protocol/wait_report.hpp>
 #include <kunci/error.hpp>
 #include <kunci/time.hpp>
@@ -19,7 +19,7 @@
 namespace kunci::protocol {
 
 /// How long and how often to ask for a lock.
-struct Patience {
+struct RetryPolicy {
     TimePoint started;
     /// 0: try once.
     Duration wait_timeout{0};
@@ -28,12 +28,13 @@ struct Patience {
 };
 
 /// What a look at a lock has found, for the others who wait for it.
-struct Look {
+struct PollResult {
     TimePoint at;  ///< When it ended.
     LeaseTry state = LeaseTry::refused;
     Verdict verdict = {};
-    Duration time_for_next{0};                        ///< What another one may take, by this one.
-    std::optional<Handicap> handicap = std::nullopt;  ///< If it may have failed by the options of its waiter.
+    Duration time_for_next{0};  ///< What another one may take, by this one.
+    std::optional<TryConstraints> constraints =
+        std::nullopt;  ///< If it may have failed by the options of its waiter.
 };
 
 /// Asks for a lock until it is granted, refused for good, or the wait is over: a state machine on top of a
@@ -48,7 +49,7 @@ class Acquisition {
     enum class Result { pending, granted, refused, failed, cancelled };
 
     /// REQUIRES: `lease` is idle, and outlives this.
-    Acquisition(Lease& lease, Patience patience, std::uint64_t seed)
+    Acquisition(Lease& lease, RetryPolicy patience, std::uint64_t seed)
         : lease_{&lease},
           patience_{patience},
           give_up_at_{once() ? (TimePoint::max)() : saturating_add(patience.started, patience.wait_timeout)},
@@ -110,19 +111,19 @@ class Acquisition {
 
     /// What its last look has found, or that it failed. Once; nothing while a look is under way, or if the end of the wait
     /// has cut it off: that is no news for those who have more time.
-    [[nodiscard]] std::optional<Look> take_look() {
+    [[nodiscard]] std::optional<PollResult> take_look() {
         if (!std::exchange(has_news_, false)) return std::nullopt;
         const Verdict& verdict = lease_->verdict();
         const bool failed = lease_->try_state() == LeaseTry::failed;
-        const auto handicap = failed ? Handicap::of(verdict, lease_->terms()) : std::nullopt;
+        const auto constraints = failed ? TryConstraints::of(verdict, lease_->terms()) : std::nullopt;
         if (result_ != Result::granted && verdict.code != Errc::lease_lost) {
-            return Look{looked_at_, lease_->try_state(), verdict, time_for_look_, handicap};
+            return PollResult{looked_at_, lease_->try_state(), verdict, time_for_look_, constraints};
         }
         // Granted, if perhaps too late to be of use: for the others that is a lock that somebody holds.
-        return Look{.at = looked_at_,
-                    .verdict = {.answer = Verdict::Answer::no, .holder_ttl = lease_->terms().ttl},
-                    .time_for_next = time_for_look_,
-                    .handicap = handicap};
+        return PollResult{.at = looked_at_,
+                          .verdict = {.answer = Verdict::Answer::no, .holder_ttl = lease_->terms().ttl},
+                          .time_for_next = time_for_look_,
+                          .constraints = constraints};
     }
 
     /// Notes what others know, of whose looks `looks` are news, and what a look may take by the last of them.
@@ -166,7 +167,7 @@ class Acquisition {
     /// Whether a look is under way.
     [[nodiscard]] bool is_looking() const { return trying_; }
     [[nodiscard]] Result result() const { return result_; }
-    [[nodiscard]] const Patience& patience() const { return patience_; }
+    [[nodiscard]] const RetryPolicy& patience() const { return patience_; }
     [[nodiscard]] const LeaseTerms& terms() const { return lease_->terms(); }
     /// Whether the lock has been found taken, and the wait goes on.
     [[nodiscard]] bool waiting() const { return result_ == Result::pending && !trying_ && report_.refused(); }
@@ -233,7 +234,7 @@ class Acquisition {
             give_up();
             return;
         }
-        in_trouble_ = !report_.refused() && trouble_pace_.is_news(report_.verdict().code, now);
+        in_trouble_ = !report_.refused() && trouble_throttle_.is_news(report_.verdict().code, now);
         // Without an answer the whole timeout was pause enough.
         look_at(answered ? next_look(now, state == Lease::Try::failed) : now);
     }
@@ -279,7 +280,7 @@ class Acquisition {
     }
 
     Lease* lease_;
-    Patience patience_;
+    RetryPolicy patience_;
     TimePoint give_up_at_;
     kunci::detail::Jitter jitter_;
     TimePoint try_began_;
@@ -297,7 +298,7 @@ class Acquisition {
     std::size_t tries_ = 0;     // its own looks
     std::size_t attempts_ = 0;  // those that it heard of, too
     WaitReport report_;
-    TroublePace trouble_pace_;
+    TroubleThrottle trouble_throttle_;
     bool in_trouble_ = false;
     Result result_ = Result::pending;
 };

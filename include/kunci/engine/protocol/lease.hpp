@@ -184,7 +184,7 @@ class Lease : public LeaseRecord {
         for (NodeIndex i = 0; i < nodes_.size(); ++i) {
             KeyRecord& key = nodes_[i].key;
             key = KeyRecord{token.traces, i, token.release_in_doubt};
-            nodes_[i].had_it_last = now < token.valid_until && key.is(KeyRecord::Standing::ours);
+            nodes_[i].had_it_last = now < token.valid_until && key.is(KeyRecord::KeyState::ours);
         }
     }
 
@@ -312,7 +312,7 @@ class Lease : public LeaseRecord {
         // Who has granted it and is asked again for the sake of the fencing token: a claim that nobody hears the end of would
         // have to be released again and again.
         const auto is_asked_again = [](const LeaseNode& node) {
-            return !node.answered() && node.key.is(KeyRecord::Standing::ours);
+            return !node.answered() && node.key.is(KeyRecord::KeyState::ours);
         };
         if (count_nodes(nodes_, is_asked_again) > 0) return Stragglers::Worth::cleaning_up;
         // Where others ask, too, what a node refuses unheard costs everybody commands to clean up.

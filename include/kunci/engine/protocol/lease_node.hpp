@@ -4,7 +4,7 @@
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/exchange.hpp>
 #include <kunci/engine/protocol/key_record.hpp>
-#include <kunci/engine/protocol/release_pace.hpp>
+#include <kunci/engine/protocol/release_backoff.hpp>
 #include <kunci/engine/protocol/verdict.hpp>
 #include <kunci/error.hpp>
 #include <kunci/time.hpp>
@@ -28,7 +28,7 @@ struct LeaseNode {
     KeyRecord key;
     Progress progress = Progress::open;
     std::optional<TimePoint> due;  ///< When to ask next.
-    ReleasePace pace;
+    ReleaseBackoff pace;
     std::uint64_t server = 0;  ///< The origin of the last yes that has counted; 0 if that is not known.
     // While the lease is held:
     bool in_trouble = false;             ///< The last refresh here has failed.

@@ -206,7 +206,7 @@ class LeaseRecord {
         if (phase_ == Phase::resuming) return Verb::refresh;
         const KeyRecord& key = nodes_[index].key;
         const bool is_held = phase_ == Phase::held;
-        if (is_held && (nodes_.size() == 1 || key.is(KeyRecord::Standing::ours))) return Verb::refresh;
+        if (is_held && (nodes_.size() == 1 || key.is(KeyRecord::KeyState::ours))) return Verb::refresh;
         if (terms_.fencing) return Verb::claim;
         const Verb verb = verbs_.next(index, key, !is_held && !key.touched() && earlier_rounds_.is_empty());
         return is_held && verb == Verb::probe ? Verb::claim : verb;

@@ -54,7 +54,7 @@ class RefreshPlan {
         if (node.exchange.verb() == Verb::refresh && node.exchange.said(Verdict::Answer::no)) {
             node.missed_at = node.exchange.sent_at() - same_time(terms);
             for (LeaseNode& other : nodes) {
-                const bool is_to_be_asked = other.due && other.key.is(KeyRecord::Standing::ours) &&
+                const bool is_to_be_asked = other.due && other.key.is(KeyRecord::KeyState::ours) &&
                                             other.exchange.sent_at() < *node.missed_at;
                 if (is_to_be_asked) other.due = now;
             }

@@ -88,9 +88,9 @@ class ReleasePlan {
     void explain_absence(LeaseNode& node) const {
         if (valid_before_ && !node.had_it_last) return;  // there is nothing to be explained
         if (valid_before_ && node.exchange.sent_at() < *valid_before_) {
-            node.key.explain_absence(KeyRecord::Standing::released);
+            node.key.explain_absence(KeyRecord::KeyState::released);
         } else if (!valid_before_ || begun_ < *valid_before_) {
-            node.key.explain_absence(KeyRecord::Standing::unknown);
+            node.key.explain_absence(KeyRecord::KeyState::unknown);
             node.exchange.overrule({.answer = Verdict::Answer::unknown,
                                     .permanent = true,
                                     .detail =

@@ -97,7 +97,7 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
 /// What the answers to a release come to; unknown if they do not tell, or do not yet. A node that certainly had the token and
 /// says nothing has it still, which keeps nobody out once a quorum is free of it.
 [[nodiscard]] inline LeaseRelease result_of_release(const LeaseNodes& nodes, std::size_t quorum) {
-    const auto released = [](const LeaseNode& node) { return node.key.is(KeyRecord::Standing::released); };
+    const auto released = [](const LeaseNode& node) { return node.key.is(KeyRecord::KeyState::released); };
     const auto absent = [&](const LeaseNode& node) {
         return !released(node) && node.answered() &&
                (!node.key.touched() || node.exchange.said(Verdict::Answer::no));

@@ -1,8 +1,8 @@
 #pragma once
 
 #include <kunci/engine/protocol/acquisition.hpp>
-#include <kunci/engine/protocol/handicap.hpp>
 #include <kunci/engine/protocol/lease_terms.hpp>
+#include <kunci/engine/protocol/try_constraints.hpp>
 #include <kunci/engine/protocol/wait_report.hpp>
 #include <kunci/time.hpp>
 
@@ -23,7 +23,7 @@ namespace kunci::protocol {
 /// the end of a wait, and when a look does not come to its end. He keeps to the pace of the one before, so the number of
 /// looks does not depend on that of the waiters.
 ///
-/// A failure that may come from the options of one waiter is told only to waiters with the same `Handicap`. The others do not rely on
+/// A failure that may come from the options of one waiter is told only to waiters with the same `TryConstraints`. The others do not rely on
 /// those.
 class WaitingLine {
   public:
@@ -97,13 +97,13 @@ class WaitingLine {
     }
 
     /// What a waiter has found by a look of his own.
-    void note(Place& place, const Look& look) {
+    void note(Place& place, const PollResult& look) {
         // The time that the holder's key had left counts from the look that has told it.
         if (report_.note(look.state, look.verdict, false)) {
             looked_at_ = look.at;
-            report_is_for_ = look.handicap;
+            report_is_for_ = look.constraints;
         }
-        note_handicap(place, look);
+        note_constraints(place, look);
         time_for_look_ = look.time_for_next;
         ++looks_;
         ++place.looks_known_;
@@ -157,15 +157,15 @@ class WaitingLine {
         return !report_is_for_ || report_is_for_->concerns(terms);
     }
 
-    [[nodiscard]] bool is_handicapped(const Place& place) const {
-        return std::ranges::any_of(handicaps_,
+    [[nodiscard]] bool is_constrained(const Place& place) const {
+        return std::ranges::any_of(constraints_,
                                    [&](const auto& each) { return each && each->concerns(place.terms_); });
     }
 
     /// A handicap lasts until a waiter that has it looks without failing by it.
-    void note_handicap(const Place& place, const Look& look) {
-        if (look.handicap.has_value() == is_handicapped(place)) return;
-        handicaps_[place.terms_.fencing ? 1 : 0] = look.handicap;
+    void note_constraints(const Place& place, const PollResult& look) {
+        if (look.constraints.has_value() == is_constrained(place)) return;
+        constraints_[place.terms_.fencing ? 1 : 0] = look.constraints;
         wake_all();
     }
 
@@ -174,7 +174,7 @@ class WaitingLine {
         Others others;
         for (const Place* each = place.before_; each != nullptr; each = each->before_) {
             if (each->retry_interval_ > place.retry_interval_) continue;
-            if (is_handicapped(*each) && !is_handicapped(place)) continue;
+            if (is_constrained(*each) && !is_constrained(place)) continue;
             others.look_until = (std::max)(others.look_until, each->reliable_until_);
             if (each->rests()) break;
             if (each->hangs(now)) ++others.hanging;
@@ -195,7 +195,7 @@ class WaitingLine {
             if (!each->rests()) continue;
             if (woken != nullptr && woken->retry_interval_ <= each->retry_interval_) continue;
             each->wake();
-            if (is_handicapped(*each) && !is_handicapped(place)) continue;  // others do not rely on it
+            if (is_constrained(*each) && !is_constrained(place)) continue;  // others do not rely on it
             woken = each;
             if (each->retry_interval_ <= place.retry_interval_) return;
         }
@@ -218,10 +218,10 @@ class WaitingLine {
 
     Place* first_ = nullptr;
     Place* last_ = nullptr;
-    WaitReport report_;                                 // as all of them would tell it
-    TimePoint looked_at_;                               // when that was heard
-    std::optional<Handicap> report_is_for_;             // none: all waiters
-    std::array<std::optional<Handicap>, 2> handicaps_;  // without fencing, and with it
+    WaitReport report_;                                         // as all of them would tell it
+    TimePoint looked_at_;                                       // when that was heard
+    std::optional<TryConstraints> report_is_for_;               // none: all waiters
+    std::array<std::optional<TryConstraints>, 2> constraints_;  // without fencing, and with it
     Duration time_for_look_{0};
     std::size_t looks_ = 0;
 };

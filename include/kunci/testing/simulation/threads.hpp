@@ -81,7 +81,7 @@ class Threads final : public kunci::detail::Scheduler {
 
     /// Lets all go on that can, until each of them waits.
     void run() {
-        const Charge charge{*this};
+        const Scope charge{*this};
         while (!ready_.empty()) {
             Task& next = *ready_.front();
             ready_.pop_front();

@@ -1,8 +1,8 @@
 #pragma once
 
+#include <kunci/engine/driver/callback_executor.hpp>
 #include <kunci/engine/driver/failure.hpp>
 #include <kunci/engine/driver/lock_client.hpp>
-#include <kunci/engine/driver/tellers.hpp>
 #include <kunci/engine/protocol/verdict.hpp>
 #include <kunci/error.hpp>
 #include <kunci/observer.hpp>
@@ -18,7 +18,7 @@ namespace kunci::driver {
 
 /// What became of the last refresh of a lock, for an observer who takes his time: he misses those that another has followed
 /// meanwhile, and nothing piles up. Thread-safe.
-class RefreshNews final : public Tellers::News {
+class RefreshEvents final : public CallbackExecutor::Task {
   public:
     struct Refresh {
         protocol::Verdict verdict;
@@ -27,7 +27,7 @@ class RefreshNews final : public Tellers::News {
     };
 
     /// Both outlive this.
-    RefreshNews(LockClient& client, std::string_view key) : client_{client}, key_{key} {}
+    RefreshEvents(LockClient& client, std::string_view key) : client_{client}, key_{key} {}
 
     /// Returns whether this has to be handed in to be told; if not, it is about to be.
     [[nodiscard]] bool note(Refresh refresh) {

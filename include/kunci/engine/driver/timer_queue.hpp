@@ -18,15 +18,15 @@ namespace kunci::driver {
 /// What one thread has to look at, each item at its time. Others add items, bring them forward and take them out; it allocates
 /// only when there are more of them than ever before. Thread-safe, except for what is for that one thread.
 ///
-/// `Item` derives from `Agenda<Item>::Entry`, and is in one agenda of its kind at a time.
+/// `Item` derives from `TimerQueue<Item>::Entry`, and is in one agenda of its kind at a time.
 template <typename Item>
-class Agenda {
+class TimerQueue {
     using Place = std::uint32_t;  // small, since there are as many entries as locks are held
     static constexpr Place nowhere = static_cast<Place>(-1);
 
   public:
     class Entry {
-        friend Agenda;
+        friend TimerQueue;
         Place place_ = nowhere;  // in the heap; guarded by the agenda's mutex
     };
 

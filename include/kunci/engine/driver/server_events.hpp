@@ -4,9 +4,9 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
 #include <kunci/engine/driver/failure.hpp>
-#include <kunci/engine/driver/telling.hpp>
+#include <kunci/engine/driver/notify.hpp>
 #include <kunci/engine/driver/transport.hpp>
-#include <kunci/engine/protocol/attendance.hpp>
+#include <kunci/engine/protocol/node_health.hpp>
 #include <kunci/engine/protocol/requests.hpp>
 #include <kunci/engine/protocol/verdict.hpp>
 #include <kunci/observer.hpp>
@@ -21,7 +21,7 @@
 namespace kunci::driver {
 
 /// Collects which servers of a Redlock are missed or back, until a thread comes that may call the observer. Thread-safe.
-class ServerNews {
+class ServerEvents {
   public:
     void leave_to_parent() noexcept {}
 
@@ -30,21 +30,20 @@ class ServerNews {
         std::optional<protocol::Verdict> failure = failure_in(outcome);
         const std::lock_guard lock{mutex_};
         Node& node = nodes_[index];
-        if (!failure) return node.attendance.note_answer(shows_a_write(outcome.reply()));
+        if (!failure) return node.health.note_answer(shows_a_write(outcome.reply()));
         failure->node = index;
-        if (node.attendance.note_failure(failure->code, failure->in_reply, now))
-            node.cause = *std::move(failure);
+        if (node.health.note_failure(failure->code, failure->in_reply, now)) node.cause = *std::move(failure);
     }
 
     /// Tells what is new. Throws `std::bad_alloc`.
     void tell(Observer& observer, Transport& transport, TimePoint now) {
         for (protocol::NodeIndex index = 0; index < transport.nodes(); ++index) {
             std::unique_lock lock{mutex_};
-            const auto news = nodes_[index].attendance.take_news(now);
+            const auto news = nodes_[index].health.take_news(now);
             if (!news) continue;
             const protocol::Verdict cause = nodes_[index].cause;
             lock.unlock();
-            const bool missed = news == protocol::Attendance::News::missed;
+            const bool missed = news == protocol::NodeHealth::News::missed;
             const std::string words = missed ? words_of_one(cause, transport) : std::string{};
             std::string server = transport.address(index);
             if (server.empty()) server = "number " + std::to_string(index + 1);
@@ -57,7 +56,7 @@ class ServerNews {
 
   private:
     struct Node {
-        protocol::Attendance attendance;
+        protocol::NodeHealth health;
         protocol::Verdict cause;  // why it is missed
     };
 

@@ -5,9 +5,9 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/engine/hiredis/channel.hpp>
 #include <kunci/engine/hiredis/client.hpp>
+#include <kunci/engine/hiredis/dispatcher.hpp>
 #include <kunci/engine/hiredis/outage.hpp>
 #include <kunci/engine/hiredis/slot.hpp>
-#include <kunci/engine/hiredis/traffic.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
 #include <kunci/engine/hiredis/waker.hpp>
 #include <kunci/time.hpp>
@@ -30,7 +30,7 @@ namespace kunci::hiredis_detail {
 /// The calls of one thread to one server that it does not wait for one by one. While it waits for any of them, it does for
 /// others what every caller does, except to wait for a connection: that takes a thread of its own.
 /// For that one thread; what others touch is guarded by the client's mutex.
-class Bundle {
+class Multiplexer {
     /// Made before the slot, which refers to it.
     struct Parcel {
         Command own_command;
@@ -43,8 +43,10 @@ class Bundle {
 
     class Call final : private Parcel, public Slot {
       public:
-        Call(Bundle& bundle, const Command& command, Deadline deadline, std::uint64_t tag)
-            : Parcel{command, tag}, Slot{own_command, nullptr, deadline, &bundle}, bundle_{bundle} {}
+        Call(Multiplexer& multiplexer, const Command& command, Deadline deadline, std::uint64_t tag)
+            : Parcel{command, tag},
+              Slot{own_command, nullptr, deadline, &multiplexer},
+              multiplexer_{multiplexer} {}
 
         /// REQUIRES: it is settled. Where there was no memory for the outcome, it is unknown.
         [[nodiscard]] Completion take() {
@@ -54,27 +56,27 @@ class Bundle {
         [[nodiscard]] std::uint64_t tag() const noexcept { return own_tag; }
 
         bool call(Hold& /*hold*/) noexcept override {
-            bundle_.next_end_ = (std::min)(bundle_.next_end_, patience());  // that may be why
-            return bundle_.waker_.call();
+            multiplexer_.next_end_ = (std::min)(multiplexer_.next_end_, patience());  // that may be why
+            return multiplexer_.waker_.call();
         }
 
         Calls::iterator place;
 
       private:
         void on_settled(Hold& /*hold*/) noexcept override {
-            bundle_.settled_.splice(bundle_.settled_.end(), bundle_.open_, place);
-            bundle_.waker_.call();
+            multiplexer_.settled_.splice(multiplexer_.settled_.end(), multiplexer_.open_, place);
+            multiplexer_.waker_.call();
         }
 
-        Bundle& bundle_;
+        Multiplexer& multiplexer_;
     };
 
     /// The client outlives the calls, the waker all of this.
-    Bundle(Client& client, Waker& waker) : client_{client}, waker_{waker} {}
-    Bundle(const Bundle&) = delete;
-    Bundle& operator=(const Bundle&) = delete;
+    Multiplexer(Client& client, Waker& waker) : client_{client}, waker_{waker} {}
+    Multiplexer(const Multiplexer&) = delete;
+    Multiplexer& operator=(const Multiplexer&) = delete;
     /// Nobody waits for what is under way any more; what has not been sent never will be.
-    ~Bundle() {
+    ~Multiplexer() {
         if (under_way_ == 0) return;
         Hold hold{traffic().mutex};
         for (const auto& each : open_) {
@@ -174,7 +176,7 @@ class Bundle {
     /// It never waits for anything but in poll(2).
     static constexpr Deadline no_time = (Deadline::min)();
 
-    [[nodiscard]] Traffic& traffic() const noexcept { return client_.traffic(); }
+    [[nodiscard]] Dispatcher& traffic() const noexcept { return client_.traffic(); }
 
     void queue_fresh_ones(Hold& hold) noexcept {
         while (!fresh_.empty()) {

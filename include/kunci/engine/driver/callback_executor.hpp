@@ -16,15 +16,15 @@
 namespace kunci::driver {
 
 /// Runs the application's callbacks on threads that are there for nothing else. Thread-safe.
-class Tellers {
+class CallbackExecutor {
   public:
     /// Something to tell, once for each time that it is handed in.
-    class News {
+    class Task {
       public:
-        News() = default;
-        News(const News&) = delete;
-        News& operator=(const News&) = delete;
-        virtual ~News() = default;
+        Task() = default;
+        Task(const Task&) = delete;
+        Task& operator=(const Task&) = delete;
+        virtual ~Task() = default;
 
         virtual void tell() noexcept = 0;
     };
@@ -39,23 +39,23 @@ class Tellers {
 
     /// `call_for_more`: has `start_wanted()` called soon, by a thread that has time for that. It must not throw, nor do so
     /// itself.
-    Tellers(Urgency urgency, std::function<void()> call_for_more)
+    CallbackExecutor(Urgency urgency, std::function<void()> call_for_more)
         : state_{std::make_shared<State>(urgency, std::move(call_for_more))} {}
-    Tellers(const Tellers&) = delete;
-    Tellers& operator=(const Tellers&) = delete;
+    CallbackExecutor(const CallbackExecutor&) = delete;
+    CallbackExecutor& operator=(const CallbackExecutor&) = delete;
     /// REQUIRES: everything has been told, except by the calling thread.
-    ~Tellers() {
+    ~CallbackExecutor() {
         {
             const std::lock_guard lock{state_->mutex};
             state_->stopping = true;
         }
         state_->changed.notify_all();
-        for (Teller& teller : state_->tellers) teller.thread.join_unless_self();
+        for (Worker& worker : state_->executor) worker.thread.join_unless_self();
     }
 
     /// Has `news` told, without waiting for that. For want of memory it is told here if it is urgent; or else never, and this
     /// returns false.
-    bool tell(const std::shared_ptr<News>& news) noexcept {
+    bool tell(const std::shared_ptr<Task>& news) noexcept {
         if (state_->take(news)) return true;
         if (state_->urgency == Urgency::in_turn) return false;
         news->tell();
@@ -66,35 +66,35 @@ class Tellers {
     /// gone then.
     void start_wanted() noexcept {
         const std::shared_ptr<State> state = state_;
-        while (const std::shared_ptr<News> news = state->start_or_take_out()) news->tell();
+        while (const std::shared_ptr<Task> news = state->start_or_take_out()) news->tell();
     }
 
     /// Returns when `news` has been told, if it ever was to be; unless it is being told by the calling thread. If nobody
     /// has begun, that does it.
-    void settle(const News& news) {
-        if (const std::shared_ptr<News> mine = state_->take_out(news)) mine->tell();
+    void settle(const Task& news) {
+        if (const std::shared_ptr<Task> mine = state_->take_out(news)) mine->tell();
         forget(news);
     }
 
     /// Unless somebody has begun to tell `news`, nobody will. Does not wait.
-    void let_go(const News& news) { static_cast<void>(state_->take_out(news)); }
+    void let_go(const Task& news) { static_cast<void>(state_->take_out(news)); }
     /// The same, but returns when nobody is telling it, except the calling thread.
-    void forget(const News& news) {
+    void forget(const Task& news) {
         let_go(news);
-        state_->await_tellers([&](const Teller& teller) { return teller.telling == &news; });
+        state_->await_workers([&](const Worker& worker) { return worker.telling == &news; });
     }
 
     /// Returns when all has been told that is being told now, except by the calling thread.
     void await_all() {
         const std::uint64_t last = state_->last_told();
-        state_->await_tellers(
-            [&](const Teller& teller) { return teller.telling != nullptr && teller.number <= last; });
+        state_->await_workers(
+            [&](const Worker& worker) { return worker.telling != nullptr && worker.number <= last; });
     }
 
   private:
-    struct Teller {
+    struct Worker {
         BackgroundThread thread;
-        const News* telling = nullptr;
+        const Task* telling = nullptr;
         std::uint64_t number = 0;  // of what it tells, in the order in which that was begun
         bool done = false;         // its thread will touch nothing any more
     };
@@ -109,17 +109,17 @@ class Tellers {
         }
         /// Returns when no other thread is one that `concerns` us.
         template <typename Concerns>
-        void await_tellers(Concerns concerns) {
+        void await_workers(Concerns concerns) {
             std::unique_lock lock{mutex};
             changed.wait(lock, [&] {
-                return std::ranges::none_of(tellers, [&](const Teller& teller) {
-                    return concerns(teller) && !teller.thread.is_current();
+                return std::ranges::none_of(executor, [&](const Worker& worker) {
+                    return concerns(worker) && !worker.thread.is_current();
                 });
             });
         }
 
         /// Returns false if there is no memory.
-        [[nodiscard]] bool take(const std::shared_ptr<News>& news) noexcept {
+        [[nodiscard]] bool take(const std::shared_ptr<Task>& news) noexcept {
             const std::lock_guard lock{mutex};
             try {
                 waiting.push_back(news);
@@ -132,32 +132,32 @@ class Tellers {
         }
 
         /// Null if somebody has begun to tell it, or nobody has to.
-        [[nodiscard]] std::shared_ptr<News> take_out(const News& news) {
+        [[nodiscard]] std::shared_ptr<Task> take_out(const Task& news) {
             const std::lock_guard lock{mutex};
-            const auto found = std::ranges::find(waiting, &news, &std::shared_ptr<News>::get);
+            const auto found = std::ranges::find(waiting, &news, &std::shared_ptr<Task>::get);
             if (found == waiting.end()) return nullptr;
-            std::shared_ptr<News> taken = std::move(*found);
+            std::shared_ptr<Task> taken = std::move(*found);
             waiting.erase(found);
             return taken;
         }
 
         /// Returns what the calling thread must tell, since there can be no other.
-        [[nodiscard]] std::shared_ptr<News> start_or_take_out() noexcept {
+        [[nodiscard]] std::shared_ptr<Task> start_or_take_out() noexcept {
             const std::lock_guard lock{mutex};
             if (!needs_thread() || start_one()) return nullptr;
             if (waiting.empty() || urgency == Urgency::in_turn) return nullptr;
-            std::shared_ptr<News> taken = std::move(waiting.front());
+            std::shared_ptr<Task> taken = std::move(waiting.front());
             waiting.pop_front();
             return taken;
         }
 
-        void run(Teller& self) {
+        void run(Worker& self) {
             std::unique_lock lock{mutex};
             while (true) {
                 changed.wait(lock, [this] { return stopping || !waiting.empty() || ready > 1; });
                 --ready;
                 if (waiting.empty()) break;  // it ends, or another one stands ready
-                std::shared_ptr<News> news = std::move(waiting.front());
+                std::shared_ptr<Task> news = std::move(waiting.front());
                 waiting.pop_front();
                 if (needs_thread()) call_for_more();
                 self.telling = news.get();
@@ -175,22 +175,22 @@ class Tellers {
 
         /// With mutex held.
         [[nodiscard]] bool needs_thread() const noexcept {
-            if (urgency == Urgency::in_turn) return tellers.empty() && !waiting.empty();
-            return ready == 0 && (tellers.empty() || !waiting.empty());
+            if (urgency == Urgency::in_turn) return executor.empty() && !waiting.empty();
+            return ready == 0 && (executor.empty() || !waiting.empty());
         }
 
         /// With mutex held. Returns false if there can be no further thread.
         [[nodiscard]] bool start_one() noexcept {
-            tellers.remove_if([](Teller& teller) {
-                if (teller.done) teller.thread.join_unless_self();
-                return teller.done;
+            executor.remove_if([](Worker& worker) {
+                if (worker.done) worker.thread.join_unless_self();
+                return worker.done;
             });
-            Teller* teller = nullptr;
+            Worker* worker = nullptr;
             try {
-                teller = &tellers.emplace_back();
-                teller->thread.start([self = shared_from_this(), teller] { self->run(*teller); });
+                worker = &executor.emplace_back();
+                worker->thread.start([self = shared_from_this(), worker] { self->run(*worker); });
             } catch (...) {
-                if (teller != nullptr) tellers.pop_back();
+                if (worker != nullptr) executor.pop_back();
                 return false;
             }
             ++ready;
@@ -201,8 +201,8 @@ class Tellers {
         const std::function<void()> call_for_more;
         std::mutex mutex;
         Condition changed;
-        std::deque<std::shared_ptr<News>> waiting;  // guarded by mutex
-        std::list<Teller> tellers;                  // guarded by mutex until the destructor
+        std::deque<std::shared_ptr<Task>> waiting;  // guarded by mutex
+        std::list<Worker> executor;                 // guarded by mutex until the destructor
         std::uint64_t told = 0;                     // begun so far; guarded by mutex
         std::size_t ready = 0;                      // tellers that are not telling; guarded by mutex
         bool stopping = false;                      // guarded by mutex

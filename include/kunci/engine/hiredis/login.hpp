@@ -73,11 +73,11 @@ inline constexpr std::string_view asking_for_uptime = "INFO for min_uptime";
 
 /// What is said on a new connection before anything else: who we are, and which database we mean. All of it
 /// goes out at once; where there is nothing to say, nothing is sent.
-class Greeting {
+class Login {
   public:
     /// `min_uptime`: a server that has not been up for so long does not serve us; 0: it is not asked.
     /// `needs_answer`: it sends PING if there is nothing else to say.
-    explicit Greeting(const RedisUrl& url, std::chrono::seconds min_uptime = {}, bool needs_answer = false)
+    explicit Login(const RedisUrl& url, std::chrono::seconds min_uptime = {}, bool needs_answer = false)
         : password_{url.password}, has_user_{!url.user.empty()}, min_uptime_{min_uptime} {
         if (url.has_credentials()) {
             Command auth{"AUTH"};

@@ -1,4 +1,4 @@
-#include <kunci/engine/driver/tellers.hpp>
+#include <kunci/engine/driver/callback_executor.hpp>
 
 #include <gtest/gtest.h>
 
@@ -11,9 +11,9 @@
 
 namespace {
 
-using kunci::driver::Tellers;
+using kunci::driver::CallbackExecutor;
 
-class Told final : public Tellers::News {
+class Told final : public CallbackExecutor::Task {
   public:
     explicit Told(std::function<void()> callback = nullptr) : callback_{std::move(callback)} {}
     void tell() noexcept override {
@@ -27,25 +27,25 @@ class Told final : public Tellers::News {
 };
 
 /// Tellers, and the thread that has time to start more of them.
-class TellersTest : public testing::Test {
+class CallbackExecutorTest : public testing::Test {
   protected:
-    ~TellersTest() override {
+    ~CallbackExecutorTest() override {
         done_ = true;
         starter_.join();
     }
 
     std::atomic<bool> called_ = true;
     std::atomic<bool> done_ = false;
-    Tellers tellers_{Tellers::Urgency::at_once, [this] { called_ = true; }};
+    CallbackExecutor executor_{CallbackExecutor::Urgency::at_once, [this] { called_ = true; }};
     std::thread starter_{[this] {
         while (!done_) {
-            if (called_.exchange(false)) tellers_.start_wanted();
+            if (called_.exchange(false)) executor_.start_wanted();
             std::this_thread::yield();
         }
     }};
 };
 
-TEST_F(TellersTest, tells_each_though_the_callbacks_of_all_others_wait) {
+TEST_F(CallbackExecutorTest, tells_each_though_the_callbacks_of_all_others_wait) {
     constexpr int all_news = 20;
     std::atomic<int> begun = 0;
     std::vector<std::shared_ptr<Told>> all;
@@ -55,41 +55,41 @@ TEST_F(TellersTest, tells_each_though_the_callbacks_of_all_others_wait) {
             while (begun < all_news) std::this_thread::yield();
         }));
     }
-    for (const auto& each : all) tellers_.tell(each);
+    for (const auto& each : all) executor_.tell(each);
     while (begun < all_news) std::this_thread::yield();
     for (const auto& each : all) {
-        tellers_.settle(*each);
+        executor_.settle(*each);
         EXPECT_EQ(each->times, 1);
     }
 }
 
-TEST_F(TellersTest, settles_what_nobody_has_to_tell) {
+TEST_F(CallbackExecutorTest, settles_what_nobody_has_to_tell) {
     const Told never;
-    tellers_.settle(never);
+    executor_.settle(never);
     EXPECT_EQ(never.times, 0);
 }
 
-TEST_F(TellersTest, gives_up_what_it_has_told_before_that_is_known) {
+TEST_F(CallbackExecutorTest, gives_up_what_it_has_told_before_that_is_known) {
     auto told = std::make_shared<Told>();
     const Told* address = told.get();
     const std::weak_ptr<Told> weak = told;
-    tellers_.tell(told);
+    executor_.tell(told);
     told.reset();
-    tellers_.settle(*address);
+    executor_.settle(*address);
     EXPECT_TRUE(weak.expired());
 }
 
-TEST(Tellers, may_be_settled_and_destroyed_by_what_they_tell) {
-    auto tellers = std::make_unique<Tellers>(Tellers::Urgency::at_once, [] {});
+TEST(CallbackExecutor, may_be_settled_and_destroyed_by_what_they_tell) {
+    auto executor = std::make_unique<CallbackExecutor>(CallbackExecutor::Urgency::at_once, [] {});
     std::atomic<bool> destroyed = false;
     std::shared_ptr<Told> told;
     told = std::make_shared<Told>([&] {
-        tellers->settle(*told);
-        tellers.reset();
+        executor->settle(*told);
+        executor.reset();
         destroyed = true;
     });
-    tellers->start_wanted();
-    tellers->tell(told);
+    executor->start_wanted();
+    executor->tell(told);
     while (!destroyed) std::this_thread::yield();
     while (told.use_count() > 1) std::this_thread::yield();
 }

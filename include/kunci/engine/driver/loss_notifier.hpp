@@ -21,11 +21,11 @@ namespace kunci::driver {
 
 /// How the holder of a tenure is told that it was lost: first by its stop token, then by the event `lost`. `note` comes
 /// before `tell`, each once; `stop_token` and `tell_own_early` may be called at any time.
-class LossNotice {
+class LossNotifier {
   public:
-    LossNotice() = default;
+    LossNotifier() = default;
     /// For nobody's stop token, which takes memory.
-    explicit LossNotice(std::nostopstate_t none) : lost_{none} {}
+    explicit LossNotifier(std::nostopstate_t none) : lost_{none} {}
 
     /// It also stops in a forked child. One thread at a time.
     [[nodiscard]] std::stop_token stop_token() {
@@ -55,7 +55,7 @@ class LossNotice {
     void tell(const LockClient& client, std::string_view key) noexcept {
         // Whichever thread this is: what the callbacks may do and must not do is always the same.
         const bool was_on_background_thread = std::exchange(on_background_thread, true);
-        teller_ = kunci::detail::this_thread();
+        worker_ = kunci::detail::this_thread();
         lost_.request_stop();
         tell_observer(client, key);
         on_background_thread = was_on_background_thread;
@@ -64,7 +64,7 @@ class LossNotice {
     /// In a stop callback of this notice, tells the rest of it: the callback gives up the guard, and the observer may be
     /// gone as soon as it returns. Elsewhere it does nothing.
     void tell_own_early(const LockClient& client, std::string_view key) noexcept {
-        if (teller_ == kunci::detail::this_thread()) tell_observer(client, key);
+        if (worker_ == kunci::detail::this_thread()) tell_observer(client, key);
     }
 
   private:
@@ -81,7 +81,7 @@ class LossNotice {
     std::optional<kunci::detail::StopAtFork> in_children_;
     Duration held_for_{0};
     std::string cause_ = {};
-    std::atomic<kunci::detail::ThreadId> teller_{0};
+    std::atomic<kunci::detail::ThreadId> worker_{0};
     bool observer_knows_ = false;  // the teller's own
 };
 

@@ -11,7 +11,7 @@ namespace kunci::protocol {
 /// How long to wait before a node is asked again for a release that should reach its end: twice as long each time, up
 /// to one operation timeout, at most a second; soon again when an outage begins or ends, since what it has held up
 /// comes now.
-class ReleasePace {
+class ReleaseBackoff {
   public:
     static constexpr Duration shortest = std::chrono::milliseconds{50};
     static constexpr Duration longest = std::chrono::seconds{1};

@@ -10,7 +10,7 @@
 namespace kunci::protocol {
 
 /// Decides when one server of a Redlock counts as missed, and when that is told. A state machine without clock, thread or socket.
-class Attendance {
+class NodeHealth {
   public:
     /// A server that comes and goes is told missed only once in this time.
     static constexpr Duration quiet_time = std::chrono::seconds{10};

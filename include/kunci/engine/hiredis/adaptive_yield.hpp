@@ -13,7 +13,7 @@ namespace kunci::hiredis_detail {
 /// piece, and a reply is often there by the time it is this thread's turn again, which costs less than to sleep and be
 /// woken. On a machine that is busy with other work it costs a time slice of that: then it is only tried now and then.
 /// Thread-safe.
-class Courtesy {
+class AdaptiveYield {
   public:
     void let_others_go_first() noexcept {
         const TimePoint before = SteadyClock::now();

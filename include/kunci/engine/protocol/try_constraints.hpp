@@ -12,16 +12,16 @@ namespace kunci::protocol {
 
 /// Options that may be why a try has failed: fencing needs further rights and a sound counter, and a short TTL leaves a try little
 /// time. Such a failure says nothing to a waiter with other options. A value.
-class Handicap {
+class TryConstraints {
   public:
     /// Of a try with these terms that has failed; nothing if every try would have.
-    [[nodiscard]] static std::optional<Handicap> of(const Verdict& verdict, const LeaseTerms& terms) {
+    [[nodiscard]] static std::optional<TryConstraints> of(const Verdict& verdict, const LeaseTerms& terms) {
         const auto anywhere = [&](auto is_so) {
             return verdict.nodes ? std::ranges::any_of(*verdict.nodes, is_so) : is_so(verdict);
         };
-        if (anywhere(rejects_the_command)) return Handicap{terms, terms.ttl};
+        if (anywhere(rejects_the_command)) return TryConstraints{terms, terms.ttl};
         const bool was_hurried = terms.try_timeout() < terms.operation_timeout && anywhere(ran_out_of_time);
-        if (was_hurried || verdict.code == Errc::lease_lost) return Handicap{terms, Duration::zero()};
+        if (was_hurried || verdict.code == Errc::lease_lost) return TryConstraints{terms, Duration::zero()};
         return std::nullopt;
     }
 
@@ -31,7 +31,7 @@ class Handicap {
     }
 
   private:
-    Handicap(const LeaseTerms& terms, Duration shortest_ttl)
+    TryConstraints(const LeaseTerms& terms, Duration shortest_ttl)
         : fencing_{terms.fencing}, shortest_ttl_{shortest_ttl}, longest_ttl_{terms.ttl} {}
 
     [[nodiscard]] static bool rejects_the_command(const Verdict& said) {

@@ -10,7 +10,7 @@ namespace kunci::protocol {
 
 /// Which failures of a long wait are worth telling: the first, one that is another than the last told, and the same
 /// again every ten seconds; but never more than one a second.
-class TroublePace {
+class TroubleThrottle {
   public:
     static constexpr Duration shortest = std::chrono::seconds{1};
     static constexpr Duration longest = std::chrono::seconds{10};

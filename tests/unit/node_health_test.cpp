@@ -1,4 +1,4 @@
-#include <kunci/engine/protocol/attendance.hpp>
+#include <kunci/engine/protocol/node_health.hpp>
 
 #include <gtest/gtest.h>
 
@@ -10,18 +10,18 @@ namespace {
 
 using namespace std::chrono_literals;
 
-class AttendanceTest : public ::testing::Test {
+class NodeHealthTest : public ::testing::Test {
   protected:
-    using News = protocol::Attendance::News;
+    using News = protocol::NodeHealth::News;
 
     void fail(Errc code) { server_.note_failure(code, group_of(code) == Errc::server_refused, now_); }
     std::optional<News> news() { return server_.take_news(now_); }
 
     TimePoint now_{1h};
-    protocol::Attendance server_;
+    protocol::NodeHealth server_;
 };
 
-TEST_F(AttendanceTest, tells_an_outage_once_and_then_its_end) {
+TEST_F(NodeHealthTest, tells_an_outage_once_and_then_its_end) {
     EXPECT_EQ(news(), std::nullopt);
     fail(Errc::connection_refused);
     EXPECT_EQ(news(), News::missed);
@@ -33,7 +33,7 @@ TEST_F(AttendanceTest, tells_an_outage_once_and_then_its_end) {
     EXPECT_EQ(news(), std::nullopt);
 }
 
-TEST_F(AttendanceTest, tells_a_server_that_comes_and_goes_every_ten_seconds) {
+TEST_F(NodeHealthTest, tells_a_server_that_comes_and_goes_every_ten_seconds) {
     int missed = 0;
     for (int i = 0; i < 300; ++i, now_ += 100ms) {
         fail(Errc::no_answer);
@@ -44,7 +44,7 @@ TEST_F(AttendanceTest, tells_a_server_that_comes_and_goes_every_ten_seconds) {
     EXPECT_EQ(missed, 3);
 }
 
-TEST_F(AttendanceTest, counts_slight_failures_only_when_they_last) {
+TEST_F(NodeHealthTest, counts_slight_failures_only_when_they_last) {
     for (int i = 0; i < 100; ++i) fail(Errc::not_sent_in_time);
     EXPECT_EQ(news(), std::nullopt);
     now_ += 1s;
@@ -54,7 +54,7 @@ TEST_F(AttendanceTest, counts_slight_failures_only_when_they_last) {
     EXPECT_EQ(news(), News::missed);
 }
 
-TEST_F(AttendanceTest, takes_a_server_that_refused_commands_for_back_when_it_writes) {
+TEST_F(NodeHealthTest, takes_a_server_that_refused_commands_for_back_when_it_writes) {
     fail(Errc::read_only);
     EXPECT_EQ(news(), News::missed);
     server_.note_answer(false);

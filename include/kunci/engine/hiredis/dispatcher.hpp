@@ -6,7 +6,7 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/small_mutex.hpp>
 #include <kunci/engine/hiredis/channel.hpp>
-#include <kunci/engine/hiredis/greeting.hpp>
+#include <kunci/engine/hiredis/login.hpp>
 #include <kunci/engine/hiredis/queue.hpp>
 #include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/sessions.hpp>
@@ -30,9 +30,9 @@ namespace kunci::hiredis_detail {
 ///
 /// A call that ends before its reply has come harms nobody: its place in the order of replies remains. A session that owes
 /// an answer for too long is retired: further commands go to a new one, and who waits on the old one goes on waiting.
-class Traffic {
+class Dispatcher {
   public:
-    explicit Traffic(const Target& target) : sessions{target} {}
+    explicit Dispatcher(const Target& target) : sessions{target} {}
 
     detail::SmallMutex mutex;
     Queue queue;        ///< Guarded by the mutex.

@@ -17,10 +17,10 @@ namespace kunci::protocol {
 
 /// Asks how long the key lives on that has refused us: a machine like `Lease`, for one question to each node. Enough is known
 /// when a quorum has answered.
-class TimeLeft {
+class TtlQuery {
   public:
     /// `key` outlives this.
-    TimeLeft(std::string_view key, std::size_t nodes, Deadline deadline)
+    TtlQuery(std::string_view key, std::size_t nodes, Deadline deadline)
         : key_{key}, nodes_{nodes}, deadline_{deadline} {}
 
     [[nodiscard]] std::optional<Request> next_request(TimePoint /*now*/) {
