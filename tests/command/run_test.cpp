@@ -34,7 +34,7 @@ int exit_code_of(const RedisServer& server, const Arguments& command) {
     return Program{server, run_arguments("k", {}, command)}.exit_code();
 }
 
-// O76
+// hashicorp/consul#947
 TEST(Run, ends_as_the_command_does) {
     const RedisServer server;
     for (const int code : {0, 1, 2, 42, 255}) {
@@ -49,7 +49,7 @@ TEST(Run, ends_as_the_command_does) {
     EXPECT_EQ(server.cli({"EXISTS", "lock:k"}), "0");
 }
 
-// O82
+// hashicorp/consul#1063
 TEST(Run, leaves_the_arguments_of_the_command_alone) {
     const RedisServer server;
     const Arguments command{"printf", "[%s]", "-v", "--help", "", "a b", "--", "--ttl", "'\"$x\n"};
@@ -93,7 +93,7 @@ TEST(Run, refuses_what_makes_no_sense_before_it_asks_for_the_lock) {
     EXPECT_EQ(server.cli({"KEYS", "*"}), "");
 }
 
-// O79
+// hashicorp/consul#780
 TEST(Run, is_busy_at_once_and_without_a_word) {
     const RedisServer server;
     auto locks = kunci::test::client(server);
@@ -124,7 +124,7 @@ TEST(Run, waits_for_the_lock) {
     EXPECT_EQ(program.out(), "it runs\n");
 }
 
-// O81
+// BerriAI/litellm#36636
 TEST(Run, never_runs_the_command_without_the_lock) {
     RedisServer server;
     const auto trouble = [](const std::string& url, const std::string& text) {
@@ -178,7 +178,7 @@ TEST(Run, talks_tls_with_the_certificates_that_it_is_told) {
 }
 #endif
 
-// O84
+// hashicorp/consul#2399
 TEST(Run, waits_as_long_as_it_was_told_whatever_happens_meanwhile) {
     RedisServer server{{"--appendonly", "yes", "--appendfsync", "always"}};
     server.command({"SET", "lock:k", "somebody"});
@@ -196,7 +196,7 @@ TEST(Run, waits_as_long_as_it_was_told_whatever_happens_meanwhile) {
     EXPECT_EQ(program.out(), "");
 }
 
-// O83
+// hashicorp/consul#1503
 TEST(Run, leaves_the_streams_to_the_command) {
     const RedisServer server;
     const kunci::test::TemporaryDirectory directory;
@@ -294,7 +294,7 @@ TEST(Run, shows_nobody_the_password) {
     EXPECT_EQ(program.out().find("//:" + password), std::string::npos) << program.out();
 }
 
-// O92
+// lukas-krecan/ShedLock#6
 TEST(Run, holds_the_lock_at_least_so_long) {
     const RedisServer server;
     EXPECT_EQ(Program(server, {"run", "k", "--hold-at-least", "1m", "--", "true"}).exit_code(), 0);

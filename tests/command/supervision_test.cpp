@@ -44,7 +44,7 @@ long long milliseconds_now() {
     return std::chrono::system_clock::now().time_since_epoch() / 1ms;
 }
 
-// O74
+// hashicorp/consul#797
 TEST(Supervision, passes_signals_on_and_stays_until_the_command_has_ended) {
     const RedisServer server;
     for (const std::string name : {"TERM", "INT", "HUP", "QUIT", "USR1", "USR2"}) {
@@ -66,7 +66,7 @@ TEST(Supervision, passes_signals_on_and_stays_until_the_command_has_ended) {
     }
 }
 
-// O75
+// hashicorp/consul#2022
 TEST(Supervision, ends_every_process_of_the_command) {
     const RedisServer server;
     const auto start = [&] {
@@ -138,7 +138,7 @@ TEST(Supervision, lets_each_process_hear_a_signal_once) {
     EXPECT_EQ(program.out(), "ready\nheard\n");
 }
 
-// O77
+// hashicorp/consul#4439
 TEST(Supervision, hears_signals_while_it_waits) {
     const RedisServer server;
     server.command({"SET", "lock:k", "somebody"});
@@ -161,7 +161,7 @@ TEST(Supervision, hears_signals_while_it_waits) {
     EXPECT_EQ(server.cli({"GET", "lock:k"}), "somebody");
 }
 
-// O78
+// hashicorp/consul#9788
 TEST(Supervision, ends_the_command_before_the_next_one_can_start) {
     RedisServer server;
     const Arguments options{"--ttl", "3s", "--wait-timeout", "1m"};
@@ -213,7 +213,7 @@ TEST(Supervision, keeps_the_lock_through_short_outages) {
     EXPECT_EQ(program.exit_code(), 0) << program.err();
 }
 
-// O80
+// kvz/cronlock#11
 TEST(Supervision, gives_the_code_of_the_command_though_the_server_has_gone) {
     RedisServer server;
     Program program{server, script("trap 'exit 3' USR1; echo ready; while :; do sleep 0.01; done",
@@ -226,7 +226,7 @@ TEST(Supervision, gives_the_code_of_the_command_though_the_server_has_gone) {
     EXPECT_NE(program.err().find("could not be released"), std::string::npos) << program.err();
 }
 
-// O74, O80
+// hashicorp/consul#797, kvz/cronlock#11
 TEST(Supervision, ends_the_command_if_kunci_is_killed) {
     const RedisServer server;
     const Arguments options{"--ttl", "2s", "--wait-timeout", "1m"};
@@ -371,7 +371,7 @@ TEST(Supervision, ends_the_command_in_time_while_kunci_stands_still) {
     EXPECT_NE(first.err().find("cannot be kept"), std::string::npos) << first.err();
 }
 
-// O85
+// zoolutions/sidekiq-unique-jobs#379
 TEST(Supervision, leaves_nothing_behind_when_many_are_killed) {
     const RedisServer server;
     Program survivor{server, {"run", "survivor", "--ttl", "2s", "--no-fencing", "--", "sleep", "60"}};
@@ -407,7 +407,7 @@ std::size_t zombies_of(pid_t parent) {
     return count;
 }
 
-// O83
+// hashicorp/consul#1503
 TEST(Supervision, reaps_the_orphans_of_the_command) {
     const RedisServer server;
     const std::string orphans = "for i in $(seq 50); do (sleep 0.01 &) ; done; echo \"watchdog $PPID\"; ";
@@ -420,7 +420,7 @@ TEST(Supervision, reaps_the_orphans_of_the_command) {
     EXPECT_EQ(program.exit_code(), 0);
 }
 
-// O83
+// hashicorp/consul#1503
 TEST(Supervision, is_fit_for_the_first_process_of_a_container) {
     const RedisServer server;
     const std::string command =

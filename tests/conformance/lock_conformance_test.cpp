@@ -162,7 +162,7 @@ TEST_P(LockConformance, does_not_pile_up_time_by_many_refreshes) {
     EXPECT_LE(pttl("k"), 10'000);
 }
 
-// O92
+// lukas-krecan/ShedLock#6
 TEST_P(LockConformance, stays_taken_for_its_least_hold_however_early_it_is_released) {
     const LockOptions options{.ttl = 2s, .hold_at_least = 60s};
     EXPECT_TRUE(a_.lock("guard", options).release());

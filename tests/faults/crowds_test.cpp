@@ -1,4 +1,4 @@
-// Hundreds of threads share one client: the answers to reports O93 and O98 to O100.
+// Hundreds of threads share one client.
 #include "support/locks_on_redis.hpp"
 #include "support/recording_observer.hpp"
 
@@ -70,7 +70,7 @@ INSTANTIATE_TEST_SUITE_P(Crowds, WaitersOfOneClient,
                          ::testing::Values(CrowdSize{60, 10ms}, CrowdSize{300, 5ms}, CrowdSize{1000, 5ms}),
                          [](const auto& each) { return std::to_string(each.param.waiters); });
 
-// O99
+// StackExchange/StackExchange.Redis#1860
 TEST_P(WaitersOfOneClient, do_not_starve_the_holder_among_them_and_each_gets_its_turn) {
     const std::size_t waiters = GetParam().waiters;
     const RedisServer server;
@@ -99,7 +99,7 @@ TEST_P(WaitersOfOneClient, do_not_starve_the_holder_among_them_and_each_gets_its
     EXPECT_EQ(turns, waiters);
 }
 
-// O99
+// StackExchange/StackExchange.Redis#1860
 TEST(Crowds, that_wait_ask_the_server_as_often_as_there_are_keys) {
     constexpr std::size_t keys = 10;
     const RedisServer server;
@@ -136,7 +136,7 @@ TEST(Crowds, that_wait_ask_the_server_as_often_as_there_are_keys) {
     EXPECT_TRUE(observer.count(Kind::lost) == 0 || stood_still(1s));
 }
 
-// O99
+// StackExchange/StackExchange.Redis#1860
 TEST(Crowds, get_the_lock_one_after_the_other_without_a_pause) {
     constexpr auto round_trip = 20ms;
     constexpr std::size_t turns = 10;
@@ -183,7 +183,7 @@ TEST(Crowds, get_the_lock_one_after_the_other_without_a_pause) {
 
 // ---- a key each ----
 
-// O98
+// redisson/redisson#6303
 TEST(Crowds, of_guards_far_from_the_server_are_all_kept_alive) {
     constexpr std::size_t count = 100;
     const RedisServer server;
@@ -210,7 +210,7 @@ TEST(Crowds, of_guards_far_from_the_server_are_all_kept_alive) {
     relay.heal();  // they are released one after the other
 }
 
-// O100
+// redisson/redisson#5538
 TEST(Crowds, that_come_in_a_burst_do_not_wait_for_each_other) {
     constexpr std::size_t count = 100;
     constexpr auto round_trip = 20ms;
@@ -237,7 +237,7 @@ TEST(Crowds, that_come_in_a_burst_do_not_wait_for_each_other) {
 
 // ---- a call that hangs, and the others ----
 
-// O41
+// sewenew/redis-plus-plus#579
 TEST(Crowds, lose_no_lock_by_one_call_that_hangs_on_a_silent_link) {
     const RedisServer server;
     Relay relay{server.port()};
@@ -279,7 +279,7 @@ TEST(Crowds, succeed_though_one_of_them_had_no_time_to_wait_for_the_answer) {
     }
 }
 
-// O93
+// cristipufu/aspnetcore-redis-rate-limiting#263
 TEST(Crowds, hear_a_stop_request_at_once_whatever_they_wait_for) {
     RedisServer server;
     server.command({"SET", "lock:taken", "stranger", "PX", "600000"});

@@ -1,4 +1,4 @@
-// Times: what is given, what is kept, and what a clock does meanwhile. The answers to reports O12 to O22.
+// Times: what is given, what is kept, and what a clock does meanwhile.
 #include "support/actor.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/monitor.hpp"
@@ -29,7 +29,7 @@ milliseconds pttl(const RedisServer& server, const std::string& key = "lock:k") 
     return milliseconds{server.command({"PTTL", key}).integer()};
 }
 
-// O12
+// redis/redis-py#4279
 TEST(Durations, refresh_without_a_time_to_live_is_refused_and_changes_nothing) {
     const RedisServer server;
     auto locks = client(server);
@@ -44,7 +44,7 @@ TEST(Durations, refresh_without_a_time_to_live_is_refused_and_changes_nothing) {
     EXPECT_EQ(server.cli({"EXISTS", "lock:other"}), "0");
 }
 
-// O13, O14
+// redis/redis-py#370, brainix/pottery#627
 TEST(Durations, of_any_unit_and_fraction_come_out_as_they_were_meant) {
     const RedisServer server;
     auto locks = client(server);
@@ -62,7 +62,7 @@ TEST(Durations, of_any_unit_and_fraction_come_out_as_they_were_meant) {
     check(2h, 2h);
 }
 
-// O15
+// redis/redis#6800
 TEST(Durations, that_a_server_or_a_clock_would_overflow_are_refused) {
     const RedisServer server;
     auto locks = client(server);
@@ -78,7 +78,7 @@ TEST(Durations, that_a_server_or_a_clock_would_overflow_are_refused) {
     EXPECT_GT(guard.remaining(), century / 2);
 }
 
-// O16
+// mike-marcacci/node-redlock#26
 TEST(Durations, refresh_sets_what_remains_and_never_shortens_it) {
     const RedisServer server;
     auto locks = client(server);
@@ -93,7 +93,7 @@ TEST(Durations, refresh_sets_what_remains_and_never_shortens_it) {
     EXPECT_LE(token.valid_until() - locks.now(), left + 1ms);
 }
 
-// O17
+// mike-marcacci/node-redlock#299
 TEST(Durations, validity_counts_from_the_attempt_that_won_and_not_from_the_wait) {
     const RedisServer server;
     auto holder = client(server);
@@ -107,7 +107,7 @@ TEST(Durations, validity_counts_from_the_attempt_that_won_and_not_from_the_wait)
     EXPECT_TRUE(guard.held()) << "its refresher works from there";
 }
 
-// O18, O22
+// bsm/redislock#28, redisson/redisson#2172
 TEST(Durations, wait_and_ttl_know_nothing_of_each_other) {
     const RedisServer server;
     auto holder = client(server);
@@ -122,7 +122,7 @@ TEST(Durations, wait_and_ttl_know_nothing_of_each_other) {
     EXPECT_TRUE(waiter.try_lock("free", {.wait_timeout = 0ms}));
 }
 
-// O19
+// redis/redis-py#498
 TEST(Durations, wait_is_kept_to_the_end_and_not_beyond) {
     const RedisServer server;
     server.command({"SET", "lock:k", "stranger", "PX", "60000"});
@@ -134,7 +134,7 @@ TEST(Durations, wait_is_kept_to_the_end_and_not_beyond) {
     }
 }
 
-// O19
+// redis/redis-py#498
 TEST(Durations, wait_goes_on_after_a_lost_race) {
     const RedisServer server;
     std::atomic<int> turns = 0;
@@ -159,7 +159,7 @@ TEST(Durations, wait_goes_on_after_a_lost_race) {
     EXPECT_GE(turns, 10);
 }
 
-// O20
+// sewenew/redis-plus-plus#659
 TEST(Durations, steps_of_the_clients_wall_clock_do_not_matter) {
     const RedisServer server;
     WallClock clock;
@@ -181,7 +181,7 @@ TEST(Durations, steps_of_the_clients_wall_clock_do_not_matter) {
     EXPECT_EQ(holder.wait_for_exit(5s), 0);
 }
 
-// O20
+// sewenew/redis-plus-plus#659
 TEST(Durations, step_of_the_servers_wall_clock_ends_the_lock_and_the_holder_is_told) {
     WallClock clock;
     const RedisServer server{{}, clock.environment()};
@@ -200,7 +200,7 @@ bool await_refreshes(const RedisServer& server, std::size_t count) {
     return poll_until([&] { return server.executed("pttl") >= before + count; }, 10s);
 }
 
-// O89
+// valkey-io/valkey#2651
 TEST(Durations, step_back_of_the_servers_wall_clock_outlives_a_dead_holder_by_one_refresh_at_most) {
     WallClock clock;
     const RedisServer server{{}, clock.environment()};
@@ -240,7 +240,7 @@ TEST(Durations, longer_refresh_holds_though_the_servers_wall_clock_was_set_back_
     EXPECT_GE(SteadyClock::now() + pttl(server) + slack, token.valid_until());
 }
 
-// O92
+// lukas-krecan/ShedLock#6
 TEST(Durations, job_that_is_shorter_than_the_clocks_differ_runs_once_with_a_least_hold) {
     const RedisServer server;
     std::atomic<int> runs = 0;
@@ -259,7 +259,7 @@ TEST(Durations, job_that_is_shorter_than_the_clocks_differ_runs_once_with_a_leas
     EXPECT_EQ(runs, 1);
 }
 
-// O21
+// sibson/redbeat#218
 TEST(Durations, paused_holder_sees_at_its_first_look_that_the_lock_is_lost) {
     const RedisServer server;
     Actor holder{server.url()};

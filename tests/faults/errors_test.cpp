@@ -279,7 +279,7 @@ TEST(ErrorsOfTheLock, are_held_cancelled_and_lost) {
     EXPECT_EQ(error, make_error_code(Errc::cancelled));
 }
 
-// O61
+// sewenew/redis-plus-plus#24
 TEST(ErrorsOfTheLock, grant_that_comes_when_nothing_is_left_of_the_lease_is_none) {
     Bench bench;
     auto locks = client(bench.relay, {.operation_timeout = 2s});

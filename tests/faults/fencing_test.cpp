@@ -224,7 +224,7 @@ TEST(Fencing, bad_counter_gives_no_lock_and_is_left_as_it_is) {
     }
 }
 
-// O49
+// redis/redis#8623
 TEST(Fencing, server_that_takes_no_writes_gives_neither_a_lock_nor_a_number) {
     const RedisServer server;
     auto locks = client(server);

@@ -1,4 +1,4 @@
-// Who owns a lock, and who is told what: the answers to reports O01 to O11.
+// Who owns a lock, and who is told what.
 #include "support/actor.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/monitor.hpp"
@@ -29,7 +29,7 @@ std::string value_of(const RedisServer& server) {
     return to_text(server.command({"GET", "lock:k"}));
 }
 
-// O01
+// laravel/framework#31166
 TEST(Ownership, never_shows_a_key_without_expiry_though_holders_are_killed_while_they_acquire) {
     const RedisServer server;
     constexpr auto ttl = 300ms;
@@ -54,7 +54,7 @@ TEST(Ownership, never_shows_a_key_without_expiry_though_holders_are_killed_while
     EXPECT_TRUE(gone(server, "lock:k", ttl + slack));
 }
 
-// O02, O73
+// laravel/framework#26213, spring-projects/spring-integration#1888
 TEST(Ownership, late_release_leaves_the_next_owner_alone_and_blocks_nobody) {
     const RedisServer server;
     auto first = client(server);
@@ -70,7 +70,7 @@ TEST(Ownership, late_release_leaves_the_next_owner_alone_and_blocks_nobody) {
     EXPECT_FALSE(first.try_lock("k"));
 }
 
-// O73
+// spring-projects/spring-integration#1888
 TEST(Ownership, release_that_fails_on_the_wire_blocks_nobody_in_this_process) {
     const RedisServer server;
     Relay relay{server.port()};
@@ -84,7 +84,7 @@ TEST(Ownership, release_that_fails_on_the_wire_blocks_nobody_in_this_process) {
     EXPECT_TRUE(locks.lock("k", {.ttl = 1s, .wait_timeout = 5s}).held());
 }
 
-// O03
+// redis/redis-py#416
 TEST(Ownership, belongs_to_the_guard_and_not_to_the_lock_object_that_threads_share) {
     const RedisServer server;
     auto locks = client(server);
@@ -95,7 +95,7 @@ TEST(Ownership, belongs_to_the_guard_and_not_to_the_lock_object_that_threads_sha
     EXPECT_EQ(value_of(server), owner->token().token());
 }
 
-// O04
+// redis/redis-py#656
 TEST(Ownership, moves_to_another_thread_with_the_guard) {
     const RedisServer server;
     auto locks = client(server);
@@ -111,7 +111,7 @@ TEST(Ownership, moves_to_another_thread_with_the_guard) {
     EXPECT_EQ(value_of(server), "(nil)");
 }
 
-// O05
+// redis/redis-py#621
 TEST(Ownership, is_never_pretended_when_the_wait_was_in_vain) {
     const RedisServer server;
     server.command({"SET", "lock:k", "stranger", "PX", "60000"});
@@ -132,7 +132,7 @@ TEST(Ownership, is_never_pretended_when_the_wait_was_in_vain) {
     EXPECT_EQ(value_of(server), "stranger");
 }
 
-// O06
+// redis/redis-py#694
 TEST(Ownership, is_compared_byte_by_byte_whatever_the_token) {
     const RedisServer server;
     auto locks = client(server);
@@ -150,7 +150,7 @@ TEST(Ownership, is_compared_byte_by_byte_whatever_the_token) {
     }
 }
 
-// O07, O24
+// leandromoreira/redlock-rb#76, redisson/redisson#1966
 TEST(Ownership, leaves_no_ghost_of_an_acquire_that_a_stopped_server_executes_later) {
     RedisServer server;
     auto locks = client(server, {.operation_timeout = 200ms});
@@ -166,7 +166,7 @@ TEST(Ownership, leaves_no_ghost_of_an_acquire_that_a_stopped_server_executes_lat
     EXPECT_TRUE(locks.try_lock("k", {.ttl = 30s, .wait_timeout = 10s}));
 }
 
-// O24
+// redisson/redisson#1966
 TEST(Ownership, is_not_kept_alive_for_a_caller_who_never_got_it) {
     const RedisServer server;
     auto locks = client(server, {.operation_timeout = 200ms});
@@ -179,7 +179,7 @@ TEST(Ownership, is_not_kept_alive_for_a_caller_who_never_got_it) {
     EXPECT_LE(time_of([&] { EXPECT_TRUE(other.lock("k", {.wait_timeout = 5s}).held()); }), 1s + slack);
 }
 
-// O08
+// mike-marcacci/node-redlock#369
 TEST(Ownership, is_not_refused_to_a_client_by_its_own_lost_reply) {
     const RedisServer server;
     Relay relay{server.port()};
@@ -195,7 +195,7 @@ TEST(Ownership, is_not_refused_to_a_client_by_its_own_lost_reply) {
     EXPECT_LT(took, 300ms + slack);
 }
 
-// O09
+// bsm/redislock#79
 TEST(Ownership, taken_and_broken_are_told_apart_and_say_why) {
     RedisServer server;
     auto locks = client(server);
@@ -222,7 +222,7 @@ TEST(Ownership, taken_and_broken_are_told_apart_and_say_why) {
     }
 }
 
-// O10
+// redis/redis-py#4258
 TEST(Ownership, can_be_given_back_again_after_a_release_that_failed) {
     const RedisServer server;
     Relay relay{server.port()};
@@ -240,7 +240,7 @@ TEST(Ownership, can_be_given_back_again_after_a_release_that_failed) {
     EXPECT_EQ(server.cli({"DBSIZE"}), "0");
 }
 
-// O11
+// blnkfinance/blnk#354
 TEST(Ownership, is_given_back_although_the_work_was_cancelled) {
     const RedisServer server;
     auto locks = client(server);
@@ -252,7 +252,7 @@ TEST(Ownership, is_given_back_although_the_work_was_cancelled) {
     EXPECT_EQ(value_of(server), "(nil)");
 }
 
-// O11
+// blnkfinance/blnk#354
 TEST(Ownership, cancelled_wait_ends_at_once_and_leaves_nothing) {
     const RedisServer server;
     server.command({"SET", "lock:k", "stranger", "PX", "60000"});

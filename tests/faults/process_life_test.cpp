@@ -1,5 +1,4 @@
-// What becomes of locks when processes fork, exit, are signalled or run out of descriptors: the answers to
-// reports O33 to O36, O38 and O39.
+// What becomes of locks when processes fork, exit, are signalled or run out of descriptors.
 #include "support/actor.hpp"
 #include "support/descriptor_exhaustion.hpp"
 #include "support/locks_on_redis.hpp"
@@ -39,7 +38,7 @@ using namespace std::chrono_literals;
 
 // ---- leaving scopes ----
 
-// O33, O35
+// sewenew/redis-plus-plus#563, kenn/redis-mutex#14
 TEST(ProcessLife, scope_ends_quietly_and_in_time_on_a_dead_server_also_by_an_exception) {
     RedisServer server;
     constexpr auto timeout = 300ms;
@@ -56,7 +55,7 @@ TEST(ProcessLife, scope_ends_quietly_and_in_time_on_a_dead_server_also_by_an_exc
     EXPECT_LT(std::chrono::steady_clock::now() - *left_body, 2 * timeout + slack);
 }
 
-// O35
+// kenn/redis-mutex#14
 TEST(ProcessLife, scope_that_is_left_by_an_exception_or_a_return_releases) {
     const RedisServer server;
     auto locks = client(server);
@@ -71,7 +70,7 @@ TEST(ProcessLife, scope_that_is_left_by_an_exception_or_a_return_releases) {
     EXPECT_EQ(server.cli({"EXISTS", "lock:k"}), "0");
 }
 
-// O34
+// brainix/pottery#274
 TEST(ProcessLife, exit_releases_what_a_guard_of_static_storage_duration_holds) {
     const RedisServer server;
     for (const auto* how : {"exit", "exit-elsewhere"}) {
@@ -86,7 +85,7 @@ TEST(ProcessLife, exit_releases_what_a_guard_of_static_storage_duration_holds) {
     }
 }
 
-// O34
+// brainix/pottery#274
 TEST(ProcessLife, exit_and_abort_leave_what_other_guards_hold_to_its_ttl) {
     const RedisServer server;
     for (const auto* how : {"exit", "exit-elsewhere", "abort"}) {
@@ -101,7 +100,7 @@ TEST(ProcessLife, exit_and_abort_leave_what_other_guards_hold_to_its_ttl) {
 
 // ---- fork ----
 
-// O36
+// phpredis/phpredis#1642
 TEST(ProcessLife, forked_children_have_locks_of_their_own_and_leave_the_parents_alone) {
     const RedisServer server;
     Actor parent{server.url()};
@@ -137,7 +136,7 @@ TEST(ProcessLife, forked_children_have_locks_of_their_own_and_leave_the_parents_
     EXPECT_EQ(parent.ask("release unrefreshed"), "true");
 }
 
-// O36
+// phpredis/phpredis#1642
 TEST(ProcessLife, fork_in_the_middle_of_other_threads_commands_harms_neither_side) {
     if (!can_fork_among_threads) return;
     const RedisServer server;
@@ -151,7 +150,7 @@ TEST(ProcessLife, fork_in_the_middle_of_other_threads_commands_harms_neither_sid
 
 // ---- signals ----
 
-// O38
+// redis/hiredis#99
 TEST(ProcessLife, storm_of_signals_interrupts_no_command_and_no_wait) {
     const RedisServer server;
     auto locks = client(server);
@@ -193,7 +192,7 @@ std::uint64_t blocked_signals(pid_t thread) {
     return 0;
 }
 
-// O38
+// redis/hiredis#99
 TEST(ProcessLife, signal_handlers_of_the_program_never_run_on_its_threads) {
     const RedisServer server;
     const auto before = sleeps_of_threads();
@@ -237,7 +236,7 @@ void cancel_when(const std::function<bool()>& ready, const std::function<void()>
     EXPECT_FALSE(went_through);
 }
 
-// O90
+// aristocratos/btop#1746
 TEST(ProcessLife, thread_that_is_cancelled_in_a_wait_or_while_it_holds_a_lock_unwinds_and_leaves_nothing) {
     const RedisServer server;
     RecordingObserver observer;
@@ -257,7 +256,7 @@ TEST(ProcessLife, thread_that_is_cancelled_in_a_wait_or_while_it_holds_a_lock_un
     EXPECT_EQ(server.command({"EXISTS", "lock:k"}).integer(), 0);
 }
 
-// O90
+// aristocratos/btop#1746
 TEST(ProcessLife, thread_that_is_cancelled_while_it_looks_for_others_too_leaves_that_to_the_next) {
     const RedisServer server;
     RecordingObserver observer;
@@ -275,7 +274,7 @@ TEST(ProcessLife, thread_that_is_cancelled_while_it_looks_for_others_too_leaves_
     server.command({"DEL", "lock:k"});
 }
 
-// O90
+// aristocratos/btop#1746
 TEST(ProcessLife, thread_that_is_cancelled_in_a_command_unwinds_and_leaves_nothing) {
     RedisServer server;
     auto locks = client(server, {.operation_timeout = 10s});
@@ -300,7 +299,7 @@ void cancel_somewhere(std::thread& thread, std::minstd_rand& random) {
     ::pthread_cancel(thread.native_handle());
 }
 
-// O90
+// aristocratos/btop#1746
 TEST(ProcessLife, threads_that_are_cancelled_anywhere_never_end_the_process) {
     const RedisServer server;
     auto locks = client(server);
@@ -329,7 +328,7 @@ TEST(ProcessLife, threads_that_are_cancelled_anywhere_never_end_the_process) {
     }
 }
 
-// O90
+// aristocratos/btop#1746
 TEST(ProcessLife, threads_that_are_cancelled_with_many_commands_under_way_leave_the_connection_to_others) {
     const RedisServer server;
     HiredisConnection connection{server.url()};
@@ -360,7 +359,7 @@ TEST(ProcessLife, threads_that_are_cancelled_with_many_commands_under_way_leave_
 
 #endif
 
-// O39
+// redis/hiredis#432
 TEST(ProcessLife, death_of_the_server_raises_no_sigpipe) {
     RedisServer server;
     struct sigaction before {};

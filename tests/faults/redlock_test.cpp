@@ -140,7 +140,7 @@ class RedlockOnFive : public ::testing::TestWithParam<NodeTrouble> {
 INSTANTIATE_TEST_SUITE_P(With, RedlockOnFive, ::testing::ValuesIn(node_troubles()),
                          [](const auto& each) { return each.param.name; });
 
-// O58, O59
+// leandromoreira/redlock-rb#60, redisson/redisson#1636
 TEST_P(RedlockOnFive, acquires_as_if_a_minority_in_trouble_were_not_there) {
     for (const std::size_t how_many : {1U, 2U}) {
         auto lasting = trouble(how_many);
@@ -153,7 +153,7 @@ TEST_P(RedlockOnFive, acquires_as_if_a_minority_in_trouble_were_not_there) {
     }
 }
 
-// O58, O60
+// leandromoreira/redlock-rb#60, antirez/redlock-rb#3
 TEST_P(RedlockOnFive, does_not_acquire_without_a_quorum_and_leaves_nothing) {
     if (GetParam().lets_acquire) return;
     auto lasting = trouble(3);
@@ -228,7 +228,7 @@ TEST(Redlock, refuses_servers_that_make_no_quorum) {
     EXPECT_NO_THROW(locks_on({"redis://a", "redis://b", "redis://c"}));
 }
 
-// O63
+// samcook/RedLock.net#29
 TEST(Redlock, refuses_an_even_number_and_says_why) {
     try {
         const Quorum locks{{"redis://a", "redis://b", "redis://c", "redis://d"}};
@@ -263,7 +263,7 @@ TEST(Redlock, refuses_a_server_that_has_two_addresses) {
     EXPECT_TRUE(gone(two, "lock:k", cleaned_up));
 }
 
-// O60
+// antirez/redlock-rb#3
 TEST(Redlock, leaves_nothing_where_somebody_else_has_a_quorum) {
     Servers<5> servers;
     auto locks = servers.client();
@@ -275,7 +275,7 @@ TEST(Redlock, leaves_nothing_where_somebody_else_has_a_quorum) {
     EXPECT_TRUE(gone(servers[3].server, "lock:k", 100ms + slack));
 }
 
-// O60
+// antirez/redlock-rb#3
 TEST(Redlock, is_got_by_one_of_eight_who_ask_at_once) {
     constexpr std::size_t rounds = 3;
     Servers<5> servers;
@@ -304,7 +304,7 @@ TEST(Redlock, is_got_by_one_of_eight_who_ask_at_once) {
     }
 }
 
-// O61
+// sewenew/redis-plus-plus#24
 TEST(Redlock, is_not_held_when_nothing_is_left_of_the_lease) {
     Servers<5> servers;
     auto locks = servers.client();
@@ -316,7 +316,7 @@ TEST(Redlock, is_not_held_when_nothing_is_left_of_the_lease) {
     EXPECT_LE(guard.remaining(), 2s - 150ms);
 }
 
-// O62
+// go-redsync/redsync#147
 TEST(Redlock, gives_its_key_back_to_servers_that_restart_empty_one_after_the_other) {
     Servers<3> servers;
     auto locks = servers.client();
@@ -330,7 +330,7 @@ TEST(Redlock, gives_its_key_back_to_servers_that_restart_empty_one_after_the_oth
     for (const std::size_t i : {1U, 2U}) EXPECT_EQ(servers[i].server.cli({"GET", "lock:k"}), token);
 }
 
-// O62
+// go-redsync/redsync#147
 TEST(Redlock, takes_no_key_that_is_somebody_elses) {
     Servers<3> servers;
     RecordingObserver observer;
@@ -342,7 +342,7 @@ TEST(Redlock, takes_no_key_that_is_somebody_elses) {
     EXPECT_EQ(servers[0].server.cli({"GET", "lock:k"}), "somebody else");
 }
 
-// O64
+// mike-marcacci/node-redlock#168
 TEST(Redlock, tells_what_each_server_has_said) {
     Servers<3> servers;
     auto locks = servers.client({.operation_timeout = 5s});

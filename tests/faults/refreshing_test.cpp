@@ -1,4 +1,4 @@
-// A lock is kept alive exactly as long as it should be: the answers to reports O23 to O32.
+// A lock is kept alive exactly as long as it should be.
 #include "support/locks_on_redis.hpp"
 #include "support/monitor.hpp"
 #include "support/process_facts.hpp"
@@ -27,7 +27,7 @@ namespace {
 using namespace std::chrono_literals;
 using Kind = Event::Kind;
 
-// O26
+// samcook/RedLock.net#64
 TEST(Refreshing, leaves_nothing_behind_a_release_though_the_link_is_slow_and_uneven) {
     const RedisServer server;
     Relay relay{server.port()};
@@ -44,7 +44,7 @@ TEST(Refreshing, leaves_nothing_behind_a_release_though_the_link_is_slow_and_une
     EXPECT_EQ(server.cli({"EXISTS", "lock:k"}), "0");
 }
 
-// O25
+// redisson/redisson#3194
 TEST(Refreshing, of_a_later_tenure_does_not_suffer_from_the_loss_of_an_earlier_one) {
     const RedisServer server;
     Relay relay{server.port()};
@@ -63,7 +63,7 @@ TEST(Refreshing, of_a_later_tenure_does_not_suffer_from_the_loss_of_an_earlier_o
     }
 }
 
-// O25
+// redisson/redisson#3194
 TEST(Refreshing, of_one_thread_is_not_disturbed_by_another_one_with_the_same_name) {
     const RedisServer server;
     RecordingObserver observer;
@@ -85,7 +85,7 @@ TEST(Refreshing, of_one_thread_is_not_disturbed_by_another_one_with_the_same_nam
     EXPECT_GE(observer.count(Kind::acquired), 4U);
 }
 
-// O27, O52
+// samcook/RedLock.net#93, samcook/RedLock.net#101
 TEST(Refreshing, finds_out_that_the_key_is_gone_or_taken_and_touches_nothing) {
     const RedisServer server;
     auto locks = client(server);
@@ -108,7 +108,7 @@ TEST(Refreshing, finds_out_that_the_key_is_gone_or_taken_and_touches_nothing) {
     expect_loss({"FLUSHALL"}, "(nil)");
 }
 
-// O28
+// samcook/RedLock.net#68
 TEST(Refreshing, ends_for_a_holder_that_is_stuck) {
     const RedisServer server;
     auto holder = client(server);
@@ -121,7 +121,7 @@ TEST(Refreshing, ends_for_a_holder_that_is_stuck) {
     EXPECT_TRUE(stuck.stop_token().stop_requested());
 }
 
-// O29
+// ionelmc/python-redis-lock#33
 TEST(Refreshing, ends_with_its_guard_however_that_ends) {
     const RedisServer server;
     const auto threads = threads_of_this_process();
@@ -156,7 +156,7 @@ TEST(Refreshing, ends_with_its_guard_however_that_ends) {
     EXPECT_TRUE(poll_until([&] { return threads_of_this_process() == threads; }, 5s));
 }
 
-// O30
+// spring-projects/spring-integration#10446
 TEST(Refreshing, ends_once_though_many_threads_release_the_guard_at_once) {
     const RedisServer server;
     auto locks = client(server);
@@ -187,7 +187,7 @@ TEST(Refreshing, ends_once_though_many_threads_release_the_guard_at_once) {
     EXPECT_EQ(server.cli({"DBSIZE"}), "0");
 }
 
-// O30
+// spring-projects/spring-integration#10446
 TEST(Refreshing, release_may_run_into_the_loss_callback) {
     const RedisServer server;
     auto locks = client(server);
@@ -214,7 +214,7 @@ class ThrowingObserver final : public Observer {
     std::atomic<int> events = 0;
 };
 
-// O31
+// 2881099/FreeRedis#212
 TEST(Refreshing, lets_no_exception_out_of_its_thread) {
     RedisServer server;
     ThrowingObserver observer;
@@ -267,7 +267,7 @@ INSTANTIATE_TEST_SUITE_P(
                       outage<Orphaned>("orphan"), outage<TooFewReplicas>("too_few_replicas")),
     [](const auto& each) { return std::string{each.param.name}; });
 
-// O32, O47, O50, O51
+// linagora/cozy-stack#4911, redisson/redisson#3897, redisson/redisson#5875, redis/redis-py#375
 TEST_P(TransientTrouble, shorter_than_the_lease_loses_nothing) {
     auto guard = locks_.lock("k", {.ttl = 3s, .wait_timeout = 10s});
     ASSERT_TRUE(observer_.await(Kind::refreshed));
@@ -282,7 +282,7 @@ TEST_P(TransientTrouble, shorter_than_the_lease_loses_nothing) {
     EXPECT_TRUE(guard.release());
 }
 
-// O32, O47, O50
+// linagora/cozy-stack#4911, redisson/redisson#3897, redisson/redisson#5875
 TEST_P(TransientTrouble, longer_than_the_lease_loses_it_once_and_in_time) {
     auto guard = locks_.lock("k", {.ttl = 500ms, .wait_timeout = 10s});
     {

@@ -1,4 +1,4 @@
-// What a server may be in: the answers to reports O46 to O57.
+// What a server may be in.
 #include "support/actor.hpp"
 #include "support/cluster.hpp"
 #include "support/locks_on_redis.hpp"
@@ -29,7 +29,7 @@ std::string value(const RedisServer& server) {
     return to_text(server.command({"GET", "lock:k"}));
 }
 
-// O46
+// leandromoreira/redlock-rb#27
 TEST(ServerConditions, forgotten_scripts_are_sent_again_in_every_operation) {
     const RedisServer server;
     RecordingObserver observer;
@@ -55,7 +55,7 @@ TEST(ServerConditions, forgotten_scripts_are_sent_again_in_every_operation) {
     EXPECT_EQ(observer.count(Kind::refresh_failed), 0U);
 }
 
-// O46
+// leandromoreira/redlock-rb#27
 TEST(ServerConditions, killed_server_that_has_its_data_again_knows_the_lock) {
     RedisServer server{{"--appendonly", "yes", "--appendfsync", "always"}};
     auto locks = client(server);
@@ -70,7 +70,7 @@ TEST(ServerConditions, killed_server_that_has_its_data_again_knows_the_lock) {
     EXPECT_TRUE(guard.release());
 }
 
-// O47
+// redisson/redisson#3897
 TEST(ServerConditions, demoted_master_is_no_refusal_and_a_waiter_waits_for_its_return) {
     const RedisServer server;
     auto holder = client(server);
@@ -96,7 +96,7 @@ TEST(ServerConditions, demoted_master_is_no_refusal_and_a_waiter_waits_for_its_r
     EXPECT_TRUE(granted);
 }
 
-// O48
+// redis/ioredis#358
 TEST(ServerConditions, loading_is_waited_out_and_named) {
     RedisServer server;
     server.command({"DEBUG", "POPULATE", "15000"});
@@ -111,7 +111,7 @@ TEST(ServerConditions, loading_is_waited_out_and_named) {
     EXPECT_TRUE(locks.lock("k", {.wait_timeout = 20s}).held());
 }
 
-// O49
+// redis/redis#8623
 TEST(ServerConditions, full_memory_refuses_new_locks_and_hurts_no_held_one) {
     const RedisServer server;
     RecordingObserver observer;
@@ -125,7 +125,7 @@ TEST(ServerConditions, full_memory_refuses_new_locks_and_hurts_no_held_one) {
     EXPECT_TRUE(guard.release());
 }
 
-// O50
+// redisson/redisson#5875
 TEST(ServerConditions, missing_replicas_make_a_release_an_error_and_not_a_success) {
     const RedisServer server;
     auto locks = client(server);
@@ -146,7 +146,7 @@ TEST(ServerConditions, missing_replicas_make_a_release_an_error_and_not_a_succes
     EXPECT_TRUE(locks.lock("k", {.wait_timeout = 10s}).held());
 }
 
-// O51
+// redis/redis-py#375
 TEST(ServerConditions, busy_server_is_waited_out_and_never_told_to_kill_its_script) {
     const RedisServer server;
     auto locks = client(server);
@@ -166,7 +166,7 @@ TEST(ServerConditions, busy_server_is_waited_out_and_never_told_to_kill_its_scri
     EXPECT_TRUE(guard.held());
 }
 
-// O52
+// samcook/RedLock.net#101
 TEST(ServerConditions, evicted_lock_is_told_and_not_created_again) {
     const RedisServer server;
     auto locks = client(server);
@@ -182,7 +182,7 @@ TEST(ServerConditions, evicted_lock_is_told_and_not_created_again) {
     EXPECT_EQ(server.cli({"EXISTS", "lock:k"}), "0");
 }
 
-// O53
+// mike-marcacci/node-redlock#107
 TEST(ServerConditions, data_under_the_name_of_a_lock_is_left_alone) {
     const RedisServer server;
     auto locks = client(server);
@@ -205,7 +205,7 @@ TEST(ServerConditions, data_under_the_name_of_a_lock_is_left_alone) {
     }
 }
 
-// O54
+// ionelmc/python-redis-lock#73
 TEST(ServerConditions, key_without_expiry_is_waited_for_calmly_and_given_one_by_its_holder) {
     const RedisServer server;
     auto locks = client(server);
@@ -227,7 +227,7 @@ TEST(ServerConditions, key_without_expiry_is_waited_for_calmly_and_given_one_by_
     EXPECT_TRUE(guard.held());
 }
 
-// O55
+// mike-marcacci/node-redlock#23
 TEST(ServerConditions, cluster_that_has_the_key_elsewhere_is_told_at_once_with_its_words) {
     Cluster cluster;
     auto locks = client(cluster.first());
@@ -249,7 +249,7 @@ TEST(ServerConditions, cluster_that_has_the_key_elsewhere_is_told_at_once_with_i
     EXPECT_EQ(error, make_error_code(Errc::no_such_database)) << error.message();
 }
 
-// O55
+// mike-marcacci/node-redlock#23
 TEST(ServerConditions, cluster_that_is_down_is_waited_out) {
     const RedisServer server{
         {"--cluster-enabled", "yes", "--cluster-port", std::to_string(detail::probably_free_port())}};
@@ -261,7 +261,7 @@ TEST(ServerConditions, cluster_that_is_down_is_waited_out) {
     EXPECT_TRUE(locks.lock("k", {.wait_timeout = 20s}).held());
 }
 
-// O56
+// redisson/redisson#1288
 TEST(ServerConditions, one_connection_serves_any_number_of_locks_and_waiters) {
     const RedisServer server;
     auto locks = client(server);
@@ -296,7 +296,7 @@ TEST(ServerConditions, one_connection_serves_any_number_of_locks_and_waiters) {
     for (auto& guard : guards) EXPECT_TRUE(guard.held());
 }
 
-// O57
+// vert-x3/vertx-redis-client#34
 TEST(ServerConditions, changed_password_is_told_at_once_without_a_storm_of_connections) {
     const RedisServer server;
     RecordingObserver observer;

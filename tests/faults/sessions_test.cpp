@@ -1,4 +1,4 @@
-// Connections on which nobody answers, or somebody else: the answers to reports O86 to O88.
+// Connections on which nobody answers, or somebody else.
 #include "support/locks_on_redis.hpp"
 #include "support/peer.hpp"
 
@@ -54,7 +54,7 @@ class Crowd {
     std::vector<std::jthread> threads_;
 };
 
-// O86
+// redis/node-redis#1598
 TEST(Sessions, that_the_network_forgot_while_they_were_idle_do_not_cost_a_single_try) {
     const RedisServer server;
     Relay nat{server.port()};
@@ -69,7 +69,7 @@ TEST(Sessions, that_the_network_forgot_while_they_were_idle_do_not_cost_a_single
     }
 }
 
-// O86
+// redis/node-redis#1598
 TEST(Sessions, that_the_network_forgets_again_and_again_do_not_cost_a_single_try) {
     const RedisServer server;
     Relay nat{server.port()};
@@ -85,7 +85,7 @@ TEST(Sessions, that_the_network_forgets_again_and_again_do_not_cost_a_single_try
     }
 }
 
-// O86
+// redis/node-redis#1598
 TEST(Sessions, that_became_idle_while_a_call_waited_on_a_forgotten_one_are_not_used_for_its_repetition) {
     const RedisServer server;
     Relay nat{server.port()};
@@ -106,7 +106,7 @@ TEST(Sessions, that_became_idle_while_a_call_waited_on_a_forgotten_one_are_not_u
     EXPECT_TRUE(answers(2s) || stood_still(100ms));
 }
 
-// O86
+// redis/node-redis#1598
 TEST(Sessions, with_a_server_far_away_are_not_given_up_for_being_idle) {
     const RedisServer server;
     Relay link{server.port()};
@@ -120,7 +120,7 @@ TEST(Sessions, with_a_server_far_away_are_not_given_up_for_being_idle) {
     }
 }
 
-// O87
+// casdoor/casdoor#4218
 TEST(Sessions, balancer_without_a_backend_sees_few_connections_and_all_get_their_turn_when_it_has_one_again) {
     RedisServer server;
     Relay balancer{server.port()};
@@ -137,7 +137,7 @@ TEST(Sessions, balancer_without_a_backend_sees_few_connections_and_all_get_their
     EXPECT_EQ(crowd.served(), Crowd::size);
 }
 
-// O87
+// casdoor/casdoor#4218
 TEST(Sessions, that_are_closed_before_the_first_answer_are_failed_attempts_to_connect) {
     for (const bool listens : {false, true}) {
         const Peer balancer{{.listens = listens}};
@@ -182,7 +182,7 @@ class NoRedis : public ::testing::TestWithParam<Stranger> {};
 INSTANTIATE_TEST_SUITE_P(All, NoRedis, ::testing::ValuesIn(strangers()),
                          [](const auto& tested) { return std::string{tested.param.name}; });
 
-// O88
+// redis/ioredis#1262
 TEST_P(NoRedis, is_told_at_once_also_to_who_would_wait) {
     for (const std::string login : {"", ":secret@"}) {
         for (const TimeSpan patience : {0s, 3s}) {
@@ -207,7 +207,7 @@ TEST_P(NoRedis, is_told_at_once_also_to_who_would_wait) {
     }
 }
 
-// O88
+// redis/ioredis#1262
 TEST_P(NoRedis, is_told_at_once_to_who_asks_several_servers) {
     for (const std::string login : {"", ":secret@"}) {
         const Peer peer{GetParam().manners};
@@ -224,7 +224,7 @@ TEST_P(NoRedis, is_told_at_once_to_who_asks_several_servers) {
     }
 }
 
-// O88
+// redis/ioredis#1262
 TEST(Sessions, with_what_is_no_redis_are_told_to_a_crowd_at_once) {
     const Peer http{"HTTP/1.1 400 Bad Request\r\n\r\n"};
     auto locks = client(url_of(http));

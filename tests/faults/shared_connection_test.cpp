@@ -118,7 +118,7 @@ struct Told {
     Duration latest{0};  // after a deadline
 };
 
-// O37, O41
+// redis/hiredis#306, sewenew/redis-plus-plus#579
 TEST_P(SharedConnection, gives_each_thread_its_own_replies_in_its_own_time_and_the_truth_about_the_others) {
     std::array<Told, callers> told;
     {
@@ -191,7 +191,7 @@ TEST_P(SharedConnection, gives_each_thread_its_own_replies_in_its_own_time_and_t
     }
 }
 
-// O37
+// redis/hiredis#306
 TEST_P(SharedConnection, of_a_lock_client_grants_each_thread_what_it_has_asked_for) {
     server_.command({"SET", "lock:taken", "stranger", "PX", "600000"});
     std::array<std::vector<LockToken>, callers> granted;

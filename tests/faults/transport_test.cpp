@@ -1,4 +1,4 @@
-// What networks do to a connection: the answers to reports O37 and O40 to O45.
+// What networks do to a connection.
 #include "support/actor.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/monitor.hpp"
@@ -30,7 +30,7 @@ std::string get(const RedisServer& server, const std::string& key) {
     return to_text(server.command({"GET", key}));
 }
 
-// O37
+// redis/hiredis#306
 TEST(Transport, never_reads_a_late_reply_as_the_answer_to_the_next_command) {
     const RedisServer server;
     Relay relay{server.port()};
@@ -49,7 +49,7 @@ TEST(Transport, never_reads_a_late_reply_as_the_answer_to_the_next_command) {
     EXPECT_EQ(get(server, "lock:taken"), "stranger");
 }
 
-// O40
+// sewenew/redis-plus-plus#234
 TEST(Transport, connects_again_without_a_word_when_the_server_closed_an_idle_connection) {
     const RedisServer server{{"--timeout", "1"}};
     auto locks = client(server);
@@ -64,7 +64,7 @@ TEST(Transport, connects_again_without_a_word_when_the_server_closed_an_idle_con
     EXPECT_TRUE(locks.release(token));
 }
 
-// O41
+// sewenew/redis-plus-plus#579
 TEST(Transport, keeps_every_limit_on_a_link_that_has_gone_silent_also_after_it_connected_again) {
     const RedisServer server;
     Relay relay{server.port()};
@@ -94,7 +94,7 @@ std::chrono::nanoseconds time_to_handle(std::string_view key) {
     return handling;
 }
 
-// O41
+// sewenew/redis-plus-plus#579
 TEST(Transport, keeps_its_limit_though_nothing_can_be_written_any_more) {
     const RedisServer server;
     Relay relay{server.port()};
@@ -110,7 +110,7 @@ TEST(Transport, keeps_its_limit_though_nothing_can_be_written_any_more) {
     EXPECT_LT(took, limit + 4 * handling + slack);
 }
 
-// O42
+// PerlRedis/perl-redis#28
 TEST(Transport, logs_in_and_selects_its_database_again_on_every_connection) {
     const RedisServer server{{"--requirepass", "secret"}};
     const auto url = scheme() + ":secret@127.0.0.1:" + std::to_string(server.port()) + "/5";
@@ -133,7 +133,7 @@ TEST(Transport, logs_in_and_selects_its_database_again_on_every_connection) {
     EXPECT_TRUE(waiters.try_lock("k", {.wait_timeout = 5s}));
 }
 
-// O43
+// redis/hiredis#165
 TEST(Transport, takes_limits_of_any_length_at_their_word) {
     RedisServer server;
     for (const TimeSpan limit : {TimeSpan{0ms}, TimeSpan{-1ms}}) {
@@ -152,7 +152,7 @@ TEST(Transport, takes_limits_of_any_length_at_their_word) {
     server.resume();
 }
 
-// O43, O84
+// redis/hiredis#165, hashicorp/consul#2399
 TEST(Transport, limit_of_a_command_does_not_cut_a_wait_short) {
     RedisServer server;
     server.command({"SET", "lock:k", "stranger", "PX", "600000"});
@@ -171,7 +171,7 @@ TEST(Transport, limit_of_a_command_does_not_cut_a_wait_short) {
     EXPECT_GE(took, 1500ms);
 }
 
-// O44
+// redis/redis-rb#436
 TEST(Transport, slow_name_server_holds_nobody_beyond_the_limit_and_loses_no_lock) {
     const RedisServer server;
     Relay relay{server.port()};
@@ -190,14 +190,14 @@ TEST(Transport, slow_name_server_holds_nobody_beyond_the_limit_and_loses_no_lock
     EXPECT_EQ(actor.ask("held k"), "yes") << "by the addresses that it knew";
 }
 
-// O44
+// redis/redis-rb#436
 TEST(Transport, tries_all_addresses_of_a_name) {
     const RedisServer server;  // on 127.0.0.1 only, and localhost may be ::1 first
     auto locks = client(scheme() + "localhost:" + std::to_string(server.port()));
     EXPECT_TRUE(locks.try_lock("k"));
 }
 
-// O45
+// redis/hiredis#118
 TEST(Transport, carries_keys_of_any_bytes_and_never_confuses_two) {
     const RedisServer server;
     auto locks = client(server, {.operation_timeout = 20s});

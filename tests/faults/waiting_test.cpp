@@ -1,5 +1,4 @@
-// Waiting without noise: the answers to reports O66, O67 and O69 to O72, as far as they are about waiting at all.
-// (O65 and O68 are about being woken and about order: they come with the queue of waiters.)
+// Waiting without noise.
 #include "support/actor.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/process_facts.hpp"
@@ -78,7 +77,7 @@ void take(const RedisServer& server) {
     server.command({"SET", "lock:k", "stranger", "PX", "600000"});
 }
 
-// O66
+// coleifer/walrus#60
 TEST(Waiting, ends_with_the_ttl_of_a_holder_that_was_killed) {
     const RedisServer server;
     auto waiter = client(server);
@@ -92,7 +91,7 @@ TEST(Waiting, ends_with_the_ttl_of_a_holder_that_was_killed) {
     }
 }
 
-// O69
+// redis/rueidis#602
 TEST(Waiting, of_many_threads_needs_hardly_any_processor_and_as_few_commands_as_one) {
     const RedisServer server;
     take(server);
@@ -118,7 +117,7 @@ TEST(Waiting, for_one_of_several_servers_that_is_silent_needs_hardly_any_process
     EXPECT_LT(cpu_time() - before, 200ms);
 }
 
-// O70
+// medusajs/medusa#15143
 TEST(Waiting, does_not_march_in_step) {
     RedisServer server;
     take(server);
@@ -140,7 +139,7 @@ TEST(Waiting, does_not_march_in_step) {
     EXPECT_LT(largest_share(after), 0.3);
 }
 
-// O67, O71
+// ionelmc/python-redis-lock#14, spring-projects/spring-integration#3655
 TEST(Waiting, leaves_no_key_no_channel_no_descriptor_and_no_memory_for_any_name) {
     const RedisServer server;
     auto holder = client(server);
@@ -164,7 +163,7 @@ TEST(Waiting, leaves_no_key_no_channel_no_descriptor_and_no_memory_for_any_name)
     EXPECT_LT(allocated_bytes(), memory + 32'000) << "a name leaves something behind";
 }
 
-// O72
+// amphp/redis#61
 TEST(Waiting, that_was_given_up_never_becomes_an_owner) {
     const RedisServer server;
     auto locks = client(server);
@@ -180,7 +179,7 @@ TEST(Waiting, that_was_given_up_never_becomes_an_owner) {
     EXPECT_LT(time_of([&] { EXPECT_TRUE(client(server).try_lock("k")); }), slack);
 }
 
-// O91
+// redis/redis#4850
 TEST(Waiting, without_a_limit_tells_why_it_cannot_ask) {
     RedisServer dead;
     dead.kill();

@@ -74,7 +74,7 @@ TEST(LockOnRedis, agrees_with_the_server_about_the_digest_of_every_script) {
     }
 }
 
-// O23
+// redisson/redisson#7272
 TEST(LockOnRedis, sends_nothing_of_a_tenure_after_its_release) {
     const RedisServer server;
     auto locks = client(server);
@@ -107,7 +107,7 @@ TEST(LockOnRedis, sends_nothing_of_a_tenure_after_its_release) {
     EXPECT_EQ(released.size(), static_cast<std::size_t>(cycles));
 }
 
-// O01
+// laravel/framework#31166
 TEST(LockOnRedis, is_never_seen_without_an_expiry) {
     const RedisServer server;
     std::atomic<bool> done = false;

@@ -62,7 +62,6 @@ bool survives(const Outcome& answer, int allocation) {
     return guard.held();
 }
 
-// O97
 TEST(OutOfMemory, for_a_moment_while_the_answer_to_a_refresh_is_read_costs_no_lock) {
     const Outcome answers[] = {
         kunci::Reply::integer(2000), kunci::Reply::error("LOADING Redis is loading the dataset in memory"),

@@ -77,7 +77,7 @@ kunci_add_test(static.readme LABEL static COMMAND bash "${readme}" "${PROJECT_SO
 kunci_add_test(static.fencing_sql LABEL static
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/fencing_sql_test.sh" "${PROJECT_SOURCE_DIR}/README.md")
 kunci_add_test(static.every_report_is_answered LABEL static
-    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/cases_test.sh" "${CMAKE_CURRENT_SOURCE_DIR}")
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/reports_test.sh" "${CMAKE_CURRENT_SOURCE_DIR}")
 kunci_add_test(static.shellcheck LABEL static
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/shellcheck_test.sh" "${PROJECT_SOURCE_DIR}")
 if(TARGET kunci_command)

@@ -391,7 +391,7 @@ std::size_t troubles(Duration time, const Attempt::Server& server) {
     return told;
 }
 
-// O91
+// redis/redis#4850
 TEST(Acquisition, tells_a_trouble_at_once_and_then_every_ten_seconds) {
     const auto refused = [](const Request&, TimePoint) { return LeaseScript::unreachable(); };
     EXPECT_EQ(troubles(1ms, refused), 1U);
@@ -400,7 +400,7 @@ TEST(Acquisition, tells_a_trouble_at_once_and_then_every_ten_seconds) {
     EXPECT_EQ(troubles(61s, busy), 0U) << "to be refused is no trouble";
 }
 
-// O91
+// redis/redis#4850
 TEST(Acquisition, tells_another_trouble_but_none_more_often_than_once_a_second) {
     int asked = 0;
     const auto either = [&](const Request&, TimePoint) {

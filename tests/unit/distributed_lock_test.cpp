@@ -243,7 +243,6 @@ TEST(DistributedLock, never_refreshes_a_token_whose_release_may_still_come_into_
     EXPECT_TRUE(bench.locks.release(token));
 }
 
-// O94
 TEST(DistributedLock,
      does_not_revive_a_token_by_a_reply_that_came_too_late_nor_takes_the_key_from_its_copies) {
     ModelBench bench;

@@ -410,7 +410,7 @@ TEST(Lease, ends_before_the_first_byte_of_its_release) {
     EXPECT_TRUE(s.idle());
 }
 
-// O92
+// lukas-krecan/ShedLock#6
 TEST(Lease, stays_taken_for_the_rest_of_its_least_hold) {
     LeaseScript s{{.ttl = 10s, .hold_at_least = 60s}};
     s.acquire();
@@ -423,7 +423,7 @@ TEST(Lease, stays_taken_for_the_rest_of_its_least_hold) {
     EXPECT_EQ(s.lease.release_state(), Release::released);
 }
 
-// O92
+// lukas-krecan/ShedLock#6
 TEST(Lease, is_deleted_when_its_least_hold_is_over) {
     LeaseScript s{{.ttl = 10s, .hold_at_least = 2s}};
     s.acquire();

@@ -279,7 +279,6 @@ TEST(LockGuard, is_lost_for_good_at_the_first_look_that_says_so) {
     EXPECT_LE(guard.valid_until(), bench.clock.now());
 }
 
-// O95
 TEST(LockGuard, tells_its_loss_once_though_it_is_destroyed_as_soon_as_the_loss_is_seen) {
     ModelBench bench;
     for (std::size_t i = 1; i <= 1000; ++i) {
@@ -295,7 +294,7 @@ TEST(LockGuard, tells_its_loss_once_though_it_is_destroyed_as_soon_as_the_loss_i
     }
 }
 
-// O96
+// madelson/DistributedLock#85
 TEST(LockGuard, is_told_its_loss_while_the_loss_callback_of_another_takes_its_time) {
     ModelBench bench;
     std::vector<LockGuard> guards;
