@@ -90,6 +90,10 @@ if(KUNCI_INSTALL)
     include(cmake/kunci-install.cmake)
 endif()
 
+if(PROJECT_IS_TOP_LEVEL)
+    include(cmake/kunci-reference.cmake)
+endif()
+
 if(KUNCI_BUILD_TESTS OR KUNCI_BUILD_EXAMPLES)
     include(cmake/kunci-dev.cmake)
 endif()
