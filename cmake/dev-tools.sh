@@ -35,7 +35,8 @@ missing_command_needs() { # of the program kunci, and of its tests
     has_command ps || echo procps
 }
 missing_check_tools() { # of the checks of scripts and documents
-    has_command sqlite3 || echo sqlite3 # runs the SQL of the README
+    has_command sqlite3 || echo sqlite3 # runs the SQL of the guide
+    has_command doxygen || echo doxygen
     has_command shellcheck || echo shellcheck
     has_command mandoc || echo mandoc
 }

@@ -1,21 +1,5 @@
 // A job is fired on three servers at once; exactly one runs it, the others skip at once.
-// [hello]
 #include <kunci/hiredis.hpp>
-#include <kunci/kunci.hpp>
-
-using namespace std::chrono_literals;
-
-void send_notifications(
-    const std::stop_token& lost);  // yours: hours of work, which end early when the lock is lost
-
-bool daily_job(const char* url) {
-    kunci::DistributedLock locks{kunci::HiredisConnection{url}};  // "redis://host:6379/0"
-    auto guard = locks.try_lock("daily-notif", {.ttl = 30s, .hold_at_least = 10s});
-    if (!guard) return false;                 // another server runs it, or did so just now
-    send_notifications(guard->stop_token());  // the lock is kept alive in the background
-    return guard->held();
-}  // released here, also by an exception
-// [/hello]
 
 #include <atomic>
 #include <chrono>
@@ -25,17 +9,30 @@ bool daily_job(const char* url) {
 #include <thread>
 #include <vector>
 
+using namespace std::chrono_literals;
+
 namespace {
 
 // Keeps the three servers of this example together, so that none comes when the job is over already.
 std::latch everybody_tried{3};
 
-}  // namespace
-
+/// Stands for hours of work, which end early when the lock is lost.
 void send_notifications(const std::stop_token& lost) {
     everybody_tried.arrive_and_wait();
     for (int i = 0; i < 100 && !lost.stop_requested(); ++i) std::this_thread::yield();
 }
+
+// [daily_job]
+bool daily_job(const char* url) {
+    kunci::DistributedLock locks{kunci::HiredisConnection{url}};
+    auto guard = locks.try_lock("daily-notif", {.ttl = 30s, .hold_at_least = 10s});
+    if (!guard) return false;                 // another server runs it, or did so just now
+    send_notifications(guard->stop_token());  // the token stops if the lock is lost
+    return guard->held();
+}
+// [/daily_job]
+
+}  // namespace
 
 int main(int argc, char** argv) {
     const char* url = argc > 1 ? argv[1] : "redis://127.0.0.1:6379/0";

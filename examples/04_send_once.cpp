@@ -37,7 +37,7 @@ class Outbox {
 bool send_once(kunci::LockOperations& locks, Outbox& outbox, const std::string& id) {
     auto guard = locks.lock("notify:" + id, {.ttl = 10s, .wait_timeout = 20s, .retry_interval = 5ms});
     if (outbox.has(id)) return false;  // a lock alone would only make the second one send later
-    outbox.record(id);                 // before sending: rather none than two when we die in between
+    outbox.record(id);                 // before sending: a crash must not cause a second message
     return true;                       // send it here
 }
 // [/send_once]

@@ -108,11 +108,11 @@ std::optional<kunci::Reply> parse(std::string_view& bytes) {
     return kunci::Reply::array(std::move(elements));
 }
 
-// [own_connection]
 class BareConnection {
   public:
     BareConnection(std::string host, std::string port) : host_{std::move(host)}, port_{std::move(port)} {}
 
+    // [execute]
     kunci::Outcome execute(const kunci::Command& command, kunci::Deadline deadline) {
         const Socket socket{host_, port_, deadline};
         if (!socket.connected()) {
@@ -127,6 +127,7 @@ class BareConnection {
         }
         return kunci::Fault::maybe_executed(host_ + ": no answer in time");
     }
+    // [/execute]
 
   private:
     std::string host_;
@@ -134,7 +135,6 @@ class BareConnection {
 };
 
 static_assert(kunci::Connection<BareConnection>);
-// [/own_connection]
 
 /// "redis://127.0.0.1:6379/0" to "127.0.0.1" and "6379".
 BareConnection connect_to(std::string url) {

@@ -57,7 +57,7 @@ class DatabaseClient {
   public:
     explicit DatabaseClient(int socket) : socket_{socket} {}
 
-    /// Who is not admitted gets nothing of use; but then he will not be admitted to write, either.
+    /// Returns 0 if the token is too old. The write with that token is then refused, too.
     [[nodiscard]] int read(kunci::FencingToken token) const {
         return ask({.fencing_token = token.value(), .writes = false, .stock = 0}).stock;
     }

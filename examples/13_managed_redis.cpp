@@ -15,7 +15,7 @@ namespace {
 bool is_of_use(const std::string& url, const std::string& authority) {
     // [managed]
     // "rediss://app:p%40ssword@db.example.com:6380": rediss is TLS, %40 is '@'
-    kunci::HiredisConnection redis{url, {.tls_ca_file = authority}};  // none: whom the system trusts
+    kunci::HiredisConnection redis{url, {.tls_ca_file = authority}};  // empty: the system's CAs
     kunci::DistributedLock locks{std::move(redis)};
     // [/managed]
     return locks.try_lock("example:managed").has_value();

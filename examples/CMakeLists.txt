@@ -1,6 +1,7 @@
 # The examples. Those that end by themselves run as tests; each is given the URL of a redis-server, or of five.
 
 set(examples
+    00_hello.cpp
     01_daily_job.cpp
     02_checkout.cpp
     03_stock.cpp
@@ -15,6 +16,8 @@ set(examples
     12_fencing.cpp
     13_managed_redis.cpp
     14_simulating_your_options.cpp
+    15_leader.cpp
+    16_without_a_guard.cpp
     cron_worker.cpp)
 kunci_check_list("${CMAKE_CURRENT_SOURCE_DIR}" "*.cpp" ${examples}
     kunci/doctor.cpp kunci/main.cpp kunci/release.cpp kunci/run.cpp kunci/status.cpp kunci/watchdog.cpp)
@@ -37,7 +40,7 @@ foreach(file IN LISTS examples)
     elseif(name MATCHES "simulating")
         kunci_optimise(${target})
     endif()
-    if(NOT KUNCI_BUILD_TESTS OR target STREQUAL "cron_worker")
+    if(NOT KUNCI_BUILD_TESTS OR name MATCHES "^(cron_worker|00_hello)$")  # tests/pages/hello.sh runs the latter
         continue()
     elseif(name STREQUAL "11_redlock")
         kunci_add_test(example.${name} LABEL example

@@ -199,6 +199,7 @@ if(NOT KUNCI_SANITIZE)
     add_subdirectory(usage)
     add_subdirectory(consumer)
     include(static/static.cmake)
+    include(pages/pages.cmake)
 endif()
 
 option(KUNCI_LINT "Add tests with the label lint: clang-format, clang-tidy" OFF)

@@ -11,7 +11,7 @@
 
 namespace kunci::test {
 
-/// What README.md says that a user needs: for locks, and for everything.
+/// The rights that include/kunci/README.md lists: for locks, and for everything.
 inline const std::string rights_for_locks = "+set +get +del +pttl +pexpire +evalsha +eval ~lock:*";
 inline const std::string rights_for_everything = rights_for_locks + " +select +info +time ~fence*";
 

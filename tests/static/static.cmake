@@ -67,15 +67,17 @@ set_property(TEST static.compile_fail.before_cxx20 APPEND PROPERTY LABELS compil
 
 # Each check is first tested itself.
 set(layering "${PROJECT_SOURCE_DIR}/cmake/check-layering.sh")
-set(readme "${PROJECT_SOURCE_DIR}/cmake/check-readme.sh")
+set(pages "${PROJECT_SOURCE_DIR}/cmake/check-pages.sh")
 kunci_add_test(static.layering_check_works LABEL static
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/layering_test.sh" "${layering}")
 kunci_add_test(static.layering LABEL static COMMAND bash "${layering}" "${PROJECT_SOURCE_DIR}/include")
-kunci_add_test(static.readme_check_works LABEL static
-    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/readme_test.sh" "${readme}")
-kunci_add_test(static.readme LABEL static COMMAND bash "${readme}" "${PROJECT_SOURCE_DIR}")
-kunci_add_test(static.fencing_sql LABEL static
-    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/fencing_sql_test.sh" "${PROJECT_SOURCE_DIR}/README.md")
+kunci_add_test(static.pages_check_works LABEL static
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/pages_test.sh" "${pages}")
+kunci_add_test(static.pages LABEL static COMMAND bash "${pages}" "${PROJECT_SOURCE_DIR}")
+kunci_add_test(static.reference_builds LABEL static
+    COMMAND "${CMAKE_COMMAND}" --build "${PROJECT_BINARY_DIR}" --target kunci_reference)
+# Two builds must not run in one folder at once.
+set_tests_properties(static.headers_compile_alone static.reference_builds PROPERTIES RESOURCE_LOCK build_folder)
 kunci_add_test(static.every_report_is_answered LABEL static
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/reports_test.sh" "${CMAKE_CURRENT_SOURCE_DIR}")
 kunci_add_test(static.shellcheck LABEL static

@@ -1,25 +1,14 @@
 #!/usr/bin/env bash
-# fencing_sql_test.sh [README]: runs the SQL that the README gives for fencing tokens, and tells it the story that it is for:
-# a holder who was paused writes when a newer one has been there.
+# Runs the guide's SQL for fencing tokens: a paused holder writes after a newer one has been there.
 set -euo pipefail
-readme=${1:-$(dirname "${BASH_SOURCE[0]}")/../../README.md}
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+source "$(dirname "${BASH_SOURCE[0]}")/page.sh"
 failures=0
 
-# Three statements, each in a line of its own.
-mapfile -t statements < <(awk '
-    inside && /^```$/ { exit }
-    inside { print }
-    marked && /^```sql$/ { inside = 1 }
-    /^<!-- sql: fencing -->$/ { marked = 1 }' "$readme")
-if [[ ${#statements[@]} -ne 3 || ${statements[0]} != UPDATE* || ${statements[1]} != SELECT* ||
-    ${statements[2]} != UPDATE* ]]; then
-    echo "FAILED: $readme has no SQL block of three lines after <!-- sql: fencing -->"
-    exit 1
-fi
+block examples/README.md sql >statements.sql
+mapfile -t statements <statements.sql
+[ ${#statements[@]} -eq 3 ] || fail 'the guide must have three statements, each in a line of its own'
 
-sql() { sqlite3 -batch -bail "$work/accounts.db"; }
+sql() { sqlite3 -batch -bail accounts.db; }
 
 # execute TOKEN BALANCE STATEMENT...
 execute() {

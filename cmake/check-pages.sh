@@ -1,0 +1,152 @@
+#!/usr/bin/env bash
+# check-pages.sh FOLDER: checks every README.md of the project in FOLDER. Prints each offence as file:line.
+#
+# - The top README is short, and its first code comes early. No line of any page is wide.
+# - Every page can be reached from the top README. Every link leads to a file, and to a heading if it names one.
+# - The line before a code block says how the code is tested:
+#       <!-- examples/00_hello.cpp [hello] -->   C++: it equals the lines between `// [hello]` and `// [/hello]`
+#       <!-- tests/pages/hello.sh -->            this script takes it from the page and runs it
+#       <!-- not in the tests: REASON -->        for commands that need tools which the tests do not install
+#   A block that only calls the project's own scripts needs no such line.
+set -euo pipefail
+export LC_ALL=C.UTF-8 # widths count characters
+cd "$1"
+
+most_lines=130
+first_code_within=20
+most_columns=120
+
+offences=0
+offend() {
+    printf '%s\n' "$*"
+    offences=$((offences + 1))
+}
+
+check_top_page() {
+    local lines first_code
+    lines=$(wc -l <README.md)
+    [ "$lines" -le "$most_lines" ] || offend "README.md:$lines: too long; it may have $most_lines lines"
+    first_code=$(grep -n -m 1 '^```' README.md | cut -d: -f1 || true)
+    [ -n "$first_code" ] || offend "README.md:1: has no code"
+    [ "${first_code:-0}" -le "$first_code_within" ] ||
+        offend "README.md:$first_code: the first code must come within $first_code_within lines"
+}
+
+check_width() { # PAGE
+    local line
+    while IFS=: read -r line _; do
+        offend "$1:$line: wider than $most_columns characters"
+    done < <(grep -nE "^.{$most_columns}." "$1")
+}
+
+# ---- code ----
+
+# region FILE NAME: the marked lines, without the indentation that they share.
+region() {
+    awk -v name="$2" '
+        { text = $0; gsub(/^ +| +$/, "", text) }
+        text == "// [/" name "]" { inside = 0 }
+        inside { line[++count] = $0 }
+        inside && /[^ ]/ { match($0, /^ */); if (least == "" || RLENGTH < least) least = RLENGTH }
+        text == "// [" name "]" { inside = 1 }
+        END { for (i = 1; i <= count; i++) print substr(line[i], least + 1) }' "$1"
+}
+
+# blocks PAGE: prints "first-line last-line language line-before" for each code block.
+blocks() {
+    awk '
+        /^ *```/ && first { print first + 1, NR - 1, language, before; first = 0; before = ""; next }
+        /^ *```/ { first = NR; language = $0; sub(/^ *```/, "", language); if (language == "") language = "-"; next }
+        !first && /[^ ]/ { before = $0 }' "$1"
+}
+
+check_cpp() { # WHERE CODE MARKER
+    local file name difference
+    if [[ ! $3 =~ ^'<!-- '([^ ]+)' ['([^]]+)'] -->'$ ]]; then
+        offend "$1: C++ needs its source in the line before: <!-- examples/file.cpp [region] -->"
+        return
+    fi
+    file=${BASH_REMATCH[1]} name=${BASH_REMATCH[2]}
+    if [[ $file != examples/* || ! -f $file ]]; then
+        offend "$1: there is no example $file"
+    elif [ -z "$(region "$file" "$name")" ]; then
+        offend "$1: $file has no region [$name]"
+    elif ! difference=$(diff -u --label "$file" --label "$1" <(region "$file" "$name") - <<<"$2"); then
+        offend "$1: differs from $file [$name]:"$'\n'"$difference"
+    fi
+}
+
+calls_only_our_scripts() { # CODE
+    local program
+    while read -r program _; do
+        [[ $program == [a-z.]*/* && -x $program ]] || return 1
+    done <<<"$1"
+}
+
+check_other_code() { # WHERE CODE MARKER
+    if [[ $3 =~ ^'<!-- '(tests/pages/[^ ]+)' -->'$ ]]; then
+        [ -f "${BASH_REMATCH[1]}" ] || offend "$1: there is no test ${BASH_REMATCH[1]}"
+    elif [[ $3 != '<!-- not in the tests: '?*' -->' ]] && ! calls_only_our_scripts "$2"; then
+        offend "$1: code needs its test in the line before: <!-- tests/pages/script.sh -->"
+    fi
+}
+
+check_code() { # PAGE
+    local first last language marker code
+    while read -r first last language marker; do
+        code=$(sed -n "$first,${last}p" "$1")
+        case $language in
+        cpp | c++) check_cpp "$1:$first" "$code" "$marker" ;;
+        *) check_other_code "$1:$first" "$code" "$marker" ;;
+        esac
+    done < <(blocks "$1")
+}
+
+# ---- links ----
+
+# prose PAGE: the page with its code blocks blanked, so that line numbers stay.
+prose() { awk '/^ *```/ { inside = !inside } { print inside ? "" : $0 }' "$1"; }
+
+# links PAGE: prints "line target" for each [text](target) and each [name]: target.
+links() {
+    # shellcheck disable=SC2016 # the backquotes are Markdown's
+    prose "$1" | sed 's/`[^`]*`//g' | grep -noE '\]\([^)]+\)|^\[[^]]*\]: .+' |
+        sed -E 's/:\]\((.*)\)$/ \1/; s/:\[[^]]*\]: / /'
+}
+
+# anchors PAGE: its headings, as GitHub names them in a link.
+anchors() { prose "$1" | sed -nE 's/^#+ //p' | tr '[:upper:] ' '[:lower:]-' | tr -cd '[:alnum:]_\n-'; }
+
+# follow_links PAGE: checks its links, then those of each page that it leads to.
+declare -A reached
+follow_links() {
+    local line target path
+    [ -z "${reached[$1]:-}" ] || return 0
+    reached[$1]=yes
+    while read -r line target; do
+        [[ $target != *://* ]] || continue
+        path=$1
+        [[ $target == '#'* ]] || path=$(realpath -m --relative-to=. "$(dirname "$1")/${target%%#*}")
+        if [ ! -e "$path" ]; then
+            offend "$1:$line: there is no $path"
+        elif [[ $path == *README.md ]]; then
+            [[ $target != *'#'* ]] || grep -qxF -- "${target#*#}" <<<"$(anchors "$path")" ||
+                offend "$1:$line: $path has no heading #${target#*#}"
+            follow_links "$path"
+        fi
+    done < <(links "$1")
+}
+
+if [ ! -f README.md ]; then
+    echo "README.md: there is none in $1"
+    exit 1
+fi
+check_top_page
+follow_links README.md
+while read -r page; do
+    [ -n "${reached[$page]:-}" ] || offend "$page:1: no link leads here from README.md"
+    check_width "$page"
+    check_code "$page"
+done < <(find README.md cmake examples include tests -name README.md | sort)
+
+[ "$offences" -eq 0 ] || exit 1

@@ -1,0 +1,84 @@
+// Leader election: of all instances of a service, one leads. It steps down when it loses the lock, or at shutdown.
+#include <kunci/hiredis.hpp>
+
+#include <chrono>
+#include <condition_variable>
+#include <cstdio>
+#include <functional>
+#include <mutex>
+#include <stop_token>
+#include <string>
+#include <thread>
+#include <vector>
+
+using namespace std::chrono_literals;
+
+namespace {
+
+// [leader]
+/// Calls `lead` each time this process becomes the leader. `lead` must return when its token stops.
+void run_for_leader(kunci::LockOperations& locks, const std::stop_token& shutdown,
+                    const std::function<void(std::stop_token)>& lead) try {
+    const kunci::LockOptions options{.ttl = 3s, .wait_timeout = kunci::TimeSpan::max(), .cancel = shutdown};
+    while (!shutdown.stop_requested()) {
+        const auto guard = locks.lock("leader", options);  // also waits out an outage of Redis
+        std::stop_source step_down;
+        const std::stop_callback on_loss{guard.stop_token(), [&] { step_down.request_stop(); }};
+        const std::stop_callback on_shutdown{shutdown, [&] { step_down.request_stop(); }};
+        lead(step_down.get_token());
+    }
+} catch (const kunci::WaitCancelled&) {  // the shutdown came during the wait
+}
+// [/leader]
+
+/// Records which instance led in each term.
+class Terms {
+  public:
+    /// Stands for the leader's work: returns when `step_down` stops.
+    void serve(const std::string& name, const std::stop_token& step_down) {
+        std::unique_lock lock{mutex_};
+        leaders_.push_back(name);
+        changed_.notify_all();
+        changed_.wait(lock, step_down, [] { return false; });
+    }
+
+    /// Waits until term `number` has begun, counted from 1, and returns its leader.
+    std::string leader_of(std::size_t number) {
+        std::unique_lock lock{mutex_};
+        changed_.wait(lock, [&] { return leaders_.size() >= number; });
+        return leaders_[number - 1];
+    }
+
+  private:
+    std::mutex mutex_;
+    std::condition_variable_any changed_;
+    std::vector<std::string> leaders_;
+};
+
+}  // namespace
+
+int main(int argc, char** argv) {
+    const std::string url = argc > 1 ? argv[1] : "redis://127.0.0.1:6379/0";
+    Terms terms;
+    const auto instance = [&](const std::stop_token& shutdown, const std::string& name) {
+        kunci::RedisLock locks{url};
+        run_for_leader(locks, shutdown, [&](const std::stop_token& stop) { terms.serve(name, stop); });
+    };
+
+    std::jthread a{instance, "a"};
+    const std::string first = terms.leader_of(1);
+
+    kunci::HiredisConnection operators_shell{url};
+    const auto deleted =
+        operators_shell.execute(kunci::Command{"DEL"}.add("lock:leader"), kunci::SteadyClock::now() + 10s);
+    if (!deleted.has_reply()) return 1;
+    const std::string after_loss = terms.leader_of(2);
+
+    const std::jthread b{instance, "b"};
+    a.request_stop();
+    const std::string after_shutdown = terms.leader_of(3);
+
+    std::printf("%s leads, loses the lock, %s leads; a shuts down, %s leads\n", first.c_str(),
+                after_loss.c_str(), after_shutdown.c_str());
+    return first == "a" && after_loss == "a" && after_shutdown == "b" ? 0 : 1;
+}

@@ -1,0 +1,18 @@
+#!/usr/bin/env bash
+# installed.sh URL: follows cmake/README.md. Installs kunci, then builds the README's program with CMake and by hand.
+set -euo pipefail
+source "$(dirname "${BASH_SOURCE[0]}")/page.sh"
+
+mkdir kunci
+cp -R "$root"/{CMakeLists.txt,LICENSE,README.md,cmake,examples,include} kunci
+(cd kunci && DESTDIR=$work/system CMAKE_GENERATOR=Ninja run_block cmake/README.md 1)
+prefix=$work/system/usr/local
+paste_hello "$1"
+
+cmake_project cmake/README.md
+cmake -B build -G Ninja -DCMAKE_PREFIX_PATH="$prefix"
+cmake --build build
+expect_output 'got the lock' build/hello
+
+PKG_CONFIG_PATH=$prefix/share/pkgconfig run_block cmake/README.md 2
+expect_output 'got the lock' ./hello

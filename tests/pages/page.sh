@@ -1,0 +1,50 @@
+# What the scripts of this folder share. Each runs code that it takes from a page, in an empty folder.
+# shellcheck shell=bash
+
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+cd "$work" || exit 1
+
+fail() {
+    echo "FAILED: $*" >&2
+    exit 1
+}
+
+# block PAGE LANGUAGE [N]: prints the Nth block in that language among those that name this script in the line before.
+block() {
+    awk -v marker="<!-- tests/pages/${0##*/} -->" -v fence="\`\`\`$2" -v wanted="${3:-1}" '
+        inside && $0 == "```" { exit }
+        inside { print }
+        before == marker && $0 == fence && ++seen == wanted { inside = 1 }
+        { before = $0 }
+        END { exit !inside }' "$root/$1" || fail "$1 has no such $2 block for ${0##*/}"
+}
+
+# run_block PAGE [N]: runs that shell block. Any command that fails ends the test.
+run_block() {
+    local code
+    code=$(block "$1" sh "${2:-1}")
+    bash -e -c "$code"
+}
+
+# paste_hello URL: saves the README's program as hello.cpp. Only its URL changes, to the test's own server.
+paste_hello() {
+    awk 'inside && $0 == "```" { exit } inside { print } $0 == "```cpp" { inside = 1 }' "$root/README.md" |
+        sed -E "s,\"redis://[^\"]*\",\"$1\"," >hello.cpp
+    grep -qF "\"$1\"" hello.cpp || fail 'the first program of the README has no URL'
+}
+
+# cmake_project PAGE: writes a CMakeLists.txt for hello.cpp that ends with the page's CMake block.
+cmake_project() {
+    printf '%s\n' 'cmake_minimum_required(VERSION 3.24)' 'project(hello CXX)' 'add_executable(hello hello.cpp)' \
+        >CMakeLists.txt
+    block "$1" cmake >>CMakeLists.txt
+}
+
+# expect_output TEXT PROGRAM
+expect_output() {
+    local output
+    output=$("$2")
+    [ "$output" = "$1" ] || fail "$2 printed '$output' instead of '$1'"
+}

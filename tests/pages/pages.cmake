@@ -1,0 +1,21 @@
+# The code on the pages that is not C++. Each script takes its blocks from a page, and runs them.
+
+function(kunci_add_page_test name)
+    cmake_parse_arguments(PARSE_ARGV 1 arg "REDIS" "" "")
+    if(arg_REDIS)
+        set(redis REDIS)
+    endif()
+    kunci_add_test(pages.${name} LABEL static ${redis}
+        COMMAND bash "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/${name}.sh" ${arg_UNPARSED_ARGUMENTS})
+endfunction()
+
+kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" cmake.sh crontab.sh fencing_sql.sh hello.sh installed.sh page.sh)
+kunci_add_page_test(fencing_sql)
+if(TARGET kunci::hiredis)
+    kunci_add_page_test(hello REDIS)
+    kunci_add_page_test(cmake REDIS)
+    kunci_add_page_test(installed REDIS)
+endif()
+if(TARGET kunci_command)
+    kunci_add_page_test(crontab REDIS $<TARGET_FILE:kunci_command>)
+endif()
