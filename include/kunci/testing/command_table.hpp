@@ -21,7 +21,7 @@ namespace kunci::testing::detail {
 
 using Arguments = std::span<const std::string_view>;
 
-/// All that a model server remembers.
+/// The complete state of a model server.
 struct ServerState {
     Keyspace keys;
     std::set<std::string, std::less<>> scripts;  // the digests that EVALSHA finds
@@ -29,10 +29,10 @@ struct ServerState {
     WallTime started_at;
 };
 
-/// One command on its way through the model.
+/// One command that the model is executing.
 struct Invocation {
     ServerState& server;
-    Arguments arguments;  // the command's name included
+    Arguments arguments;  // including the command's name
     WallTime now;
 
     [[nodiscard]] std::string_view operator[](std::size_t index) const { return arguments[index]; }
@@ -45,9 +45,9 @@ struct Invocation {
     }
 };
 
-/// A row of a table of commands. The arity counts the name; negative: at least so many, as in Redis.
+/// A row of a command table. As in Redis, the arity includes the name, and -N means at least N.
 struct CommandRow {
-    std::string_view name;  // in lower case, as error texts have it
+    std::string_view name;  // in lower case, as in error texts
     int arity;
     Reply (*handler)(const Invocation&);
 
@@ -61,12 +61,12 @@ struct CommandRow {
     return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
 }
 
-/// Whether `word` is `lower_case`, in any mixture of cases.
+/// Returns true if `word` equals `lower_case`, ignoring the case of `word`.
 [[nodiscard]] constexpr bool is_word(std::string_view word, std::string_view lower_case) {
     return std::ranges::equal(word, lower_case, {}, lower);
 }
 
-/// The integer that `text` is, if Redis takes it for one: no plus sign, no spaces, no leading zeros.
+/// Parses an integer as Redis does. Returns nullopt for a plus sign, spaces, leading zeros or a non-integer.
 [[nodiscard]] inline std::optional<std::int64_t> to_integer(std::string_view text) {
     std::int64_t value = 0;
     const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
@@ -75,7 +75,7 @@ struct CommandRow {
     return value;
 }
 
-// The texts of Redis 7.0.
+// Error replies, with the texts of Redis 7.0.
 namespace errors {
 
 inline Reply syntax() {
@@ -93,12 +93,12 @@ inline Reply invalid_expire_time(std::string_view command) {
 inline Reply wrong_number_of_arguments(std::string_view command) {
     return Reply::error("ERR wrong number of arguments for '" + std::string{command} + "' command");
 }
-/// What Redis could do and the model cannot.
+/// The error for a feature that Redis has and the model lacks.
 inline Reply beyond_the_model(const std::string& what) {
     return Reply::error("ERR kunci's model server does not support " + what);
 }
 
-/// Redis prints up to the first zero byte, and no line breaks.
+/// Formats `bytes` as Redis does in an error: cut at the first zero byte, with spaces for line breaks.
 [[nodiscard]] inline std::string printable(std::string_view bytes, std::size_t longest) {
     std::string text{bytes.substr(0, std::min<std::size_t>(bytes.find('\0'), longest))};
     std::ranges::replace_if(
@@ -124,7 +124,7 @@ inline Reply unknown_command(Arguments arguments) {
     return row.handler(call);
 }
 
-/// The row of the command called `name`, in any case; null if the table has none.
+/// Returns the row of the command `name`, ignoring case. Returns null if the table has none.
 template <std::size_t N>
 [[nodiscard]] const CommandRow* find_row(const std::array<CommandRow, N>& table, std::string_view name) {
     const auto found =

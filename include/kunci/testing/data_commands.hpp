@@ -13,7 +13,7 @@
 #include <string_view>
 #include <variant>
 
-// The commands of the model server that work on keys, each as Redis 7.0 does it.
+// The model server's commands, except those for scripts. Each behaves as in Redis 7.0.
 
 namespace kunci::testing::detail {
 
@@ -28,7 +28,7 @@ inline Reply get(const Invocation& call) {
     return bytes != nullptr ? Reply::string(*bytes) : errors::wrong_type();
 }
 
-/// An instant `count` units of time after now; empty if that is beyond what a server can count.
+/// Returns `now` plus `count` units of time, or nullopt if that overflows the server's 64-bit milliseconds.
 [[nodiscard]] inline std::optional<milliseconds> instant_after(milliseconds now, std::int64_t count,
                                                                std::int64_t ms_per_unit) {
     if (count > INT64_MAX / ms_per_unit || count < INT64_MIN / ms_per_unit) return std::nullopt;
@@ -46,7 +46,7 @@ struct SetOptions {
     [[nodiscard]] bool has_ttl() const { return ms_per_unit != 0; }
 };
 
-/// Takes the option at `index`, and moves on over its value if it has one. False is a syntax error.
+/// Parses the option at `index`. If it has a value, advances `index` to it. Returns false on a syntax error.
 [[nodiscard]] inline bool take_set_option(const Invocation& call, std::size_t& index, SetOptions& options) {
     const std::string_view word = call[index];
     if (is_word(word, "nx") && !options.only_if_present) return options.only_if_absent = true;
@@ -154,9 +154,9 @@ inline Reply persist(const Invocation& call) {
     return Reply::integer(1);
 }
 
-// ----- Values of other types, so that a lock can meet one ---------------------------------------------------
+// ----- Lists and hashes, so that a test can put a value of the wrong type at a lock key --------------------
 
-/// The value of `key` as a `T`, created where there is none; null if it is of another type.
+/// Returns the value of `key` as a `T`. Creates it if it is missing. Returns null if it has another type.
 template <typename T>
 [[nodiscard]] T* find_or_create(const Invocation& call, std::string_view key) {
     if (call.find(key) == nullptr) call.server.keys.put(key, {T{}});
@@ -203,7 +203,7 @@ inline Reply info(const Invocation& call) {
         if (is_word(section, "server")) continue;
         return errors::beyond_the_model("INFO " + errors::printable(section, section.size()));
     }
-    // As Redis counts: the difference of two times in whole seconds.
+    // As in Redis, both times are rounded down to whole seconds before the subtraction.
     const auto uptime = std::chrono::floor<std::chrono::seconds>(call.now) -
                         std::chrono::floor<std::chrono::seconds>(call.server.started_at);
     return Reply::string("# Server\r\nrun_id:" + call.server.run_id +

@@ -20,13 +20,13 @@
 
 namespace kunci::testing {
 
-/// Which commands a fault hits; an aggregate for designated initialisers.
+/// Selects the commands that a fault applies to. An aggregate for designated initialisers.
 struct FaultScope {
-    /// Only commands of this name ("EVALSHA"), in any case. Empty: whatever comes next.
+    /// The name of the command, such as "EVALSHA". Case-insensitive. An empty name matches every command.
     std::string command = {};
-    /// How many of them, one after the other.
+    /// How many matching commands in a row the fault applies to.
     std::size_t times = 1;
-    /// The link is dead from the fault on, as after `FaultPlan::cut_link()`; a recall is lost with it.
+    /// If true, the fault also cuts the link, as `FaultPlan::cut_link()` does. A recall is then lost too.
     bool then_cut_link = false;
 };
 
@@ -43,25 +43,26 @@ struct PlannedFault {
 
 }  // namespace detail
 
-/// What is to go wrong on a `FaultyConnection`. A test keeps the plan and adds to it at any time; copies are
-/// the same plan. A command is hit by the first fault in the plan that is meant for it, and by one only.
+/// The faults to inject into a `FaultyConnection`. A test keeps the plan and may add faults at any time.
+/// Copies share the same plan. A command gets at most one fault: the first one in the plan that matches it.
 /// Thread-safe.
 class FaultPlan {
   public:
-    /// Time does not pass: a lost request or reply shows at once, as a connection that broke, and the command
-    /// is not recalled.
+    /// Creates a plan without a clock. A lost request or reply is reported at once, as a broken connection.
+    /// The command is not recalled.
     FaultPlan() : FaultPlan{nullptr} {}
-    /// What is lost is noticed at the deadline: `clock` is moved there. It must outlive the plan.
+    /// Creates a plan that reports a lost request or reply at the command's deadline. The plan advances
+    /// `clock` to that deadline. `clock` must outlive the plan.
     explicit FaultPlan(ManualClock& clock) : FaultPlan{&clock} {}
 
-    /// The command is lost on its way: not executed, and the caller cannot know.
+    /// Drops the request. The command is not executed, and the caller cannot know that.
     void drop_request(FaultScope scope = {}) { add({Kind::drop_request, std::move(scope)}); }
-    /// The command is executed, the reply is lost.
+    /// Drops the reply. The command is executed, and the caller cannot know that.
     void drop_reply(FaultScope scope = {}) { add({Kind::drop_reply, std::move(scope)}); }
-    /// The command is stuck on its way: the caller cannot know, and it is executed when `let_go()` is called, whatever
-    /// has happened since. A recall stays behind it.
+    /// Holds the request back until `let_go()` is called. The caller gets no reply. `let_go()` executes the
+    /// command, whatever has happened in between. A recall is held too, and is executed after the command.
     void hold_request(FaultScope scope = {}) { add({Kind::hold_request, std::move(scope)}); }
-    /// Lets everything that is held reach the server, in order, on the calling thread. Returns how many commands.
+    /// Executes all held commands, in order, on the calling thread. Returns their number.
     std::size_t let_go() {
         std::vector<std::function<void()>> held;
         {
@@ -72,38 +73,41 @@ class FaultPlan {
         return held.size();
     }
 
-    /// The connection turns out to be gone before a byte was sent.
+    /// Fails the command as if the connection had closed before any byte was sent.
     void disconnect(FaultScope scope = {}) { add({Kind::disconnect, std::move(scope)}); }
-    /// The command takes `by` to reach the server: the plan's clock is moved so far, then it is executed. If
-    /// its deadline has passed by then, the reply is lost. Throws `std::logic_error` if the plan has no
-    /// clock.
+    /// Delays the request: advances the plan's clock by `by`, then executes the command. If the command's
+    /// deadline has passed by then, the reply is lost. Throws `std::logic_error` if the plan has no clock.
     void delay(TimeSpan by, FaultScope scope = {}) {
         if (clock() == nullptr) throw std::logic_error("kunci: a delay needs a FaultPlan with a ManualClock");
         add({Kind::delay, std::move(scope), by});
     }
-    /// The server answers this, and executes nothing: `plan.reply(Reply::error("OOM ..."))`.
+    /// Replies with `answer` instead of executing the command. Example:
+    /// `plan.reply(Reply::error("OOM ..."))`.
     void reply(Reply answer, FaultScope scope = {}) {
         add({Kind::reply, std::move(scope), Duration{0}, std::move(answer)});
     }
 
-    /// Nothing reaches the server any more, until `mend_link()`; planned faults wait so long.
+    /// Fails every command as not sent, until `mend_link()` is called. Planned faults stay in the plan.
     void cut_link() { set_link(true); }
+    /// Undoes `cut_link()`: commands reach the server again.
     void mend_link() { set_link(false); }
+    /// Returns true while the link is cut.
     [[nodiscard]] bool link_is_cut() const {
         const std::lock_guard lock{state_->mutex};
         return state_->link_cut;
     }
 
-    /// Whether every planned fault has happened; a test that ends otherwise has not tested what it meant to.
+    /// Returns true if every planned fault has happened. Check this at the end of a test: if it is false,
+    /// the test has not tested what it was meant to.
     [[nodiscard]] bool used_up() const {
         const std::lock_guard lock{state_->mutex};
         return state_->faults.empty();
     }
 
-    /// The clock that the plan moves; null if it has none.
+    /// Returns the clock that the plan advances, or null if it has none.
     [[nodiscard]] ManualClock* clock() const noexcept { return state_->clock; }
 
-    /// For connections: takes the next fault for a command of this name out of the plan.
+    /// Consumes and returns the next fault for a command of this name, if any. For use by connections.
     [[nodiscard]] std::optional<detail::PlannedFault> take(std::string_view command) {
         const std::lock_guard lock{state_->mutex};
         const auto found = std::ranges::find_if(state_->faults, [&](const detail::PlannedFault& fault) {
@@ -116,7 +120,7 @@ class FaultPlan {
         return fault;
     }
 
-    /// For connections: keeps what `let_go()` is to do.
+    /// Stores a function for `let_go()` to call. For use by connections.
     void keep(std::function<void()> execute) {
         const std::lock_guard lock{state_->mutex};
         state_->held.push_back(std::move(execute));

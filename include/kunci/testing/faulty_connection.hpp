@@ -17,23 +17,26 @@
 
 namespace kunci::testing {
 
-/// A connection on which goes wrong what a `FaultPlan` says, and that otherwise is the connection it wraps:
+/// Wraps a connection and injects the faults of a `FaultPlan`. Other commands pass through unchanged.
 ///
 ///     FaultPlan plan{clock};
 ///     DistributedLock lock{FaultyConnection{server.connect(), plan}, clock};
 ///     plan.drop_reply({.command = "SET"});
 ///
-/// Meets the Connection requirements, and RecallingConnection if `C` does: a command that is given up at its
-/// deadline is followed by its recall on the wrapped connection, even if the command itself was lost, unless
-/// the link is cut. Thread-safe.
+/// Meets the Connection requirements. Also meets the RecallingConnection requirements if `C` does: when a
+/// command times out, its recall is sent on the wrapped connection. The recall is sent even if the command
+/// itself was dropped, but not if the link is cut. Thread-safe.
 template <Connection C>
 class FaultyConnection {
   public:
+    /// Wraps `inner`. Faults that are added to `plan` later apply too.
     FaultyConnection(C inner, FaultPlan plan)
         : inner_{std::make_shared<C>(std::move(inner))}, plan_{std::move(plan)} {}
 
+    /// Executes `command` on the wrapped connection, subject to the plan's faults.
     Outcome execute(const Command& command, Deadline deadline) { return run(command, deadline, nullptr); }
 
+    /// Same as the overload without a recall, but sends `recall` if the command times out.
     Outcome execute(const Command& command, Deadline deadline,
                     const Recall& recall) requires RecallingConnection<C> {
         return run(command, deadline, &recall);
@@ -67,7 +70,7 @@ class FaultyConnection {
         return give_up(deadline, recall);
     }
 
-    // A fault of the wrapped connection is told as it is: there was no reply to lose.
+    // Passes on a fault of the wrapped connection unchanged: there was no reply to drop.
     Outcome lose_reply(Outcome sent, Deadline deadline, const Recall* recall) {
         return sent.has_reply() ? give_up(deadline, recall) : std::move(sent);
     }
@@ -79,7 +82,7 @@ class FaultyConnection {
         return inner_->execute(command, deadline);
     }
 
-    // The stream that the command is stuck in ends behind it, or behind its recall.
+    // Models a stalled byte stream that holds the command, then its recall if it has one, and nothing more.
     Outcome hold(const Command& command, Deadline deadline, const Recall* recall) {
         keep(command);
         if (recall != nullptr && plan_.clock() != nullptr) keep(recall->command());
@@ -94,8 +97,8 @@ class FaultyConnection {
         });
     }
 
-    // What an adapter does when no reply has come by the deadline. Where no clock says that it has passed, it
-    // is a connection that broke before: then nothing is recalled, since the caller may still try again.
+    // Acts like an adapter that has no reply at the deadline. Without a clock, the deadline cannot pass, so
+    // this acts like a connection that broke earlier. That sends no recall, because the caller may retry.
     Outcome give_up(Deadline deadline, const Recall* recall) {
         ManualClock* clock = plan_.clock();
         if (clock == nullptr) {
@@ -117,14 +120,14 @@ class FaultyConnection {
         return clock != nullptr && clock->now() >= deadline;
     }
 
-    // A deadline for what the server still gets to see, though the caller has given up.
+    // Returns a later deadline, for a command that reaches the server after the caller has timed out.
     // REQUIRES: the plan has a clock.
     [[nodiscard]] Deadline late(Deadline deadline) const {
         constexpr std::chrono::seconds grace{1};
         return saturating_add(std::max<Deadline>(plan_.clock()->now(), deadline), grace);
     }
 
-    std::shared_ptr<C> inner_;  // what is held may outlive this
+    std::shared_ptr<C> inner_;  // shared with held commands, which may outlive this object
     FaultPlan plan_;
 };
 

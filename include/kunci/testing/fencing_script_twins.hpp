@@ -12,11 +12,11 @@
 #include <string>
 #include <string_view>
 
-// The scripts behind fencing tokens in C++, line for line.
+// The Lua scripts for fencing tokens, translated line by line into C++.
 
 namespace kunci::testing::detail {
 
-/// A number as `string.format('%.0f')` writes it.
+/// Formats a number as Lua's `string.format('%.0f')` does.
 [[nodiscard]] inline std::string lua_whole(double value) {
     std::array<char, 320> digits{};
     const auto end =
@@ -24,7 +24,7 @@ namespace kunci::testing::detail {
     return {digits.data(), static_cast<std::size_t>(end - digits.data())};
 }
 
-/// A number as Redis writes it that a script gives to a command: "%.17g".
+/// Formats a number as Redis does when a script passes it to a command: "%.17g".
 [[nodiscard]] inline std::string lua_argument(double value) {
     std::array<char, 40> digits{};
     const auto end =
@@ -33,7 +33,7 @@ namespace kunci::testing::detail {
     return {digits.data(), static_cast<std::size_t>(end - digits.data())};
 }
 
-/// The last number that the counter has given; empty if what stands there is none.
+/// Returns the fencing counter's value: 0 if it is missing, nullopt if it is not a number.
 [[nodiscard]] inline std::optional<double> last_of_counter(const ScriptWorld& lua) {
     const Reply last = lua.try_call("get", {lua.key(2)});
     if (last.is(Reply::Kind::nil)) return 0;
@@ -43,14 +43,14 @@ namespace kunci::testing::detail {
     return is_number ? ScriptWorld::to_number(text) : std::nullopt;
 }
 
-/// The server's clock in microseconds.
+/// Returns the server's time in microseconds.
 [[nodiscard]] inline double time_of_server(const ScriptWorld& lua) {
     const Reply time = lua.call(7, "time", {});
     return *ScriptWorld::to_number(time.elements()[0].text()) * 1000000 +
            *ScriptWorld::to_number(time.elements()[1].text());
 }
 
-/// The number that the caller wants, as near to the server's clock as he allows.
+/// Returns the number that the caller proposes (ARGV[3]), clamped to within ARGV[4] of `now` if given.
 [[nodiscard]] inline std::optional<double> proposed_number(const ScriptWorld& lua, double now) {
     const std::optional<double> number = ScriptWorld::to_number(lua.argument(3));
     if (!lua.argument(4)) return number;
@@ -84,19 +84,19 @@ inline Reply fenced_claim_twin(const ScriptWorld& lua) {
     return Reply::array({Reply::integer(1), lua_integer(left), lua_integer(number), lua_integer(now)});
 }
 
-/// The newest token that was here, on the second line of `fenced_get` and `fenced_set`.
+/// Returns the newest fencing token seen so far. Line 2 of `fenced_get` and `fenced_set`.
 [[nodiscard]] inline std::string newest_token(const ScriptWorld& lua) {
     const Reply mark = lua.call(2, "get", {lua.key(2)});
     return mark.is(Reply::Kind::nil) ? "0" : mark.text();
 }
-/// Whether the token is too old, on their third line.
+/// Returns true if the caller's token is older than `newest`. Line 3 of `fenced_get` and `fenced_set`.
 [[nodiscard]] inline bool is_too_old(const ScriptWorld& lua, const std::string& newest) {
     return lua.less(3, ScriptWorld::to_number(lua.argument(1)), ScriptWorld::to_number(newest));
 }
 [[nodiscard]] inline Reply turned_away(const std::string& newest) {
     return Reply::array({Reply::integer(0), Reply::string(newest)});
 }
-/// The key under which the value stands, on their fourth line.
+/// Returns the key that stores the value. Line 4 of `fenced_get` and `fenced_set`.
 [[nodiscard]] inline ScriptWorld::Value key_of_value(const ScriptWorld& lua) {
     const auto exists = [&](std::size_t key) {
         return !lua.call(4, "get", {lua.key(key)}).is(Reply::Kind::nil);

@@ -11,24 +11,29 @@
 
 namespace kunci::testing {
 
-/// The `Calls` of a connection that answers in no time: what is submitted has been executed when `submit` returns. So a test
-/// with several servers needs no threads, and finds every server in the same state each time.
+/// The `Calls` type for a connection that replies at once. `submit` executes the command before it returns.
+/// A test with several servers therefore needs no threads, and leaves each server in the same state in every
+/// run. See SubmittingConnection.
 template <typename C>
 class ImmediateCalls {
   public:
+    /// Executes `command` and enqueues its outcome under `tag`.
     void submit(C& connection, const Command& command, Deadline deadline, std::uint64_t tag) {
         ended_.push_back({tag, connection.execute(command, deadline)});
     }
+    /// Removes and returns the oldest enqueued outcome, or `std::nullopt` if there is none. Never waits.
     [[nodiscard]] std::optional<Completion> next(Deadline /*until*/) {
         if (ended_.empty()) return std::nullopt;
         std::optional<Completion> first{std::move(ended_.front())};
         ended_.pop_front();
         return first;
     }
-    // Nothing is left unsent.
+    /// Does nothing: every submitted command has been sent already.
     void withdraw() noexcept {}
+    /// Does nothing: every submitted command has been sent already.
     void withdraw(std::uint64_t /*tag*/) noexcept {}
-    void wake() noexcept {}  // nobody ever waits
+    /// Does nothing: `next` never waits.
+    void wake() noexcept {}
 
   private:
     std::deque<Completion> ended_;

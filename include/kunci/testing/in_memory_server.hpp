@@ -26,7 +26,7 @@ namespace kunci::testing {
 
 namespace detail {
 
-/// What an in-memory server and its connections share. Thread-safe.
+/// The state that an in-memory server shares with its connections. Thread-safe.
 class SharedModel {
   public:
     explicit SharedModel(Clock& clock) : clock_{clock}, model_{new_run_id(), wall_time(clock.now())} {}
@@ -40,7 +40,8 @@ class SharedModel {
         std::vector<std::string> arguments;
         for (std::size_t i = 0; i < command.size(); ++i) arguments.emplace_back(command[i]);
         log_.push_back(std::move(arguments));
-        return {model_.execute(command, wall_time(now)), 1};  // its connections never lead elsewhere
+        return {model_.execute(command, wall_time(now)),
+                1};  // the origin is constant: there is only one server
     }
 
     Reply execute_unseen(std::span<const std::string_view> arguments) {
@@ -62,14 +63,14 @@ class SharedModel {
     }
 
   private:
-    /// 40 hexadecimal digits, as Redis draws them at each start.
+    /// Returns 40 random hexadecimal digits, as Redis generates at each start.
     [[nodiscard]] static std::string new_run_id() {
         const kunci::detail::RandomToken digits;
         return std::string{digits.view()}.append(digits.view().substr(0, 8));
     }
 
-    /// A server knows the time of day, a lock's clock has no date: it is taken to have started in November
-    /// 2023.
+    /// Converts `now` to the server's time of day. A lock's clock has no date, so its epoch is taken to be in
+    /// November 2023.
     [[nodiscard]] static WallTime wall_time(TimePoint now) {
         constexpr std::chrono::seconds start{1'700'000'000};
         return start + std::chrono::floor<WallTime>(now.time_since_epoch());
@@ -83,16 +84,19 @@ class SharedModel {
 
 }  // namespace detail
 
-/// A connection to an `InMemoryServer`; meets the Connection, RecallingConnection and SubmittingConnection requirements. It
-/// answers at once, so nothing is ever in flight and there is nothing to recall. Copies lead to the same server, which lives as
-/// long as the last of them. Thread-safe.
+/// A connection to an `InMemoryServer`. Meets the Connection, RecallingConnection and SubmittingConnection
+/// requirements. It replies at once, so no command is ever in flight or has to be recalled. Copies connect to
+/// the same server and keep it alive. Thread-safe.
 class InMemoryConnection {
   public:
+    /// The type that SubmittingConnection requires.
     using Calls = ImmediateCalls<InMemoryConnection>;
 
-    /// `not_sent` if the deadline has passed by the server's clock; otherwise the server's reply.
+    /// Executes `command` and returns the server's reply. Returns a `not_sent` fault instead if `deadline`
+    /// has passed on the server's clock.
     Outcome execute(const Command& command, Deadline deadline) { return model_->execute(command, deadline); }
 
+    /// Same as the overload without a recall. The recall is never needed.
     Outcome execute(const Command& command, Deadline deadline, const Recall& /*recall*/) {
         return execute(command, deadline);
     }
@@ -106,25 +110,27 @@ class InMemoryConnection {
 
 static_assert(RecallingConnection<InMemoryConnection> && SubmittingConnection<InMemoryConnection>);
 
-/// A Redis server inside the test, as `ModelRedis` describes it, whose keys expire by the clock that the test
-/// moves. It also writes down what it was asked. Thread-safe.
+/// An in-process Redis server for tests. It supports the commands of `ModelRedis`. Its keys expire by a clock
+/// that the test controls. It records the commands that it receives. Thread-safe.
 class InMemoryServer {
   public:
-    /// `clock` must outlive the server and all its connections.
+    /// Creates an empty server. `clock` must outlive the server and all its connections.
     explicit InMemoryServer(Clock& clock) : model_{std::make_shared<detail::SharedModel>(clock)} {}
 
+    /// Returns a new connection to this server.
     [[nodiscard]] InMemoryConnection connect() const { return InMemoryConnection{model_}; }
 
-    /// Looks at the server, or changes it, behind the locks' back: `server.command({"GET", "lock:x"})`. Is
-    /// not recorded.
+    /// Executes a command directly, to inspect or change the server from a test. The command is not recorded.
+    /// Example: `server.command({"GET", "lock:x"})`.
     Reply command(std::initializer_list<std::string_view> arguments) const {
         return model_->execute_unseen({arguments.begin(), arguments.size()});
     }
 
-    /// Every command that arrived over a connection, oldest first, each as its arguments.
+    /// Returns every command received over a connection, oldest first. Each is a list of its arguments.
     [[nodiscard]] std::vector<std::vector<std::string>> commands() const { return model_->log(); }
+    /// Returns the number of recorded commands.
     [[nodiscard]] std::size_t command_count() const { return model_->log_size(); }
-    /// Forgets the commands recorded so far.
+    /// Discards the commands recorded so far.
     void clear_commands() { model_->clear_log(); }
 
   private:

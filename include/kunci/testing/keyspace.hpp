@@ -13,25 +13,32 @@
 
 namespace kunci::testing {
 
-/// The time of day at a server: since the Unix epoch.
+/// A server's time of day, as the time since the Unix epoch.
 using WallTime = std::chrono::microseconds;
 
-/// The keys of a model server, with their values and expiry. A value; not thread-safe.
+/// The keys of a model server, with their values and expiry times. Value type. Not thread-safe.
 class Keyspace {
   public:
+    /// A Redis list.
     using List = std::vector<std::string>;
+    /// A Redis hash.
     using Hash = std::map<std::string, std::string, std::less<>>;
+    /// The value of a key: a string, a list or a hash.
     using Value = std::variant<std::string, List, Hash>;
 
+    /// What the server stores for one key.
     struct Entry {
+        /// The key's value.
         Value value;
-        std::optional<std::chrono::milliseconds> expires_at = {};  ///< Since the Unix epoch.
+        /// The expiry time, since the Unix epoch. Empty if the key never expires.
+        std::optional<std::chrono::milliseconds> expires_at = {};
     };
 
+    /// Entries by key.
     using Entries = std::map<std::string, Entry, std::less<>>;
 
-    /// The entry of `key`, or null. Removes it first if it has expired: as in Redis only when its millisecond
-    /// is over, not when it begins.
+    /// Returns the entry of `key`, or null if it is missing or has expired. Removes an expired entry. As in
+    /// Redis, a key expires at the end of the millisecond `expires_at`, not at its start.
     [[nodiscard]] Entry* find(std::string_view key, std::chrono::milliseconds now) {
         const auto found = entries_.find(key);
         if (found == entries_.end()) return nullptr;
@@ -40,29 +47,32 @@ class Keyspace {
         return nullptr;
     }
 
-    /// The same, expired or not.
+    /// Returns the entry of `key` even if it has expired, or null if it is missing.
     [[nodiscard]] const Entry* find(std::string_view key) const {
         const auto found = entries_.find(key);
         return found == entries_.end() ? nullptr : &found->second;
     }
 
-    /// Creates or replaces.
+    /// Creates or replaces the entry of `key`.
     void put(std::string_view key, Entry entry) {
         entries_.insert_or_assign(std::string{key}, std::move(entry));
     }
 
-    /// Whether there was one.
+    /// Removes `key`. Returns true if it existed and had not expired.
     bool erase(std::string_view key, std::chrono::milliseconds now) {
         if (find(key, now) == nullptr) return false;
         entries_.erase(entries_.find(key));
         return true;
     }
 
+    /// Removes all keys.
     void clear() { entries_.clear(); }
 
+    /// Returns all entries, including expired ones that have not been removed yet.
     [[nodiscard]] const Entries& entries() const { return entries_; }
 
-    /// Without the expired ones, as if the server's own sweep were instantaneous.
+    /// Removes the expired keys and returns the number of the others. This models a server whose active
+    /// expiry takes no time.
     [[nodiscard]] std::size_t size(std::chrono::milliseconds now) {
         std::erase_if(entries_, [&](const auto& item) { return expired(item.second, now); });
         return entries_.size();

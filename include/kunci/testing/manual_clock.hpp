@@ -14,28 +14,31 @@
 
 namespace kunci::testing {
 
-/// A clock that stands still until a test moves it. Moving it wakes whoever sleeps until an instant that has
-/// now come, so that hours pass in no time. All members are thread-safe.
+/// A clock that moves only when a test advances it. Advancing it wakes every thread whose sleep has ended by
+/// the new time, so a test can skip hours without waiting. All members are thread-safe.
 class ManualClock final : public Clock {
   public:
-    /// Starts at some instant well after `TimePoint{}`, a whole number of milliseconds.
+    /// Starts the clock at a whole number of milliseconds, well after `TimePoint{}`.
     ManualClock() = default;
 
+    /// Returns the time that the clock has been advanced to.
     [[nodiscard]] TimePoint now() const noexcept override { return TimePoint{Duration{now_.load()}}; }
 
-    /// Lets `span` pass. Throws `std::invalid_argument` if it is negative: no lock's clock runs backwards.
+    /// Advances the clock by `span`. Throws `std::invalid_argument` if `span` is negative: a lock's clock
+    /// never runs backwards.
     void advance(TimeSpan span) {
         if (span < TimeSpan{}) throw std::invalid_argument("kunci: a manual clock cannot go backwards");
         const std::lock_guard lock{mutex_};
         move_to(saturating_add(now(), span));
     }
 
-    /// Moves to `instant`; does nothing if that has come already.
+    /// Advances the clock to `instant`. Does nothing if the clock has reached it already.
     void advance_to(TimePoint instant) {
         const std::lock_guard lock{mutex_};
         if (instant > now()) move_to(instant);
     }
 
+    /// Blocks until `wakeup` is signalled or the clock is advanced to `until`.
     void sleep_until(Wakeup& wakeup, TimePoint until) override {
         {
             const std::lock_guard lock{mutex_};
@@ -43,31 +46,35 @@ class ManualClock final : public Clock {
             sleepers_.push_back({&wakeup, until});
             changed_.notify_all();
         }
-        // A signal between here and the sleep is kept by the wake-up.
+        // `wakeup` remembers a signal that arrives before await() blocks.
         wakeup.await();
-        // Also waits for an advance() that is signalling right now: afterwards nobody knows the wake-up.
+        // The mutex also waits for an advance() that is still signalling. After the erase, no other thread
+        // can reach `wakeup` through this clock.
         const std::lock_guard lock{mutex_};
         std::erase_if(sleepers_, [&](const Sleeper& sleeper) { return sleeper.wakeup == &wakeup; });
         wakeup.take();
     }
 
-    /// How many threads sleep on this clock until an instant that has not come. Whoever was signalled meanwhile is
-    /// awake, though its thread may not have noticed yet.
+    /// Returns the number of threads that sleep on this clock. A thread that has been signalled counts as
+    /// awake, even if it has not resumed yet.
     [[nodiscard]] std::size_t sleepers() const {
         const std::lock_guard lock{mutex_};
         return asleep();
     }
 
-    /// Waits until at least `count` threads sleep on this clock, so that a test may move it without
-    /// overtaking them. Returns false if `patience`, in real time, ran out first.
+    /// Waits until at least `count` threads sleep on this clock. The test can then advance the clock without
+    /// racing with them. Returns false if that takes longer than `patience`, in real time.
     ///
-    /// A lock object that has guards puts these threads to sleep:
-    /// - One timer, which tells of lost locks.
-    /// - One refresher for all guards with `auto_refresh`. So on an `InMemoryConnection` await 2, however many guards there are.
-    /// - A guard with `own_refresher` has its own instead. So has every guard of a `DistributedLock` whose connection is no
-    ///   SubmittingConnection. So behind a `FaultyConnection` await 1 more than there are guards.
+    /// A lock object that has guards runs these sleeping threads:
+    /// - One timer thread, which reports lost locks.
+    /// - One refresher thread, shared by all guards with `auto_refresh`. So with an `InMemoryConnection`,
+    ///   `count` is 2 for any number of guards.
+    /// - One refresher thread for each guard that does not use the shared one. That is a guard with
+    ///   `own_refresher`, and every guard of a `DistributedLock` whose connection is not a
+    ///   SubmittingConnection. So with a `FaultyConnection`, `count` is the number of guards plus 1.
     ///
-    /// Add 1 for each thread that waits for a lock, and 1 while a failed release is repeated in the background.
+    /// Add 1 for each thread that waits for a lock. Add 1 while a failed release is retried in the
+    /// background.
     [[nodiscard]] bool await_sleepers(std::size_t count, TimeSpan patience = std::chrono::seconds{10}) const {
         std::unique_lock lock{mutex_};
         const auto until = std::chrono::steady_clock::now() + std::min<Duration>(patience, longest_wait);
@@ -79,17 +86,18 @@ class ManualClock final : public Clock {
         Wakeup* wakeup;
         TimePoint until;
     };
-    static constexpr Duration longest_wait = std::chrono::hours{24};  // keeps the sum within range
+    static constexpr Duration longest_wait =
+        std::chrono::hours{24};  // keeps now() + patience from overflowing
 
-    // REQUIRES: mutex_ is held; it keeps the wake-ups alive.
+    // REQUIRES: mutex_ is held. That keeps the sleepers' Wakeup objects alive.
     [[nodiscard]] std::size_t asleep() const {
         return static_cast<std::size_t>(std::ranges::count_if(
             sleepers_, [](const Sleeper& sleeper) { return !sleeper.wakeup->pending(); }));
     }
 
-    // Whoever is woken here no longer counts as a sleeper: the test must be able to await its next sleep.
-    // REQUIRES: mutex_ is held; it keeps the wake-ups alive. Locks are taken in this order only: the clock's,
-    // then a wake-up's.
+    // Removes each thread that it wakes from sleepers_ at once, so that the test can await its next sleep.
+    // REQUIRES: mutex_ is held. That keeps the sleepers' Wakeup objects alive.
+    // Lock order: the clock's mutex, then a Wakeup's.
     void move_to(TimePoint instant) {
         now_.store(instant.time_since_epoch().count());
         std::erase_if(sleepers_, [&](const Sleeper& sleeper) {

@@ -16,29 +16,31 @@
 
 namespace kunci::testing {
 
-/// A model of a Redis 7.0 server as far as locks use one: what it answers to a command at a given time, error
-/// texts included. It has no clock, no lock and no threads: `now` is handed in, and may even go backwards.
+/// A model of the part of Redis 7.0 that locks use. It computes the reply to a command at a given time,
+/// including error texts. It has no clock, mutex or thread: the caller passes `now`, which may go backwards.
 ///
-/// It knows GET, SET (NX, XX, EX, PX, KEEPTTL), DEL, EXISTS, TYPE, TTL, PTTL, EXPIRE, PEXPIRE, PERSIST, RPUSH,
-/// HSET, PING, ECHO, TIME, INFO (run_id and uptime_in_seconds), DBSIZE, FLUSHALL, FLUSHDB, SCRIPT LOAD, EXISTS and
-/// FLUSH, and EVAL and EVALSHA for kunci's own scripts; other commands are unknown to it. A value: copying it is taking
-/// a snapshot. Not thread-safe.
+/// It supports only these commands: GET, SET (NX, XX, EX, PX, KEEPTTL), DEL, EXISTS, TYPE, TTL, PTTL, EXPIRE,
+/// PEXPIRE, PERSIST, RPUSH, HSET, PING, ECHO, TIME, INFO (run_id and uptime_in_seconds), DBSIZE, FLUSHALL,
+/// FLUSHDB, SCRIPT LOAD, SCRIPT EXISTS, SCRIPT FLUSH, and EVAL and EVALSHA for kunci's own scripts.
+///
+/// Value type: a copy is a snapshot. Not thread-safe.
 class ModelRedis {
   public:
-    /// A server whose `run_id` is 40 zeros. Not explicit, so that `= {}` makes one.
+    /// Creates an empty server whose `run_id` is 40 zeros. Not explicit, so that `= {}` works.
     ModelRedis() : ModelRedis{std::string(40, '0')} {}
 
-    /// `run_id` and `started_at` are what INFO tells of this run of the server.
+    /// Creates an empty server. INFO reports `run_id`, and the uptime since `started_at`.
     explicit ModelRedis(std::string run_id, WallTime started_at = {})
         : state_{{}, {}, std::move(run_id), started_at} {}
 
-    /// Executes `command` at `now`. As in Redis, the time stands still while it executes.
+    /// Executes `command` at time `now`. As in Redis, time stands still during a command.
     Reply execute(const Command& command, WallTime now) {
         const std::array<std::string_view, Command::capacity> arguments = command.arguments();
         return execute(std::span<const std::string_view>{arguments.data(), command.size()}, now);
     }
 
-    /// The same, for arguments in any other form. REQUIRES: at least one, the command's name.
+    /// Executes a command that is given as a list of arguments. REQUIRES: `arguments` is not empty. Its first
+    /// element is the command's name.
     Reply execute(std::span<const std::string_view> arguments, WallTime now) {
         const detail::Invocation call{state_, arguments, now};
         for (const detail::CommandRow* row : {find_row(detail::data_commands, arguments[0]),
@@ -48,10 +50,10 @@ class ModelRedis {
         return detail::errors::unknown_command(arguments);
     }
 
-    /// What stands at `key`, perhaps expired already; null if there is nothing. Valid until the next command.
+    /// Returns the entry of `key`, or null. The entry may have expired. Valid until the next command.
     [[nodiscard]] const Keyspace::Entry* find(std::string_view key) const { return state_.keys.find(key); }
 
-    /// All of them, by their names; the same.
+    /// Returns all entries by key. Some may have expired. Valid until the next command.
     [[nodiscard]] const Keyspace::Entries& keys() const { return state_.keys.entries(); }
 
   private:

@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-// EVAL, EVALSHA and SCRIPT of the model server, for the scripts of kunci and no others.
+// The model server's EVAL, EVALSHA and SCRIPT. They support only kunci's own scripts.
 
 namespace kunci::testing::detail {
 
@@ -32,7 +32,7 @@ namespace kunci::testing::detail {
     return errors::beyond_the_model("scripts other than kunci's own");
 }
 
-/// The number of keys in the call, or the error that it is.
+/// Returns the error reply if the call's number of keys is invalid, otherwise nullopt.
 [[nodiscard]] inline std::optional<Reply> check_key_count(const Invocation& call) {
     const std::optional<std::int64_t> count = to_integer(call[2]);
     if (!count) return errors::not_an_integer();
@@ -43,7 +43,7 @@ namespace kunci::testing::detail {
     return std::nullopt;
 }
 
-/// REQUIRES: the number of keys has been checked.
+/// REQUIRES: `check_key_count(call)` found no error.
 [[nodiscard]] inline Reply run_script(const ScriptTwin& twin, const Invocation& call) {
     const auto key_count = static_cast<std::size_t>(*to_integer(call[2]));
     const Arguments values = call.arguments.subspan(3);

@@ -12,8 +12,8 @@
 #include <cmath>
 #include <string_view>
 
-// kunci's Lua scripts in C++, line for line, so that the model server needs no Lua. A test compares them with
-// a real server's answers, errors and their line numbers included.
+// kunci's Lua scripts, translated line by line into C++ ("twins"), so that the model server needs no Lua.
+// A test compares their replies with a real server's, including errors and their line numbers.
 
 namespace kunci::testing::detail {
 
@@ -71,7 +71,7 @@ inline constexpr std::array<ScriptTwin, 6> script_twins{{
     return found == script_twins.end() ? nullptr : &*found;
 }
 
-/// `sha1` in lower case.
+/// REQUIRES: `sha1` is in lower case.
 [[nodiscard]] inline const ScriptTwin* find_twin_by_digest(std::string_view sha1) {
     const auto found = std::ranges::find(script_twins, sha1, [](const auto& t) { return t.script.sha1; });
     return found == script_twins.end() ? nullptr : &*found;

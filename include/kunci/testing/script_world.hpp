@@ -17,16 +17,17 @@
 #include <string_view>
 #include <system_error>
 
-// What Lua and Redis offer to a script, for the scripts that the model server has in C++.
+// The parts of Lua and of Redis's scripting API that the model server's C++ scripts need.
 
 namespace kunci::testing::detail {
 
-/// How a script ends that Redis breaks off.
+/// Thrown when a script fails in a way that makes Redis abort it.
 struct ScriptError {
     std::string text;
 };
 
-/// What a script sees of the world. A missing key or argument is an empty optional, Lua's nil.
+/// The environment of a running script. A missing key or argument is an empty optional, like Lua's nil.
+/// A `line` parameter is the line of the Lua script that an error message names.
 class ScriptWorld {
   public:
     using Value = std::optional<std::string_view>;
@@ -42,7 +43,7 @@ class ScriptWorld {
     /// tonumber(value)
     [[nodiscard]] static Number to_number(Value value) {
         if (!value) return std::nullopt;
-        constexpr std::size_t exact = 15;  // so many digits are the same number as a double
+        constexpr std::size_t exact = 15;  // a double represents every integer of 15 digits exactly
         if (std::uint64_t whole = 0; value->size() <= exact) {
             const auto [end, error] = std::from_chars(value->data(), value->data() + value->size(), whole);
             if (error == std::errc{} && end == value->data() + value->size())
@@ -56,47 +57,47 @@ class ScriptWorld {
         return *end == '\0' ? Number{number} : std::nullopt;
     }
 
-    /// a < b, on that line of the script.
+    /// a < b
     [[nodiscard]] bool less(int line, Number a, Number b) const {
         if (a && b) return *a < *b;
-        break_off(line, !a && !b ? "attempt to compare two nil values"
-                        : a      ? "attempt to compare number with nil"
-                                 : "attempt to compare nil with number");
+        raise_lua_error(line, !a && !b ? "attempt to compare two nil values"
+                              : a      ? "attempt to compare number with nil"
+                                       : "attempt to compare nil with number");
     }
 
-    /// tonumber(ARGV[index]), in a comparison on that line of the script.
+    /// tonumber(ARGV[index]), as an operand of a comparison.
     [[nodiscard]] double number(int line, std::size_t index) const {
         const Number value = to_number(argument(index));
-        if (!value) break_off(line, "attempt to compare nil with number");
+        if (!value) raise_lua_error(line, "attempt to compare nil with number");
         return *value;
     }
 
-    /// ARGV[index], in a sum on that line of the script. REQUIRES: it is not missing.
+    /// ARGV[index], as an operand of a sum. REQUIRES: the argument is present.
     [[nodiscard]] double summand(int line, std::size_t index) const {
         const Number value = to_number(argument(index));
-        if (!value) break_off(line, "attempt to perform arithmetic on field '?' (a string value)");
+        if (!value) raise_lua_error(line, "attempt to perform arithmetic on field '?' (a string value)");
         return *value;
     }
 
-    /// A number that stands at `position` in a call of math's `function` on that line of the script.
+    /// Returns `value`, which is argument number `position` of math.`function`. Throws if it is nil.
     [[nodiscard]] double checked(int line, Number value, int position, const std::string& function) const {
         if (!value) {
-            break_off(line, "bad argument #" + std::to_string(position) + " to '" + function +
-                                "' (number expected, got nil)");
+            raise_lua_error(line, "bad argument #" + std::to_string(position) + " to '" + function +
+                                      "' (number expected, got nil)");
         }
         return *value;
     }
 
-    /// redis.call(name, ...) on that line of the script.
+    /// redis.call(name, ...): throws on an error.
     Reply call(int line, std::string_view name, std::initializer_list<Value> values) const {
         Reply reply = try_call(name, values);
         if (reply.is(Reply::Kind::error)) fail(line, reply.text());
         return reply;
     }
 
-    /// redis.pcall(name, ...): an error is a reply.
+    /// redis.pcall(name, ...): returns an error as a reply.
     [[nodiscard]] Reply try_call(std::string_view name, std::initializer_list<Value> values) const {
-        std::array<std::string_view, 8> arguments{name};  // more than any of our scripts gives
+        std::array<std::string_view, 8> arguments{name};  // more than any of kunci's scripts passes
         std::size_t count = 1;
         for (const Value& value : values) {
             if (!value)
@@ -108,7 +109,7 @@ class ScriptWorld {
         return run(*row, Invocation{call_.server, Arguments{arguments.data(), count}, call_.now});
     }
 
-    /// The same for a command that answers an integer, which Lua keeps as a double.
+    /// redis.call(name, ...) for a command with an integer reply, which Lua stores as a double.
     [[nodiscard]] double call_number(int line, std::string_view name,
                                      std::initializer_list<Value> values) const {
         return static_cast<double>(call(line, name, values).integer());
@@ -119,8 +120,8 @@ class ScriptWorld {
         return index <= values.size() ? Value{values[index - 1]} : Value{};
     }
 
-    /// An error of Lua itself.
-    [[noreturn]] void break_off(int line, const std::string& text) const {
+    /// Throws an error that comes from Lua itself, not from a Redis command.
+    [[noreturn]] void raise_lua_error(int line, const std::string& text) const {
         fail(line, "ERR user_script:" + std::to_string(line) + ": " + text);
     }
 
@@ -135,7 +136,7 @@ class ScriptWorld {
     Arguments arguments_;
 };
 
-/// A number that a script returns. What no integer can hold becomes the least one, as on x86.
+/// Converts a number that a script returns to a reply. A value out of range becomes INT64_MIN, as on x86.
 [[nodiscard]] inline Reply lua_integer(double value) {
     constexpr double bound = 9223372036854775808.0;
     const bool fits = value >= -bound && value < bound;
@@ -147,12 +148,13 @@ class ScriptWorld {
     return Reply::error("ERR kunci: the ttl must be at least 1 ms");
 }
 
-/// Whether a GET answered `token`. A missing key is false in Lua, which equals no argument, not even nil.
+/// Returns true if `owner`, the reply to a GET, equals `token`. In Lua a missing key is `false`, which equals
+/// no argument, not even nil.
 [[nodiscard]] inline bool holds(const Reply& owner, ScriptWorld::Value token) {
     return owner.is(Reply::Kind::string) && token && owner.text() == *token;
 }
 
-/// What a claim answers, on that line of the script, if somebody else is the owner.
+/// Returns a claim's reply when another client owns the key.
 [[nodiscard]] inline Reply held_by(const ScriptWorld& lua, int line, const Reply& owner) {
     return Reply::array({Reply::integer(0), lua_integer(lua.call_number(line, "pttl", {lua.key(1)})),
                          Reply::integer(scripts::holder_digest(owner.text()))});
