@@ -8,5 +8,7 @@
 #include <kunci/testing/simulation/simulation.hpp>  // IWYU pragma: export
 #include <kunci/testing/simulation/world.hpp>       // IWYU pragma: export
 
-// The whole library in simulated worlds: `Simulation` for code of your own, `simulate` to see how a lock would do with your options
-// under bad conditions, `shrink` to find out why a rule does not hold. It includes all of kunci.hpp, and needs <ucontext.h>.
+// Deterministic simulation of the whole library. Includes all of kunci.hpp, and needs <ucontext.h>.
+//   Simulation   runs your own code in a simulated world
+//   simulate     shows how a lock with your options behaves under faults
+//   shrink       reduces a run that breaks a rule to the faults that cause it

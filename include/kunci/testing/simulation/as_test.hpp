@@ -16,7 +16,7 @@ namespace kunci::testing {
 
 namespace detail {
 
-/// Writes what of a world is not as it is by default, as a program has it.
+/// Writes the members of a `World` that differ from their defaults, as C++ designated initialisers.
 class WorldWriter {
   public:
     explicit WorldWriter(std::ostream& out) : out_{out} {}
@@ -44,7 +44,7 @@ class WorldWriter {
     }
 
   private:
-    // All that is not as in a `LockOptions`, since what is left out there is not as in a `World`.
+    // Compares with the defaults of `LockOptions`, not of `World`: an omitted member gets the former.
     void write(const LockOptions& lock) {
         out_ << between_ << ".lock = {";
         between_ = nothing;
@@ -84,7 +84,7 @@ class WorldWriter {
              << (is_whole ? value / ms : value.count()) << '}';
     }
     void write(double value) {
-        std::array<char, 32> digits{};  // so many that it is the same number again
+        std::array<char, 32> digits{};  // enough for the number to round-trip
         const auto end = std::to_chars(digits.data(), digits.data() + digits.size(), value).ptr;
         out_ << std::string_view{digits.data(), static_cast<std::size_t>(end - digits.data())};
     }
@@ -104,7 +104,7 @@ class WorldWriter {
 
 }  // namespace detail
 
-/// Writes a test that fails as long as this finding is one, ready to be compiled with GoogleTest.
+/// Writes the source of a GoogleTest test that replays `finding`. The test fails while a rule is broken.
 inline void write_as_test(std::ostream& out, const Finding& finding) {
     out << "// " << finding.broken.what << "\nTEST(Simulation, keeps_" << finding.broken.name << "_with_seed_"
         << finding.seed << ") {\n    using namespace kunci::testing;\n    const World world{";

@@ -25,14 +25,15 @@
 
 namespace kunci::testing {
 
-/// How it went for those who wanted the lock.
+/// Counts the results that the threads of a simulation got when they tried to use the lock.
 struct Experience {
-    std::size_t acquired = 0;
-    std::size_t busy = 0;     ///< Somebody else had it until the wait was over.
-    std::size_t failed = 0;   ///< The servers could not tell.
-    std::size_t lost = 0;     ///< It was over before they had done.
-    std::size_t refused = 0;  ///< The fencing token kept them from what somebody else had by then.
+    std::size_t acquired = 0;  ///< Acquires that succeeded.
+    std::size_t busy = 0;      ///< Acquires that timed out because another thread held the lock.
+    std::size_t failed = 0;    ///< Acquires that failed with any other error, such as no reply.
+    std::size_t lost = 0;      ///< Tenures that were lost before the holder had finished its work.
+    std::size_t refused = 0;   ///< Uses of the resource that were rejected for a stale fencing token.
 
+    /// Adds the counts of `other` to these.
     Experience& operator+=(const Experience& other) {
         acquired += other.acquired;
         busy += other.busy;
@@ -45,8 +46,8 @@ struct Experience {
 
 namespace detail {
 
-/// One thread of a client that does its daily work in a simulated world: wants the lock, does something by it, gives it back. In the end,
-/// when nothing goes wrong any more, it has to get it once more.
+/// The workload of one client thread: acquire the lock, use the resource, release, and repeat. After the
+/// faults have stopped, the thread must acquire the lock once more.
 class DailyLife {
   public:
     static constexpr std::string_view key = "job";
@@ -58,14 +59,14 @@ class DailyLife {
           thread_{thread},
           experience_{experience} {}
 
-    /// For the lock, when nothing goes wrong any more: servers may still be away, and everybody has it twice, once in his daily work and
-    /// once in the end.
+    /// Returns the longest wait for the lock after the faults have stopped. Servers may still be down then.
+    /// Each thread may hold the lock twice: once in its loop, and once at the end.
     [[nodiscard]] static Duration longest_wait(const World& world) {
         const Duration turn =
             (std::max)(world.lock.ttl, world.lock.hold_at_least).value() + world.longest_hold;
         return 8 * world.lock.ttl.value() + 2 * static_cast<int>(world.clients * world.threads) * turn;
     }
-    /// By then everybody has ended.
+    /// Returns the time by which every thread must have ended.
     [[nodiscard]] static Duration longest_life(const World& world) {
         return world.duration + world.longest_break + 4 * longest_wait(world) + std::chrono::minutes{1};
     }
@@ -114,11 +115,11 @@ class DailyLife {
         Simulation::Watch watch = simulation_.watch(client_, *token);
         work([&](Duration pause) { return keep(*token, pause); }, watch.tenure(), token->fencing_token());
         watch.end();
-        // Unlike a guard, a token has nobody who goes on if there is no answer.
+        // Unlike a guard, a token has no background thread that retries an unanswered release.
         do static_cast<void>(client_.locks().release(*token, error));
         while (error && is_valid(*token));
     }
-    /// Refreshes it as often as a guard would. Returns whether it is still his after `span`.
+    /// Holds `token` for `span`, refreshing it as often as a guard would. Returns true if it is still held.
     [[nodiscard]] bool keep(LockToken& token, Duration span) {
         const LockOptions& options = simulation_.world().lock;
         const TimePoint end = client_.clock().now() + span;
@@ -142,7 +143,7 @@ class DailyLife {
         return acquired;
     }
 
-    /// `keep`: sleeps so long, and returns whether he still has it.
+    /// `keep(span)` sleeps for `span`, and returns true if the lock is still held.
     template <typename Keep>
     void work(Keep keep, std::uint64_t tenure, FencingToken token) {
         const int uses = 1 + static_cast<int>(simulation_.chance().draw(next()) % 3);
@@ -157,7 +158,7 @@ class DailyLife {
         }
     }
 
-    /// A look at the lock says nothing of the instant after it.
+    /// May pause the client between its check of the lock and its use of the resource.
     void pause_in_use() {
         const Mishap mishap{Mishap::Kind::pause_in_use, client_number_, Mishap::none,
                             pauses_++ << 8U | thread_};
@@ -177,7 +178,7 @@ class DailyLife {
         const World& world = simulation_.world();
         LockOptions patient = world.lock;
         patient.wait_timeout = longest_wait(world);
-        // A client refuses to lock for a moment after it has found two names on one server.
+        // After a client finds two addresses that lead to one server, it refuses to lock for a while.
         if (world.likelihoods.moved_name > 0) client_.sleep(3 * world.lock.ttl.value());
         std::error_code error;
         {
@@ -188,7 +189,7 @@ class DailyLife {
                     "client " + std::to_string(client_number_) +
                         " does not get the lock though nothing goes wrong any more: " + error.message());
         }
-        // What is late comes now.
+        // Let the late commands arrive.
         client_.sleep(3 * world.lock.ttl.value());
     }
 
@@ -203,14 +204,16 @@ class DailyLife {
 
 }  // namespace detail
 
-/// What has become of a simulated world.
+/// The result of one simulated run.
 struct Schedule {
-    std::optional<BrokenRule> broken;  ///< Nothing if all rules have held.
-    Experience experience;
-    std::vector<Mishap> mishaps;  ///< All that have happened.
+    std::optional<BrokenRule> broken;  ///< The first broken rule. Empty if all rules held.
+    Experience experience;             ///< The results of all threads, added up.
+    std::vector<Mishap> mishaps;       ///< All faults that happened.
 };
 
-/// Simulates what clients do every day, in one schedule of all that there are: `seed` tells which.
+/// Runs a typical workload in `world`, under random faults. Each thread repeatedly acquires, uses and
+/// releases one lock. `seed` selects one of the possible schedules. If `trace` is not null, every event is
+/// logged to it.
 [[nodiscard]] inline Schedule simulate(const World& world, std::uint64_t seed,
                                        std::ostream* trace = nullptr) {
     Schedule schedule;

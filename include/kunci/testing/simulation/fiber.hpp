@@ -29,10 +29,10 @@
 
 namespace kunci::testing::detail {
 
-/// The stack of a fiber. A page below it that nobody may touch ends the program when it is too small.
+/// The stack of a fiber. A guard page below it ends the program on a stack overflow.
 class Stack {
   public:
-    /// Only what is used of it takes memory. Throws `std::bad_alloc`.
+    /// Maps the stack. Only the pages that are used take memory. Throws `std::bad_alloc`.
     Stack() : bottom_{::mmap(nullptr, size + guard, PROT_READ | PROT_WRITE, flags, -1, 0)} {
         if (bottom_ == MAP_FAILED) throw std::bad_alloc{};
         ::mprotect(bottom_, guard, PROT_NONE);
@@ -50,23 +50,24 @@ class Stack {
     [[nodiscard]] void* bottom() const { return static_cast<char*>(bottom_) + guard; }
 
   private:
-    static constexpr std::size_t guard = std::size_t{1} << 16U;  // a page is no larger anywhere
+    static constexpr std::size_t guard = std::size_t{1} << 16U;  // at least one page on every platform
     static constexpr int flags = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE;
 
     void* bottom_;
 };
 
-/// A flow of control that runs until it lets another one go on. All of them are on one thread.
+/// A cooperative thread: it runs until it switches to another fiber. All fibers share one system thread.
 ///
-/// `swapcontext` asks the kernel for the signal mask each time, so it is only used to begin; from there on `_longjmp` does it, as
-/// in QEMU (util/coroutine-ucontext.c).
+/// `swapcontext` makes a system call for the signal mask at every switch. So ucontext only starts a fiber,
+/// and later switches use `_longjmp`, as in QEMU (util/coroutine-ucontext.c).
 class Fiber {
   public:
     using Entry = void (*)(void*);
 
-    /// The one that is running.
+    /// Represents the code that is running now, on the thread's own stack.
     Fiber() = default;
-    /// Runs `entry(argument)` when it is gone on with for the first time. That must never return; `stack` outlives this.
+    /// Creates a fiber that calls `entry(argument)` at the first switch to it. `entry` must never return.
+    /// `stack` must outlive the fiber.
     Fiber(Stack& stack, Entry entry, void* argument)
         : has_begun_{false}, stack_{stack.bottom()}, entry_{entry}, argument_{argument} {
         ::getcontext(&context_);
@@ -81,7 +82,7 @@ class Fiber {
     }
     Fiber(const Fiber&) = delete;
     Fiber& operator=(const Fiber&) = delete;
-    /// REQUIRES: it is not running.
+    /// REQUIRES: the fiber is not running.
 #ifdef KUNCI_FIBERS_UNDER_TSAN
     ~Fiber() {
         if (stack_ != nullptr) __tsan_destroy_fiber(sanitizer_);
@@ -90,7 +91,8 @@ class Fiber {
     ~Fiber() = default;
 #endif
 
-    /// Stops this one, which is running, and goes on with `next`. Returns when somebody goes on with this.
+    /// Suspends this fiber and resumes `next`. Returns when another fiber resumes this one.
+    /// REQUIRES: this fiber is running.
     void give_way_to(Fiber& next) {
         exchange_exceptions(next);
         announce(next);
@@ -107,7 +109,7 @@ class Fiber {
     }
 
   private:
-    // The C library checks each jump where _FORTIFY_SOURCE is set, and takes one to another stack for a mistake.
+    // Calls `_longjmp` directly. With _FORTIFY_SOURCE, the C library would reject a jump to another stack.
     [[noreturn]] static void jump(jmp_buf place, int value) __asm__("_longjmp");
 
     static void begin(unsigned high, unsigned low) {
@@ -116,15 +118,15 @@ class Fiber {
         self->entry_(self->argument_);
     }
 
-    /// What is being thrown and caught belongs to the fiber, and the C++ library keeps it for the thread.
+    /// Swaps the exception-handling state. The C++ runtime keeps it per thread, but each fiber needs its own.
     void exchange_exceptions(Fiber& next) {
         void* const of_thread = abi::__cxa_get_globals();
         std::memcpy(exceptions_.data(), of_thread, sizeof exceptions_);
         std::memcpy(of_thread, next.exceptions_.data(), sizeof exceptions_);
     }
 
-    // The sanitizers have to know which stack is in use. Always inline: ThreadSanitizer would take a return from here off the
-    // call stack of `next`.
+    // Notifies the sanitizers of the stack switch. Must be inlined: otherwise ThreadSanitizer would pop this
+    // function's return off the call stack of `next`.
     [[gnu::always_inline]] void announce([[maybe_unused]] Fiber& next) {
 #if defined(KUNCI_FIBERS_UNDER_ASAN)
         __sanitizer_start_switch_fiber(&sanitizer_, next.stack_, next.stack_size_);
@@ -152,7 +154,7 @@ class Fiber {
     ucontext_t context_{};
     jmp_buf place_{};
     bool has_begun_ = true;
-    void* stack_ = nullptr;  // null: the thread's own, if nobody has told
+    void* stack_ = nullptr;  // null for the thread's own stack, until AddressSanitizer reports its address
     std::size_t stack_size_ = Stack::size;
     Entry entry_ = nullptr;
     void* argument_ = nullptr;

@@ -16,24 +16,26 @@
 
 namespace kunci::testing::detail {
 
-/// Looks out for keys that nobody has any more, and that their client leaves to the TTL though he could have given them back: the
-/// command that made them was late. Only while nothing goes wrong, since a release can be late, too.
+/// Detects ghosts. A ghost is a key that a late command created after its tenure ended, and that the client
+/// left to expire although it could have released it. The check runs only after the faults have stopped,
+/// because a fault could delay the release too.
 class Ghosts final : public Network::Observer {
   public:
     Ghosts(Timeline& timeline, Rules& rules, const World& world)
         : timeline_{timeline}, rules_{rules}, world_{world} {}
 
     void begin() { is_calm_ = true; }
-    /// The clients are gone, and nobody gives anything back any more.
+    /// Stops the check. The clients are shutting down and will send no more releases.
     void end() { is_calm_ = false; }
 
   private:
-    /// A release is repeated after an operation timeout at the most, with a rest, and has to arrive.
-    [[nodiscard]] Duration patience() const {
+    /// Returns the time that a client gets to remove a ghost. It retries a release after at most one
+    /// operation timeout plus a backoff. The retry then has to reach the server.
+    [[nodiscard]] Duration grace_period() const {
         return 4 * (world_.client.operation_timeout.value() + world_.longest_latency);
     }
 
-    /// So long that nobody cares any more.
+    /// Returns a release time so early that the client is no longer expected to retry.
     [[nodiscard]] Duration long_ago() const { return -world_.lock.ttl.value(); }
 
     struct Release {
@@ -47,26 +49,26 @@ class Ghosts final : public Network::Observer {
         if (arguments[1] != scripts::release.sha1 && arguments[1] != scripts::release.text) return;
         const std::string_view token = arguments[4];
         if (released_.find(token) != released_.end()) return;
-        // Whoever was paused until now may have wanted this long ago.
+        // A client that was paused until just now may have started this release long ago.
         const Duration paused_until = link.machine->paused_until;
         const bool comes_late = paused_until > Duration::zero() &&
                                 timeline_.now() < paused_until + world_.client.operation_timeout.value();
         released_.emplace(token, Release{comes_late ? long_ago() : timeline_.now(), link.machine});
     }
 
-    void on_executed(const Network::Letter& letter) override {
-        if (!is_calm_ && !letter.is_copy) return;
+    void on_executed(const Network::Message& message) override {
+        if (!is_calm_ && !message.is_copy) return;
         if (world_.likelihoods.moved_name > 0) return;  // a release may have gone to the wrong server
-        const std::string_view key = letter.command.routing_key();
-        const Keyspace::Entry* entry = key.empty() ? nullptr : letter.link->server->find(key);
+        const std::string_view key = message.command.routing_key();
+        const Keyspace::Entry* entry = key.empty() ? nullptr : message.link->server->find(key);
         const auto* token = entry == nullptr ? nullptr : std::get_if<std::string>(&entry->value);
         if (token == nullptr) return;
-        // Nobody can know of a second copy, so what that makes is left to its TTL.
-        if (letter.is_copy) released_.insert_or_assign(*token, Release{long_ago(), letter.link->machine});
+        // The client cannot know about a duplicated command, so a key that it creates is left to expire.
+        if (message.is_copy) released_.insert_or_assign(*token, Release{long_ago(), message.link->machine});
         const auto release = released_.find(*token);
-        if (release == released_.end() || !is_cared_for(release->second)) return;
-        timeline_.plan(timeline_.now() + patience(),
-                       [this, link = letter.link, key = std::string{key}, before = *entry, release] {
+        if (release == released_.end() || !is_still_retried(release->second)) return;
+        timeline_.plan(timeline_.now() + grace_period(),
+                       [this, link = message.link, key = std::string{key}, before = *entry, release] {
                            const Keyspace::Entry* now = link->server->find(key);
                            const bool is_the_same = now != nullptr && now->value == before.value &&
                                                     now->expires_at == before.expires_at;
@@ -77,16 +79,17 @@ class Ghosts final : public Network::Observer {
                        });
     }
 
-    /// For one TTL a client cares for what may come late, if it is not paused.
-    [[nodiscard]] bool is_cared_for(const Release& release) const {
-        return timeline_.now() + patience() <= release.since + world_.lock.ttl.value() &&
+    /// Returns true if the client must still clean up after late commands. It does that for one TTL after the
+    /// release, unless it is paused.
+    [[nodiscard]] bool is_still_retried(const Release& release) const {
+        return timeline_.now() + grace_period() <= release.since + world_.lock.ttl.value() &&
                release.by->paused_until <= timeline_.now();
     }
 
     Timeline& timeline_;
     Rules& rules_;
     const World& world_;
-    std::map<std::string, Release, std::less<>> released_;  // by their tokens
+    std::map<std::string, Release, std::less<>> released_;  // by token
     bool is_calm_ = false;
 };
 

@@ -27,20 +27,20 @@
 
 namespace kunci::testing {
 
-/// A rule of locks that did not hold in a simulated world.
+/// A rule that was broken in a simulation: a promise of the lock that did not hold.
 struct BrokenRule {
-    std::string name;
-    std::string what;
-    Duration at{0};  ///< Since the beginning.
+    std::string name;  ///< The rule's short name, such as "containment", "fencing" or "liveness".
+    std::string what;  ///< A description of what happened.
+    Duration at{0};    ///< The true time since the start of the simulation.
 };
 
 namespace detail {
 
-/// What must hold in a simulated world, whatever goes wrong in it; looked at after everything that happens. They know what no
-/// client and no server does: the true time, and all of them at once.
+/// The invariants of a simulation, which must hold under all faults. They are checked after every event. The
+/// checks use what no client or server knows: the true time, and the state of all machines at once.
 class Rules {
   public:
-    /// Looks after somebody who has a lock, from when it was given to him to when he begins to give it back.
+    /// Checks one holder, from the return of its acquire to the start of its release.
     class Watch {
       public:
         Watch(Rules& rules, const Threads::Machine& machine, const SimulatedClock& clock,
@@ -48,7 +48,7 @@ class Rules {
             : Watch{rules, machine, clock, guard.token(), [&guard] { return guard.valid_until(); }} {
             lost_ = guard.stop_token();
         }
-        /// By hand: he has to look at the clock himself.
+        /// For a token without a guard. Its holder gets no notice of a loss, and must check the clock itself.
         Watch(Rules& rules, const Threads::Machine& machine, const SimulatedClock& clock,
               const LockToken& token)
             : Watch{rules, machine, clock, token, [&token] { return token.valid_until(); }} {}
@@ -58,7 +58,8 @@ class Rules {
 
         void end() { std::erase(rules_.watches_, this); }
 
-        /// The number of his tenure, in the order in which they began; 0: it was over before he could know of it.
+        /// Returns the number of this tenure, counting from 1 in order of their start. Returns 0 if the lease
+        /// had already expired when the watch began.
         [[nodiscard]] std::uint64_t tenure() const { return tenure_; }
 
       private:
@@ -84,7 +85,7 @@ class Rules {
         std::function<TimePoint()> valid_until_;
         std::stop_token lost_;
         std::uint64_t tenure_ = 0;
-        // When containment was looked at last:
+        // The values at the last containment check:
         TimePoint certain_until_;
         std::uint64_t changes_ = 0;
     };
@@ -92,7 +93,7 @@ class Rules {
     Rules(const Timeline& timeline, const std::deque<SimulatedServer>& servers, Trace& trace)
         : timeline_{timeline}, servers_{servers}, trace_{trace} {}
 
-    /// The first that was broken.
+    /// Returns the first rule that was broken, if any.
     [[nodiscard]] const std::optional<BrokenRule>& broken() const { return broken_; }
     void breaks(std::string name, const std::string& what) {
         if (broken_) return;
@@ -108,12 +109,12 @@ class Rules {
             const TimePoint until = each->valid_until_();
             const TimePoint now = each->clock_.now();
             if (until <= now) {
-                if (until < now) check_told(*each);  // at that very instant he is being told
+                if (until < now) check_notified(*each);  // at `until` itself, the notice may be pending
                 continue;
             }
             if (each->lost_.stop_requested())
                 breaks("no_revival", who(*each) + " has the lock again that he was told to have lost");
-            // Time alone cannot break it.
+            // The passing of time alone cannot break containment. Skip the check if nothing else has changed.
             if (std::exchange(each->certain_until_, until) == until &&
                 std::exchange(each->changes_, changes) == changes)
                 continue;
@@ -121,7 +122,8 @@ class Rules {
         }
     }
 
-    /// Something is done to what the lock protects, by whoever had it when he looked last. Returns whether it was let in.
+    /// Records a use of the protected resource by a client that held the lock at its last check. Returns
+    /// false if the resource rejects the fencing token.
     bool use(std::uint64_t tenure, FencingToken token) {
         if (token && !gate_.admit(token)) return false;
         if (token && tenure < last_user_)
@@ -136,8 +138,9 @@ class Rules {
         return "client " + std::to_string(watch.machine_.number);
     }
 
-    /// The one rule that exclusion follows from (see `protocol::Lease`): two cannot both have most of the servers. So it is broken no later
-    /// than there are two holders.
+    /// Checks that a quorum of servers stores the holder's token until `until`. Mutual exclusion follows from
+    /// this rule, because two tokens cannot both have a quorum (see `protocol::Lease`). So this check fails
+    /// no later than the moment when there are two holders.
     void check_containment(const Watch& watch, Duration until) {
         const auto keeps = [&](const SimulatedServer& server) {
             const Keyspace::Entry* entry = server.find(watch.key_, until);
@@ -152,9 +155,10 @@ class Rules {
                                   " servers keep his token so long");
     }
 
-    void check_told(const Watch& watch) {
-        const bool can_be_told = watch.lost_.stop_possible() && watch.machine_.paused_until < timeline_.now();
-        if (can_be_told && !watch.lost_.stop_requested())
+    void check_notified(const Watch& watch) {
+        const bool can_be_notified =
+            watch.lost_.stop_possible() && watch.machine_.paused_until < timeline_.now();
+        if (can_be_notified && !watch.lost_.stop_requested())
             breaks("loss_in_time", who(watch) + " was not told that he has lost the lock");
     }
 

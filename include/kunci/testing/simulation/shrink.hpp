@@ -16,22 +16,23 @@
 
 namespace kunci::testing {
 
-/// A world in which a rule does not hold, and what it takes for that: `world.only` has all mishaps.
+/// A reproducible run that breaks a rule.
 struct Finding {
-    World world;
-    std::uint64_t seed = 0;
-    BrokenRule broken;
+    World world;             ///< The parameters of the run. `world.only` lists all its faults.
+    std::uint64_t seed = 0;  ///< The seed of the run.
+    BrokenRule broken;       ///< The rule that the run breaks.
 };
 
 namespace detail {
 
-/// Looks for the fewest mishaps that break the same rule.
+/// Searches for the fewest faults that break the same rule.
 class Shrinking {
   public:
-    /// `most`: so many schedules are tried, for each of the two ways.
+    /// `most` is the largest number of runs that each of the two searches may try.
     Shrinking(Finding found, std::size_t most) : found_{std::move(found)}, most_{most} {}
 
-    /// Leaves out what is not needed: ddmin (Zeller, Hildebrandt: Simplifying and Isolating Failure-Inducing Input, 2002).
+    /// Removes the faults that are not needed to break the rule. The algorithm is ddmin (Zeller, Hildebrandt:
+    /// Simplifying and Isolating Failure-Inducing Input, 2002).
     void leave_out() {
         std::vector<Mishap>& mishaps = *found_.world.only;
         std::size_t parts = 2;
@@ -52,8 +53,9 @@ class Shrinking {
         }
     }
 
-    /// A schedule is chaotic: what remains of a long one may be more than it takes in a short one. So that is looked for.
-    void look_in_less_time() {
+    /// Searches other seeds for a short run that breaks the same rule. Runs are chaotic, so a short run may
+    /// need fewer faults than remain after shrinking a long one.
+    void try_shorter_runs() {
         World world = found_.world;
         world.only.reset();
         world.clients = (std::min)(world.clients, std::size_t{2});
@@ -92,8 +94,8 @@ class Shrinking {
 
 }  // namespace detail
 
-/// Looks for a simpler world that breaks the same rule as this one with this seed; nothing if no rule is broken. It takes the time of up
-/// to three times `most` schedules.
+/// Searches for a simpler run that breaks the same rule as `simulate(world, seed)`. Returns `std::nullopt` if
+/// that run breaks no rule. Tries up to `3 * most` further runs.
 [[nodiscard]] inline std::optional<Finding> shrink(World world, std::uint64_t seed, std::size_t most = 1000) {
     Schedule first = simulate(world, seed);
     if (!first.broken) return std::nullopt;
@@ -101,7 +103,7 @@ class Shrinking {
     detail::Shrinking as_it_is{{std::move(world), seed, std::move(*first.broken)}, most};
     detail::Shrinking short_one = as_it_is;
     as_it_is.leave_out();
-    short_one.look_in_less_time();
+    short_one.try_shorter_runs();
     short_one.leave_out();
     const bool is_better = short_one.found().world.only->size() < as_it_is.found().world.only->size();
     return is_better ? short_one.found() : as_it_is.found();

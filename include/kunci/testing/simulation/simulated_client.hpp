@@ -16,10 +16,11 @@
 
 namespace kunci::testing {
 
-/// A machine of a simulated world on which a program runs: with its own clock, connections, and threads that live as long as it is not
-/// paused.
+/// A client machine in a simulated world. It has its own clock, connections and threads. Its threads run
+/// unless the client is paused.
 class SimulatedClient {
   public:
+    /// Used by `Simulation`. Tests get a client from `Simulation::client`.
     SimulatedClient(std::uint32_t number, detail::Timeline& timeline, detail::Threads& threads,
                     detail::Rate rate, Duration ahead)
         : machine_{.number = number},
@@ -27,18 +28,20 @@ class SimulatedClient {
           threads_{threads},
           clock_{timeline, threads, rate, ahead} {}
 
-    /// Its locks, on all servers. For threads of this world, while it lasts; throws `std::logic_error` for others.
+    /// Returns the client's lock object, which uses all servers. Call this only from a simulated thread,
+    /// while the simulation runs. Throws `std::logic_error` on any other thread.
     [[nodiscard]] LockOperations& locks() {
         static_cast<void>(threads_.calling_task());
         if (one_) return *one_;
         return many_.value();
     }
+    /// Returns the client's clock, which may drift from the true time.
     [[nodiscard]] const detail::SimulatedClock& clock() const { return clock_; }
 
-    /// Starts a thread, from wherever.
+    /// Starts a simulated thread on this client. May be called from inside or outside the simulation.
     void start(std::function<void()> body) { threads_.start_user(machine_, std::move(body)); }
 
-    /// Lets the calling thread sleep.
+    /// Blocks the calling simulated thread for `span`, measured on this client's clock.
     void sleep(TimeSpan span) {
         Wakeup nobody;
         const TimePoint until = saturating_add(clock_.now(), span);
@@ -46,7 +49,7 @@ class SimulatedClient {
         while (clock_.now() < until);
     }
 
-    /// All its threads stand still for so long; the calling one too, if it is one of them.
+    /// Pauses all threads of this client for `span`. Blocks the calling thread if it is one of them.
     void pause(TimeSpan span) {
         machine_.paused_until = (std::max)(machine_.paused_until, timeline_.after(span));
         const auto* calling = threads_.running_task();

@@ -11,20 +11,20 @@
 
 namespace kunci::testing::detail {
 
-/// The true time of day when a simulated world begins: in November 2023.
+/// The true time of day at the start of a simulation: in November 2023.
 inline constexpr std::chrono::seconds beginning_of_time{1'700'000'000};
 
-/// How fast a clock runs: by so many millionths too fast, or too slow.
+/// The drift of a clock, in millionths. A positive value is too fast, a negative one too slow.
 class Rate {
   public:
     explicit Rate(std::int64_t millionths = 0) : millionths_{millionths} {}
 
-    /// What it shows of a true time.
+    /// Returns the time that the clock shows at `true_time`.
     [[nodiscard]] Duration shown(Duration true_time) const {
         return true_time + Duration{true_time.count() / million * millionths_ +
                                     true_time.count() % million * millionths_ / million};
     }
-    /// The first true time at which it shows that.
+    /// Returns the first true time at which the clock shows at least `shown_time`.
     [[nodiscard]] Duration true_time(Duration shown_time) const {
         const auto part = static_cast<double>(million) / static_cast<double>(million + millionths_);
         Duration at{static_cast<Duration::rep>(static_cast<double>(shown_time.count()) * part)};
@@ -33,7 +33,8 @@ class Rate {
         return at;
     }
 
-    /// The same for a clock that is kept right: each time it has run too fast for `period`, it runs too slow for as long.
+    /// Returns the time that a corrected clock shows at `true_time`. Such a clock drifts one way for
+    /// `period`, then back for `period`, and so on.
     [[nodiscard]] Duration shown(Duration true_time, Duration period) const {
         const Duration since = true_time % (2 * period);
         const Duration gained = (std::min)(since, 2 * period - since);
@@ -46,10 +47,10 @@ class Rate {
     std::int64_t millionths_;
 };
 
-/// The clock of a client: one for leases, without a date.
+/// A client's clock. `now()` is the time for leases, and has no date.
 class SimulatedClock final : public Clock {
   public:
-    /// `ahead`: its time of day, of the true one.
+    /// `ahead` is the offset of this clock's time of day from the true one.
     SimulatedClock(const Timeline& timeline, Threads& threads, Rate rate, Duration ahead)
         : timeline_{timeline}, threads_{threads}, rate_{rate}, ahead_{ahead} {}
 
@@ -59,7 +60,8 @@ class SimulatedClock final : public Clock {
         return beginning_of_time + timeline_.now() + ahead_;
     }
 
-    /// The first true time at which it shows `instant`; never, if that is further off than any simulation lasts.
+    /// Returns the first true time at which this clock shows `instant`. Returns `Duration::max()` if that is
+    /// later than any simulation lasts.
     [[nodiscard]] Duration true_time(TimePoint instant) const {
         constexpr Duration horizon = std::chrono::hours{24 * 365};
         if (instant > TimePoint{start + horizon}) return (Duration::max)();
@@ -68,14 +70,14 @@ class SimulatedClock final : public Clock {
     }
 
     void sleep_until(Wakeup& wakeup, TimePoint until) override {
-        if (now() >= until) return threads_.note_haste();
+        if (now() >= until) return threads_.note_spin();
         Bed bed{threads_};
         const Wakeup::Elsewhere elsewhere{wakeup, bed};
         threads_.sleep_until(true_time(until));
     }
 
   private:
-    /// That of the calling thread.
+    /// Lets a `Wakeup` wake the simulated thread that created this object.
     class Bed final : public Wakeup::Bed {
       public:
         explicit Bed(Threads& threads) : threads_{threads}, sleeper_{threads.calling_task()} {}

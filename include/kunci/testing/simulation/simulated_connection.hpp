@@ -19,21 +19,25 @@
 
 namespace kunci::testing {
 
-/// What a client of a simulated world talks to one of its servers with; meets the RecallingConnection, SubmittingConnection and
-/// AddressedConnection requirements. For threads of that world.
+/// The connection from a simulated client to one simulated server. Meets the RecallingConnection,
+/// SubmittingConnection and AddressedConnection requirements. Use it only from threads of that simulation.
 class SimulatedConnection {
   public:
     class Calls;
 
+    /// Used by `SimulatedClient`, which creates one connection for each server.
     SimulatedConnection(detail::Network& network, detail::Network::Link& link, detail::Threads& threads,
                         detail::SimulatedClock& clock)
         : network_{&network}, link_{&link}, threads_{&threads}, clock_{&clock} {}
 
+    /// Sends `command` over the simulated network, and waits for its reply until `deadline`.
     Outcome execute(const Command& command, Deadline deadline) { return execute(command, deadline, nullptr); }
+    /// Same as the overload without a recall, but sends `recall` behind the command if it times out.
     Outcome execute(const Command& command, Deadline deadline, const Recall& recall) {
         return execute(command, deadline, &recall);
     }
 
+    /// Returns "server-N:6379", where N is the server's number.
     [[nodiscard]] std::string address() const {
         return "server-" + std::to_string(link_->server_number) + ":6379";
     }
@@ -47,23 +51,26 @@ class SimulatedConnection {
     detail::SimulatedClock* clock_;
 };
 
-/// See the requirements.
+/// The commands that one thread has in flight on simulated connections. See SubmittingConnection.
 class SimulatedConnection::Calls final : detail::Network::Inbox {
   public:
     Calls() = default;
     Calls(const Calls&) = delete;
     Calls& operator=(const Calls&) = delete;
     ~Calls() {
-        for (const UnderWay& each : under_way_) each.letter->inbox = nullptr;
+        for (const InFlight& each : in_flight_) each.message->inbox = nullptr;
     }
 
+    /// Sends `command` without waiting. `next` returns its outcome under `tag`.
     void submit(SimulatedConnection& connection, const Command& command, Deadline deadline,
                 std::uint64_t tag) {
         threads_ = connection.threads_;
         clock_ = connection.clock_;
-        under_way_.push_back({connection.network_->send(*connection.link_, command, tag, *this), deadline});
+        in_flight_.push_back({connection.network_->send(*connection.link_, command, tag, *this), deadline});
     }
 
+    /// Returns the next outcome, waiting for it until `until`. Returns `std::nullopt` if none has arrived by
+    /// then, if no command is in flight, or if `wake` was called.
     [[nodiscard]] std::optional<Completion> next(Deadline until) {
         while (true) {
             if (!ended_.empty()) {
@@ -71,12 +78,12 @@ class SimulatedConnection::Calls final : detail::Network::Inbox {
                 ended_.pop_front();
                 return first;
             }
-            if (under_way_.empty()) return std::nullopt;
-            const auto earliest = std::ranges::min_element(under_way_, {}, &UnderWay::deadline);
+            if (in_flight_.empty()) return std::nullopt;
+            const auto earliest = std::ranges::min_element(in_flight_, {}, &InFlight::deadline);
             const TimePoint now = clock_->now();
             if (now >= earliest->deadline) return give_up(earliest);
             if (std::exchange(woken_, false) || now >= until) {
-                threads_->note_haste();
+                threads_->note_spin();
                 return std::nullopt;
             }
             sleeper_ = &threads_->calling_task();
@@ -85,43 +92,45 @@ class SimulatedConnection::Calls final : detail::Network::Inbox {
         }
     }
 
-    // What is submitted is sent at once.
+    /// Does nothing: every submitted command has been sent already.
     void withdraw() noexcept {}
+    /// Does nothing: every submitted command has been sent already.
     void withdraw(std::uint64_t /*tag*/) noexcept {}
 
+    /// Ends the current wait in `next`, or else the next one.
     void wake() noexcept {
         woken_ = true;
         if (sleeper_ != nullptr) threads_->wake(*sleeper_);
     }
 
-    /// What was given up last, if the deadline of a command has passed.
-    [[nodiscard]] const detail::Network::Letter* given_up() const { return given_up_.get(); }
+    /// Returns the last command that timed out, or null if none has.
+    [[nodiscard]] const detail::Network::Message* given_up() const { return given_up_.get(); }
 
   private:
-    struct UnderWay {
-        detail::Network::Sent letter;
+    struct InFlight {
+        detail::Network::Sent message;
         Deadline deadline;
     };
 
     void take(Completion completion) override {
-        std::erase_if(under_way_, [&](const UnderWay& each) { return each.letter->inbox == nullptr; });
+        std::erase_if(in_flight_, [&](const InFlight& each) { return each.message->inbox == nullptr; });
         ended_.push_back(std::move(completion));
         if (sleeper_ != nullptr) threads_->wake(*sleeper_);
     }
 
-    [[nodiscard]] Completion give_up(std::vector<UnderWay>::iterator late) {
-        given_up_ = std::move(late->letter);
+    [[nodiscard]] Completion give_up(std::vector<InFlight>::iterator late) {
+        given_up_ = std::move(late->message);
         given_up_->inbox = nullptr;
-        under_way_.erase(late);
+        in_flight_.erase(late);
         return {given_up_->tag, Fault::maybe_executed("simulated: no answer in time")};
     }
 
-    std::vector<UnderWay> under_way_;
+    std::vector<InFlight> in_flight_;
     std::deque<Completion> ended_;
     detail::Network::Sent given_up_;
     detail::Threads* threads_ = nullptr;
     detail::SimulatedClock* clock_ = nullptr;
-    detail::Threads::Task* sleeper_ = nullptr;  // the thread, while it waits for an outcome
+    detail::Threads::Task* sleeper_ = nullptr;  // the thread that is blocked in next(), if any
     bool woken_ = false;
 };
 
@@ -130,7 +139,7 @@ inline Outcome SimulatedConnection::execute(const Command& command, Deadline dea
     calls.submit(*this, command, deadline, 0);
     std::optional<Completion> end = calls.next(deadline);
     while (!end) end = calls.next(deadline);
-    const detail::Network::Letter* late = calls.given_up();
+    const detail::Network::Message* late = calls.given_up();
     if (late != nullptr && recall != nullptr) network_->send_behind(*late, recall->command());
     return std::move(end->outcome);
 }

@@ -18,53 +18,57 @@
 
 namespace kunci::testing {
 
-/// A server of a simulated world: `ModelRedis` with a time of day of its own, which can stop and come back.
+/// A server in a simulated world: a `ModelRedis` with its own time of day. It can be stopped and restarted.
 class SimulatedServer {
   public:
-    /// `ahead`: of the true time of day. `period`: for which its clock runs too fast, or too slow, at a time.
+    /// Used by `Simulation`. Tests get a server from `Simulation::server`. `ahead` is the offset of its time
+    /// of day from the true one. Its clock's drift changes direction after each `period`.
     SimulatedServer(const detail::Timeline& timeline, std::size_t number, detail::Rate rate, Duration period,
                     Duration ahead)
         : timeline_{timeline}, number_{number}, rate_{rate}, period_{period}, ahead_{ahead} {
         start_anew();
     }
 
-    /// Nothing reaches it any more; its data stays as it is.
+    /// Stops the server. It receives no more commands from clients. Its data stays unchanged.
     void stop() { is_up_ = false; }
-    /// Comes back, with or without its data.
+    /// Starts the server again. It loses its data unless `with_data` is true.
     void start(bool with_data) {
         if (!with_data) start_anew();
         is_up_ = true;
     }
+    /// Returns true unless the server is stopped.
     [[nodiscard]] bool is_up() const { return is_up_; }
-    /// How often it has started without data.
+    /// Returns how often the server has started without data, including its first start.
     [[nodiscard]] std::size_t runs() const { return runs_; }
 
-    /// Its time of day jumps; it may go backwards.
+    /// Shifts the server's time of day by `by`, which may be negative.
     void shift_time(Duration by) {
         ahead_ += by;
         ++changes_;
     }
 
-    /// Looks at it, or changes it, behind everybody's back.
+    /// Executes a command directly, to inspect or change the server from a test. It bypasses the network.
     Reply command(std::initializer_list<std::string_view> arguments) {
         ++changes_;
         return redis_.execute({arguments.begin(), arguments.size()}, time_of_day());
     }
+    /// Executes `command` at the server's time of day. The simulated network calls this.
     Reply execute(const Command& command) {
         ++changes_;
         return redis_.execute(command, time_of_day());
     }
-    /// Counts whatever may have changed it, but for the time.
+    /// Returns the number of operations that may have changed the server. The passing of time is not counted.
     [[nodiscard]] std::uint64_t changes() const { return changes_; }
 
-    /// What stands at `key` now, and will at `true_time` unless somebody changes it; null if that is nothing. Valid until the next change.
+    /// Returns the entry of `key`, or null if it is missing or has expired. Also returns null if the entry
+    /// will have expired by `true_time`. The pointer is valid until the next change to the server.
     [[nodiscard]] const Keyspace::Entry* find(std::string_view key,
                                               Duration true_time = Duration::zero()) const {
         const Keyspace::Entry* entry = redis_.find(key);
         return entry != nullptr && lasts(*entry, (std::max)(true_time, timeline_.now())) ? entry : nullptr;
     }
 
-    /// A key with this prefix that never expires; empty if there is none.
+    /// Returns a key with this prefix that never expires, or an empty string if there is none.
     [[nodiscard]] std::string_view find_lasting(std::string_view prefix) const {
         for (const auto& [key, entry] : redis_.keys()) {
             if (!entry.expires_at && key.starts_with(prefix)) return key;

@@ -29,9 +29,9 @@
 
 namespace kunci::testing {
 
-/// A world in which nothing is left to chance but by a seed: clients with the real library, servers, and what is between them, on one
-/// thread. The same seed always gives the same world. Time passes only while all threads of the clients wait, so hours take
-/// milliseconds.
+/// A deterministic simulation of clients, servers and the network between them. The clients run the real
+/// library. Everything runs on one operating system thread. The same seed always gives the same run. Time
+/// passes only while all simulated threads wait, so simulated hours take milliseconds.
 ///
 ///     Simulation simulation{{.servers = 3, .likelihoods = Likelihoods::none()}};
 ///     simulation.client(0).start([&] {
@@ -40,14 +40,19 @@ namespace kunci::testing {
 ///     });
 ///     simulation.run();
 ///
-/// Code that runs in it waits by nothing but the locks and `SimulatedClient::sleep`, has a stack of 256 KiB, and uses a guard from one
-/// thread, which also ends it. Not thread-safe, but there may be one on each thread.
+/// Code that runs in a simulation has three limits:
+/// - It may block only in kunci's locks and in `SimulatedClient::sleep`.
+/// - Its stack is 256 KiB.
+/// - It must use and destroy a guard on a single thread.
+///
+/// Not thread-safe. Each operating system thread may run a simulation of its own.
 class Simulation {
   public:
-    /// See `watch`.
+    /// The handle that `watch` returns. The checks stop when it is destroyed, or when its `end()` is called.
     using Watch = detail::Rules::Watch;
 
-    /// `trace`: where to tell what happens; it outlives this. Throws `std::invalid_argument` if the world makes no sense.
+    /// Creates the clients and servers of `world`. If `trace` is not null, every event is logged to it, and
+    /// it must outlive the simulation. Throws `std::invalid_argument` if `world` is invalid.
     explicit Simulation(World world, std::uint64_t seed = 0, std::ostream* trace = nullptr)
         : world_{checked(std::move(world))}, chance_{seed, world_.only}, trace_{timeline_, trace} {
         for (std::uint32_t i = 0; i < world_.servers; ++i)
@@ -62,76 +67,86 @@ class Simulation {
     }
     Simulation(const Simulation&) = delete;
     Simulation& operator=(const Simulation&) = delete;
-    /// A thread that waits for ever, and its client, are left as they are: they could not be destroyed without it.
+    /// Leaks the clients if a simulated thread is still blocked after `run`. A client cannot be destroyed
+    /// before its threads have ended.
     ~Simulation() {
         if (has_run_ && threads_.alive() > 0) static_cast<void>(clients_.release());
     }
 
+    /// Returns a client by its number, from 0. Throws `std::out_of_range` if there is no such client.
     [[nodiscard]] SimulatedClient& client(std::size_t number) { return clients_->at(number); }
+    /// Returns a server by its number, from 0. Throws `std::out_of_range` if there is no such server.
     [[nodiscard]] SimulatedServer& server(std::size_t number) { return servers_.at(number); }
+    /// Returns the parameters of this simulation.
     [[nodiscard]] const World& world() const { return world_; }
 
-    /// The true time since the beginning.
+    /// Returns the true time since the start of the simulation.
     [[nodiscard]] Duration now() const { return timeline_.now(); }
-    /// Has something done at that time, by a thread that belongs to no client.
+    /// Schedules `action` for the true time `time`. It runs on a simulated thread that belongs to no client.
     void at(TimeSpan time, std::function<void()> action) {
         threads_.start_user(elsewhere_, [this, time, act = std::move(action)] {
             if (now() < time) threads_.sleep_until(time);
             act();
         });
     }
-    /// Nothing passes between them for so long.
+    /// Drops all traffic between `client` and `server` for `span`, from now on.
     void cut(std::size_t client, std::size_t server, TimeSpan span) {
         Duration& until = link(client, server).cut_until;
         until = (std::max)(until, timeline_.after(span));
     }
-    /// What that client sends to that server from now on comes so much later.
+    /// Delays by `span` every command that `client` sends to `server` from now on.
     void delay(std::size_t client, std::size_t server, TimeSpan span) {
         link(client, server).delay = timeline_.after(span) - now();
     }
 
-    /// Lets the world go on until all threads that were started have ended, and then the clients; whoever has not ended by `limit` hangs.
-    /// In the end it throws what one of the threads has thrown first. `broken()` tells which rule did not hold. Throws `std::logic_error`
-    /// the second time.
+    /// Runs the simulation until all started threads have ended, then shuts down the clients. A thread that
+    /// has not ended by `limit` counts as hung, which breaks a rule. Call `broken()` afterwards to check the
+    /// rules. At the end, rethrows the first exception that escaped a simulated thread. Throws
+    /// `std::logic_error` if it is called a second time.
     void run(TimeSpan limit = std::chrono::hours{1000}) {
         if (std::exchange(has_run_, true)) throw std::logic_error("kunci: a simulated world runs once");
-        if (go_on(limit)) {
+        if (run_until(limit)) {
             ghosts_.end();
             for (SimulatedClient& each : *clients_) each.start([&each] { each.disconnect(); });
-            if (go_on(now() + std::chrono::hours{1})) look_for_remains();
+            if (run_until(now() + std::chrono::hours{1})) check_leftovers();
         }
         if (threads_.thrown()) std::rethrow_exception(threads_.thrown());
     }
 
-    /// For as long as it lives, whoever holds `tenure`, a `LockGuard` or a `LockToken` of that client, has to be the only one of those
-    /// that are watched, and to be told when he is not any more. The tenure outlives it.
+    /// Checks the lock's promises for `tenure` while the returned handle lives. `tenure` is a `LockGuard` or
+    /// a `LockToken` of `client`, and must outlive the handle. Its holder must be the only holder of that
+    /// lock among the watched tenures. A guard must also be notified when it loses the lock.
     template <typename Tenure>
     [[nodiscard]] Watch watch(const SimulatedClient& client, const Tenure& tenure) {
         return Watch{rules_, client.machine_, client.clock_, tenure};
     }
 
-    /// The first rule that did not hold, if any: that no thread waits or spins for ever, that nobody leaves a lock behind for ever, and
-    /// what `watch` sees to.
+    /// Returns the first rule that was broken, if any. No thread may block or spin forever. No lock may be
+    /// left on a server without an expiry. `watch` adds the rules for tenures.
     [[nodiscard]] const std::optional<BrokenRule>& broken() const { return rules_.broken(); }
-    /// What has gone wrong by itself.
+    /// Returns the random faults of this run. Faults that the test injected itself are not included.
     [[nodiscard]] const std::vector<Mishap>& mishaps() const { return chance_.happened(); }
 
-    // ---- for whoever lives in it ----------------------------------------------------------------------------
+    // ---- for workloads such as that of simulate() ---------------------------------------------------------
 
+    /// Returns the checker of the rules. For workloads such as that of `simulate`.
     [[nodiscard]] detail::Rules& rules() { return rules_; }
+    /// Returns the source of random decisions. For workloads such as that of `simulate`.
     [[nodiscard]] detail::Chance& chance() { return chance_; }
+    /// Returns the event log. For workloads such as that of `simulate`.
     [[nodiscard]] detail::Trace& trace() { return trace_; }
-    /// From when nothing goes wrong any more; so nothing may be cut by hand then.
+    /// Enables the check for ghosts: keys that a late command created and their client failed to release.
+    /// The check starts at `World::duration`, when random faults stop. Do not cut a link after that time.
     void look_for_ghosts() {
         timeline_.plan(world_.duration, [this] { ghosts_.begin(); });
     }
-    /// Whether things still go wrong by themselves.
+    /// Returns true while random faults still happen, that is, before `World::duration`.
     [[nodiscard]] bool is_rough() const { return now() < world_.duration; }
 
   private:
     using Matter = detail::Chance::Matter;
 
-    /// A mishap that is not about a command happens so many times at the most.
+    /// The most faults of one kind per client, server or link. Does not apply to faults of single commands.
     static constexpr std::uint32_t most_of_a_kind = 16;
 
     [[nodiscard]] static World checked(World world) {
@@ -152,25 +167,25 @@ class Simulation {
         return world;
     }
 
-    [[nodiscard]] detail::Rate rate_of(std::uint64_t whom) const {
-        const double part = 2 * chance_.part(detail::Chance::about(Matter::rate, whom)) - 1;
+    [[nodiscard]] detail::Rate rate_of(std::uint64_t id) const {
+        const double part = 2 * chance_.part(detail::Chance::about(Matter::rate, id)) - 1;
         return detail::Rate{static_cast<std::int64_t>(part * world_.clock_error * 1'000'000)};
     }
-    [[nodiscard]] Duration ahead_of_time(std::uint64_t whom) const {
-        return chance_.between(detail::Chance::about(Matter::time_of_day, whom), -world_.time_of_day_error,
+    [[nodiscard]] Duration ahead_of_time(std::uint64_t id) const {
+        return chance_.between(detail::Chance::about(Matter::time_of_day, id), -world_.time_of_day_error,
                                world_.time_of_day_error);
     }
 
-    /// Some are nearer to each other.
+    /// Returns the base latency of a link. Some links are faster than others.
     [[nodiscard]] Duration latency_between(std::uint64_t client, std::uint64_t server) const {
-        const std::uint64_t whom = detail::Chance::about(Matter::latency, client, server);
-        return (std::min)(chance_.between(whom, world_.shortest_latency, 3 * world_.shortest_latency),
+        const std::uint64_t id = detail::Chance::about(Matter::latency, client, server);
+        return (std::min)(chance_.between(id, world_.shortest_latency, 3 * world_.shortest_latency),
                           world_.longest_latency);
     }
 
     void add_client(std::uint32_t number) {
-        const std::uint64_t whom = world_.servers + number;
-        clients_->emplace_back(number, timeline_, threads_, rate_of(whom), ahead_of_time(whom));
+        const std::uint64_t id = world_.servers + number;
+        clients_->emplace_back(number, timeline_, threads_, rate_of(id), ahead_of_time(id));
         std::vector<detail::Network::Link*> links;
         for (std::uint32_t i = 0; i < world_.servers; ++i) {
             links_.push_back({.machine = &clients_->back().machine_,
@@ -186,7 +201,7 @@ class Simulation {
         return links_.at(client * world_.servers + server);
     }
 
-    // ---- what goes wrong by itself, but for commands ----------------------------------------------------------
+    // ---- random faults, except those of single commands (see Network) -------------------------------------
 
     void plan_mishaps() {
         const Likelihoods& likely = world_.likelihoods;
@@ -215,7 +230,7 @@ class Simulation {
         }
     }
 
-    /// Each of its kind, as often as it is to be expected.
+    /// Schedules faults of this kind and target at random times, `expected` of them on average.
     void plan(Mishap mishap, double expected, const std::function<void(const Mishap&)>& happen) {
         for (; mishap.number < most_of_a_kind; ++mishap.number) {
             if (!chance_.befalls(mishap, expected / most_of_a_kind)) continue;
@@ -225,7 +240,7 @@ class Simulation {
             });
         }
     }
-    /// Up to so many TTLs.
+    /// Returns a random length for the fault, up to `ttls` times the TTL.
     [[nodiscard]] Duration length_of(const Mishap& mishap, int ttls) const {
         return chance_.length(mishap, std::chrono::milliseconds{1}, ttls * world_.lock.ttl.value(), 1);
     }
@@ -250,7 +265,7 @@ class Simulation {
         SimulatedServer& server = this->server(mishap.server);
         if (!server.is_up()) return;
         server.stop();
-        // Its clock may be as slow as others are fast, and what it has granted last counts from then.
+        // The server may have granted a lease just before the crash. Wait one TTL, plus a margin for drift.
         const Duration safe =
             world_.lock.ttl.value() + world_.lock.ttl.value() / 10 + std::chrono::milliseconds{10};
         const bool waits = world_.late_restart && !world_.persistent;
@@ -261,9 +276,9 @@ class Simulation {
         });
     }
 
-    // -------------------------------------------------------------------------------------------------------------
+    // -------------------------------------------------------------------------------------------------------
 
-    void look_for_remains() {
+    void check_leftovers() {
         if (threads_.alive() > 0) rules_.breaks("end", "a guard has outlived the threads of its client");
         for (const SimulatedServer& server : servers_) {
             const std::string_view key = server.find_lasting(world_.client.key_prefix);
@@ -272,9 +287,9 @@ class Simulation {
         }
     }
 
-    /// Returns whether all threads that were started have ended.
-    bool go_on(Duration limit) {
-        for (bool more = true;; more = timeline_.go_on()) {
+    /// Runs events until all user threads have ended, and returns true. Returns false if a thread hangs.
+    bool run_until(Duration limit) {
+        for (bool more = true;; more = timeline_.run_next()) {
             threads_.run();
             rules_.check();
             if (threads_.has_spun())

@@ -22,7 +22,8 @@
 
 namespace kunci::testing::detail {
 
-/// Memory for stacks that goes from one world to the next: most of the time it takes to make one is the kernel's.
+/// A pool of stacks that simulations reuse. Otherwise the kernel's work for new stacks would take most of the
+/// time that it takes to create a simulation.
 class Stacks {
   public:
     [[nodiscard]] Stack take() {
@@ -31,21 +32,21 @@ class Stacks {
         free_.pop_back();
         return stack;
     }
-    void give_back(Stack stack) { free_.push_back(std::move(stack)); }
+    void release(Stack stack) { free_.push_back(std::move(stack)); }
 
   private:
     std::vector<Stack> free_;
 };
 
-/// The threads of all machines in a simulated world. Each runs until it waits; then the one goes on that has been ready for
-/// longest. Computing takes no time.
+/// The threads of all machines in a simulation. A thread runs until it blocks. Then the thread that has been
+/// ready longest runs. Computation takes no simulated time.
 class Threads final : public kunci::detail::Scheduler {
   public:
-    /// What threads run on.
+    /// The machine that a thread runs on.
     struct Machine {
         std::uint32_t number = 0;
         Duration paused_until{0};
-        std::uint64_t random_numbers = 0;  // drawn so far
+        std::uint64_t random_numbers = 0;  // how many it has drawn
     };
     struct Task {
         Task(Threads& t, Machine& m, std::function<void()> b, Stack s)
@@ -57,10 +58,10 @@ class Threads final : public kunci::detail::Scheduler {
         Stack stack;
         Fiber fiber;
         Thread number = 0;
-        const void* condition = nullptr;  // that it waits for
-        std::uint32_t waits = 0;          // so many have ended
+        const void* condition = nullptr;  // the condition that the thread waits for
+        std::uint32_t waits = 0;          // the number of completed waits
         bool asleep = false;
-        bool woken = false;  // its next wait ends at once
+        bool woken = false;  // if true, the next wait returns at once
         bool done = false;
         bool is_user = false;
         bool on_background_thread = false;
@@ -69,31 +70,32 @@ class Threads final : public kunci::detail::Scheduler {
     Threads(Timeline& timeline, Chance& chance, Stacks& stacks)
         : timeline_{timeline}, chance_{chance}, stacks_{stacks} {}
 
-    /// Starts one for whoever uses this world, from outside of it or from another thread.
+    /// Starts a user thread: one that the test starts, not the library. May be called from inside or outside
+    /// the simulation.
     void start_user(Machine& machine, std::function<void()> body) {
         ++users_;
         add(machine, std::move(body)).is_user = true;
     }
-    /// How many of those have not ended.
+    /// Returns the number of user threads that have not ended.
     [[nodiscard]] std::size_t users() const { return users_; }
-    /// What one of them has thrown first; null if none has.
+    /// Returns the first exception that escaped any simulated thread, or null.
     [[nodiscard]] std::exception_ptr thrown() const { return thrown_; }
 
-    /// Lets all go on that can, until each of them waits.
+    /// Runs the ready threads until all of them are blocked.
     void run() {
-        const Scope charge{*this};
+        const Scope scope{*this};
         while (!ready_.empty()) {
             Task& next = *ready_.front();
             ready_.pop_front();
             if (next.machine.paused_until > timeline_.now()) {
                 timeline_.plan(next.machine.paused_until, [this, &next] { ready_.push_back(&next); });
             } else {
-                go_on_with(next);
+                resume(next);
             }
         }
     }
 
-    /// The calling thread waits until `until`, or until it is woken.
+    /// Blocks the calling thread until `until`, or until it is woken.
     void sleep_until(Duration until) {
         Task& task = calling_task();
         if (!std::exchange(task.woken, false)) {
@@ -102,7 +104,7 @@ class Threads final : public kunci::detail::Scheduler {
                     if (wait == task.waits) task.threads.wake(task);
                 });
             }
-            give_way(task);
+            suspend(task);
         }
         ++task.waits;
     }
@@ -114,20 +116,21 @@ class Threads final : public kunci::detail::Scheduler {
         }
     }
 
-    /// The calling thread has found no reason to wait. If that goes on for ever at one instant, it is made to.
-    void note_haste() {
+    /// Records that the calling thread returned from a wait without blocking. If that happens too often at
+    /// one instant, the thread is spinning, and is forced to sleep.
+    void note_spin() {
         constexpr int most = 10'000;
-        if (std::exchange(hasty_at_, timeline_.now()) != timeline_.now()) haste_ = 0;
-        if (++haste_ < most) return;
+        if (std::exchange(spinning_at_, timeline_.now()) != timeline_.now()) spins_ = 0;
+        if (++spins_ < most) return;
         has_spun_ = true;
         sleep_until(timeline_.now() + std::chrono::milliseconds{1});
     }
-    /// Whether one had to be.
+    /// Returns true if `note_spin` has forced a thread to sleep.
     [[nodiscard]] bool has_spun() const { return has_spun_; }
 
-    /// Null while none runs.
+    /// Returns the running thread, or null if none is running.
     [[nodiscard]] Task* running_task() const { return running_; }
-    /// Throws `std::logic_error` if the caller is none of them.
+    /// Returns the calling thread. Throws `std::logic_error` if it is not a simulated thread.
     [[nodiscard]] Task& calling_task() const {
         if (running_ != nullptr) return *running_;
         throw std::logic_error("kunci: what belongs to a simulated world is for the threads that run in it");
@@ -137,7 +140,7 @@ class Threads final : public kunci::detail::Scheduler {
             std::ranges::count(tasks_, false, [](const auto& task) { return task->done; }));
     }
 
-    // ---- as a scheduler -------------------------------------------------------------------------------------
+    // ---- the Scheduler interface --------------------------------------------------------------------------
 
     [[nodiscard]] Thread start(std::function<void()> body) override {
         return add(running_->machine, std::move(body)).number;
@@ -193,32 +196,32 @@ class Threads final : public kunci::detail::Scheduler {
         task.done = true;
         if (task.is_user) --task.threads.users_;
         task.threads.notify_all(&task);
-        task.threads.give_way(task);
+        task.threads.suspend(task);
     }
 
-    void give_way(Task& task) {
+    void suspend(Task& task) {
         task.asleep = !task.done;
         task.on_background_thread = std::exchange(driver::on_background_thread, false);
         running_ = nullptr;
         task.fiber.give_way_to(world_);
     }
-    void go_on_with(Task& task) {
+    void resume(Task& task) {
         running_ = &task;
         driver::on_background_thread = task.on_background_thread;
         world_.give_way_to(task.fiber);
-        if (task.done) stacks_.give_back(std::move(task.stack));
+        if (task.done) stacks_.release(std::move(task.stack));
     }
 
     Timeline& timeline_;
     Chance& chance_;
     Stacks& stacks_;
-    Fiber world_;  // that from which the threads are run
+    Fiber world_;  // the fiber that calls run()
     std::vector<std::unique_ptr<Task>> tasks_;
     std::deque<Task*> ready_;
     Task* running_ = nullptr;
     std::size_t users_ = 0;
-    Duration hasty_at_{0};
-    int haste_ = 0;
+    Duration spinning_at_{0};
+    int spins_ = 0;
     bool has_spun_ = false;
     std::exception_ptr thrown_;
 };

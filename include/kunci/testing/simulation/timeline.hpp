@@ -11,42 +11,43 @@
 
 namespace kunci::testing::detail {
 
-/// What will happen in a simulated world, by its true time, which no clock in it shows. Not thread-safe.
+/// The event queue of a simulation. It runs on true time, which no simulated clock shows. Not thread-safe.
 class Timeline {
   public:
-    using Happening = std::function<void()>;
+    using Action = std::function<void()>;
 
-    /// Since the beginning.
+    /// Returns the true time since the start of the simulation.
     [[nodiscard]] Duration now() const { return now_; }
-    /// So much later. No simulation lasts for a year.
+    /// Returns `now() + span`. Caps `span` at one year, which is longer than any simulation.
     [[nodiscard]] Duration after(TimeSpan span) const {
         return now_ + (std::min)(span.value(), Duration{std::chrono::hours{24 * 365}});
     }
 
-    /// Has `happening` happen at `at`, or now if that has passed; of several at one instant, in the order of these calls.
-    void plan(Duration at, Happening happening) {
-        std::size_t place = happenings_.size();
+    /// Schedules `action` for `at`, or for now if `at` has passed. Actions for the same time run in the order
+    /// in which they were scheduled.
+    void plan(Duration at, Action action) {
+        std::size_t place = actions_.size();
         if (free_.empty()) {
-            happenings_.push_back(std::move(happening));
+            actions_.push_back(std::move(action));
         } else {
             place = free_.back();
             free_.pop_back();
-            happenings_[place] = std::move(happening);
+            actions_[place] = std::move(action);
         }
         events_.push_back({(std::max)(at, now_), ++planned_, place});
         std::ranges::push_heap(events_, is_later);
     }
 
-    /// Lets the next thing happen. Returns false if there is nothing more.
-    bool go_on() {
+    /// Advances the time to the next event and runs it. Returns false if there is none.
+    bool run_next() {
         if (events_.empty()) return false;
         std::ranges::pop_heap(events_, is_later);
         const Event next = events_.back();
         events_.pop_back();
         now_ = next.at;
-        const Happening happening = std::move(happenings_[next.place]);
+        const Action action = std::move(actions_[next.place]);
         free_.push_back(next.place);
-        happening();
+        action();
         return true;
     }
 
@@ -54,7 +55,7 @@ class Timeline {
     struct Event {
         Duration at;
         std::uint64_t number;
-        std::size_t place;  // of what happens; apart from this, since a heap moves its elements
+        std::size_t place;  // index into actions_, so that the heap does not have to move the action
     };
     [[nodiscard]] static bool is_later(const Event& one, const Event& other) {
         return one.at != other.at ? one.at > other.at : one.number > other.number;
@@ -62,9 +63,9 @@ class Timeline {
 
     Duration now_{0};
     std::uint64_t planned_ = 0;
-    std::vector<Event> events_;  // a heap, the earliest first
-    std::vector<Happening> happenings_;
-    std::vector<std::size_t> free_;  // places
+    std::vector<Event> events_;  // a heap, earliest first
+    std::vector<Action> actions_;
+    std::vector<std::size_t> free_;  // unused indices of actions_
 };
 
 }  // namespace kunci::testing::detail

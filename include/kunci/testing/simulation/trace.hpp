@@ -17,20 +17,21 @@
 
 namespace kunci::testing::detail {
 
-/// What happens in a simulated world, a line for each: the time, who, and what. Costs next to nothing if nobody reads it.
+/// The event log of a simulated world: one line per event, with the time, the actor and what happened.
+/// Costs almost nothing when it is disabled.
 class Trace {
   public:
-    /// `out`: null if nobody does.
+    /// A null `out` disables the trace.
     Trace(const Timeline& timeline, std::ostream* out) : timeline_{timeline}, out_{out} {}
 
-    /// `tell(std::ostream&)` writes the line without its time and end.
-    template <typename Tell>
-    void note(const Tell& tell) {
+    /// Logs one line. `write(std::ostream&)` writes its text, without the time and the newline.
+    template <typename Write>
+    void note(const Write& write) {
         if (out_ == nullptr) return;
         const auto us = timeline_.now() / std::chrono::microseconds{1};
         *out_ << std::setw(4) << us / 1'000'000 << '.' << std::setfill('0') << std::setw(6) << us % 1'000'000
               << std::setfill(' ') << " s  ";
-        tell(*out_);
+        write(*out_);
         *out_ << '\n';
     }
 
@@ -39,7 +40,7 @@ class Trace {
     std::ostream* out_;
 };
 
-/// A script by its name, and of a token the first digits.
+/// Abbreviates an argument for the trace: a script to its name, a long string (a token) to its first digits.
 [[nodiscard]] inline std::string in_words(std::string_view argument) {
     struct Name {
         const scripts::Script& script;

@@ -12,66 +12,73 @@
 
 namespace kunci::testing {
 
-/// How often things go wrong in a simulated world; an aggregate. Of the commands, the part that it happens to:
+/// How often each kind of fault happens in a simulated world. An aggregate for designated initialisers.
+/// `Mishap::Kind` describes the faults. The values are averages over many seeds: each seed scales each value
+/// by 0, 0.5 or 2.5. An expected number applies to the whole `World::duration`.
 struct Likelihoods {
-    double lost_request = 0.005;
-    double lost_reply = 0.005;
-    double late_request = 0.005;
-    double second_copy = 0.005;
-    double broken_link = 0.005;
-    double no_link = 0.005;
-    double server_error = 0.002;
-    /// Of all chances for a client to do something by the lock, just before.
-    double pause_in_use = 0.05;
-    /// And of the rest, how many are to be expected in the whole time, for each client, server or pair of them:
-    double pause = 1;
-    double cut = 0.3;
-    double crash = 0.5;
-    double lost_scripts = 0.5;
-    double wrong_time = 0;
-    double moved_name = 0;
+    double lost_request = 0.005;  ///< Probability per command.
+    double lost_reply = 0.005;    ///< Probability per command.
+    double late_request = 0.005;  ///< Probability per command.
+    double second_copy = 0.005;   ///< Probability per command.
+    double broken_link = 0.005;   ///< Probability per command.
+    double no_link = 0.005;       ///< Probability per command.
+    double server_error = 0.002;  ///< Probability per command.
+    double pause_in_use = 0.05;   ///< Probability per use of the protected resource.
+    double pause = 1;             ///< Expected number per client.
+    double cut = 0.3;             ///< Expected number per pair of client and server.
+    double crash = 0.5;           ///< Expected number per server.
+    double lost_scripts = 0.5;    ///< Expected number per server.
+    double wrong_time = 0;        ///< Expected number per server.
+    double moved_name = 0;        ///< Expected number per pair of client and server.
 
-    /// Nothing goes wrong by itself.
+    /// Returns likelihoods of zero: no random fault happens.
     [[nodiscard]] static constexpr Likelihoods none() { return {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}; }
 };
 
-/// What is simulated; an aggregate for designated initialisers.
+/// The parameters of a simulation. An aggregate for designated initialisers. `threads`, `longest_hold` and
+/// `longest_break` describe the workload of `simulate`.
 struct World {
-    /// 1: a `DistributedLock`; more: a `Redlock`.
+    /// The number of servers. The clients use a `DistributedLock` for 1 server, and a `Redlock` for more.
     std::size_t servers = 1;
+    /// The number of clients.
     std::size_t clients = 3;
-    /// Of each client, that want the lock.
+    /// The number of threads per client that compete for the lock.
     std::size_t threads = 1;
 
-    /// How they take it, and what else they are set to.
+    /// The options with which the threads acquire the lock.
     LockOptions lock = {.ttl = std::chrono::seconds{2},
                         .wait_timeout = std::chrono::seconds{1},
                         .retry_interval = std::chrono::milliseconds{500},
                         .fencing = true};
+    /// The options of every client.
     ClientOptions client = {.operation_timeout = std::chrono::milliseconds{300}};
-    /// The longest that they keep it, and the longest between that and the next time.
+    /// The longest time that a thread holds the lock.
     Duration longest_hold = std::chrono::seconds{1};
+    /// The longest time between a thread's release and its next acquire.
     Duration longest_break = std::chrono::seconds{4};
 
-    /// So long things go wrong. Then each client has to get the lock once more, and all end.
+    /// How long random faults happen. After that, each thread of `simulate` must acquire the lock once more,
+    /// and then ends.
     Duration duration = std::chrono::seconds{20};
+    /// How often each kind of fault happens.
     Likelihoods likelihoods = {};
 
-    /// One way; most take much less than the longest.
+    /// The shortest one-way latency.
     Duration shortest_latency = std::chrono::microseconds{100};
+    /// The longest one-way latency. Most messages take much less.
     Duration longest_latency = std::chrono::milliseconds{20};
-    /// How much too fast or slow clocks run at the most, as a part of the time.
+    /// The largest drift of a clock, fast or slow, as a fraction of the elapsed time.
     double clock_error = 0.0045;
-    /// How far the times of day of servers and clients are from the true one at the most. Fencing tokens need that twice this is less
-    /// than the TTL by a second, where several servers may lose their data.
+    /// The largest offset of a server's or client's time of day from the true time. If there are several
+    /// servers and they may lose their data, fencing tokens require `2 * time_of_day_error < ttl - 1 s`.
     Duration time_of_day_error = std::chrono::milliseconds{450};
-    /// Whether a server that has lost its data stays away until every lease of before has run out, as it must
-    /// (`HiredisOptions::min_uptime`).
+    /// If true, a server that has lost its data stays down until all its earlier leases have expired. Real
+    /// servers must do the same: see `HiredisOptions::min_uptime`.
     bool late_restart = true;
-    /// Whether a server keeps its data when it stops.
+    /// If true, a server keeps its data when it crashes.
     bool persistent = false;
 
-    /// If given, these mishaps happen, and no others.
+    /// If set, only these faults happen, instead of random ones.
     std::optional<std::vector<Mishap>> only = std::nullopt;
 };
 
