@@ -8,21 +8,24 @@
 #include <cxxabi.h>
 #endif
 
-// pthread_cancel(3) unwinds the thread at its next blocking call. With glibc that looks like an exception which nobody
-// may keep: `catch (...)` without a `throw;` ends the process, and so does a `noexcept` function on the way.
+// pthread_cancel(3) unwinds the thread at its next blocking call. With glibc, the unwinding looks like an
+// exception that must be rethrown. A `catch (...)` without `throw;` aborts the process, and so does a
+// `noexcept` function on the stack.
 
 namespace kunci::detail {
 
-/// What a cancelled thread unwinds with; before `catch (...)` goes `catch (const detail::ForcedUnwind&) { throw; }`.
+/// The exception type that unwinds a cancelled thread. Before each `catch (...)`, write
+/// `catch (const detail::ForcedUnwind&) { throw; }`.
 #ifdef __GLIBCXX__
 using ForcedUnwind = abi::__forced_unwind;
 #else
-class ForcedUnwind {  // with other libraries nothing is ever caught as this
+class ForcedUnwind {  // placeholder for other standard libraries: never thrown
     ForcedUnwind() = delete;
 };
 #endif
 
-/// While it lives, the calling thread is not cancelled: the request waits. For what must not throw and yet may block.
+/// Defers cancellation of the calling thread for the lifetime of this object. Use it in code that may block
+/// and must not throw.
 class CancellationDeferred {
   public:
     CancellationDeferred() { ::pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &before_); }

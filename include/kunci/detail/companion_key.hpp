@@ -11,7 +11,8 @@
 
 namespace kunci::detail {
 
-/// CRC-16 (XMODEM) of the bytes, behind others whose sum is `crc`.
+/// Returns the CRC-16 (XMODEM) of `bytes`. To continue a checksum, pass the CRC of the earlier bytes as
+/// `crc`.
 [[nodiscard]] constexpr std::uint16_t crc16(std::string_view bytes, std::uint16_t crc = 0) {
     std::uint32_t sum = crc;
     for (const char c : bytes) {
@@ -22,12 +23,12 @@ namespace kunci::detail {
     return static_cast<std::uint16_t>(sum);
 }
 
-/// How many hash slots a Redis cluster has. Bytes without a hash tag belong to the one that is their CRC-16 modulo this.
-/// Source: the Redis cluster specification, appendix A.
+/// The number of hash slots in a Redis cluster. The slot of a key without a hash tag is its CRC-16 modulo
+/// this number. Source: the Redis cluster specification, appendix A.
 inline constexpr std::uint16_t hash_slots = 16384;
 
-/// The part of a key that decides its slot: what stands between the first "{" and the next "}", unless that is nothing. Empty
-/// if the whole key decides.
+/// Returns the hash tag of `key`: the text between the first "{" and the next "}". An empty result means that
+/// the whole key determines the slot.
 [[nodiscard]] constexpr std::string_view hash_tag_of(std::string_view key) {
     const auto open = key.find('{');
     if (open == std::string_view::npos) return {};
@@ -35,7 +36,7 @@ inline constexpr std::uint16_t hash_slots = 16384;
     return close == std::string_view::npos ? std::string_view{} : key.substr(open + 1, close - open - 1);
 }
 
-/// The first decimal number from 10 on that belongs to the slot.
+/// Returns the smallest number >= 10 whose decimal digits hash to `slot`.
 [[nodiscard]] inline std::uint32_t number_in_slot(std::uint16_t slot) {
     std::array<char, 12> digits{};
     for (std::uint32_t tens = 1;; ++tens) {
@@ -50,14 +51,15 @@ inline constexpr std::uint16_t hash_slots = 16384;
 
 using CompanionKey = SmallBytes<96>;
 
-/// A key for what is kept beside `key`, in the same slot of a cluster, so that one script may use both. Different keys have
-/// different companions. `prefix` has no brace.
+/// Returns the name of a key for data that accompanies `key`. Both keys are in the same cluster slot, so one
+/// script can use both. Different keys have different companions.
+/// REQUIRES: `prefix` contains no brace.
 ///
-///     key                              companion
-///     a, {a, a{                        PREFIX{a}, PREFIX{{a}, PREFIX{a{}     the key itself becomes the tag
-///     {a}b                             PREFIX:{a}b                           it has one
-///     {}a, a}b                         PREFIX{26}{}a                         a number of the same slot does, since no tag
-///                                                                            can have a "}"
+///     key          companion
+///     a, {a, a{    PREFIX{a}, PREFIX{{a}, PREFIX{a{}    The whole key becomes the hash tag.
+///     {a}b         PREFIX:{a}b                          The key has a hash tag already.
+///     {}a, a}b     PREFIX{26}{}a                        A tag cannot contain "}", so a number with the
+///                                                       same slot becomes the tag.
 [[nodiscard]] inline CompanionKey companion_key(std::string_view prefix, std::string_view key) {
     CompanionKey companion{prefix};
     if (!hash_tag_of(key).empty()) {
@@ -74,7 +76,7 @@ using CompanionKey = SmallBytes<96>;
     return companion;
 }
 
-/// Where the last fencing token of a lock is kept.
+/// Returns the key that stores the last fencing token of a lock.
 [[nodiscard]] inline CompanionKey fencing_counter(std::string_view lock_key) {
     return companion_key("fence:", lock_key);
 }

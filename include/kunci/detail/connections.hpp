@@ -14,7 +14,8 @@
 
 namespace kunci::detail {
 
-/// Connections of one type as a `Transport`, one for each node. This is all that kunci compiles for a type of connection.
+/// A `Transport` over connections of type `C`, one per node. This class is the only code that kunci
+/// instantiates for each connection type.
 template <Connection C, typename Container = std::vector<C>>
 class Connections : public Transport {
   public:
@@ -37,7 +38,7 @@ class Connections : public Transport {
 
     [[nodiscard]] std::unique_ptr<Calls> open_calls() final {
         if constexpr (SubmittingConnection<C>) {
-            // make_unique would have the user's file instantiate a second unique_ptr.
+            // make_unique would instantiate a second unique_ptr type in the user's file.
             return std::unique_ptr<Calls>{new OpenCalls<C>{connections_.data()}};
         } else {
             return nullptr;
@@ -76,14 +77,14 @@ class Connections : public Transport {
     Container connections_;
 };
 
-/// One server behind one connection.
+/// The transport of a lock on a single server.
 template <Connection C>
 class SingleNode final : public Connections<C, std::array<C, 1>> {
   public:
     explicit SingleNode(C connection) : SingleNode::Connections{std::array<C, 1>{std::move(connection)}} {}
 };
 
-/// A new transport. Like `std::make_unique`, but quicker to compile.
+/// Creates a transport. Like `std::make_unique`, but faster to compile.
 template <typename Kind, typename From>
 [[nodiscard]] std::unique_ptr<Transport> make_transport(From from) {
     return std::unique_ptr<Transport>{new Kind(std::move(from))};

@@ -14,12 +14,12 @@
 
 namespace kunci::detail {
 
-// The seam between what an application names and the engine. A file that uses locks calls through these two classes, so it compiles
-// nothing of the engine.
+// The interface between the public classes and the engine. A file that uses locks calls through these two
+// abstract classes, so it compiles no engine code.
 //
-// A failure is written to `error`, and the result is then empty or false. If `error` is null, the failure is thrown.
+// On failure, a function sets `*error` and returns an empty value or false. If `error` is null, it throws.
 
-/// What stands behind a `LockGuard`, which documents the functions. Thread-safe.
+/// The implementation interface of `LockGuard`. See that class for the functions. Thread-safe.
 class HeldLock {
   public:
     HeldLock() = default;
@@ -33,19 +33,20 @@ class HeldLock {
     [[nodiscard]] virtual LockToken token() = 0;
 
     [[nodiscard]] virtual bool release(std::error_code* error) = 0;
-    /// Releases, and leaves to the background what fails. Nothing of this tenure runs afterwards.
+    /// Releases the lock. A failed release is retried in the background. No code of this tenure runs
+    /// afterwards.
     virtual void abandon() noexcept = 0;
-    /// Abandons a lock that was never used, without its `hold_at_least`.
+    /// Like `abandon`, but ignores `hold_at_least`. For a lock that was never used.
     virtual void withdraw() noexcept = 0;
 
   protected:
     ~HeldLock() = default;
 };
 
-/// What an acquire does if somebody else holds the lock.
+/// What an acquire does if the lock is already held.
 enum class IfHeld { fail, return_empty };
 
-/// What stands behind `LockOperations`, which documents the functions. Thread-safe.
+/// The implementation interface of `LockOperations`. See that class for the functions. Thread-safe.
 class Engine {
   public:
     Engine() = default;

@@ -12,18 +12,19 @@
 
 namespace kunci::detail {
 
-// The one door to the engine. Only the constructors of DistributedLock, Redlock and FencedStore call these functions. All throw
-// `std::invalid_argument` for what makes no sense.
+// The only functions that create the engine. Only the constructors of DistributedLock, Redlock and
+// FencedStore call them. They throw `std::invalid_argument` for invalid arguments.
 //
-// A file compiles only the part of the engine that it opens. For that, these functions and the classes that they make are templates;
-// `OnDemand` means nothing else. Plain classes would cost every file: g++ instantiates all that an inline function names, and it
-// optimises every override that a virtual call might reach.
+// These functions and the classes that they create are templates, so that a file compiles only the part of
+// the engine that it uses. `OnDemand` has no other purpose. Plain classes would add compile time to every
+// file: g++ instantiates everything that an inline function names, and optimises every override that a
+// virtual call might reach.
 
 template <typename OnDemand = void>
 [[nodiscard]] std::shared_ptr<Engine> make_engine(std::unique_ptr<Transport> transport, Clock& clock,
                                                   ClientOptions&& options);
 
-/// The servers of a Redlock, as `make_engine` needs them.
+/// Wraps the servers of a Redlock in the transport that `make_engine` needs.
 template <typename OnDemand = void>
 [[nodiscard]] std::unique_ptr<Transport> make_quorum(std::unique_ptr<Transport> servers, Clock& clock);
 

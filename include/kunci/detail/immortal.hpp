@@ -5,19 +5,20 @@ namespace kunci::detail {
 template <typename T>
 T& immortal();
 
-/// Makes the object when the program starts. A child that is forked while another thread makes it would wait for ever.
+/// Constructs the object at program start. With lazy construction, a child process would deadlock if it was
+/// forked while another thread was constructing the object.
 template <typename T>
 inline const T* const made_at_start = &immortal<T>();
 
-/// The one object of this type that is never destroyed, so that guards and errors may use it until the very end of the process.
-/// Needs no memory from the heap.
+/// Returns the singleton of type `T`. It is never destroyed, so guards and errors can use it until the
+/// process ends. Does not allocate.
 template <typename T>
 T& immortal() {
     union Storage {
         Storage() : value{} {}
         Storage(const Storage&) = delete;
         Storage& operator=(const Storage&) = delete;
-        ~Storage() {}  // NOLINT(modernize-use-equals-default): that would be deleted, and value must live on
+        ~Storage() {}  // NOLINT(modernize-use-equals-default): it would be deleted; must not destroy value
 
         T value;
     };

@@ -7,12 +7,12 @@
 
 namespace kunci::detail {
 
-/// Spreads instants, so that clients do not march in step.
+/// Generates random delays, so that clients do not all send at the same moment.
 class Jitter {
   public:
     explicit Jitter(std::uint64_t seed) : state_{seed} {}
 
-    /// A duration from 0 to `most`.
+    /// Returns a random duration in [0, `most`].
     [[nodiscard]] Duration up_to(Duration most) {
         const std::uint64_t number = split_mix(state_);
         return Duration{static_cast<Duration::rep>(number % (static_cast<std::uint64_t>(most.count()) + 1))};

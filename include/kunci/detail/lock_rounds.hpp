@@ -12,16 +12,19 @@
 
 namespace kunci::detail {
 
-/// Follows `std::lock` through the calls that one thread makes on mutexes, since it does not tell a mutex that it is at work.
+/// Recognises `std::lock` by the sequence of mutex calls that one thread makes. A mutex has no other way to
+/// know that `std::lock` is its caller.
 ///
-/// `std::lock` goes in rounds. It waits for one mutex and tries the others. If a try fails it backs off: it unlocks all, and waits for
-/// that one in the next round. It never pauses between two calls, so a pause ends the rounds.
+/// `std::lock` works in rounds. In each round it waits for one mutex and tries the others. If a try fails, it
+/// backs off: it unlocks all mutexes and waits for the failed one in the next round. It never pauses between
+/// two calls, so a pause ends the sequence of rounds.
 ///
-/// An object lives for one call on a mutex. `Tenure` is what a mutex keeps while it is locked.
+/// An object lives for one call on a mutex. `Tenure` is the state that a mutex keeps while it is locked.
 template <typename Tenure>
 class LockRounds {
   public:
-    /// The rounds are taken along during the call: an observer may lock, and the threads of a simulation share thread-local storage.
+    /// Moves the state out of thread-local storage for the duration of the call. There are two reasons: an
+    /// observer may lock a mutex during the call, and the threads of a simulation share thread-local storage.
     explicit LockRounds(const Clock& clock) noexcept : clock_{clock} {
         State* last = last_call();
         const bool goes_on = last != nullptr && last->thread == this_thread() &&
@@ -36,12 +39,12 @@ class LockRounds {
         if (State* last = last_call()) *last = std::move(state_);
     }
 
-    /// The thread does something that `std::lock` never does.
+    /// Ends the sequence of rounds. Call it when the thread does something that `std::lock` never does.
     static void end() noexcept {
         if (State* last = last_call()) *last = {};
     }
 
-    /// The thread is about to wait for `mutex`, which begins a round.
+    /// Records that the thread is about to wait for `mutex`. This begins a round.
     void note_wait(const void* mutex) {
         const bool has_backed_off = state_.failed == mutex && !holds_any();
         if (!has_backed_off) state_.waited_for.clear();
@@ -50,7 +53,8 @@ class LockRounds {
         state_.failed = nullptr;
     }
 
-    /// The thread is about to try `mutex`. The try counts as failed until `note_taken`.
+    /// Records that the thread is about to try `mutex`. The try counts as failed until `note_taken` is
+    /// called.
     void note_try(const void* mutex) noexcept {
         if (state_.failed != nullptr) state_ = {};
         state_.failed = mutex;
@@ -61,7 +65,7 @@ class LockRounds {
         state_.failed = nullptr;
     }
 
-    /// The thread unlocks `tenure`. Returns whether it backs off, without having used the lock.
+    /// Records that the thread unlocks `tenure`. Returns true if this is a back-off: the lock was not used.
     [[nodiscard]] bool note_unlock(const std::shared_ptr<Tenure>& tenure) noexcept {
         const bool backs_off =
             state_.failed != nullptr && find_taken([&](const Tenure& each) { return &each == tenure.get(); });
@@ -69,12 +73,12 @@ class LockRounds {
         return backs_off;
     }
 
-    /// Whether the thread has backed off for this mutex again and again.
+    /// True if the thread has backed off for `mutex` at least `circles` times in this sequence of rounds.
     [[nodiscard]] bool goes_in_circles(const void* mutex) const {
         return std::count(state_.waited_for.begin(), state_.waited_for.end(), mutex) >= circles;
     }
 
-    /// A tenure that the thread has taken in this round; null if none `is_wanted`.
+    /// Returns a tenure taken in this round that satisfies `is_wanted`, or null.
     template <typename Predicate>
     [[nodiscard]] std::shared_ptr<Tenure> find_taken(Predicate is_wanted) const {
         for (const std::weak_ptr<Tenure>& each : state_.taken) {
@@ -91,8 +95,8 @@ class LockRounds {
         ThreadId thread = 0;
         TimePoint ended_at;
         std::vector<std::weak_ptr<Tenure>> taken;  // in this round
-        const void* failed = nullptr;              // the mutex whose try has ended this round
-        std::vector<const void*> waited_for;       // mutexes, once for each back-off
+        const void* failed = nullptr;              // the mutex whose failed try ended this round
+        std::vector<const void*> waited_for;       // the mutex of each back-off
     };
 
     [[nodiscard]] bool holds_any() const noexcept {
@@ -102,7 +106,8 @@ class LockRounds {
         return false;
     }
 
-    /// Null when the thread ends: the destructors of static objects may still lock and unlock then.
+    /// Returns the state that the thread's previous call left. Returns null once the thread-local storage is
+    /// destroyed: destructors of static objects may still lock and unlock after that.
     [[nodiscard]] static State* last_call() noexcept {
         static constinit thread_local bool is_gone = false;
         struct Kept {

@@ -1,10 +1,12 @@
 #pragma once
 
-// kunci is header-only unless KUNCI_COMPILED is defined. Then the functions that lead into engine/ are only declared, and
-// <kunci/src.hpp> defines them. KUNCI_INLINE stands before those that are not templates.
+// kunci is header-only unless KUNCI_COMPILED is defined. With KUNCI_COMPILED, the entry points of engine/ are
+// only declared, and <kunci/src.hpp> defines them. KUNCI_INLINE marks the entry points that are not
+// templates.
 //
-// A function that is inline in some files only breaks the one-definition rule. So each mode defines the variable below in its own
-// way, and the linker refuses the mixture and prints its name. It is hidden, since a shared library may have a mode of its own.
+// Mixing the two modes breaks the one-definition rule, because a function is then inline in some files only.
+// To detect that, each mode defines the variable below differently. The linker rejects the mixture and prints
+// the variable's name. The variable is hidden, so that a shared library can choose its own mode.
 
 #ifdef KUNCI_COMPILED
 #define KUNCI_INLINE

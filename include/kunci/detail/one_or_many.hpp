@@ -5,7 +5,7 @@
 
 namespace kunci::detail {
 
-/// A fixed number of values, at least one. A single one, as it most often is, is kept without a piece of the heap.
+/// A fixed-size array of at least one value. The common case, a single value, needs no allocation.
 template <typename T>
 class OneOrMany {
   public:

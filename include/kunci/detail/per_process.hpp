@@ -8,14 +8,17 @@
 
 namespace kunci::detail {
 
-/// The source of a `PerProcess` value that is made without arguments.
+/// The `Source` of a `PerProcess` value that is constructed without arguments.
 struct NoSource {};
 
-/// A value with threads, locks or descriptors in it, of which a forked child makes its own. The parent's cannot
-/// be used there: a thread that is not there may hold its mutexes for ever. Nor can it be destroyed, so the child
-/// leaves it where it is, after `T::leave_to_parent()`, which must not take a lock. Thread-safe.
+/// Holds one `T` per process: a forked child constructs its own. For values that contain threads, mutexes or
+/// file descriptors. Thread-safe.
 ///
-/// Each process makes its value as `T{source}`.
+/// The child cannot use the parent's value, because a thread that does not exist in the child may hold its
+/// mutexes forever. The child cannot destroy that value either. It calls `T::leave_to_parent()` and leaks the
+/// value. `leave_to_parent()` must not lock a mutex.
+///
+/// Each process constructs its value as `T{source}`.
 template <typename T, typename Source = NoSource>
 class PerProcess {
   public:
@@ -31,13 +34,14 @@ class PerProcess {
         }
     }
 
-    /// Null in a forked child that has not made its own.
+    /// Returns the value, or null in a forked child that has not constructed its own yet.
     [[nodiscard]] T* find() const {
         Copy* copy = copy_.load(std::memory_order_acquire);
         return copy->mark.is_of_this_process() ? &copy->value : nullptr;
     }
 
-    /// Throws what making it throws, in a forked child at the first call.
+    /// Returns the value. The first call in a forked child constructs it, and throws if the constructor
+    /// throws.
     [[nodiscard]] T& get() {
         Copy* copy = copy_.load(std::memory_order_acquire);
         if (!copy->mark.is_of_this_process()) [[unlikely]]
@@ -67,10 +71,10 @@ class PerProcess {
             return fresh;
         }
         delete fresh;
-        return inherited;  // another thread of this process was first
+        return inherited;  // another thread of this process won the race
     }
 
-    /// Never freed, and reachable for ever, so that it does not look like a leak.
+    /// Leaks `copy`. It stays reachable from a static list, so leak checkers do not report it.
     static void leave(Copy* copy) noexcept {
         static std::atomic<Copy*> left{nullptr};
         copy->value.leave_to_parent();

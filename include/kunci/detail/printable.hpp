@@ -6,7 +6,7 @@
 
 namespace kunci::detail {
 
-/// A key for messages: what cannot be printed is escaped, what is long is cut.
+/// Quotes `key` for use in a message. Escapes unprintable bytes and truncates a long key.
 [[nodiscard]] inline std::string printable(std::string_view key) {
     constexpr std::size_t longest = 80;
     constexpr std::string_view hex = "0123456789abcdef";

@@ -11,9 +11,11 @@
 
 namespace kunci::detail {
 
-/// Remembers in which process it was made. In a forked child it says so: threads and connections of the parent
-/// are not there. Asking costs one load, since the kernel itself tells the child apart: it gives it an empty
-/// page where the parent has its number (madvise(2), MADV_WIPEONFORK). Thread-safe.
+/// Remembers the process that constructed it. Use it to detect a forked child, which lacks the parent's
+/// threads and connections. Thread-safe.
+///
+/// A check costs one load. The process's number is stored in a page that the kernel zeroes in the child
+/// (madvise(2), MADV_WIPEONFORK).
 class ProcessMark {
   public:
     ProcessMark() : number_{current()} {}
@@ -34,12 +36,13 @@ class ProcessMark {
         return number != 0 ? number : enter_process(*page);
     }
 
-    /// Null where the kernel has no such pages. It lives as long as the process.
+    /// Maps a page that is zeroed in a forked child. Returns null if the kernel does not support that. The
+    /// page is never unmapped.
     [[nodiscard]] static Number* wiped_by_fork() {
         constexpr std::size_t size = sizeof(Number);  // the kernel rounds it up to a page
         void* page = ::mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
         if (page == MAP_FAILED) return nullptr;
-        constexpr int wipe_on_fork = 18;  // MADV_WIPEONFORK, which old headers do not name
+        constexpr int wipe_on_fork = 18;  // MADV_WIPEONFORK, which old headers do not define
         if (::madvise(page, size, wipe_on_fork) != 0) {
             ::munmap(page, size);
             return nullptr;
@@ -47,7 +50,7 @@ class ProcessMark {
         return new (page) Number{0};
     }
 
-    /// The first look in a new process: its number follows that of its parent.
+    /// Assigns a number to a new process at its first check. The number is larger than the parent's.
     [[nodiscard]] static std::uint32_t enter_process(Number& page) {
         static Number last{0};
         std::uint32_t seen = 0;

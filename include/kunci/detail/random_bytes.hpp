@@ -15,8 +15,9 @@
 
 namespace kunci::detail {
 
-/// Fills `values` from the operating system's generator: no state of ours that a fork could copy or a seed
-/// could weaken; in a simulation from its seed. Throws `std::system_error` if there is none. Thread-safe.
+/// Fills `values` with random bytes from the operating system. kunci keeps no generator state that a fork
+/// could copy or a bad seed could weaken. In a simulation, the bytes come from the simulation's seed. Throws
+/// `std::system_error` if the system's generator is unavailable. Thread-safe.
 template <typename T, std::size_t N>
 void fill_random(std::array<T, N>& values) {
     constexpr std::size_t size = N * sizeof(T);
@@ -28,8 +29,8 @@ void fill_random(std::array<T, N>& values) {
     }
 }
 
-/// The secret of one tenure: 128 random bits, as 32 hexadecimal digits; and behind a "/" the holder's label, if he has one,
-/// which is no secret.
+/// The secret token of one tenure: 128 random bits as 32 hexadecimal digits. If the holder has a label, "/"
+/// and the label follow. The label is not secret.
 class RandomToken {
   public:
     static constexpr std::size_t digits = 32;
@@ -38,7 +39,7 @@ class RandomToken {
         std::array<std::uint64_t, 2> bits;  // NOLINT: filled next
         fill_random(bits);
         char* at = text_.extend(digits);
-        for (const std::uint64_t half : bits) {  // in whatever order, since they are random
+        for (const std::uint64_t half : bits) {  // the digits are random, so their order does not matter
             at = write_digits(half & low_half_of_bytes, at);
             at = write_digits(half >> 4U & low_half_of_bytes, at);
         }
@@ -47,14 +48,14 @@ class RandomToken {
         text_.append(label);
     }
 
-    /// It begins with the digits.
+    /// Returns the whole token: the digits, then any label.
     [[nodiscard]] std::string_view view() const noexcept { return text_.view(); }
 
   private:
     static constexpr std::uint64_t each_byte = 0x0101010101010101U;
     static constexpr std::uint64_t low_half_of_bytes = 0x0F * each_byte;
 
-    /// Writes eight digits at once, whose values are the bytes of `values`. Returns their end.
+    /// Writes eight hexadecimal digits, one for each byte of `values`. Returns the end of the output.
     static char* write_digits(std::uint64_t values, char* at) noexcept {
         const std::uint64_t are_letters = (values + 6 * each_byte) >> 4U & each_byte;
         const std::uint64_t text = values + '0' * each_byte + are_letters * ('a' - '0' - 10);

@@ -7,11 +7,12 @@
 
 namespace kunci::detail {
 
-/// A text that is hardly ever there: then it costs next to nothing to make, move and destroy. Copies share it. A value.
+/// A string that is almost always empty. An empty one is very cheap to construct, move and destroy. Copies
+/// share the text. Value type.
 class RareText {
   public:
     RareText() = default;
-    RareText(std::string text)  // NOLINT: implicit, it is one
+    RareText(std::string text)  // NOLINT: implicit, because it stands in for a string
         : text_{text.empty() ? nullptr : std::make_shared<const std::string>(std::move(text))} {}
     RareText(const char* text) : RareText{std::string{text}} {}  // NOLINT: as above
 

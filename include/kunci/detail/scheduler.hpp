@@ -6,28 +6,28 @@
 
 namespace kunci::detail {
 
-/// Runs what are threads to this library, in the place of the operating system: all of them on one thread, each until it waits.
-/// So a simulation decides who goes on and when, and what is random. It is in charge of the thread that it runs on, and of no
-/// other.
+/// Schedules kunci's threads in place of the operating system. All of them run on one system thread, each
+/// until it waits. This lets a simulation decide which thread runs when, and supply the random numbers. A
+/// scheduler controls only the system thread that it runs on.
 class Scheduler {
   public:
-    /// One that it runs, from 1.
+    /// The id of a scheduled thread. Ids start at 1.
     using Thread = std::uint64_t;
 
     Scheduler() = default;
     Scheduler(const Scheduler&) = delete;
     Scheduler& operator=(const Scheduler&) = delete;
 
-    /// Who is in charge of the calling thread; null: the operating system.
-    [[nodiscard]] static Scheduler* current() noexcept { return in_charge; }
+    /// Returns the scheduler that controls the calling thread, or null if the operating system schedules it.
+    [[nodiscard]] static Scheduler* current() noexcept { return current_; }
 
-    /// It begins when the calling one waits.
+    /// Creates a thread. The new thread does not run before the calling thread waits.
     [[nodiscard]] virtual Thread start(std::function<void()> body) = 0;
     [[nodiscard]] virtual Thread running() const noexcept = 0;
-    /// Returns when that one has ended.
+    /// Blocks until `thread` has ended.
     virtual void join(Thread thread) = 0;
 
-    /// Returns when somebody has notified `condition`, or sooner.
+    /// Blocks until `condition` is notified. May wake spuriously.
     virtual void wait(const void* condition) = 0;
     virtual void notify_all(const void* condition) noexcept = 0;
 
@@ -36,20 +36,20 @@ class Scheduler {
   protected:
     ~Scheduler() = default;
 
-    /// While it lives, `scheduler` is in charge of the calling thread.
+    /// Makes `scheduler` control the calling thread for the lifetime of this object.
     class Scope {
       public:
-        explicit Scope(Scheduler& scheduler) : before_{in_charge} { in_charge = &scheduler; }
+        explicit Scope(Scheduler& scheduler) : before_{current_} { current_ = &scheduler; }
         Scope(const Scope&) = delete;
         Scope& operator=(const Scope&) = delete;
-        ~Scope() { in_charge = before_; }
+        ~Scope() { current_ = before_; }
 
       private:
         Scheduler* before_;
     };
 
   private:
-    static inline constinit thread_local Scheduler* in_charge = nullptr;
+    static inline constinit thread_local Scheduler* current_ = nullptr;
 };
 
 }  // namespace kunci::detail

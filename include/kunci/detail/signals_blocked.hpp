@@ -6,9 +6,11 @@
 
 namespace kunci::detail {
 
-/// Blocks for the calling thread, while it lives, the signals that somebody sends, so that a thread started meanwhile,
-/// which inherits that, never runs the program's handlers for them. Those that a thread raises by its own fault are
-/// left alone: blocked, they would end the process without a word to the program's crash handler.
+/// Blocks asynchronous signals in the calling thread for the lifetime of this object. A thread started in
+/// that time inherits the mask, so it never runs the program's handlers for these signals.
+///
+/// Signals that a thread's own fault raises, such as SIGSEGV, are not blocked. If they were, they would kill
+/// the process without running the program's crash handler.
 class SignalsBlocked {
   public:
     SignalsBlocked() {

@@ -10,8 +10,8 @@
 
 namespace kunci::detail {
 
-/// A byte string that keeps up to `Inline` bytes in itself and goes to the heap only beyond that: keys,
-/// tokens and commands are copied on every acquire, and hardly ever long. Not thread-safe, like any value.
+/// A byte string that stores up to `Inline` bytes inline and allocates only for more. Every acquire copies
+/// keys, tokens and commands, and they are rarely long. Value type, not thread-safe.
 template <std::size_t Inline>
 class SmallBytes {
   public:
@@ -43,7 +43,7 @@ class SmallBytes {
         if (!bytes.empty()) std::memcpy(extend(bytes.size()), bytes.data(), bytes.size());
     }
 
-    /// Makes it longer; the new bytes, behind the others, are the caller's to set.
+    /// Appends `count` bytes and returns a pointer to them. The caller must fill them.
     [[nodiscard]] char* extend(std::size_t count) {
         if (size_ + count > Inline) return extend_on_heap(count);
         size_ += count;
@@ -73,8 +73,8 @@ class SmallBytes {
         if (!heap_ && size_ != 0) std::memcpy(inline_.data(), other.inline_.data(), size_);
     }
 
-    std::unique_ptr<std::string> heap_;  // null while all are in inline_
-    std::size_t size_ = 0;               // of inline_, or `beyond`
+    std::unique_ptr<std::string> heap_;  // null while the bytes fit into inline_
+    std::size_t size_ = 0;               // bytes used in inline_, or `beyond` if heap_ is set
     std::array<char, Inline> inline_;    // NOLINT: the first size_ bytes are set, the rest is never read
 };
 

@@ -4,10 +4,11 @@
 
 namespace kunci::detail {
 
-/// A mutex of four bytes, for things of which there are very many; a `std::mutex` has forty. It needs the kernel only where threads
-/// meet. Meets the standard's requirements of a mutex, so that `std::lock_guard` takes it.
+/// A four-byte mutex, for objects that exist in large numbers. (`std::mutex` takes forty bytes.) It makes a
+/// system call only under contention. It meets the standard's mutex requirements, so it works with
+/// `std::lock_guard`.
 ///
-/// After "mutex3" in Drepper: Futexes Are Tricky, 2011.
+/// Based on "mutex3" in Drepper: Futexes Are Tricky, 2011.
 class SmallMutex {
   public:
     SmallMutex() = default;
@@ -34,7 +35,7 @@ class SmallMutex {
   private:
     static constexpr int unlocked = 0;
     static constexpr int locked = 1;
-    static constexpr int contended = 2;  // locked, and others may wait for it
+    static constexpr int contended = 2;  // locked, and other threads may be waiting
 
     std::atomic<int> state_ = unlocked;
 };

@@ -4,8 +4,8 @@
 
 namespace kunci::detail {
 
-/// The next number after `state`, which it moves on; any number is a good one to begin with. It keeps no secret. SplitMix64 (Steele,
-/// Lea, Flood: Fast Splittable Pseudorandom Number Generators, 2014).
+/// Advances `state` and returns the next pseudorandom number. Any seed is good. Not cryptographically secure.
+/// SplitMix64 (Steele, Lea, Flood: Fast Splittable Pseudorandom Number Generators, 2014).
 [[nodiscard]] constexpr std::uint64_t split_mix(std::uint64_t& state) noexcept {
     state += 0x9E3779B97F4A7C15U;
     std::uint64_t z = state;

@@ -1,7 +1,7 @@
 #pragma once
 
-// Before C++20, a program gets this one error instead of hundreds. For that, the headers that users start from include nothing
-// else unless KUNCI_HAS_CXX20 is defined.
+// A program compiled for an older standard than C++20 gets this one error instead of hundreds. To that end,
+// the entry headers include nothing else unless KUNCI_HAS_CXX20 is defined.
 #if __cplusplus > 201703L
 #define KUNCI_HAS_CXX20
 #else

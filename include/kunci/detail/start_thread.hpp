@@ -8,8 +8,9 @@
 
 namespace kunci::detail {
 
-/// Runs `body` on a new thread that never gets a signal sent to the application: a handler must not run on a thread that its author
-/// does not know. Throws `std::system_error` if there can be no further thread.
+/// Runs `body` on a new thread that never receives the signals sent to the process. The application's signal
+/// handlers must not run on a thread that the application does not know. Throws `std::system_error` if the
+/// thread cannot be created.
 [[nodiscard]] inline std::thread start_thread(std::function<void()> body) {
     const SignalsBlocked blocked;  // the new thread inherits the mask
     return std::thread{std::move(body)};

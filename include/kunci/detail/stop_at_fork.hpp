@@ -12,14 +12,15 @@
 
 namespace kunci::detail {
 
-/// While it lives, the tokens of a stop source are stopped in every child that the process forks, before fork() returns there.
+/// Stops the tokens of a stop source in every child that the process forks while this object lives. They are
+/// stopped before fork() returns in the child. Thread-safe.
 ///
-/// Callbacks that were registered before the fork do not run in the child. Most children are about to exec, and a callback that
-/// aborts or signals other processes would end work whose lock is held. A callback may also lie on the stack of a thread that
-/// the child does not have. Thread-safe.
+/// Stop callbacks registered before the fork do not run in the child, for two reasons. First, most children
+/// are about to exec: a callback that aborts or signals other processes would end work whose lock is still
+/// held. Second, a callback may live on the stack of a thread that does not exist in the child.
 class StopAtFork {
   public:
-    /// `source` has a stop state, and outlives this.
+    /// REQUIRES: `source` has a stop state and outlives this object.
     explicit StopAtFork(const std::stop_source& source) : source_{source} {
         const std::lock_guard lock{all_.mutex};
         next_ = all_.first;
@@ -40,7 +41,7 @@ class StopAtFork {
             ::pthread_atfork([] { all().mutex.lock(); }, [] { all().mutex.unlock(); }, stop_all);
         }
 
-        std::mutex mutex;             // held during a fork, so that the child finds the list whole
+        std::mutex mutex;             // held during a fork, so that the child sees a consistent list
         StopAtFork* first = nullptr;  // guarded by mutex, as are the links
     };
 
@@ -53,8 +54,9 @@ class StopAtFork {
         all().mutex.unlock();
     }
 
-    /// The standard has no way to do this, so it sets the flag where the ABI of libstdc++ has it. With another library it does
-    /// nothing.
+    /// Marks `source` as stopped without running its callbacks. The standard offers no way to do that, so
+    /// this sets the flag directly, relying on the ABI of libstdc++. Does nothing with other standard
+    /// libraries.
     static void stop_without_callbacks([[maybe_unused]] const std::stop_source& source) noexcept {
 #ifdef __GLIBCXX__
         using Word = std::atomic<std::uint32_t>;

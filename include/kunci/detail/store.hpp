@@ -9,7 +9,7 @@
 
 namespace kunci::detail {
 
-/// What stands behind a `FencedStore`, which documents the functions. Thread-safe.
+/// The implementation interface of `FencedStore`. See that class for the functions. Thread-safe.
 class Store {
   public:
     Store() = default;

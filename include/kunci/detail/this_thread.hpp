@@ -9,10 +9,11 @@
 
 namespace kunci::detail {
 
-/// Tells threads apart, also from those that have ended, and those of a simulation too. 0 is none.
+/// Identifies a thread, real or simulated. The id of an ended thread is not reused. 0 means no thread.
 using ThreadId = std::uint64_t;
 
-/// A shared library may have a counter of its own, so each counts from a number that follows from its address.
+/// Returns an unused id. A shared library may have its own copy of the counter. To keep their ids apart, each
+/// counter starts at a hash of its own address.
 [[nodiscard]] inline ThreadId new_thread_id() noexcept {
     static constinit std::atomic<ThreadId> count{0};
     std::uint64_t address{std::bit_cast<std::uintptr_t>(&count)};

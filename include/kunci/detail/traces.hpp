@@ -8,13 +8,13 @@
 
 namespace kunci::detail {
 
-/// Some of the nodes of a lock, by their position. A value.
+/// A subset of the nodes of a lock, identified by position. Value type.
 class NodeSet {
   public:
-    /// One more than the highest position.
+    /// Positions must be less than this.
     static constexpr std::size_t capacity = 32;
 
-    /// Every position.
+    /// Returns the set of all positions.
     [[nodiscard]] static NodeSet all() noexcept {
         NodeSet set;
         set.bits_ = ~set.bits_;
@@ -33,23 +33,25 @@ class NodeSet {
     std::uint32_t bits_ = 0;
 };
 
-/// What is known of a tenure beside its key and its token, for whatever goes on with it later.
+/// What the client knows about a tenure's key on each node. A later release or refresh starts from this.
 struct Traces {
-    /// The nodes that these are, and their order; 0 for a single one.
+    /// Identifies the list of nodes, including its order, that the sets below refer to. 0 for a single node.
     std::uint64_t nodes_id = 0;
-    /// Where the key certainly has our token until `certain_until`.
+    /// Nodes where the key certainly holds our token until `certain_until`.
     NodeSet certain = {};
     TimePoint certain_until = (TimePoint::min)();
-    /// Where there is no such key, as far as the node has said.
+    /// Nodes where the key is not ours, as far as their replies show.
     NodeSet absent = {};
-    /// Where a command without an answer may yet make the key, or let it live longer.
+    /// Nodes where an unanswered command may still create or extend the key.
     NodeSet in_doubt = {};
-    /// Of these, where one may yet make it though a release has found it: it was there already, or several may.
+    /// The nodes of `in_doubt` where the key may reappear even after a release has deleted it. Either an
+    /// acquire is unanswered although the key was ours already, or several acquires are unanswered.
     NodeSet asked_again = {};
-    /// For how long the key may live, at the most; 0 if that is not known.
+    /// The longest time that the key can live. 0 if unknown.
     Duration ttl{0};
 
-    /// The same for other nodes, or in another order: nobody knows what is where, so it may be anywhere.
+    /// Returns these traces for the list of nodes `id`. If the nodes or their order differ, the positions
+    /// mean nothing: no node is certain or absent, and a doubt about one node applies to all.
     [[nodiscard]] Traces for_nodes(std::uint64_t id) const {
         if (id == nodes_id) return *this;
         const auto anywhere = [](NodeSet some) { return some.empty() ? some : NodeSet::all(); };
@@ -58,12 +60,12 @@ struct Traces {
     }
 };
 
-/// What a token knows beside its two strings.
+/// The state that a `LockToken` carries in addition to its two strings.
 struct KnownToken {
-    TimePoint valid_until = (TimePoint::min)();  ///< `TimePoint::min()` if that is not known.
-    TimePoint taken_until = (TimePoint::min)();  ///< `hold_at_least` lasts until then.
+    TimePoint valid_until = (TimePoint::min)();  ///< `TimePoint::min()` if unknown.
+    TimePoint taken_until = (TimePoint::min)();  ///< The end of `hold_at_least`.
     Traces traces = {};
-    bool release_in_doubt = false;  ///< It was released before, without an answer.
+    bool release_in_doubt = false;  ///< An earlier release got no reply.
 
     [[nodiscard]] bool knows_validity() const noexcept { return valid_until != (TimePoint::min)(); }
 };

@@ -15,19 +15,19 @@ namespace kunci::detail {
 /// The position of a node in the configuration, from 0.
 using NodeIndex = std::size_t;
 
-/// The nodes of a lock, whatever their type: what the state machines' requests go through. Thread-safe.
+/// Type-erased access to the nodes of a lock. All requests of the state machines go through it. Thread-safe.
 class Transport {
   public:
-    /// The commands that one thread has under way at once; as `Calls` in the SubmittingConnection requirements.
+    /// The commands that one thread has in flight. See `Calls` in the SubmittingConnection requirements.
     class Calls : public Wakeup::Bed {
       public:
         virtual ~Calls() = default;
         virtual void submit(NodeIndex node, const Command& command, Deadline deadline, std::uint64_t tag) = 0;
         [[nodiscard]] virtual std::optional<Completion> next(Deadline until) = 0;
-        /// `tag`: only what was submitted with it; none: everything.
+        /// Withdraws the commands submitted with `tag`, or all commands if `tag` is empty.
         virtual void withdraw(std::optional<std::uint64_t> tag) = 0;
 
-        /// The tag of a command: the id of its request, and the node in the lowest bits.
+        /// Returns the tag of a command: the request id in the high bits and the node in the low bits.
         [[nodiscard]] static constexpr std::uint64_t tag_of(NodeIndex node, std::uint64_t id) {
             return id << node_bits | node;
         }
@@ -47,23 +47,23 @@ class Transport {
 
     [[nodiscard]] std::size_t nodes() const noexcept { return nodes_; }
 
-    /// As `Connection::execute`, at one node; `recall` as in RecallingConnection, or null; `stop` as in
-    /// CancellableConnection, or null.
+    /// Calls `Connection::execute` on one node. For `recall` see RecallingConnection, for `stop` see
+    /// CancellableConnection. Both may be null.
     virtual Outcome execute(NodeIndex node, const Command& command, Deadline deadline, const Recall* recall,
                             const std::stop_token* stop) = 0;
 
-    /// Whether one thread can have many commands under way at once.
+    /// True if one thread can have many commands in flight.
     [[nodiscard]] virtual bool can_submit() const noexcept = 0;
-    /// For one thread; this outlives them. REQUIRES: can_submit().
+    /// Returns a `Calls` for use by one thread. The transport must outlive it. REQUIRES: can_submit().
     [[nodiscard]] virtual std::unique_ptr<Calls> open_calls() = 0;
 
-    /// Where the node is, for messages; empty if its connection does not tell.
+    /// Returns the node's address, for messages. Empty if its connection provides none.
     [[nodiscard]] virtual std::string address(NodeIndex node) = 0;
 
-    /// As in ReconnectingConnection; does nothing with another connection.
+    /// See ReconnectingConnection. Does nothing for other connection types.
     virtual void reconnect(NodeIndex node) = 0;
 
-    /// Why the nodes cannot make a quorum together, while that is known to be so; otherwise empty.
+    /// If the nodes are known to be unable to form a quorum, returns the reason. Otherwise returns "".
     [[nodiscard]] virtual std::string misfit() { return {}; }
 
   private:

@@ -3,17 +3,19 @@
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/scripts/script.hpp>
 
-// The scripts behind fencing tokens. A number below 2^53 is exact as a Lua number, and is written by '%.0f': Lua itself
-// would write 1.7e+15.
+// The scripts for fencing tokens. Lua numbers represent integers below 2^53 exactly. The scripts format them
+// with '%.0f', because Lua's default format would give 1.7e+15.
 
 namespace kunci::scripts {
 
-/// `claim`, which also gives the tenure a number that is larger than every one before. The counter lives for a day longer than
-/// the claim's ttl, and as long as it is ahead of the server's clock. When it is gone that clock has moved on: no number is
-/// below the time in microseconds.
+/// Like `claim`, but also gives the tenure a fencing token that is larger than all earlier ones.
 ///
-/// A claim that is repeated, or a node that has lost the key and gets it again, brings the number that it has (no limit): then
-/// the counter is raised to that at least.
+/// Tokens follow the server's clock in microseconds. The counter lives for the claim's ttl, plus one day,
+/// plus the time by which it is ahead of that clock. So when the counter expires, the clock has passed it,
+/// and the next token is still larger.
+///
+/// A repeated claim passes the token that the tenure already has, without the limit in ARGV[4]. So does a
+/// claim that restores the key on a node that lost it. The counter is then raised to at least that token.
 inline constexpr Script fenced_claim{
     R"lua(-- KEYS: 1 lock key, 2 its fencing counter; ARGV: 1 token, 2 ttl in ms, 3 the least number, 4 how far that may be from the server's clock, in us (or missing: it is taken as it is); returns {1, ttl before or -2, number, the server's clock in us} if held by the token now, else as claim
 if tonumber(ARGV[2]) < 1 then return redis.error_reply('ERR kunci: the ttl must be at least 1 ms') end
@@ -39,11 +41,12 @@ return {1, left, number, now}
 )lua",
     "9468bd0291887226be04cd62e0c8db366d00779f", 2};
 
-/// Reads a value for a holder of the lock that protects it, unless a newer one has been here. Reading counts as having been
-/// here: what the holder writes next depends on it.
+/// Reads a value for a holder of the lock that protects it. Refuses if a newer holder has accessed the value.
+/// A read counts as an access, because the holder's next write depends on it.
 ///
-/// The value stands under the spare key if the data key is a lock key. A fencing counter shows that, unless the data key never
-/// expires, as no lock does. A value that stands under the spare key stays there.
+/// If the data key is also a lock key, the value is stored under the spare key. The script takes the data key
+/// for a lock key if it has a fencing counter. The exception is a data key that never expires, because every
+/// lock has a TTL. Once a value is under the spare key, it stays there.
 inline constexpr Script fenced_get{
     R"lua(-- KEYS: 1 data key, 2 the newest fencing token that was here, 3 the fencing counter of a lock with the data key, 4 the spare key (or both missing); ARGV: 1 fencing token; returns {1, the value or nil}, or {0, the newer token}
 local newest = redis.call('get', KEYS[2]) or '0'
@@ -55,7 +58,8 @@ return {1, value}
 )lua",
     "8b3cfe9c3fffac950850499f5df049764c4a0ac3", 2};
 
-/// Writes a value for a holder of the lock that protects it, unless a newer one has been here. Keys as in `fenced_get`.
+/// Writes a value for a holder of the lock that protects it. Refuses if a newer holder has accessed the
+/// value. The keys are the same as for `fenced_get`.
 inline constexpr Script fenced_set{
     R"lua(-- KEYS: 1 data key, 2 the newest fencing token that was here, 3 the fencing counter of a lock with the data key, 4 the spare key (or both missing); ARGV: 1 fencing token, 2 value; returns {1}, or {0, the newer token}
 local newest = redis.call('get', KEYS[2]) or '0'

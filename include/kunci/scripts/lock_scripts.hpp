@@ -6,13 +6,14 @@
 #include <cstdint>
 #include <string_view>
 
-// Each script states its contract in its first line, gets every key in KEYS, and does its one decisive write
-// last, since a script that fails half-way is not rolled back.
+// Each script states its contract in its first line and receives every key in KEYS. Its one decisive write
+// comes last, because Redis does not roll back a script that fails halfway.
 
 namespace kunci::scripts {
 
-/// "Mine? Then extend. Free? Take it. Else refused." Safe to repeat with the same token, whatever became of
-/// an earlier attempt. A TTL below 1 would delete the key (PEXPIRE), so it is refused.
+/// Takes the lock if it is free, extends it if the token already holds it, and refuses otherwise. Safe to
+/// retry with the same token, whatever the outcome of an earlier attempt. Rejects a TTL below 1 ms, for which
+/// PEXPIRE would delete the key.
 inline constexpr Script claim{
     R"lua(-- KEYS: 1 lock key; ARGV: 1 token, 2 ttl in ms; returns {1, ttl before or -2} if held by the token now, else {0, the holder's ttl, a digest of his token}
 if tonumber(ARGV[2]) < 1 then return redis.error_reply('ERR kunci: the ttl must be at least 1 ms') end
@@ -28,7 +29,8 @@ return {1, left}
 )lua",
     "d9c1d8b3aba9a1163ba81e733c8a3918aeb4bb73", 1};
 
-/// What `claim` tells of a holder with this token: enough to tell one from another, and no secret.
+/// Returns the digest that `claim` reports for a holder with this token. The digest distinguishes holders
+/// without revealing their tokens.
 [[nodiscard]] constexpr std::int64_t holder_digest(std::string_view token) {
     std::int64_t digest = 0;
     const auto hex = sha1_hex(token);
@@ -38,11 +40,13 @@ return {1, left}
     return digest;
 }
 
-/// Extends the key and never creates it, so a tenure that is over stays over. A late duplicate is harmless.
+/// Extends the key. Never creates it, so an ended tenure is never revived. A late duplicate is harmless.
 ///
-/// It shortens the key in one case: the server's clock was set back. The key would then outlive a dead holder by that step. The
-/// proof is that far more than `ttl` is left, though the key still ends at the time of day that its holder expects. A longer
-/// refresh by somebody else moves that time. A user without the right to TIME has no proof.
+/// The script shortens the key in one case: the server's clock was set back. The key would otherwise outlive
+/// a dead holder by the size of that step. Two facts together prove the step: more than twice `ttl` is left,
+/// and the key still expires at the wall-clock time that its holder expects. A longer refresh by another
+/// client changes that time, so it is not mistaken for a step. If the Redis user may not call TIME, the
+/// script never shortens the key.
 inline constexpr Script refresh{
     R"lua(-- KEYS: 1 lock key; ARGV: 1 token, 2 ttl in ms, 3 when the holder expects the key to end, in ms since 1970 (or missing); returns the ttl before (-1: there was none), or -2 if the token does not hold it
 if tonumber(ARGV[2]) < 1 then return redis.error_reply('ERR kunci: the ttl must be at least 1 ms') end
@@ -55,8 +59,9 @@ return left
 )lua",
     "9883b6e31fe823799c75e62eb3ed18958f9c6efa", 1};
 
-/// Compare, then delete, or leave it taken for a while: nobody else's lock is ever touched. What is left there is not the
-/// token, so that nothing late can prolong it; unless the server is out of memory.
+/// Deletes the key if it holds the token, so another holder's lock is never touched. With ARGV[2], leaves the
+/// key taken for that long instead. The value then becomes "released", so that a late command with the token
+/// cannot extend the key. If the server is out of memory, the token stays and only the TTL is set.
 inline constexpr Script release{
     R"lua(-- KEYS: 1 lock key; ARGV: 1 token, 2 how long to leave it taken, in ms (or missing); returns 1 if the token held it until now, else 0
 if redis.call('get', KEYS[1]) ~= ARGV[1] then return 0 end

@@ -8,9 +8,9 @@
 
 namespace kunci::scripts {
 
-/// A Lua script, and the SHA-1 digest by which the server remembers it.
+/// A Lua script and the SHA-1 digest under which the server caches it.
 struct Script {
-    /// `key_count`: from 1 to 9.
+    /// REQUIRES: `key_count` is from 1 to 9.
     constexpr Script(std::string_view lua, std::string_view digest, int key_count)
         : text{lua}, sha1{digest}, keys{static_cast<char>('0' + key_count)} {
         char* at = by_digest.data();
@@ -23,15 +23,15 @@ struct Script {
 
     std::string_view text;
     std::string_view sha1;
-    char keys;                         ///< How many it is given, as a digit.
-    std::array<char, 67> by_digest{};  ///< A call as far as the keys, in wire format.
+    char keys;                         ///< The number of keys, as an ASCII digit.
+    std::array<char, 67> by_digest{};  ///< The EVALSHA command up to the first key, in wire format.
 };
 
-/// How the server is told which script is meant: by digest, or, after it answered NOSCRIPT, by the whole
-/// text, which it then remembers.
+/// How a command names its script: by digest (EVALSHA) or by text (EVAL). The text is sent after a NOSCRIPT
+/// reply, and the server then caches it.
 enum class Form { digest, text };
 
-/// The beginning of the call; the keys and then the other arguments are to be added.
+/// Returns the start of a command that runs `script`. The caller adds the keys, then the other arguments.
 [[nodiscard]] inline Command call(const Script& script, Form form) {
     if (form == Form::digest) {
         return Command::formatted({script.by_digest.data(), script.by_digest.size()}, 3);

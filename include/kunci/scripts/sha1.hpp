@@ -8,14 +8,14 @@
 
 namespace kunci::scripts {
 
-/// The digest by which Redis names a script, as 40 hexadecimal digits; SHA-1 as in RFC 3174, for compile
-/// time. It names texts, it protects nothing.
+/// Returns the SHA-1 digest (RFC 3174) of `text` as 40 hexadecimal digits. Redis identifies scripts by this
+/// digest. Usable at compile time. It serves to identify texts, not for security.
 [[nodiscard]] constexpr std::array<char, 40> sha1_hex(std::string_view text) {
     std::array<std::uint32_t, 5> h{0x67452301, 0xEFCDAB89, 0x98BADCFE, 0x10325476, 0xC3D2E1F0};
     const std::uint64_t bits = std::uint64_t{text.size()} * 8;
     const std::size_t blocks = (text.size() + 8) / 64 + 1;
 
-    // The text, a one bit, zeros, and the length in bits as the last eight bytes.
+    // The padded message: the text, a one bit, zeros, and the length in bits as the last eight bytes.
     const auto byte_at = [&](std::size_t i) -> std::uint32_t {
         if (i < text.size()) return static_cast<unsigned char>(text[i]);
         if (i == text.size()) return 0x80;
