@@ -1,6 +1,6 @@
 #pragma once
 
-// Asking servers, and printing what they say.
+// Helpers that send requests to servers and print the replies.
 
 #include <kunci/connection/server_error.hpp>
 #include <kunci/hiredis.hpp>
@@ -28,18 +28,18 @@ namespace kunci::command {
 
 using Json = nlohmann::ordered_json;
 
-/// Keys may have any bytes, and JSON may not.
+/// Prints `document`. Replaces invalid UTF-8, which a Redis key may contain and JSON may not.
 inline void print(const Json& document) {
     std::cout << document.dump(2, ' ', false, Json::error_handler_t::replace) << std::endl;
 }
 
-/// Any bytes, so that a terminal shows them and does not obey them.
+/// Escapes `bytes`, so that a terminal does not interpret them as control sequences.
 [[nodiscard]] inline std::string printable(std::string_view bytes) {
     const std::string quoted = Json(bytes).dump(-1, ' ', true, Json::error_handler_t::replace);
     return quoted.substr(1, quoted.size() - 2);
 }
 
-/// "27.43s", in the units that the options take.
+/// Formats a duration in the units that the options accept, for example "27.43s".
 [[nodiscard]] inline std::string readable(std::chrono::duration<double, std::milli> time) {
     constexpr std::array<std::pair<const char*, double>, 5> units{
         {{"d", 86'400'000}, {"h", 3'600'000}, {"m", 60'000}, {"s", 1000}, {"ms", 1}}};
@@ -50,7 +50,8 @@ inline void print(const Json& document) {
     return text.str();
 }
 
-/// What the server answers, which may be an error. Throws an `Error` if there is no answer in time.
+/// Sends a command and returns the reply, which may be an error reply. Throws an `Error` if no reply arrives
+/// in time.
 [[nodiscard]] inline Reply ask(HiredisConnection& server, TimeSpan timeout,
                                const std::vector<std::string_view>& words) {
     Command command{words.at(0)};
@@ -60,7 +61,7 @@ inline void print(const Json& document) {
     return outcome.reply();
 }
 
-/// Throws what the server has answered if that is an error, and not the `expected` one.
+/// Throws an `Error` if `reply` is an error reply, unless its first word is `expected`.
 inline void check(const HiredisConnection& server, const Reply& reply, std::string_view expected = {}) {
     const std::string_view word = server_error_word(reply.text());
     if (!reply.is(Reply::Kind::error) || word == expected) return;
@@ -68,8 +69,8 @@ inline void check(const HiredisConnection& server, const Reply& reply, std::stri
                 "redis at " + server.address() + ": " + reply.text()};
 }
 
-/// What the server or the system has said. What the code says of commands that may have been executed means nothing to who has
-/// only asked.
+/// Returns the message from the server or the system, without the description of the error code. That
+/// description says whether a command may have been executed, which is irrelevant to a query.
 [[nodiscard]] inline std::string text_of(const Error& error) {
     std::string text = error.what();
     const std::string code = ": " + error.code().message();
@@ -77,19 +78,20 @@ inline void check(const HiredisConnection& server, const Reply& reply, std::stri
     return text;
 }
 
-/// What one server has said, or why it has not.
+/// The result from one server, or the reason why there is none.
 template <typename Value>
 struct Answer {
     std::optional<Value> value = {};
     std::string error = {};
 };
 
-/// Calls `use` with the URL of each server, at the same time: one that is dead delays nobody else's answer.
+/// Calls `use` with the URL of each server. The calls run concurrently, so a dead server does not delay the
+/// others.
 template <typename Use, typename Value = std::invoke_result_t<Use, const std::string&>>
 std::vector<Answer<Value>> for_each_server(const ServerOptions& servers, Use use) {
-    std::vector<std::future<Answer<Value>>> under_way;
+    std::vector<std::future<Answer<Value>>> in_flight;
     for (const std::string& url : servers.urls) {
-        under_way.push_back(std::async(std::launch::async, [&use, &url]() -> Answer<Value> {
+        in_flight.push_back(std::async(std::launch::async, [&use, &url]() -> Answer<Value> {
             try {
                 return {.value = use(url)};
             } catch (const Error& error) {
@@ -98,7 +100,7 @@ std::vector<Answer<Value>> for_each_server(const ServerOptions& servers, Use use
         }));
     }
     std::vector<Answer<Value>> answers;
-    for (auto& each : under_way) answers.push_back(each.get());
+    for (auto& each : in_flight) answers.push_back(each.get());
     return answers;
 }
 

@@ -1,6 +1,6 @@
 #pragma once
 
-// What the command line says beyond what its parser understands.
+// The parts of command-line parsing that CLI11 does not cover.
 
 #include <kunci/time.hpp>
 
@@ -26,7 +26,7 @@
 
 namespace kunci::command {
 
-/// "30s", "1.5h", "500ms"; also "0" and "unlimited". Empty if it is none of these.
+/// Parses a duration such as "30s", "1.5h", "500ms", "0" or "unlimited". Returns nullopt for invalid text.
 [[nodiscard]] inline std::optional<TimeSpan> time_from(std::string_view text) {
     using Milliseconds = std::chrono::duration<double, std::milli>;
     constexpr std::array<std::pair<std::string_view, double>, 5> units{
@@ -44,7 +44,8 @@ namespace kunci::command {
     return TimeSpan{Milliseconds{number * found->second}};
 }
 
-/// How many of the arguments may be meant for us: behind the first "--" of `kunci run` none is.
+/// Returns how many leading arguments may be meant for kunci itself. For `kunci run`, they end at the first
+/// "--".
 [[nodiscard]] inline std::size_t count_own_arguments(std::span<char*> arguments) {
     const auto is = [](std::string_view text) {
         return [text](const char* argument) { return argument == text; };
@@ -54,8 +55,9 @@ namespace kunci::command {
                                     arguments.begin());
 }
 
-/// The command of `kunci run`, exactly as it was given. It may begin without "--": `left_over` is what the parser could not use of
-/// our `own` arguments. Throws `std::invalid_argument` if there is no command.
+/// Returns the command of `kunci run`, exactly as it was given. The "--" before it is optional. `left_over`
+/// is the part of the first `own` arguments that the parser did not consume. Throws `std::invalid_argument`
+/// for an unknown option, or if the key or the command is missing.
 [[nodiscard]] inline std::vector<std::string> command_behind(std::span<char*> arguments, std::size_t own,
                                                              const std::vector<std::string>& left_over,
                                                              const std::string& key) {
@@ -75,7 +77,8 @@ namespace kunci::command {
     return {command.begin(), command.end()};
 }
 
-/// The servers for whoever names none: one or, separated by spaces, several.
+/// Returns the servers to use without --redis: the space-separated URLs in KUNCI_REDIS_URL, or else
+/// localhost.
 [[nodiscard]] inline std::vector<std::string> urls_of_environment() {
     const char* given = std::getenv("KUNCI_REDIS_URL");  // NOLINT(concurrency-mt-unsafe): before any thread
     std::istringstream words{given != nullptr ? given : ""};
@@ -85,8 +88,8 @@ namespace kunci::command {
     return urls;
 }
 
-/// Everybody on the machine can read the command line of a process: takes the passwords of URLs and the token of a lock out of
-/// ours, and so out of what our children inherit.
+/// Overwrites URL passwords and the lock token in the command line, which every user of the machine can read.
+/// Forked children inherit the overwritten command line.
 inline void hide_secrets(std::span<char*> arguments, std::string_view token) {
     for (char* argument : arguments) {
         const std::span<char> text{argument, std::strlen(argument)};

@@ -1,4 +1,5 @@
-// `kunci doctor`: whether the servers are fit for locks, and what to do if not. The checks of one server are in examination.hpp.
+// `kunci doctor`: checks whether the servers are fit for locks, and gives advice if not. The checks of a
+// single server are in examination.hpp.
 
 #include "answers.hpp"
 #include "examination.hpp"
@@ -28,7 +29,7 @@ namespace {
     return diagnoses;
 }
 
-/// What can only be seen of all servers together.
+/// Runs the checks that concern the set of servers as a whole.
 [[nodiscard]] Findings compare(const std::vector<Diagnosis>& servers) {
     Findings findings;
     if (servers.size() % 2 == 0) {
@@ -67,7 +68,7 @@ namespace {
     return all;
 }
 
-void tell(const std::string& title, const Findings& findings) {
+void print_findings(const std::string& title, const Findings& findings) {
     if (!findings.empty()) std::cout << title << '\n';
     for (const Finding& each : findings) {
         std::cout << std::left << std::setw(6) << name_of(each.grade) << std::setw(13) << each.check
@@ -89,8 +90,8 @@ int doctor(const DoctorOptions& options) {
         print(
             {{"fit", fit}, {"servers", diagnoses_as_json(servers)}, {"checks", findings_as_json(together)}});
     } else {
-        for (const Diagnosis& server : servers) tell(server.address, server.findings);
-        tell("all servers", together);
+        for (const Diagnosis& server : servers) print_findings(server.address, server.findings);
+        print_findings("all servers", together);
     }
     const auto is_lost = [](const Diagnosis& server) { return !server.error.empty(); };
     return std::ranges::all_of(servers, is_lost) ? exit_code::trouble : fit ? 0 : exit_code::failure;

@@ -20,20 +20,20 @@ namespace kunci::command {
 /// What `kunci doctor` has found on one server.
 struct Diagnosis {
     std::string address;
-    std::string run_id = {};  ///< Empty if it is not told.
+    std::string run_id = {};  ///< Empty if the server does not report it.
     Findings findings = {};
-    std::string error = {};  ///< Why the examination has ended early; empty if it has not.
+    std::string error = {};  ///< Why the examination ended early. Empty if it completed.
 };
 
-/// Runs the checks on one server in their order. It leaves out those whose result would mislead there.
+/// Runs the checks on one server, in order. Skips the checks whose result would be misleading on that server.
 class Examination {
   public:
     Examination(const std::string& url, const ServerOptions& servers) : patient_{url, servers} {}
 
-    /// What goes wrong is a finding, so that it does not hide the findings on other servers.
+    /// Turns an exception into a finding, so that a failure does not hide the findings on other servers.
     [[nodiscard]] Diagnosis examine() {
         try {
-            look();
+            run_checks();
         } catch (const Error& error) {
             give_up(text_of(error), remedy(error));
         } catch (const std::exception& error) {
@@ -43,7 +43,7 @@ class Examination {
     }
 
   private:
-    void look() {
+    void run_checks() {
         add(check_round_trip(patient_));
         const std::optional<Info> info = ask_for_info();
         if (info) {
@@ -84,7 +84,7 @@ class Examination {
     void add(std::optional<Finding> finding) {
         if (finding) diagnosis_.findings.push_back(std::move(*finding));
     }
-    /// Adds the finding, too.
+    /// Adds `finding`, and returns true unless its grade is bad.
     [[nodiscard]] bool passes(const Finding& finding) {
         add(finding);
         return finding.grade != Grade::bad;

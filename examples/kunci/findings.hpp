@@ -1,6 +1,6 @@
 #pragma once
 
-// What `kunci doctor` says of one thing that it has checked.
+// The result of one check of `kunci doctor`.
 
 #include <string>
 #include <vector>
@@ -15,14 +15,14 @@ enum class Grade { ok, warn, bad };
 
 struct Finding {
     Grade grade;
-    std::string check;  ///< One word. Scripts look for it in the JSON, so it never changes.
+    std::string check;  ///< One word. It must never change: scripts match it in the JSON.
     std::string found;
     std::string advice = {};
 };
 
 using Findings = std::vector<Finding>;
 
-/// The command that gives a user more rights. `rights`: each with a space before it.
+/// Returns the ACL command that grants `rights` to `user`. Each right in `rights` has a space before it.
 [[nodiscard]] inline std::string grant(const std::string& user, const std::string& rights) {
     return "ACL SETUSER " + (user.empty() ? "default" : user) + rights;
 }

@@ -1,7 +1,7 @@
 #pragma once
 
-// The checks of `kunci doctor` that need nothing but the server's answer to INFO.
-// Servers that imitate Redis leave out fields. A missing field is a warning, "not told", and never a fault.
+// The checks of `kunci doctor` that need only the server's reply to INFO.
+// Redis-compatible servers omit some fields. A missing field is a warning ("not told"), never an error.
 
 #include <kunci/connection/server_info.hpp>
 
@@ -17,13 +17,13 @@
 
 namespace kunci::command {
 
-/// A server's answer to INFO.
+/// A server's reply to INFO.
 class Info {
   public:
     Info() = default;
     explicit Info(std::string text) : text_{std::move(text)} {}
 
-    /// Empty if the server does not tell it.
+    /// Returns the value of a field. Empty if the server does not report it.
     [[nodiscard]] std::string operator[](std::string_view name) const {
         return std::string{info_field(text_, name).value_or("")};
     }
@@ -41,9 +41,10 @@ class Info {
     std::string text_;
 };
 
-/// Names the server and does not judge it: what it can do is tried, since forks count their versions in their own way.
+/// Reports the server's name and version without judging them. Forks have their own version numbers, so other
+/// checks test the features directly.
 [[nodiscard]] inline Finding check_version(const Info& info) {
-    // These also have a redis_version, which is that of the Redis they imitate.
+    // These servers also report a redis_version: that of the Redis they imitate.
     constexpr std::array<std::pair<const char*, const char*>, 4> others{{{"Valkey ", "valkey_version"},
                                                                          {"Dragonfly ", "dragonfly_version"},
                                                                          {"Garnet ", "garnet_version"},
@@ -55,7 +56,7 @@ class Info {
     return {Grade::ok, "version", info["redis_version"]};
 }
 
-/// "HOST:PORT (NAME)" of each master that a sentinel watches.
+/// Returns "HOST:PORT (NAME)" for each master that a sentinel monitors.
 [[nodiscard]] inline std::string masters_of_sentinel(const Info& info) {
     std::string masters;
     for (int i = 0;; ++i) {
@@ -104,9 +105,9 @@ class Info {
     return version < Version{6, 0, 17} || (version >= Version{6, 2, 0} && version < Version{6, 2, 7});
 }
 
-/// This one goes by the version, because a trial would need the replicas to be down.
+/// Decides by the version number, because a direct test would need the replicas to be down.
 [[nodiscard]] inline std::optional<Finding> check_min_replicas(const Info& info) {
-    const bool is_set = !info["min_slaves_good_slaves"].empty();  // INFO has the field only then
+    const bool is_set = !info["min_slaves_good_slaves"].empty();  // INFO omits the field otherwise
     if (!is_set || !lets_scripts_bypass_min_replicas(info["redis_version"])) return std::nullopt;
     return Finding{
         Grade::warn, "replicas",

@@ -28,8 +28,8 @@ enum class State {
     unknown,  ///< Too few servers answer.
     free,
     held,
-    released,  ///< But kept taken for a while: `hold_at_least`.
-    foreign,   ///< Something is there that is no lock of kunci.
+    released,  ///< Released, but kept taken until `hold_at_least` ends.
+    foreign,   ///< The key exists but is not a kunci lock.
 };
 NLOHMANN_JSON_SERIALIZE_ENUM(State, {{State::unknown, "unknown"},
                                      {State::free, "free"},
@@ -37,7 +37,7 @@ NLOHMANN_JSON_SERIALIZE_ENUM(State, {{State::unknown, "unknown"},
                                      {State::released, "released"},
                                      {State::foreign, "foreign"}})
 
-/// What one server has under the key of a lock.
+/// The state of a lock's key on one server.
 struct Entry {
     bool taken = false;
     std::optional<std::string> value = {};  ///< As in `LockState`.
@@ -45,15 +45,16 @@ struct Entry {
     std::int64_t fencing_token = 0;
 };
 
-/// What all servers together say about a lock.
+/// The state of a lock, combined from all servers.
 struct LockState {
     std::string key = {};
     State state = State::unknown;
-    /// What most servers have there: the holder's secret token, or something foreign; none if that is no string.
+    /// The value that the most servers have: the holder's secret token, or a foreign value. Empty if the key
+    /// does not hold a string.
     std::optional<std::string> value = {};
-    milliseconds left = {};          ///< max(): it does not end.
-    std::int64_t fencing_token = 0;  ///< The last one; 0: not known.
-    std::size_t on_servers = 0;      ///< So many have `value`.
+    milliseconds left = {};          ///< max() if the key never expires.
+    std::int64_t fencing_token = 0;  ///< The last one issued, or 0 if unknown.
+    std::size_t on_servers = 0;      ///< The number of servers that have `value`.
     std::size_t servers = 0;
 
     [[nodiscard]] std::string holder() const { return std::string{label_of(value.value_or(""))}; }
@@ -65,7 +66,7 @@ struct LockState {
     check(server, value, "WRONGTYPE");
     const Reply left = ask(server, timeout, {"PTTL", key.view()});
     check(server, left);
-    // Not everybody may read the counter, nor has to.
+    // An error is ignored here: the Redis user may lack the right to read the counter, and does not need it.
     const std::string counter = ask(server, timeout, {"GET", fencing_counter_key(key.view())}).text();
     const bool ended_meanwhile = left.integer() == -2;
     Entry entry{.taken = !value.is(Reply::Kind::nil) && !ended_meanwhile};
@@ -75,7 +76,7 @@ struct LockState {
     return entry;
 }
 
-/// `entries`: of the servers that have answered.
+/// Combines the `entries` of the servers that replied. `servers` is the total number of servers.
 [[nodiscard]] inline LockState combine(const std::string& key, const std::vector<Entry>& entries,
                                        std::size_t servers) {
     LockState lock{.key = key, .servers = servers};
@@ -90,23 +91,24 @@ struct LockState {
         lock.value = value;
         lock.on_servers = left.size();
         std::ranges::sort(left, std::greater{});
-        lock.left = left[(std::min)(quorum, left.size()) - 1];  // then no quorum has it any more
+        lock.left = left[(std::min)(quorum, left.size()) - 1];  // after that, no quorum has the key
     }
     if (lock.on_servers < quorum) {
         lock.state = lock.on_servers + servers - entries.size() < quorum ? State::free : State::unknown;
     } else if (lock.value == "released") {
         lock.state = State::released;
     } else {
-        const std::string with_label = lock.value.value_or("") + "/.";  // if it is a token
+        const std::string with_label = lock.value.value_or("") + "/.";  // only a real token yields a label
         lock.state = label_of(with_label).empty() ? State::foreign : State::held;
     }
     return lock;
 }
 
-/// Asks all servers about all keys, and says who is in trouble, also in `errors`.
-[[nodiscard]] inline std::vector<LockState> look_at(const ServerOptions& servers,
-                                                    const std::vector<std::string>& keys,
-                                                    std::string& errors) {
+/// Reads the state of each key from all servers. Prints the errors of the servers that fail, and appends them
+/// to `errors`.
+[[nodiscard]] inline std::vector<LockState> read_locks(const ServerOptions& servers,
+                                                       const std::vector<std::string>& keys,
+                                                       std::string& errors) {
     const ClientOptions& client = servers.client;
     const auto answers = for_each_server(servers, [&](const std::string& url) {
         HiredisConnection server = connect(url, servers);
@@ -146,7 +148,7 @@ struct LockState {
     return state == State::free ? "free" : "held";
 }
 
-/// For a human, with a line for each fact.
+/// Returns a human-readable description, one fact per line.
 [[nodiscard]] inline std::string describe(const LockState& lock) {
     std::ostringstream text;
     const auto line = [&text](const char* name, const std::string& fact) {
@@ -164,7 +166,7 @@ struct LockState {
     return text.str();
 }
 
-/// What is not known, or does not apply, is null.
+/// Fields that are unknown or do not apply are null.
 [[nodiscard]] inline Json json_of(const LockState& lock) {
     const bool ends = lock.on_servers > 0 && !lock.never_ends();
     return {{"key", lock.key},

@@ -1,4 +1,5 @@
-// The program `kunci`: runs a command under a distributed lock, and looks after locks. See kunci.1, or `kunci --help`.
+// The program `kunci`: runs a command under a distributed lock, and inspects and manages locks. See kunci.1
+// or `kunci --help`.
 
 #include <kunci/error.hpp>
 #include <kunci/version.hpp>
@@ -24,7 +25,7 @@ namespace {
 
 using namespace kunci::command;
 
-/// An option that takes a time: "30s".
+/// Adds an option that takes a duration, such as "30s".
 void add_time(CLI::App& app, const std::string& name, const std::string& help,
               const std::function<void(kunci::TimeSpan)>& set) {
     const auto parse = [set, name](const std::string& text) {
@@ -74,7 +75,7 @@ void add_json(CLI::App& app, bool& json) {
     app.add_flag("--json", json, "Print JSON");
 }
 
-/// CLI11 does not know of the command behind the options.
+/// Overrides the usage line, because CLI11 does not know about the command after the options.
 class RunHelp : public CLI::Formatter {
   public:
     std::string make_usage(const CLI::App* /*app*/, std::string /*name*/) const override {
@@ -85,7 +86,7 @@ class RunHelp : public CLI::Formatter {
 void add_run(CLI::App& app, RunOptions& options) {
     app.formatter(std::make_shared<RunHelp>());
     app.prefix_command();
-    add_key(app, options.key).required(false);  // what is missing is told by command_behind
+    add_key(app, options.key).required(false);  // command_behind reports a missing key
     add_time(app, "--ttl", "How long the lock outlives this machine [30s]", options.lock.ttl);
     add_time(app, "--wait-timeout", "How long to wait for the lock [0]", options.lock.wait_timeout);
     add_time(app, "--retry-interval", "The longest time between two looks [50ms]",
@@ -106,7 +107,7 @@ void add_run(CLI::App& app, RunOptions& options) {
     add_exit_code(app, "--lost-exit-code", "When the lock was lost meanwhile", options.lost_exit_code);
 }
 
-/// The subcommands, and what each was told.
+/// The subcommands and their parsed options.
 class Subcommands {
   public:
     explicit Subcommands(CLI::App& app)
@@ -134,13 +135,14 @@ class Subcommands {
         add_json(doctor_app, doctor_.json);
     }
 
-    /// For what is behind the `own` arguments. REQUIRES: they have been parsed.
+    /// Takes the command of `kunci run` from the remaining arguments, and hides the secrets in kunci's own.
+    /// REQUIRES: the first `own` arguments have been parsed.
     void take_rest(std::span<char*> arguments, std::size_t own) {
         if (run_app_.parsed()) run_.command = command_behind(arguments, own, run_app_.remaining(), run_.key);
         hide_secrets(arguments.first(arguments.size() - run_.command.size()), release_.token);
     }
 
-    /// Does what was asked for. REQUIRES: a subcommand was parsed.
+    /// Runs the chosen subcommand and returns the exit code. REQUIRES: a subcommand was parsed.
     [[nodiscard]] int work() const { return work_(); }
 
   private:
@@ -165,8 +167,8 @@ class Subcommands {
     CLI::App& run_app_;
 };
 
-/// The text may repeat an argument, and that may be a URL.
-void tell(const std::exception& error, const std::string& more = {}) {
+/// Prints an error. Hides the password, because the message may quote a URL from the command line.
+void print_error(const std::exception& error, const std::string& more = {}) {
     std::string text = error.what() + more;
     hide_password(text);
     say(text);
@@ -191,13 +193,13 @@ int main(int argc, char** argv) {
     } catch (const CLI::Success& asked) {  // --help, --version
         return app.exit(asked);
     } catch (const CLI::ParseError& error) {
-        tell(error, "; see kunci --help");
+        print_error(error, "; see kunci --help");
         return exit_code::usage;
     } catch (const std::invalid_argument& error) {
-        tell(error);
+        print_error(error);
         return exit_code::usage;
     } catch (const std::exception& error) {
-        tell(error);
+        print_error(error);
         return exit_code::trouble;
     }
 }

@@ -25,9 +25,9 @@ inline void hide_password(std::span<char> text) {
                   text.begin() + static_cast<std::ptrdiff_t>(at), 'x');
 }
 
-/// Tells a human something: one line on the error output, written in one piece, so that the lines of several processes that
-/// share it do not mix. Where nobody reads that, and it is full, the line is lost: we have better things to do than to wait.
-/// The texts of the library's errors begin with the program's name, too.
+/// Prints one line to stderr. A single write keeps the lines of several processes from mixing. If stderr is
+/// full, the line is dropped so that the caller does not block. Adds the prefix "kunci: " unless the text has
+/// it already, as the library's error messages do.
 inline void say(std::string_view text) {
     constexpr std::string_view name = "kunci: ";
     std::string line{name};
@@ -38,13 +38,14 @@ inline void say(std::string_view text) {
     [[maybe_unused]] const ssize_t written = ::write(STDERR_FILENO, line.data(), line.size());
 }
 
-/// Whether a human is likely to read what `say` says now. A cron job's output becomes a mail.
+/// True if stderr is a terminal, so that a human is likely to read `say` now. Under cron, any output becomes
+/// a mail.
 [[nodiscard]] inline bool is_watched() {
     return ::isatty(STDERR_FILENO) == 1;
 }
 
-/// Replaces streams by /dev/null: all of those, or only where there is none. Without that the next descriptor that is opened would
-/// take its place.
+/// Redirects `streams` to /dev/null. With `only_closed`, redirects only the closed ones. A stream must not
+/// stay closed, because the next file to be opened would get its descriptor.
 inline void detach(std::initializer_list<int> streams, bool only_closed = false) {
     for (const int stream : streams) {
         if (only_closed && ::fcntl(stream, F_GETFD) >= 0) continue;

@@ -1,6 +1,6 @@
 #pragma once
 
-// What `kunci` can be told to do: one struct a subcommand, filled by main.cpp from the command line.
+// The options of `kunci`: one struct per subcommand. main.cpp fills them from the command line.
 
 #include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/client_options.hpp>
@@ -13,16 +13,16 @@
 
 namespace kunci::command {
 
-/// What the process ends with when it is not the command's own code; after sysexits.h where that has a fitting one.
+/// The exit codes of kunci itself, as opposed to the command's. They follow sysexits.h where it has a match.
 namespace exit_code {
-inline constexpr int failure = 1;   ///< The answer is no: something is bad, or there is no such lock.
+inline constexpr int failure = 1;   ///< A check found a problem, or there is no such lock.
 inline constexpr int usage = 64;    ///< EX_USAGE
 inline constexpr int trouble = 69;  ///< EX_UNAVAILABLE: Redis cannot be used.
 inline constexpr int lost = 74;     ///< EX_IOERR: the lock was lost while the command ran.
-inline constexpr int busy = 75;     ///< EX_TEMPFAIL: somebody else has the lock.
+inline constexpr int busy = 75;     ///< EX_TEMPFAIL: another client holds the lock.
 inline constexpr int not_runnable = 126;
 inline constexpr int not_found = 127;
-inline constexpr int signalled = 128;  ///< And the number of the signal.
+inline constexpr int signalled = 128;  ///< Plus the signal number.
 }  // namespace exit_code
 
 /// Which servers the locks live on: one, or several independent ones.
@@ -36,9 +36,9 @@ struct RunOptions {
     ServerOptions servers = {};
     std::string key = {};
     LockOptions lock = {.fencing = true};
-    /// The length of the slots in each of which the command runs at most once; 0: no slots.
+    /// The command runs at most once in each time slot of this length. 0 disables slots.
     TimeSpan once_per = {};
-    /// So long before the end of the lease the command is asked to end. None: a quarter of the ttl.
+    /// The command gets SIGTERM this long before the lease expires. The default is a quarter of the ttl.
     std::optional<TimeSpan> grace = std::nullopt;
     int busy_exit_code = exit_code::busy;
     int trouble_exit_code = exit_code::trouble;
@@ -71,7 +71,7 @@ struct DoctorOptions {
     bool json = false;
 };
 
-// Each subcommand returns what the process is to end with, and throws what kunci throws.
+// Each subcommand returns the exit code of the process. The library's exceptions propagate.
 int run(const RunOptions& options);
 int status(const StatusOptions& options);
 int release(const ReleaseOptions& options);

@@ -16,24 +16,27 @@
 
 namespace kunci::command {
 
-/// One server that `kunci doctor` examines, and the keys that it may write there. Nobody else uses those keys.
+/// One server that `kunci doctor` examines, and the keys that the checks may write there. No other client
+/// uses those keys.
 class Patient {
   public:
-    /// Sends nothing. Throws `std::invalid_argument` if the URL or an option makes no sense.
+    /// Sends nothing. Throws `std::invalid_argument` if the URL or an option is invalid.
     Patient(std::string url, const ServerOptions& options) : url_{std::move(url)}, options_{options} {}
 
-    /// A further connection. A server that is too young to have a vote is examined all the same.
+    /// Returns another connection to the server. It ignores `min_uptime`, so that a server that has just
+    /// started is examined too.
     [[nodiscard]] HiredisConnection connect_again() const {
         ServerOptions at_any_age = options_;
         at_any_age.connection.min_uptime = {};
         return connect(url_, at_any_age);
     }
 
-    /// The answer, which may be an error. Throws an `Error` if there is none in time.
+    /// Sends a command and returns the reply, which may be an error reply. Throws an `Error` if no reply
+    /// arrives in time.
     Reply ask(const std::vector<std::string_view>& words) {
         return command::ask(connection_, options_.client.operation_timeout, words);
     }
-    /// Throws an `Error` also if the answer is an error, but for one that begins with `tolerated`.
+    /// Like `ask`, but also throws an `Error` for an error reply, unless its first word is `tolerated`.
     void require(const std::vector<std::string_view>& words, std::string_view tolerated = {}) {
         check(connection_, ask(words), tolerated);
     }
@@ -61,7 +64,7 @@ class Patient {
     return reply.is(Reply::Kind::error) && server_error_word(reply.text()) == word;
 }
 
-/// What the user can do about an error.
+/// Returns advice on how to fix `error`.
 [[nodiscard]] inline std::string remedy(const Error& error) {
     if (error.code() == Errc::unreachable) return "see whether the server is up, and the URL right";
     if (error.code() == Errc::not_permitted) return "give the URL the right user and password";

@@ -15,15 +15,16 @@
 
 namespace kunci::command {
 
-/// Tells which process is a child of which, by /proc (see proc(5)). An object serves one look at the processes.
-/// It knows no children if /proc is missing, or belongs to another PID namespace.
+/// Finds the children of a process in /proc (see proc(5)). Use a new object for each scan. Finds no children
+/// if /proc is missing or belongs to another PID namespace.
 class ProcessTree {
   public:
     ProcessTree() {
         const std::string self = std::to_string(::getpid());
         std::error_code error;
         if (std::filesystem::read_symlink("/proc/self", error) != self) return;
-        // Only kernels with CONFIG_PROC_CHILDREN have these lists. Asking each process for its parent takes longer.
+        // Only kernels with CONFIG_PROC_CHILDREN have these lists. The fallback, reading the parent of every
+        // process, is slower.
         has_lists_ = std::ifstream{"/proc/" + self + "/task/" + self + "/children"}.is_open();
         if (!has_lists_) read_all_parents();
     }
@@ -59,7 +60,7 @@ class ProcessTree {
 
     [[nodiscard]] static std::vector<pid_t> read_lists_of(pid_t parent) {
         std::vector<pid_t> all;
-        std::error_code over;  // a process that ends while we look is as good as ended before
+        std::error_code over;  // ignored: a process that exits during the scan counts as already gone
         std::filesystem::directory_iterator thread{"/proc/" + std::to_string(parent) + "/task", over};
         for (; !over && thread != std::filesystem::directory_iterator{}; thread.increment(over)) {
             std::ifstream children{thread->path() / "children"};

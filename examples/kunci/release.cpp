@@ -1,4 +1,4 @@
-// `kunci release`: gives a lock back by its token. `kunci break`: takes one away from whoever holds it.
+// `kunci release`: releases a lock by its token. `kunci break`: takes a lock away from its holder.
 
 #include <kunci/lock_token.hpp>
 
@@ -24,7 +24,8 @@ struct Ending {
     std::string text;
 };
 
-/// Deletes exactly what has been seen: whoever has got the lock since keeps it.
+/// Deletes the key only where it still holds the token `seen`. A client that has acquired the lock since then
+/// keeps it.
 [[nodiscard]] Ending remove(const LockToken& seen, State state, const ServerOptions& servers) {
     const auto answers = for_each_server(servers, [&](const std::string& url) {
         return DistributedLock{connect(url, servers), servers.client}.release(seen);
@@ -80,7 +81,7 @@ int release(const ReleaseOptions& options) {
 
 int break_lock(const BreakOptions& options) {
     std::string errors;
-    const LockState lock = look_at(options.servers, {options.key}, errors).front();
+    const LockState lock = read_locks(options.servers, {options.key}, errors).front();
     if (!options.json || !options.yes) (options.json ? std::cerr : std::cout) << describe(lock) << std::flush;
     const Ending ending = try_to_break(lock, options);
     if (options.json) {

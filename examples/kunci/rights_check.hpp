@@ -17,7 +17,8 @@
 
 namespace kunci::command {
 
-/// Tells commands that the user may not use ("rights") from commands that the server does not have ("commands").
+/// Distinguishes commands that the user may not run (the finding "rights") from commands that the server
+/// lacks (the finding "commands").
 class RightsCheck {
   public:
     explicit RightsCheck(Patient& patient) : patient_{patient} {}
@@ -35,7 +36,7 @@ class RightsCheck {
         probe("+get", fences_, {"GET", counter});
         probe("+set", fences_, {"SET", counter, "0", "PX", "10000"});
         probe("+del", fences_, {"DEL", counter});
-        // EVALSHA only saves bytes. It is asked for together with EVAL, and never by itself.
+        // EVALSHA is optional: it only saves bytes. It is reported as missing only together with EVAL.
         if (refused_.contains("+eval") && is_error(patient_.ask({"EVALSHA", "none", "0"}), "NOPERM")) {
             refused_.insert("+evalsha");
         }
@@ -43,7 +44,7 @@ class RightsCheck {
     }
 
   private:
-    /// `keys`: the right to the command's key; empty if it has none.
+    /// Tries one command. `keys` is the ACL key pattern that the command needs, or empty if it has no key.
     void probe(const std::string& right, const std::string& keys,
                const std::vector<std::string_view>& command) {
         const Reply reply = patient_.ask(command);
@@ -58,7 +59,8 @@ class RightsCheck {
         absent_.emplace(command.front());
     }
 
-    /// Servers have many words for that, so every error counts but those that tell of a state of the server.
+    /// Servers phrase "unknown command" in many ways. So every error counts as that, except the errors that
+    /// report a state of the server.
     [[nodiscard]] static bool says_command_is_absent(const Reply& reply) {
         return reply.is(Reply::Kind::error) && !not_executed_error(server_error_word(reply.text())) &&
                !kunci::detail::has_phrase_for(Errc::out_of_memory, reply.text());
@@ -98,10 +100,10 @@ class RightsCheck {
     Patient& patient_;
     const std::string locks_ = '~' + patient_.options().client.key_prefix + '*';
     const std::string fences_ = "~fence*";
-    std::set<std::string> unproven_{locks_, fences_};  // rights to keys, until a command could use such a key
+    std::set<std::string> unproven_{locks_, fences_};  // key patterns that no probe has been able to use yet
     std::set<std::string> refused_;
     std::set<std::string> absent_;
-    std::string first_words_;  // what the server said of the first absent command
+    std::string first_words_;  // the server's error for the first absent command
 };
 
 }  // namespace kunci::command

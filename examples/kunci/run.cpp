@@ -1,4 +1,4 @@
-// `kunci run`: takes the lock, has the watchdog run the command, keeps the lock meanwhile, and gives it back.
+// `kunci run`: acquires the lock, keeps it alive while the watchdog runs the command, and releases it.
 
 #include <kunci/kunci.hpp>
 
@@ -51,7 +51,7 @@ class Run final : public Observer {
   public:
     explicit Run(const RunOptions& options)
         : options_{options}, grace_{grace_of(options)}, watchdog_{options.command, grace_, signals_} {
-        ::prctl(PR_SET_CHILD_SUBREAPER, 1);  // inherits from the watchdog if somebody kills that
+        ::prctl(PR_SET_CHILD_SUBREAPER, 1);  // adopts the watchdog's children if the watchdog is killed
     }
 
     void work() {
@@ -61,11 +61,11 @@ class Run final : public Observer {
         try {
             with_locks(servers, [this](LockOperations& locks) { work(locks); });
         } catch (const WaitCancelled&) {  // NOLINT(bugprone-empty-catch)
-            // By a signal, which tells the exit code.
+            // A signal cancelled the wait. That signal determines the exit code.
         }
     }
 
-    /// What the process is to end with, as far as `work()` has come.
+    /// Returns the exit code of the process, based on how far `work()` got.
     [[nodiscard]] int exit_code() const {
         if (ended_by_ != 0) return exit_code::signalled + ended_by_;
         if (start_error_ != 0) return start_error_ == ENOENT ? exit_code::not_found : exit_code::not_runnable;
@@ -74,11 +74,12 @@ class Run final : public Observer {
         return WIFSIGNALED(*status_) ? exit_code::signalled + WTERMSIG(*status_) : WEXITSTATUS(*status_);
     }
 
-    /// Does not return if Ctrl-C has ended the command: a shell ends the script that it runs only if it sees that what it has
-    /// started has died of that, and has heard it itself. REQUIRES: there is nothing else to do.
+    /// If Ctrl-C ended the command, kills this process with SIGINT and does not return. A shell aborts its
+    /// script only if its child died of SIGINT and the shell received the signal too.
+    /// REQUIRES: all other work is done.
     void die_if_interrupted() const {
         if (exit_code() != exit_code::signalled + SIGINT) return;
-        if (interrupted_ || had_terminal_) Signals::suffer(SIGINT, had_terminal_ ? 0 : ::getpid());
+        if (interrupted_ || had_terminal_) Signals::send_and_receive(SIGINT, had_terminal_ ? 0 : ::getpid());
     }
 
     void on_event(const Event& event) override {
@@ -124,17 +125,18 @@ class Run final : public Observer {
         LockGuard guard = acquire(locks, slot);
         if (ended_by_ == 0) supervise(guard);
         if (group_ == 0) {
-            // It has not run, so nobody needs to be kept from it: a token that is made of its strings knows of no `hold_at_least`.
+            // The command never ran, so `hold_at_least` must not apply. A token rebuilt from its strings
+            // ignores that option.
             const LockToken token = guard.token();
             std::error_code ignored;
             static_cast<void>(locks.release(LockToken{token.key(), token.token()}, ignored));
             return;
         }
         if (slot) slot->use();
-        give_back(guard);
+        release_lock(guard);
     }
 
-    /// On a thread of its own, while this one listens to signals.
+    /// Acquires the lock on another thread, while the calling thread handles signals.
     LockGuard acquire(LockOperations& locks, std::optional<Slot>& slot) {
         std::future<LockGuard> result = std::async(std::launch::async, [&] {
             const auto ring = [](const Bell* bell) { bell->ring(); };
@@ -158,7 +160,7 @@ class Run final : public Observer {
         watchdog_.start(guard.fencing_token(), terminal_.is_of(::getpgrp()) && has_only_terminals());
         is_started_ = true;
         while (!watchdog_.has_ended()) {
-            await(until_leftovers_are_told());
+            await(until_leftovers_are_reported());
             if (bell_.take()) extend();
             if (guard.stop_token().stop_requested()) watchdog_.lose();
         }
@@ -170,24 +172,26 @@ class Run final : public Observer {
         return ::isatty(STDIN_FILENO) == 1 && ::isatty(STDOUT_FILENO) == 1 && ::isatty(STDERR_FILENO) == 1;
     }
 
-    /// In milliseconds, for poll(2). That the command has ended is no news, but that we have not is after a while.
-    [[nodiscard]] int until_leftovers_are_told() {
-        if (!status_ || leftovers_told_) return -1;
+    /// Returns the timeout for poll(2), in milliseconds. If the command's descendants are still running 3 s
+    /// after it ended, prints a notice once.
+    [[nodiscard]] int until_leftovers_are_reported() {
+        if (!status_ || leftovers_reported_) return -1;
         const Duration left = saturating_until(SteadyClock::now(), ended_at_ + 3s);
         const auto milliseconds = std::chrono::ceil<std::chrono::milliseconds>(left).count();
         if (milliseconds > 0) return static_cast<int>(milliseconds);
         say("the command has ended, but processes that it has started have not; the lock is kept for them");
-        leftovers_told_ = true;
+        leftovers_reported_ = true;
         return -1;
     }
 
-    /// Somebody has killed it, and the kernel the command with it, but not what that has started.
+    /// Kills the command's descendants after the watchdog was killed. The kernel has killed only the command
+    /// itself.
     void replace_watchdog() {
         say("somebody has killed the process that watches over the command" +
             std::string{group_ != 0 ? ", and so the command" : ", which has not run"});
         if (group_ == 0) return;
         Job job;
-        for (auto left = job.look(group_); !left.are_over; left = job.look(group_)) {
+        for (auto left = job.scan(group_); !left.are_over; left = job.scan(group_)) {
             for (const pid_t group : left.groups) ::kill(-group, SIGKILL);
             await(10);  // reaps them
         }
@@ -195,8 +199,9 @@ class Run final : public Observer {
         terminal_.hand_over(group_, ::getpgrp());
     }
 
-    /// What could not be released now is tried once more when the client ends; and otherwise ends with its ttl.
-    void give_back(LockGuard& guard) {
+    /// Releases the lock. A failed release is retried once more when the client is destroyed. If that fails
+    /// too, the lock expires after its ttl.
+    void release_lock(LockGuard& guard) {
         std::error_code error;
         const bool was_ours = guard.release(error);
         if (error) {
@@ -207,14 +212,14 @@ class Run final : public Observer {
         }
     }
 
-    /// Waits for a signal, a report or the bell, and deals with the first two.
+    /// Waits for a signal, a watchdog report or the bell. Handles signals and reports, but not the bell.
     void await(int milliseconds) {
         std::array<pollfd, 3> interests{{{signals_.descriptor(), POLLIN, 0},
                                          {watchdog_.descriptor(), POLLIN, 0},
                                          {bell_.descriptor(), POLLIN, 0}}};
-        if (watchdog_.has_ended()) interests[1].fd = -1;  // it would be readable for ever
+        if (watchdog_.has_ended()) interests[1].fd = -1;  // it would always be readable
         ::poll(interests.data(), interests.size(), milliseconds);
-        // One at a time, so that a storm of them starves nobody.
+        // One signal per call, so that a flood of signals cannot starve the other work.
         if (const auto signal = signals_.next()) take(*signal);
         while (const auto report = watchdog_.next()) take(*report);
     }
@@ -225,7 +230,7 @@ class Run final : public Observer {
             case SIGCHLD:
                 watchdog_.reap_children();
                 return;
-            case SIGPIPE:  // these are about this process alone
+            case SIGPIPE:  // these concern only this process
             case SIGTTIN:
             case SIGTTOU:
                 return;
@@ -241,7 +246,7 @@ class Run final : public Observer {
         if (is_started_) {
             watchdog_.pass_on(number);
         } else if (number == SIGTSTP) {
-            Signals::suffer(number, ::getpid());
+            Signals::send_and_receive(number, ::getpid());
         } else if (number != SIGCONT && number != SIGWINCH && number != SIGURG &&
                    !Signals::is_ignored(number)) {
             ended_by_ = number;
@@ -254,7 +259,8 @@ class Run final : public Observer {
         switch (report.kind) {
             case Kind::started:
                 group_ = static_cast<pid_t>(report.value);
-                // They are the command's: who reads what it writes hears when it closes them.
+                // Only the command keeps these streams open, so that a reader sees EOF when the command
+                // closes them.
                 detach({STDIN_FILENO, STDOUT_FILENO});
                 break;
             case Kind::not_started:
@@ -267,7 +273,7 @@ class Run final : public Observer {
                 follow_stop(static_cast<int>(report.value));
                 break;
             case Kind::ending:
-                tell_end();
+                report_end();
                 break;
             case Kind::protected_:
                 say("the command runs as another user, and cannot be ended: let that one run kunci");
@@ -284,7 +290,7 @@ class Run final : public Observer {
         }
     }
 
-    void tell_end() {
+    void report_end() {
         lost_ = true;
         std::string reason = " cannot be kept";
         if (SteadyClock::now() >= end_) {
@@ -295,43 +301,47 @@ class Run final : public Observer {
         say("the lock " + options_.key + reason + "; the command is being ended");
     }
 
-    /// The command was stopped. A shell knows only this process, and has to see it stopped if the terminal has done it.
+    /// Handles a stop of the command. If the terminal caused the stop, this process stops too, because the
+    /// shell watches only this process.
     void follow_stop(int signal) {
         const bool wants_terminal = signal == SIGTTIN || signal == SIGTTOU;
         if (wants_terminal && terminal_.hand_over(::getpgrp(), group_)) return watchdog_.pass_on(SIGCONT);
         const bool was_told = std::exchange(told_to_stop_, false);
         const bool had_terminal = signal != SIGSTOP && terminal_.hand_over(group_, ::getpgrp());
-        // Whoever has stopped it alone also continues it.
+        // Another process stopped only the command, and is expected to continue it.
         if (!wants_terminal && !had_terminal && !was_told) return;
         if (is_watched()) say("stopped; the lock, and with it the command, ends after its ttl");
-        // Ctrl-Z in our own group has reached all of it; what the command's group was told only that knows.
-        const bool continued = Signals::suffer(signal, had_terminal || wants_terminal ? 0 : ::getpid());
+        // A Ctrl-Z sent to our own group has reached all its members already. A stop that the terminal sent
+        // to the command's group has not, so it is forwarded to our whole group.
+        const bool continued =
+            Signals::send_and_receive(signal, had_terminal || wants_terminal ? 0 : ::getpid());
         if (had_terminal) terminal_.hand_over(::getpgrp(), group_);
-        // Without a shell nobody could ever continue us. The kernel says the same to jobs that have lost theirs.
+        // We did not stop, because no shell is there to continue us. Send SIGHUP, as the kernel does to an
+        // orphaned job.
         if (!continued && wants_terminal) watchdog_.pass_on(SIGHUP);
         watchdog_.pass_on(SIGCONT);
     }
 
     const RunOptions& options_;
     const Duration grace_;
-    const Signals signals_;  // before the first thread, and before the watchdog, which needs them
+    const Signals signals_;  // must be constructed before any thread, and before the watchdog, which uses it
     const Bell bell_;
     const Terminal terminal_;
     Watchdog watchdog_;
     std::stop_source cancel_;
 
-    int ended_by_ = 0;                    // the signal that has ended the wait
-    bool is_started_ = false;             // the command, or it will be at once
+    int ended_by_ = 0;                    // the signal that cancelled the wait for the lock
+    bool is_started_ = false;             // the watchdog was ordered to start the command
     int start_error_ = 0;                 // the errno of exec
-    pid_t group_ = 0;                     // of the command; 0: it has never run
-    std::optional<int> status_;           // what it has ended with
-    TimePoint ended_at_;                  // the command
-    TimePoint end_ = (TimePoint::max)();  // of --max-hold
+    pid_t group_ = 0;                     // the command's process group; 0 if it never ran
+    std::optional<int> status_;           // the command's wait status
+    TimePoint ended_at_;                  // when the command ended
+    TimePoint end_ = (TimePoint::max)();  // when --max-hold ends
     bool lost_ = false;
-    bool leftovers_told_ = false;
-    bool told_to_stop_ = false;  // with the whole job
-    bool interrupted_ = false;   // from the terminal; we have heard it,
-    bool had_terminal_ = false;  // or only the command
+    bool leftovers_reported_ = false;
+    bool told_to_stop_ = false;  // this process received SIGTSTP
+    bool interrupted_ = false;   // this process received SIGINT from the terminal
+    bool had_terminal_ = false;  // the command ended in the foreground, where only it gets Ctrl-C
 
     std::mutex mutex_;
     std::string last_trouble_;  // guarded by mutex_
@@ -347,7 +357,7 @@ int run(const RunOptions& options) {
         run.die_if_interrupted();
         return run.exit_code();
     } catch (const LockAcquisitionFailed& busy) {
-        if (is_watched()) say(busy.what());  // for a cron job that is no news
+        if (is_watched()) say(busy.what());  // expected in a cron job, so silent there
         return options.busy_exit_code;
     } catch (const std::system_error& trouble) {
         say(trouble.what());

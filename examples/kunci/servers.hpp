@@ -11,12 +11,13 @@
 
 namespace kunci::command {
 
-/// A connection to one of the servers, with what the command line says about all of them.
+/// Returns a connection to `url`, with the connection options from the command line.
 [[nodiscard]] inline HiredisConnection connect(const std::string& url, const ServerOptions& servers) {
     return HiredisConnection{url, servers.connection};
 }
 
-/// Calls `use` with locks on the server, or on a quorum of the servers, and returns what it returns.
+/// Calls `use` with a `DistributedLock` for one server, or a `Redlock` for several. Returns the result of
+/// `use`.
 template <typename Use>
 auto with_locks(const ServerOptions& servers, Use use) {
     if (servers.urls.size() == 1) {

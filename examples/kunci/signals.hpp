@@ -13,7 +13,7 @@
 
 namespace kunci::command {
 
-/// A descriptor of the operating system, closed with the object. Throws `std::system_error` if there is none.
+/// Owns a file descriptor. The constructor throws `std::system_error` if `value` is negative.
 class Descriptor {
   public:
     Descriptor(int value, const char* call) : value_{value} {
@@ -29,21 +29,22 @@ class Descriptor {
     int value_;
 };
 
-/// The signals that are sent to this process, to be read one after the other. From its construction on none is handled in another
-/// way, unless a thread is itself at fault; also not at the end, where one could still change what the process ends with. To be
-/// made before there is a second thread; forked children inherit it.
+/// Receives the signals sent to this process through a descriptor, one at a time. The constructor blocks all
+/// signals except those that a thread's own fault raises. They stay blocked after destruction, so that a late
+/// signal cannot change the exit status. Forked children inherit the mask.
+/// REQUIRES: the process has only one thread at construction.
 class Signals {
   public:
     Signals()
         : sent_{block(mask_before_)},
           descriptor_{::signalfd(-1, &sent_, SFD_NONBLOCK | SFD_CLOEXEC), "signalfd"} {
-        // Whoever has started us may ignore the end of his children, and then we would not hear of that of ours.
+        // SIGCHLD may be inherited as ignored. We would then not be notified when our children exit.
         struct sigaction standard {};
         standard.sa_handler = SIG_DFL;
         ::sigaction(SIGCHLD, &standard, &children_before_);
     }
 
-    /// Becomes readable when there is one.
+    /// Becomes readable when a signal is pending.
     [[nodiscard]] int descriptor() const { return descriptor_.value(); }
 
     [[nodiscard]] std::optional<signalfd_siginfo> next() const {
@@ -52,21 +53,21 @@ class Signals {
         return signal;
     }
 
-    /// As they were before: for another program that this process becomes.
+    /// Restores the original signal mask and SIGCHLD action. Call it before exec.
     void restore() const {
         ::sigaction(SIGCHLD, &children_before_, nullptr);
         ::pthread_sigmask(SIG_SETMASK, &mask_before_, nullptr);
     }
 
-    /// Whether whoever has started us wants it to do nothing, as nohup(1) does.
+    /// True if this process inherited `signal` as ignored, for example from nohup(1).
     [[nodiscard]] static bool is_ignored(int signal) {
         struct sigaction now {};
         return ::sigaction(signal, nullptr, &now) == 0 && now.sa_handler == SIG_IGN;
     }
 
-    /// Sends the signal to `target`, as kill(2) has it, and lets it do to this process what it does to any other. Returns whether
-    /// it has stopped us, and somebody has continued us.
-    static bool suffer(int signal, pid_t target) {
+    /// Sends `signal` to `target`, as kill(2) does, and unblocks it briefly so that it takes effect on this
+    /// process. Returns true if the signal stopped this process and the process was then continued.
+    static bool send_and_receive(int signal, pid_t target) {
         sigset_t only;
         ::sigemptyset(&only);
         ::sigaddset(&only, signal);
@@ -94,7 +95,7 @@ class Signals {
     Descriptor descriptor_;
 };
 
-/// Wakes a thread that waits for descriptors. Thread-safe.
+/// Wakes a thread that is blocked in poll(2). Thread-safe.
 class Bell {
   public:
     void ring() const noexcept {

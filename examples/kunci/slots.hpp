@@ -20,11 +20,12 @@
 
 namespace kunci::command {
 
-/// The slot in which `now` lies, of those of this length that a day has: "2026-12-20T13:05:00". Machines whose clocks differ name
-/// the same one when the same line of their crontabs fires, since each goes by its own clock then, as its cron does.
+/// Returns the name of the time slot that contains `now`, such as "2026-12-20T13:05:00". A day is divided
+/// into slots of `length`. Machines compute the same name for the same crontab line even if their clocks
+/// differ, because each machine reads the same clock as its cron.
 ///
-/// Slots of up to an hour are counted in UTC, so that zones do not matter. Longer ones are counted in local time: there a job's
-/// hour stays the same when summer time begins.
+/// Slots of up to an hour are counted in UTC, so that time zones do not matter. Longer slots are counted in
+/// local time, where a job's hour stays the same when daylight saving time begins.
 [[nodiscard]] inline std::string slot_of(std::time_t now, TimeSpan length) {
     const auto seconds = std::chrono::floor<std::chrono::seconds>(length.value());
     if (seconds.count() < 1 || seconds != length.value() ||
@@ -44,11 +45,12 @@ namespace kunci::command {
     return text.data();
 }
 
-/// The claim to run the command in one slot. Unless that was used, another machine may have the slot afterwards.
+/// The exclusive right to run the command in one time slot. Unless `use()` was called, the destructor frees
+/// the slot for another machine.
 class Slot {
   public:
-    /// Waits for a server in trouble as for the lock itself, but not for the end of a slot that is taken: then it throws
-    /// `LockAcquisitionFailed`.
+    /// Claims the current slot. Retries after server errors for up to `wait_timeout`, as for the lock itself.
+    /// Throws `LockAcquisitionFailed` at once if the slot is taken.
     Slot(LockOperations& locks, const RunOptions& options, const std::stop_token& cancel) : locks_{locks} {
         const std::string key = options.key + '@' + slot_of(::time(nullptr), options.once_per);
         const TimeSpan ttl = options.once_per.value() + longest_clock_error;
@@ -77,7 +79,7 @@ class Slot {
     Slot(const Slot&) = delete;
     Slot& operator=(const Slot&) = delete;
     ~Slot() {
-        std::error_code ignored;  // then nobody runs in this slot, which is what was promised
+        std::error_code ignored;  // on failure the slot stays unused, which still meets "at most once"
         if (!used_) static_cast<void>(locks_.release(*token_, ignored));
     }
 

@@ -1,4 +1,4 @@
-// `kunci status`: who holds locks, and for how long.
+// `kunci status`: prints the holder and the remaining time of each lock.
 
 #include "answers.hpp"
 #include "lock_state.hpp"
@@ -12,7 +12,7 @@ namespace kunci::command {
 
 int status(const StatusOptions& options) {
     std::string errors;
-    const auto locks = look_at(options.servers, options.keys, errors);
+    const auto locks = read_locks(options.servers, options.keys, errors);
     Json document{{"locks", Json::array()}};
     for (const LockState& lock : locks) {
         if (!options.json) std::cout << describe(lock);

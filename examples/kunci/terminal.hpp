@@ -8,8 +8,8 @@
 
 namespace kunci::command {
 
-/// The terminal from which this process was started, if any. One process group is in its foreground: that reads from it, and is
-/// meant by Ctrl-C and Ctrl-Z.
+/// The controlling terminal of this process, if any. One process group is in its foreground. That group can
+/// read from the terminal and receives Ctrl-C and Ctrl-Z.
 class Terminal {
   public:
     Terminal() : descriptor_{::open("/dev/tty", O_RDWR | O_CLOEXEC)} {}
@@ -23,10 +23,12 @@ class Terminal {
         return descriptor_ >= 0 && group > 0 && ::tcgetpgrp(descriptor_) == group;
     }
 
-    /// From one group to another; nothing if the first does not have it. REQUIRES: SIGTTOU is blocked. Returns whether it did.
+    /// If group `from` is in the foreground, puts group `to` there instead. Returns true if it did.
+    /// REQUIRES: SIGTTOU is blocked.
     bool hand_over(pid_t from, pid_t to) const { return is_of(from) && ::tcsetpgrp(descriptor_, to) == 0; }
 
-    /// Takes it if its foreground is a group that does not exist any more, as a shell with job control leaves it that is killed.
+    /// Puts our group in the foreground if the foreground group no longer exists. A shell with job control
+    /// leaves the terminal in that state when it is killed.
     void take_if_abandoned() const {
         if (descriptor_ < 0) return;
         const pid_t group = ::tcgetpgrp(descriptor_);

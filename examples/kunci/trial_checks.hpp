@@ -33,8 +33,8 @@ namespace kunci::command {
     return {Grade::ok, "reachable", "round trip " + readable(times[2])};
 }
 
-/// One node is enough if it has all slots, or if the key prefix puts all locks into one of its slots.
-/// The keys are the same in each run, so that the answer is, too.
+/// Checks that this cluster node serves every lock. It does if it has all slots, or if the key prefix puts
+/// all locks into one of its slots. Every run tries the same keys, so the result is repeatable.
 [[nodiscard]] inline Finding check_cluster(Patient& patient) {
     constexpr int keys = 64;
     for (int i = 0; i < keys; ++i) {
@@ -54,7 +54,8 @@ namespace kunci::command {
             "a node of a cluster that sent none of " + std::to_string(keys) + " keys elsewhere"};
 }
 
-/// With one server, a lock that is forgotten is noticed by its holder. Of several, none may vote that has forgotten one.
+/// Checks whether a restart can lose locks. With one server that is a warning, because the holder notices the
+/// loss. With several it is an error: a server that has lost a lock must not vote.
 [[nodiscard]] inline Finding check_persistence(Patient& patient, const Info& info) {
     if (patient.options().connection.min_uptime > TimeSpan{}) {
         return {Grade::ok, "persistence", "not needed, with --min-uptime"};
@@ -75,7 +76,7 @@ namespace kunci::command {
     return {Grade::ok, "persistence", "append-only file, appendfsync always"};
 }
 
-/// A number, whether it comes as an integer or as a string.
+/// Returns the number in `reply`, which may be an integer or a string.
 [[nodiscard]] inline std::optional<std::int64_t> number_in(const Reply& reply) {
     if (reply.is(Reply::Kind::integer)) return reply.integer();
     std::int64_t number = 0;
@@ -84,8 +85,8 @@ namespace kunci::command {
     return error == std::errc{} && stop == end ? std::optional{number} : std::nullopt;
 }
 
-/// The time since 1970 in an answer to TIME. Redis sends two strings, Dragonfly two integers.
-/// The result is floating point, so that no number can make it overflow.
+/// Returns the time since 1970 from a reply to TIME. Redis sends two strings, Dragonfly two integers. The
+/// result is floating point, so that no reply can make it overflow.
 [[nodiscard]] inline std::optional<std::chrono::duration<double>> time_in(const Reply& reply) {
     if (reply.elements().size() != 2) return std::nullopt;
     const std::optional<std::int64_t> seconds = number_in(reply.elements()[0]);
@@ -99,7 +100,7 @@ namespace kunci::command {
     using std::chrono::system_clock;
     const auto before = system_clock::now();
     const Reply reply = patient.ask({"TIME"});
-    const auto half_way = (system_clock::now() - before) / 2;  // so far off the answer may be
+    const auto half_way = (system_clock::now() - before) / 2;  // the error bound of the measurement
     const auto time = time_in(reply);
     if (!time) {
         return {Grade::warn, "clock", "could not be read",
@@ -115,7 +116,7 @@ namespace kunci::command {
             "let NTP set both"};
 }
 
-/// Does with a lock of its own what kunci does with every lock: first without a fencing token, then with one.
+/// Acquires, refreshes and releases a test lock: first without a fencing token, then with one.
 [[nodiscard]] inline Finding check_locks(Patient& patient) {
     Finding finding{Grade::ok, "locks", "acquired, refreshed and released, also with a fencing token"};
     bool plain_lock_works = false;
@@ -130,7 +131,8 @@ namespace kunci::command {
         }
     } catch (const Error& error) {
         finding = {Grade::bad, "locks", error.what(), remedy(error)};
-        // Only the group's own code: its members are states that pass, and say nothing about fencing.
+        // Match `server_refused` exactly. The more specific codes in its group are transient states, which
+        // say nothing about fencing.
         if (plain_lock_works && error.code() == make_error_code(Errc::server_refused)) {
             finding.found = "they work, but not with a fencing token: " + finding.found;
             finding.advice =
@@ -141,8 +143,8 @@ namespace kunci::command {
     return finding;
 }
 
-/// Redis Software and Redis Cloud accept SELECT and do nothing. A key that is also seen in db 0 shows that.
-/// Says nothing if the URL names db 0, or if the user may not look there.
+/// Detects servers that accept SELECT and ignore it, such as Redis Software and Redis Cloud. On those, a test
+/// key is also visible in db 0. Returns no finding if the URL names db 0, or if the user may not read db 0.
 [[nodiscard]] inline std::optional<Finding> check_database(Patient& patient) {
     const std::string database = std::to_string(patient.url().database);
     if (database == "0") return std::nullopt;

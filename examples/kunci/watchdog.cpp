@@ -35,13 +35,13 @@ using namespace std::chrono_literals;
 using Order = Watchdog::Order;
 using Report = Watchdog::Report;
 
-/// Ends a wait for descriptors at an instant, also one that has come while the machine was suspended.
+/// A timer that wakes poll(2) at a deadline. Time that the machine spends suspended counts too.
 class Timer {
   public:
     [[nodiscard]] int descriptor() const { return descriptor_.value(); }
 
     void set(TimePoint at) const {
-        constexpr Duration least{1};  // 0 would switch it off
+        constexpr Duration least{1};  // 0 would disarm the timer
         const Duration left = std::clamp<Duration>(saturating_until(SteadyClock::now(), at), least, 1h);
         const auto seconds = std::chrono::floor<std::chrono::seconds>(left);
         const itimerspec when{
@@ -57,7 +57,7 @@ class Timer {
     Descriptor descriptor_{::timerfd_create(CLOCK_BOOTTIME, TFD_NONBLOCK | TFD_CLOEXEC), "timerfd_create"};
 };
 
-/// What runs in the process of the watchdog. It has one thread, and outlives whoever has started it if it must.
+/// The main loop of the watchdog process. Single-threaded. It outlives kunci if necessary.
 class Watch {
   public:
     Watch(int channel, const std::vector<std::string>& command, Duration grace, const Signals& signals,
@@ -69,34 +69,34 @@ class Watch {
     }
 
     [[noreturn]] void run() noexcept {
-        // In a group of its own, so that nothing that is meant for the job stops or ends it.
+        // Use a separate process group, so that signals meant for the job do not stop or kill the watchdog.
         ::setpgid(0, 0);
         ::prctl(PR_SET_NAME, "lock-watchdog");
-        ::prctl(PR_SET_CHILD_SUBREAPER, 1);  // whoever loses his parent below us becomes our child
+        ::prctl(PR_SET_CHILD_SUBREAPER, 1);  // orphaned descendants become our children
         while (true) {
             await();
             take_orders();
             take_children();
             keep_time();
             if (!is_over()) continue;
-            take_children();  // who has ended meanwhile
+            take_children();  // reaps the children that have exited meanwhile
             ::_exit(0);
         }
     }
 
   private:
     void await() const {
-        timer_.set(next_look());
+        timer_.set(next_wakeup());
         std::array<pollfd, 3> interests{
             {{signals_.descriptor(), POLLIN, 0}, {timer_.descriptor(), POLLIN, 0}, {channel_, POLLIN, 0}}};
-        ::poll(interests.data(), interests.size(), -1);  // a descriptor of -1 is overlooked
+        ::poll(interests.data(), interests.size(), -1);  // poll ignores a descriptor of -1
         timer_.clear();
     }
 
-    [[nodiscard]] TimePoint next_look() const {
+    [[nodiscard]] TimePoint next_wakeup() const {
         if (group_ == 0) return (TimePoint::max)();
         const TimePoint next = asked_to_end_ ? kill_at() : ask_at();
-        // The end of a process whose parent lives, but is not of the job any more, is told to nobody here.
+        // Poll each second: we get no SIGCHLD for a process whose parent is alive but has left the job.
         return command_ended_ ? (std::min)(next, SteadyClock::now() + 1s) : next;
     }
     [[nodiscard]] TimePoint ask_at() const { return saturating_add(valid_until_, -grace_); }
@@ -109,7 +109,7 @@ class Watch {
         while (channel_ >= 0) {
             const ssize_t got = ::recv(channel_, &order, sizeof order, MSG_DONTWAIT);
             if (got < 0) return;
-            if (got == 0) {  // kunci is no more
+            if (got == 0) {  // kunci has exited or closed the channel
                 ::close(channel_);
                 channel_ = -1;
                 lose();
@@ -138,19 +138,19 @@ class Watch {
     }
 
     void start(std::int64_t fencing_token, bool in_foreground) {
-        if (SteadyClock::now() >= ask_at()) {  // whoever has sent this was stopped meanwhile
-            tell(Report::Kind::ending, 0);
+        if (SteadyClock::now() >= ask_at()) {  // too late: kunci was stopped after it acquired the lock
+            send_report(Report::Kind::ending, 0);
             ::_exit(0);
         }
-        ::unsetenv("KUNCI_FENCING_TOKEN");  // that of another lock, if we are run by another kunci
+        ::unsetenv("KUNCI_FENCING_TOKEN");  // may be inherited from an outer `kunci run`
         if (fencing_token != 0) ::setenv("KUNCI_FENCING_TOKEN", std::to_string(fencing_token).c_str(), 1);
         const pid_t watchdog = ::getpid();
-        // The child borrows our memory until it is the command, or has noted there that exec failed.
+        // The child shares our memory until it execs, or until it has set `exec_failed_` and exited.
         // NOLINTNEXTLINE(clang-analyzer-security.insecureAPI.vfork): posix_spawn has no PR_SET_PDEATHSIG
         const pid_t command = ::vfork();
         // NOLINTNEXTLINE(clang-analyzer-unix.Vfork): it makes system calls only
         if (command == 0) become_command(watchdog, in_foreground);
-        if (command < 0) tell(Report::Kind::not_started, errno);
+        if (command < 0) send_report(Report::Kind::not_started, errno);
         if (command < 0 || exec_failed_) ::_exit(0);
         group_ = command;
         detach({STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO});
@@ -161,38 +161,39 @@ class Watch {
         const pid_t in_front = in_foreground ? ::tcgetpgrp(STDIN_FILENO) : 0;
         if (in_foreground) ::tcsetpgrp(STDIN_FILENO, ::getpid());
         ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-        if (::getppid() != watchdog) ::_exit(1);  // it has ended before the kernel could have told us
-        // Reported before the exec: kunci must know of the command even if the watchdog is killed right after it.
-        tell(Report::Kind::started, ::getpid());
+        if (::getppid() != watchdog) ::_exit(1);  // the watchdog died before the prctl took effect
+        // Report before the exec: kunci must know of the command even if the watchdog is killed right after
+        // the exec.
+        send_report(Report::Kind::started, ::getpid());
         signals_.restore();
         ::execvp(arguments_.front(), arguments_.data());
-        tell(Report::Kind::not_started, errno);
+        send_report(Report::Kind::not_started, errno);
         exec_failed_ = true;
         if (in_foreground) ::tcsetpgrp(STDIN_FILENO, in_front);
         ::_exit(1);
     }
 
     void take_children() {
-        static_cast<void>(signals_.next());  // that there is something to look for is all it says
+        static_cast<void>(signals_.next());  // the signal only wakes us; waitpid has the details
         int status = 0;
         pid_t child = 0;
         while ((child = ::waitpid(-1, &status, WNOHANG | WUNTRACED)) > 0) {
             if (child != group_) continue;
             if (WIFSTOPPED(status)) {
-                tell(Report::Kind::stopped, WSTOPSIG(status));
+                send_report(Report::Kind::stopped, WSTOPSIG(status));
             } else {
                 command_ended_ = true;
-                tell(Report::Kind::ended, status);
-                tell_others();
+                send_report(Report::Kind::ended, status);
+                signal_other_groups();
             }
         }
         childless_ = child < 0;
     }
 
-    /// That the command was asked to end, and has.
-    void tell_others() {
+    /// Forwards the signal that ended the command to the job's other process groups.
+    void signal_other_groups() {
         if (passed_on_ == 0) return;
-        for (const pid_t group : job_.look(group_).groups) {
+        for (const pid_t group : job_.scan(group_).groups) {
             if (group != group_) deliver(group, passed_on_);
         }
     }
@@ -203,7 +204,7 @@ class Watch {
         if (now >= ask_at()) ask_to_end();
         if (now < kill_at()) return;
         send(SIGKILL);
-        kill_again_at_ = now + 100ms;  // whoever was being forked
+        kill_again_at_ = now + 100ms;  // catches processes that were being forked
     }
 
     void lose() {
@@ -213,21 +214,22 @@ class Watch {
 
     void ask_to_end() {
         if (std::exchange(asked_to_end_, true)) return;
-        tell(Report::Kind::ending, 0);
+        send_report(Report::Kind::ending, 0);
         send(SIGTERM);
-        send(SIGCONT);  // who stands still does not hear the other
+        send(SIGCONT);  // a stopped process does not handle SIGTERM
     }
 
-    /// To every process of the job: the one that we know may be a shell, and the work be done by others.
+    /// Sends `signal` to every process of the job. The command may be a shell whose children do the work.
     void send(int signal) {
-        Job::Processes left = job_.look(group_);
-        if (!command_ended_) left.groups.insert(group_);  // later the number may be somebody else's
+        Job::Processes left = job_.scan(group_);
+        if (!command_ended_) left.groups.insert(group_);  // after that, the id may have been reused
         for (const pid_t group : left.groups) deliver(group, signal);
-        if (left.are_hidden && !std::exchange(hidden_told_, true)) tell(Report::Kind::hidden, 0);
+        if (left.are_hidden && !std::exchange(hidden_reported_, true)) send_report(Report::Kind::hidden, 0);
     }
 
-    /// What the user sends. A process with a group of its own hears it when the command has ended by it: until then, whoever has
-    /// started it may pass it on, and many programs take the second one for an order to drop everything.
+    /// Forwards a signal from the user. A process with its own group gets the signal only after the command
+    /// has ended. Until then its parent may forward the signal itself, and many programs take a second signal
+    /// as an order to abort at once.
     void pass_on(int signal) {
         if (group_ == 0) return;
         if (command_ended_) return send(signal);
@@ -238,35 +240,35 @@ class Watch {
 
     void deliver(pid_t group, int signal) {
         const bool failed = ::kill(-group, signal) != 0 && errno == EPERM;
-        if (failed && !std::exchange(protected_, true)) tell(Report::Kind::protected_, 0);
+        if (failed && !std::exchange(protected_, true)) send_report(Report::Kind::protected_, 0);
     }
 
-    /// No process is left that should have a lock.
+    /// True if no process that needs the lock is left.
     [[nodiscard]] bool is_over() {
         if (group_ == 0) return channel_ < 0;
-        return command_ended_ && (childless_ || job_.look(group_).are_over);
+        return command_ended_ && (childless_ || job_.scan(group_).are_over);
     }
 
-    void tell(Report::Kind kind, std::int64_t value) const {
+    void send_report(Report::Kind kind, std::int64_t value) const {
         const Report report{kind, value};
         ::send(channel_, &report, sizeof report, MSG_NOSIGNAL | MSG_DONTWAIT);
     }
 
-    int channel_;  // -1: there is nobody else any more
+    int channel_;  // -1 once kunci has closed its end
     const Signals& signals_;
     const Timer& timer_;
     Duration grace_;
     Duration margin_;
     std::vector<char*> arguments_;
     volatile bool exec_failed_ = false;  // set by the child
-    pid_t group_ = 0;                    // that of the command, whose process id it is; 0: not started
+    pid_t group_ = 0;                    // the command's group and process id; 0 if not started
     Job job_;
     bool command_ended_ = false;
-    int passed_on_ = 0;  // the last signal that the command was to end by
+    int passed_on_ = 0;  // the last terminating signal forwarded to the command
     bool childless_ = false;
     bool asked_to_end_ = false;
     bool protected_ = false;
-    bool hidden_told_ = false;
+    bool hidden_reported_ = false;
     TimePoint valid_until_ = (TimePoint::max)();
     TimePoint last_chance_ = (TimePoint::max)();
     TimePoint kill_again_at_ = (TimePoint::min)();
@@ -275,7 +277,7 @@ class Watch {
 }  // namespace
 
 Watchdog::Watchdog(const std::vector<std::string>& command, Duration grace, const Signals& signals) {
-    const Timer timer;  // made here, where one can still say that there is none
+    const Timer timer;  // created before the fork, where a failure can still be thrown
     std::array<int, 2> ends{};
     if (::socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends.data()) != 0) {
         throw std::system_error{errno, std::generic_category(), "kunci: socketpair"};
@@ -304,7 +306,7 @@ std::optional<Watchdog::Report> Watchdog::next() {
     ssize_t got = -1;
     do {
         got = ended_ ? -1 : ::recv(channel_, &report, sizeof report, MSG_DONTWAIT);
-    } while (got < 0 && !ended_ && errno == ECONNRESET);  // told once, before what it has left for us
+    } while (got < 0 && !ended_ && errno == ECONNRESET);  // reported once, before the queued reports
     ended_ = ended_ || got == 0;
     if (got <= 0) return std::nullopt;
     return report;

@@ -14,62 +14,66 @@
 
 namespace kunci::command {
 
-/// A process beside this one that runs the command, in a process group of its own, and ends it before the lease does: also when
-/// this process is stopped or killed, which nobody can prevent, and then cannot do it.
+/// A child process that runs the command in a process group of its own, and ends it before the lease expires.
+/// It is a separate process because kunci can be stopped or killed at any time, and then cannot end the
+/// command.
 ///
-///     kunci (keeps the lock) --- watchdog (ends the command in time) --- command, and what that starts
+///     kunci (keeps the lock) --- watchdog (ends the command in time) --- command and its descendants
 ///
-/// If the watchdog is killed, the kernel kills the command, and this process what that has started. Only who kills or stops both at
-/// once leaves a command without a lock.
+/// If the watchdog is killed, the kernel kills the command, and kunci kills the command's descendants. The
+/// command can outlive its lock only if both processes are killed or stopped at once.
 class Watchdog {
   public:
-    /// What it tells.
+    /// A message from the watchdog to kunci.
     struct Report {
         enum class Kind : std::int64_t {
             started,      ///< value: the process group of the command.
-            not_started,  ///< value: the errno of fork or exec. It takes back a `started`.
+            not_started,  ///< value: the errno of fork or exec. Cancels an earlier `started`.
             stopped,      ///< value: the signal that has stopped the command.
-            ending,       ///< The command was asked to end, since its lease does.
+            ending,       ///< The command was asked to end, because its lease is ending.
             protected_,   ///< The command cannot be ended: it runs as another user.
             hidden,       ///< Processes of the command cannot be ended: /proc does not show them.
-            ended,        ///< value: how the command has ended, as waitpid(2) tells it.
+            ended,        ///< value: the command's wait status, as from waitpid(2).
         };
         Kind kind;
         std::int64_t value;
     };
 
-    /// Forks; so there should be no other thread. The command is not started yet. `grace`: so long before the end of its lease it
-    /// gets SIGTERM, and SIGKILL when a tenth of that is left.
+    /// Forks the watchdog, so the process should have no other thread. Does not start the command. The
+    /// command gets SIGTERM `grace` before its lease expires, and SIGKILL when a tenth of `grace` is left.
     Watchdog(const std::vector<std::string>& command, Duration grace, const Signals& signals);
     Watchdog(const Watchdog&) = delete;
     Watchdog& operator=(const Watchdog&) = delete;
-    /// Ends the command if that is still there, and waits until it has ended.
+    /// Ends the command if it is still running, and waits for it to exit.
     ~Watchdog();
 
-    /// Tells until when the lock is held. To be called before `start`, and after each refresh.
+    /// Sets the time at which the lease expires. Call it before `start` and after each refresh.
     void extend(TimePoint valid_until) {
         send({Order::Kind::extend, valid_until.time_since_epoch().count()});
     }
-    /// Starts the command, with the fencing token in its environment unless that is empty. `in_foreground`: of the terminal that is
-    /// its input.
+    /// Starts the command. A non-empty `token` is passed in its environment. `in_foreground` puts the command
+    /// in the foreground of the terminal on its stdin.
     void start(FencingToken token, bool in_foreground) {
         send({in_foreground ? Order::Kind::start_in_foreground : Order::Kind::start,
               static_cast<std::int64_t>(token.value())});
     }
-    /// Sends a signal to the command's group; and if the command ends by it, to what that has started and left.
+    /// Sends `signal` to the command's group. If the command then ends, its remaining descendants get the
+    /// signal too.
     void pass_on(int signal) { send({Order::Kind::signal, signal}); }
-    /// The lock is gone already: the command has a second, or the grace if that is less.
+    /// Reports that the lock is already lost. The command has one second to exit, or `grace` if that is
+    /// shorter.
     void lose() { send({Order::Kind::lose, 0}); }
 
     /// Becomes readable when there is a report, and when the watchdog has ended.
     [[nodiscard]] int descriptor() const { return channel_; }
     [[nodiscard]] std::optional<Report> next();
-    /// Whether it has ended, as it does when no process of the command is left.
+    /// True if the watchdog has exited. It exits when no process of the command is left.
     [[nodiscard]] bool has_ended() const { return ended_; }
-    /// Whether somebody has killed it. REQUIRES: has_ended().
+    /// True if a signal killed the watchdog. REQUIRES: has_ended().
     [[nodiscard]] bool was_killed();
 
-    /// To be called when a child has ended: those that are not ours are orphans, which the first process of a container gets.
+    /// Reaps all exited children. Call it on SIGCHLD. Children other than the watchdog are adopted orphans,
+    /// as the first process of a container gets them.
     void reap_children();
 
     struct Order {
@@ -82,8 +86,8 @@ class Watchdog {
     void send(const Order& order) const;
 
     int channel_ = -1;
-    pid_t process_ = -1;  // 0: reaped, and has left
-    int status_ = 0;      // this
+    pid_t process_ = -1;  // 0 once it is reaped
+    int status_ = 0;      // its wait status, once it is reaped
     bool ended_ = false;
 };
 
