@@ -88,8 +88,8 @@ class Checker {
         }
     }
 
-    /// For how long the holder could have been told that the lease was over. Nobody can be before he has the guard, which a busy
-    /// machine may give him when the lease has run out.
+    /// For how long the holder could have been notified that the lease was over. A holder cannot be notified
+    /// before it has the guard. On a busy machine it may get the guard after the lease has expired.
     [[nodiscard]] std::int64_t lateness(const Tenure& tenure, std::int64_t over, std::int64_t told) const {
         const std::int64_t from = std::max(over, tenure.entered);
         return told - from - paused(history_, tenure.process, from, told);

@@ -14,8 +14,8 @@
 
 namespace kunci::campaign {
 
-/// How the servers' wall clock ran beside the holders' clock: whoever keeps it right may set it, or let it run faster or
-/// slower, at any time. All instants are in nanoseconds.
+/// How the servers' wall clock ran relative to the holders' clock. A time daemon may step the wall clock or
+/// change its rate at any time. All instants are in nanoseconds.
 class ClockRecord {
   public:
     /// The wall clock is ahead by `ahead`, always.

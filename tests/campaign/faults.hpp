@@ -43,7 +43,7 @@ class Victims {
         taken_[server] = false;
     }
 
-    /// Of whoever stops a worker, or kills it.
+    /// Held by a thread that stops or kills a worker.
     std::mutex workers;
 
   private:

@@ -47,8 +47,8 @@ class FencingRule {
         }
     }
 
-    // Whoever was told that he holds the lock, or only began to ask for it, after another had got it, got it after him: a lock
-    // does not come back.
+    // Tenure B follows tenure A if B was still reported as held, or was first requested, after A was granted.
+    // The reason is that a lost lock does not come back.
     void check_order(Tenures tenures) {
         const auto after = [](const Tenure* each) { return std::max(each->called, each->last_held); };
         Tenures by_entry = tenures;

@@ -17,8 +17,8 @@
 
 namespace kunci::campaign {
 
-/// Tells all that is known of one token and its lock, in order: for whoever has to find out why a rule was broken, and
-/// has nothing but the output.
+/// Lists all that is known of one token and its lock, in order. The output alone should be enough to find out
+/// why a rule was broken.
 class Story {
   public:
     Story(const History& history, const Tokens& tokens) : history_{history}, tokens_{tokens} {}

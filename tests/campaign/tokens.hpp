@@ -13,7 +13,7 @@ namespace kunci::campaign {
 
 /// All that is known of one token: what its holder saw, what its client sent, and what became of it on the server.
 struct TokenHistory {
-    const Tenure* held = nullptr;                ///< Null if nobody was told that he holds it.
+    const Tenure* held = nullptr;                ///< Null if no caller was granted the lock.
     std::vector<const Sent*> commands;           ///< In the order in which they were sent.
     std::vector<const ServerTenure*> on_server;  ///< In the order in which they were made.
 

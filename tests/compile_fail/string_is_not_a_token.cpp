@@ -1,4 +1,4 @@
-// Releasing by the key alone would touch the lock of whoever holds it now.
+// Releasing by the key alone would touch the lock of its current holder.
 // EXPECT: no matching function|no matching member function|cannot convert|could not convert
 
 #include <kunci/locks.hpp>

@@ -119,7 +119,7 @@ TEST_P(LockConformance, is_released_once) {
     EXPECT_FALSE(a_.release(token));
 }
 
-TEST_P(LockConformance, can_be_released_by_whoever_knows_both_strings) {
+TEST_P(LockConformance, can_be_released_by_any_client_that_knows_both_strings) {
     const auto token = a_.acquire("k");
     const std::string key{token.key()};
     const std::string secret{token.token()};

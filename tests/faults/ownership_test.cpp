@@ -1,4 +1,4 @@
-// Who owns a lock, and who is told what.
+// Ownership of a lock, and what each caller is told about it.
 #include "support/actor.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/monitor.hpp"

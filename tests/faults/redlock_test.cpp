@@ -177,8 +177,8 @@ TEST_P(RedlockOnFive, keeps_a_lock_while_a_minority_is_in_trouble_and_loses_it_i
             EXPECT_TRUE(guard.held());
             EXPECT_TRUE(guard.release());
         } else {
-            // Who comes back in time is given it again, and may make up a quorum with the others: not each of them need have
-            // had it when the guard was granted.
+            // A server that comes back in time gets the key again, and may form a quorum with the others. The
+            // members of that quorum need not all have had the key when the guard was granted.
             const auto is_healed = [&] {
                 return GetParam().is_over_at_once && servers_.count("lock:k") == 5;
             };
@@ -206,7 +206,7 @@ TEST_P(RedlockOnFive, releases_what_it_can_reach_at_once_and_the_rest_later) {
             for (const std::size_t i : {1U, 3U}) EXPECT_TRUE(gone(servers_[i].server, "lock:k", slack));
         }
         lasting.clear();
-        // Who is told that it has failed can ask again.
+        // A caller whose release failed can retry it.
         EXPECT_TRUE(!error || poll_until([&] { return locks_.release(token, error) || !error; }, 10s));
         EXPECT_TRUE(servers_.are_clean("lock:k")) << how_many;
     }
@@ -245,7 +245,7 @@ TEST(Redlock, refuses_a_server_that_has_two_addresses) {
     const RedisServer two;
     Quorum locks{{one.url(), two.url(), scheme() + "localhost:" + std::to_string(one.port())}};
     std::error_code error;
-    // Who is not asked has not told who he is.
+    // The client learns a server's identity only when it sends that server a request.
     const auto refused = [&] {
         static_cast<void>(locks.lock("k", {}, error));
         return error == Errc::misconfigured;

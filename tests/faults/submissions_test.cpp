@@ -136,7 +136,7 @@ TEST_F(FiveLinks, are_found_again_by_who_goes_on_asking) {
 }
 
 // The thread that waits for many reads for all, and must not keep that to itself.
-TEST_F(FiveLinks, serve_others_in_time_while_somebody_waits_for_all_and_when_he_has_gone) {
+TEST_F(FiveLinks, serve_others_in_time_while_a_thread_waits_for_all_and_after_it_has_gone) {
     connect_all();
     relays_[0].delay(Way::to_client, 10ms, 10ms);
     std::optional<Calls> calls;
@@ -165,9 +165,9 @@ TEST_F(FiveLinks, serve_others_in_time_while_somebody_waits_for_all_and_when_he_
             }};
             EXPECT_LT(median_of_asking(), 50ms + standstill);
         }
-        EXPECT_LT(median_of_asking(), 50ms + standstill) << "with commands of his under way";
+        EXPECT_LT(median_of_asking(), 50ms + standstill) << "with the waiter's commands in flight";
         calls.reset();
-        EXPECT_LT(median_of_asking(), 50ms + standstill) << "with commands of his left behind";
+        EXPECT_LT(median_of_asking(), 50ms + standstill) << "with the waiter's commands left behind";
         relays_[1].heal();
     }
 }

@@ -19,7 +19,7 @@ FencedStore<HiredisConnection> store_on(const RedisServer& server) {
     return FencedStore{HiredisConnection{server.url()}, unhurried.operation_timeout};
 }
 
-TEST(FencedStoreOnRedis, refuses_a_holder_who_does_not_know_that_his_lock_has_ended) {
+TEST(FencedStoreOnRedis, refuses_a_holder_that_does_not_know_that_its_lock_has_ended) {
     const RedisServer server;
     auto locks = client(server);
     auto stock = store_on(server);

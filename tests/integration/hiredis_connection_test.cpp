@@ -601,7 +601,7 @@ TEST(HiredisConnection, lets_a_thread_wait_for_its_turn_until_its_own_deadline_o
     for (int i = 0; i < 2; ++i) {
         holders.emplace_back([&] { EXPECT_FALSE(connection.execute(make({"INCR", "n"}), end).has_reply()); });
     }
-    // Whoever of the two has the turn, the third is not served before its deadline.
+    // Whichever of the two threads has the turn, the third is not served before its deadline.
     const Duration lateness = least_lateness([&] {
         const Deadline deadline = within(100ms);
         const Outcome outcome = connection.execute(make({"INCR", "n"}), deadline);

@@ -1,4 +1,4 @@
-// What a command costs a caller who has the connection to himself: what it would cost by hand.
+// A command costs the only caller of a connection as much as hand-written code would.
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 

@@ -1,4 +1,4 @@
-// Whoever includes the core gets no third party with it.
+// Including the core pulls in no third-party header.
 
 #include <kunci/kunci.hpp>
 #include <kunci/testing.hpp>

@@ -26,14 +26,14 @@ World calm(std::size_t servers, std::vector<Mishap> mishaps = {}) {
     return {.servers = servers, .clients = 2, .likelihoods = Likelihoods::none(), .only = std::move(mishaps)};
 }
 
-SCENARIO("a holder is paused between his last look at the lock and what he does by it") {
-    GIVEN("a stock that asks everybody for his fencing token") {
+SCENARIO("a holder is paused between its last check of the lock and its write") {
+    GIVEN("a stock that asks every writer for its fencing token") {
         Simulation world{calm(1)};
         auto& sleepy = world.client(0);
         auto& other = world.client(1);
         kunci::FencingGate stock;
         const kunci::LockOptions options{.ttl = 10s, .wait_timeout = 1min, .fencing = true};
-        WHEN("he has the lock, looks, and stands still for a minute, while another one gets it") {
+        WHEN("the holder checks the lock and is paused for a minute, while another client gets it") {
             bool late_write = true;
             bool knows = false;
             sleepy.start([&] {
@@ -50,7 +50,7 @@ SCENARIO("a holder is paused between his last look at the lock and what he does 
                 CHECK(world.now() < 12s);
             });
             world.run();
-            THEN("what he does too late is refused, and his next look tells him why") {
+            THEN("its late write is refused, and its next check shows why") {
                 CHECK_FALSE(late_write);
                 CHECK(knows);
                 CHECK_FALSE(world.broken());
@@ -72,11 +72,11 @@ SCENARIO("the answer to the command that took the lock is lost") {
                 guard.reset();
             });
             world.run();
-            THEN("he is not locked out by himself") {
+            THEN("the client is not locked out by its own key") {
                 CHECK_FALSE(world.broken());
             }
         }
-        WHEN("he has none") {
+        WHEN("the client has no time to wait") {
             std::error_code error;
             client.start([&] {
                 CHECK_FALSE(client.locks().try_lock("checkout:42", {.ttl = 1min}, error));
@@ -84,7 +84,7 @@ SCENARIO("the answer to the command that took the lock is lost") {
                 CHECK(world.client(1).locks().try_lock("checkout:42", {.ttl = 1min}));
             });
             world.run();
-            THEN("he is told that nobody knows, and nobody is locked out by what he has left") {
+            THEN("the outcome is reported as unknown, and no leftover key locks other clients out") {
                 CHECK(error == Errc::maybe_executed);
             }
         }
@@ -122,7 +122,7 @@ SCENARIO("a command that takes the lock arrives when that has long been given ba
 }
 
 SCENARIO("another server takes the place of one that has failed, and does not know of the lock") {
-    GIVEN("a holder, and a replica that has not heard of him yet") {
+    GIVEN("a holder, and a replica that has not seen its key yet") {
         Simulation world{calm(1)};
         auto& first = world.client(0);
         auto& second = world.client(1);
@@ -167,7 +167,7 @@ SCENARIO("another server takes the place of one that has failed, and does not kn
 SCENARIO("many ask for one lock on several servers at the same instant") {
     GIVEN("five clients, each nearer to some of the five servers than the others are") {
         Simulation world{{.servers = 5, .clients = 5, .likelihoods = Likelihoods::none()}, 3};
-        WHEN("each gets the votes of those that he reaches first") {
+        WHEN("each gets the votes of the servers that it reaches first") {
             int winners = 0;
             for (std::size_t i = 0; i < 5; ++i) {
                 world.client(i).start([&, i] {
@@ -203,7 +203,7 @@ SCENARIO("the time of day jumps at a server") {
             return is_told;
         };
         WHEN("it is the only one") {
-            THEN("the key is gone an hour early, and he is told at the next refresh") {
+            THEN("the key is gone an hour early, and the holder is notified at the next refresh") {
                 CHECK(is_lost(1));
             }
         }
@@ -216,7 +216,7 @@ SCENARIO("the time of day jumps at a server") {
 }
 
 SCENARIO("a server forgets everything when it is restarted") {
-    GIVEN("a holder on two of three servers, since the third cannot be reached by him") {
+    GIVEN("a holder on two of three servers, since it cannot reach the third") {
         Simulation world{calm(3)};
         auto& first = world.client(0);
         auto& second = world.client(1);

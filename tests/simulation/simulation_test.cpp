@@ -92,7 +92,7 @@ TEST_CASE("a mutex tells the threads of a simulation apart") {
     CHECK(turns == 3);
 }
 
-TEST_CASE("a holder who is watched is found to have no lock any more before he knows") {
+TEST_CASE("a watched holder is found to have lost its lock before it knows") {
     Simulation simulation{{.likelihoods = Likelihoods::none()}};
     auto& client = simulation.client(0);
     const bool is_taken_away = GENERATE(false, true);
@@ -108,7 +108,7 @@ TEST_CASE("a holder who is watched is found to have no lock any more before he k
     if (is_taken_away) CHECK(simulation.broken()->at == 1s);
 }
 
-TEST_CASE("what was planned happens, whoever still lives") {
+TEST_CASE("a planned action happens even if no client is running") {
     Simulation simulation{{}};
     kunci::Duration at{0};
     simulation.at(1h, [&] { at = simulation.now(); });
@@ -201,8 +201,8 @@ TEST_CASE("servers that have lost their data and vote at once break it, too") {
     CHECK(found->broken->name == "containment");
 }
 
-TEST_CASE("with two holders at once, the resource refuses the older one by his fencing token") {
-    // Both act by the lock: the second one as soon as he has it, the first one after that.
+TEST_CASE("with two holders at once, the resource refuses the older one by its fencing token") {
+    // Both act under the lock: the second holder as soon as it has the lock, the first one after that.
     Simulation world{{.clients = 2, .likelihoods = Likelihoods::none()}};
     kunci::FencingGate gate;
     world.at(1s, [&] {

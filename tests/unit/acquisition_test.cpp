@@ -62,7 +62,7 @@ class Attempt {
     std::vector<TimePoint> asked;
 
   private:
-    /// As whoever drives it does.
+    /// Does what the real driver does after a round.
     void leave_round() {
         if (acquisition.result() != Result::granted) lease.renew("token " + std::to_string(asked.size()));
     }

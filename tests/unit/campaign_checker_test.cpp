@@ -85,7 +85,7 @@ TEST(CampaignChecker, finds_a_lock_that_was_held_beyond_its_validity) {
     EXPECT_EQ(broken(history), Rules{"loss in time"});
 }
 
-TEST(CampaignChecker, expects_nobody_to_be_told_of_a_loss_before_he_has_his_guard) {
+TEST(CampaignChecker, expects_no_holder_to_be_notified_of_a_loss_before_it_has_its_guard) {
     auto history = sound_history();
     history.tenures[1].entered = 1550 * ms;  // the lease was over by then
     history.tenures[1].last_held = 0;
@@ -217,7 +217,7 @@ TEST(CampaignChecker, compares_a_fencing_token_with_all_before_it_and_not_only_w
     EXPECT_EQ(check(history, loss_delay).size(), 4U) << "two that are too small, each refused at the gate";
 }
 
-TEST(CampaignChecker, finds_a_holder_without_the_fencing_token_that_he_has_asked_for) {
+TEST(CampaignChecker, finds_a_holder_without_the_fencing_token_that_it_asked_for) {
     auto history = sound_fenced_history();
     history.tenures[0].fencing_token = FencingToken{};
     EXPECT_EQ(broken(history), Rules{"fencing at a gate"});

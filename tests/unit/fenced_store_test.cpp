@@ -154,12 +154,12 @@ TEST_F(FencedStoreTest, has_a_mark_for_each_key_that_never_expires) {
 
 // ---- two holders who each read, add one, and write that ----
 
-/// One who does not know that his lease has ended.
+/// A holder that does not know that its lease has ended.
 class Holder {
   public:
     explicit Holder(FencingToken token) : token_{token} {}
 
-    /// Reads, or writes what follows from that, by turns. Once refused he does nothing any more.
+    /// Alternates between reading and writing the result. Does nothing after it was refused once.
     void go_on(const auto& read, const auto& write) {
         if (fenced_out_) return;
         try {
@@ -175,7 +175,7 @@ class Holder {
         }
     }
 
-    int updates = 0;  ///< Those that he was told are done.
+    int updates = 0;  ///< The updates that the store has confirmed.
 
   private:
     FencingToken token_;

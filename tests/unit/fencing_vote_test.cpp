@@ -202,7 +202,7 @@ TEST(FencingOnFiveNodes, second_round_waits_for_its_answers_only) {
     s.now += 20ms;
     s.lease.on_time(s.now);
     EXPECT_EQ(s.lease.try_state(), Try::pending);
-    EXPECT_GT(s.lease.wake_at(), s.now) << "or whoever drives it would not sleep";
+    EXPECT_GT(s.lease.wake_at(), s.now) << "or the driver would not sleep";
 }
 
 TEST(FencingOnFiveNodes, late_node_helps_where_another_one_hangs_in_the_second_round) {

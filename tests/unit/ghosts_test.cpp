@@ -81,7 +81,7 @@ class Ghosts : public ::testing::Test {
         EXPECT_FALSE(exists()) << "it blocks everybody until its TTL is over";
     }
 
-    /// Lets so much time pass that whoever sleeps is not overtaken.
+    /// Advances the clock by `time`, in steps small enough not to overtake a sleeping thread.
     void pass(Duration time, std::size_t helpers) {
         for (const TimePoint end = bench_.clock.now() + time; bench_.clock.now() < end;) {
             ASSERT_TRUE(bench_.clock.await_sleepers(helpers));

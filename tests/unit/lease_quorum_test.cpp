@@ -307,7 +307,7 @@ TEST(LeaseOnFiveNodes, is_released_though_a_node_of_its_quorum_says_nothing_any_
     EXPECT_EQ(s.lease.release_state(), Lease::Release::released) << "four are free, and the fifth had it";
 }
 
-// Whoever drives it would go round and round if it wanted to be woken at an instant that has passed.
+// The driver would spin if the lease asked to be woken at an instant in the past.
 TEST(LeaseOnFiveNodes, waits_for_all_if_a_late_answer_makes_its_release_uncertain_again) {
     LeaseScript s{five_nodes};
     s.answer(begin_with_grants(s, 4)[4], LeaseScript::taken());

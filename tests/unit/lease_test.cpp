@@ -470,7 +470,7 @@ TEST(Lease, claims_no_release_that_expiry_may_have_done_nor_denies_it) {
     s.answer(s.request(), LeaseScript::integer(0));
     EXPECT_EQ(s.lease.release_state(), Release::unknown);
     EXPECT_EQ(s.lease.verdict().code, Errc::maybe_executed);
-    // That it is not ours now is certain, and whoever asks again is told so.
+    // The lock is certainly not ours now, and a second release reports that.
     s.lease.release(s.now, s.now + 1s, false);
     s.answer(s.request(), LeaseScript::integer(0));
     EXPECT_EQ(s.lease.release_state(), Release::not_ours);

@@ -77,7 +77,7 @@ TEST(ManualClock, wakes_a_sleeper_when_its_time_comes_and_not_before) {
     clock.advance(10s - 1ns);
     EXPECT_EQ(clock.sleepers(), 1U);
     clock.advance(1ns);
-    EXPECT_EQ(clock.sleepers(), 0U) << "whoever was woken no longer counts, though its thread may be slow";
+    EXPECT_EQ(clock.sleepers(), 0U) << "a woken sleeper no longer counts, though its thread may be slow";
     sleeper.join();
 }
 

@@ -55,7 +55,7 @@ class WaitingLineTest : public testing::Test {
         return waiter;
     }
 
-    /// Has him look now, and told what to do then.
+    /// Makes `waiter` poll now, and gives it its next instructions.
     void look(Waiter& waiter, TimePoint now, const Outcome& outcome, Duration took = 0ms) {
         waiter.acquisition.look_at(now);
         while (const auto request = waiter.acquisition.next_request(now)) {
@@ -108,14 +108,14 @@ TEST_F(WaitingLineTest, hands_the_duty_to_look_and_a_call_on_to_who_has_time_for
     EXPECT_EQ(next.acquisition.wake_at(), now);
 }
 
-TEST_F(WaitingLineTest, lets_who_may_own_the_lock_look_until_he_knows) {
+TEST_F(WaitingLineTest, lets_a_waiter_that_may_own_the_lock_poll_until_it_knows) {
     join(50ms);
     Waiter& owner = join(50ms);
     EXPECT_GE(owner.acquisition.wake_at(), beginning + 75ms);
     look(owner, beginning, LeaseScript::maybe_executed());
     EXPECT_LE(owner.acquisition.wake_at(), beginning + 50ms);
     look(owner, beginning + 10ms, LeaseScript::claim_refused(20'000));
-    EXPECT_GE(owner.acquisition.wake_at(), beginning + 75ms) << "others look for him again";
+    EXPECT_GE(owner.acquisition.wake_at(), beginning + 75ms) << "others poll on its behalf again";
 }
 
 TEST_F(WaitingLineTest, lets_fewer_and_fewer_look_while_looks_hang) {
