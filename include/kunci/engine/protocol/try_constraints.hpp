@@ -10,11 +10,13 @@
 
 namespace kunci::protocol {
 
-/// Options that may be why a try has failed: fencing needs further rights and a sound counter, and a short TTL leaves a try little
-/// time. Such a failure says nothing to a waiter with other options. A value.
+/// The options that may have caused a try to fail. Fencing needs more permissions and a valid counter. A
+/// short TTL leaves a try little time. Such a failure says nothing to a waiter with other options. Value
+/// type.
 class TryConstraints {
   public:
-    /// Of a try with these terms that has failed; nothing if every try would have.
+    /// Returns the constraints of a failed try with these terms. Empty if the try would have failed with any
+    /// terms.
     [[nodiscard]] static std::optional<TryConstraints> of(const Verdict& verdict, const LeaseTerms& terms) {
         const auto anywhere = [&](auto is_so) {
             return verdict.nodes ? std::ranges::any_of(*verdict.nodes, is_so) : is_so(verdict);

@@ -15,11 +15,11 @@
 
 namespace kunci::protocol {
 
-/// Asks how long the key lives on that has refused us: a machine like `Lease`, for one question to each node. Enough is known
-/// when a quorum has answered.
+/// Queries the remaining TTL of the key that has refused us. A state machine that is driven like a `Lease`.
+/// It sends one request to each node, and is done when a quorum has replied.
 class TtlQuery {
   public:
-    /// `key` outlives this.
+    /// REQUIRES: `key` outlives this.
     TtlQuery(std::string_view key, std::size_t nodes, Deadline deadline)
         : key_{key}, nodes_{nodes}, deadline_{deadline} {}
 
@@ -35,7 +35,7 @@ class TtlQuery {
         ++answers_;
         const std::int64_t left = outcome.reply().integer();
         if (left == no_expiry) endless_ = true;
-        // One that lives longer may be what a round of ours has left.
+        // Keep the shortest TTL. A key with a longer one may be left over from one of our own rounds.
         if (left > 0 && (shortest_ == 0 || left < shortest_)) shortest_ = left;
     }
 
@@ -43,7 +43,7 @@ class TtlQuery {
     [[nodiscard]] bool awaits_outcomes() const { return answers_ < quorum_of(nodes_); }
     void forget_requests() {}
 
-    /// Nothing if it has no expiry, if it is gone, or if that could not be found out.
+    /// The remaining TTL. Empty if the key has no expiry, if it is gone, or if no quorum has replied.
     [[nodiscard]] std::optional<std::chrono::milliseconds> answer() const {
         if (awaits_outcomes() || endless_ || shortest_ <= 0) return std::nullopt;
         return std::chrono::milliseconds{shortest_};

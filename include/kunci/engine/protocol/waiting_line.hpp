@@ -15,28 +15,32 @@
 
 namespace kunci::protocol {
 
-/// Those of one process who wait for one lock, in the order of their arrival: who of them looks at it, when, and what all
-/// of them know by that. No clock, no thread, no I/O. Not thread-safe.
+/// The waiters of one process for one lock, in order of arrival. Decides which waiter polls and when, and
+/// shares the poll results among them. It uses no clock, thread or I/O. Not thread-safe.
 ///
-/// The oldest looks for all, and a later one only if none before him looks at least as often as he wants to, or if the lock
-/// may be his own. Nobody relies on who cannot look: the next one takes over when there is no time left for a look before
-/// the end of a wait, and when a look does not come to its end. He keeps to the pace of the one before, so the number of
-/// looks does not depend on that of the waiters.
+/// The oldest waiter polls for all. A later waiter polls only in these cases:
+/// - No waiter ahead of it polls at least as often as it wants to.
+/// - It may own the key (`Acquisition::may_own_it`).
+/// - Its wait is about to end, and it has no poll result yet.
+/// - The waiter that it relied on has no time left for a poll, or that waiter's poll is overdue.
 ///
-/// A failure that may come from the options of one waiter is told only to waiters with the same `TryConstraints`. The others do not rely on
-/// those.
+/// A waiter that takes over continues the previous schedule. So the number of polls does not depend on the
+/// number of waiters.
+///
+/// A failure that one waiter's options may have caused is shared only with waiters that have the same
+/// `TryConstraints`. The other waiters do not rely on the polls of those.
 class WaitingLine {
   public:
     /// The place of one waiter.
     class Place {
       public:
-        /// `terms` outlives this.
+        /// REQUIRES: `terms` outlives this.
         Place(Duration retry_interval, const LeaseTerms& terms)
             : retry_interval_{retry_interval}, terms_{terms} {}
         Place(const Place&) = delete;
         Place& operator=(const Place&) = delete;
 
-        /// Has `brief` called for him soon. It must not call the line.
+        /// Wakes the waiter, so that it calls `brief` soon. An override must not call into the line.
         virtual void wake() noexcept = 0;
 
       protected:
@@ -45,10 +49,11 @@ class WaitingLine {
       private:
         friend class WaitingLine;
 
-        /// Whether he relies on others. Then he will be woken when he cannot any more, and so is as good as one who looks.
-        [[nodiscard]] bool rests() const { return reliable_until_ == (TimePoint::max)(); }
-        /// Whether he should have looked, and has found nothing yet.
-        [[nodiscard]] bool hangs(TimePoint now) const {
+        /// Whether the waiter relies on others to poll. It is woken when it no longer can, so the waiters
+        /// behind it may rely on it as if it polled.
+        [[nodiscard]] bool is_passive() const { return reliable_until_ == (TimePoint::max)(); }
+        /// Whether the waiter should have had a poll result by now.
+        [[nodiscard]] bool is_overdue(TimePoint now) const {
             return reliable_until_ <= now && reliable_until_ != (TimePoint::min)();
         }
 
@@ -56,102 +61,109 @@ class WaitingLine {
         const LeaseTerms& terms_;
         Place* before_ = nullptr;
         Place* behind_ = nullptr;
-        std::size_t looks_known_ = 0;
-        // So long those behind him need not look; min: he has no time for a look any more.
+        std::size_t polls_seen_ = 0;
+        // Until then, the waiters behind this one need not poll. min: it has no time left for a poll. max: it
+        // is passive.
         TimePoint reliable_until_ = (TimePoint::max)();
-        bool called_ = false;   // to look at once
-        bool answers_ = false;  // he looks for that reason, and it is not known yet what he finds
+        bool poll_requested_ = false;  // it is asked to poll at once
+        bool serves_request_ = false;  // it polls on that request, and has no result yet
     };
 
     [[nodiscard]] bool empty() const { return first_ == nullptr; }
 
-    /// Whether somebody waits here in the hope of getting the lock: what is hopeless they tell their callers just now.
+    /// Whether the line has waiters that may still get the lock. After a permanent error they are all about
+    /// to return it to their callers.
     [[nodiscard]] bool has_hope() const {
         return !empty() && (report_.refused() || !report_.verdict().permanent);
     }
 
-    /// Takes the last place, for a waiter who has looked himself, or who has not if `has_hope()`. The place stays where it
-    /// is until it leaves.
+    /// Appends `place` to the line. `place` must stay at its address until `leave`.
+    /// REQUIRES: the waiter has polled, or `has_hope()`.
     void join(Place& place) {
-        place.looks_known_ = looks_;
+        place.polls_seen_ = polls_;
         place.reliable_until_ = (TimePoint::max)();
-        place.called_ = place.answers_ = false;
+        place.poll_requested_ = place.serves_request_ = false;
         place.behind_ = nullptr;
         place.before_ = last_;
         (last_ != nullptr ? last_->behind_ : first_) = &place;
         last_ = &place;
     }
 
-    /// Lets a waiter know how things stand who has not looked himself. If nobody has for a while, the lock may be free.
+    /// Gives the current report to a new waiter that has not polled. If no waiter has polled recently, the
+    /// lock may be free, so this also requests a poll.
     void welcome(Acquisition& acquisition, TimePoint now) {
-        if (report_concerns(acquisition.terms())) acquisition.hear(report_, 0, time_for_look_);
-        if (saturating_add(looked_at_, patience()) <= now) call(now);
+        if (report_concerns(acquisition.terms())) acquisition.hear(report_, 0, time_for_poll_);
+        if (saturating_add(polled_at_, grace_period()) <= now) call(now);
     }
 
-    /// Gives up the place, whatever the reason.
+    /// Removes `place` from the line, however its wait ended.
     void leave(Place& place, TimePoint now) {
         (place.before_ != nullptr ? place.before_->behind_ : first_) = place.behind_;
         (place.behind_ != nullptr ? place.behind_->before_ : last_) = place.before_;
         wake_behind(place);
-        if (place.called_ || place.answers_) call(now);
+        if (place.poll_requested_ || place.serves_request_) call(now);
     }
 
-    /// What a waiter has found by a look of his own.
-    void note(Place& place, const PollResult& look) {
-        // The time that the holder's key had left counts from the look that has told it.
-        if (report_.note(look.state, look.verdict, false)) {
-            looked_at_ = look.at;
-            report_is_for_ = look.constraints;
+    /// Records the result of a waiter's own poll.
+    void note(Place& place, const PollResult& result) {
+        // The holder's remaining TTL counts from the poll that returned it.
+        if (report_.note(result.state, result.verdict, false)) {
+            polled_at_ = result.at;
+            report_is_for_ = result.constraints;
         }
-        note_constraints(place, look);
-        time_for_look_ = look.time_for_next;
-        ++looks_;
-        ++place.looks_known_;
-        place.answers_ = false;
-        rely_on(place, saturating_add(look.at, patience()));  // he plans his next look right now
+        note_constraints(place, result);
+        time_for_poll_ = result.time_for_next;
+        ++polls_;
+        ++place.polls_seen_;
+        place.serves_request_ = false;
+        // The waiter schedules its next poll right after this call.
+        set_reliable_until(place, saturating_add(result.at, grace_period()));
         if (!has_hope()) wake_all();
     }
 
-    /// The lock may have been released just now: the oldest is to look at once.
+    /// Asks the oldest waiter to poll at once, because the lock may just have been released.
     void call(TimePoint now) { call(first_, now); }
 
-    /// Tells a waiter what the others have found since, and when he has to look himself. For each time that he wakes.
+    /// Gives a waiter the new poll results of the others, and decides when it polls itself. Call it each time
+    /// the waiter wakes.
     void brief(Place& place, Acquisition& acquisition, TimePoint now) {
-        const std::size_t news = looks_ - std::exchange(place.looks_known_, looks_);
-        if (news > 0 && report_concerns(place.terms_)) acquisition.hear(report_, news, time_for_look_);
+        const std::size_t new_polls = polls_ - std::exchange(place.polls_seen_, polls_);
+        if (new_polls > 0 && report_concerns(place.terms_))
+            acquisition.hear(report_, new_polls, time_for_poll_);
         const Others others = others_for(place, now);
-        const bool called = std::exchange(place.called_, false);
-        if (!called && !acquisition.may_own_it() && others.look_until > now) {
-            acquisition.leave_looking_to_others(others.look_until);
-            return rely_on(place, (TimePoint::max)());
+        const bool requested = std::exchange(place.poll_requested_, false);
+        if (!requested && !acquisition.may_own_it() && others.poll_until > now) {
+            acquisition.leave_looking_to_others(others.poll_until);
+            return set_reliable_until(place, (TimePoint::max)());
         }
-        if (called || (place.rests() && others.hanging > 0)) {
+        if (requested || (place.is_passive() && others.overdue > 0)) {
             acquisition.look_at(now);
-        } else if (place.rests()) {
-            acquisition.take_over_looking(looked_at_, now);
+        } else if (place.is_passive()) {
+            acquisition.take_over_looking(polled_at_, now);
         } else {
             acquisition.look_at(
                 (std::max)(now, acquisition.wake_at()));  // as planned, if there is still time
         }
         const auto next = acquisition.looks_at();
-        rely_on(place, next ? saturating_add(*next, (others.hanging + 1) * patience()) : (TimePoint::min)());
-        if (!called) return;
-        place.answers_ = next && *next <= now;
-        if (!place.answers_) call(place.behind_, now);
+        set_reliable_until(
+            place, next ? saturating_add(*next, (others.overdue + 1) * grace_period()) : (TimePoint::min)());
+        if (!requested) return;
+        place.serves_request_ = next && *next <= now;
+        if (!place.serves_request_) call(place.behind_, now);
     }
 
   private:
-    // A look that takes no longer is nothing unusual.
-    static constexpr Duration shortest_patience = std::chrono::milliseconds{50};
+    // A poll that takes up to this long is normal.
+    static constexpr Duration shortest_grace_period = std::chrono::milliseconds{50};
 
-    /// What those before a waiter do for him.
+    /// What the waiters ahead of a waiter do for it.
     struct Others {
-        TimePoint look_until = (TimePoint::min)();  ///< So long he need not look.
-        int hanging = 0;  ///< How many of them hang: each new look gets more time than the last.
+        TimePoint poll_until = (TimePoint::min)();  ///< Until then, the waiter need not poll.
+        int overdue = 0;  ///< How many are overdue. Each new poll gets more time than the last.
     };
 
-    /// How long after the beginning of a look the next one begins if it has not ended.
-    [[nodiscard]] Duration patience() const { return (std::max)(shortest_patience, time_for_look_); }
+    /// How long a poll may take before the next waiter starts its own.
+    [[nodiscard]] Duration grace_period() const { return (std::max)(shortest_grace_period, time_for_poll_); }
 
     [[nodiscard]] bool report_concerns(const LeaseTerms& terms) const {
         return !report_is_for_ || report_is_for_->concerns(terms);
@@ -162,37 +174,39 @@ class WaitingLine {
                                    [&](const auto& each) { return each && each->concerns(place.terms_); });
     }
 
-    /// A handicap lasts until a waiter that has it looks without failing by it.
-    void note_constraints(const Place& place, const PollResult& look) {
-        if (look.constraints.has_value() == is_constrained(place)) return;
-        constraints_[place.terms_.fencing ? 1 : 0] = look.constraints;
+    /// A constraint lasts until a waiter that it applies to polls without such a failure.
+    void note_constraints(const Place& place, const PollResult& result) {
+        if (result.constraints.has_value() == is_constrained(place)) return;
+        constraints_[place.terms_.fencing ? 1 : 0] = result.constraints;
         wake_all();
     }
 
-    /// Only who looks at least as often as he wants to does it for him, too.
+    /// A waiter relies only on those ahead of it that poll at least as often as it wants to.
     [[nodiscard]] Others others_for(const Place& place, TimePoint now) const {
         Others others;
         for (const Place* each = place.before_; each != nullptr; each = each->before_) {
             if (each->retry_interval_ > place.retry_interval_) continue;
             if (is_constrained(*each) && !is_constrained(place)) continue;
-            others.look_until = (std::max)(others.look_until, each->reliable_until_);
-            if (each->rests()) break;
-            if (each->hangs(now)) ++others.hanging;
+            others.poll_until = (std::max)(others.poll_until, each->reliable_until_);
+            if (each->is_passive()) break;
+            if (each->is_overdue(now)) ++others.overdue;
         }
         return others;
     }
 
-    /// Those behind him may rely on him until then.
-    void rely_on(Place& place, TimePoint until) {
+    /// Lets the waiters behind `place` rely on it until `until`. Wakes them if that is much sooner than
+    /// before.
+    void set_reliable_until(Place& place, TimePoint until) {
         const TimePoint before = std::exchange(place.reliable_until_, until);
-        if (saturating_add(until, patience()) < before) wake_behind(place);
+        if (saturating_add(until, grace_period()) < before) wake_behind(place);
     }
 
-    /// Has those plan anew who relied on him, and who will not be woken by one of them.
+    /// Wakes the waiters that relied on `place`, so that they reschedule. Skips those that another woken
+    /// waiter will wake.
     void wake_behind(const Place& place) const {
         const Place* woken = nullptr;
         for (Place* each = place.behind_; each != nullptr; each = each->behind_) {
-            if (!each->rests()) continue;
+            if (!each->is_passive()) continue;
             if (woken != nullptr && woken->retry_interval_ <= each->retry_interval_) continue;
             each->wake();
             if (is_constrained(*each) && !is_constrained(place)) continue;  // others do not rely on it
@@ -201,14 +215,15 @@ class WaitingLine {
         }
     }
 
-    /// Calls the first, from `place` on, of whom it is not known that he hangs.
+    /// Requests a poll from each waiter from `place` on, up to and including the first that is not overdue.
     void call(Place* place, TimePoint now) {
         for (; place != nullptr; place = place->behind_) {
-            const bool hangs = place->hangs(now);
-            place->called_ = true;
+            const bool overdue = place->is_overdue(now);
+            place->poll_requested_ = true;
             place->wake();
-            if (hangs) continue;
-            return rely_on(*place, (std::min)(place->reliable_until_, saturating_add(now, patience())));
+            if (overdue) continue;
+            return set_reliable_until(
+                *place, (std::min)(place->reliable_until_, saturating_add(now, grace_period())));
         }
     }
 
@@ -218,12 +233,12 @@ class WaitingLine {
 
     Place* first_ = nullptr;
     Place* last_ = nullptr;
-    WaitReport report_;                                         // as all of them would tell it
-    TimePoint looked_at_;                                       // when that was heard
+    WaitReport report_;                                         // shared by all waiters
+    TimePoint polled_at_;                                       // when the poll behind report_ ended
     std::optional<TryConstraints> report_is_for_;               // none: all waiters
     std::array<std::optional<TryConstraints>, 2> constraints_;  // without fencing, and with it
-    Duration time_for_look_{0};
-    std::size_t looks_ = 0;
+    Duration time_for_poll_{0};
+    std::size_t polls_ = 0;
 };
 
 }  // namespace kunci::protocol
