@@ -9,13 +9,16 @@
 
 namespace kunci::protocol {
 
-/// Chooses the command that asks a node for a lock without a fencing token. It remembers across tries and rounds.
+/// Chooses the command that acquires a lock without a fencing token on a node. Its state lasts across tries
+/// and rounds.
 ///
-/// - A probe goes first to a node that has not shown that it runs scripts. Nobody could refresh or release a lock there.
+/// - A probe goes first to a node that has not shown that it runs scripts. Without scripts, a lock there
+///   could be neither refreshed nor released.
 /// - SET is the first try.
-/// - The claim script follows. It recognises our own key, and tells how long the holder's lives.
-/// - SET again after the server has refused a command. Redis before 6.0.17 and 6.2.7 checks `min-replicas-to-write` only outside
-///   of scripts, so the claim would be granted there.
+/// - The claim script follows. It recognises our own key, and returns the remaining TTL of another holder's
+///   key.
+/// - SET is used again after the server has rejected a command. Redis before 6.0.17 and 6.2.7 checks
+///   `min-replicas-to-write` only outside scripts, so it would grant the claim.
 class AcquireVerbs {
   public:
     explicit AcquireVerbs(kunci::detail::NodeSet unprobed) : unprobed_{unprobed} {}
@@ -27,7 +30,7 @@ class AcquireVerbs {
         return first || refusing_.has(node) ? Verb::set : Verb::claim;
     }
 
-    /// After an outcome other than a grant.
+    /// Records an outcome other than a grant.
     void note(std::size_t node, const Exchange& exchange) {
         if (exchange.verb() == Verb::probe) {
             if (exchange.is_definite()) unprobed_.remove(node);

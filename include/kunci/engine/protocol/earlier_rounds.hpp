@@ -13,14 +13,16 @@
 
 namespace kunci::protocol {
 
-/// The rounds of an acquire on several nodes that came to nothing, each with a token of its own. What they were given is released
-/// in the background, and the next round may come first: then nobody else has the lock there.
+/// Remembers the failed rounds of an acquire on several nodes. Each round has its own token. Its keys are
+/// released in the background, so the next round may still find one. Such a key does not mean that another
+/// client holds the lock.
 class EarlierRounds {
   public:
     void add(std::string_view token) { holders_[count_++ % holders_.size()] = scripts::holder_digest(token); }
     [[nodiscard]] bool is_empty() const { return count_ == 0; }
 
-    /// After the answer to an acquire: if it names one of them as the holder, it is taken for that.
+    /// Call after the reply to an acquire. If the reply names an earlier round as the holder, marks the
+    /// verdict with `holder_is_earlier_round`.
     void recognise_holder(Exchange& exchange) const {
         const std::int64_t holder = exchange.verdict().holder;
         if (holder == 0 || std::ranges::find(holders_, holder) == holders_.end()) return;
@@ -33,7 +35,8 @@ class EarlierRounds {
     }
 
   private:
-    std::array<std::int64_t, 4> holders_{};  // as a claim tells them; those before have long been released
+    // Token digests, as a claim returns them. The keys of older rounds were released long ago.
+    std::array<std::int64_t, 4> holders_{};
     std::size_t count_ = 0;
 };
 

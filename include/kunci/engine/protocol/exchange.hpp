@@ -14,10 +14,10 @@
 
 namespace kunci::protocol {
 
-/// One request to one node and its answer: the request that is under way, or the last one.
+/// One request to one node and its outcome: the request in flight, or else the last one.
 class Exchange {
   public:
-    /// `id`: from 1.
+    /// REQUIRES: `id` is at least 1.
     void begin(std::uint64_t id, Verb verb, TimePoint now, Deadline deadline) {
         awaited_ = id;
         verb_ = verb;
@@ -28,14 +28,14 @@ class Exchange {
     [[nodiscard]] bool under_way() const { return awaited_ != 0; }
     [[nodiscard]] bool awaits(std::uint64_t id) const { return awaited_ == id; }
 
-    /// Nobody will bring the outcome.
+    /// Stops waiting for the outcome, which will never be delivered.
     void forget() { awaited_ = 0; }
 
-    /// Notes the outcome. Returns false if the request must be sent again at once, since the server wants to see the
-    /// text of the script.
+    /// Records the outcome. Returns false if the server needs the text of the script: then the request must
+    /// be sent again at once.
     bool settle(const Outcome& outcome, std::string_view secret) {
         awaited_ = 0;
-        // Made in place: moving a verdict would cost one percent of all that a lock executes.
+        // Constructed in place: moving a verdict would add one percent to the work of a lock.
         std::destroy_at(&verdict_);
         ::new (&verdict_) Verdict(read(outcome, secret));
         if (!said(Verdict::Answer::no_script)) {
@@ -52,14 +52,14 @@ class Exchange {
         return true;
     }
 
-    /// What the answer is taken for, where more is known than it says.
+    /// Replaces the verdict, for a caller that knows more than the reply says.
     void overrule(Verdict verdict) { verdict_ = std::move(verdict); }
     void overrule(Errc code) { verdict_.code = code; }
     void came_from(std::size_t node) { verdict_.node = node; }
 
     [[nodiscard]] Verb verb() const { return verb_; }
     [[nodiscard]] bool is_acquire() const { return verb_ == Verb::set || verb_ == Verb::claim; }
-    /// How the next script is to be sent.
+    /// Whether to send the next script by digest or as text.
     [[nodiscard]] scripts::Form form() const { return form_; }
     [[nodiscard]] TimePoint sent_at() const { return sent_at_; }
     [[nodiscard]] TimePoint deadline() const { return deadline_; }
@@ -69,7 +69,7 @@ class Exchange {
     [[nodiscard]] bool is_definite() const { return verdict_.is_definite(); }
 
   private:
-    // An answer that there is no memory to read is one that never came: it proves nothing, and the plan goes on.
+    // If there is no memory to interpret a reply, it counts as a lost reply: the outcome is unknown.
     [[nodiscard]] Verdict read(const Outcome& outcome, std::string_view secret) const noexcept {
         try {
             return interpret(verb_, outcome, secret);
@@ -78,7 +78,7 @@ class Exchange {
         }
     }
 
-    std::uint64_t awaited_ = 0;  // the id of the request without an answer, or 0
+    std::uint64_t awaited_ = 0;  // the id of the request in flight, or 0
     Verb verb_ = Verb::set;
     scripts::Form form_ = scripts::Form::digest;
     TimePoint sent_at_;

@@ -19,51 +19,58 @@
 
 namespace kunci::protocol {
 
-/// How the nodes of a lease come to one fencing token for it.
+/// Makes the nodes of a lease agree on one fencing token.
 ///
-/// A node that grants the lock gives it a number that is larger than every one it has given, or accepted, before. A number is
-/// the token as soon as a quorum has it for this tenure. If they have given different ones, those with a lower one are asked
-/// again, to accept the largest; **they do so only while they hold the lock for us**.
+/// A node that grants the lock returns a number larger than any that it has returned or accepted for an
+/// earlier tenure. A number becomes the fencing token as soon as a quorum has it for this tenure. If no
+/// quorum has the same number, the nodes with a lower one are asked to accept the largest. **A node accepts a
+/// number only while its lock key holds our token.**
 ///
-/// So the tokens rise in the order in which the lock was held: the quorums of two tenures share a node, which has accepted
-/// both numbers, the later one while it held the lock for the later tenure. That no less will do was found by exhaustive
-/// search: with the largest number given, or one that is written back without holding the lock, tokens repeat or fall. A test
-/// does that search with this code (`tests/simulation/fencing_search.cpp`).
+/// Therefore fencing tokens rise in the order in which the lock was held. The quorums of two tenures share a
+/// node, and that node has accepted both numbers. It accepted the later tenure's number while it held the
+/// lock for that tenure, so after the earlier number.
+///
+/// An exhaustive search showed that weaker schemes fail. Tokens repeat or fall if the largest number is used
+/// as it is, or if it is written back to nodes that do not hold the lock.
+/// `tests/simulation/fencing_search.cpp` runs that search on this code.
 class FencingVote {
   public:
     /// `time_of_day`: see LeaseTerms.
     explicit FencingVote(Duration time_of_day) : time_of_day_{time_of_day} {}
 
-    /// A try begins.
+    /// Resets the vote for a new try.
     void begin() {
         number_ = 0;
         proposal_.reset();
     }
 
-    /// Before a node is asked: all are proposed the time at which the first one is, so that they agree at once.
+    /// Call before each request. The time of the first request is proposed to all nodes, so that they usually
+    /// agree in one round trip.
     void propose(TimePoint now) {
         if (!proposal_) proposal_ = (now.time_since_epoch() + time_of_day_) / std::chrono::microseconds{1};
     }
 
-    /// What a node is asked. REQUIRES: a number has been proposed.
+    /// The claim to send to a node. REQUIRES: `propose` was called.
     [[nodiscard]] Command claim(const LockCommands& commands, scripts::Form form,
                                 const LeaseTerms& terms) const {
-        // What has been given already holds for every node, also for one that has lost the key meanwhile.
+        // Once a number is chosen, every node gets it, even a node that has lost the key meanwhile.
         if (number_ != 0) return commands.fenced_claim(form, terms.ttl, number_, std::nullopt);
-        // A client's wrong clock must not carry a number far ahead of the nodes' time, since it is remembered. One node alone
-        // follows its own clock.
+        // The nodes store the number, so a wrong client clock must not push it far ahead of their time. A
+        // single node uses only its own clock.
         const Duration most_off = std::chrono::milliseconds{terms.nodes > 1 ? 500 : 0};
         return commands.fenced_claim(form, terms.ttl, *proposal_, most_off);
     }
 
-    /// After an answer: the next proposal goes by the nodes' clock, and not by one of this machine that may be hours off.
+    /// Call after a reply. Bases later proposals on the node's clock, because this machine's may be hours
+    /// off.
     void learn_time(const Verdict& verdict, TimePoint now) {
         if (verdict.time_of_day) time_of_day_ = *verdict.time_of_day - now.time_since_epoch();
     }
     [[nodiscard]] Duration time_of_day() const { return time_of_day_; }
 
-    /// After an answer to a try: `state` is what the nodes say of the lock itself. Returns false if a quorum has granted it and
-    /// does not agree on the number yet; who has to be asked again is due at once.
+    /// Call after a reply to a try. `state` is the result of the vote on the lock itself. Returns false if a
+    /// quorum has granted the lock but does not agree on the number yet. Then the nodes with a lower number
+    /// are due at once.
     [[nodiscard]] bool settle(LeaseNodes& nodes, std::size_t quorum, LeaseTry state, TimePoint now) {
         const bool is_second_round = number_ != 0;
         if (state != LeaseTry::granted && !(is_second_round && state == LeaseTry::pending)) return true;
@@ -81,7 +88,8 @@ class FencingVote {
         return false;
     }
 
-    /// While a try is under way: the number that the nodes are to accept; empty if none has given one yet.
+    /// The fencing token, once the try is granted. Before that, the number that the nodes are asked to
+    /// accept. Empty until a quorum has granted the lock.
     [[nodiscard]] FencingToken token() const { return FencingToken{number_}; }
 
   private:

@@ -9,26 +9,29 @@
 
 namespace kunci::protocol {
 
-/// Decides when one server of a Redlock counts as missed, and when that is told. A state machine without clock, thread or socket.
+/// Decides when one server of a Redlock counts as missed (unavailable), and when to report that. A state
+/// machine: it uses no clock, thread or socket.
 class NodeHealth {
   public:
-    /// A server that comes and goes is told missed only once in this time.
+    /// A flapping server is reported as missed at most once in this period.
     static constexpr Duration quiet_time = std::chrono::seconds{10};
-    /// A healthy server has slight failures, too: a quorum was quicker, or an idle connection was closed. So many in a row count, if
-    /// they go on for `slight_failures_last`.
+    /// Even a healthy server has slight failures: a quorum was faster, or an idle connection was closed. They
+    /// count only if this many occur in a row, over at least `slight_failures_last`.
     static constexpr std::size_t slight_failures = 3;
     static constexpr Duration slight_failures_last = std::chrono::seconds{1};
 
     enum class News { missed, back };
 
-    /// `wrote`: the server has changed a key. After it has refused commands, only that counts: a replica answers reads, too.
+    /// Records a successful reply. `wrote`: the server has changed a key. A server that has rejected commands
+    /// recovers only by a write, because a replica answers reads too.
     void note_answer(bool wrote) {
         if (refuses_ && !wrote) return;
         failures_ = 0;
         refuses_ = is_missed_ = false;
     }
 
-    /// `refused`: the server has answered with an error. Returns whether this failure makes it missed.
+    /// Records a failure. `refused`: the server replied with an error. Returns whether this failure makes the
+    /// server count as missed.
     bool note_failure(Errc code, bool refused, TimePoint now) {
         refuses_ |= refused;
         if (code == Errc::cancelled || is_missed_) return false;
@@ -39,10 +42,10 @@ class NodeHealth {
         return is_missed_;
     }
 
-    /// What to tell now, if anything. Then it counts as told.
+    /// Returns the change to report now, if any, and marks it as reported.
     [[nodiscard]] std::optional<News> take_news(TimePoint now) {
-        if (is_missed_ == told_missed_ || (is_missed_ && now < quiet_until_)) return std::nullopt;
-        told_missed_ = is_missed_;
+        if (is_missed_ == reported_missed_ || (is_missed_ && now < quiet_until_)) return std::nullopt;
+        reported_missed_ = is_missed_;
         if (!is_missed_) return News::back;
         quiet_until_ = saturating_add(now, quiet_time);
         return News::missed;
@@ -54,7 +57,7 @@ class NodeHealth {
     TimePoint quiet_until_ = (TimePoint::min)();
     bool refuses_ = false;
     bool is_missed_ = false;
-    bool told_missed_ = false;
+    bool reported_missed_ = false;
 };
 
 }  // namespace kunci::protocol

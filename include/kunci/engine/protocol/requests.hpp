@@ -20,28 +20,29 @@ namespace kunci::protocol {
 /// The position of a node in the configuration, from 0.
 using NodeIndex = std::size_t;
 
-/// Something to send now, to one node.
+/// A command to send now, to one node.
 struct Request {
-    /// `make()` returns the command, which thus stays where it is made.
+    /// `make()` returns the command, which is constructed in place.
     template <std::invocable Make>
     Request(NodeIndex to, std::uint64_t number, Verb what, const Make& make, Deadline until, bool may_recall)
         : node{to}, id{number}, verb{what}, command{make()}, deadline{until}, recall{may_recall} {}
 
     NodeIndex node;
-    /// Goes back to the machine with the outcome.
+    /// The driver passes it back to `on_outcome`.
     std::uint64_t id;
     Verb verb;
     Command command;
     Deadline deadline;
-    /// If the deadline passes without an answer, the lock is given up: a connection that can then sends the
-    /// lease's release behind it (see RecallingConnection).
+    /// If true, the lock is given up when the deadline passes without a reply. A `RecallingConnection` then
+    /// sends the lease's release behind this command.
     bool recall;
 };
 
-/// How a lock is asked for, and kept. REQUIRES: every duration is whole milliseconds, at least one.
+/// Builds the commands that acquire, refresh and release a lock.
+/// REQUIRES: every duration is whole milliseconds, at least one.
 class LockCommands {
   public:
-    /// What they refer to outlives this.
+    /// REQUIRES: the strings behind `key` and `token` outlive this.
     LockCommands(std::string_view key, std::string_view token) : key_{key}, token_{token} {}
 
     /// `SET key token NX EX seconds`, with `PX milliseconds` where the TTL is not whole seconds.
@@ -62,8 +63,8 @@ class LockCommands {
         return command;
     }
 
-    /// A claim that also gives the tenure a number, of at least `least`. `most_off`: how far that may be from the server's time
-    /// since 1970; further away, the nearest that may be is taken.
+    /// A claim that also gives the tenure a fencing number of at least `least`. If `most_off` is set, the
+    /// server first clamps `least` to within `most_off` of its own time since 1970.
     [[nodiscard]] Command fenced_claim(scripts::Form form, Duration ttl, std::integral auto least,
                                        std::optional<Duration> most_off) const {
         Command command = scripts::call(scripts::fenced_claim, form);
@@ -73,7 +74,8 @@ class LockCommands {
         return command;
     }
 
-    /// `expected_end`: the time since 1970 at which the key should end, for `scripts::refresh` to notice a clock that was set back.
+    /// `expected_end`: when the key should expire, as a time since 1970. `scripts::refresh` uses it to detect
+    /// a server clock that was set back.
     [[nodiscard]] Command refresh(scripts::Form form, Duration ttl,
                                   std::optional<Duration> expected_end) const {
         Command command = call(scripts::refresh, form);
@@ -83,7 +85,7 @@ class LockCommands {
         return command;
     }
 
-    /// `keep_for`: leaves the key taken for so long, instead of deleting it.
+    /// `keep_for`: leaves the key taken for that long, instead of deleting it.
     [[nodiscard]] Command release(scripts::Form form, std::optional<Duration> keep_for) const {
         Command command = call(scripts::release, form);
         if (keep_for) command.add(in_ms(*keep_for));
@@ -91,7 +93,8 @@ class LockCommands {
         return command;
     }
 
-    /// A release with a token that no lock has, so it is harmless however late it comes. By text, so that it takes one round trip.
+    /// A release with a token that no lock has, so it is harmless however late it arrives. It carries the
+    /// text of the script, so it takes one round trip.
     [[nodiscard, gnu::cold]] Command probe() const {
         Command command = scripts::call(scripts::release, scripts::Form::text);
         command.add_key(key_).add("probe:" + std::string{token_});

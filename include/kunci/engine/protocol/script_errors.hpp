@@ -4,7 +4,7 @@
 
 #include <string_view>
 
-// Server errors that ask for a script's text in place of its digest.
+// Recognises the server errors after which a script must be sent as text instead of by digest.
 
 namespace kunci::protocol {
 

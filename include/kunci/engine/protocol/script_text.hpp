@@ -8,7 +8,8 @@
 
 namespace kunci::protocol {
 
-/// The same call with EVAL, if `command` calls a script of a lock with EVALSHA. Any other command stays as it is.
+/// If `command` calls a lock script with EVALSHA, returns the same call with EVAL. Returns any other command
+/// unchanged.
 [[nodiscard]] inline Command with_script_text(const Command& command) {
     if (command.name() != "EVALSHA") return command;
     const auto arguments = command.arguments();

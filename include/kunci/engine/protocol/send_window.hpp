@@ -7,26 +7,28 @@
 
 namespace kunci::protocol {
 
-/// How many background commands may be under way on a connection that callers use, too. A state machine without clock, thread or
-/// socket.
+/// Limits how many background commands are in flight on a connection that callers also use. A state machine:
+/// it uses no clock, thread or socket.
 ///
-/// A distant server needs many at once. On a slow link they would delay the callers, whose timeouts leave still more to clean up.
-/// So the window doubles with each round trip while answers come as quickly as ever, and each late answer halves it.
+/// A distant server needs many commands in flight. On a slow link, many commands would delay the callers, and
+/// their timeouts would leave even more to clean up. So the window doubles with each round trip while replies
+/// are on time. Each late reply halves it.
 class SendWindow {
   public:
-    /// `tolerance`: an answer is late if it takes this much longer than twice the quickest one.
+    /// A reply is late if it takes longer than twice the fastest reply plus `tolerance`.
     explicit SendWindow(Duration tolerance) : tolerance_{tolerance} {}
 
     [[nodiscard]] std::size_t size() const { return size_; }
 
-    /// `under_way`: how many were, this one included. A window that is hardly used does not grow.
-    void note_answer(Duration took, std::size_t under_way) {
+    /// Records a reply. `in_flight`: how many commands were in flight, including this one. The window grows
+    /// only if at least half of it is used.
+    void note_answer(Duration took, std::size_t in_flight) {
         quickest_ = (std::min)(quickest_, took);
         if (took - quickest_ > quickest_ + tolerance_) return note_silence();
-        if (2 * under_way >= size_) ++size_;
+        if (2 * in_flight >= size_) ++size_;
     }
 
-    /// A command has had no answer.
+    /// Records that a command got no reply.
     void note_silence() { size_ = std::max<std::size_t>(size_ / 2, 1); }
 
   private:

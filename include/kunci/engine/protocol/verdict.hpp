@@ -24,49 +24,49 @@ namespace kunci::protocol {
 
 /// What a lease asks of one node.
 enum class Verb {
-    set,    ///< The plain `SET NX`: take it if it is free.
-    claim,  ///< The script: mine? extend. Free? take. Else refused. Safe after an attempt of unknown outcome.
-    refresh,  ///< Extend if it is ours.
-    release,  ///< Delete if it is ours.
-    probe,    ///< A script that changes nothing: can this user run scripts here at all?
+    set,      ///< Plain `SET NX`: takes the key if it is free.
+    claim,    ///< Script: extends the key if it is ours, takes it if free. Safe after an unknown outcome.
+    refresh,  ///< Extends the key if it is ours.
+    release,  ///< Deletes the key if it is ours.
+    probe,    ///< A script that changes nothing. Tests whether this user may run scripts on the node.
 };
 
-/// What one answer means for a lock.
+/// What the outcome of one request means for a lock.
 struct Verdict {
     enum class Answer {
         yes,        ///< Done: the key is ours (or, for a release, was ours and is gone).
-        no,         ///< Refused: it is somebody else's, or no longer ours.
+        no,         ///< Refused: the key belongs to another client, or is no longer ours.
         failed,     ///< Certainly not executed.
-        unknown,    ///< Perhaps executed, perhaps later.
+        unknown,    ///< May have been executed, or may still be executed.
         no_script,  ///< Certainly not executed: the server wants the script's text.
     };
 
     Answer answer = Answer::unknown;
-    /// With `no`: `lock_held`, or `lease_lost` where it should have been ours. With `yes` it has no meaning.
+    /// With `no`: `lock_held`, or `lease_lost` if the key should have been ours. Meaningless with `yes`.
     Errc code = Errc::maybe_executed;
-    /// For failed and unknown: asking again cannot help unless somebody changes something.
+    /// With `failed` and `unknown`: a retry cannot succeed unless the setup changes.
     bool permanent = false;
-    /// The server's or the operating system's words.
+    /// The message of the server or the operating system.
     kunci::detail::RareText detail = {};
     /// The first word of a server error; otherwise empty.
     kunci::detail::RareText code_word = {};
-    /// With `no` to a claim: how long the holder's key lives on. Empty if it has no expiry.
+    /// With `no` to a claim: the remaining TTL of the holder's key. Empty if it has no expiry.
     std::optional<Duration> holder_ttl = std::nullopt;
-    /// With `no` to a claim: tells one holder from another.
+    /// With `no` to a claim: a digest of the holder's token, to distinguish holders. 0 if unknown.
     std::int64_t holder = 0;
-    /// With `no` to a claim: the key is what an earlier round of the same acquire was given.
+    /// With `no` to a claim: the key is left over from an earlier round of the same acquire.
     bool holder_is_earlier_round = false;
     /// With `yes` to a fenced claim: the number that the node has for this tenure.
     std::uint64_t number = 0;
-    /// The same: the time since 1970 by the node's clock.
+    /// With `yes` to a fenced claim: the time since 1970 by the node's clock.
     std::optional<Duration> time_of_day = std::nullopt;
     /// With `yes` to a claim: the key was ours already.
     bool was_ours = false;
-    /// Who gave the answer, from 0.
+    /// The index of the node that this verdict is about, from 0.
     std::size_t node = 0;
-    /// It was read from a reply of the server, which does not know its own address.
+    /// True if the verdict comes from a server reply. Then `detail` does not name the server's address.
     bool in_reply = false;
-    /// Of several nodes together: what each of them said, in their order; otherwise null.
+    /// In a combined verdict of several nodes: the verdict of each node, in order. Otherwise null.
     std::shared_ptr<const std::vector<Verdict>> nodes = nullptr;
 
     [[nodiscard]] bool is_definite() const { return answer == Answer::yes || answer == Answer::no; }
@@ -74,15 +74,15 @@ struct Verdict {
 
 namespace detail {
 
-/// Whether asking again cannot help unless somebody changes a setting.
+/// Whether a retry cannot succeed unless a setting is changed.
 [[nodiscard]] constexpr bool is_permanent(Errc code) noexcept {
     return group_of(code) == Errc::not_permitted || group_of(code) == Errc::misconfigured;
 }
 
-/// What an error of the server says of any command.
+/// Interprets a server error, for any command.
 [[nodiscard]] inline Verdict interpret_any_error(const std::string& text) {
     const auto word = server_error_word(text);
-    // Our scripts check everything before they write.
+    // Our scripts check everything before they write, so nothing was changed.
     if (text.starts_with("ERR kunci: ")) {
         return {.answer = Verdict::Answer::failed,
                 .code = Errc::misconfigured,
@@ -103,10 +103,10 @@ namespace detail {
     return {Verdict::Answer::unknown, Errc::server_refused, true, text, std::string{word}, {}};
 }
 
-/// What it says of a lock.
+/// Interprets a server error for a lock command.
 [[nodiscard]] inline Verdict interpret_error(const std::string& text) {
     if (wants_script_text(text)) return {.answer = Verdict::Answer::no_script};
-    // Another type under our name is not our token, so it is somebody else's key.
+    // A key of another type cannot hold our token, so it belongs to another client.
     if (server_error_word(text) == "WRONGTYPE")
         return {.answer = Verdict::Answer::no, .code = Errc::lock_held, .detail = text, .holder = 1};
     return interpret_any_error(text);
@@ -124,7 +124,8 @@ namespace detail {
     if (parts[0].integer() == 1) {
         Verdict verdict{.answer = Verdict::Answer::yes, .was_ours = parts[1].integer() != no_key};
         if (parts.size() == 2) return verdict;
-        // The script gives nothing else, and whoever plays a server must not close a gate for ever.
+        // The script returns only numbers in this range. A huge number from a fake server must not make a
+        // `FencingGate` reject all later tokens.
         constexpr auto largest = static_cast<std::int64_t>(FencingToken::largest);
         const auto is_sound = [](const Reply& part) {
             return part.integer() > 0 && part.integer() <= largest;
@@ -193,8 +194,8 @@ namespace detail {
 
 }  // namespace detail
 
-/// Reads an outcome: the one place that knows which answers leave it open whether a command was executed.
-/// What it quotes of the server's words never contains `secret`, the token.
+/// Interprets an outcome. This is the only place that decides whether a command may have been executed.
+/// Server text in the verdict never contains `secret`, which is the token.
 [[nodiscard]] inline Verdict interpret(Verb verb, const Outcome& outcome, std::string_view secret) {
     Verdict verdict = outcome.has_reply() ? detail::interpret_reply(verb, outcome.reply())
                                           : detail::interpret_fault(outcome.fault());

@@ -20,11 +20,12 @@
 #include <utility>
 #include <vector>
 
-// What the nodes of a lease say together. `quorum` is how many must agree.
+// Functions that combine the replies of a lease's nodes. `quorum` is how many nodes must agree.
 
 namespace kunci::protocol {
 
-/// More than anybody has use for: each costs a command per lock, and five can miss two.
+/// The limit is far above any practical need: each node costs a command per lock, and five nodes already
+/// tolerate two failures.
 inline constexpr std::size_t most_nodes = kunci::detail::NodeSet::capacity - 1;
 
 template <typename Predicate>
@@ -32,7 +33,7 @@ template <typename Predicate>
     return static_cast<std::size_t>(std::ranges::count_if(nodes, predicate));
 }
 
-/// Until when at least a quorum of nodes certainly hold our token: the quorum-th largest of their instants.
+/// Until when a quorum of nodes certainly holds our token: the quorum-th largest of the nodes' times.
 [[nodiscard]] inline TimePoint certain_until(const LeaseNodes& nodes, std::size_t quorum) {
     const auto until = [](const LeaseNode& node) { return node.key.certain_until(); };
     if (nodes.size() == 1) return until(nodes.front());
@@ -44,8 +45,8 @@ template <typename Predicate>
     return *nth;
 }
 
-/// After an answer of `node` that has come from `server`. A server has one vote: its yes does not count while the lease relies on it
-/// under another address.
+/// Gives each server only one vote. Call after a reply of `node` that came from `server`. A yes becomes a
+/// failure if the lease still relies on the same server under another address.
 inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::uint64_t server,
                                TimePoint now) {
     if (node.exchange.verb() == Verb::release || !node.exchange.said(Verdict::Answer::yes)) return;
@@ -62,12 +63,12 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
                     .in_reply = true};
     try {
         refusal.detail = "this server has voted under another address already";
-    } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): then the code says it
+    } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): the error code is enough
     }
     node.exchange.overrule(std::move(refusal));
 }
 
-/// How a try stands after the answers that have come.
+/// The state of a try, given the replies so far.
 [[nodiscard]] inline LeaseTry count_votes(const LeaseNodes& nodes, std::size_t quorum) {
     std::size_t answered = 0;
     std::size_t yes = 0;
@@ -84,8 +85,8 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
     return answered - yes > can_miss ? LeaseTry::failed : LeaseTry::pending;
 }
 
-/// Whether enough nodes can vote, and have not all voted for us: somebody else wants it, too. Who then waited for nodes that
-/// may never answer would stand in his way, and he in ours.
+/// Whether another client competes for the lock: a quorum has voted, and at least one node has refused.
+/// Neither client should then wait for nodes that may never reply, because each would block the other.
 [[nodiscard]] inline bool is_contended(const LeaseNodes& nodes, std::size_t quorum) {
     const auto voted = [](const LeaseNode& node) { return node.answered() && node.exchange.is_definite(); };
     const auto refused = [](const LeaseNode& node) {
@@ -94,8 +95,9 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
     return count_nodes(nodes, voted) >= quorum && count_nodes(nodes, refused) > 0;
 }
 
-/// What the answers to a release come to; unknown if they do not tell, or do not yet. A node that certainly had the token and
-/// says nothing has it still, which keeps nobody out once a quorum is free of it.
+/// The result of a release, given the replies so far. `unknown` if they do not decide it, or not yet. A
+/// silent node that certainly had our token counts as still having it. Its key blocks no other client once a
+/// quorum is free.
 [[nodiscard]] inline LeaseRelease result_of_release(const LeaseNodes& nodes, std::size_t quorum) {
     const auto released = [](const LeaseNode& node) { return node.key.is(KeyRecord::KeyState::released); };
     const auto absent = [&](const LeaseNode& node) {
@@ -112,8 +114,9 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
     return missing > nodes.size() - quorum ? LeaseRelease::not_ours : LeaseRelease::unknown;
 }
 
-/// Whether nobody has got the lock in a round that was refused, since too many asked for it at once. A holder who has a
-/// quorum refuses all of it; who he is, only the answers to claims tell.
+/// Whether a refused round was a split vote: several clients tried at once, and none got a quorum. False if
+/// one holder has a quorum. Only replies to claims identify holders. Without such replies, the vote counts as
+/// split if any node granted the lock.
 [[nodiscard]] inline bool vote_was_split(const LeaseNodes& nodes, std::size_t quorum) {
     bool any_yes = false;
     bool any_named = false;
@@ -133,8 +136,8 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
 
 namespace detail {
 
-/// How long the key of him lives on who refuses us on most of the nodes, if the answers tell. Others may be remains of a
-/// round that has failed, our own included.
+/// The remaining TTL of the holder that refuses us on the most nodes, if the replies give it. Other keys may
+/// be left over from failed rounds, including our own.
 [[nodiscard]] inline std::optional<Duration> holder_ttl(const std::vector<Verdict>& verdicts) {
     const Verdict* holder = nullptr;
     std::ptrdiff_t most = 0;
@@ -149,7 +152,7 @@ namespace detail {
     return holder != nullptr ? holder->holder_ttl : std::nullopt;
 }
 
-/// What most of the nodes say that could not do what they were asked; of as many, the first.
+/// The most frequent error among the nodes without a definite reply. In a tie, the first one wins.
 [[nodiscard]] inline Errc most_frequent_failure(const std::vector<Verdict>& verdicts) {
     std::ptrdiff_t most = 0;
     Errc code = Errc::maybe_executed;
@@ -167,7 +170,7 @@ namespace detail {
 
 }  // namespace detail
 
-/// What several nodes say together of why something is not done.
+/// Combines the verdicts of several nodes into one that explains why an operation did not succeed.
 [[nodiscard]] inline Verdict common_verdict(const LeaseNodes& nodes, std::size_t quorum) {
     std::vector<Verdict> all;
     for (const LeaseNode& node : nodes) {
@@ -176,7 +179,7 @@ namespace detail {
         all.back().node = all.size() - 1;
     }
     const auto refused = [](const Verdict& each) { return each.answer == Verdict::Answer::no; };
-    const auto hopeless = [](const Verdict& each) { return !each.is_definite() && each.permanent; };
+    const auto failed_permanently = [](const Verdict& each) { return !each.is_definite() && each.permanent; };
     const auto can_miss = static_cast<std::ptrdiff_t>(nodes.size() - quorum);
     Verdict common{.code = detail::most_frequent_failure(all)};
     if (std::ranges::count_if(all, refused) > can_miss) {
@@ -185,7 +188,7 @@ namespace detail {
     }
     const auto first = std::ranges::find(all, common.code, &Verdict::code);
     if (first != all.end()) common.code_word = first->code_word;
-    common.permanent = std::ranges::count_if(all, hopeless) > can_miss;
+    common.permanent = std::ranges::count_if(all, failed_permanently) > can_miss;
     common.nodes = std::make_shared<const std::vector<Verdict>>(std::move(all));
     return common;
 }
