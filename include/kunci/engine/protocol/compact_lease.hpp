@@ -11,12 +11,12 @@
 #include <memory>
 #include <string_view>
 
-// A lease that is held needs little from one refresh to the next. So many of them take little memory, and everything here is
-// small for that.
+// A held lease needs little state between two refreshes. These types store that state compactly, so that many
+// leases take little memory.
 
 namespace kunci::protocol {
 
-/// The lock key and the token of a lease, in one piece of memory of just their size.
+/// The lock key and the token of a lease, in one allocation of exactly their size.
 class LeaseName {
   public:
     LeaseName(std::string_view key, std::string_view token)
@@ -36,19 +36,19 @@ class LeaseName {
     std::uint32_t token_size_;
 };
 
-/// What a lease was granted. None of it changes while it is held.
+/// The part of a lease's state that stays constant while the lease is held.
 struct Grant {
     LeaseName name;
     Duration ttl;
     double drift_factor;
     Duration operation_timeout;
-    TimePoint refresh_until;  ///< No refresh is sent from then on; `TimePoint::min()`: none at all.
-    TimePoint taken_until;    ///< As `LeaseRecord::taken_until()`.
+    TimePoint refresh_until;  ///< No refresh is sent from then on. `TimePoint::min()`: no auto-refresh.
+    TimePoint taken_until;    ///< See `LeaseRecord::taken_until()`.
     FencingToken fencing_token;
 
     [[nodiscard]] bool auto_refresh() const { return refresh_until != (TimePoint::min)(); }
 
-    /// Of a lease on one node; what mattered for the grant alone is left out.
+    /// The terms of a lease on one node. Terms that matter only for acquiring keep their defaults.
     [[nodiscard]] LeaseTerms terms() const {
         return {.ttl = ttl,
                 .drift_factor = drift_factor,
@@ -57,7 +57,8 @@ struct Grant {
     }
 };
 
-/// What else there is to know of a lease on one node whose last command has succeeded, while nothing is under way.
+/// The rest of the state of a lease on one node. It is enough only if the last command succeeded and no
+/// request is in flight.
 struct CompactLease {
     KeyRecord key;
     TimePoint refresh_at;  ///< `TimePoint::max()`: never.

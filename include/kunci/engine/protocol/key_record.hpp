@@ -11,35 +11,36 @@
 
 namespace kunci::protocol {
 
-/// What a tenure knows of its lock key on one node, and which of its commands may yet change that.
+/// What a tenure knows about its lock key on one node, and which of its unanswered commands may still change
+/// that key.
 class KeyRecord {
   public:
     KeyRecord() = default;
 
     enum class KeyState : std::uint8_t {
         untouched,  ///< No command of this tenure can have reached the node.
-        unknown,    ///< One may have; the node has not said whose the key is.
-        ours,       ///< So it said last.
-        not_ours,   ///< So it said last.
-        released,   ///< Certainly by this tenure.
+        unknown,    ///< A command may have reached it. No reply has shown the key's owner.
+        ours,       ///< The last definite reply said that the key holds our token.
+        not_ours,   ///< The last definite reply said that it does not.
+        released,   ///< This tenure has certainly released the key.
     };
 
-    [[nodiscard]] KeyState standing() const { return standing_; }
-    [[nodiscard]] bool is(KeyState standing) const { return standing_ == standing; }
+    [[nodiscard]] KeyState standing() const { return state_; }
+    [[nodiscard]] bool is(KeyState state) const { return state_ == state; }
     [[nodiscard]] bool touched() const { return !is(KeyState::untouched); }
 
     /// The node certainly holds our token until then.
     [[nodiscard]] TimePoint certain_until() const { return certain_until_; }
-    /// An earlier instant that reaches further stays true.
+    /// Never lowers `certain_until()`: a bound from an earlier request stays true.
     void make_certain_until(TimePoint until) { certain_until_ = (std::max)(certain_until_, until); }
     void give_up_certainty() { certain_until_ = (TimePoint::min)(); }
 
-    /// A command goes out.
+    /// Records that a command is being sent.
     void note_sent() {
-        if (!touched()) standing_ = KeyState::unknown;
+        if (!touched()) state_ = KeyState::unknown;
     }
 
-    /// Nobody will bring the answer to a command of this verb.
+    /// Records that a command with this verb will never get a reply.
     void note_unanswered(Verb verb) {
         if (verb == Verb::refresh) {
             refresh_pending_ = true;
@@ -53,83 +54,84 @@ class KeyRecord {
     void note_acquire(const Verdict& verdict) {
         if (verdict.answer == Verdict::Answer::yes) {
             if (verdict.was_ours) settle_one_acquire();
-            standing_ = KeyState::ours;
+            state_ = KeyState::ours;
         } else if (verdict.answer == Verdict::Answer::no) {
-            standing_ = KeyState::not_ours;
+            state_ = KeyState::not_ours;
             give_up_certainty();
         }
     }
 
     void note_refresh(const Verdict& verdict) {
         if (verdict.answer == Verdict::Answer::yes) {
-            standing_ = KeyState::ours;
+            state_ = KeyState::ours;
         } else if (verdict.answer == Verdict::Answer::no) {
-            standing_ = KeyState::not_ours;
-            refresh_pending_ = false;  // there is nothing any more that it could prolong
+            state_ = KeyState::not_ours;
+            refresh_pending_ = false;  // no key is left that a late refresh could extend
             give_up_certainty();
         }
     }
 
-    /// The release found the key, and ended it.
+    /// Records that a release found our key and released it.
     void note_released() {
         settle_one_acquire();
-        standing_ = KeyState::released;
-        refresh_pending_ = false;  // there is nothing any more that it could prolong
+        state_ = KeyState::released;
+        refresh_pending_ = false;  // no key is left that a late refresh could extend
     }
 
-    /// The release found no key of ours. Returns whether an earlier release without an answer may be why; that is
-    /// settled thereby.
+    /// Records that a release found no key of ours. Returns true if an earlier, unanswered release may be the
+    /// reason. That release is no longer pending afterwards.
     bool note_absent() {
-        if (!is(KeyState::released)) standing_ = KeyState::not_ours;
+        if (!is(KeyState::released)) state_ = KeyState::not_ours;
         refresh_pending_ = false;
         return std::exchange(release_pending_, false);
     }
 
-    /// It was found absent, and this says more about it.
-    void explain_absence(KeyState why) { standing_ = why; }
+    /// Call after `note_absent`, to record what is known about why the key is gone.
+    void explain_absence(KeyState why) { state_ = why; }
 
-    /// Notes what who will know no more than that has to know of it.
+    /// Adds this node's state to `traces`, for code that continues the tenure without this record.
     void leave_traces(kunci::detail::Traces& traces, std::size_t node) const {
         if (!is(KeyState::ours)) traces.absent.add(node);
         if (may_revive()) traces.in_doubt.add(node);
         if (acquires_pending_ > (is(KeyState::ours) ? 0 : 1)) traces.asked_again.add(node);
     }
-    /// What is known of a token that was acquired elsewhere. `release`: one of it has had no answer.
+    /// Rebuilds the record for a token that was acquired elsewhere. `release`: a release of that token got no
+    /// reply.
     KeyRecord(const kunci::detail::Traces& traces, std::size_t node, bool release)
         : release_pending_{release} {
         const bool in_doubt = traces.in_doubt.has(node);
         if (!traces.absent.has(node)) {
-            standing_ = KeyState::ours;
+            state_ = KeyState::ours;
             refresh_pending_ = in_doubt;
         } else if (in_doubt) {
-            standing_ = KeyState::unknown;
+            state_ = KeyState::unknown;
             acquires_pending_ = 1;
         }
         if (traces.asked_again.has(node)) acquires_pending_ = uncounted;
         if (traces.certain.has(node)) certain_until_ = traces.certain_until;
     }
 
-    /// Whether an acquire, or a release, without an answer may have been executed, or may yet be.
+    /// Whether an unanswered acquire, or release, may have been executed or may still be executed.
     [[nodiscard]] bool acquire_pending() const { return acquires_pending_ > 0; }
     [[nodiscard]] bool release_pending() const { return release_pending_; }
 
-    /// Whether a command without an answer may yet make the key, or let it live longer.
+    /// Whether an unanswered command may still create or extend the key.
     [[nodiscard]] bool may_revive() const { return acquire_pending() || refresh_pending_; }
-    /// Whether the key may be there with our token, or may yet come.
+    /// Whether the key may exist with our token, now or later.
     [[nodiscard]] bool may_exist() const { return is(KeyState::ours) || acquire_pending(); }
 
   private:
-    // The key is ours, or was until now. If nobody knew of it, an acquire without an answer has made it; and each is
-    // executed once.
+    // Call when a reply shows that the key held our token. If that was not known, an unanswered acquire
+    // created the key. A command is executed at most once, so that acquire is no longer pending.
     void settle_one_acquire() {
         if (!is(KeyState::ours) && acquires_pending_ > 0) --acquires_pending_;
     }
 
-    static constexpr int uncounted = 1000;  // so many that they are never settled one by one
+    static constexpr int uncounted = 1000;  // too many to be settled one by one
 
     TimePoint certain_until_ = (TimePoint::min)();
     int acquires_pending_ = 0;
-    KeyState standing_ = KeyState::untouched;
+    KeyState state_ = KeyState::untouched;
     bool refresh_pending_ = false;
     bool release_pending_ = false;
 };

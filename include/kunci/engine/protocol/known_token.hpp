@@ -8,8 +8,8 @@
 
 namespace kunci::protocol {
 
-/// Adds to what is known of a token what a refresh of it has shown, though that may have failed as a whole. Where a node has
-/// refused it, the old `valid_until` may have relied on that node.
+/// Updates `token` with the results of a refresh, even if the refresh failed as a whole. If any node refused,
+/// the old `valid_until` is no longer trusted: it may have relied on that node.
 inline void learn_from_refresh(kunci::detail::KnownToken& token, const LeaseRecord& lease, TimePoint now) {
     const Duration ttl_before = token.traces.ttl;
     token.traces = lease.remains().traces();

@@ -30,38 +30,44 @@ namespace kunci::protocol {
 
 using kunci::detail::KnownToken;
 
-/// One tenure of a lock on N nodes, from the first command to the last: a state machine without clock, thread
-/// or socket. N = 1 is the plain lock.
+/// One tenure of a lock on N nodes, from the first command to the last. N = 1 is the plain lock. A state
+/// machine: it uses no clock, thread or socket. Not thread-safe.
 ///
-/// Whoever drives it sends what `next_request(now)` gives, hands every outcome to `on_outcome`, and comes back
-/// no later than `wake_at()`. All instants are of one clock that never goes back. Not thread-safe.
+/// The driver sends each request that `next_request(now)` returns, and passes each outcome to `on_outcome`.
+/// It calls `next_request` again no later than `wake_at()`. All time points come from one monotonic clock.
 ///
-/// **Lease containment**, the one rule that exclusion follows from: for each node the machine keeps an instant
-/// up to which that node certainly holds our token,
-///   - raised to (instant before the request went out) + validity when an acquire or refresh succeeded,
-///   - taken away when the node says "not yours", and before any release is sent,
-///   - left as it is by faults and errors, which prove nothing.
-/// `valid_until()` is the quorum-th largest of them. Two clients that both believe would have their tokens on
-/// two quorums at one instant, and these share a node, which holds one token.
+/// Mutual exclusion follows from one rule, **lease containment**. For each node, the lease keeps a time until
+/// which that node certainly holds our token:
+/// - A successful acquire or refresh raises it to (the time before that request was sent) + validity.
+/// - It is cleared when the node replies that the key is not ours, and before any release is sent.
+/// - A fault or an error proves nothing, and leaves it unchanged.
 ///
-/// While it is held by a quorum, a node that has no key, or lost it, is given it again: that prolongs nothing by itself, and
-/// keeps the votes from dwindling. With one node there is no quorum without it, so a refresh never creates.
+/// `valid_until()` is the quorum-th largest of these times. If two clients had valid leases at one instant,
+/// each would have its token on a quorum. Two quorums share a node, and a node holds only one token, so that
+/// cannot happen.
+///
+/// While a quorum holds the lease, the key is created again on a node that lacks it ("healing"). That keeps
+/// the number of votes from shrinking, and does not extend the lease by itself. A lease on one node has no
+/// quorum without its key, so its key is never created again.
 class Lease : public LeaseRecord {
   public:
     Lease(LockKey&& key, std::string_view token, const LeaseTerms& terms, std::uint64_t seed)
         : LeaseRecord{std::move(key), token, terms, seed} {}
 
-    /// One that is held, from what was remembered of it.
+    /// Rebuilds a held lease from its compact form.
     Lease(const Grant& grant, const CompactLease& compact) : LeaseRecord{grant, compact} {}
 
-    // ---- what the owner wants -------------------------------------------------------------------------
+    // ---- operations of the owner ---------------------------------------------------------------------
 
-    /// Starts a try to acquire, which ends by `deadline`. REQUIRES: idle, or acquiring with an ended try.
-    /// `last`: if its deadline passes without an answer, the lock is given up; then no other try may follow,
-    /// since the connection may have sent the release (`Request::recall`), and a released token is burnt.
+    /// Starts a try to acquire the lock. The try ends by `deadline`.
+    /// `last`: the lock is given up if the deadline passes without a reply. Then no other try may follow: the
+    /// connection may have sent the release (`Request::recall`), and a released token must never be used
+    /// again.
+    /// REQUIRES: the lease is idle, or it is acquiring and the previous try has ended.
     void begin(TimePoint deadline, bool last) { start_try(Phase::acquiring, deadline, last); }
 
-    /// After a try that was not granted: the next one is made with another token, and has the answers tell who holds the lock.
+    /// Call after a try that was not granted. The next try uses `token`. It prefers a claim to SET, because
+    /// the reply to a claim identifies the holder.
     void renew(std::string_view token) {
         earlier_rounds_.add(token_.view());
         token_ = kunci::detail::SmallBytes<40>{token};
@@ -70,17 +76,19 @@ class Lease : public LeaseRecord {
         common_verdict_.reset();
     }
 
-    /// Starts to refresh a token that was acquired elsewhere. If it is known until when that is valid, the lease is over at
-    /// that instant, as if it had been held here. REQUIRES: idle.
+    /// Starts to refresh a token that was acquired elsewhere. If the token's `valid_until` is known, the
+    /// lease expires then, as if it had been held here. REQUIRES: idle.
     void resume(TimePoint deadline, const KnownToken& token) {
         remember(token, (TimePoint::max)());
         resume_until_ = token.knows_validity() ? token.valid_until : (TimePoint::max)();
         start_try(Phase::resuming, (std::min)(deadline, resume_until_), false);
     }
 
-    /// Ends the tenure from this instant on, and asks every node that was ever asked to delete the key if it is
-    /// ours. `persistent`: keep asking until `deadline` (otherwise a node that cannot be reached is left alone),
-    /// and, while an acquire is unsettled, also after the answer: it may be executed late, and make the key again.
+    /// Ends the tenure now. Asks every node that a command may have reached to delete the key if it is ours.
+    ///
+    /// If `persistent`, retries until `deadline`; otherwise an unreachable node is not retried. A persistent
+    /// release is also repeated after its reply while an acquire is unanswered: that acquire may be executed
+    /// late and create the key again.
     void release(TimePoint now, TimePoint deadline, bool persistent) {
         const bool again = phase_ == Phase::releasing || phase_ == Phase::over;
         if (!again) {
@@ -91,7 +99,7 @@ class Lease : public LeaseRecord {
         start_release(now, deadline, persistent, again);
     }
 
-    /// As `release`, for a token that was acquired elsewhere. REQUIRES: idle.
+    /// Like `release`, for a token that was acquired elsewhere. REQUIRES: idle.
     void release_known(TimePoint now, TimePoint deadline, const KnownToken& token) {
         remember(token, now);
         if (token.knows_validity()) {
@@ -99,35 +107,39 @@ class Lease : public LeaseRecord {
         } else {
             release_.begin(now, std::nullopt);
         }
-        // Of several nodes, a few may still have the key of a lease that was lost: they must not stand in the way of others.
+        // A lost lease may still have keys on a few of its nodes. They must not block other clients.
         const bool was_lost = nodes_.size() > 1 && token.knows_validity() && now >= token.valid_until;
         if (!was_lost) release_.keep_taken_until(token.taken_until);
         start_release(now, deadline, false, false);
     }
 
-    /// Nobody has had the lock after all, or it was lost: a release frees it at once, whatever `hold_at_least` says.
+    /// Makes a release free the lock at once, regardless of `hold_at_least`. For a lock that was lost, or
+    /// that the caller never got.
     void give_up_least_hold() { release_.keep_taken_until((TimePoint::min)()); }
 
-    /// Brings the next refresh forward to `now` on each node that was last asked before `since`. Returns whether there was one.
+    /// Moves the next refresh forward to `now` on each node whose last request was sent before `since`.
+    /// Returns whether there was such a node.
     bool refresh_if_older(TimePoint since, TimePoint now) {
         bool any = false;
         for (LeaseNode& node : nodes_) any |= node.ask_now_if_older(since, now);
         return any;
     }
 
-    /// Lets refreshes shorten the key on a node whose clock was set back from `time_of_day` (as in `LeaseTerms`). Empty: never.
+    /// Lets refreshes shorten the key on a node whose clock was set back. `time_of_day` is the expected clock
+    /// offset, as in `LeaseTerms`. If it is empty, refreshes never shorten the key.
     void mend_clock_steps(std::optional<Duration> time_of_day) { usual_time_of_day_ = time_of_day; }
 
-    /// Nobody will bring the outcomes of the requests that are under way.
+    /// Call when the outcomes of the requests in flight will never be delivered.
     void forget_requests() {
         for (auto& node : nodes_) node.forget_request();
     }
 
-    // ---- driving it -----------------------------------------------------------------------------------
+    // ---- interface for the driver --------------------------------------------------------------------
 
-    /// The next command to send, if one is due. Call it again until it is empty, then after every event.
-    /// `now` must have been read before this call, and the bytes go out after it: leases count from `now`.
-    /// `busy`: nodes that are to be left alone for now.
+    /// Returns the next request to send, if one is due. Call it until it returns nothing, and again after
+    /// every event. `busy`: nodes that must not get a request now.
+    /// REQUIRES: `now` was read before this call, and the request is sent after it. The lease counts from
+    /// `now`.
     [[nodiscard]] std::optional<Request> next_request(TimePoint now, kunci::detail::NodeSet busy = {}) {
         on_time(now);
         if (phase_ == Phase::lost || phase_ == Phase::over) return std::nullopt;
@@ -141,10 +153,12 @@ class Lease : public LeaseRecord {
         return std::nullopt;
     }
 
-    /// What became of a request. Outcomes of requests that the machine does not wait for are ignored.
-    /// Returns what it means, valid until the next call; or null if the node will be asked again at once.
+    /// Applies the outcome of a request. Ignores the outcome of a request that the lease does not wait for.
+    ///
+    /// Returns the verdict, which is valid until the next call. Returns null if there is nothing to report:
+    /// the outcome was ignored, or `apply` returned false, or the node gets another request at once.
     const Verdict* on_outcome(NodeIndex index, std::uint64_t id, const Outcome& outcome, TimePoint now) {
-        on_time(now);  // first: a lease that has ended is not revived by a reply that was late
+        on_time(now);  // first, so that a late reply cannot revive an expired lease
         LeaseNode& node = nodes_[index];
         if (!node.exchange.awaits(id)) return nullptr;
         if (!node.exchange.settle(outcome, token_.view())) {
@@ -159,12 +173,13 @@ class Lease : public LeaseRecord {
         return apply(node, outcome.origin(), now) ? &node.exchange.verdict() : nullptr;
     }
 
-    /// Lets time pass: a held lease that has run out is lost, what is decided does not wait for ever for the rest, and what has
-    /// not been released in time is left to the TTL.
+    /// Applies what follows from time alone. An expired lease becomes lost. A decided vote stops waiting for
+    /// the other nodes. A persistent release past its deadline is given up, and the TTL removes the key. A
+    /// `resume` ends when its token expires.
     void on_time(TimePoint now) {
         if (phase_ == Phase::held && now >= valid_until()) lose();
         if (now >= stragglers_.wake_at()) {
-            // A release may begin while a try is pending: what is said to it is no vote.
+            // A release may begin while a try is pending. Replies to the release are not votes.
             phase_ == Phase::releasing ? settle_release(now) : settle_try(now);
         }
         if (phase_ == Phase::releasing && release_.is_persistent() &&
@@ -173,7 +188,7 @@ class Lease : public LeaseRecord {
             settle_release(now);
         }
         if (phase_ == Phase::resuming && try_state_ == Try::pending && now >= resume_until_) {
-            // A command that is out may prolong the key all the same.
+            // A refresh that was sent may still extend the key, so that is not a refusal.
             const bool asked = last_id_ != 0;
             end_try(asked ? Try::failed : Try::refused);
         }
@@ -198,7 +213,7 @@ class Lease : public LeaseRecord {
         for (auto& node : nodes_) node.reopen((TimePoint::min)());
     }
 
-    /// `again`: it goes on, where it is not done yet.
+    /// `again`: continues an earlier release, only on the nodes that still need it.
     void start_release(TimePoint now, TimePoint deadline, bool persistent, bool again) {
         phase_ = Phase::releasing;
         release_state_ = Release::pending;
@@ -215,7 +230,7 @@ class Lease : public LeaseRecord {
         LeaseNode& node = nodes_[index];
         const Verb verb = next_verb(index);
         if (terms_.fencing) fencing_.propose(now);
-        // First what may throw for want of memory: then the node still waits to be asked.
+        // Allocate before changing the node's state. If that throws, the node is still due.
         const auto make = [&] { return make_command(verb, node, now); };
         std::optional<Request> request{std::in_place,
                                        index,
@@ -233,7 +248,7 @@ class Lease : public LeaseRecord {
         return request;
     }
 
-    /// Returns whether the node is asked for the lock next. The answer to a probe is no vote.
+    /// Returns true if the node gets the acquire next. The reply to a probe is not a vote.
     [[nodiscard]] bool go_on_after_probe(LeaseNode& node, TimePoint now) {
         if (!node.exchange.is_definite()) return false;
         node.exchange.overrule({.answer = Verdict::Answer::failed,
@@ -244,7 +259,9 @@ class Lease : public LeaseRecord {
         return is_trying;
     }
 
-    /// Returns false if there is nothing to tell: the node will be asked again at once, or its trouble is known.
+    /// Applies the node's verdict. Returns false if there is nothing to report, because the request is
+    /// repeated at once. With several nodes, also if the node was failing already, or the lease is idle, lost
+    /// or over.
     bool apply(LeaseNode& node, std::uint64_t origin, TimePoint now) {
         if (node.exchange.is_acquire()) {
             earlier_rounds_.recognise_holder(node.exchange);
@@ -268,7 +285,7 @@ class Lease : public LeaseRecord {
                 settle_try(now);
                 break;
             case Phase::held:
-                return keep(node, now);
+                return apply_while_held(node, now);
             case Phase::releasing:
                 node.progress = LeaseNode::Progress::answered;
                 release_.plan_next(node, now, terms_.operation_timeout);
@@ -285,7 +302,7 @@ class Lease : public LeaseRecord {
     void settle_try(TimePoint now) {
         if (try_state_ != Try::pending) return;
         Try state = count_votes(nodes_, terms_.quorum());
-        // Then there is a quorum, so nobody waits for votes any more.
+        // A quorum has granted the lock but must still agree on the number. Stop the timer for stragglers.
         if (terms_.fencing && !fencing_.settle(nodes_, terms_.quorum(), state, now))
             return stragglers_.forget();
         const bool contended = nodes_.size() > 1 && phase_ == Phase::acquiring &&
@@ -304,23 +321,24 @@ class Lease : public LeaseRecord {
         }
     }
 
-    /// `state`: what a quorum has decided, or, if that is `contended`, cannot.
+    /// Why to wait for the remaining nodes. `state`: the result of the vote. `contended`: the nodes that have
+    /// replied disagree, so no quorum has decided.
     [[nodiscard]] Stragglers::Worth worth_of_stragglers(Try state, bool contended) const {
         if (contended) return Stragglers::Worth::votes;
         if (state == Try::failed) return Stragglers::Worth::reasons;
         if (terms_.first_contact) return Stragglers::Worth::identities;
-        // Who has granted it and is asked again for the sake of the fencing token: a claim that nobody hears the end of would
-        // have to be released again and again.
+        // A node that has granted the lock may have a second claim in flight, for the fencing token. Without
+        // the reply to that claim, the release would have to be repeated many times.
         const auto is_asked_again = [](const LeaseNode& node) {
             return !node.answered() && node.key.is(KeyRecord::KeyState::ours);
         };
         if (count_nodes(nodes_, is_asked_again) > 0) return Stragglers::Worth::cleaning_up;
-        // Where others ask, too, what a node refuses unheard costs everybody commands to clean up.
+        // Under contention, each refusal that is not awaited costs extra commands to clean up.
         const bool others_ask = state == Try::refused || !earlier_rounds_.is_empty();
         return others_ask ? Stragglers::Worth::cleaning_up : Stragglers::Worth::nothing;
     }
 
-    /// For what a quorum has decided.
+    /// Whether an operation that is decided still waits for the remaining nodes.
     [[nodiscard]] bool waits_for_stragglers(Stragglers::Worth worth, TimePoint now) {
         return !std::ranges::all_of(nodes_, &LeaseNode::answered) && !stragglers_.are_late(worth, now);
     }
@@ -336,8 +354,8 @@ class Lease : public LeaseRecord {
         for (auto& node : nodes_) refreshes_.plan_next(node, terms_, now);
     }
 
-    // Granted, but so late that nothing of the validity is left. The key is ours on the server all the same:
-    // it has to be claimed again or released.
+    // The lock was granted after its validity had run out. The key is still ours on the server, so it must be
+    // claimed again or released.
     void too_late() {
         for (auto& node : nodes_) {
             node.exchange.overrule(
@@ -348,7 +366,7 @@ class Lease : public LeaseRecord {
         end_try(Try::failed);
     }
 
-    // Whoever asked to resume a lease has been told by now that it is over.
+    // A late success must not count: the caller of `resume` has already been notified that the lease is over.
     void note_late_answer(LeaseNode& node) const {
         if (phase_ != Phase::resuming || !node.exchange.said(Verdict::Answer::yes)) return;
         node.exchange.overrule(
@@ -358,16 +376,16 @@ class Lease : public LeaseRecord {
 
     void end_try(Try result) {
         try_state_ = result;
-        terms_.first_contact = false;  // who has not answered now does so before the next try, or later
+        terms_.first_contact = false;  // only the first try waits to identify the servers
         stragglers_.forget();
         for (auto& node : nodes_) node.due.reset();
         if (result != Try::granted) sum_up();
         if (phase_ == Phase::resuming && result == Try::refused) phase_ = Phase::lost;
     }
 
-    /// An answer while the lease is held: to a refresh, or to an acquire that a quorum did not wait for. Returns whether it is
-    /// news.
-    bool keep(LeaseNode& node, TimePoint now) {
+    /// Applies a reply while the lease is held. It answers a refresh, or an acquire that the quorum did not
+    /// wait for. Returns whether to report it.
+    bool apply_while_held(LeaseNode& node, TimePoint now) {
         const bool prolonged = node.exchange.said(Verdict::Answer::yes);
         if (prolonged) {
             node.progress = LeaseNode::Progress::open;
@@ -398,7 +416,7 @@ class Lease : public LeaseRecord {
         } else {
             if (release_.is_persistent() || nodes_.size() == 1) return;
             result = early_result_of_release();
-            // What a round that has failed leaves behind would stand in the way of the next.
+            // The keys that a failed round leaves behind would block the next round.
             const auto worth = was_granted_ ? Stragglers::Worth::cleaning_up : Stragglers::Worth::votes;
             if (result == Release::unknown) return stragglers_.wait_for_all();
             if (waits_for_stragglers(worth, now)) return;
@@ -411,18 +429,18 @@ class Lease : public LeaseRecord {
 
     [[nodiscard]] Release early_result_of_release() const {
         if (was_granted_) return result_of_release(nodes_, terms_.quorum());
-        // Nobody has had it, so what counts is that it is out of the way.
+        // The lock was never granted. It only matters that its keys no longer block a quorum.
         const bool out_of_the_way = count_nodes(nodes_, &LeaseNode::answered) >= terms_.quorum();
         return out_of_the_way ? Release::not_ours : Release::unknown;
     }
 
-    /// What one node says speaks for itself.
+    /// Combines the verdicts of the nodes. With one node, that node's verdict is used as it is.
     void sum_up() noexcept {
         common_verdict_.reset();
         if (nodes_.size() == 1) return;
         try {
             common_verdict_ = std::make_shared<const Verdict>(common_verdict(nodes_, terms_.quorum()));
-        } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): then the first node speaks for all
+        } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): the first node's verdict is used
         }
     }
 };

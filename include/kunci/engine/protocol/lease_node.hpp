@@ -15,50 +15,51 @@
 
 namespace kunci::protocol {
 
-/// One node of a lease: what is asked of it, what it said, and what is known of the key there.
+/// One node of a lease: its current request, its last reply, and what is known about the key there.
 struct LeaseNode {
-    /// How far the node has got with what the lease wants now: a try, a refresh or a release.
+    /// The node's progress in the current operation: a try, a refresh or a release.
     enum class Progress {
-        open,      ///< To be asked, or being asked.
-        repeated,  ///< Asked again at once, after an unknown outcome.
+        open,      ///< A request is due or in flight.
+        repeated,  ///< The request is repeated at once, after an unknown outcome.
         answered,  ///< The try or release is done with this node.
     };
 
     Exchange exchange;
     KeyRecord key;
     Progress progress = Progress::open;
-    std::optional<TimePoint> due;  ///< When to ask next.
+    std::optional<TimePoint> due;  ///< When to send the next request.
     ReleaseBackoff pace;
-    std::uint64_t server = 0;  ///< The origin of the last yes that has counted; 0 if that is not known.
+    std::uint64_t server = 0;  ///< `Outcome::origin()` of the last yes that counted; 0 if unknown.
     // While the lease is held:
-    bool in_trouble = false;             ///< The last refresh here has failed.
-    std::optional<TimePoint> missed_at;  ///< The key was found gone, and nobody knows why yet.
-    // When it was released:
-    bool had_it_last = false;  ///< Our token was certainly here.
+    bool in_trouble = false;             ///< The last refresh on this node failed.
+    std::optional<TimePoint> missed_at;  ///< The key was found missing, and the cause is not known yet.
+    // When the release began:
+    bool had_it_last = false;  ///< The node certainly held our token.
 
     [[nodiscard]] bool is_due(TimePoint now) const { return due && *due <= now && !exchange.under_way(); }
     [[nodiscard]] bool answered() const { return progress == Progress::answered; }
 
-    /// To be asked anew, from `at` on.
+    /// Makes a new request due at `at`.
     void reopen(TimePoint at) {
         progress = Progress::open;
         due = at;
     }
 
-    /// Returns whether the next question was brought forward to `now`, since the last one was sent before `since`.
+    /// Moves the next request forward to `now` if the last one was sent before `since`. Returns whether it
+    /// did.
     bool ask_now_if_older(TimePoint since, TimePoint now) {
         const bool is_older = due && *due > now && exchange.sent_at() < since;
         if (is_older) due = now;
         return is_older;
     }
 
-    /// What is known of the key if nobody will bring the outcome of the request that is under way.
+    /// What is known about the key if the request in flight never gets an outcome.
     [[nodiscard]] KeyRecord key_without_answer() const {
         KeyRecord known = key;
         if (exchange.under_way()) known.note_unanswered(exchange.verb());
         return known;
     }
-    /// What whatever will know no more than the token has to know of this node.
+    /// Adds this node's state to `traces`. A request in flight counts as unanswered.
     void leave_traces(kunci::detail::Traces& traces, std::size_t position) const {
         if (exchange.under_way()) {
             key_without_answer().leave_traces(traces, position);
@@ -66,31 +67,32 @@ struct LeaseNode {
             key.leave_traces(traces, position);
         }
     }
-    /// From now on that is so.
+    /// Treats the request in flight as unanswered from now on.
     void forget_request() {
         key = key_without_answer();
         exchange.forget();
     }
 
-    /// Whether nothing has to be remembered but the key, and when to ask next.
+    /// Whether `key` and `due` are all the state that must be kept.
     [[nodiscard]] bool is_compact() const {
         return !exchange.under_way() && exchange.said(Verdict::Answer::yes) && !in_trouble && !missed_at;
     }
 
-    /// Whether there is nothing more to be released here.
+    /// Whether nothing is left to release on this node.
     [[nodiscard]] bool is_clean() const {
         return answered() && exchange.is_definite() && !key.may_exist() && !key.may_revive();
     }
 
-    /// Whether a command may yet make the key, or let it live longer, though nobody asks for it any more.
+    /// Whether a command that is unanswered or in flight may still create or extend the key.
     [[nodiscard]] bool may_revive() const { return key_without_answer().may_revive(); }
 
-    /// After the verdict on an acquire or a refresh that succeeded: the key lives for the TTL from some instant after
-    /// the request was sent, so it is certain for the validity from the instant before that.
+    /// Raises the time until which the key is certainly ours. The server starts the TTL after we sent the
+    /// request, so counting from before we sent it is safe.
+    /// REQUIRES: the last acquire or refresh succeeded.
     void extend(Duration validity) { key.make_certain_until(saturating_add(exchange.sent_at(), validity)); }
 
-    /// Notes what an unknown outcome leaves open, and that a failure which certainly did nothing does not undo the
-    /// doubt of an earlier attempt.
+    /// Records that a command with an unknown outcome may still be executed. If a retry of such a command
+    /// cannot reach the server, its error becomes `maybe_executed`: the earlier attempt is still in doubt.
     void note_doubt() {
         const bool doubt = progress == Progress::repeated ||
                            (exchange.is_acquire() && key.acquire_pending()) ||
@@ -103,8 +105,9 @@ struct LeaseNode {
         }
     }
 
-    /// An unknown outcome before the deadline is a broken connection, most often one that the server had closed
-    /// while it was idle. Every verb may be repeated; once is enough to tell that from a server in trouble.
+    /// Whether to repeat the request at once. An unknown outcome before the deadline means a broken
+    /// connection. Most often the server had closed it while it was idle. Every verb is safe to repeat. One
+    /// retry is enough to distinguish that case from a failing server.
     [[nodiscard]] bool worth_repeating(TimePoint now) const {
         return exchange.said(Verdict::Answer::unknown) && !exchange.verdict().permanent &&
                exchange.verdict().code != Errc::cancelled && progress != Progress::repeated &&

@@ -34,7 +34,7 @@
 
 namespace kunci::protocol {
 
-/// What is known of a lease, and what follows from it. A `Lease` changes it.
+/// The state of a lease, and the queries on that state. `Lease` adds the transitions.
 class LeaseRecord {
   public:
     using Phase = LeasePhase;
@@ -45,77 +45,79 @@ class LeaseRecord {
     [[nodiscard]] Try try_state() const { return try_state_; }
     [[nodiscard]] Release release_state() const { return release_state_; }
 
-    /// Until when the lock is certainly ours: until then a quorum of nodes holds our token.
+    /// Until this time a quorum of nodes certainly holds our token, so the lock is ours.
     [[nodiscard]] TimePoint valid_until() const { return certain_until(nodes_, terms_.quorum()); }
 
     [[nodiscard]] Remains remains() const { return {nodes_, terms_}; }
 
-    /// Whether the holder knows the result of the release.
+    /// Whether the release has a definite result.
     [[nodiscard]] bool release_is_certain() const {
         return release_state_ == Release::released || release_state_ == Release::not_ours;
     }
-    /// Whether a release that has ended leaves something to the background: a command may yet revive the tenure, or nodes
-    /// that the result did not depend on may still have the key.
+    /// Whether a finished release leaves work for the background. Either a command may still create or extend
+    /// the key, or nodes that the result did not depend on may still have the key.
     [[nodiscard]] bool leaves_remains() const {
         return remains().may_revive() || (release_is_certain() && remains().may_hold_a_key());
     }
 
-    /// Whether a release of it may make the lock free for others. What a round was given that has failed on several nodes has
-    /// kept nobody out but for that moment.
+    /// Whether releasing this lease may free the lock for other waiters. False for a failed round on several
+    /// nodes: its keys blocked other clients only for a moment.
     [[nodiscard]] bool may_free_the_lock() const { return nodes_.size() == 1 || was_granted_; }
 
-    /// Whether nobody has got the lock in the last try, though it was refused.
+    /// Whether the last try was refused although no client got the lock.
     [[nodiscard]] bool vote_was_split() const {
         return try_state_ == Try::refused && nodes_.size() > 1 &&
                protocol::vote_was_split(nodes_, terms_.quorum());
     }
 
-    /// Whether every node has answered the release, which goes on only in case of a late acquire.
+    /// Whether every node has answered the release, so that only echoes remain. An echo is a release that is
+    /// repeated in case an acquire is executed late.
     [[nodiscard]] bool only_echoes() const {
         return std::ranges::all_of(
             nodes_, [](const LeaseNode& node) { return node.answered() || node.pace.echoing(); });
     }
 
-    /// Whether a node has said no in the last operation, though a quorum may have agreed.
+    /// Whether any node refused the last operation, even if a quorum agreed.
     [[nodiscard]] bool was_refused_somewhere() const {
         return std::ranges::any_of(
             nodes_, [](const LeaseNode& node) { return node.exchange.said(Verdict::Answer::no); });
     }
 
-    /// Whether a plain SET was refused in the last try. That does not tell how long the holder's key lives.
+    /// Whether a plain SET was refused in the last try. That reply does not give the TTL of the holder's key.
     [[nodiscard]] bool set_was_refused() const {
         return std::ranges::any_of(nodes_, [](const LeaseNode& node) {
             return node.exchange.verb() == Verb::set && node.exchange.said(Verdict::Answer::no);
         });
     }
 
-    /// As in the terms, without the nodes that have run a probe since.
+    /// `LeaseTerms::unprobed`, without the nodes that have run a probe since.
     [[nodiscard]] kunci::detail::NodeSet unprobed() const { return verbs_.unprobed(); }
 
-    /// Why the last operation is not done.
+    /// Why the last operation did not succeed.
     [[nodiscard]] const Verdict& verdict() const {
         return common_verdict_ ? *common_verdict_ : nodes_.front().exchange.verdict();
     }
 
-    /// Until when the lock stays taken, though it is released before; `TimePoint::min()` if it does not.
+    /// Until when the lock stays taken after an early release (`hold_at_least`). `TimePoint::min()` if a
+    /// release frees it at once.
     [[nodiscard]] TimePoint taken_until() const { return release_.taken_until(); }
 
     /// Empty if the terms do not ask for one, or nothing was granted.
     [[nodiscard]] FencingToken fencing_token() const { return fencing_.token(); }
-    /// As in the terms, or as the nodes have told meanwhile.
+    /// `LeaseTerms::time_of_day`, corrected by the replies of the nodes.
     [[nodiscard]] Duration time_of_day() const { return fencing_.time_of_day(); }
 
     [[nodiscard]] const LockKey& key() const { return key_; }
     [[nodiscard]] std::string_view token() const { return token_.view(); }
     [[nodiscard]] const LeaseTerms& terms() const { return terms_; }
 
-    /// The token-checked delete of this tenure, for a request that wants to be recalled. By text, since nobody
-    /// will be there to send it when the server does not know the digest.
+    /// The token-checked delete of this tenure, for a request with `Request::recall`. It carries the text of
+    /// the script, because no caller is left to retry after NOSCRIPT.
     [[nodiscard]] Command recall_command() const {
         return LockCommands{key_.view(), token_.view()}.release(scripts::Form::text, std::nullopt);
     }
 
-    /// When `next_request` must be called at the latest, though nothing else happens; `busy` as there.
+    /// The latest time to call `next_request` if no other event occurs. `busy`: as for `next_request`.
     [[nodiscard]] TimePoint wake_at(kunci::detail::NodeSet busy = {}) const {
         TimePoint wake = phase_ == Phase::held ? valid_until() : stragglers_.wake_at();
         for (std::size_t i = 0; i < nodes_.size(); ++i) {
@@ -125,20 +127,20 @@ class LeaseRecord {
         return wake;
     }
 
-    /// Whether the outcomes of requests that are under way can still change something.
+    /// Whether the outcomes of the requests in flight can still change anything.
     [[nodiscard]] bool awaits_outcomes() const {
         if (phase_ == Phase::acquiring || phase_ == Phase::resuming) return try_state_ == Try::pending;
         return phase_ == Phase::releasing || (phase_ == Phase::held && terms_.auto_refresh);
     }
 
-    /// Whether any request has no outcome yet.
+    /// Whether any request is in flight.
     [[nodiscard]] bool has_requests() const {
         return std::ranges::any_of(nodes_, [](const LeaseNode& node) { return node.exchange.under_way(); });
     }
 
-    // ---- remembering it in little memory -----------------------------------------------------------------
+    // ---- compact form --------------------------------------------------------------------------------
 
-    /// REQUIRES: it is held.
+    /// REQUIRES: the lease is held.
     [[nodiscard]] Grant grant() const {
         return {.name = {key_.view(), token_.view()},
                 .ttl = terms_.ttl,
@@ -149,7 +151,8 @@ class LeaseRecord {
                 .fencing_token = fencing_token()};
     }
 
-    /// With the grant, all that matters until its next refresh; nothing where more does.
+    /// Returns the state that, together with `grant()`, is enough until the next refresh. Empty if the lease
+    /// needs more state than that.
     [[nodiscard]] std::optional<CompactLease> compact() const {
         const LeaseNode& node = nodes_.front();
         if (phase_ != Phase::held || nodes_.size() > 1 || !node.is_compact()) return std::nullopt;
@@ -173,7 +176,7 @@ class LeaseRecord {
         try_state_ = Try::granted;
     }
 
-    // ---- what a node is asked -------------------------------------------------------------------------
+    // ---- building requests ---------------------------------------------------------------------------
 
     [[nodiscard]] Command make_command(Verb verb, const LeaseNode& node, TimePoint now) const {
         const scripts::Form form = node.exchange.form();
@@ -194,7 +197,8 @@ class LeaseRecord {
         return commands.set(terms_.ttl);
     }
 
-    /// When the key on this node should end, as a time since 1970. With it, a refresh may shorten the key.
+    /// When the key on this node should expire, as a time since 1970. A refresh may shorten the key only if
+    /// it carries this time.
     [[nodiscard]] std::optional<Duration> expected_end(const LeaseNode& node) const {
         const TimePoint end = node.key.certain_until();
         if (!usual_time_of_day_ || end == (TimePoint::min)()) return std::nullopt;
@@ -221,7 +225,7 @@ class LeaseRecord {
             phase_ == Phase::releasing ? release_.ends_at(terms_.operation_timeout) : try_deadline_);
     }
 
-    /// Another one for each refresh of each lease.
+    /// A jitter seed that differs for each lease and each refresh.
     [[nodiscard]] static std::uint64_t seed_of(const Grant& grant, const CompactLease& compact) {
         const std::string_view token = grant.name.token();
         std::uint64_t seed = 0;
@@ -242,14 +246,14 @@ class LeaseRecord {
     Try try_state_ = Try::pending;
     Release release_state_ = Release::pending;
     TimePoint try_deadline_ = (TimePoint::max)();
-    bool last_ = false;                          // nothing follows the try
+    bool last_ = false;                          // no other try follows this one
     std::optional<Duration> usual_time_of_day_;  // see Lease::mend_clock_steps
     TimePoint resume_until_ = (TimePoint::max)();
     std::uint64_t last_id_ = 0;
 
-    // What matters with several nodes only.
+    // Used only with several nodes.
     EarlierRounds earlier_rounds_;
-    bool was_granted_ = true;  // before it was released
+    bool was_granted_ = true;  // false if the release began while acquiring
     Stragglers stragglers_{terms_.ttl};
     std::shared_ptr<const Verdict> common_verdict_;
 };

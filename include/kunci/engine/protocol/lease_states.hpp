@@ -2,21 +2,21 @@
 
 namespace kunci::protocol {
 
-/// Where a tenure stands.
+/// The phase of a tenure.
 enum class LeasePhase {
-    idle,       ///< Nothing has been asked.
-    acquiring,  ///< Being acquired, or a try has ended without success; another may follow.
+    idle,       ///< No request has been sent.
+    acquiring,  ///< A try is running, or has ended without success. Another may follow.
     resuming,   ///< A known token is being refreshed, to learn whether it still holds the lock.
     held,       ///< Ours until `Lease::valid_until()`.
-    lost,       ///< Was held, and no longer is. It never comes back.
-    releasing,  ///< Being given back; the token is burnt.
-    over,       ///< Given back as far as that was possible.
+    lost,       ///< No longer held. A lost lease is never held again.
+    releasing,  ///< Being released. The token must never acquire again.
+    over,       ///< Released, as far as that was possible.
 };
 
-/// How a try to acquire or to resume stands.
+/// The state of a try, which is one attempt to acquire or to resume a lease.
 enum class LeaseTry { pending, granted, refused, failed };
 
-/// How a release stands; `not_ours` means that the lease had ended before.
+/// The state of a release. `not_ours`: the lease had ended before the release.
 enum class LeaseRelease { pending, released, not_ours, unknown };
 
 }  // namespace kunci::protocol

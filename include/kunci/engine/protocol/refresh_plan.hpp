@@ -12,24 +12,24 @@
 
 namespace kunci::protocol {
 
-/// When the nodes of a lease that is held are asked to refresh it: by an absolute schedule, a third of the TTL after the last
-/// success was sent. After a failure soon again, as long as the lease lasts; less often if no retry can mend it, or if it is
-/// not urgent.
+/// Schedules the refreshes of a held lease, for each node. A refresh is due `LeaseTerms::refresh_interval()`
+/// after the last successful request was sent, minus jitter. A failed refresh is retried soon, for as long as
+/// the lease lasts. Retries are less frequent if the error is permanent or the refresh is not urgent.
 class RefreshPlan {
   public:
     explicit RefreshPlan(std::uint64_t seed) : jitter_{seed} {}
 
-    /// The lease is held from now on.
+    /// Call when the lease is granted.
     void begin(const LeaseTerms& terms, TimePoint now) {
         until_ = terms.max_hold ? saturating_add(now, *terms.max_hold) : (TimePoint::max)();
     }
-    /// The same for one that was held before; `until`: as `until()` said then.
+    /// Like `begin`, for a lease that is rebuilt. `until`: its earlier value of `until()`.
     void go_on(TimePoint until) { until_ = until; }
 
     /// No refresh is sent from then on.
     [[nodiscard]] TimePoint until() const { return until_; }
 
-    /// After the node's last answer.
+    /// Schedules the node's next refresh, based on its last outcome.
     void plan_next(LeaseNode& node, const LeaseTerms& terms, TimePoint now) {
         node.due.reset();
         if (!terms.auto_refresh) return;
@@ -39,20 +39,24 @@ class RefreshPlan {
 
     // ---- with several nodes ---------------------------------------------------------------------------
 
-    /// A refresh goes out: those that would be due soon go along, so that the holder's thread wakes once for all.
+    /// Call when a refresh is sent. Refreshes that are due soon are sent with it, so that the thread wakes
+    /// once for all nodes.
     void refresh_together(const LeaseTerms& terms, TimePoint now) {
-        together_until_ = (std::max)(together_until_, saturating_add(now, same_time(terms)));
+        batch_until_ = (std::max)(batch_until_, saturating_add(now, batch_window(terms)));
     }
-    /// Who is due until then goes now.
-    [[nodiscard]] TimePoint due_until(TimePoint now) const { return (std::max)(now, together_until_); }
+    /// Refreshes that are due by the returned time are sent now.
+    [[nodiscard]] TimePoint due_until(TimePoint now) const { return (std::max)(now, batch_until_); }
 
-    /// After an answer of `node`, one of `nodes`. A key that is gone may have been released by somebody who knows the token, on
-    /// all nodes. So it is made again only when a quorum has said since that it still has it, at `confirmed_at`; who was asked
-    /// at about the same time has.
+    /// Delays the healing of a missing key until it is safe. Call after a reply of `node`, one of `nodes`.
+    ///
+    /// Another owner of the token may have released the key on all nodes. So a missing key is created again
+    /// only after a quorum has confirmed that it still has the key. `confirmed_at`: when a quorum last
+    /// confirmed that, by send time. A request that was sent at about the same time as the refused one
+    /// counts.
     void ask_the_others_before_healing(LeaseNode& node, LeaseNodes& nodes, TimePoint confirmed_at,
                                        const LeaseTerms& terms, TimePoint now) {
         if (node.exchange.verb() == Verb::refresh && node.exchange.said(Verdict::Answer::no)) {
-            node.missed_at = node.exchange.sent_at() - same_time(terms);
+            node.missed_at = node.exchange.sent_at() - batch_window(terms);
             for (LeaseNode& other : nodes) {
                 const bool is_to_be_asked = other.due && other.key.is(KeyRecord::KeyState::ours) &&
                                             other.exchange.sent_at() < *node.missed_at;
@@ -69,20 +73,23 @@ class RefreshPlan {
     }
 
   private:
-    // Leases become due only at so many moments of an interval: of many that one thread keeps alive, some are then due at once,
-    // and go out together.
-    static constexpr int moments = 1000;
+    // Due times are rounded down to this many ticks per interval. If one thread refreshes many leases,
+    // several are then due at once and are sent together.
+    static constexpr int ticks_per_interval = 1000;
 
-    [[nodiscard]] static Duration same_time(const LeaseTerms& terms) { return terms.refresh_interval() / 10; }
+    [[nodiscard]] static Duration batch_window(const LeaseTerms& terms) {
+        return terms.refresh_interval() / 10;
+    }
 
     [[nodiscard]] TimePoint after(const LeaseTerms& terms, const LeaseNode& node, TimePoint now) {
         const Exchange& last = node.exchange;
         if (last.said(Verdict::Answer::yes)) {
             const Duration interval = terms.refresh_interval();
             const TimePoint due = saturating_add(last.sent_at(), interval) - jitter_.up_to(interval / 10);
-            return due - due.time_since_epoch() % std::max<Duration>(interval / moments, Duration{1});
+            return due -
+                   due.time_since_epoch() % std::max<Duration>(interval / ticks_per_interval, Duration{1});
         }
-        // One that does not have the key, and that has failed before, is only to be won back some time.
+        // Not urgent: the key is not certain on this node, and the node has failed before.
         const bool urgent = node.key.certain_until() > now || !node.in_trouble;
         const bool soon = urgent && !last.verdict().permanent;
         const Duration gap = soon ? terms.refresh_retry_interval() : terms.ttl / 6;
@@ -91,7 +98,7 @@ class RefreshPlan {
 
     kunci::detail::Jitter jitter_;
     TimePoint until_ = (TimePoint::max)();
-    TimePoint together_until_ = (TimePoint::min)();
+    TimePoint batch_until_ = (TimePoint::min)();
 };
 
 }  // namespace kunci::protocol

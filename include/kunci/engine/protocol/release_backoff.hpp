@@ -8,26 +8,27 @@
 
 namespace kunci::protocol {
 
-/// How long to wait before a node is asked again for a release that should reach its end: twice as long each time, up
-/// to one operation timeout, at most a second; soon again when an outage begins or ends, since what it has held up
-/// comes now.
+/// The backoff between the attempts of a persistent release on one node. The pause doubles each time, up to
+/// the operation timeout and at most one second. It is reset when an outage begins or ends, because commands
+/// that the outage has delayed arrive then.
 class ReleaseBackoff {
   public:
     static constexpr Duration shortest = std::chrono::milliseconds{50};
     static constexpr Duration longest = std::chrono::seconds{1};
-    /// A command that has not come to a server by now never will: kernels give up on a silent link after a minute, and what
-    /// a server has received it executes before long. Counted from the first answer, which shows that it is at work.
+    /// A command that has not reached the server after this time never will. Kernels give up on a silent link
+    /// after a minute, and a server soon executes what it has received. The time counts from the first reply,
+    /// which shows that the server is working.
     static constexpr Duration latest_arrival = std::chrono::seconds{90};
 
     void restart() { *this = {}; }
 
-    /// Whether the release has its answer, and is asked for again only in case of a late acquire.
+    /// Whether the release has been answered, and is repeated only in case an acquire is executed late.
     [[nodiscard]] bool echoing() const { return echoing_; }
 
-    /// When there is nothing more to ask for.
+    /// When the release no longer needs to be repeated.
     [[nodiscard]] TimePoint ends_at() const { return ends_at_; }
 
-    /// `answered`: whether the last release was.
+    /// Returns the pause before the next attempt. `answered`: the last attempt got a definite reply.
     [[nodiscard]] Duration next(bool answered, TimePoint now, Duration operation_timeout) {
         if (answered != std::exchange(echoing_, answered)) {
             pause_ = shortest;

@@ -11,39 +11,41 @@
 
 namespace kunci::protocol {
 
-/// How a lease is given back: what an answer to a release means, and when to ask again.
+/// The rules for releasing a lease: what a reply to a release means, and when to retry.
 class ReleasePlan {
   public:
-    /// `valid_until`: of the lease at this instant, if that is known.
+    /// `valid_until`: the lease's value at `now`, if it is known.
     void begin(TimePoint now, std::optional<TimePoint> valid_until) {
         begun_ = now;
         valid_before_ = valid_until;
     }
 
-    /// `persistent`: go on until `deadline`, though a node cannot be reached, or as long as an acquire may yet be executed; and
-    /// ask for the last time no sooner, so that nothing stays that was executed until then.
+    /// `persistent`: retry until `deadline` while a node is unreachable or an acquire may still be executed.
+    /// The last attempt is sent no earlier than `deadline`, so it removes any key that was created until
+    /// then. The exception is an earlier `ReleaseBackoff::ends_at()`.
     void set_end(TimePoint deadline, bool persistent) {
         deadline_ = deadline;
         persistent_ = persistent;
     }
     [[nodiscard]] bool is_persistent() const { return persistent_; }
 
-    /// When the last answer must have come.
+    /// The deadline for the last reply.
     [[nodiscard]] TimePoint ends_at(Duration operation_timeout) const {
         return persistent_ ? saturating_add(deadline_, operation_timeout) : deadline_;
     }
 
-    /// The lock stays taken until then, whenever it is released.
+    /// Keeps the lock taken until `until`, even if it is released earlier.
     void keep_taken_until(TimePoint until) { taken_until_ = until; }
     [[nodiscard]] TimePoint taken_until() const { return taken_until_; }
 
-    /// For how long a release that is sent now leaves the key taken, in whole milliseconds.
+    /// How long a release that is sent now leaves the key taken, rounded up to whole milliseconds. Empty if
+    /// the release deletes the key.
     [[nodiscard]] std::optional<Duration> keep_for(TimePoint now) const {
         if (now >= taken_until_) return std::nullopt;
         return std::chrono::ceil<std::chrono::milliseconds>(saturating_until(now, taken_until_));
     }
 
-    /// The lease ends here, and the release is due where anything was ever asked.
+    /// Ends the lease on this node. Makes a release due if any command may have reached the node.
     static void start(LeaseNode& node, TimePoint now) {
         node.key.give_up_certainty();
         node.pace.restart();
@@ -51,7 +53,7 @@ class ReleasePlan {
         if (!node.key.touched()) give_up(node);
     }
 
-    /// Asks no more; what is under way still gets its outcome.
+    /// Stops sending to the node. Does nothing while a request is in flight: that one still gets its outcome.
     static void give_up(LeaseNode& node) {
         if (node.exchange.under_way()) return;
         node.due.reset();
@@ -63,9 +65,9 @@ class ReleasePlan {
         if (node.exchange.said(Verdict::Answer::no) && node.key.note_absent()) explain_absence(node);
     }
 
-    /// After an answer, of whatever verb.
+    /// Schedules the node's next release, if it needs one. Call after an outcome of any verb.
     void plan_next(LeaseNode& node, TimePoint now, Duration operation_timeout) const {
-        if (node.exchange.verb() != Verb::release) {  // it was under way when the release came
+        if (node.exchange.verb() != Verb::release) {  // it was in flight when the release began
             if (now < deadline_) node.reopen(now);
         } else if (persistent_ && wants_another(node)) {
             const Duration pause = node.pace.next(node.exchange.is_definite(), now, operation_timeout);
@@ -76,17 +78,20 @@ class ReleasePlan {
     }
 
   private:
-    // There was no answer, or an acquire may yet be executed behind it. On another connection, a release can overtake
-    // a SET whose bytes are still on the way (3 of 20 trials with a stopped server).
+    // True if the release got no definite reply, or if an acquire may still be executed after it. A release
+    // on another connection can overtake a SET that is still in transit (3 of 20 trials with a stopped
+    // server).
     [[nodiscard]] static bool wants_another(const LeaseNode& node) {
         return !node.exchange.is_definite() || node.key.acquire_pending();
     }
 
-    // The key is gone, and an earlier release of ours had no answer. By containment the key was certainly ours while
-    // the lease was valid, so if it still was when this release was sent, the earlier one took it away. If the lease
-    // was over when the first one was asked for, it does not matter. In between, nobody can know.
+    // Decides why the key is gone, after an earlier release of ours got no reply.
+    // - The lease was still valid when this release was sent: the earlier release removed the key. By lease
+    //   containment, the key had not expired by then.
+    // - The lease had expired before the first release began: the cause does not matter.
+    // - Otherwise the cause is unknown.
     void explain_absence(LeaseNode& node) const {
-        if (valid_before_ && !node.had_it_last) return;  // there is nothing to be explained
+        if (valid_before_ && !node.had_it_last) return;  // the key was not certain here anyway
         if (valid_before_ && node.exchange.sent_at() < *valid_before_) {
             node.key.explain_absence(KeyRecord::KeyState::released);
         } else if (!valid_before_ || begun_ < *valid_before_) {

@@ -10,21 +10,22 @@
 
 namespace kunci::protocol {
 
-/// What a tenure may have left on its nodes, as far as it knows: keys with its token, and commands that may yet make or
-/// prolong one. A view: valid as long as the lease is neither moved nor destroyed.
+/// What a tenure may have left on its nodes: keys with its token, and commands that may still create or
+/// extend such a key. A view: it is valid until the lease is moved or destroyed.
 class Remains {
   public:
     Remains(const LeaseNodes& nodes, const LeaseTerms& terms) : nodes_{nodes}, terms_{terms} {}
 
-    /// Whether a key with our token may be, or may yet come to be, on some node.
+    /// Whether a key with our token may exist on some node, now or later.
     [[nodiscard]] bool may_hold_a_key() const { return std::ranges::any_of(nodes_, may_exist); }
 
-    /// Whether so many nodes may have it that nobody else can get the lock.
+    /// Whether so many nodes may have our key that no other client can get the lock. Always true with one
+    /// node.
     [[nodiscard]] bool may_lock_others_out() const {
         return nodes_.size() == 1 || count_nodes(nodes_, may_exist) > nodes_.size() - terms_.quorum();
     }
 
-    /// Whether there is nothing but what these nodes may have, which locks nobody out.
+    /// Whether everything left is on `nodes`, and cannot lock other clients out.
     [[nodiscard]] bool are_only_on(kunci::detail::NodeSet nodes) const {
         for (std::size_t i = 0; i < nodes_.size(); ++i) {
             if (!nodes.has(i) && !nodes_[i].is_clean() && nodes_[i].key.touched()) return false;
@@ -32,11 +33,11 @@ class Remains {
         return !may_lock_others_out();
     }
 
-    /// Whether a command that has no answer may yet make the key, or let it live longer. A tenure that has ended must then be
-    /// released again until that is settled, or no longer matters.
+    /// Whether an unanswered command may still create or extend the key. If so, a tenure that has ended must
+    /// be released repeatedly, until that command is settled or no longer matters.
     [[nodiscard]] bool may_revive() const { return std::ranges::any_of(nodes_, &LeaseNode::may_revive); }
 
-    /// For whatever will know no more of the tenure than its token.
+    /// A summary for code that continues the tenure with only its token.
     [[nodiscard]] kunci::detail::Traces traces() const {
         if (nodes_.size() > 1) return traces_on_many();
         kunci::detail::Traces traces{.ttl = terms_.ttl};
@@ -45,7 +46,8 @@ class Remains {
     }
 
   private:
-    /// A token has one instant for all nodes. Those that were asked at about the same time share it.
+    /// `Traces` has one `certain_until` for all nodes. Nodes that were asked at about the same time share the
+    /// earliest of their times. A node with a much earlier time does not count as certain.
     [[nodiscard]] kunci::detail::Traces traces_on_many() const {
         const TimePoint valid_until = certain_until(nodes_, terms_.quorum());
         const TimePoint earliest = saturating_add(valid_until, -terms_.validity() / 16);

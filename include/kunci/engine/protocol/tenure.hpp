@@ -17,17 +17,20 @@
 
 namespace kunci::protocol {
 
-/// One tenure as its holder lives it: granted, kept alive, then ended by the holder or lost, and cleaned up. A state
-/// machine on top of a `Lease`, without clock, thread or socket; while it is held, driven in the same way. Not thread-safe.
+/// One tenure from the holder's point of view: it is granted, refreshed, ended by the holder or lost, and
+/// cleaned up. A state machine on top of a `Lease`: it uses no clock, thread or socket. While it is held, it
+/// is driven like a `Lease`. Not thread-safe.
 ///
-/// What it cannot do itself it gives out: its release (`begin_release`); and once each, telling the holder of a loss
-/// (`take_loss`), and giving back in the background what nobody waits for (`take_remains`).
+/// It leaves three jobs to the driver:
+/// - running the release (`begin_release`);
+/// - notifying the holder of a loss, once (`take_loss`);
+/// - releasing in the background what no caller waits for, once (`take_remains`).
 ///
-/// From one refresh to the next, a lease on one node is kept in compact form. Only a refresh, and what it may leave to the
-/// background, need memory for the whole: if there is none, they throw `std::bad_alloc`, and can be tried again.
+/// Between two refreshes, a lease on one node is kept in compact form. `next_request` and `take_remains` may
+/// have to allocate the full `Lease` again. Without memory they throw `std::bad_alloc`, and can be retried.
 class Tenure {
   public:
-    /// REQUIRES: `lease` is held. If this throws, it is left as it was.
+    /// REQUIRES: `lease` is held. If this throws, `lease` is unchanged.
     explicit Tenure(Lease&& lease) : grant_{lease.grant()} {
         if (const auto compact = lease.compact()) {
             compact_ = *compact;
@@ -36,9 +39,10 @@ class Tenure {
         }
     }
 
-    // ---- driving it -----------------------------------------------------------------------------------
+    // ---- interface for the driver --------------------------------------------------------------------
 
-    /// As `Lease::next_request`: refreshes while it is held, nothing else. `time_of_day`: as for `Lease::mend_clock_steps`.
+    /// Like `Lease::next_request`, but returns requests only while the tenure is held. `time_of_day`: see
+    /// `Lease::mend_clock_steps`.
     [[nodiscard]] std::optional<Request> next_request(TimePoint now, kunci::detail::NodeSet busy = {},
                                                       std::optional<Duration> time_of_day = std::nullopt) {
         if (!held(now)) return std::nullopt;
@@ -50,11 +54,12 @@ class Tenure {
         return lease.next_request(now, busy);
     }
 
-    /// As `Lease::on_outcome`; null also for a refresh that succeeded when the tenure was over: it prolongs nothing. With
-    /// several nodes, null for any that ends then.
+    /// Like `Lease::on_outcome`. Also returns null for a refresh that succeeds after the tenure is over,
+    /// because it extends nothing. With several nodes, returns null for every outcome once the tenure is
+    /// over.
     const Verdict* on_outcome(NodeIndex node, std::uint64_t id, const Outcome& outcome, TimePoint now) {
         on_time(now);
-        if (!lease_) return nullptr;  // nothing was under way
+        if (!lease_) return nullptr;  // no request was in flight
         const Verdict* verdict = lease_->on_outcome(node, id, outcome, now);
         on_time(now);
         const bool in_vain = !is_held() && verdict != nullptr &&
@@ -68,7 +73,7 @@ class Tenure {
         return busy.has(0) ? end : (std::min)(end, compact_.refresh_at);
     }
 
-    /// As `Lease::refresh_if_older`: for a server that may have changed at `since`.
+    /// Like `Lease::refresh_if_older`. For a server that may have changed at `since`.
     bool refresh_if_older(TimePoint since, TimePoint now) noexcept {
         if (!is_held()) return false;
         if (lease_) return lease_->refresh_if_older(since, now);
@@ -79,7 +84,8 @@ class Tenure {
         return true;
     }
 
-    /// To be called when the verdict on a refresh is no longer needed: gives back the memory that it took.
+    /// Frees the full `Lease` if the compact form is enough. Call it when the verdict on a refresh is no
+    /// longer needed.
     void compact() noexcept {
         if (!lease_ || !is_held()) return;
         if (const auto compact = lease_->compact()) {
@@ -88,27 +94,30 @@ class Tenure {
         }
     }
 
-    // ---- what the holder wants ------------------------------------------------------------------------
+    // ---- operations of the holder --------------------------------------------------------------------
 
-    /// Whether it is held at this instant. Once it is not, it never is again.
+    /// Whether the tenure is held at `now`. Once false, it stays false.
     [[nodiscard]] bool held(TimePoint now) noexcept {
         on_time(now);
         return is_held();
     }
 
-    /// Others may know the token from now on, so no refresh shortens the key any more. After a step of the server's clock, their
-    /// longer refresh would leave no trace there.
+    /// Records that other code may know the token. From now on, no refresh shortens the key. After a step
+    /// back of the server's clock, a longer refresh by that code would leave no trace on the server.
+    /// Shortening the key would then cut that lease short.
     void share_token() noexcept { token_is_shared_ = true; }
 
-    /// The holder has done: from here on it is not held, and never refreshed. Returns false if it had been lost before.
+    /// Ends the tenure for the holder: it is no longer held, and never refreshed again. Returns false if it
+    /// was lost before.
     bool end(TimePoint now) noexcept {
         if (held(now)) become(State::ended, now);
         return state_ == State::ended;
     }
 
-    /// The lease, for its holder to release it with `Lease::release`: so that needs no memory from the heap, unless its names are
-    /// long. He brings it back with `end_release`, however it went. What is under way is not waited for. REQUIRES: `end` was
-    /// called.
+    /// Hands the lease to the holder, which releases it with `Lease::release`. Returning it by value lets a
+    /// release work without heap memory, unless the key or token is long. Requests in flight are not awaited.
+    /// The holder must pass the lease to `end_release`, whatever the result.
+    /// REQUIRES: `end` was called.
     [[nodiscard]] Lease begin_release() {
         Lease lease = lease_ ? std::move(*lease_) : Lease{grant_, compact_};
         lease.forget_requests();
@@ -126,43 +135,46 @@ class Tenure {
         try {
             lease_ = std::make_unique<Lease>(std::move(lease));
         } catch (const std::bad_alloc&) {
-            cleaned_up_ = true;  // the TTL ends the key
+            cleaned_up_ = true;  // the key expires by its TTL
         }
     }
 
-    /// As `Lease::give_up_least_hold`.
+    /// See `Lease::give_up_least_hold`.
     void give_up_least_hold() noexcept {
         grant_.taken_until = (TimePoint::min)();
         if (lease_) lease_->give_up_least_hold();
     }
 
-    /// The holder is gone, or cannot wait: what is not released by now is left to the background.
+    /// Call when the holder is gone or cannot wait. Anything not released yet is left to the background.
     void abandon(TimePoint now) noexcept {
         end(now);
         abandoned_ = true;
     }
 
-    // ---- what others have to do -----------------------------------------------------------------------
+    // ---- jobs for the driver -------------------------------------------------------------------------
 
-    /// Whether it was lost and the holder has to be told. True once.
+    /// Returns true once after the tenure is lost. The caller must then notify the holder.
     [[nodiscard]] bool take_loss() noexcept {
         if (state_ != State::lost) return false;
-        state_ = State::told;
+        state_ = State::reported;
         return true;
     }
 
-    /// Whether something has to be given back in the background: a tenure that was abandoned without a release that is
-    /// certain, or one that is over while a command of it may yet make its key, or let it live longer.
+    /// Whether something must be released in the background. That is so if the tenure was abandoned without a
+    /// definite release result. It is also so if the tenure is over but may have left a key, or a command
+    /// that can create or extend one (`Lease::leaves_remains`).
     [[nodiscard]] bool has_remains() const {
         if (cleaned_up_ || is_held() || is_releasing_) return false;
-        // Ended in time, it is its holder who releases it: somebody else would take the answer from him.
+        // A holder that ended in time releases the lease itself. A background release could get there first,
+        // and the holder's release would then report "not ours".
         const bool was_released = lease_ && lease_->phase() == LeasePhase::over;
         if (state_ == State::ended && !abandoned_ && !was_released) return false;
         if (abandoned_ && !release_is_certain_) return true;
         return lease_ ? lease_->leaves_remains() : compact_.key.may_revive();
     }
 
-    /// The same, to give it back; after this there is nothing more. REQUIRES: has_remains().
+    /// Returns the lease to release in the background. Afterwards `has_remains()` is false.
+    /// REQUIRES: has_remains().
     [[nodiscard]] Lease take_remains() {
         Lease remains = expanded();
         if (was_lost()) remains.give_up_least_hold();
@@ -170,26 +182,28 @@ class Tenure {
         return remains;
     }
 
-    // ---- what is known --------------------------------------------------------------------------------
+    // ---- state ---------------------------------------------------------------------------------------
 
-    /// Whether it was held when last looked at.
+    /// Whether the tenure was held at the last call that took `now`.
     [[nodiscard]] bool is_held() const noexcept { return state_ == State::held; }
-    /// Whether it was over before its holder has ended it.
-    [[nodiscard]] bool was_lost() const noexcept { return state_ == State::lost || state_ == State::told; }
+    /// Whether the tenure was lost before the holder ended it.
+    [[nodiscard]] bool was_lost() const noexcept {
+        return state_ == State::lost || state_ == State::reported;
+    }
 
     /// Until when the lock is, or was, certainly ours.
     [[nodiscard]] TimePoint valid_until() const noexcept { return is_held() ? certain_until() : over_since_; }
 
-    /// Whether there is nothing more to release for the holder.
+    /// Whether the holder has nothing left to release.
     [[nodiscard]] bool is_finished() const noexcept { return abandoned_ || release_is_certain_; }
 
-    /// Whether a request has no outcome yet.
+    /// Whether a request is in flight.
     [[nodiscard]] bool has_requests() const { return lease_ && lease_->has_requests(); }
 
-    /// It never changes, also while something else does, but for `give_up_least_hold`.
+    /// Only `give_up_least_hold` changes the grant, so it may be read while another thread makes other calls.
     [[nodiscard]] const Grant& grant() const noexcept { return grant_; }
 
-    /// As `Remains::traces`.
+    /// See `Remains::traces`.
     [[nodiscard]] kunci::detail::Traces traces() const {
         if (lease_) return lease_->remains().traces();
         kunci::detail::Traces traces{.ttl = grant_.ttl};
@@ -197,15 +211,15 @@ class Tenure {
         return traces;
     }
 
-    /// What the last refresh has come to; null if nothing is to be said of it.
+    /// The verdict on the last refresh; null if there is nothing to report.
     [[nodiscard]] const Verdict* verdict() const { return lease_ ? &lease_->verdict() : nullptr; }
 
   private:
     enum class State : std::uint8_t {
         held,
-        ended,  // by its holder, in time
-        lost,   // over before that, and the holder has yet to be told
-        told,   // as lost, and told
+        ended,     // by the holder, before it expired
+        lost,      // before the holder ended it; not reported yet
+        reported,  // lost, and reported to the holder
     };
 
     [[nodiscard]] Lease& expanded() {
@@ -222,7 +236,7 @@ class Tenure {
         const TimePoint end = certain_until();
         if (lease_) lease_->on_time(now);
         const bool goes_on = lease_ ? lease_->phase() == LeasePhase::held : now < end;
-        // Where a node has said that it is not ours, nobody knows since when.
+        // If a node replied that the key is not ours, the time of the loss is unknown.
         if (!goes_on) become(State::lost, end == (TimePoint::min)() ? now : (std::min)(now, end));
     }
 
@@ -232,8 +246,8 @@ class Tenure {
     }
 
     Grant grant_;
-    CompactLease compact_{};        // while lease_ is null
-    std::unique_ptr<Lease> lease_;  // the whole, while it has to be known
+    CompactLease compact_{};        // used while lease_ is null
+    std::unique_ptr<Lease> lease_;  // the full state, while it is needed
     TimePoint over_since_ = (TimePoint::max)();
     State state_ = State::held;
     bool abandoned_ = false;
