@@ -15,15 +15,15 @@ namespace kunci::hiredis_detail {
 /// Thread-safe.
 class AdaptiveYield {
   public:
-    void let_others_go_first() noexcept {
+    void yield() noexcept {
         const TimePoint before = SteadyClock::now();
         if (before.time_since_epoch() < not_before_.load(std::memory_order_relaxed)) return;
         ::sched_yield();
         const TimePoint after = SteadyClock::now();
         // Threads may spoil each other's sum: it is a rule of thumb.
-        const int share = dear_share_.load(std::memory_order_relaxed);
-        const bool dear = after - before >= time_slice;
-        dear_share_.store(share + ((dear ? whole : 0) - share) / memory, std::memory_order_relaxed);
+        const int share = slow_share_.load(std::memory_order_relaxed);
+        const bool slow = after - before >= time_slice;
+        slow_share_.store(share + ((slow ? whole : 0) - share) / window, std::memory_order_relaxed);
         if (share < whole / 3) return;
         not_before_.store((after + 100 * (after - before)).time_since_epoch(), std::memory_order_relaxed);
     }
@@ -33,9 +33,9 @@ class AdaptiveYield {
     static constexpr Duration time_slice = std::chrono::milliseconds{1};
     static constexpr int whole = 1 << 20;
     /// So many of the last times count. One standstill of the machine is felt by all callers at once, and says nothing.
-    static constexpr int memory = 256;
+    static constexpr int window = 256;
 
-    std::atomic<int> dear_share_{0};  // of the last times, in parts of `whole`
+    std::atomic<int> slow_share_{0};  // of the last times, in parts of `whole`
     std::atomic<Duration> not_before_{Duration::zero()};
 };
 

@@ -30,7 +30,7 @@ class Caller final : public Slot {
 
     /// When the thread has last looked at the clock.
     [[nodiscard]] TimePoint now() const noexcept { return now_; }
-    void look_at_clock() noexcept { now_ = SteadyClock::now(); }
+    void update_now() noexcept { now_ = SteadyClock::now(); }
 
     [[nodiscard]] bool is_settled() const noexcept {
         return state_.load(std::memory_order_acquire) == settled;
@@ -41,50 +41,50 @@ class Caller final : public Slot {
         return *std::move(outcome());
     }
 
-    bool call(Hold& hold) noexcept override {
-        const std::uint32_t before = call_out(state_);
-        if (before == asleep) hold.wake_later(&state_);
-        return before == asleep || before == dozing;
+    bool notify(ClientLock& lock) noexcept override {
+        const std::uint32_t before = mark_notified(state_);
+        if (before == asleep) lock.wake_later(&state_);
+        return before == asleep || before == about_to_sleep;
     }
 
     /// Sleeps without the mutex until it is called, settled, or its limit has come. If it is settled, the mutex is not
     /// taken again. A thread that is cancelled notices within a second.
     /// `courtesy`: in a crowd, to let others go first before it falls asleep; else null.
-    void sleep(Hold& hold, Deadline until, AdaptiveYield* yielder = nullptr) {
-        until = (std::min)({until, limit().deadline(), patience()});
-        state_.store(dozing);
-        hold.release();
+    void sleep(ClientLock& lock, Deadline until, AdaptiveYield* yielder = nullptr) {
+        until = (std::min)({until, limit().deadline(), reply_deadline()});
+        state_.store(about_to_sleep);
+        lock.unlock();
         {
             const auto wake = [this] {
-                if (call_out(state_) == asleep) wake_sleeper(&state_);
+                if (mark_notified(state_) == asleep) wake_sleeper(&state_);
             };
             std::optional<std::stop_callback<decltype(wake)>> on_stop;
             if (limit().stop() != nullptr) on_stop.emplace(*limit().stop(), wake);
-            if (yielder != nullptr) doze(*yielder);
+            if (yielder != nullptr) yield_before_sleep(*yielder);
             fall_asleep(until);
         }
         if (is_settled()) return;
-        hold.regain();
+        lock.lock();
         if (!is_settled()) state_.store(awake);
     }
 
   private:
-    void on_settled(Hold& hold) noexcept override {
+    void on_settled(ClientLock& lock) noexcept override {
         const Futex* word = &state_;
         // From the exchange on its thread may be gone, and this with it.
-        if (state_.exchange(settled, std::memory_order_acq_rel) == asleep) hold.wake_later(word);
+        if (state_.exchange(settled, std::memory_order_acq_rel) == asleep) lock.wake_later(word);
     }
 
-    void doze(AdaptiveYield& yielder) const noexcept {
+    void yield_before_sleep(AdaptiveYield& yielder) const noexcept {
         constexpr int worthwhile = 2;  // a third time gains hardly anything
-        for (int i = 0; i < worthwhile && state_.load() == dozing; ++i) yielder.let_others_go_first();
+        for (int i = 0; i < worthwhile && state_.load() == about_to_sleep; ++i) yielder.yield();
     }
 
     void fall_asleep(Deadline until) {
         constexpr Duration longest = std::chrono::seconds{1};  // its clock stands still during suspend
-        std::uint32_t expected = dozing;
+        std::uint32_t expected = about_to_sleep;
         state_.compare_exchange_strong(expected, asleep);
-        for (look_at_clock(); now_ < until && state_.load() == asleep; look_at_clock()) {
+        for (update_now(); now_ < until && state_.load() == asleep; update_now()) {
             sleep_on(state_, asleep, (std::min)(saturating_until(now_, until), longest));
             ::pthread_testcancel();
         }

@@ -52,18 +52,18 @@ class Calls {
     /// Thread-safe.
     void wake() noexcept {
         woken_.store(true);
-        waker_.call();
+        waker_.notify();
     }
 
   private:
     /// The thread does for others what callers do for each other, until it ceases to wait, in whatever way.
-    struct Service {
-        explicit Service(Calls& c) : calls{c} {}
-        Service(const Service&) = delete;
-        Service& operator=(const Service&) = delete;
-        ~Service() {
-            calls.waker_.leave();  // first, so that it does not call itself
-            for (Multiplexer& each : calls.multiplexers_) each.hand_on();
+    struct WaitScope {
+        explicit WaitScope(Calls& c) : calls{c} {}
+        WaitScope(const WaitScope&) = delete;
+        WaitScope& operator=(const WaitScope&) = delete;
+        ~WaitScope() {
+            calls.waker_.disarm();  // first, so that it does not call itself
+            for (Multiplexer& each : calls.multiplexers_) each.hand_over();
         }
         Calls& calls;
     };
@@ -72,23 +72,23 @@ class Calls {
         for (Multiplexer& each : multiplexers_) {
             if (&each.client() == &client) return each;
         }
-        multiplexers_.remove_if([](const Multiplexer& each) { return each.under_way() == 0; });
+        multiplexers_.remove_if([](const Multiplexer& each) { return each.in_flight() == 0; });
         return multiplexers_.emplace_back(client, waker_);
     }
 
     void wait(Deadline until) {
-        const Service service{*this};
-        for (bool looked = false; true; looked = true) {
-            waker_.listen();
+        const WaitScope scope{*this};
+        for (bool polled = false; true; polled = true) {
+            waker_.arm();
             const TimePoint now = SteadyClock::now();
-            bool under_way = false;
+            bool in_flight = false;
             for (Multiplexer& each : multiplexers_) {
-                if (each.under_way() == 0) continue;
-                each.tend(now, ended_);
-                under_way = true;
+                if (each.in_flight() == 0) continue;
+                each.process(now, ended_);
+                in_flight = true;
             }
-            if (!ended_.empty() || !under_way) return;
-            if (now >= until ? looked : woken_.exchange(false)) return;
+            if (!ended_.empty() || !in_flight) return;
+            if (now >= until ? polled : woken_.exchange(false)) return;
             sleep(until, now);
         }
     }
@@ -96,11 +96,11 @@ class Calls {
     void sleep(Deadline until, TimePoint now) {
         polls_.assign(1, {waker_.fd(), POLLIN, 0});
         for (Multiplexer& each : multiplexers_) {
-            if (each.under_way() != 0) until = (std::min)(until, each.watch(polls_));
+            if (each.in_flight() != 0) until = (std::min)(until, each.prepare_poll(polls_));
         }
         Duration time = waker_.fall_asleep() ? Limit{until}.longest_sleep(now) : Duration::zero();
-        constexpr Duration longest_deaf = std::chrono::milliseconds{10};
-        if (polls_.front().fd < 0) time = (std::min)(time, longest_deaf);  // nobody can wake it
+        constexpr Duration longest_without_wakeup = std::chrono::milliseconds{10};
+        if (polls_.front().fd < 0) time = (std::min)(time, longest_without_wakeup);  // nobody can wake it
         if (poll_for(time) <= 0) return;
         if (polls_.front().revents != 0) waker_.clear();
         for (Multiplexer& each : multiplexers_) each.receive(polls_);

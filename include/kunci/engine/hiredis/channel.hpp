@@ -62,7 +62,7 @@ class Channel {
     bool reading = false;                ///< A thread is waiting for replies, or taking them in.
     bool proven = false;                 ///< A command was answered.
     bool suspect = false;                ///< To be looked at before it is used again.
-    bool looking = false;                ///< A thread finds out whether late replies have come.
+    bool polling = false;                ///< A thread finds out whether late replies have come.
     bool retired = false;                ///< It takes no further commands.
     std::unique_ptr<Channel> next_dead;  ///< For who collects those that are of no more use.
 
@@ -74,9 +74,9 @@ class Channel {
 
     /// Before commands are added, at the instant `now`.
     void open(TimePoint now) {
-        if (under_way() == 0) {
+        if (in_flight() == 0) {
             const Duration unused = now - used_at_;
-            doubtful_ = unused > sound_for && is_idle_link(session_->fd(), unused, sound_for);
+            maybe_dead_ = unused > sound_for && is_idle_link(session_->fd(), unused, sound_for);
             quiet_since_ = now;
         }
         used_at_ = now;
@@ -88,9 +88,9 @@ class Channel {
         append(slot.command(), &slot);
         ++awaited_;
         ++last_batch_;
-        slot.enter(*this, first_number_ + places_.size() - 1,
-                   doubtful_ ? patience_on_idle_link(used_at_, slot.limit().deadline(), connecting_)
-                             : (Deadline::max)());
+        slot.enter(*this, first_number_ + pending_.size() - 1,
+                   maybe_dead_ ? patience_on_idle_link(used_at_, slot.limit().deadline(), connecting_)
+                               : (Deadline::max)());
     }
 
     /// The same, for a command whose reply interests nobody.
@@ -98,34 +98,34 @@ class Channel {
 
     /// Nobody waits for the slot's reply any more.
     void abandon(Slot& slot) noexcept {
-        places_[slot.number() - first_number_].slot = nullptr;
+        pending_[slot.number() - first_number_].slot = nullptr;
         --awaited_;
     }
 
     /// Commands without a reply, and how many of these are awaited.
-    [[nodiscard]] std::size_t under_way() const noexcept { return places_.size() - answered_; }
+    [[nodiscard]] std::size_t in_flight() const noexcept { return pending_.size() - answered_; }
     [[nodiscard]] std::size_t awaited() const noexcept { return awaited_; }
     /// Whether it has many callers at the moment, at a guess: those of one batch come back at the same time.
-    [[nodiscard]] bool is_crowded() const noexcept {
-        constexpr std::size_t crowd = 4;
-        return awaited_ >= crowd || last_batch_ >= crowd;
+    [[nodiscard]] bool is_contended() const noexcept {
+        constexpr std::size_t threshold = 4;
+        return awaited_ >= threshold || last_batch_ >= threshold;
     }
     /// Calls the first of those who wait for replies and sleep, to see what there is to do.
-    void call_waiter(Hold& hold) const noexcept {
-        for (std::size_t i = answered_; i < places_.size(); ++i) {
-            if (places_[i].slot != nullptr && places_[i].slot->call(hold)) return;
+    void notify_waiter(ClientLock& lock) const noexcept {
+        for (std::size_t i = answered_; i < pending_.size(); ++i) {
+            if (pending_[i].slot != nullptr && pending_[i].slot->notify(lock)) return;
         }
     }
 
     /// Takes the first command out whose reply is missing: who waits for it, or null.
     [[nodiscard]] Slot* take_first() noexcept {
-        Slot* slot = places_[answered_].slot;
+        Slot* slot = pending_[answered_].slot;
         if (slot != nullptr) --awaited_;
         ++answered_;
-        if (answered_ == places_.size()) {
-            places_.clear();
-        } else if (answered_ > 64 && answered_ > places_.size() / 2) {
-            places_.erase(places_.begin(), places_.begin() + static_cast<std::ptrdiff_t>(answered_));
+        if (answered_ == pending_.size()) {
+            pending_.clear();
+        } else if (answered_ > 64 && answered_ > pending_.size() / 2) {
+            pending_.erase(pending_.begin(), pending_.begin() + static_cast<std::ptrdiff_t>(answered_));
         } else {
             return slot;
         }
@@ -134,31 +134,31 @@ class Channel {
     }
 
     /// Whether bytes of the first command whose reply is missing may have gone out.
-    [[nodiscard]] bool has_sent_first() const noexcept { return places_[answered_].begins_at < sent_; }
+    [[nodiscard]] bool has_sent_first() const noexcept { return pending_[answered_].begins_at < sent_; }
 
     // ---- its health -----------------------------------------------------------------------------------
 
     /// Whether to look if the server has hung up, before anything is sent: nobody has listened for a while.
-    [[nodiscard]] bool wants_a_look(TimePoint now) const noexcept {
+    [[nodiscard]] bool needs_poll(TimePoint now) const noexcept {
         constexpr Duration trusted_for = std::chrono::milliseconds{100};
         if (reading || awaited_ != 0) return false;
-        const TimePoint known_at = (std::max)(used_at_, looked_at_);
-        return suspect || now - known_at > (under_way() != 0 ? Duration::zero() : trusted_for);
+        const TimePoint known_at = (std::max)(used_at_, polled_at_);
+        return suspect || now - known_at > (in_flight() != 0 ? Duration::zero() : trusted_for);
     }
-    void note_look(TimePoint now) noexcept {
+    void note_poll(TimePoint now) noexcept {
         suspect = false;
-        looked_at_ = now;
+        polled_at_ = now;
     }
 
     /// Whether it has been idle, and the server has not been heard since.
     [[nodiscard]] bool may_be_forgotten(TimePoint now) const noexcept {
-        return under_way() != 0 ? doubtful_ : now - used_at_ > sound_for;
+        return in_flight() != 0 ? maybe_dead_ : now - used_at_ > sound_for;
     }
 
     /// Whether a call has left without its answer, and the server has been silent for much longer than it takes to connect again.
     /// Behind a proxy, connecting is far quicker than any answer. So a short silence counts only after a missed deadline.
     [[nodiscard]] bool is_overdue(TimePoint now) const noexcept {
-        if (under_way() == awaited_ || looking) return false;
+        if (in_flight() == awaited_ || polling) return false;
         constexpr Duration shortest = std::chrono::milliseconds{10};
         constexpr Duration usual = std::chrono::milliseconds{250};
         const Duration bound = std::clamp(usual, 2 * connecting_, 4 * connecting_);
@@ -179,8 +179,8 @@ class Channel {
         return broken_ || (!writing && sending_) || (!reading && receiving_);
     }
     /// It is broken, and nobody sees to those who rely on it.
-    [[nodiscard]] bool is_finished() const noexcept {
-        return !reading && !writing && is_broken() && (!retired || under_way() != 0);
+    [[nodiscard]] bool needs_cleanup() const noexcept {
+        return !reading && !writing && is_broken() && (!retired || in_flight() != 0);
     }
     /// Whether a thread may take over to send, or to wait for room: nobody does.
     [[nodiscard]] bool wants_writer() const noexcept { return !writing && !is_broken(); }
@@ -189,7 +189,7 @@ class Channel {
     /// The same, and there is something to send.
     [[nodiscard]] bool should_send() const noexcept { return has_unsent() && can_send(); }
     /// Nothing more is sent, though it was accepted.
-    void close_off() noexcept { broken_ = true; }
+    void mark_broken() noexcept { broken_ = true; }
 
     /// Gets ready what `send()` will send.
     void load() noexcept {
@@ -237,7 +237,7 @@ class Channel {
     }
 
     /// Something has been received, and nobody hands it out.
-    [[nodiscard]] bool has_news() const noexcept { return !reading && (ending_ || !replies_.empty()); }
+    [[nodiscard]] bool has_undelivered() const noexcept { return !reading && (ending_ || !replies_.empty()); }
 
     /// What `receive()` has brought, for the first command whose reply is missing and those behind it.
     [[nodiscard]] std::vector<Reply>& replies() noexcept { return replies_; }
@@ -245,7 +245,7 @@ class Channel {
     /// Why no further replies will come, if that is so.
     [[nodiscard]] std::optional<Ending> take_ending() {
         // With more bytes than the commands account for, nobody can tell which of them answer what.
-        if (replies_.size() > under_way() || (replies_.size() == under_way() && session_->has_more())) {
+        if (replies_.size() > in_flight() || (replies_.size() == in_flight() && session_->has_more())) {
             replies_.clear();
             ending_.reset();
             return Ending{"malformed reply: more than one", Errc::bad_reply};
@@ -257,14 +257,14 @@ class Channel {
     /// The server has shown that it is there.
     void note_heard(TimePoint now) noexcept {
         quiet_since_ = now;
-        if (!std::exchange(doubtful_, false)) return;
-        for (std::size_t i = answered_; i < places_.size(); ++i) {
-            if (places_[i].slot != nullptr) places_[i].slot->trust_link();
+        if (!std::exchange(maybe_dead_, false)) return;
+        for (std::size_t i = answered_; i < pending_.size(); ++i) {
+            if (pending_[i].slot != nullptr) pending_[i].slot->clear_reply_deadline();
         }
     }
 
   private:
-    struct Place {
+    struct PendingReply {
         Slot* slot;               // null: nobody waits for the reply
         std::uint64_t begins_at;  // in all that was ever accepted
     };
@@ -275,11 +275,11 @@ class Channel {
 
     void append(const Command& command, Slot* slot) {
         const std::string_view wire = command.wire();
-        places_.push_back({slot, accepted_});
+        pending_.push_back({slot, accepted_});
         try {
             fresh_.insert(fresh_.end(), wire.begin(), wire.end());
         } catch (const std::bad_alloc&) {
-            places_.pop_back();
+            pending_.pop_back();
             throw;
         }
         accepted_ += wire.size();
@@ -290,12 +290,13 @@ class Channel {
     Duration connecting_;
     TimePoint made_at_;
     TimePoint used_at_;  // when a command was last added
-    TimePoint looked_at_ = (TimePoint::min)();
+    TimePoint polled_at_ = (TimePoint::min)();
     TimePoint missed_deadline_at_ = (TimePoint::min)();
-    TimePoint quiet_since_;  // while commands are under way
-    bool doubtful_ = false;  // the link was idle, and has not been heard of since
+    TimePoint quiet_since_;    // while commands are under way
+    bool maybe_dead_ = false;  // the link was idle, and has not been heard of since
 
-    std::vector<Place> places_;  // in the order of the commands; the first answered_ have had their reply
+    std::vector<PendingReply>
+        pending_;  // in the order of the commands; the first answered_ have had their reply
     std::size_t answered_ = 0;
     std::uint64_t first_number_ = 0;  // of the first place, in the order of all that there ever were
     std::size_t awaited_ = 0;

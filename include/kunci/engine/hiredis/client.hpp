@@ -41,7 +41,7 @@ namespace kunci::hiredis_detail {
 class Client {
   public:
     explicit Client(const Target& target)
-        : traffic_{target}, renewal_{traffic_, checked_max_connection_age(target.options)} {}
+        : dispatcher_{target}, renewal_{dispatcher_, checked_max_connection_age(target.options)} {}
     Client(const Client&) = delete;
     Client& operator=(const Client&) = delete;
     ~Client() {
@@ -51,25 +51,28 @@ class Client {
     }
 
     /// In a forked child, instead of destroying it.
-    void leave_to_parent() noexcept { traffic_.sessions.leave_to_parent(); }
+    void leave_to_parent() noexcept { dispatcher_.sessions.leave_to_parent(); }
 
     /// "host:port/db", or the path of the Unix socket.
-    [[nodiscard]] const std::string& address() const noexcept { return traffic_.sessions.server().address(); }
+    [[nodiscard]] const std::string& address() const noexcept {
+        return dispatcher_.sessions.server().address();
+    }
 
     /// As the requirements of a connection say; `recall` may be null. Thread-safe.
     [[nodiscard]] Outcome execute(const Command& command, const Limit& limit, const Recall* recall) {
         Caller caller{command, recall, limit, SteadyClock::now()};
         if (limit.has_passed(caller.now())) {
-            if (limit.is_stopped()) return traffic_.cancelled(Fault::Delivery::not_sent);
-            return traffic_.unsent(Errc::not_sent_in_time, "the deadline had passed before it could be sent");
+            if (limit.is_stopped()) return dispatcher_.cancelled(Fault::Delivery::not_sent);
+            return dispatcher_.unsent(Errc::not_sent_in_time,
+                                      "the deadline had passed before it could be sent");
         }
         {
-            Visit visit{*this, caller};
+            CallScope scope{*this, caller};
             while (!caller.is_settled()) {
                 if (caller.is_late(caller.now())) {
-                    traffic_.give_up(caller, caller.now(), visit.hold);
+                    dispatcher_.give_up(caller, caller.now(), scope.lock);
                 } else {
-                    advance(caller, visit.hold);
+                    advance(caller, scope.lock);
                 }
             }
         }
@@ -78,14 +81,15 @@ class Client {
 
     /// Further commands go to a new session. Thread-safe.
     void reconnect() noexcept {
-        Hold hold{traffic_.mutex};
-        Channel* channel = traffic_.sessions.current();
-        if (channel != nullptr && traffic_.sessions.may_replace_one()) traffic_.sessions.retire(*channel);
-        traffic_.hand_on(hold);
+        ClientLock lock{dispatcher_.mutex};
+        Channel* channel = dispatcher_.sessions.current();
+        if (channel != nullptr && dispatcher_.sessions.may_replace_one())
+            dispatcher_.sessions.retire(*channel);
+        dispatcher_.hand_over(lock);
     }
 
     /// For who has many calls under way.
-    [[nodiscard]] Dispatcher& traffic() noexcept { return traffic_; }
+    [[nodiscard]] Dispatcher& dispatcher() noexcept { return dispatcher_; }
 
     /// Lets a thread of its own connect until the deadline, or for the `ConnectTime`, unless one does already. It also waits for the
     /// first reply, since only that shows whether the server is of use, or what it is instead.
@@ -96,7 +100,8 @@ class Client {
             if (helper_.joinable()) helper_.join();  // it needs the mutex no more
             helper_ = detail::start_thread([this, deadline] { help(deadline); });
         } catch (const std::system_error& error) {
-            return traffic_.unsent(Errc::unreachable, std::string{"no thread to connect: "} + error.what());
+            return dispatcher_.unsent(Errc::unreachable,
+                                      std::string{"no thread to connect: "} + error.what());
         }
         helping_ = true;
         return std::nullopt;
@@ -108,32 +113,32 @@ class Client {
         const std::stop_token stop = stop_.get_token();
         const Command none{""};
         Caller helper{none, nullptr, {deadline, &stop}, SteadyClock::now()};
-        Hold hold{traffic_.mutex};
+        ClientLock lock{dispatcher_.mutex};
         try {
-            while (!helper.is_settled() && !helper.is_late(helper.now()) && help_on(helper, hold)) {
+            while (!helper.is_settled() && !helper.is_late(helper.now()) && help_on(helper, lock)) {
             }
         } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): who still waits is called
         }
         helping_ = false;
-        traffic_.hand_on(hold);
+        dispatcher_.hand_over(lock);
     }
 
     /// The next step of a caller that has no command. Returns false if there is none.
-    [[nodiscard]] bool help_on(Caller& helper, Hold& hold) {
-        Channel* channel = traffic_.sessions.current();
+    [[nodiscard]] bool help_on(Caller& helper, ClientLock& lock) {
+        Channel* channel = dispatcher_.sessions.current();
         if (channel == nullptr) {
-            if (traffic_.queue.is_empty() || traffic_.sessions.connecting()) return false;
-            if (!may_connect(helper, hold)) return true;
+            if (dispatcher_.queue.is_empty() || dispatcher_.sessions.connecting()) return false;
+            if (!may_connect(helper, lock)) return true;
             const Deadline end =
-                traffic_.sessions.connect_time().end(helper.now(), helper.limit().deadline());
-            connect(helper, {end, helper.limit().stop()}, hold);
+                dispatcher_.sessions.connect_time().end(helper.now(), helper.limit().deadline());
+            connect(helper, {end, helper.limit().stop()}, lock);
             return true;
         }
         if (channel->proven || channel->reading) return false;
-        if (!traffic_.queue.is_empty() && channel->can_send()) {
-            traffic_.send(*channel, helper.now(), hold);
+        if (!dispatcher_.queue.is_empty() && channel->can_send()) {
+            dispatcher_.send(*channel, helper.now(), lock);
         } else if (channel->awaited() != 0) {
-            read(*channel, helper, hold);
+            read(*channel, helper, lock);
         } else {
             return false;
         }
@@ -141,120 +146,120 @@ class Client {
     }
 
     /// A call from its place in the queue until its thread leaves, in whatever way.
-    struct Visit {
-        Visit(Client& c, Caller& s) : client{c}, caller{s}, hold{c.traffic_.mutex} {
-            client.traffic_.queue.add(caller);
+    struct CallScope {
+        CallScope(Client& c, Caller& s) : client{c}, caller{s}, lock{c.dispatcher_.mutex} {
+            client.dispatcher_.queue.add(caller);
         }
-        Visit(const Visit&) = delete;
-        Visit& operator=(const Visit&) = delete;
-        ~Visit() { client.leave(caller, hold); }
+        CallScope(const CallScope&) = delete;
+        CallScope& operator=(const CallScope&) = delete;
+        ~CallScope() { client.leave(caller, lock); }
 
         Client& client;
         Caller& caller;
-        Hold hold;
+        ClientLock lock;
     };
 
     /// Does what is to be done next and nobody else does, or sleeps.
-    void advance(Caller& caller, Hold& hold) {
+    void advance(Caller& caller, ClientLock& lock) {
         const bool sent = caller.channel() != nullptr;
-        Channel* channel = sent ? caller.channel() : traffic_.sessions.current();
-        if (channel == nullptr) return reach_server(caller, hold);
-        if (!sent && channel->wants_a_look(caller.now())) {
-            return traffic_.look(*channel, caller.now(), caller.limit(), hold);
+        Channel* channel = sent ? caller.channel() : dispatcher_.sessions.current();
+        if (channel == nullptr) return reach_server(caller, lock);
+        if (!sent && channel->needs_poll(caller.now())) {
+            return dispatcher_.poll_input(*channel, caller.now(), caller.limit(), lock);
         }
-        if (!sent && channel->is_overdue(caller.now()) && traffic_.sessions.may_replace_one()) {
-            return traffic_.sessions.retire(*channel);
+        if (!sent && channel->is_overdue(caller.now()) && dispatcher_.sessions.may_replace_one()) {
+            return dispatcher_.sessions.retire(*channel);
         }
-        if ((!sent || channel->has_unsent()) && channel->can_send()) return write(*channel, caller, hold);
-        if (!channel->reading && (sent || channel->is_broken())) return read(*channel, caller, hold);
-        if (channel->wants_writer() && channel->is_blocked()) return await_room(*channel, caller, hold);
-        caller.sleep(hold, (Deadline::max)(), channel->is_crowded() ? &yielder_ : nullptr);
+        if ((!sent || channel->has_unsent()) && channel->can_send()) return write(*channel, caller, lock);
+        if (!channel->reading && (sent || channel->is_broken())) return read(*channel, caller, lock);
+        if (channel->wants_writer() && channel->is_blocked()) return await_room(*channel, caller, lock);
+        caller.sleep(lock, (Deadline::max)(), channel->is_contended() ? &yielder_ : nullptr);
     }
 
-    void leave(Caller& caller, Hold& hold) noexcept {
-        if (!hold.is_held()) {
+    void leave(Caller& caller, ClientLock& lock) noexcept {
+        if (!lock.is_held()) {
             if (caller.is_settled()) return;  // it slept, so it did nothing for others
-            hold.regain();
+            lock.lock();
         }
-        if (!caller.is_settled()) traffic_.abandon(caller);  // an exception, or a cancelled thread
-        traffic_.hand_on(hold);
+        if (!caller.is_settled()) dispatcher_.abandon(caller);  // an exception, or a cancelled thread
+        dispatcher_.hand_over(lock);
     }
 
-    void reach_server(Caller& caller, Hold& hold) {
-        if (!may_connect(caller, hold)) return;
-        if (traffic_.sessions.connect_time().outlasts(caller.limit(), caller.now())) {
+    void reach_server(Caller& caller, ClientLock& lock) {
+        if (!may_connect(caller, lock)) return;
+        if (dispatcher_.sessions.connect_time().outlasts(caller.limit(), caller.now())) {
             const bool has_thread = !connect_for_others(caller.limit().deadline());
-            if (has_thread) return caller.sleep(hold, (Deadline::max)());
+            if (has_thread) return caller.sleep(lock, (Deadline::max)());
         }
-        connect(caller, caller.limit(), hold);
+        connect(caller, caller.limit(), lock);
     }
 
     /// Whether it is time for an attempt. If not, the caller has slept, or has been told what the last one came to.
-    [[nodiscard]] bool may_connect(Caller& caller, Hold& hold) {
-        const Outage& outage = traffic_.sessions.outage();
+    [[nodiscard]] bool may_connect(Caller& caller, ClientLock& lock) {
+        const Outage& outage = dispatcher_.sessions.outage();
         if (const Fault* last = outage.answer(caller.now(), caller.limit().deadline())) {
-            traffic_.queue.remove(caller);
-            caller.settle(*last, hold);
+            dispatcher_.queue.remove(caller);
+            caller.settle(*last, lock);
             return false;
         }
-        const bool another_does = traffic_.sessions.connecting();
+        const bool another_does = dispatcher_.sessions.connecting();
         if (!another_does && caller.now() >= outage.retry_at()) return true;
-        caller.sleep(hold, another_does ? (Deadline::max)() : outage.retry_at());
+        caller.sleep(lock, another_does ? (Deadline::max)() : outage.retry_at());
         return false;
     }
 
-    void connect(Caller& caller, const Limit& limit, Hold& hold) {
-        traffic_.queue.note_attempt();
+    void connect(Caller& caller, const Limit& limit, ClientLock& lock) {
+        dispatcher_.queue.note_attempt();
         std::optional<Fault> fault = renewal_.start();
-        if (!fault) fault = traffic_.sessions.connect(caller, limit, hold);
+        if (!fault) fault = dispatcher_.sessions.connect(caller, limit, lock);
         if (!fault) return;
         if (limit.has_passed(caller.now())) {  // others may have more time
-            traffic_.queue.remove(caller);
-            caller.settle(*fault, hold);
+            dispatcher_.queue.remove(caller);
+            caller.settle(*fault, lock);
         } else {
-            traffic_.queue.take_out([&](Slot& each) {
+            dispatcher_.queue.take_out([&](Slot& each) {
                 const bool concerned = each.awaits_attempt;
-                if (concerned) each.settle(*fault, hold);
+                if (concerned) each.settle(*fault, lock);
                 return concerned;
             });
         }
     }
 
     /// Sends all that waits, in one piece, and what comes in the meantime.
-    void write(Channel& channel, const Caller& caller, Hold& hold) {
+    void write(Channel& channel, const Caller& caller, ClientLock& lock) {
         do {
             // The others of a crowd are about to call, too: one write for all is cheaper than one for each.
-            if (channel.is_crowded()) {
-                const Part part{channel.writing, hold};
-                yielder_.let_others_go_first();
+            if (channel.is_contended()) {
+                const ScopedRole role{channel.writing, lock};
+                yielder_.yield();
             }
             if (channel.is_broken()) return;
-            traffic_.send(channel, caller.now(), hold);
+            dispatcher_.send(channel, caller.now(), lock);
         } while (!channel.is_blocked() &&
                  (channel.has_unsent() ||
-                  (!caller.is_settled() && !channel.retired && !traffic_.queue.is_empty())));
+                  (!caller.is_settled() && !channel.retired && !dispatcher_.queue.is_empty())));
     }
 
-    static void await_room(Channel& channel, Caller& caller, Hold& hold) {
-        const Limit limit = patience(caller);
+    static void await_room(Channel& channel, Caller& caller, ClientLock& lock) {
+        const Limit limit = wait_limit(caller);
         short ready = 0;
         {
-            const Part part{channel.writing, hold};
+            const ScopedRole role{channel.writing, lock};
             ready = wait_ready(channel.session().fd(), POLLOUT, limit);
         }
         if (ready != 0) channel.note_room();
-        caller.look_at_clock();
+        caller.update_now();
     }
 
     /// Waits for replies, and hands them out.
-    void read(Channel& channel, Caller& caller, Hold& hold) {
+    void read(Channel& channel, Caller& caller, ClientLock& lock) {
         const bool wants_room = channel.is_blocked() && !channel.writing;
         const auto events = static_cast<short>(wants_room ? POLLIN | POLLOUT : POLLIN);
         const bool broken = channel.is_broken();  // then there may be last words, but nothing to wait for
-        const Limit limit = patience(caller);
+        const Limit limit = wait_limit(caller);
         short ready = 0;
         {
-            const Part part{channel.reading, hold};
+            const ScopedRole role{channel.reading, lock};
             if (broken) {
                 channel.receive();
             } else {
@@ -262,8 +267,8 @@ class Client {
             }
         }
         if ((ready & POLLOUT) != 0) channel.note_room();
-        traffic_.deliver(channel, caller.limit(), hold);
-        if (!caller.is_settled()) caller.look_at_clock();
+        dispatcher_.deliver(channel, caller.limit(), lock);
+        if (!caller.is_settled()) caller.update_now();
     }
 
     /// Waits for one of the events until the limit, and takes in what has come. Returns what poll(2) has seen, if it was needed.
@@ -278,12 +283,12 @@ class Client {
     }
 
     /// So long one thread waits before it looks whether there is something else to do.
-    [[nodiscard]] static Limit patience(const Caller& caller) {
+    [[nodiscard]] static Limit wait_limit(const Caller& caller) {
         constexpr Duration longest = std::chrono::milliseconds{50};
-        return caller.limit().or_at((std::min)(caller.patience(), caller.now() + longest));
+        return caller.limit().or_at((std::min)(caller.reply_deadline(), caller.now() + longest));
     }
 
-    Dispatcher traffic_;
+    Dispatcher dispatcher_;
     AdaptiveYield yielder_;
     std::stop_source stop_;
     bool helping_ = false;  // guarded by the mutex, as is the thread until the destructor

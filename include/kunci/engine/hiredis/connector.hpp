@@ -114,7 +114,7 @@ class Connector {
         }
         auto made = std::make_unique<Session>(*std::move(stream));
         std::optional<Fault> fault = credentials_.has_function() ? log_in(*made, endpoint, limit)
-                                                                 : greet(login_, *made, endpoint, limit);
+                                                                 : send_login(login_, *made, endpoint, limit);
         if (fault) return fault;
         session = std::move(made);
         reached_ = endpoint;
@@ -130,11 +130,11 @@ class Connector {
         RedisUrl login = url_;
         if (!given.user.empty()) login.user = std::move(given.user);
         login.password = std::move(given.password);
-        return greet(login_for(login), session, endpoint, limit);
+        return send_login(login_for(login), session, endpoint, limit);
     }
 
-    [[nodiscard]] std::optional<Fault> greet(const Login& login, Session& session, const Endpoint& endpoint,
-                                             const Limit& limit) {
+    [[nodiscard]] std::optional<Fault> send_login(const Login& login, Session& session,
+                                                  const Endpoint& endpoint, const Limit& limit) {
         step_ = Step::login;
         std::optional<Fault> fault = login.exchange(session, where_, limit);
         if (!fault || fault->code != Errc::unreachable) return fault;
@@ -155,8 +155,7 @@ class Connector {
             return std::nullopt;
         }
         constexpr Duration longest = std::chrono::seconds{1};  // for two round trips
-        const auto answer =
-            answer_to_false_record(endpoint, limit.or_at(saturating_add(SteadyClock::now(), longest)));
+        const auto answer = probe_for_tls(endpoint, limit.or_at(saturating_add(SteadyClock::now(), longest)));
         if (!answer) return std::nullopt;  // next time, perhaps
         const bool without = !begins_tls(*answer);
         known_without_tls_.store(without, std::memory_order_relaxed);

@@ -47,20 +47,20 @@ class Dispatcher {
 
     /// The time of a call is over, or so much of it that a link which had been idle must be dead. For the thread that waits
     /// for it.
-    void give_up(Slot& slot, TimePoint now, Hold& hold) {
+    void give_up(Slot& slot, TimePoint now, ClientLock& lock) {
         const Fault fault = reason_to_give_up(slot, now);
         Channel* channel = slot.channel();
         if (channel == nullptr) {
             queue.remove(slot);
-            return slot.settle(fault, hold);
+            return slot.settle(fault, lock);
         }
         const bool late = slot.limit().has_passed(now);
         if (!late) sessions.note_forgotten(*channel, now);
         if (now >= slot.limit().deadline()) channel->note_missed_deadline(now);
         const Recall* undoing = late ? slot.recall() : nullptr;
         channel->abandon(slot);
-        slot.settle(fault, hold);  // first: memory may run out behind it
-        if (undoing != nullptr) recall(*channel, *undoing, hold);
+        slot.settle(fault, lock);  // first: memory may run out behind it
+        if (undoing != nullptr) recall(*channel, *undoing, lock);
         if (!channel->retired && (!late || channel->is_overdue(now))) {
             sessions.note_failure(*channel, fault);
             if (sessions.may_replace_one()) sessions.retire(*channel);
@@ -68,17 +68,17 @@ class Dispatcher {
     }
 
     /// The same for all that are late and have not been sent, in one step.
-    void give_up_unsent(TimePoint now, Hold& hold) {
+    void give_up_unsent(TimePoint now, ClientLock& lock) {
         queue.take_out([&](Slot& slot) {
             const bool late = slot.is_late(now);
-            if (late) settle_late(slot, now, hold);
+            if (late) settle_late(slot, now, lock);
             return late;
         });
     }
 
     /// Ends a call that has not been sent, since nobody needs it any more. The caller takes it out of the queue.
-    void withdraw(Slot& slot, Hold& hold) const noexcept {
-        settle_unsent(slot, hold, [this] {
+    void withdraw(Slot& slot, ClientLock& lock) const noexcept {
+        settle_unsent(slot, lock, [this] {
             return unsent(Errc::not_sent_in_time, "it was not needed any more before it could be sent");
         });
     }
@@ -90,69 +90,69 @@ class Dispatcher {
     }
 
     /// Sends what has been accepted, and all that waits, in one piece. REQUIRES: nobody is writing.
-    void send(Channel& channel, TimePoint now, Hold& hold) {
-        if (!channel.retired) load_queue(channel, now, hold);
-        flush(channel, hold);
+    void send(Channel& channel, TimePoint now, ClientLock& lock) {
+        if (!channel.retired) load_queue(channel, now, lock);
+        flush(channel, lock);
     }
 
     /// Takes in what has come while nobody listened, late replies or the end, before anything else is sent. REQUIRES: nobody
     /// is reading.
-    void look(Channel& channel, TimePoint now, const Limit& limit, Hold& hold) {
-        channel.note_look(now);
-        const Taken looking{channel.looking};
+    void poll_input(Channel& channel, TimePoint now, const Limit& limit, ClientLock& lock) {
+        channel.note_poll(now);
+        const ScopedFlag polling{channel.polling};
         bool came = false;
         {
-            const Part part{channel.reading, hold};
+            const ScopedRole role{channel.reading, lock};
             came = channel.receive();
         }
-        deliver(channel, limit, hold);
+        deliver(channel, limit, lock);
         if (came) channel.suspect = true;  // there may be more, such as the end
     }
 
     /// Hands out the replies that have been received. Where a session has ended without any, it may take until `limit` to
     /// find out why.
-    void deliver(Channel& channel, const Limit& limit, Hold& hold) {
+    void deliver(Channel& channel, const Limit& limit, ClientLock& lock) {
         std::optional<Ending> ending = channel.take_ending();
         if (!channel.replies().empty()) {
             for (Reply& reply : channel.replies()) {
                 if (!channel.proven && reply.is(Reply::Kind::error) && refuses_the_connection(reply.text())) {
                     const Fault refusal = sessions.server().refusal(reply.text());
                     channel.replies().clear();
-                    return bury(channel, refusal, hold);
+                    return fail_channel(channel, refusal, lock);
                 }
-                sessions.judge(channel, reply);
-                if (Slot* asker = channel.take_first()) asker->settle(std::move(reply), channel.number, hold);
+                sessions.note_reply(channel, reply);
+                if (Slot* slot = channel.take_first()) slot->settle(std::move(reply), channel.number, lock);
             }
             channel.replies().clear();
-            if (channel.under_way() != 0) channel.note_heard(SteadyClock::now());
+            if (channel.in_flight() != 0) channel.note_heard(SteadyClock::now());
         }
-        if (ending) return end(channel, *ending, limit, hold);
+        if (ending) return end(channel, *ending, limit, lock);
         // A reply may have shown that the server is of no use: who meant to go on there must go elsewhere.
-        if (channel.retired && sessions.current() == nullptr) queue.call_sender(hold);
+        if (channel.retired && sessions.current() == nullptr) queue.notify_sender(lock);
     }
 
     /// For a thread that leaves: what it did for others somebody else must do now. The mutex is free then.
-    void hand_on(Hold& hold) noexcept {
+    void hand_over(ClientLock& lock) noexcept {
         const std::unique_ptr<Channel> dead = sessions.take_dead();  // closed when the mutex is free
-        sessions.call_waiters(hold);
+        sessions.notify_waiters(lock);
         const Channel* current = sessions.current();
         if (!queue.is_empty() && !(current != nullptr ? current->writing : sessions.connecting())) {
-            queue.call_sender(hold);
+            queue.notify_sender(lock);
         }
-        hold.release();
+        lock.unlock();
     }
 
   private:
-    void settle_late(Slot& slot, TimePoint now, Hold& hold) const noexcept {
-        settle_unsent(slot, hold, [&] { return reason_to_give_up(slot, now); });
+    void settle_late(Slot& slot, TimePoint now, ClientLock& lock) const noexcept {
+        settle_unsent(slot, lock, [&] { return reason_to_give_up(slot, now); });
     }
 
     template <typename Reason>
-    static void settle_unsent(Slot& slot, Hold& hold, Reason reason) noexcept {
+    static void settle_unsent(Slot& slot, ClientLock& lock, Reason reason) noexcept {
         try {
-            slot.settle(reason(), hold);
+            slot.settle(reason(), lock);
         } catch (const std::bad_alloc&) {
-            slot.settle_without_memory(hold);
+            slot.settle_without_memory(lock);
         }
     }
 
@@ -177,33 +177,34 @@ class Dispatcher {
     }
 
     /// Sends what undoes a command that was given up, behind it.
-    void recall(Channel& channel, const Recall& undoing, Hold& hold) {
+    void recall(Channel& channel, const Recall& undoing, ClientLock& lock) {
         try {
             channel.add(undoing.command());
         } catch (const std::bad_alloc&) {
             return;  // the lock's TTL ends what it would have ended
         }
-        if (channel.can_send()) flush(channel, hold);
+        if (channel.can_send()) flush(channel, lock);
     }
 
-    void load_queue(Channel& channel, TimePoint now, Hold& hold) {
+    void load_queue(Channel& channel, TimePoint now, ClientLock& lock) {
         channel.open(now);
         queue.empty_into([&](Slot& each) {
             // Not every thread is there to take its own out in time.
-            if (each.limit().has_passed(now)) return settle_late(each, now, hold);
+            if (each.limit().has_passed(now)) return settle_late(each, now, lock);
             try {
                 channel.add(each);
-                if (each.patience() != (Deadline::max)()) each.call(hold);  // it meant to sleep for longer
+                if (each.reply_deadline() != (Deadline::max)())
+                    each.notify(lock);  // it meant to sleep for longer
             } catch (const std::bad_alloc&) {
-                each.settle_without_memory(hold);
+                each.settle_without_memory(lock);
             }
         });
     }
 
-    static void flush(Channel& channel, Hold& hold) {
+    static void flush(Channel& channel, ClientLock& lock) {
         channel.load();
         const auto send = [&] {
-            const Part part{channel.writing, hold};
+            const ScopedRole role{channel.writing, lock};
             return channel.send();
         };
         channel.note_sent(send());
@@ -211,45 +212,45 @@ class Dispatcher {
 
     // ---- the end of a session -------------------------------------------------------------------------
 
-    void end(Channel& channel, const Ending& ending, const Limit& limit, Hold& hold) {
+    void end(Channel& channel, const Ending& ending, const Limit& limit, ClientLock& lock) {
         sessions.retire(channel);
-        channel.close_off();
-        const std::optional<Fault> stranger = sessions.find_stranger(channel, ending, limit, hold);
-        bury(channel,
-             stranger ? *stranger
-                      : Fault::maybe_executed(sessions.server().where() + ending.error, ending.code),
-             hold);
+        channel.mark_broken();
+        const std::optional<Fault> foreign = sessions.diagnose_not_redis(channel, ending, limit, lock);
+        fail_channel(
+            channel,
+            foreign ? *foreign : Fault::maybe_executed(sessions.server().where() + ending.error, ending.code),
+            lock);
     }
 
     /// Tells all who wait on a session the fault with which it has ended.
-    void bury(Channel& channel, const Fault& fault, Hold& hold) {
+    void fail_channel(Channel& channel, const Fault& fault, ClientLock& lock) {
         sessions.retire(channel);
-        channel.close_off();
+        channel.mark_broken();
         sessions.note_failure(channel, fault);
         const Fault never_sent =
             Fault::not_sent(Errc::unreachable, fault.message);  // while nobody is taken out yet
         const bool turned_away = fault.delivery == Fault::Delivery::not_sent;
-        while (channel.under_way() != 0) {
+        while (channel.in_flight() != 0) {
             const bool maybe_sent = channel.has_sent_first();
             Slot* slot = channel.take_first();
             if (slot == nullptr) continue;
             if (maybe_sent || turned_away) {
-                slot->settle(fault, hold);
+                slot->settle(fault, lock);
             } else if (channel.proven) {
-                send_elsewhere(*slot, hold);
+                send_elsewhere(*slot, lock);
             } else {
-                slot->settle(never_sent, hold);
+                slot->settle(never_sent, lock);
             }
         }
     }
 
     /// Not a byte of it went out, so it is no repetition.
-    void send_elsewhere(Slot& slot, Hold& hold) {
+    void send_elsewhere(Slot& slot, ClientLock& lock) {
         slot.leave_channel();
         try {
             queue.add(slot);
         } catch (const std::bad_alloc&) {
-            slot.settle_without_memory(hold);
+            slot.settle_without_memory(lock);
         }
     }
 };

@@ -42,8 +42,8 @@ inline constexpr std::string_view wants_tls = "a server that wants TLS: should t
 
 /// Why there is no session with a server that began like that though it was to speak TLS.
 [[nodiscard]] inline Ending ending_without_tls(std::string_view first_bytes) {
-    const std::string_view stranger = foreign_protocol(first_bytes);
-    if (!stranger.empty()) return {not_redis_but(stranger), Errc::not_redis};
+    const std::string_view foreign = foreign_protocol(first_bytes);
+    if (!foreign.empty()) return {not_redis_but(foreign), Errc::not_redis};
     return {"this server does not speak TLS: should the URL begin with redis://?", Errc::tls_failed};
 }
 
@@ -51,9 +51,8 @@ inline constexpr std::string_view wants_tls = "a server that wants TLS: should t
 /// limit, or until there is something to read at `meanwhile`. Most of those that do hang up on plain bytes without a word, as
 /// a balancer without a backend does; and a Redis that does not waits for the end of a line. A TLS record that is too long is
 /// refused with an alert by the one, and is a line with an unknown command to the other. Both answer at once.
-[[nodiscard]] inline std::optional<std::string> answer_to_false_record(const Endpoint& endpoint,
-                                                                       const Limit& limit,
-                                                                       int meanwhile = -1) {
+[[nodiscard]] inline std::optional<std::string> probe_for_tls(const Endpoint& endpoint, const Limit& limit,
+                                                              int meanwhile = -1) {
     Connected connected = connect_to(endpoint, limit);
     Socket& socket = connected.socket;
     if (!connected.error.empty() ||

@@ -28,16 +28,16 @@ inline constexpr long futex_call = SYS_futex;
 /// How deep a thread sleeps, as others see it.
 enum SleepState : std::uint32_t {
     awake,
-    dozing,  // about to fall asleep; it needs no waking
+    about_to_sleep,  // about to fall asleep; it needs no waking
     asleep,
-    called,
+    notified,
     settled,  // what it waited for has come
 };
 
 /// Calls a thread if it is dozing or asleep. Returns the state that it was in: whoever finds it asleep has to wake it.
-inline std::uint32_t call_out(Futex& state) noexcept {
+inline std::uint32_t mark_notified(Futex& state) noexcept {
     std::uint32_t before = state.load();
-    while ((before == dozing || before == asleep) && !state.compare_exchange_weak(before, called)) {
+    while ((before == about_to_sleep || before == asleep) && !state.compare_exchange_weak(before, notified)) {
     }
     return before;
 }

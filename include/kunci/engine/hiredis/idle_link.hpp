@@ -41,9 +41,9 @@ inline constexpr Duration forgettable_link_is_sound_for = std::chrono::milliseco
     socklen_t size = sizeof info;
     if (::getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return false;  // a Unix socket
     // Their difference, since these clocks stand still during suspend.
-    const std::chrono::milliseconds since_question{info.tcpi_last_data_sent};
-    const std::chrono::milliseconds since_answer{info.tcpi_last_data_recv};
-    return unused - std::max<Duration>(since_question - since_answer, Duration::zero()) > sound_for;
+    const std::chrono::milliseconds since_request{info.tcpi_last_data_sent};
+    const std::chrono::milliseconds since_reply{info.tcpi_last_data_recv};
+    return unused - std::max<Duration>(since_request - since_reply, Duration::zero()) > sound_for;
 }
 
 /// Until when to wait for the first answer on an idle link: it may be dead, and only silence tells. Half of the time,

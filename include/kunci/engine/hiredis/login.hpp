@@ -28,7 +28,7 @@ namespace kunci::hiredis_detail {
 inline constexpr std::string_view asking_for_uptime = "INFO for min_uptime";
 
 /// Whether the server has as many connections as it allows.
-[[nodiscard]] inline bool tells_of_too_many_clients(std::string_view text) {
+[[nodiscard]] inline bool is_max_clients_error(std::string_view text) {
     return text.starts_with("ERR max ") && kunci::detail::has_phrase_for(Errc::too_many_clients, text);
 }
 
@@ -37,7 +37,7 @@ inline constexpr std::string_view asking_for_uptime = "INFO for min_uptime";
     const std::string_view word = server_error_word(text);
     if (const auto known = not_executed_error(word)) return *known;
     if (word == "DENIED") return Errc::not_permitted;  // protected mode
-    if (tells_of_too_many_clients(text)) return Errc::too_many_clients;
+    if (is_max_clients_error(text)) return Errc::too_many_clients;
     if (step == asking_for_uptime) return Errc::misconfigured;  // it has no INFO, and will have none
     if (word == "ERR" && step == "AUTH") return Errc::not_permitted;
     return word == "ERR" && step == "SELECT" ? Errc::no_such_database : Errc::server_refused;
@@ -46,18 +46,18 @@ inline constexpr std::string_view asking_for_uptime = "INFO for min_uptime";
 /// Whether an error is how a server turns a whole connection away. Without a greeting it is heard only in place of
 /// the first reply, and nothing was executed.
 [[nodiscard]] inline bool refuses_the_connection(std::string_view text) {
-    return tells_of_too_many_clients(text) || text.starts_with("DENIED ");
+    return is_max_clients_error(text) || text.starts_with("DENIED ");
 }
 
 /// Whether it comes from a replica: the address may lead to the new master by now.
-[[nodiscard]] inline bool is_said_by_a_replica(std::string_view text) {
+[[nodiscard]] inline bool is_replica_error(std::string_view text) {
     const std::string_view word = server_error_word(text);
     return word == "READONLY" || word == "MASTERDOWN";
 }
 
 /// Whether it may come from a master that has been replaced: its replicas have left for the new one. A healthy master that has lost
 /// its replicas says the same.
-[[nodiscard]] inline bool is_said_by_a_lone_master(std::string_view text) {
+[[nodiscard]] inline bool is_no_replicas_error(std::string_view text) {
     return server_error_word(text) == "NOREPLICAS";
 }
 
@@ -82,12 +82,12 @@ class Login {
         if (url.has_credentials()) {
             Command auth{"AUTH"};
             if (!url.user.empty()) auth.add(url.user);
-            say("AUTH", auth.add(url.password));
+            add_step("AUTH", auth.add(url.password));
         }
-        if (url.database != 0) say("SELECT", Command{"SELECT"}.add(url.database));
-        if (min_uptime_.count() != 0) say(asking_for_uptime, Command{"INFO"}.add("server"));
+        if (url.database != 0) add_step("SELECT", Command{"SELECT"}.add(url.database));
+        if (min_uptime_.count() != 0) add_step(asking_for_uptime, Command{"INFO"}.add("server"));
         // With TLS 1.3 only an answer shows that our certificate is accepted, too.
-        if ((url.tls || needs_answer) && steps_.empty()) say("PING", Command{"PING"});
+        if ((url.tls || needs_answer) && steps_.empty()) add_step("PING", Command{"PING"});
     }
 
     /// Sends it and checks the answers; empty if the server serves us. `where` begins the fault's message.
@@ -101,7 +101,7 @@ class Login {
             // Also if sending failed: a server that refuses a connection says why before it closes it.
             while (replies.size() <= i && !ending) ending = session.receive(replies, limit);
             if (replies.size() <= i) return no_answer(steps_[i], *ending, unsent, where);
-            if (std::optional<Fault> fault = judge(steps_[i], replies[i], where)) return fault;
+            if (std::optional<Fault> fault = check_reply(steps_[i], replies[i], where)) return fault;
         }
         return std::nullopt;
     }
@@ -113,23 +113,23 @@ class Login {
     [[nodiscard]] Fault refusal(std::string_view step, const std::string& text,
                                 const std::string& where) const {
         return Fault::not_sent(classify_refusal(step, text),
-                               where + std::string{step} + ": " + harmless(text) + advice(step, text),
+                               where + std::string{step} + ": " + redact(text) + advice(step, text),
                                text.substr(0, text.find(' ')));
     }
 
   private:
     /// The fault if this answer means that the server does not serve us.
-    [[nodiscard]] std::optional<Fault> judge(std::string_view step, const Reply& reply,
-                                             const std::string& where) const {
+    [[nodiscard]] std::optional<Fault> check_reply(std::string_view step, const Reply& reply,
+                                                   const std::string& where) const {
         if (reply.is(Reply::Kind::error)) {
             // PING only proves the stream: that this user may not PING does not matter.
             if (step == "PING" && reply.text().starts_with("NOPERM")) return std::nullopt;
             return refusal(step, reply.text(), where);
         }
-        return step == asking_for_uptime ? judge_uptime(reply.text(), where) : std::nullopt;
+        return step == asking_for_uptime ? check_uptime(reply.text(), where) : std::nullopt;
     }
 
-    [[nodiscard]] std::optional<Fault> judge_uptime(std::string_view info, const std::string& where) const {
+    [[nodiscard]] std::optional<Fault> check_uptime(std::string_view info, const std::string& where) const {
         const std::optional<std::chrono::seconds> uptime = least_uptime(info);
         if (!uptime) {
             return Fault::not_sent(Errc::misconfigured, where + std::string{asking_for_uptime} +
@@ -150,7 +150,7 @@ class Login {
                                where + std::string{step} + ": " + (unsent.empty() ? ending.error : unsent));
     }
 
-    void say(std::string_view step, const Command& command) {
+    void add_step(std::string_view step, const Command& command) {
         bytes_.append(command.wire());
         steps_.push_back(step);
     }
@@ -165,7 +165,7 @@ class Login {
     }
 
     /// Servers and proxies that do not know AUTH quote its arguments in their error.
-    [[nodiscard]] std::string harmless(std::string text) const {
+    [[nodiscard]] std::string redact(std::string text) const {
         text.resize(without_arguments(text).size());
         if (password_.empty()) return text;
         for (std::size_t at = 0; (at = text.find(password_, at)) != std::string::npos; at += 3) {

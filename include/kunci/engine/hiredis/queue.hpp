@@ -13,9 +13,9 @@ class Queue {
   public:
     [[nodiscard]] bool is_empty() const noexcept { return slots_.empty(); }
     /// Calls the first of those who sleep, to see to it that the commands are sent.
-    void call_sender(Hold& hold) const noexcept {
+    void notify_sender(ClientLock& lock) const noexcept {
         for (Slot* each : slots_) {
-            if (each->call(hold)) return;
+            if (each->notify(lock)) return;
         }
     }
 

@@ -28,7 +28,7 @@ namespace kunci::hiredis_detail {
 class Renewal {
   public:
     /// `max_age`: 0 for no limit; there is no thread then. `traffic` outlives this.
-    Renewal(Dispatcher& traffic, Duration max_age) : traffic_{traffic}, max_age_{max_age} {}
+    Renewal(Dispatcher& dispatcher, Duration max_age) : dispatcher_{dispatcher}, max_age_{max_age} {}
     Renewal(const Renewal&) = delete;
     Renewal& operator=(const Renewal&) = delete;
     ~Renewal() {
@@ -44,8 +44,8 @@ class Renewal {
         try {
             thread_ = detail::start_thread([this] { run(); });
         } catch (const std::system_error& error) {
-            return traffic_.unsent(Errc::unreachable,
-                                   std::string{"no thread for max_connection_age: "} + error.what());
+            return dispatcher_.unsent(Errc::unreachable,
+                                      std::string{"no thread for max_connection_age: "} + error.what());
         }
         return std::nullopt;
     }
@@ -54,17 +54,17 @@ class Renewal {
     void run() {
         const std::stop_token stop = stop_.get_token();
         while (!stop.stop_requested()) {
-            Hold hold{traffic_.mutex};
-            const TimePoint next = step(stop, hold);
-            traffic_.hand_on(hold);
+            ClientLock lock{dispatcher_.mutex};
+            const TimePoint next = step(stop, lock);
+            dispatcher_.hand_over(lock);
             SystemClock::instance().watch_until(wakeup_, next);
         }
     }
 
     /// Does what is due, and returns when to look again. A session that is made meanwhile is not due before that.
-    [[nodiscard]] TimePoint step(const std::stop_token& stop, Hold& hold) {
+    [[nodiscard]] TimePoint step(const std::stop_token& stop, ClientLock& lock) {
         const TimePoint now = SteadyClock::now();
-        Channel* channel = traffic_.sessions.current();
+        Channel* channel = dispatcher_.sessions.current();
         if (channel == nullptr) return saturating_add(now, max_age_ / 4);
         // The server counts the time of the greeting, too. But a session that was slow to make must still be of use.
         const TimePoint born = channel->made_at() - (std::min)(channel->connecting_took(), max_age_ / 2);
@@ -73,29 +73,29 @@ class Renewal {
             saturating_add(born, max_age_ - max_age_ / 20);  // the rest is for the last replies
         if (now < due) return due;
         if (now >= end) {
-            traffic_.sessions.retire(*channel);
+            dispatcher_.sessions.retire(*channel);
             return now;
         }
-        if (replace({end, &stop}, hold)) return now;
+        if (replace({end, &stop}, lock)) return now;
         constexpr Duration longest_pause = std::chrono::seconds{5};
         return (std::min)(end, SteadyClock::now() + (std::min)(max_age_ / 50, longest_pause));
     }
 
     /// Makes one attempt. Returns whether a new session takes the commands now.
-    [[nodiscard]] bool replace(const Limit& limit, Hold& hold) {
-        Sessions& sessions = traffic_.sessions;
+    [[nodiscard]] bool replace(const Limit& limit, ClientLock& lock) {
+        Sessions& sessions = dispatcher_.sessions;
         if (sessions.connecting() || !sessions.may_replace_one()) return false;
         // Short, since callers wait for this attempt if the old session breaks meanwhile.
         constexpr Duration usual = std::chrono::seconds{1};
         const TimePoint now = SteadyClock::now();
         try {
-            return sessions.replace_current(limit.or_at(sessions.connect_time().end(now, now + usual)), hold);
+            return sessions.replace_current(limit.or_at(sessions.connect_time().end(now, now + usual)), lock);
         } catch (const std::bad_alloc&) {
             return false;
         }
     }
 
-    Dispatcher& traffic_;
+    Dispatcher& dispatcher_;
     const Duration max_age_;
     std::stop_source stop_;
     Wakeup wakeup_;

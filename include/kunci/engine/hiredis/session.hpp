@@ -93,8 +93,8 @@ class Session {
 
     [[nodiscard]] std::optional<Ending> parse(std::string_view bytes, std::vector<Reply>& replies) {
         if (std::exchange(silent_, false)) {
-            const std::string_view stranger = foreign_protocol(bytes);
-            if (!stranger.empty()) return Ending{not_redis_but(stranger), Errc::not_redis};
+            const std::string_view foreign = foreign_protocol(bytes);
+            if (!foreign.empty()) return Ending{not_redis_but(foreign), Errc::not_redis};
         }
         while (parser_.is_at_rest() && take_short_reply(bytes, replies)) {
             if (bytes.empty()) return std::nullopt;

@@ -55,9 +55,9 @@ class Sessions {
     [[nodiscard]] std::size_t count() const noexcept { return channels_.size(); }
 
     /// One that is so; null if none is.
-    [[nodiscard]] Channel* find(bool (Channel::*is_so)() const noexcept) const noexcept {
+    [[nodiscard]] Channel* find(bool (Channel::*predicate)() const noexcept) const noexcept {
         const auto found =
-            std::ranges::find_if(channels_, [&](const auto& each) { return ((*each).*is_so)(); });
+            std::ranges::find_if(channels_, [&](const auto& each) { return ((*each).*predicate)(); });
         return found != channels_.end() ? found->get() : nullptr;
     }
 
@@ -70,7 +70,7 @@ class Sessions {
     [[nodiscard]] const ConnectTime& connect_time() const noexcept { return connect_time_; }
 
     /// Makes a session, without the mutex meanwhile, or tells why there is none. REQUIRES: nobody connects.
-    [[nodiscard]] std::optional<Fault> connect(Caller& caller, const Limit& limit, Hold& hold) {
+    [[nodiscard]] std::optional<Fault> connect(Caller& caller, const Limit& limit, ClientLock& lock) {
         const TimePoint begun = caller.now();
         // After an attempt that was too short, each address gets its share of the whole time.
         const Deadline wanted_by = (connect_time_.was_cut_off() ? limit : caller.limit()).deadline();
@@ -78,11 +78,11 @@ class Sessions {
         std::optional<Fault> fault;
         std::unique_ptr<Channel> dead = take_dead();
         {
-            const Part part{connecting_, hold};
+            const ScopedRole role{connecting_, lock};
             dead.reset();
             fault = connector_.connect(session, limit, wanted_by);
         }
-        caller.look_at_clock();
+        caller.update_now();
         if (fault) {
             outage_.failed(*fault, caller.now());
             connect_time_.failed(begun, limit.has_passed(caller.now()));
@@ -95,11 +95,11 @@ class Sessions {
 
     /// Makes a session, without the mutex meanwhile, and retires the current one in its favour. Returns whether that worked. A
     /// failure is no outage, since the current session still serves. REQUIRES: nobody connects; the greeting is not empty.
-    [[nodiscard]] bool replace_current(const Limit& limit, Hold& hold) {
+    [[nodiscard]] bool replace_current(const Limit& limit, ClientLock& lock) {
         const TimePoint begun = SteadyClock::now();
         std::unique_ptr<Session> session;
         {
-            const Part part{connecting_, hold};
+            const ScopedRole role{connecting_, lock};
             if (connector_.connect(session, limit, limit.deadline())) return false;
         }
         const TimePoint now = SteadyClock::now();
@@ -111,10 +111,10 @@ class Sessions {
     // ---- their health ---------------------------------------------------------------------------------
 
     /// What a reply says of the server and its session.
-    void judge(Channel& channel, const Reply& reply) {
+    void note_reply(Channel& channel, const Reply& reply) {
         // Some errors are a server's last words: it closes the connection behind them.
         channel.suspect = reply.is(Reply::Kind::error);
-        if (channel.suspect) judge_error(channel, reply.text());
+        if (channel.suspect) note_error(channel, reply.text());
         if (!std::exchange(channel.proven, true)) {
             outage_.ended();
             connector_.served();
@@ -144,21 +144,22 @@ class Sessions {
 
     /// Why a session has ended that nobody has had a reply on, if no Redis can have seen what was sent there. To find out
     /// takes another connection, without the mutex.
-    [[nodiscard]] std::optional<Fault> find_stranger(Channel& channel, const Ending& ending,
-                                                     const Limit& limit, Hold& hold) {
+    [[nodiscard]] std::optional<Fault> diagnose_not_redis(Channel& channel, const Ending& ending,
+                                                          const Limit& limit, ClientLock& lock) {
         if (channel.proven || connecting_) return std::nullopt;
-        const Taken still_reading{channel.reading};  // the others wait for what comes of this
-        const Part part{connecting_, hold};
+        const ScopedFlag still_reading{channel.reading};  // the others wait for what comes of this
+        const ScopedRole role{connecting_, lock};
         return connector_.not_redis(channel.session(), ending, limit);
     }
 
     // ---- for who leaves -------------------------------------------------------------------------------
 
     /// Calls somebody to take in the replies, or to send what is left, where that is to be done and nobody does.
-    void call_waiters(Hold& hold) noexcept {
+    void notify_waiters(ClientLock& lock) noexcept {
         for (const auto& channel : channels_) {
             if (channel->awaited() == 0) continue;
-            if (!channel->reading || (channel->has_unsent() && !channel->writing)) channel->call_waiter(hold);
+            if (!channel->reading || (channel->has_unsent() && !channel->writing))
+                channel->notify_waiter(lock);
         }
     }
 
@@ -179,9 +180,9 @@ class Sessions {
     static constexpr std::size_t most = 8;
 
     /// Gives the session up if the address may lead to another master by now.
-    void judge_error(Channel& channel, std::string_view text) {
-        if (is_said_by_a_replica(text)) return retire(channel);
-        if (channel.retired || !is_said_by_a_lone_master(text)) return;
+    void note_error(Channel& channel, std::string_view text) {
+        if (is_replica_error(text)) return retire(channel);
+        if (channel.retired || !is_no_replicas_error(text)) return;
         // It may be the right server all the same, and must not get a new connection for each command then.
         constexpr Duration pause = std::chrono::seconds{1};
         const TimePoint now = SteadyClock::now();

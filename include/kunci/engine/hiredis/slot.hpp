@@ -20,21 +20,21 @@ namespace kunci::hiredis_detail {
 class Channel;
 
 /// The mutex of a client as one thread has it, and whom to wake once it is free: each would want it at once.
-class Hold {
+class ClientLock {
   public:
-    explicit Hold(detail::SmallMutex& mutex) : mutex_{mutex} { regain(); }
-    Hold(const Hold&) = delete;
-    Hold& operator=(const Hold&) = delete;
-    ~Hold() {
-        if (is_held_) release();
+    explicit ClientLock(detail::SmallMutex& mutex) : mutex_{mutex} { lock(); }
+    ClientLock(const ClientLock&) = delete;
+    ClientLock& operator=(const ClientLock&) = delete;
+    ~ClientLock() {
+        if (is_held_) unlock();
     }
 
     [[nodiscard]] bool is_held() const noexcept { return is_held_; }
-    void regain() noexcept {
+    void lock() noexcept {
         mutex_.lock();
         is_held_ = true;
     }
-    void release() noexcept {
+    void unlock() noexcept {
         is_held_ = false;
         mutex_.unlock();
         wake_all();
@@ -59,36 +59,36 @@ class Hold {
 };
 
 /// A flag that is set while this lives.
-class Taken {
+class ScopedFlag {
   public:
-    explicit Taken(bool& flag) : flag_{flag} { flag_ = true; }
-    Taken(const Taken&) = delete;
-    Taken& operator=(const Taken&) = delete;
-    ~Taken() { flag_ = false; }
+    explicit ScopedFlag(bool& flag) : flag_{flag} { flag_ = true; }
+    ScopedFlag(const ScopedFlag&) = delete;
+    ScopedFlag& operator=(const ScopedFlag&) = delete;
+    ~ScopedFlag() { flag_ = false; }
 
   private:
     bool& flag_;
 };
 
 /// A part that one thread plays for all, such as sending: while it does, it is marked as taken, and the mutex is free.
-class Part {
+class ScopedRole {
   public:
-    Part(bool& part, Hold& hold) : taken_{part}, hold_{hold} { hold_.release(); }
-    Part(const Part&) = delete;
-    Part& operator=(const Part&) = delete;
-    ~Part() { hold_.regain(); }
+    ScopedRole(bool& role, ClientLock& lock) : flag_{role}, lock_{lock} { lock_.unlock(); }
+    ScopedRole(const ScopedRole&) = delete;
+    ScopedRole& operator=(const ScopedRole&) = delete;
+    ~ScopedRole() { lock_.lock(); }
 
   private:
-    Taken taken_;
-    Hold& hold_;
+    ScopedFlag flag_;
+    ClientLock& lock_;
 };
 
 /// One call: its command, until when somebody waits for it, and what became of it. Everything needs the client's mutex.
 class Slot {
   public:
     /// What they refer to outlives this.
-    Slot(const Command& command, const Recall* recall, const Limit& limit, const void* party = nullptr)
-        : command_{command}, recall_{recall}, limit_{limit}, party_{party} {}
+    Slot(const Command& command, const Recall* recall, const Limit& limit, const void* owner = nullptr)
+        : command_{command}, recall_{recall}, limit_{limit}, owner_{owner} {}
     Slot(const Slot&) = delete;
     Slot& operator=(const Slot&) = delete;
 
@@ -96,52 +96,52 @@ class Slot {
     [[nodiscard]] const Recall* recall() const noexcept { return recall_; }
     [[nodiscard]] const Limit& limit() const noexcept { return limit_; }
     /// What the calls have in common that may be given up together; else null.
-    [[nodiscard]] const void* party() const noexcept { return party_; }
+    [[nodiscard]] const void* owner() const noexcept { return owner_; }
 
     /// On which its command was sent; null if it waits for that.
     [[nodiscard]] Channel* channel() const noexcept { return channel_; }
-    void enter(Channel& channel, std::uint64_t number, Deadline patience) noexcept {
+    void enter(Channel& channel, std::uint64_t number, Deadline reply_deadline) noexcept {
         channel_ = &channel;
         number_ = number;
-        patience_ = patience;
+        reply_deadline_ = reply_deadline;
     }
     /// Its place there.
     [[nodiscard]] std::uint64_t number() const noexcept { return number_; }
     /// It has no place there any more.
     void leave_channel() noexcept {
         channel_ = nullptr;
-        trust_link();
+        clear_reply_deadline();
     }
     /// The link is alive.
-    void trust_link() noexcept { patience_ = (Deadline::max)(); }
+    void clear_reply_deadline() noexcept { reply_deadline_ = (Deadline::max)(); }
 
     /// It was there when the last attempt to connect began. Who came later is owed another one: the server may be back since.
     bool awaits_attempt = false;
 
     /// How long to wait for the reply. If that is less than the limit, the link may be dead, and time must be left for
     /// another one.
-    [[nodiscard]] Deadline patience() const noexcept { return patience_; }
+    [[nodiscard]] Deadline reply_deadline() const noexcept { return reply_deadline_; }
     [[nodiscard]] bool is_late(TimePoint now) const noexcept {
-        return now >= patience_ || limit_.has_passed(now);
+        return now >= reply_deadline_ || limit_.has_passed(now);
     }
 
     /// Lets the thread that waits for it look what there is to do. Returns false if it does not sleep: then it will look by
     /// itself.
-    virtual bool call(Hold& hold) noexcept = 0;
+    virtual bool notify(ClientLock& lock) noexcept = 0;
 
-    void settle(Reply&& reply, std::uint64_t origin, Hold& hold) noexcept {
+    void settle(Reply&& reply, std::uint64_t origin, ClientLock& lock) noexcept {
         outcome_.emplace(std::move(reply), origin);
-        on_settled(hold);
+        on_settled(lock);
     }
-    void settle(const Fault& fault, Hold& hold) noexcept {
+    void settle(const Fault& fault, ClientLock& lock) noexcept {
         try {
             outcome_.emplace(fault);
         } catch (const std::bad_alloc&) {
             outcome_.reset();
         }
-        on_settled(hold);
+        on_settled(lock);
     }
-    void settle_without_memory(Hold& hold) noexcept { on_settled(hold); }
+    void settle_without_memory(ClientLock& lock) noexcept { on_settled(lock); }
 
   protected:
     ~Slot() = default;
@@ -151,13 +151,13 @@ class Slot {
 
   private:
     /// Nobody touches the slot after that but who waits for it.
-    virtual void on_settled(Hold& hold) noexcept = 0;
+    virtual void on_settled(ClientLock& lock) noexcept = 0;
 
     const Command& command_;
     const Recall* recall_;
     Limit limit_;
-    const void* party_;
-    Deadline patience_ = (Deadline::max)();
+    const void* owner_;
+    Deadline reply_deadline_ = (Deadline::max)();
     Channel* channel_ = nullptr;
     std::uint64_t number_ = 0;
     std::optional<Outcome> outcome_;

@@ -65,7 +65,7 @@ class TlsSocket {
     [[nodiscard]] int fd() const noexcept { return socket_.fd(); }
 
     /// Makes sure who the server is; empty if that is so. After `connect_timeout` it may be called again, and goes on.
-    [[nodiscard]] std::optional<Ending> shake_hands(const Limit& limit) {
+    [[nodiscard]] std::optional<Ending> handshake(const Limit& limit) {
         do {
             const int state = advance_handshake();
             if (state == SSL_ERROR_NONE) {

@@ -69,14 +69,13 @@ class StreamFactory {
         }
         renew_context();
         auto tls = std::make_unique<TlsSocket>(std::move(socket), context_);
-        std::optional<Ending> ending = tls->shake_hands(soon(limit));
+        std::optional<Ending> ending = tls->handshake(soon(limit));
         if (ending && ending->code == Errc::connect_timeout && !limit.has_passed(SteadyClock::now())) {
             // Without TLS it waits for the end of a line, for ever. So it has to be asked, though it may be merely slow.
-            const auto answer = tls->is_silent() && !knows_tls_
-                                    ? answer_to_false_record(endpoint, limit, tls->fd())
-                                    : std::nullopt;
+            const auto answer =
+                tls->is_silent() && !knows_tls_ ? probe_for_tls(endpoint, limit, tls->fd()) : std::nullopt;
             if (answer && !answer->empty() && !begins_tls(*answer)) return ending_without_tls(*answer);
-            ending = tls->shake_hands(limit);
+            ending = tls->handshake(limit);
         }
         if (ending) return ending;
         knows_tls_ = true;

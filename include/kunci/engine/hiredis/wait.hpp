@@ -43,8 +43,9 @@ class Limit {
     [[nodiscard]] Duration longest_sleep(TimePoint now) const {
         if (is_stopped()) return Duration::zero();
         constexpr Duration longest = std::chrono::seconds{1};
-        constexpr Duration longest_deaf = std::chrono::milliseconds{20};
-        return (std::min)(saturating_until(now, deadline_), stop_ == nullptr ? longest : longest_deaf);
+        constexpr Duration longest_without_wakeup = std::chrono::milliseconds{20};
+        return (std::min)(saturating_until(now, deadline_),
+                          stop_ == nullptr ? longest : longest_without_wakeup);
     }
     /// The same for poll(): rounded up, since rounding down would spin through the last millisecond.
     [[nodiscard]] int poll_timeout(TimePoint now) const {

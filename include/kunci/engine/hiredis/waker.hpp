@@ -23,20 +23,20 @@ class Waker {
     }
 
     /// Lets the thread look what there is to do. Returns false if it was not about to sleep, or has been called already.
-    bool call() noexcept {
-        const std::uint32_t before = call_out(state_);
+    bool notify() noexcept {
+        const std::uint32_t before = mark_notified(state_);
         // By itself, since the function of the C library is a point where a thread may be cancelled.
         if (before == asleep) ::syscall(SYS_write, fd_.load(), &one, sizeof one);
-        return before == dozing || before == asleep;
+        return before == about_to_sleep || before == asleep;
     }
 
     /// From now on it hears who calls.
-    void listen() noexcept { state_.store(dozing); }
+    void arm() noexcept { state_.store(about_to_sleep); }
     /// From now on it does not.
-    void leave() noexcept { state_.store(awake); }
+    void disarm() noexcept { state_.store(awake); }
     /// Before poll(2). Returns false if it has been called since `listen()`.
     [[nodiscard]] bool fall_asleep() noexcept {
-        std::uint32_t before = dozing;
+        std::uint32_t before = about_to_sleep;
         return state_.compare_exchange_strong(before, asleep);
     }
 
