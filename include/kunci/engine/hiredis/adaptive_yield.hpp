@@ -9,10 +9,11 @@
 
 namespace kunci::hiredis_detail {
 
-/// Lets other threads run first, where that pays. In a crowd of callers it does: what they have to say goes out in one
-/// piece, and a reply is often there by the time it is this thread's turn again, which costs less than to sleep and be
-/// woken. On a machine that is busy with other work it costs a time slice of that: then it is only tried now and then.
-/// Thread-safe.
+/// Yields the processor as long as yielding is cheap. Thread-safe.
+///
+/// With many concurrent callers a yield pays off. Their commands go out in one write. The reply has often
+/// arrived when this thread runs again, which is cheaper than a sleep and a wake-up. On a machine that is
+/// busy with other work, a yield costs a whole time slice. The class then yields only occasionally.
 class AdaptiveYield {
   public:
     void yield() noexcept {
@@ -20,7 +21,7 @@ class AdaptiveYield {
         if (before.time_since_epoch() < not_before_.load(std::memory_order_relaxed)) return;
         ::sched_yield();
         const TimePoint after = SteadyClock::now();
-        // Threads may spoil each other's sum: it is a rule of thumb.
+        // Threads may overwrite each other's updates. That is acceptable for a heuristic.
         const int share = slow_share_.load(std::memory_order_relaxed);
         const bool slow = after - before >= time_slice;
         slow_share_.store(share + ((slow ? whole : 0) - share) / window, std::memory_order_relaxed);
@@ -29,13 +30,14 @@ class AdaptiveYield {
     }
 
   private:
-    /// More than a hundred callers need for their turns.
+    /// A yield that takes this long is slow: a hundred callers can all run in less time.
     static constexpr Duration time_slice = std::chrono::milliseconds{1};
     static constexpr int whole = 1 << 20;
-    /// So many of the last times count. One standstill of the machine is felt by all callers at once, and says nothing.
+    /// The moving average covers about this many yields. It is large because a single stall of the machine
+    /// slows all callers at once, and predicts nothing.
     static constexpr int window = 256;
 
-    std::atomic<int> slow_share_{0};  // of the last times, in parts of `whole`
+    std::atomic<int> slow_share_{0};  // the share of slow yields among the recent ones; `whole` means all
     std::atomic<Duration> not_before_{Duration::zero()};
 };
 

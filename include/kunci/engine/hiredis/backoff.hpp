@@ -9,17 +9,18 @@
 
 namespace kunci::hiredis_detail {
 
-/// How long to leave a server alone that could not be connected to: longer after each failure, and never for
-/// exactly the same time, so that clients that lost it together do not return together. One thread at a time.
+/// Exponential backoff between attempts to connect. The delay has jitter, so that clients that lost the
+/// server together do not reconnect together. Not thread-safe.
 class Backoff {
   public:
     static constexpr Duration shortest = std::chrono::milliseconds{10};
     static constexpr Duration longest = std::chrono::milliseconds{250};
 
-    /// No attempt before this instant.
+    /// The earliest time for the next attempt.
     [[nodiscard]] TimePoint retry_at() const noexcept { return retry_at_; }
 
-    /// `at`: when it was known, or when an attempt began that took a while of its own.
+    /// Records a failure. The delay counts from `at`: the time when the failure was detected, or the start of
+    /// an attempt that was itself slow.
     void failed(TimePoint at) {
         retry_at_ = saturating_add(at, delay_ - jitter_.up_to(delay_ / 2));
         delay_ = (std::min)(delay_ * 2, longest);
@@ -33,7 +34,7 @@ class Backoff {
   private:
     Duration delay_ = shortest;
     TimePoint retry_at_ = (TimePoint::min)();
-    // Nothing depends on these numbers being secret; the clock tells the clients apart.
+    // The jitter need not be secret. The clock gives each client a different seed.
     detail::Jitter jitter_{static_cast<std::uint64_t>(SteadyClock::now().time_since_epoch().count())};
 };
 

@@ -21,21 +21,23 @@
 
 namespace kunci::hiredis_detail {
 
-/// A thread that waits for one call, on whose stack this lives. Everything needs the client's mutex, except
-/// `is_settled()`, and `take()` after that.
+/// The slot of one blocking call. It lives on the stack of the calling thread.
+///
+/// Requires the client's mutex, except for `is_settled()`, and for `take()` once the call is settled.
 class Caller final : public Slot {
   public:
     Caller(const Command& command, const Recall* recall, const Limit& limit, TimePoint now)
         : Slot{command, recall, limit}, now_{now} {}
 
-    /// When the thread has last looked at the clock.
+    /// The time when the thread last read the clock.
     [[nodiscard]] TimePoint now() const noexcept { return now_; }
     void update_now() noexcept { now_ = SteadyClock::now(); }
 
     [[nodiscard]] bool is_settled() const noexcept {
         return state_.load(std::memory_order_acquire) == settled;
     }
-    /// REQUIRES: it is settled. Throws `std::bad_alloc` if there was no memory for the outcome.
+    /// Returns the outcome. Throws `std::bad_alloc` if there was no memory to store it.
+    /// REQUIRES: the call is settled.
     [[nodiscard]] Outcome take() {
         if (!outcome()) throw std::bad_alloc{};
         return *std::move(outcome());
@@ -47,9 +49,9 @@ class Caller final : public Slot {
         return before == asleep || before == about_to_sleep;
     }
 
-    /// Sleeps without the mutex until it is called, settled, or its limit has come. If it is settled, the mutex is not
-    /// taken again. A thread that is cancelled notices within a second.
-    /// `courtesy`: in a crowd, to let others go first before it falls asleep; else null.
+    /// Unlocks the mutex and sleeps until the call is notified, settled or late, or until `until`. Locks the
+    /// mutex again unless the call is settled on wake-up. Notices a `pthread_cancel` within a second.
+    /// If `yielder` is not null, the thread yields before it sleeps. Pass one when the channel is contended.
     void sleep(ClientLock& lock, Deadline until, AdaptiveYield* yielder = nullptr) {
         until = (std::min)({until, limit().deadline(), reply_deadline()});
         state_.store(about_to_sleep);
@@ -71,17 +73,17 @@ class Caller final : public Slot {
   private:
     void on_settled(ClientLock& lock) noexcept override {
         const Futex* word = &state_;
-        // From the exchange on its thread may be gone, and this with it.
+        // After the exchange the calling thread may return and destroy this object.
         if (state_.exchange(settled, std::memory_order_acq_rel) == asleep) lock.wake_later(word);
     }
 
     void yield_before_sleep(AdaptiveYield& yielder) const noexcept {
-        constexpr int worthwhile = 2;  // a third time gains hardly anything
+        constexpr int worthwhile = 2;  // a third yield gains hardly anything
         for (int i = 0; i < worthwhile && state_.load() == about_to_sleep; ++i) yielder.yield();
     }
 
     void fall_asleep(Deadline until) {
-        constexpr Duration longest = std::chrono::seconds{1};  // its clock stands still during suspend
+        constexpr Duration longest = std::chrono::seconds{1};  // the futex clock stops during suspend
         std::uint32_t expected = about_to_sleep;
         state_.compare_exchange_strong(expected, asleep);
         for (update_now(); now_ < until && state_.load() == asleep; update_now()) {

@@ -21,7 +21,8 @@
 
 namespace kunci::hiredis_detail {
 
-/// The commands that one thread has under way at once, to any number of servers: it sleeps on all their sockets together.
+/// Implements `HiredisConnection::Calls`: the commands that one thread has in flight, to any number of
+/// servers. The thread waits on all their sockets at once. Only `wake()` is thread-safe.
 class Calls {
   public:
     Calls() = default;
@@ -29,7 +30,8 @@ class Calls {
     Calls& operator=(const Calls&) = delete;
     ~Calls() = default;
 
-    /// In a forked child, instead of destroying it: another thread may have been changing it.
+    /// Called in a forked child instead of the destructor. Another thread may have been changing this object
+    /// at the fork.
     void leave_to_parent() noexcept {}
 
     void submit(Client& client, const Command& command, Deadline deadline, std::uint64_t tag) {
@@ -44,7 +46,7 @@ class Calls {
         return first;
     }
 
-    /// `tag`: only what was submitted with it.
+    /// Withdraws the unsent commands. If `tag` is set, withdraws only those that were submitted with it.
     void withdraw(std::optional<std::uint64_t> tag) {
         for (Multiplexer& each : multiplexers_) each.withdraw(tag);
     }
@@ -56,13 +58,14 @@ class Calls {
     }
 
   private:
-    /// The thread does for others what callers do for each other, until it ceases to wait, in whatever way.
+    /// While the thread waits, it reads and writes for other callers too. This guard hands that work over
+    /// when the wait ends, also by an exception or a cancellation.
     struct WaitScope {
         explicit WaitScope(Calls& c) : calls{c} {}
         WaitScope(const WaitScope&) = delete;
         WaitScope& operator=(const WaitScope&) = delete;
         ~WaitScope() {
-            calls.waker_.disarm();  // first, so that it does not call itself
+            calls.waker_.disarm();  // first, so that the thread does not notify itself
             for (Multiplexer& each : calls.multiplexers_) each.hand_over();
         }
         Calls& calls;
@@ -100,13 +103,14 @@ class Calls {
         }
         Duration time = waker_.fall_asleep() ? Limit{until}.longest_sleep(now) : Duration::zero();
         constexpr Duration longest_without_wakeup = std::chrono::milliseconds{10};
-        if (polls_.front().fd < 0) time = (std::min)(time, longest_without_wakeup);  // nobody can wake it
+        // Without an eventfd, no other thread can wake this one.
+        if (polls_.front().fd < 0) time = (std::min)(time, longest_without_wakeup);
         if (poll_for(time) <= 0) return;
         if (polls_.front().revents != 0) waker_.clear();
         for (Multiplexer& each : multiplexers_) each.receive(polls_);
     }
 
-    /// Not poll(2), whose whole milliseconds are longer than many a server takes to answer.
+    /// Uses ppoll(2). poll(2) counts whole milliseconds, and many servers reply faster than that.
     [[nodiscard]] int poll_for(Duration time) {
         const auto seconds = std::chrono::floor<std::chrono::seconds>(time);
         const timespec timeout{seconds.count(), (time - seconds).count()};
@@ -116,7 +120,7 @@ class Calls {
     Waker waker_;
     std::atomic<bool> woken_{false};
     std::list<Multiplexer> multiplexers_;
-    Multiplexer::Calls ended_;  // whose outcome is yet to be given out
+    Multiplexer::Calls ended_;  // settled calls that next() has not returned yet
     std::vector<pollfd> polls_;
 };
 

@@ -25,46 +25,47 @@
 
 namespace kunci::hiredis_detail {
 
-/// A session on which many commands are under way. Replies come in the order of the commands, so each command keeps its
-/// place until its reply has come, also when nobody waits for it any more.
+/// A session with a pipeline of commands in flight. Replies arrive in the order of the commands. So each
+/// command keeps its entry until its reply arrives, even if its caller has stopped waiting.
 ///
-/// Guarded by the mutex of its client. Only `send()`, for the one thread that has `writing`, and `receive()`, for the one
-/// that has `reading`, are called without it.
+/// Guarded by the client's mutex, with two exceptions. The thread that has set `writing` calls `send()`
+/// without the mutex. The thread that has set `reading` calls `receive()` without it.
 class Channel {
   public:
-    /// `connecting`: how long it took to make the session. `mark`: null if there is none for it.
+    /// `connecting` is the time it took to establish the session. `mark` is null if no mark is free.
     Channel(std::unique_ptr<Session> session, SocketMark* mark, TimePoint now, Duration connecting)
         : session_{std::move(session)}, mark_{mark}, connecting_{connecting}, made_at_{now}, used_at_{now} {
         if (mark_ != nullptr) mark_->set(session_->fd());
     }
     Channel(const Channel&) = delete;
     Channel& operator=(const Channel&) = delete;
-    /// What was sent is still delivered, and what was accepted is sent, as far as there is room.
+    /// Sends the remaining commands as far as the socket has room. Closes the session so that the bytes
+    /// already sent are still delivered.
     ~Channel() {
         const detail::CancellationDeferred deferred;
         try {
-            // What is left over, and what has come since.
+            // Two rounds: the rest of the last write, then the commands added since.
             for (int i = 0; i < 2 && !is_broken() && has_unsent(); ++i) {
                 load();
                 note_sent(send());
             }
             mark_.reset();
             session_->finish();
-        } catch (const std::bad_alloc&) {  // for the text of an error: then it is just closed
+        } catch (const std::bad_alloc&) {  // no memory for an error text: just close the socket
         }
     }
 
-    /// So long it may be idle without being doubted.
+    /// After a longer idle time than this, the link may be dead.
     Duration sound_for = link_is_sound_for;
 
-    std::uint64_t number = 0;            ///< Among the sessions of its client, from 1.
+    std::uint64_t number = 0;            ///< Numbers the sessions of the client, from 1.
     bool writing = false;                ///< A thread is sending.
-    bool reading = false;                ///< A thread is waiting for replies, or taking them in.
-    bool proven = false;                 ///< A command was answered.
-    bool suspect = false;                ///< To be looked at before it is used again.
-    bool polling = false;                ///< A thread finds out whether late replies have come.
-    bool retired = false;                ///< It takes no further commands.
-    std::unique_ptr<Channel> next_dead;  ///< For who collects those that are of no more use.
+    bool reading = false;                ///< A thread is waiting for replies, or reading them.
+    bool proven = false;                 ///< The server has replied to a command on this session.
+    bool suspect = false;                ///< Must be polled before its next use.
+    bool polling = false;                ///< A thread is polling for late replies.
+    bool retired = false;                ///< Accepts no further commands.
+    std::unique_ptr<Channel> next_dead;  ///< Links the list that `Sessions::take_dead()` returns.
 
     [[nodiscard]] const Session& session() const noexcept { return *session_; }
     [[nodiscard]] TimePoint made_at() const noexcept { return made_at_; }
@@ -72,7 +73,7 @@ class Channel {
 
     // ---- commands -------------------------------------------------------------------------------------
 
-    /// Before commands are added, at the instant `now`.
+    /// Starts a batch of commands. Call it before `add()`.
     void open(TimePoint now) {
         if (in_flight() == 0) {
             const Duration unused = now - used_at_;
@@ -83,7 +84,7 @@ class Channel {
         last_batch_ = 0;
     }
 
-    /// Takes the slot's command in behind the others. If it throws, nothing has changed.
+    /// Appends the slot's command. Changes nothing if it throws.
     void add(Slot& slot) {
         append(slot.command(), &slot);
         ++awaited_;
@@ -93,31 +94,32 @@ class Channel {
                                : (Deadline::max)());
     }
 
-    /// The same, for a command whose reply interests nobody.
+    /// Appends a command whose reply is discarded.
     void add(const Command& command) { append(command, nullptr); }
 
-    /// Nobody waits for the slot's reply any more.
+    /// Stops waiting for the slot's reply. The reply is discarded when it arrives.
     void abandon(Slot& slot) noexcept {
         pending_[slot.number() - first_number_].slot = nullptr;
         --awaited_;
     }
 
-    /// Commands without a reply, and how many of these are awaited.
+    /// The number of commands without a reply, and the number of those that a caller still waits for.
     [[nodiscard]] std::size_t in_flight() const noexcept { return pending_.size() - answered_; }
     [[nodiscard]] std::size_t awaited() const noexcept { return awaited_; }
-    /// Whether it has many callers at the moment, at a guess: those of one batch come back at the same time.
+    /// Estimates whether many callers use the channel now. The callers of one batch tend to call again
+    /// together.
     [[nodiscard]] bool is_contended() const noexcept {
         constexpr std::size_t threshold = 4;
         return awaited_ >= threshold || last_batch_ >= threshold;
     }
-    /// Calls the first of those who wait for replies and sleep, to see what there is to do.
+    /// Notifies the first sleeping thread among those that wait for a reply.
     void notify_waiter(ClientLock& lock) const noexcept {
         for (std::size_t i = answered_; i < pending_.size(); ++i) {
             if (pending_[i].slot != nullptr && pending_[i].slot->notify(lock)) return;
         }
     }
 
-    /// Takes the first command out whose reply is missing: who waits for it, or null.
+    /// Removes the oldest command in flight. Returns its slot, or null if no caller waits for the reply.
     [[nodiscard]] Slot* take_first() noexcept {
         Slot* slot = pending_[answered_].slot;
         if (slot != nullptr) --awaited_;
@@ -133,12 +135,13 @@ class Channel {
         return slot;
     }
 
-    /// Whether bytes of the first command whose reply is missing may have gone out.
+    /// Whether any byte of the oldest command in flight may have been sent.
     [[nodiscard]] bool has_sent_first() const noexcept { return pending_[answered_].begins_at < sent_; }
 
-    // ---- its health -----------------------------------------------------------------------------------
+    // ---- health ---------------------------------------------------------------------------------------
 
-    /// Whether to look if the server has hung up, before anything is sent: nobody has listened for a while.
+    /// Whether to poll the socket before sending. The server may have closed the connection while no thread
+    /// was reading.
     [[nodiscard]] bool needs_poll(TimePoint now) const noexcept {
         constexpr Duration trusted_for = std::chrono::milliseconds{100};
         if (reading || awaited_ != 0) return false;
@@ -150,13 +153,14 @@ class Channel {
         polled_at_ = now;
     }
 
-    /// Whether it has been idle, and the server has not been heard since.
+    /// Whether the network may have dropped the link: it has been idle, and the server has not replied since.
     [[nodiscard]] bool may_be_forgotten(TimePoint now) const noexcept {
         return in_flight() != 0 ? maybe_dead_ : now - used_at_ > sound_for;
     }
 
-    /// Whether a call has left without its answer, and the server has been silent for much longer than it takes to connect again.
-    /// Behind a proxy, connecting is far quicker than any answer. So a short silence counts only after a missed deadline.
+    /// Whether a caller has left without its reply, and the server has been silent for much longer than a
+    /// reconnect takes. Behind a proxy, connecting is far quicker than any reply. So a short silence counts
+    /// only after a missed deadline.
     [[nodiscard]] bool is_overdue(TimePoint now) const noexcept {
         if (in_flight() == awaited_ || polling) return false;
         constexpr Duration shortest = std::chrono::milliseconds{10};
@@ -170,35 +174,35 @@ class Channel {
     // ---- sending --------------------------------------------------------------------------------------
 
     [[nodiscard]] bool has_unsent() const noexcept { return unsent_ || !fresh_.empty(); }
-    /// There was no room for all of it, and none has been seen since.
+    /// Whether the last write filled the socket's buffer, and no thread has seen room since.
     [[nodiscard]] bool is_blocked() const noexcept { return blocked_; }
     void note_room() noexcept { blocked_ = false; }
-    /// Nothing can be sent any more, or nobody knows how much of the stream has been used: a thread was stopped by an
-    /// exception or cancelled while it did so.
+    /// Whether the stream is unusable. Either nothing more can be sent, or the position in the stream is
+    /// unknown: an exception or a cancellation interrupted a thread in `send()` or `receive()`.
     [[nodiscard]] bool is_broken() const noexcept {
         return broken_ || (!writing && sending_) || (!reading && receiving_);
     }
-    /// It is broken, and nobody sees to those who rely on it.
+    /// Whether the channel is broken and no thread is retiring it or settling its calls.
     [[nodiscard]] bool needs_cleanup() const noexcept {
         return !reading && !writing && is_broken() && (!retired || in_flight() != 0);
     }
-    /// Whether a thread may take over to send, or to wait for room: nobody does.
+    /// Whether a thread may become the writer, to send or to wait for room.
     [[nodiscard]] bool wants_writer() const noexcept { return !writing && !is_broken(); }
-    /// The same, and there is room.
+    /// Whether a thread may become the writer, and the socket has room.
     [[nodiscard]] bool can_send() const noexcept { return wants_writer() && !is_blocked(); }
-    /// The same, and there is something to send.
+    /// Whether `can_send()` holds and there are unsent bytes.
     [[nodiscard]] bool should_send() const noexcept { return has_unsent() && can_send(); }
-    /// Nothing more is sent, though it was accepted.
+    /// Stops all sending, even of commands that were already added.
     void mark_broken() noexcept { broken_ = true; }
 
-    /// Gets ready what `send()` will send.
+    /// Prepares the bytes for `send()`.
     void load() noexcept {
         if (!unsent_) {
             out_.swap(fresh_);
             fresh_.clear();
             at_ = 0;
         }
-        sent_ = accepted_ - fresh_.size();  // until it is known better
+        sent_ = accepted_ - fresh_.size();  // an upper bound, until note_sent()
     }
     [[nodiscard]] IoResult send() {
         sending_ = true;
@@ -210,7 +214,7 @@ class Channel {
         sending_ = false;
         return result;
     }
-    /// After `send()`, with its result.
+    /// Records the result of `send()`.
     void note_sent(const IoResult& result) {
         unsent_ = blocked_ = at_ != out_.size();
         sent_ = accepted_ - fresh_.size() - (out_.size() - at_);
@@ -225,7 +229,7 @@ class Channel {
 
     // ---- receiving ------------------------------------------------------------------------------------
 
-    /// Takes in what has come. Returns whether that was a reply, or the end.
+    /// Reads the available input. Returns true if there is a reply to deliver or the session has ended.
     bool receive(Wait wait = Wait::no) {
         if (std::exchange(receiving_, true)) {
             ending_ = Ending{cut_short};
@@ -236,15 +240,15 @@ class Channel {
         return ending_ || !replies_.empty();
     }
 
-    /// Something has been received, and nobody hands it out.
+    /// Whether replies or the end of the session have been read, and no thread is delivering them.
     [[nodiscard]] bool has_undelivered() const noexcept { return !reading && (ending_ || !replies_.empty()); }
 
-    /// What `receive()` has brought, for the first command whose reply is missing and those behind it.
+    /// The replies that `receive()` has read, in order. The first belongs to the oldest command in flight.
     [[nodiscard]] std::vector<Reply>& replies() noexcept { return replies_; }
 
-    /// Why no further replies will come, if that is so.
+    /// Returns why no further replies will arrive, or nothing if the session continues.
     [[nodiscard]] std::optional<Ending> take_ending() {
-        // With more bytes than the commands account for, nobody can tell which of them answer what.
+        // With more input than the commands account for, replies cannot be matched to commands.
         if (replies_.size() > in_flight() || (replies_.size() == in_flight() && session_->has_more())) {
             replies_.clear();
             ending_.reset();
@@ -254,7 +258,7 @@ class Channel {
         return std::exchange(ending_, std::nullopt);
     }
 
-    /// The server has shown that it is there.
+    /// Records that the server has replied, so the link is alive.
     void note_heard(TimePoint now) noexcept {
         quiet_since_ = now;
         if (!std::exchange(maybe_dead_, false)) return;
@@ -265,11 +269,11 @@ class Channel {
 
   private:
     struct PendingReply {
-        Slot* slot;               // null: nobody waits for the reply
-        std::uint64_t begins_at;  // in all that was ever accepted
+        Slot* slot;               // null if no caller waits for the reply
+        std::uint64_t begins_at;  // the command's offset among all bytes ever added
     };
 
-    /// So much room for what is to be sent is kept.
+    /// A send buffer with a larger capacity is freed once it has been sent.
     static constexpr std::size_t most_kept = 1U << 16U;
     static constexpr const char* cut_short = "a thread was stopped while it used the connection";
 
@@ -286,36 +290,35 @@ class Channel {
     }
 
     std::unique_ptr<Session> session_;
-    HeldMark mark_;  // behind the session, so that it is cleared before the socket is closed
+    HeldMark mark_;  // declared after session_, so that it is cleared before the socket is closed
     Duration connecting_;
     TimePoint made_at_;
     TimePoint used_at_;  // when a command was last added
     TimePoint polled_at_ = (TimePoint::min)();
     TimePoint missed_deadline_at_ = (TimePoint::min)();
-    TimePoint quiet_since_;    // while commands are under way
-    bool maybe_dead_ = false;  // the link was idle, and has not been heard of since
+    TimePoint quiet_since_;    // start of the server's silence; valid while commands are in flight
+    bool maybe_dead_ = false;  // the link was idle, and the server has not replied since
 
-    std::vector<PendingReply>
-        pending_;  // in the order of the commands; the first answered_ have had their reply
+    std::vector<PendingReply> pending_;  // in command order; the first answered_ entries have their reply
     std::size_t answered_ = 0;
-    std::uint64_t first_number_ = 0;  // of the first place, in the order of all that there ever were
+    std::uint64_t first_number_ = 0;  // the sequence number of pending_[0]
     std::size_t awaited_ = 0;
-    std::size_t last_batch_ = 0;  // slots that were added after the last open()
+    std::size_t last_batch_ = 0;  // the number of slots added since the last open()
 
-    std::vector<char> fresh_;     // accepted, and not looked at by send()
-    std::uint64_t accepted_ = 0;  // bytes in all
-    std::uint64_t sent_ = 0;      // bytes in all that may have gone out
-    std::vector<char> out_;       // belongs to who is writing, with at_
+    std::vector<char> fresh_;     // added, but not yet loaded for send()
+    std::uint64_t accepted_ = 0;  // total bytes added
+    std::uint64_t sent_ = 0;      // total bytes that may have been sent
+    std::vector<char> out_;       // owned by the writer, as is at_
     std::size_t at_ = 0;
     bool unsent_ = false;
     bool blocked_ = false;
     bool broken_ = false;
-    bool sending_ = false;  // belongs to who is writing
+    bool sending_ = false;  // owned by the writer
     std::string write_error_;
 
-    std::vector<Reply> replies_;  // belongs to who is reading, with ending_
+    std::vector<Reply> replies_;  // owned by the reader, as is ending_
     std::optional<Ending> ending_;
-    bool receiving_ = false;  // belongs to who is reading
+    bool receiving_ = false;  // owned by the reader
 };
 
 }  // namespace kunci::hiredis_detail

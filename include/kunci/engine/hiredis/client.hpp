@@ -31,13 +31,19 @@
 
 namespace kunci::hiredis_detail {
 
-/// One server for many threads. It has threads of its own only to connect: for calls that cannot wait for that, and to replace
-/// a session that grows too old.
+/// Implements `HiredisConnection`: a client for one server, shared by many threads.
 ///
-/// Every call has a slot, and the threads that call do the work for each other: whoever finds nobody sending sends all
-/// commands that wait, in one piece; whoever finds nobody receiving takes in the replies for all, until its own has come;
-/// and one connects, if that is needed. The others sleep. Who leaves calls another to take over what he did. So a lone
-/// caller does what he would do with the socket to himself, and many share the cost of each write and read.
+/// There is no I/O thread. Each call has a `Slot`, and the calling threads share the work in three roles:
+/// - The writer sends all queued commands in one write.
+/// - The reader reads the replies for all callers, until its own has arrived.
+/// - One thread connects, if there is no session.
+///
+/// A caller takes a role that is needed and free, and sleeps otherwise. A caller that leaves notifies another
+/// one to take over its role. So a single caller works as if it owned the socket, and many callers share the
+/// cost of each write and read.
+///
+/// The client starts threads only to connect: for calls that cannot wait for the attempt, and to replace a
+/// session that is getting too old. "The mutex" is `Dispatcher::mutex`.
 class Client {
   public:
     explicit Client(const Target& target)
@@ -50,7 +56,7 @@ class Client {
         if (helper_.joinable()) helper_.join();
     }
 
-    /// In a forked child, instead of destroying it.
+    /// Called in a forked child instead of the destructor.
     void leave_to_parent() noexcept { dispatcher_.sessions.leave_to_parent(); }
 
     /// "host:port/db", or the path of the Unix socket.
@@ -58,7 +64,7 @@ class Client {
         return dispatcher_.sessions.server().address();
     }
 
-    /// As the requirements of a connection say; `recall` may be null. Thread-safe.
+    /// Executes the command as the Connection requirements specify. `recall` may be null. Thread-safe.
     [[nodiscard]] Outcome execute(const Command& command, const Limit& limit, const Recall* recall) {
         Caller caller{command, recall, limit, SteadyClock::now()};
         if (limit.has_passed(caller.now())) {
@@ -79,7 +85,7 @@ class Client {
         return caller.take();
     }
 
-    /// Further commands go to a new session. Thread-safe.
+    /// Makes further commands use a new session, unless the limit on open sessions is reached. Thread-safe.
     void reconnect() noexcept {
         ClientLock lock{dispatcher_.mutex};
         Channel* channel = dispatcher_.sessions.current();
@@ -88,16 +94,17 @@ class Client {
         dispatcher_.hand_over(lock);
     }
 
-    /// For who has many calls under way.
+    /// For `Multiplexer`, which keeps many calls in flight.
     [[nodiscard]] Dispatcher& dispatcher() noexcept { return dispatcher_; }
 
-    /// Lets a thread of its own connect until the deadline, or for the `ConnectTime`, unless one does already. It also waits for the
-    /// first reply, since only that shows whether the server is of use, or what it is instead.
-    /// Needs the mutex. The fault if there can be no thread.
+    /// Starts the helper thread unless it is running. The helper connects until `deadline`, or longer if
+    /// `ConnectTime` allows. It also waits for the first reply, because only that shows whether the server is
+    /// a usable Redis. Returns a fault if the thread cannot be started.
+    /// REQUIRES: the mutex is held.
     [[nodiscard]] std::optional<Fault> connect_for_others(Deadline deadline) {
         if (helping_) return std::nullopt;
         try {
-            if (helper_.joinable()) helper_.join();  // it needs the mutex no more
+            if (helper_.joinable()) helper_.join();  // the old helper no longer needs the mutex
             helper_ = detail::start_thread([this, deadline] { help(deadline); });
         } catch (const std::system_error& error) {
             return dispatcher_.unsent(Errc::unreachable,
@@ -117,13 +124,13 @@ class Client {
         try {
             while (!helper.is_settled() && !helper.is_late(helper.now()) && help_on(helper, lock)) {
             }
-        } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): who still waits is called
+        } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): waiters are notified below
         }
         helping_ = false;
         dispatcher_.hand_over(lock);
     }
 
-    /// The next step of a caller that has no command. Returns false if there is none.
+    /// Runs the next step of the helper, a caller without a command. Returns false if nothing is left to do.
     [[nodiscard]] bool help_on(Caller& helper, ClientLock& lock) {
         Channel* channel = dispatcher_.sessions.current();
         if (channel == nullptr) {
@@ -145,7 +152,8 @@ class Client {
         return true;
     }
 
-    /// A call from its place in the queue until its thread leaves, in whatever way.
+    /// Locks the mutex and enqueues a call. Calls `leave()` on every exit, also on an exception or a
+    /// cancellation.
     struct CallScope {
         CallScope(Client& c, Caller& s) : client{c}, caller{s}, lock{c.dispatcher_.mutex} {
             client.dispatcher_.queue.add(caller);
@@ -159,7 +167,7 @@ class Client {
         ClientLock lock;
     };
 
-    /// Does what is to be done next and nobody else does, or sleeps.
+    /// Does the next piece of work that no other thread is doing. Sleeps if there is none.
     void advance(Caller& caller, ClientLock& lock) {
         const bool sent = caller.channel() != nullptr;
         Channel* channel = sent ? caller.channel() : dispatcher_.sessions.current();
@@ -178,7 +186,7 @@ class Client {
 
     void leave(Caller& caller, ClientLock& lock) noexcept {
         if (!lock.is_held()) {
-            if (caller.is_settled()) return;  // it slept, so it did nothing for others
+            if (caller.is_settled()) return;  // the thread was asleep, so it has no role to hand over
             lock.lock();
         }
         if (!caller.is_settled()) dispatcher_.abandon(caller);  // an exception, or a cancelled thread
@@ -194,7 +202,8 @@ class Client {
         connect(caller, caller.limit(), lock);
     }
 
-    /// Whether it is time for an attempt. If not, the caller has slept, or has been told what the last one came to.
+    /// Returns true if the caller should connect now. Otherwise the caller has slept, or has been settled
+    /// with the fault of the last attempt.
     [[nodiscard]] bool may_connect(Caller& caller, ClientLock& lock) {
         const Outage& outage = dispatcher_.sessions.outage();
         if (const Fault* last = outage.answer(caller.now(), caller.limit().deadline())) {
@@ -213,7 +222,7 @@ class Client {
         std::optional<Fault> fault = renewal_.start();
         if (!fault) fault = dispatcher_.sessions.connect(caller, limit, lock);
         if (!fault) return;
-        if (limit.has_passed(caller.now())) {  // others may have more time
+        if (limit.has_passed(caller.now())) {  // fail only this call: others may have more time
             dispatcher_.queue.remove(caller);
             caller.settle(*fault, lock);
         } else {
@@ -225,10 +234,10 @@ class Client {
         }
     }
 
-    /// Sends all that waits, in one piece, and what comes in the meantime.
+    /// Sends all queued commands in one write. Repeats for commands that are enqueued meanwhile.
     void write(Channel& channel, const Caller& caller, ClientLock& lock) {
         do {
-            // The others of a crowd are about to call, too: one write for all is cheaper than one for each.
+            // Other callers are about to enqueue too. One write for all is cheaper than one for each.
             if (channel.is_contended()) {
                 const ScopedRole role{channel.writing, lock};
                 yielder_.yield();
@@ -251,11 +260,11 @@ class Client {
         caller.update_now();
     }
 
-    /// Waits for replies, and hands them out.
+    /// Waits for replies and delivers them.
     void read(Channel& channel, Caller& caller, ClientLock& lock) {
         const bool wants_room = channel.is_blocked() && !channel.writing;
         const auto events = static_cast<short>(wants_room ? POLLIN | POLLOUT : POLLIN);
-        const bool broken = channel.is_broken();  // then there may be last words, but nothing to wait for
+        const bool broken = channel.is_broken();  // if so, read what is left, but do not wait
         const Limit limit = wait_limit(caller);
         short ready = 0;
         {
@@ -271,10 +280,11 @@ class Client {
         if (!caller.is_settled()) caller.update_now();
     }
 
-    /// Waits for one of the events until the limit, and takes in what has come. Returns what poll(2) has seen, if it was needed.
+    /// Waits until `limit` for one of `events`, and reads the available input. Returns the events that
+    /// poll(2) reported, or 0 if it was not needed.
     [[nodiscard]] static short listen(Channel& channel, short events, const Limit& limit, TimePoint now) {
-        ::pthread_testcancel();  // prompt replies would leave no other point for that
-        // Most replies come soon: then it takes one call to the kernel instead of two.
+        ::pthread_testcancel();  // with prompt replies, this is the only cancellation point
+        // Most replies arrive soon. A brief blocking read then takes one system call instead of two.
         const bool has_time = events == POLLIN && limit.longest_sleep(now) >= 2 * brief_wait;
         if (has_time && channel.receive(Wait::briefly)) return 0;
         const short ready = wait_ready(channel.session().fd(), events, limit);
@@ -282,7 +292,7 @@ class Client {
         return ready;
     }
 
-    /// So long one thread waits before it looks whether there is something else to do.
+    /// How long a thread waits on the socket before it checks for other work.
     [[nodiscard]] static Limit wait_limit(const Caller& caller) {
         constexpr Duration longest = std::chrono::milliseconds{50};
         return caller.limit().or_at((std::min)(caller.reply_deadline(), caller.now() + longest));

@@ -28,10 +28,11 @@
 
 namespace kunci::hiredis_detail {
 
-/// Makes sessions with one server. One thread at a time, except for what is `const` and `served()`.
+/// Establishes sessions with one server: name look-up, connect, TLS handshake and login. Only the `const`
+/// members and `served()` are thread-safe.
 class Connector {
   public:
-    /// Does not block. Throws `std::invalid_argument` if the target cannot be used.
+    /// Does not block. Throws `std::invalid_argument` if the target is unusable.
     explicit Connector(const Target& target)
         : streams_{target},
           resolver_{target.url},
@@ -46,11 +47,12 @@ class Connector {
 
     [[nodiscard]] const std::string& address() const noexcept { return address_; }
 
-    /// Begins every message about this server.
+    /// The prefix of every message about this server.
     [[nodiscard]] const std::string& where() const noexcept { return where_; }
 
-    /// Makes one attempt. Empty if there is a session: whether it is of any use, its first reply will show. Every fault
-    /// is `not_sent`. `wanted_by`: when the call ends that needs it; every address is tried before that.
+    /// Makes one attempt. Sets `session` on success, and returns a `not_sent` fault otherwise. Only the first
+    /// reply shows whether the session is usable. `wanted_by` is the deadline of the call that needs the
+    /// session: every address is tried before it.
     [[nodiscard]] std::optional<Fault> connect(std::unique_ptr<Session>& session, const Limit& limit,
                                                Deadline wanted_by) {
         step_ = Step::name;
@@ -59,10 +61,10 @@ class Connector {
         std::optional<Fault> fault = Fault::not_sent(Errc::name_not_found, where_ + addresses.error);
         std::size_t left = addresses.endpoints.size();
         for (const Endpoint& endpoint : addresses.endpoints) {
-            // One address that never answers must not use up the time of those behind it.
+            // An address that never answers must not use up the time of the remaining ones.
             fault = try_address(session, endpoint, left == 1 ? limit : limit.or_after_part(wanted_by, left));
             --left;
-            // A server that refuses us is reached: its other addresses are no better.
+            // A server that refuses the client has been reached. Its other addresses would refuse too.
             if (!fault || group_of(fault->code) != Errc::unreachable ||
                 limit.has_passed(SteadyClock::now())) {
                 break;
@@ -71,7 +73,7 @@ class Connector {
         return fault;
     }
 
-    /// The fault for a call that ends while an attempt is under way: what that is waiting for.
+    /// The fault for a call that ends during an attempt. It names the step that the attempt is waiting for.
     [[nodiscard]] Fault not_yet() const {
         const Step step = step_;
         const std::array<std::string_view, 5> names{
@@ -82,18 +84,18 @@ class Connector {
             where_ + std::string{names[static_cast<std::size_t>(step)]} + ": no answer before the deadline");
     }
 
-    /// A session has been of use: the server is no stranger.
+    /// Records that a session got a reply. Discards the cached result of the TLS probe.
     void served() noexcept { known_without_tls_.store(false, std::memory_order_relaxed); }
 
-    /// The fault where no Redis can have seen what was sent on the last session that was made; `last` is what it ended
-    /// with. To find out may take another connection, and a second.
+    /// Returns a fault if the peer of the latest session was not a Redis that could read its commands. `last`
+    /// is the reason why that session ended. The check may open another connection and take a second.
     [[nodiscard]] std::optional<Fault> not_redis(const Session& session, const Ending& last,
                                                  const Limit& limit) {
         if (last.code == Errc::not_redis) return Fault::not_sent(last.code, where_ + last.error);
         return last.code == Errc::connection_lost ? tls_wanted(session, *reached_, limit) : std::nullopt;
     }
 
-    /// The fault for what the server said when it closed a new session.
+    /// The fault for the error `text`, with which the server closed a new session.
     [[nodiscard]] Fault refusal(const std::string& text) const {
         return login_.refusal("refused", text, where_);
     }
@@ -121,7 +123,7 @@ class Connector {
         return std::nullopt;
     }
 
-    /// Greets with the credentials that the user's function gives now.
+    /// Logs in with fresh credentials from the user's function.
     [[nodiscard]] std::optional<Fault> log_in(Session& session, const Endpoint& endpoint,
                                               const Limit& limit) {
         step_ = Step::credentials;
@@ -142,21 +144,22 @@ class Connector {
         return reason ? reason : fault;
     }
 
-    /// A session that replaces a working one must have been answered first: the server may have no room for it.
+    /// With renewal, the login always needs a reply. A new session must not replace a working one before
+    /// that: the server may have reached its limit of clients.
     [[nodiscard]] Login login_for(const RedisUrl& login) const {
         return Login{login, min_uptime_, is_renewed_};
     }
 
-    /// The fault if a server that hung up without a word did so because it wants TLS.
+    /// Returns a fault if the server closed the connection silently because it requires TLS.
     [[nodiscard]] std::optional<Fault> tls_wanted(const Session& session, const Endpoint& endpoint,
                                                   const Limit& limit) {
         if (!plain_ || !session.is_silent() || known_without_tls_.load(std::memory_order_relaxed) ||
             limit.has_passed(SteadyClock::now())) {
             return std::nullopt;
         }
-        constexpr Duration longest = std::chrono::seconds{1};  // for two round trips
+        constexpr Duration longest = std::chrono::seconds{1};  // enough for two round trips
         const auto answer = probe_for_tls(endpoint, limit.or_at(saturating_add(SteadyClock::now(), longest)));
-        if (!answer) return std::nullopt;  // next time, perhaps
+        if (!answer) return std::nullopt;  // inconclusive: probe again next time
         const bool without = !begins_tls(*answer);
         known_without_tls_.store(without, std::memory_order_relaxed);
         if (without) return std::nullopt;
@@ -168,14 +171,14 @@ class Connector {
     RedisUrl url_;
     std::chrono::seconds min_uptime_;
     bool is_renewed_;
-    Login login_;  // with the credentials of the URL
+    Login login_;  // with the credentials from the URL
     CredentialSource credentials_;
     bool plain_;
     std::string address_;
     std::string where_;
-    std::optional<Endpoint> reached_;       // where the last session led to
-    std::atomic<Step> step_{Step::socket};  // of the attempt that is under way
-    // One that is down need not be asked again and again.
+    std::optional<Endpoint> reached_;       // the address of the latest session
+    std::atomic<Step> step_{Step::socket};  // the current step of the running attempt
+    // Caches a negative TLS probe, so that a server that is down is not probed on every attempt.
     std::atomic<bool> known_without_tls_{false};
 };
 

@@ -20,21 +20,23 @@
 
 namespace kunci::hiredis_detail {
 
-/// Calls `HiredisOptions::credentials` within a deadline. The function knows no deadline, so it runs on a thread of its own. One
-/// thread at a time.
+/// Calls `HiredisOptions::credentials` within a deadline. The function takes no deadline, so it runs on a
+/// separate thread. Not thread-safe.
 class CredentialSource {
   public:
     explicit CredentialSource(std::function<RedisCredentials()> function) : function_{std::move(function)} {}
     CredentialSource(const CredentialSource&) = delete;
     CredentialSource& operator=(const CredentialSource&) = delete;
-    /// Waits for a call that is under way: the function may refer to objects that end right after the connection.
+    /// Waits for a running call. The function may refer to objects that are destroyed right after the
+    /// connection.
     ~CredentialSource() { join(); }
 
     [[nodiscard]] bool has_function() const noexcept { return static_cast<bool>(function_); }
 
-    /// Sets `credentials`, or returns why there are none. `where` begins the fault's message.
+    /// Sets `credentials`, or returns a fault whose message starts with `where`.
     ///
-    /// A call that outlasts the limit goes on, and the next attempt takes its result. So slow calls do not pile up.
+    /// A call that exceeds the limit keeps running, and the next attempt uses its result. So slow calls do
+    /// not pile up.
     [[nodiscard]] std::optional<Fault> ask(RedisCredentials& credentials, const std::string& where,
                                            const Limit& limit) {
         const auto fault = [&](Errc code, const std::string& why) {
@@ -57,7 +59,7 @@ class CredentialSource {
     }
 
   private:
-    /// A token that nobody has fetched for long may have expired.
+    /// Whether the result has been waiting for so long that its token may have expired.
     [[nodiscard]] bool has_stale_result() const noexcept {
         constexpr Duration fresh_for = std::chrono::seconds{10};
         return ended_.load() && SteadyClock::now() - ended_at_ > fresh_for;
@@ -70,17 +72,17 @@ class CredentialSource {
     }
 
     void call() {
-        const detail::CancellationDeferred deferred;  // so whatever is caught below is an exception
+        const detail::CancellationDeferred deferred;  // so that the catch below sees only real exceptions
         try {
             result_ = function_();
-        } catch (...) {  // NOLINT(bugprone-empty-catch): the missing result tells it
+        } catch (...) {  // NOLINT(bugprone-empty-catch): the empty result reports the failure
         }
         ended_at_ = SteadyClock::now();
         ended_.store(true);
         wakeup_.signal();
     }
 
-    /// Returns false if the limit comes before the call has ended.
+    /// Waits for the call to end. Returns false if the limit passes first.
     [[nodiscard]] bool wait(const Limit& limit) {
         while (!ended_.load()) {
             const TimePoint now = SteadyClock::now();
@@ -96,7 +98,8 @@ class CredentialSource {
     }
 
     std::function<RedisCredentials()> function_;
-    std::optional<RedisCredentials> result_;  // belongs to the thread until ended_ is set, as does ended_at_
+    // The thread owns result_ and ended_at_ until it sets ended_.
+    std::optional<RedisCredentials> result_;
     TimePoint ended_at_;
     std::atomic<bool> ended_{false};
     Wakeup wakeup_;

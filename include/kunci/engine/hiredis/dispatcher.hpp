@@ -25,18 +25,22 @@
 
 namespace kunci::hiredis_detail {
 
-/// The calls to one server, and what any thread does for all of them without waiting for the server: to send what is to be
-/// sent, to take in what has come, to hand out the replies.
+/// The shared state of the calls to one server, and the work that any thread does for all of them: sending
+/// commands, reading the available input and delivering replies. None of it waits for a reply.
 ///
-/// A call that ends before its reply has come harms nobody: its place in the order of replies remains. A session that owes
-/// an answer for too long is retired: further commands go to a new one, and who waits on the old one goes on waiting.
+/// A call that ends before its reply arrives does not disturb the others: its entry in the pipeline remains.
+/// A session whose reply is overdue is retired. Further commands then go to a new session, and the callers on
+/// the old one keep waiting there.
+///
+/// Only `unsent()` and `cancelled()` may be called without `mutex`. A function that does I/O unlocks it
+/// meanwhile.
 class Dispatcher {
   public:
     explicit Dispatcher(const Target& target) : sessions{target} {}
 
     detail::SmallMutex mutex;
     Queue queue;        ///< Guarded by the mutex.
-    Sessions sessions;  ///< Guarded by the mutex, except where it says otherwise.
+    Sessions sessions;  ///< Guarded by the mutex, except where noted.
 
     [[nodiscard]] Fault unsent(Errc code, const std::string& why) const {
         return Fault::not_sent(code, sessions.server().where() + why);
@@ -45,8 +49,8 @@ class Dispatcher {
         return {delivery, Errc::cancelled, sessions.server().where() + "cancelled before an answer came", {}};
     }
 
-    /// The time of a call is over, or so much of it that a link which had been idle must be dead. For the thread that waits
-    /// for it.
+    /// Settles a late call with a fault. Either its limit has passed, or its reply deadline has, which means
+    /// that a link that had been idle seems dead. Only the thread that waits for the call may use this.
     void give_up(Slot& slot, TimePoint now, ClientLock& lock) {
         const Fault fault = reason_to_give_up(slot, now);
         Channel* channel = slot.channel();
@@ -59,7 +63,7 @@ class Dispatcher {
         if (now >= slot.limit().deadline()) channel->note_missed_deadline(now);
         const Recall* undoing = late ? slot.recall() : nullptr;
         channel->abandon(slot);
-        slot.settle(fault, lock);  // first: memory may run out behind it
+        slot.settle(fault, lock);  // first, because the steps below may run out of memory
         if (undoing != nullptr) recall(*channel, *undoing, lock);
         if (!channel->retired && (!late || channel->is_overdue(now))) {
             sessions.note_failure(*channel, fault);
@@ -67,7 +71,7 @@ class Dispatcher {
         }
     }
 
-    /// The same for all that are late and have not been sent, in one step.
+    /// Settles all queued calls that are late, in one pass.
     void give_up_unsent(TimePoint now, ClientLock& lock) {
         queue.take_out([&](Slot& slot) {
             const bool late = slot.is_late(now);
@@ -76,27 +80,29 @@ class Dispatcher {
         });
     }
 
-    /// Ends a call that has not been sent, since nobody needs it any more. The caller takes it out of the queue.
+    /// Settles an unsent call that is no longer needed. The calling code must remove it from the queue.
     void withdraw(Slot& slot, ClientLock& lock) const noexcept {
         settle_unsent(slot, lock, [this] {
             return unsent(Errc::not_sent_in_time, "it was not needed any more before it could be sent");
         });
     }
 
-    /// Nobody waits for that call any more; it is not recalled.
+    /// Forgets a call whose thread has stopped waiting. Sends no recall.
     void abandon(Slot& slot) noexcept {
         if (slot.channel() != nullptr) slot.channel()->abandon(slot);
         queue.remove(slot);
     }
 
-    /// Sends what has been accepted, and all that waits, in one piece. REQUIRES: nobody is writing.
+    /// Sends the channel's unsent bytes and, unless it is retired, all queued commands.
+    /// REQUIRES: no thread is writing.
     void send(Channel& channel, TimePoint now, ClientLock& lock) {
         if (!channel.retired) load_queue(channel, now, lock);
         flush(channel, lock);
     }
 
-    /// Takes in what has come while nobody listened, late replies or the end, before anything else is sent. REQUIRES: nobody
-    /// is reading.
+    /// Reads and delivers the input that arrived while no thread was reading: late replies, or the end of the
+    /// session. Runs before anything else is sent.
+    /// REQUIRES: no thread is reading.
     void poll_input(Channel& channel, TimePoint now, const Limit& limit, ClientLock& lock) {
         channel.note_poll(now);
         const ScopedFlag polling{channel.polling};
@@ -106,11 +112,11 @@ class Dispatcher {
             came = channel.receive();
         }
         deliver(channel, limit, lock);
-        if (came) channel.suspect = true;  // there may be more, such as the end
+        if (came) channel.suspect = true;  // more may follow, such as the end of the session
     }
 
-    /// Hands out the replies that have been received. Where a session has ended without any, it may take until `limit` to
-    /// find out why.
+    /// Delivers the replies that have been read. If the session has ended without any reply, finding the
+    /// cause may block until `limit`.
     void deliver(Channel& channel, const Limit& limit, ClientLock& lock) {
         std::optional<Ending> ending = channel.take_ending();
         if (!channel.replies().empty()) {
@@ -127,13 +133,13 @@ class Dispatcher {
             if (channel.in_flight() != 0) channel.note_heard(SteadyClock::now());
         }
         if (ending) return end(channel, *ending, limit, lock);
-        // A reply may have shown that the server is of no use: who meant to go on there must go elsewhere.
+        // A reply may have retired the session. The queued calls then need a thread to connect again.
         if (channel.retired && sessions.current() == nullptr) queue.notify_sender(lock);
     }
 
-    /// For a thread that leaves: what it did for others somebody else must do now. The mutex is free then.
+    /// Notifies other threads to take over the work of a thread that leaves. Unlocks the mutex.
     void hand_over(ClientLock& lock) noexcept {
-        const std::unique_ptr<Channel> dead = sessions.take_dead();  // closed when the mutex is free
+        const std::unique_ptr<Channel> dead = sessions.take_dead();  // closed after the mutex is unlocked
         sessions.notify_waiters(lock);
         const Channel* current = sessions.current();
         if (!queue.is_empty() && !(current != nullptr ? current->writing : sessions.connecting())) {
@@ -176,12 +182,12 @@ class Dispatcher {
             Errc::connection_lost);
     }
 
-    /// Sends what undoes a command that was given up, behind it.
+    /// Sends the recall of a command that was given up, behind that command on the same session.
     void recall(Channel& channel, const Recall& undoing, ClientLock& lock) {
         try {
             channel.add(undoing.command());
         } catch (const std::bad_alloc&) {
-            return;  // the lock's TTL ends what it would have ended
+            return;  // the lock's TTL will expire the key instead
         }
         if (channel.can_send()) flush(channel, lock);
     }
@@ -189,12 +195,12 @@ class Dispatcher {
     void load_queue(Channel& channel, TimePoint now, ClientLock& lock) {
         channel.open(now);
         queue.empty_into([&](Slot& each) {
-            // Not every thread is there to take its own out in time.
+            // The thread of a late call may not have removed it yet.
             if (each.limit().has_passed(now)) return settle_late(each, now, lock);
             try {
                 channel.add(each);
-                if (each.reply_deadline() != (Deadline::max)())
-                    each.notify(lock);  // it meant to sleep for longer
+                // The thread must wake earlier than it had planned.
+                if (each.reply_deadline() != (Deadline::max)()) each.notify(lock);
             } catch (const std::bad_alloc&) {
                 each.settle_without_memory(lock);
             }
@@ -222,13 +228,14 @@ class Dispatcher {
             lock);
     }
 
-    /// Tells all who wait on a session the fault with which it has ended.
+    /// Retires the channel and fails its calls with `fault`. A call that was certainly not sent fails as
+    /// `not_sent` instead, or is enqueued again if the session had been working.
     void fail_channel(Channel& channel, const Fault& fault, ClientLock& lock) {
         sessions.retire(channel);
         channel.mark_broken();
         sessions.note_failure(channel, fault);
         const Fault never_sent =
-            Fault::not_sent(Errc::unreachable, fault.message);  // while nobody is taken out yet
+            Fault::not_sent(Errc::unreachable, fault.message);  // may throw, so before any slot is removed
         const bool turned_away = fault.delivery == Fault::Delivery::not_sent;
         while (channel.in_flight() != 0) {
             const bool maybe_sent = channel.has_sent_first();
@@ -244,7 +251,7 @@ class Dispatcher {
         }
     }
 
-    /// Not a byte of it went out, so it is no repetition.
+    /// Enqueues the call again. No byte of it was sent, so this does not repeat the command.
     void send_elsewhere(Slot& slot, ClientLock& lock) {
         slot.leave_channel();
         try {

@@ -16,12 +16,12 @@
 
 namespace kunci::hiredis_detail {
 
-/// One address to connect to. A value.
+/// One address to connect to. Value type.
 class Endpoint {
   public:
     Endpoint(const sockaddr* address, socklen_t size) : size_{size} { std::memcpy(&storage_, address, size); }
 
-    /// Throws `std::invalid_argument` if the operating system has no room for the path.
+    /// Throws `std::invalid_argument` if the path is too long for the operating system.
     [[nodiscard]] static Endpoint unix_socket(const std::string& path) {
         sockaddr_un address{};
         address.sun_family = AF_UNIX;
@@ -45,14 +45,14 @@ class Endpoint {
     socklen_t size_;
 };
 
-/// The addresses of a host, in the order in which to try them, or why there are none.
+/// The addresses of a host in the order in which to try them, or the reason why there are none.
 struct Addresses {
     std::vector<Endpoint> endpoints;
     std::string error;       ///< Empty if there are addresses.
-    bool temporary = false;  ///< The look-up failed; it does not mean that there is no such host.
+    bool temporary = false;  ///< The look-up failed, but the host may exist.
 };
 
-/// Asks getaddrinfo, which may take as long as it likes unless `flags` has AI_NUMERICHOST.
+/// Calls getaddrinfo, which may block for any time unless `flags` includes AI_NUMERICHOST.
 [[nodiscard]] inline Addresses get_addresses(const std::string& host, std::uint16_t port, int flags) {
     addrinfo hints{};
     hints.ai_family = AF_UNSPEC;

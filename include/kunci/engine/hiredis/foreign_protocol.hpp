@@ -14,15 +14,15 @@ namespace kunci::hiredis_detail {
 
 inline constexpr std::string_view wants_tls = "a server that wants TLS: should the URL begin with rediss://?";
 
-/// Who listens there, if the first bytes on a new connection cannot come from a Redis; empty if they can. Who begins
-/// like that has not understood a command either.
+/// Names the kind of server if the first bytes of a connection cannot come from Redis. Returns an empty
+/// string if they can. A server that starts with such bytes has not understood any command.
 [[nodiscard]] constexpr std::string_view foreign_protocol(std::string_view first_bytes) {
     using namespace std::string_view_literals;
     if (first_bytes.starts_with("HTTP/")) return "an HTTP server";
     if (first_bytes.starts_with("SSH-")) return "an SSH server";
     if (first_bytes.starts_with("ERROR\r\n")) return "memcached";
-    if (first_bytes.starts_with("\x15\x03")) return wants_tls;  // an alert
-    // A packet of MySQL: its length in three bytes, its number 0; then a handshake, or an error.
+    if (first_bytes.starts_with("\x15\x03")) return wants_tls;  // a TLS alert
+    // A MySQL packet: three bytes of length, sequence number 0, then a handshake or an error.
     const bool packet = first_bytes.size() > 4 && first_bytes.substr(2, 2) == "\0\0"sv;
     if (packet && (first_bytes[4] == '\x0a' || first_bytes[4] == '\xff')) return "MySQL";
     constexpr std::string_view types_of_replies = "+-:$*_#,(!=%~>|";
@@ -30,27 +30,31 @@ inline constexpr std::string_view wants_tls = "a server that wants TLS: should t
     return known ? std::string_view{} : "another kind of server";
 }
 
-/// What a message says of one that `foreign_protocol()` has recognised.
+/// The message for a server that `foreign_protocol()` has recognised.
 [[nodiscard]] inline std::string not_redis_but(std::string_view who) {
     return std::string{"this is not Redis but "}.append(who);
 }
 
-/// Whether the first bytes of a server are of TLS: of a handshake, or an alert.
+/// Whether a server's first bytes are a TLS handshake or alert.
 [[nodiscard]] constexpr bool begins_tls(std::string_view first_bytes) {
     return first_bytes.starts_with('\x16') || first_bytes.starts_with('\x15');
 }
 
-/// Why there is no session with a server that began like that though it was to speak TLS.
+/// The error for a server that was expected to speak TLS but sent these first bytes.
 [[nodiscard]] inline Ending ending_without_tls(std::string_view first_bytes) {
     const std::string_view foreign = foreign_protocol(first_bytes);
     if (!foreign.empty()) return {not_redis_but(foreign), Errc::not_redis};
     return {"this server does not speak TLS: should the URL begin with redis://?", Errc::tls_failed};
 }
 
-/// How a server begins that has to be asked whether it speaks TLS: empty if it hangs up, none if it says nothing until the
-/// limit, or until there is something to read at `meanwhile`. Most of those that do hang up on plain bytes without a word, as
-/// a balancer without a backend does; and a Redis that does not waits for the end of a line. A TLS record that is too long is
-/// refused with an alert by the one, and is a line with an unknown command to the other. Both answer at once.
+/// Probes on a new connection whether a server speaks TLS. Returns the server's first bytes, or an empty
+/// string if it closes the connection. Returns nothing if the probe cannot be sent, or if the server stays
+/// silent until the limit passes or the descriptor `meanwhile` becomes readable.
+///
+/// Normal traffic does not show the difference. Most TLS servers close silently on plain text, as does a load
+/// balancer without a backend. A Redis without TLS waits for the end of a line. So the probe is an oversized
+/// TLS record that ends a line. A TLS server answers it at once with an alert, and a plain Redis with an
+/// "unknown command" error.
 [[nodiscard]] inline std::optional<std::string> probe_for_tls(const Endpoint& endpoint, const Limit& limit,
                                                               int meanwhile = -1) {
     Connected connected = connect_to(endpoint, limit);
@@ -60,7 +64,7 @@ inline constexpr std::string_view wants_tls = "a server that wants TLS: should t
         return std::nullopt;
     }
     wait_for_either(socket.fd(), meanwhile, limit);
-    std::array<char, 64> answer;  // NOLINT: received into
+    std::array<char, 64> answer;  // NOLINT: filled by receive()
     const IoResult result = socket.receive(answer.data(), answer.size());
     if (result.status == IoResult::Status::again) return std::nullopt;
     return std::string{answer.data(), result.bytes};

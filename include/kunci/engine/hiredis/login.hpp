@@ -24,59 +24,60 @@
 
 namespace kunci::hiredis_detail {
 
-/// The step of a greeting that asks a server for its age, as messages call it.
+/// The name, in messages, of the login step that asks for the server's uptime.
 inline constexpr std::string_view asking_for_uptime = "INFO for min_uptime";
 
-/// Whether the server has as many connections as it allows.
+/// Whether the error says that the server has reached its limit of connections.
 [[nodiscard]] inline bool is_max_clients_error(std::string_view text) {
     return text.starts_with("ERR max ") && kunci::detail::has_phrase_for(Errc::too_many_clients, text);
 }
 
-/// Why a server does not serve us, in its own words: `text` is the error that it answered to `step`.
+/// Returns the code for a refused login. `text` is the server's error reply to `step`.
 [[nodiscard]] inline Errc classify_refusal(std::string_view step, std::string_view text) {
     const std::string_view word = server_error_word(text);
     if (const auto known = not_executed_error(word)) return *known;
     if (word == "DENIED") return Errc::not_permitted;  // protected mode
     if (is_max_clients_error(text)) return Errc::too_many_clients;
-    if (step == asking_for_uptime) return Errc::misconfigured;  // it has no INFO, and will have none
+    if (step == asking_for_uptime) return Errc::misconfigured;  // the server lacks INFO, permanently
     if (word == "ERR" && step == "AUTH") return Errc::not_permitted;
     return word == "ERR" && step == "SELECT" ? Errc::no_such_database : Errc::server_refused;
 }
 
-/// Whether an error is how a server turns a whole connection away. Without a greeting it is heard only in place of
-/// the first reply, and nothing was executed.
+/// Whether the error rejects the whole connection. If no login was sent, such an error arrives in place of
+/// the first reply. No command was executed then.
 [[nodiscard]] inline bool refuses_the_connection(std::string_view text) {
     return is_max_clients_error(text) || text.starts_with("DENIED ");
 }
 
-/// Whether it comes from a replica: the address may lead to the new master by now.
+/// Whether the error comes from a replica. The address may lead to the new master by now.
 [[nodiscard]] inline bool is_replica_error(std::string_view text) {
     const std::string_view word = server_error_word(text);
     return word == "READONLY" || word == "MASTERDOWN";
 }
 
-/// Whether it may come from a master that has been replaced: its replicas have left for the new one. A healthy master that has lost
-/// its replicas says the same.
+/// Whether the error may come from a replaced master, whose replicas now follow the new one. A healthy master
+/// that has lost its replicas sends the same error.
 [[nodiscard]] inline bool is_no_replicas_error(std::string_view text) {
     return server_error_word(text) == "NOREPLICAS";
 }
 
-/// How long a server has been up at least, by its reply to INFO; empty if that does not tell.
+/// Returns a lower bound of the server's uptime from its INFO reply, or nothing if the reply has no valid
+/// uptime.
 [[nodiscard]] inline std::optional<std::chrono::seconds> least_uptime(std::string_view info) {
     const std::string_view digits = info_field(info, "uptime_in_seconds").value_or("");
     std::int64_t told = 0;
     const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), told);
     if (error != std::errc{} || end != digits.data() + digits.size()) return std::nullopt;
-    // Redis takes the difference of two times in whole seconds: from 0.9 to 2.0 it counts two.
+    // Redis subtracts two times in whole seconds: from 0.9 to 2.0 it counts two.
     return std::chrono::seconds{(std::max)(told, std::int64_t{1}) - 1};
 }
 
-/// What is said on a new connection before anything else: who we are, and which database we mean. All of it
-/// goes out at once; where there is nothing to say, nothing is sent.
+/// The commands that start every new connection: AUTH, SELECT, INFO and PING, each only if needed. They go
+/// out in one write. If none is needed, nothing is sent.
 class Login {
   public:
-    /// `min_uptime`: a server that has not been up for so long does not serve us; 0: it is not asked.
-    /// `needs_answer`: it sends PING if there is nothing else to say.
+    /// A server with less uptime than `min_uptime` is rejected; 0 disables the check. If `needs_answer` is
+    /// set and no other command is needed, the login sends PING.
     explicit Login(const RedisUrl& url, std::chrono::seconds min_uptime = {}, bool needs_answer = false)
         : password_{url.password}, has_user_{!url.user.empty()}, min_uptime_{min_uptime} {
         if (url.has_credentials()) {
@@ -86,11 +87,11 @@ class Login {
         }
         if (url.database != 0) add_step("SELECT", Command{"SELECT"}.add(url.database));
         if (min_uptime_.count() != 0) add_step(asking_for_uptime, Command{"INFO"}.add("server"));
-        // With TLS 1.3 only an answer shows that our certificate is accepted, too.
+        // With TLS 1.3, only a reply shows that the server has accepted the client's certificate.
         if ((url.tls || needs_answer) && steps_.empty()) add_step("PING", Command{"PING"});
     }
 
-    /// Sends it and checks the answers; empty if the server serves us. `where` begins the fault's message.
+    /// Sends the login and checks the replies. On failure, returns a fault whose message starts with `where`.
     [[nodiscard]] std::optional<Fault> exchange(Session& session, const std::string& where,
                                                 const Limit& limit) const {
         if (steps_.empty()) return std::nullopt;
@@ -98,7 +99,7 @@ class Login {
         std::vector<Reply> replies;
         std::optional<Ending> ending;
         for (std::size_t i = 0; i < steps_.size(); ++i) {
-            // Also if sending failed: a server that refuses a connection says why before it closes it.
+            // Read even if sending failed: a server that refuses a connection says why before it closes.
             while (replies.size() <= i && !ending) ending = session.receive(replies, limit);
             if (replies.size() <= i) return no_answer(steps_[i], *ending, unsent, where);
             if (std::optional<Fault> fault = check_reply(steps_[i], replies[i], where)) return fault;
@@ -106,7 +107,7 @@ class Login {
         return std::nullopt;
     }
 
-    /// As messages call it.
+    /// The name of the first step, for messages.
     [[nodiscard]] std::string_view first_step() const { return steps_.empty() ? "connect" : steps_.front(); }
 
     /// The fault for an error with which the server refused the connection.
@@ -118,11 +119,11 @@ class Login {
     }
 
   private:
-    /// The fault if this answer means that the server does not serve us.
+    /// Returns a fault if this reply means that the login has failed.
     [[nodiscard]] std::optional<Fault> check_reply(std::string_view step, const Reply& reply,
                                                    const std::string& where) const {
         if (reply.is(Reply::Kind::error)) {
-            // PING only proves the stream: that this user may not PING does not matter.
+            // PING only tests the stream, so it does not matter that the user lacks the right to it.
             if (step == "PING" && reply.text().starts_with("NOPERM")) return std::nullopt;
             return refusal(step, reply.text(), where);
         }
@@ -155,7 +156,7 @@ class Login {
         steps_.push_back(step);
     }
 
-    /// What to do about an error whose words do not tell it; otherwise empty.
+    /// Returns advice for an error whose text does not explain the fix, and an empty string otherwise.
     [[nodiscard]] const char* advice(std::string_view step, std::string_view text) const {
         const bool knows_no_users =
             step == "AUTH" && has_user_ && text.starts_with("ERR wrong number of arguments");
@@ -164,7 +165,8 @@ class Login {
                    : "";
     }
 
-    /// Servers and proxies that do not know AUTH quote its arguments in their error.
+    /// Removes the password from an error text. Servers and proxies that do not know AUTH quote its
+    /// arguments.
     [[nodiscard]] std::string redact(std::string text) const {
         text.resize(without_arguments(text).size());
         if (password_.empty()) return text;
@@ -178,7 +180,7 @@ class Login {
     bool has_user_;
     std::chrono::seconds min_uptime_;
     std::string bytes_;
-    std::vector<std::string_view> steps_;  // literals
+    std::vector<std::string_view> steps_;  // views of string literals
 };
 
 }  // namespace kunci::hiredis_detail

@@ -27,11 +27,13 @@
 
 namespace kunci::hiredis_detail {
 
-/// The calls of one thread to one server that it does not wait for one by one. While it waits for any of them, it does for
-/// others what every caller does, except to wait for a connection: that takes a thread of its own.
-/// For that one thread; what others touch is guarded by the client's mutex.
+/// The asynchronous calls of one thread to one server. While the thread waits for them, it reads and writes
+/// for other callers, like any caller of `Client`. It never connects: the client's helper thread does that.
+///
+/// Only the owning thread may use this class. The members that other threads touch are guarded by the
+/// client's mutex.
 class Multiplexer {
-    /// Made before the slot, which refers to it.
+    /// A base class of `Call`, so that it is constructed before the `Slot` that refers to it.
     struct Request {
         Command own_command;
         std::uint64_t own_tag;
@@ -48,7 +50,8 @@ class Multiplexer {
               Slot{own_command, nullptr, deadline, &multiplexer},
               multiplexer_{multiplexer} {}
 
-        /// REQUIRES: it is settled. Where there was no memory for the outcome, it is unknown.
+        /// Returns the outcome. If there was no memory to store it, returns a `maybe_executed` fault.
+        /// REQUIRES: the call is settled.
         [[nodiscard]] Completion take() {
             return {own_tag, outcome() ? *std::move(outcome()) : Outcome{Fault{}}};
         }
@@ -56,7 +59,8 @@ class Multiplexer {
         [[nodiscard]] std::uint64_t tag() const noexcept { return own_tag; }
 
         bool notify(ClientLock& /*lock*/) noexcept override {
-            multiplexer_.next_end_ = (std::min)(multiplexer_.next_end_, reply_deadline());  // that may be why
+            // The reason for the notification may be a new reply deadline.
+            multiplexer_.next_end_ = (std::min)(multiplexer_.next_end_, reply_deadline());
             return multiplexer_.waker_.notify();
         }
 
@@ -71,11 +75,11 @@ class Multiplexer {
         Multiplexer& multiplexer_;
     };
 
-    /// The client outlives the calls, the waker all of this.
+    /// REQUIRES: `client` outlives the calls, and `waker` outlives this object.
     Multiplexer(Client& client, Waker& waker) : client_{client}, waker_{waker} {}
     Multiplexer(const Multiplexer&) = delete;
     Multiplexer& operator=(const Multiplexer&) = delete;
-    /// Nobody waits for what is under way any more; what has not been sent never will be.
+    /// Abandons the calls in flight. Commands that have not been sent never will be.
     ~Multiplexer() {
         if (in_flight_ == 0) return;
         ClientLock lock{dispatcher().mutex};
@@ -87,17 +91,18 @@ class Multiplexer {
     }
 
     [[nodiscard]] const Client& client() const noexcept { return client_; }
-    /// Calls whose outcome has not been given out by `tend()`. While there are none, the client is not needed.
+    /// The number of calls that `process()` has not handed out yet. While it is 0, the client is not
+    /// accessed.
     [[nodiscard]] std::size_t in_flight() const noexcept { return in_flight_; }
 
-    /// Lets the command wait to be sent, together with others, when its thread waits.
+    /// Adds a command. It is sent together with the others when the thread waits.
     void add(const Command& command, Deadline deadline, std::uint64_t tag) {
         fresh_.push_back(std::make_unique<Call>(*this, command, deadline, tag));
         fresh_.back()->position = std::prev(fresh_.end());
         ++in_flight_;
     }
 
-    /// Ends those that have not been sent, or those of them with that tag.
+    /// Settles the unsent calls as `not_sent`. If `tag` is set, settles only those with that tag.
     void withdraw(std::optional<std::uint64_t> tag) {
         if (in_flight_ == 0) return;
         ClientLock lock{dispatcher().mutex};
@@ -109,9 +114,9 @@ class Multiplexer {
         });
     }
 
-    // ---- while its thread waits -----------------------------------------------------------------------
+    // ---- while the thread waits -----------------------------------------------------------------------
 
-    /// Does what can be done without waiting, and adds the calls that have ended to `ended`.
+    /// Does all work that needs no waiting. Appends the settled calls to `ended`.
     void process(TimePoint now, Calls& ended) {
         ClientLock lock{dispatcher().mutex};
         in_charge_ = true;
@@ -126,15 +131,16 @@ class Multiplexer {
         ended.splice(ended.end(), settled_);
     }
 
-    /// Takes over to wait for replies, and for room, where nobody does. Adds to `polls` for what, and returns until when.
+    /// Takes each reader or writer role that is needed and free, and appends its socket to `polls`. Returns
+    /// the time at which the poll must end.
     [[nodiscard]] Deadline prepare_poll(std::vector<pollfd>& polls) {
         const ClientLock lock{dispatcher().mutex};
         Deadline until = (std::min)(next_end_, retry_at_);
-        poll_entries_.reserve(dispatcher().sessions.count());  // from here on nothing may fail
+        poll_entries_.reserve(dispatcher().sessions.count());  // nothing below may throw
         polls.reserve(polls.size() + dispatcher().sessions.count());
         dispatcher().sessions.for_each([&](Channel& channel) {
             if (channel.needs_cleanup()) until = (Deadline::min)();
-            // Who connects also waits for the first reply: he has the time to find out why there is none.
+            // The helper thread reads the first reply itself: it has time to find out why none arrives.
             const bool is_tried = !channel.proven && !channel.retired && client_.is_connecting_for_others();
             const bool reads = !channel.reading && channel.awaited() != 0 && !is_tried;
             const bool needs_room = channel.is_blocked() && channel.wants_writer();
@@ -147,7 +153,7 @@ class Multiplexer {
         return until;
     }
 
-    /// Takes in what has come, after poll(2).
+    /// Reads the available input. Call it after poll(2).
     void receive(const std::vector<pollfd>& polls) {
         for (PollEntry& each : poll_entries_) {
             const short ready = polls[each.poll].revents;
@@ -156,7 +162,7 @@ class Multiplexer {
         }
     }
 
-    /// Its thread ceases to wait: what it did for others somebody else must do now.
+    /// Hands the thread's roles over to other threads. Call it when the thread stops waiting.
     void hand_over() noexcept {
         if (!std::exchange(in_charge_, false)) return;
         ClientLock lock{dispatcher().mutex};
@@ -165,15 +171,16 @@ class Multiplexer {
     }
 
   private:
-    /// What it waits for on one session, for all: it plays the part of the reader there, or else of the writer.
+    /// A channel that the thread polls for all callers. The thread is its reader if `reads` is set, and its
+    /// writer otherwise.
     struct PollEntry {
         Channel* channel;
-        std::size_t poll;  // its place among those that are polled
+        std::size_t poll;  // the index in `polls`
         bool reads;
         bool has_room = false;
     };
 
-    /// It never waits for anything but in poll(2).
+    /// A limit that has already passed. The thread must block only in poll(2).
     static constexpr Deadline no_time = (Deadline::min)();
 
     [[nodiscard]] Dispatcher& dispatcher() const noexcept { return client_.dispatcher(); }
@@ -216,7 +223,7 @@ class Multiplexer {
     void send(TimePoint now, ClientLock& lock) {
         Sessions& sessions = dispatcher().sessions;
         while (Channel* finished = sessions.find(&Channel::needs_cleanup)) {
-            dispatcher().poll_input(*finished, now, no_time, lock);  // for its last words
+            dispatcher().poll_input(*finished, now, no_time, lock);  // read what the server sent last
         }
         while (!dispatcher().queue.is_empty()) {
             Channel* channel = sessions.current();
@@ -242,7 +249,7 @@ class Multiplexer {
             if (last != nullptr) each.settle(*last, lock);
             return last != nullptr;
         });
-        if (dispatcher().sessions.connecting()) return;  // who does so sends these
+        if (dispatcher().sessions.connecting()) return;  // the connecting thread will send the queue
         Deadline longest = (Deadline::min)();
         for (const auto& each : open_) {
             if (each->channel() == nullptr) longest = (std::max)(longest, each->limit().deadline());
@@ -252,7 +259,7 @@ class Multiplexer {
             retry_at_ = outage.retry_at();
         } else if (const std::optional<Fault> fault = client_.connect_for_others(longest)) {
             dispatcher().queue.take_out([&](Slot& each) {
-                const bool own = each.owner() == this;  // others can connect by themselves
+                const bool own = each.owner() == this;  // other callers can connect by themselves
                 if (own) each.settle(*fault, lock);
                 return own;
             });
@@ -262,11 +269,11 @@ class Multiplexer {
     Client& client_;
     Waker& waker_;
     std::size_t in_flight_ = 0;
-    bool in_charge_ = false;  // somebody may rely on it
-    Calls fresh_;             // yet to be queued
+    bool in_charge_ = false;  // other threads may rely on this one, until hand_over()
+    Calls fresh_;             // not enqueued yet
     std::vector<PollEntry> poll_entries_;
     Deadline retry_at_ = (Deadline::max)();  // when to connect again
-    Deadline next_end_ = (Deadline::max)();  // no call is late before; guarded by the mutex
+    Deadline next_end_ = (Deadline::max)();  // no call is late before this; guarded by the mutex
     Calls open_;                             // guarded by the mutex
     Calls settled_;                          // guarded by the mutex
 };

@@ -7,37 +7,38 @@
 
 namespace kunci::hiredis_detail {
 
-/// What is remembered of a server that could not be reached: how long to leave it alone, and what to tell meanwhile.
-/// One thread at a time.
+/// The state of a server that could not be reached: when to retry, and which fault to report until then. Not
+/// thread-safe.
 class Outage {
   public:
-    /// No attempt to connect before this instant.
+    /// The earliest time for the next attempt to connect.
     [[nodiscard]] TimePoint retry_at() const noexcept { return backoff_.retry_at(); }
 
-    /// What the last attempt came to, for a call that ends before the next one; null if it may wait for that.
+    /// Returns the last attempt's fault if a call should fail without waiting for the next attempt, and null
+    /// otherwise. During the backoff, a call fails if its deadline comes first or if `wrong_server()` is set.
     [[nodiscard]] const Fault* answer(TimePoint now, Deadline deadline) const noexcept {
         if (now >= retry_at()) return nullptr;
         return deadline <= retry_at() ? &last_ : wrong_server();
     }
 
-    /// What the last attempt came to, if it has met something that is not Redis or has no valid certificate; otherwise null. That does
-    /// not get better in the meantime, and many may wait to hear it.
+    /// Returns the last attempt's fault if the server was not Redis or TLS failed, and null otherwise.
+    /// Waiting does not fix such a fault, and many callers may be waiting for it.
     [[nodiscard]] const Fault* wrong_server() const noexcept {
         return last_.code == Errc::not_redis || last_.code == Errc::tls_failed ? &last_ : nullptr;
     }
 
-    /// An attempt has failed. `since`: when that was known, or when it began if it took a while of its own. A session
-    /// that was never of any use counts as a failure to connect.
+    /// Records a failed attempt. A session that never got a reply counts as one. The backoff counts from
+    /// `since`: the time when the failure was detected, or the start of an attempt that was itself slow.
     void failed(const Fault& fault, TimePoint since) {
         backoff_.failed(since);
         last_ = fault;
-        if (fault.delivery == Fault::Delivery::maybe_executed) {  // which the next command is not
+        if (fault.delivery == Fault::Delivery::maybe_executed) {  // but the next command is not sent at all
             last_.delivery = Fault::Delivery::not_sent;
             last_.code = fault.code == Errc::no_answer ? Errc::connect_timeout : Errc::unreachable;
         }
     }
 
-    /// A command was answered on a new session: only now it is certain that the server serves us.
+    /// Ends the outage. Only a reply on a new session proves that the server accepts this client.
     void ended() noexcept {
         backoff_.succeeded();
         last_ = {};

@@ -7,8 +7,8 @@
 
 namespace kunci::hiredis_detail {
 
-/// The ASCII characters of a text, with '\n' for each '\r'. PEM needs no others. So byte order marks vanish, and UTF-16 becomes
-/// readable.
+/// Returns the ASCII characters of a text, with each '\r' replaced by '\n'. PEM needs no other characters.
+/// This removes byte order marks and makes UTF-16 readable.
 [[nodiscard]] inline std::string ascii_of(std::string_view text) {
     std::string ascii;
     for (const char c : text) {
@@ -18,12 +18,12 @@ namespace kunci::hiredis_detail {
     return ascii;
 }
 
-/// A PEM file as OpenSSL needs it, however it was saved, pasted or joined with others. OpenSSL skips a certificate without a word
-/// if anything stands before its "-----BEGIN". A certificate that is commented out stays so.
+/// Normalises a PEM file for OpenSSL, however it was saved, pasted or concatenated. OpenSSL silently skips a
+/// certificate if anything precedes "-----BEGIN" on its line. A certificate that is commented out stays so.
 [[nodiscard]] inline std::string tidy_pem(std::string_view file) {
     std::string text = ascii_of(file);
     constexpr std::string_view dashes = "-----";
-    constexpr std::string_view joined = "----------BEGIN ";  // the file before had no line end
+    constexpr std::string_view joined = "----------BEGIN ";  // the previous file had no final newline
     for (std::size_t at = 0; (at = text.find(joined, at)) != std::string::npos;) {
         text.insert(at + dashes.size(), 1, '\n');
     }

@@ -7,12 +7,12 @@
 
 namespace kunci::hiredis_detail {
 
-/// The slots whose commands are yet to be sent: urgent ones first, and each kind in the order in which they came.
-/// Guarded by the mutex of its client.
+/// The slots whose commands have not been sent yet. Urgent commands come first, and each group is in FIFO
+/// order. Guarded by the client's mutex.
 class Queue {
   public:
     [[nodiscard]] bool is_empty() const noexcept { return slots_.empty(); }
-    /// Calls the first of those who sleep, to see to it that the commands are sent.
+    /// Notifies the first sleeping thread in the queue, so that it sends the commands.
     void notify_sender(ClientLock& lock) const noexcept {
         for (Slot* each : slots_) {
             if (each->notify(lock)) return;
@@ -28,17 +28,19 @@ class Queue {
         }
         if (slot.command().is_urgent()) ++urgent_;
     }
-    /// Does nothing if it is not there.
+    /// Does nothing if the slot is not in the queue.
     void remove(const Slot& slot) noexcept {
         take_out([&](const Slot& each) { return &each == &slot; });
     }
 
-    /// Takes out those for which `wanted` returns true. It is called with all, in order; it does not throw, nor add any.
+    /// Calls `wanted` for each slot in order, and removes those for which it returns true.
+    /// REQUIRES: `wanted` does not throw and adds no slot.
     template <typename Wanted>
     void take_out(Wanted wanted) {
         std::ptrdiff_t urgent = 0;
         std::erase_if(slots_, [&](Slot* each) {
-            const bool is_urgent = each->command().is_urgent();  // before it is settled, and gone
+            // Read first: `wanted` may settle the slot, and its thread may then destroy it.
+            const bool is_urgent = each->command().is_urgent();
             const bool out = wanted(*each);
             if (is_urgent && !out) ++urgent;
             return out;
@@ -46,12 +48,13 @@ class Queue {
         urgent_ = urgent;
     }
 
-    /// An attempt to connect begins, for all that are there now.
+    /// Marks all queued slots as waiting for the attempt to connect that starts now.
     void note_attempt() noexcept {
         for (Slot* each : slots_) each->awaits_attempt = true;
     }
 
-    /// Hands out all of them, in order. `take` does not throw, nor add any.
+    /// Passes each slot to `take` in order, and empties the queue.
+    /// REQUIRES: `take` does not throw and adds no slot.
     template <typename Take>
     void empty_into(Take take) {
         for (Slot* each : slots_) take(*each);
@@ -61,7 +64,7 @@ class Queue {
 
   private:
     std::vector<Slot*> slots_;
-    std::ptrdiff_t urgent_ = 0;  // so many of the first ones are
+    std::ptrdiff_t urgent_ = 0;  // the number of urgent slots at the front
 };
 
 }  // namespace kunci::hiredis_detail

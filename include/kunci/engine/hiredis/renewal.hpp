@@ -23,11 +23,11 @@
 
 namespace kunci::hiredis_detail {
 
-/// Replaces a session before it reaches `HiredisOptions::max_connection_age`. A thread of its own does that, so no command waits
-/// for the new session, and none has to look at the age of the old one.
+/// Replaces a session before it reaches `HiredisOptions::max_connection_age`. A background thread does this,
+/// so no command waits for the new session or checks the age of the old one.
 class Renewal {
   public:
-    /// `max_age`: 0 for no limit; there is no thread then. `traffic` outlives this.
+    /// A `max_age` of 0 means no limit and no thread. REQUIRES: `dispatcher` outlives this object.
     Renewal(Dispatcher& dispatcher, Duration max_age) : dispatcher_{dispatcher}, max_age_{max_age} {}
     Renewal(const Renewal&) = delete;
     Renewal& operator=(const Renewal&) = delete;
@@ -38,7 +38,8 @@ class Renewal {
         if (thread_.joinable()) thread_.join();
     }
 
-    /// Starts the thread if it is needed and does not run yet. Returns the fault if there can be none. Needs the mutex.
+    /// Starts the thread if it is needed and not running yet. Returns a fault if it cannot be started.
+    /// REQUIRES: the mutex is held.
     [[nodiscard]] std::optional<Fault> start() {
         if (max_age_ == Duration::zero() || thread_.joinable()) return std::nullopt;
         try {
@@ -61,16 +62,18 @@ class Renewal {
         }
     }
 
-    /// Does what is due, and returns when to look again. A session that is made meanwhile is not due before that.
+    /// Replaces or retires the current session if it is due. Returns when to run again. A session that is
+    /// established meanwhile is not due before that time.
     [[nodiscard]] TimePoint step(const std::stop_token& stop, ClientLock& lock) {
         const TimePoint now = SteadyClock::now();
         Channel* channel = dispatcher_.sessions.current();
         if (channel == nullptr) return saturating_add(now, max_age_ / 4);
-        // The server counts the time of the greeting, too. But a session that was slow to make must still be of use.
+        // The server's count includes the login. The cap leaves a slowly established session some time for
+        // use.
         const TimePoint born = channel->made_at() - (std::min)(channel->connecting_took(), max_age_ / 2);
         const TimePoint due = saturating_add(born, max_age_ - max_age_ / 4);
         const TimePoint end =
-            saturating_add(born, max_age_ - max_age_ / 20);  // the rest is for the last replies
+            saturating_add(born, max_age_ - max_age_ / 20);  // leaves time for the last replies
         if (now < due) return due;
         if (now >= end) {
             dispatcher_.sessions.retire(*channel);
@@ -81,11 +84,11 @@ class Renewal {
         return (std::min)(end, SteadyClock::now() + (std::min)(max_age_ / 50, longest_pause));
     }
 
-    /// Makes one attempt. Returns whether a new session takes the commands now.
+    /// Makes one attempt. Returns true if a new session now takes the commands.
     [[nodiscard]] bool replace(const Limit& limit, ClientLock& lock) {
         Sessions& sessions = dispatcher_.sessions;
         if (sessions.connecting() || !sessions.may_replace_one()) return false;
-        // Short, since callers wait for this attempt if the old session breaks meanwhile.
+        // Kept short, because callers wait for this attempt if the old session breaks meanwhile.
         constexpr Duration usual = std::chrono::seconds{1};
         const TimePoint now = SteadyClock::now();
         try {

@@ -19,17 +19,17 @@
 
 namespace kunci::hiredis_detail {
 
-/// Puts a reply together from the pieces in which hiredis reports it, depth first. hiredis is given no
-/// objects to hold, so it has none to free.
+/// Builds a reply from the pieces that hiredis reports in depth-first order. hiredis gets no objects to own,
+/// so it has none to free.
 class ReplyBuilder {
   public:
-    /// A sound server nests two or three levels; without a bound, a broken one could overflow the stack.
+    /// A working server nests two or three levels. Without a bound, a broken one could overflow the stack.
     static constexpr std::size_t max_depth = 32;
 
     void begin_array(std::size_t size) {
         if (open_.size() == max_depth) throw std::bad_alloc{};
         OpenArray array{{}, size};
-        // The size is only what the peer claims: room for all of it is made as the elements come.
+        // The size is only the peer's claim, so the vector grows as the elements arrive.
         array.elements.reserve(std::min<std::size_t>(size, 64));
         open_.push_back(std::move(array));
         close_full_arrays();
@@ -72,8 +72,8 @@ class ReplyBuilder {
     std::optional<Reply> complete_;
 };
 
-/// What hiredis calls for each piece. No exception may cross its C frames: a null pointer tells it that
-/// memory ran out, and any other pointer that all is well.
+/// The callbacks that hiredis calls for each piece. No exception may cross its C frames. A null result means
+/// that memory ran out, and any other pointer means success.
 struct ReaderCallbacks {
     template <typename Action>
     static void* build(const redisReadTask* task, Action action) noexcept {
@@ -108,7 +108,7 @@ struct ReaderCallbacks {
         return build(task, [](ReplyBuilder& builder) { builder.add(Reply::nil()); });
     }
 
-    static void on_free(void* /*builder*/) noexcept {}  // the parser owns it
+    static void on_free(void* /*builder*/) noexcept {}  // the parser owns the builder
 
 #if HIREDIS_MAJOR >= 1
     static void* on_array(const redisReadTask* task, std::size_t size) noexcept {
@@ -137,12 +137,13 @@ struct ReaderCallbacks {
 #endif
 };
 
-/// Takes a reply off the front that is one short line, as nearly all answers to a lock's commands are. Returns false if
-/// the bytes begin with anything else. hiredis would need twenty times as many instructions for it.
+/// Fast path for a reply of one short line, as nearly all replies to lock commands are. Moves that reply from
+/// the front of `bytes` to `replies`. Returns false if `bytes` starts with anything else. hiredis would need
+/// twenty times as many instructions.
 [[nodiscard]] inline bool take_short_reply(std::string_view& bytes, std::vector<Reply>& replies) {
     const std::size_t longest = (std::min)(bytes.size(), std::size_t{32});
     std::size_t end = 0;
-    while (end < longest && bytes[end] != '\r') ++end;  // for three bytes, quicker than memchr
+    while (end < longest && bytes[end] != '\r') ++end;  // faster than memchr for three bytes
     if (end == longest || end < 2 || end + 1 >= bytes.size() || bytes[end + 1] != '\n') return false;
     const std::string_view text{bytes.data() + 1, end - 1};
     if (bytes[0] == ':') {
@@ -161,14 +162,14 @@ struct ReaderCallbacks {
     return true;
 }
 
-/// Turns the bytes of a server into replies: hiredis reads them, and no redisReply is ever made.
-/// One thread at a time; stays where it is made.
+/// Parses the server's bytes into replies. Uses the hiredis reader, but never creates a redisReply. Not
+/// thread-safe and not movable.
 class ReplyParser {
   public:
     enum class Progress {
         incomplete,  ///< More bytes are needed.
-        complete,    ///< `take()` gives a reply.
-        malformed,   ///< `error()` says why; the parser, and the stream behind it, are of no use any more.
+        complete,    ///< `take()` returns a reply.
+        malformed,   ///< `error()` says why. The parser and its stream are unusable from now on.
     };
 
     ReplyParser() : reader_{redisReaderCreateWithFunctions(&functions_)} {
@@ -179,7 +180,7 @@ class ReplyParser {
     ReplyParser& operator=(const ReplyParser&) = delete;
     ~ReplyParser() = default;
 
-    /// Takes in more bytes, if any, and looks whether a reply is complete.
+    /// Feeds `bytes`, which may be empty, and checks whether a reply is complete.
     [[nodiscard]] Progress advance(std::string_view bytes) {
         in_reply_ = true;
         void* object = nullptr;
@@ -191,13 +192,14 @@ class ReplyParser {
         return object != nullptr ? Progress::complete : Progress::incomplete;
     }
 
-    /// Every byte that has come in belongs to a reply that is complete.
+    /// Whether every byte received so far belongs to a complete reply.
     [[nodiscard]] bool is_at_rest() const noexcept { return !in_reply_ && !has_more(); }
 
-    /// The reply. REQUIRES: the last `advance()` was complete, and the reply has not been taken yet.
+    /// Returns the reply. REQUIRES: the last `advance()` returned `complete`, and the reply was not taken
+    /// yet.
     [[nodiscard]] Reply take() { return builder_.take(); }
 
-    /// Bytes beyond the last reply have come in already.
+    /// Whether bytes beyond the last reply have been received.
     [[nodiscard]] bool has_more() const noexcept { return reader_->pos != reader_->len; }
 
     [[nodiscard]] std::string error() const { return static_cast<const char*>(reader_->errstr); }
@@ -210,7 +212,7 @@ class ReplyParser {
     bool in_reply_ = false;
     ReplyBuilder builder_;
     redisReplyObjectFunctions functions_ = ReaderCallbacks::table();
-    std::unique_ptr<redisReader, FreeReader> reader_;  // last: it uses the others
+    std::unique_ptr<redisReader, FreeReader> reader_;  // last, because it uses the other members
 };
 
 }  // namespace kunci::hiredis_detail

@@ -22,8 +22,8 @@
 
 namespace kunci::hiredis_detail {
 
-/// A look-up on a thread of its own: getaddrinfo knows no deadline and cannot be cancelled, so whoever asked
-/// may go away before it comes back.
+/// A name look-up on a detached thread. getaddrinfo takes no deadline and cannot be cancelled, so the look-up
+/// may outlive this object.
 class LookUp {
   public:
     using Function = std::function<Addresses()>;
@@ -35,7 +35,8 @@ class LookUp {
         }).detach();
     }
 
-    /// Waits for the addresses; empty if the limit comes first. They are given once.
+    /// Waits for the addresses. Returns nothing if the limit passes first. The addresses can be taken only
+    /// once.
     [[nodiscard]] std::optional<Addresses> wait(const Limit& limit) {
         std::unique_lock lock{state_->mutex};
         while (!state_->result) {
@@ -59,7 +60,7 @@ class LookUp {
         try {
             result = function();
         } catch (const std::exception&) {
-            result = {{}, {}, true};  // out of memory: a text might not fit either
+            result = {{}, {}, true};  // out of memory: an error text might not fit either
         }
         const std::lock_guard lock{state.mutex};
         state.result = std::move(result);
@@ -69,13 +70,13 @@ class LookUp {
     std::shared_ptr<State> state_;
 };
 
-/// Finds the addresses behind a URL within a deadline. One thread at a time.
+/// Resolves the host of a URL within a deadline. Not thread-safe.
 class Resolver {
   public:
     using NameLookUp = std::function<Addresses(const std::string& host, std::uint16_t port)>;
 
     /// Does not block. Throws `std::invalid_argument` if the path of a Unix socket is too long.
-    /// `look_up` is called for host names, on a thread of its own that may outlive the resolver.
+    /// `look_up` is called for host names, on a separate thread that may outlive the resolver.
     explicit Resolver(const RedisUrl& url, NameLookUp look_up = system_look_up)
         : host_{url.host}, port_{url.port}, look_up_{std::move(look_up)} {
         if (url.is_unix_socket()) {
@@ -85,7 +86,9 @@ class Resolver {
         }
     }
 
-    /// Where there are addresses to fall back to, it leaves half of the time until `wanted_by` to connect to them.
+    /// Returns the addresses. After a timeout or a temporary failure, returns those of the last successful
+    /// look-up, if any. If such a fallback exists, waits for only half of the time until `wanted_by`. That
+    /// leaves the other half for connecting.
     [[nodiscard]] Addresses resolve(const Limit& limit, Deadline wanted_by = (Deadline::max)()) {
         if (!fixed_.endpoints.empty()) return fixed_;
         try {
@@ -117,9 +120,9 @@ class Resolver {
     std::string host_;
     std::uint16_t port_;
     NameLookUp look_up_;
-    Addresses fixed_;                // of a Unix socket or a numeric address
-    Addresses last_good_;            // what the last look-up that succeeded found
-    std::optional<LookUp> pending_;  // one at most, so that look-ups that hang do not pile up
+    Addresses fixed_;                // for a Unix socket or a numeric address
+    Addresses last_good_;            // the result of the last successful look-up
+    std::optional<LookUp> pending_;  // at most one, so that hanging look-ups do not pile up
 };
 
 }  // namespace kunci::hiredis_detail

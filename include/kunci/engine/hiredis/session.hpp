@@ -21,7 +21,8 @@
 
 namespace kunci::hiredis_detail {
 
-/// One connection from the first byte to the last: bytes out, replies in. One thread at a time may send, and one receive.
+/// One connection to the server, from open to close. It sends bytes and receives replies. One thread may send
+/// while another receives.
 class Session {
   public:
     explicit Session(Stream stream) : stream_{std::move(stream)} {}
@@ -31,18 +32,19 @@ class Session {
 
     [[nodiscard]] int fd() const noexcept { return stream_.fd(); }
 
-    /// Not a byte has ever come in.
+    /// Whether no byte has been received yet.
     [[nodiscard]] bool is_silent() const noexcept { return silent_; }
 
-    // ---- without waiting, or briefly ------------------------------------------------------------------
+    // ---- non-blocking, or blocking briefly ------------------------------------------------------------
 
-    /// Sends as much as there is room for now. REQUIRES: `bytes` is not empty; after "again", it begins as before.
+    /// Sends as many bytes as the socket has room for.
+    /// REQUIRES: `bytes` is not empty. After the status `again`, it starts with the same bytes as before.
     [[nodiscard]] IoResult send(std::string_view bytes) { return stream_.send(bytes); }
 
-    /// Takes in what has come, and adds the replies that it completes. Empty if the session goes on: then poll() sees what
-    /// comes next.
+    /// Reads the available input and appends the completed replies. Returns why the session has ended, or
+    /// nothing if it continues. In that case no input stays hidden from poll().
     [[nodiscard]] std::optional<Ending> receive(std::vector<Reply>& replies, Wait wait = Wait::no) {
-        std::array<char, 16 * 1024> buffer;  // NOLINT: received into
+        std::array<char, 16 * 1024> buffer;  // NOLINT: filled by receive()
         while (true) {
             const IoResult result = stream_.receive(buffer.data(), buffer.size(), wait);
             if (result.status == IoResult::Status::again) return std::nullopt;
@@ -52,15 +54,15 @@ class Session {
         }
     }
 
-    /// Bytes beyond the last reply have come in.
+    /// Whether bytes beyond the last reply have been received.
     [[nodiscard]] bool has_more() const noexcept { return parser_.has_more(); }
 
-    /// Ends it such that what was sent is still delivered.
+    /// Closes the session so that the bytes already sent are still delivered.
     void finish() { stream_.finish(); }
 
-    // ---- for who has it to himself --------------------------------------------------------------------
+    // ---- blocking, for a thread that has exclusive use ------------------------------------------------
 
-    /// Sends all of it. The text of an error, or empty.
+    /// Sends all bytes. Returns an error text, or an empty string on success.
     [[nodiscard]] std::string send(std::string_view bytes, const Limit& limit) {
         while (!bytes.empty()) {
             const IoResult result = stream_.send(bytes);
@@ -74,7 +76,8 @@ class Session {
         return {};
     }
 
-    /// Waits for at least one reply. The limit holds however the bytes come in; it looks once, however late it is.
+    /// Waits for at least one reply. Keeps the limit even if bytes keep arriving. Polls once even if the
+    /// limit has passed.
     [[nodiscard]] std::optional<Ending> receive(std::vector<Reply>& replies, const Limit& limit) {
         const std::size_t before = replies.size();
         while (stream_.has_more() || wait_ready(fd(), POLLIN, limit) != 0) {

@@ -29,24 +29,24 @@
 
 namespace kunci::hiredis_detail {
 
-/// The sessions with one server: one that takes commands, or none, and those that are retired, on which somebody still
-/// waits for a reply. Guarded by the mutex of its client, except where it says otherwise.
+/// The sessions with one server. At most one is current and takes new commands. The others are retired, and
+/// stay open while a caller waits for a reply on them. Guarded by the client's mutex, except where noted.
 class Sessions {
   public:
     explicit Sessions(const Target& target) : connector_{target} {}
 
-    /// In a forked child, instead of destroying it; without the mutex.
+    /// Called in a forked child instead of the destructor. Does not need the mutex.
     void leave_to_parent() noexcept {
         for (SocketMark& mark : marks_) mark.close_inherited();
     }
 
-    /// Who the server is, and what its refusals mean. Needs no mutex.
+    /// The connector, for the server's address and the meaning of its refusals. Does not need the mutex.
     [[nodiscard]] const Connector& server() const noexcept { return connector_; }
 
-    /// The one that takes commands; null if there is none.
+    /// The channel that takes new commands, or null.
     [[nodiscard]] Channel* current() const noexcept { return current_; }
 
-    /// Calls `use` with each.
+    /// Calls `use` with each channel.
     template <typename Use>
     void for_each(Use use) {
         for (const auto& channel : channels_) use(*channel);
@@ -54,7 +54,7 @@ class Sessions {
 
     [[nodiscard]] std::size_t count() const noexcept { return channels_.size(); }
 
-    /// One that is so; null if none is.
+    /// Returns the first channel for which `predicate` is true, or null.
     [[nodiscard]] Channel* find(bool (Channel::*predicate)() const noexcept) const noexcept {
         const auto found =
             std::ranges::find_if(channels_, [&](const auto& each) { return ((*each).*predicate)(); });
@@ -63,16 +63,17 @@ class Sessions {
 
     // ---- connecting -----------------------------------------------------------------------------------
 
-    /// Whether somebody does.
+    /// Whether a thread is connecting.
     [[nodiscard]] bool connecting() const noexcept { return connecting_; }
-    /// Why there is no session, and when to try again.
+    /// Why there is no session, and when to retry.
     [[nodiscard]] const Outage& outage() const noexcept { return outage_; }
     [[nodiscard]] const ConnectTime& connect_time() const noexcept { return connect_time_; }
 
-    /// Makes a session, without the mutex meanwhile, or tells why there is none. REQUIRES: nobody connects.
+    /// Establishes the current session, or returns a fault. Unlocks the mutex meanwhile.
+    /// REQUIRES: no thread is connecting.
     [[nodiscard]] std::optional<Fault> connect(Caller& caller, const Limit& limit, ClientLock& lock) {
         const TimePoint begun = caller.now();
-        // After an attempt that was too short, each address gets its share of the whole time.
+        // After an attempt that timed out, the addresses share the attempt's whole time, not only the call's.
         const Deadline wanted_by = (connect_time_.was_cut_off() ? limit : caller.limit()).deadline();
         std::unique_ptr<Session> session;
         std::optional<Fault> fault;
@@ -93,8 +94,9 @@ class Sessions {
         return fault;
     }
 
-    /// Makes a session, without the mutex meanwhile, and retires the current one in its favour. Returns whether that worked. A
-    /// failure is no outage, since the current session still serves. REQUIRES: nobody connects; the greeting is not empty.
+    /// Establishes a new session and retires the current one. Unlocks the mutex meanwhile. Returns false on
+    /// failure. A failure is not an outage, because the current session still works.
+    /// REQUIRES: no thread is connecting, and the login is not empty.
     [[nodiscard]] bool replace_current(const Limit& limit, ClientLock& lock) {
         const TimePoint begun = SteadyClock::now();
         std::unique_ptr<Session> session;
@@ -108,11 +110,11 @@ class Sessions {
         return true;
     }
 
-    // ---- their health ---------------------------------------------------------------------------------
+    // ---- health ---------------------------------------------------------------------------------------
 
-    /// What a reply says of the server and its session.
+    /// Updates the health of the server and of the channel from a reply.
     void note_reply(Channel& channel, const Reply& reply) {
-        // Some errors are a server's last words: it closes the connection behind them.
+        // After some errors the server closes the connection.
         channel.suspect = reply.is(Reply::Kind::error);
         if (channel.suspect) note_error(channel, reply.text());
         if (!std::exchange(channel.proven, true)) {
@@ -121,40 +123,42 @@ class Sessions {
         }
     }
 
-    /// A session owes an answer for too long, or has ended. One that was never of any use is a failure to connect.
+    /// Records that a session is overdue or has ended. If it never got a reply, that counts as a failure to
+    /// connect.
     void note_failure(const Channel& channel, const Fault& fault) {
         if (!channel.proven) outage_.failed(fault, channel.made_at());
     }
 
-    /// A link that had been idle has not answered. The command is repeated only once, so it must not meet a successor of that link
-    /// that has become idle meanwhile.
+    /// Records that a link which had been idle did not answer. Retires the link's successor if that has
+    /// become idle too: the command is retried only once, and must not meet a second dead link.
     void note_forgotten(const Channel& channel, TimePoint now) noexcept {
         network_forgets_ = true;
         const bool has_successor = current_ != nullptr && current_ != &channel;
         if (has_successor && current_->may_be_forgotten(now) && may_replace_one()) retire(*current_);
     }
 
-    /// Lets further commands go to a new session.
+    /// Stops giving commands to the channel. If it was current, further commands go to a new session.
     void retire(Channel& channel) noexcept {
         channel.retired = true;
         if (current_ == &channel) current_ = nullptr;
     }
-    /// A server that stands still gets no more than so many, since another one would not help.
+    /// Whether another session may be opened. The number is limited, because more sessions do not help with a
+    /// stalled server.
     [[nodiscard]] bool may_replace_one() const noexcept { return channels_.size() < most; }
 
-    /// Why a session has ended that nobody has had a reply on, if no Redis can have seen what was sent there. To find out
-    /// takes another connection, without the mutex.
+    /// For a session that ended without any reply: returns a fault if no Redis can have read its commands.
+    /// The check may open another connection, and unlocks the mutex meanwhile.
     [[nodiscard]] std::optional<Fault> diagnose_not_redis(Channel& channel, const Ending& ending,
                                                           const Limit& limit, ClientLock& lock) {
         if (channel.proven || connecting_) return std::nullopt;
-        const ScopedFlag still_reading{channel.reading};  // the others wait for what comes of this
+        const ScopedFlag still_reading{channel.reading};  // keeps the other callers waiting for the result
         const ScopedRole role{connecting_, lock};
         return connector_.not_redis(channel.session(), ending, limit);
     }
 
-    // ---- for who leaves -------------------------------------------------------------------------------
+    // ---- for a thread that leaves ---------------------------------------------------------------------
 
-    /// Calls somebody to take in the replies, or to send what is left, where that is to be done and nobody does.
+    /// Notifies a waiting thread on each channel that lacks a reader, or has unsent bytes and no writer.
     void notify_waiters(ClientLock& lock) noexcept {
         for (const auto& channel : channels_) {
             if (channel->awaited() == 0) continue;
@@ -163,7 +167,8 @@ class Sessions {
         }
     }
 
-    /// Those that are retired and in use by nobody any more; to be destroyed without the mutex.
+    /// Removes the retired channels that no thread uses, and returns them as a list. Destroy the list without
+    /// the mutex.
     [[nodiscard]] std::unique_ptr<Channel> take_dead() noexcept {
         std::unique_ptr<Channel> dead;
         for (auto& channel : channels_) {
@@ -179,11 +184,11 @@ class Sessions {
   private:
     static constexpr std::size_t most = 8;
 
-    /// Gives the session up if the address may lead to another master by now.
+    /// Retires the channel if the address may lead to another master by now.
     void note_error(Channel& channel, std::string_view text) {
         if (is_replica_error(text)) return retire(channel);
         if (channel.retired || !is_no_replicas_error(text)) return;
-        // It may be the right server all the same, and must not get a new connection for each command then.
+        // This may still be the right server. The pause avoids a new connection for each command.
         constexpr Duration pause = std::chrono::seconds{1};
         const TimePoint now = SteadyClock::now();
         if (now < stay_with_lone_master_until_) return;
@@ -200,8 +205,8 @@ class Sessions {
         if (network_forgets_) current_->sound_for = forgettable_link_is_sound_for;
     }
 
-    Connector connector_;                     // belongs to who is connecting, except for what is thread-safe
-    std::array<SocketMark, 2 * most> marks_;  // more than sessions: dead ones are closed a little later
+    Connector connector_;  // owned by the connecting thread, except for its thread-safe members
+    std::array<SocketMark, 2 * most> marks_;  // more than `most`: dead sessions are closed a little later
     Outage outage_;
     ConnectTime connect_time_;
     bool connecting_ = false;

@@ -19,7 +19,8 @@ namespace kunci::hiredis_detail {
 
 class Channel;
 
-/// The mutex of a client as one thread has it, and whom to wake once it is free: each would want it at once.
+/// One thread's lock on the client's mutex, like `std::unique_lock`. It also defers wake-ups until the mutex
+/// is unlocked, because each woken thread would try to lock it at once.
 class ClientLock {
   public:
     explicit ClientLock(detail::SmallMutex& mutex) : mutex_{mutex} { lock(); }
@@ -40,7 +41,7 @@ class ClientLock {
         wake_all();
     }
 
-    /// Wakes the sleeper on that word as soon as the mutex is free.
+    /// Wakes the thread that sleeps on `word` after the next unlock, or earlier if the list is full.
     void wake_later(const Futex* word) noexcept {
         if (count_ == sleepers_.size()) wake_all();
         sleepers_[count_++] = word;
@@ -55,10 +56,10 @@ class ClientLock {
     detail::SmallMutex& mutex_;
     bool is_held_ = false;
     std::size_t count_ = 0;
-    std::array<const Futex*, 64> sleepers_;  // NOLINT: the first count_ are set
+    std::array<const Futex*, 64> sleepers_;  // NOLINT: only the first count_ entries are read
 };
 
-/// A flag that is set while this lives.
+/// Sets a flag for the lifetime of this object.
 class ScopedFlag {
   public:
     explicit ScopedFlag(bool& flag) : flag_{flag} { flag_ = true; }
@@ -70,7 +71,8 @@ class ScopedFlag {
     bool& flag_;
 };
 
-/// A part that one thread plays for all, such as sending: while it does, it is marked as taken, and the mutex is free.
+/// Takes a role that one thread performs for all callers: writing, reading or connecting. For the lifetime of
+/// this object, the role's flag is set and the mutex is unlocked. The flag changes only under the mutex.
 class ScopedRole {
   public:
     ScopedRole(bool& role, ClientLock& lock) : flag_{role}, lock_{lock} { lock_.unlock(); }
@@ -83,10 +85,11 @@ class ScopedRole {
     ClientLock& lock_;
 };
 
-/// One call: its command, until when somebody waits for it, and what became of it. Everything needs the client's mutex.
+/// The state of one call: its command, its limit and its outcome. A slot waits in the `Queue`, then for its
+/// reply in a `Channel`. It is "settled" once the call has ended. Guarded by the client's mutex.
 class Slot {
   public:
-    /// What they refer to outlives this.
+    /// REQUIRES: the command, the recall and the limit's stop token outlive this object.
     Slot(const Command& command, const Recall* recall, const Limit& limit, const void* owner = nullptr)
         : command_{command}, recall_{recall}, limit_{limit}, owner_{owner} {}
     Slot(const Slot&) = delete;
@@ -95,38 +98,39 @@ class Slot {
     [[nodiscard]] const Command& command() const noexcept { return command_; }
     [[nodiscard]] const Recall* recall() const noexcept { return recall_; }
     [[nodiscard]] const Limit& limit() const noexcept { return limit_; }
-    /// What the calls have in common that may be given up together; else null.
+    /// Identifies the `Multiplexer` whose calls may be given up together. Null for a blocking call.
     [[nodiscard]] const void* owner() const noexcept { return owner_; }
 
-    /// On which its command was sent; null if it waits for that.
+    /// The channel that has taken the command, or null while the command is queued.
     [[nodiscard]] Channel* channel() const noexcept { return channel_; }
     void enter(Channel& channel, std::uint64_t number, Deadline reply_deadline) noexcept {
         channel_ = &channel;
         number_ = number;
         reply_deadline_ = reply_deadline;
     }
-    /// Its place there.
+    /// The command's sequence number in its channel.
     [[nodiscard]] std::uint64_t number() const noexcept { return number_; }
-    /// It has no place there any more.
+    /// Detaches the slot from its channel.
     void leave_channel() noexcept {
         channel_ = nullptr;
         clear_reply_deadline();
     }
-    /// The link is alive.
+    /// Called when the link is known to be alive.
     void clear_reply_deadline() noexcept { reply_deadline_ = (Deadline::max)(); }
 
-    /// It was there when the last attempt to connect began. Who came later is owed another one: the server may be back since.
+    /// Whether the slot was queued when the last attempt to connect started. A later slot gets another
+    /// attempt, because the server may be back by then.
     bool awaits_attempt = false;
 
-    /// How long to wait for the reply. If that is less than the limit, the link may be dead, and time must be left for
-    /// another one.
+    /// The deadline for the reply on a link that may be dead. It comes before the limit if that leaves time
+    /// to retry on a new link. `Deadline::max()` on any other link.
     [[nodiscard]] Deadline reply_deadline() const noexcept { return reply_deadline_; }
     [[nodiscard]] bool is_late(TimePoint now) const noexcept {
         return now >= reply_deadline_ || limit_.has_passed(now);
     }
 
-    /// Lets the thread that waits for it look what there is to do. Returns false if it does not sleep: then it will look by
-    /// itself.
+    /// Wakes the waiting thread so that it checks for work. Returns false if the thread is not sleeping: it
+    /// will check by itself then.
     virtual bool notify(ClientLock& lock) noexcept = 0;
 
     void settle(Reply&& reply, std::uint64_t origin, ClientLock& lock) noexcept {
@@ -146,11 +150,11 @@ class Slot {
   protected:
     ~Slot() = default;
 
-    /// Empty if there was no memory for it.
+    /// Empty if there was no memory to store the outcome.
     [[nodiscard]] std::optional<Outcome>& outcome() noexcept { return outcome_; }
 
   private:
-    /// Nobody touches the slot after that but who waits for it.
+    /// Notifies the waiting thread. After this call, only that thread may touch the slot.
     virtual void on_settled(ClientLock& lock) noexcept = 0;
 
     const Command& command_;

@@ -29,11 +29,11 @@
 
 namespace kunci::hiredis_detail {
 
-/// What one attempt to send or to receive came to.
+/// The result of one attempt to send or receive.
 struct IoResult {
     enum class Status {
-        done,    ///< `bytes` were moved, at least one.
-        again,   ///< Nothing can be moved now: wait, then try again.
+        done,    ///< `bytes` bytes were transferred, at least one.
+        again,   ///< The call would block. Wait, then retry.
         closed,  ///< The peer has closed the stream.
         failed,  ///< The stream is broken; `error` says why.
     };
@@ -41,7 +41,7 @@ struct IoResult {
     Status status;
     std::size_t bytes = 0;
     detail::RareText error = {};
-    /// If it is `failed`; `tls_failed`: the peer has not heard a word of us.
+    /// The error code if the status is `failed`. `tls_failed` means that the peer has read no command.
     Errc code = Errc::connection_lost;
 
     [[nodiscard]] static IoResult done(std::size_t bytes) { return {Status::done, bytes}; }
@@ -50,14 +50,15 @@ struct IoResult {
     [[nodiscard]] static IoResult failed(std::string why) { return {Status::failed, 0, std::move(why)}; }
 };
 
-/// Why nothing more comes, or nothing at all.
+/// Why a session has ended, or could not be established.
 struct Ending {
     std::string error;
-    /// `no_answer`: nothing is wrong but that the limit has come. `not_redis`: the very first bytes say so.
+    /// `no_answer` means only that the limit has passed. `not_redis` means that the first bytes are not from
+    /// Redis.
     Errc code = Errc::connection_lost;
 };
 
-/// Whether a call on a non-blocking socket says "not now". Two names, most often for one number.
+/// Whether the error means that the call would block. EAGAIN and EWOULDBLOCK are usually the same number.
 [[nodiscard]] constexpr bool would_block(int error) {
 #if EAGAIN != EWOULDBLOCK
     if (error == EWOULDBLOCK) return true;
@@ -69,22 +70,24 @@ struct Ending {
     return std::system_category().message(error);
 }
 
-/// As close(2), which is a point where a thread may be cancelled: destructors cannot bear that.
+/// Calls close(2) with cancellation deferred. close(2) is a cancellation point, and a destructor must not be
+/// cancelled.
 inline void close_descriptor(int fd) noexcept {
     const detail::CancellationDeferred deferred;
     ::close(fd);
 }
 
-/// Whether to wait for input where there is none yet.
+/// Whether `receive()` waits if no input is available.
 enum class Wait { no, briefly };
 
-/// What "briefly" means. The kernel counts it in its ticks, so it may take twice as long.
+/// The length of `Wait::briefly`. The kernel counts it in ticks, so the wait may take twice as long.
 inline constexpr std::chrono::milliseconds brief_wait{10};
 
-/// A connected stream socket: the plain form of a stream. It calls the kernel by itself where the functions of the C
-/// library are points at which a thread may be cancelled: nobody would know then how much of the stream has been used,
-/// which others go on using. Owns its descriptor, which no program started meanwhile inherits. Raises no SIGPIPE. One
-/// thread at a time may send, and one receive.
+/// A connected stream socket without TLS. Owns its descriptor, which is close-on-exec. Never raises SIGPIPE.
+/// One thread may send while another receives.
+///
+/// Sends and receives with raw system calls, because the C library's wrappers are cancellation points. A
+/// cancellation there would leave the position in the stream unknown to the other threads that use it.
 class Socket {
   public:
     Socket() = default;
@@ -100,30 +103,30 @@ class Socket {
 
     [[nodiscard]] int fd() const noexcept { return fd_; }
 
-    /// Whether `receive()` has something that the kernel does not know of.
+    /// Whether input is buffered outside the kernel, where poll() cannot see it.
     [[nodiscard]] static constexpr bool has_more() noexcept { return false; }
 
-    /// Lets `receive()` wait briefly where it is told to; without this, or if the system refuses it, it never waits.
+    /// Enables `Wait::briefly`. Without this call, or if the system refuses it, `receive()` never waits.
     void allow_brief_waits() const {
         const timeval time{0, static_cast<suseconds_t>(std::chrono::microseconds{brief_wait}.count())};
         if (::setsockopt(fd_, SOL_SOCKET, SO_RCVTIMEO, &time, sizeof time) != 0) return;
         ::fcntl(fd_, F_SETFL, ::fcntl(fd_, F_GETFL) & ~O_NONBLOCK);
     }
 
-    /// Sends as much as goes without waiting. REQUIRES: `bytes` is not empty.
+    /// Sends as many bytes as possible without waiting. REQUIRES: `bytes` is not empty.
     [[nodiscard]] IoResult send(std::string_view bytes) {
         while (true) {
             const long sent = ::syscall(SYS_sendto, fd_, bytes.data(), bytes.size(),
                                         MSG_NOSIGNAL | MSG_DONTWAIT, nullptr, 0);
             if (sent > 0) return IoResult::done(static_cast<std::size_t>(sent));
-            // A signal interrupts it only before the first byte, so nothing is sent twice.
+            // A signal interrupts the call only before the first byte, so nothing is sent twice.
             if (sent < 0 && errno == EINTR) continue;
             if (sent == 0 || would_block(errno)) return IoResult::again();
             return IoResult::failed("send: " + error_text(errno));
         }
     }
 
-    /// Receives what is there. A wait also ends when a signal comes. REQUIRES: `size` is not 0.
+    /// Receives the available bytes. A signal ends a wait early. REQUIRES: `size` is not 0.
     [[nodiscard]] IoResult receive(char* buffer, std::size_t size, Wait wait = Wait::no) {
         const int flags = wait == Wait::no ? MSG_DONTWAIT : 0;
         while (true) {
@@ -141,11 +144,11 @@ class Socket {
         return wait_ready(fd_, POLLIN, limit) != 0;
     }
 
-    /// Ends the stream such that the kernel still delivers what was sent. What has arrived is read first:
-    /// closing with unread bytes would reset the connection and drop what is on its way.
+    /// Closes the stream so that the kernel still delivers the bytes already sent. Drains the input first:
+    /// closing with unread bytes would reset the connection and drop the output in flight.
     void finish() {
         std::array<char, 16 * 1024> buffer;  // NOLINT: only written to
-        constexpr int most_reads = 64;       // a peer that never stops sending must not hold us
+        constexpr int most_reads = 64;       // a peer that never stops sending must not block this thread
         for (int i = 0; i < most_reads; ++i) {
             if (receive(buffer.data(), buffer.size()).status != IoResult::Status::done) break;
         }
@@ -157,14 +160,14 @@ class Socket {
     int fd_ = -1;
 };
 
-/// What became of connecting: a socket, or the reason why there is none.
+/// The result of connecting: a socket, or an error.
 struct Connected {
     Socket socket;
     std::string error;  ///< Empty on success.
     Errc code = Errc::unreachable;
 };
 
-/// What the operating system's answer to socket() or connect() is called here.
+/// Maps the errno of socket() or connect() to an `Errc`.
 [[nodiscard]] inline Errc code_of_connect_error(int error) {
     switch (error) {
         case ECONNREFUSED:
@@ -179,8 +182,8 @@ struct Connected {
     }
 }
 
-/// A connection to an ephemeral port of this machine where nobody listens may meet itself: TCP then connects
-/// the socket to itself, and it would echo every command as if that were a reply.
+/// Detects a TCP self-connection. A connect to an unused ephemeral port of this machine may connect the
+/// socket to itself. The socket would then echo every command as if it were a reply.
 [[nodiscard]] inline bool is_connected_to_itself(int fd) {
     sockaddr_storage here{};
     sockaddr_storage there{};
@@ -199,7 +202,7 @@ inline void prepare_tcp(int fd) {
     keep_link_alive(fd);
 }
 
-/// Connects until the limit.
+/// Connects, and waits no longer than the limit.
 [[nodiscard]] inline Connected connect_to(const Endpoint& endpoint, const Limit& limit) {
     Socket socket{::socket(endpoint.family(), SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)};
     if (socket.fd() < 0) return {{}, "socket: " + error_text(errno), code_of_connect_error(errno)};
@@ -207,7 +210,7 @@ inline void prepare_tcp(int fd) {
     if (tcp) prepare_tcp(socket.fd());
 
     int error = ::connect(socket.fd(), endpoint.address(), endpoint.size()) == 0 ? 0 : errno;
-    if (error == EINPROGRESS || error == EINTR) {  // interrupted, it goes on all the same
+    if (error == EINPROGRESS || error == EINTR) {  // after EINTR the connect continues, too
         if (!socket.wait_to_send(limit)) {
             return {{}, "connect: no answer before the deadline", Errc::connect_timeout};
         }

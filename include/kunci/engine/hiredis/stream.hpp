@@ -16,10 +16,10 @@
 
 namespace kunci::hiredis_detail {
 
-/// What a session talks through. Without TLS it is the socket itself.
+/// The byte stream of a session. In a build without TLS, it is the socket itself.
 using Stream = Socket;
 
-/// Makes streams of connected sockets.
+/// Makes streams from connected sockets.
 class StreamFactory {
   public:
     /// Throws `std::invalid_argument` if the URL asks for TLS.
@@ -31,7 +31,7 @@ class StreamFactory {
         }
     }
 
-    /// The stream, or why there is none.
+    /// Sets `stream`. Never fails in a build without TLS.
     [[nodiscard]] std::optional<Ending> open(Socket socket, const Endpoint& /*endpoint*/,
                                              const Limit& /*limit*/, std::optional<Stream>& stream) const {
         stream.emplace(std::move(socket));

@@ -11,10 +11,10 @@
 
 namespace kunci::hiredis_detail {
 
-/// All that a connection is made from, read and checked once: a forked child, which may have given up the right to read a
-/// key, has the same. A value.
+/// The URL, the options and the TLS files of a connection, read and checked once. A forked child reuses them,
+/// because it may have dropped the right to read the key file. Value type.
 struct Target {
-    /// Throws `std::invalid_argument` if URL, options or the files that they name cannot be used.
+    /// Throws `std::invalid_argument` if the URL, the options or the files that they name are unusable.
     Target(std::string_view address, HiredisOptions how)
         : url{parse_redis_url(address)}, options{std::move(how)} {
         reject_mixed_tls_modes();

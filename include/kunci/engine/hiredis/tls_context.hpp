@@ -1,6 +1,6 @@
 #pragma once
 
-// Included by tls_stream.hpp, where the build has OpenSSL.
+// Included only if the build has OpenSSL.
 
 #include <kunci/engine/hiredis/target.hpp>
 #include <kunci/engine/hiredis/tls_files.hpp>
@@ -24,7 +24,7 @@
 
 namespace kunci::hiredis_detail {
 
-/// Each of OpenSSL's types has a function that frees it.
+/// A deleter that calls the given OpenSSL free function.
 template <auto function>
 struct FreedBy {
     template <typename T>
@@ -38,7 +38,7 @@ using OpensslKey = std::unique_ptr<EVP_PKEY, FreedBy<&::EVP_PKEY_free>>;
 using OpensslContext = std::unique_ptr<SSL_CTX, FreedBy<&::SSL_CTX_free>>;
 using OpensslSession = std::unique_ptr<SSL, FreedBy<&::SSL_free>>;
 
-/// What OpenSSL first complained about on this thread; it forgets it then.
+/// Returns the text of this thread's oldest OpenSSL error, and clears the error queue.
 [[nodiscard]] inline std::string openssl_complaint() {
     const unsigned long error = ::ERR_peek_error();
     ::ERR_clear_error();
@@ -46,18 +46,18 @@ using OpensslSession = std::unique_ptr<SSL, FreedBy<&::SSL_free>>;
     return reason != nullptr ? reason : "OpenSSL's error " + std::to_string(error);
 }
 
-/// How a server is to be known, and what it is shown: the same for all connections of one client. Made for one process;
-/// immutable, so any thread may use it.
+/// The TLS settings that all connections of one client share: how to verify the server, and which certificate
+/// to present. Each process makes its own. Immutable, and therefore thread-safe.
 class TlsContext {
   public:
-    /// Throws `std::invalid_argument` if a certificate or the key is of no use.
+    /// Throws `std::invalid_argument` if a certificate or the key is unusable.
     explicit TlsContext(const Target& target)
         : name_{name_of(target)},
           is_address_{is_address(name_)},
           accepts_anybody_{accepts_any_certificate(target.options)},
           context_{make()} {
         const HiredisOptions& options = target.options;
-        constexpr int oldest = TLS1_2_VERSION;  // the system may ask for more
+        constexpr int oldest = TLS1_2_VERSION;  // the system may require a later version
         if (SSL_CTX_get_min_proto_version(context_.get()) < oldest) {
             SSL_CTX_set_min_proto_version(context_.get(), oldest);
         }
@@ -69,25 +69,25 @@ class TlsContext {
         ::ERR_clear_error();
     }
 
-    /// The name or address that the server's certificate must bear.
+    /// The name or address that the server's certificate must match.
     [[nodiscard]] const std::string& name() const noexcept { return name_; }
 
-    /// Whether it only looks as if there were a check.
+    /// Whether verification of the server's certificate is switched off.
     [[nodiscard]] bool accepts_anybody() const noexcept { return accepts_anybody_; }
 
-    /// A client's end of a connection, without a stream.
+    /// Creates the client side of a TLS connection, with no BIO attached yet.
     [[nodiscard]] OpensslSession start() const {
         OpensslSession session{::SSL_new(context_.get())};
         if (!session) throw std::bad_alloc{};
-        // RFC 6066: an address is no server name.
+        // RFC 6066 does not allow an address as the server name.
         if (!is_address_) SSL_set_tlsext_host_name(session.get(), name_.c_str());
         ::SSL_set_connect_state(session.get());
         return session;
     }
 
   private:
-    /// Without a clean-up of OpenSSL at the exit of the process, which would take away what threads still use that keep
-    /// locks alive until the very end. Whoever uses OpenSSL before has decided that already.
+    /// Creates the context, and disables OpenSSL's clean-up at process exit. Threads that refresh locks may
+    /// use OpenSSL until the very end. If other code initialised OpenSSL first, its choice stands.
     [[nodiscard]] static OpensslContext make() {
 #ifdef OPENSSL_INIT_NO_ATEXIT  // OpenSSL 1.1.1 and 1.1.1a lack it
         ::OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, nullptr);
@@ -98,14 +98,15 @@ class TlsContext {
         return context;
     }
 
-    /// As certificates spell it: without the zone of an address or the dot at the end of a name. OpenSSL would take an empty
-    /// name for any, and one that begins with a dot for any below it.
+    /// Returns the server name as certificates spell it: without an IPv6 zone or a trailing dot. Rejects an
+    /// empty name, which OpenSSL would match with any name. Rejects a leading dot, which would match any
+    /// subdomain.
     [[nodiscard]] static std::string name_of(const Target& target) {
         std::string name =
             target.options.tls_server_name.empty() ? target.url.host : target.options.tls_server_name;
         if (name.find(':') != std::string::npos) name = name.substr(0, name.find('%'));
         if (name.ends_with('.')) name.pop_back();
-        constexpr std::size_t longest = 255;  // of which a server can be told (RFC 6066)
+        constexpr std::size_t longest = 255;  // the longest name that SNI can carry (RFC 6066)
         if (name.empty() || name.starts_with('.') || name.size() > longest ||
             name.find('\0') != std::string::npos) {
             throw std::invalid_argument("kunci: no certificate can bear the name '" + name + "'");
@@ -113,7 +114,7 @@ class TlsContext {
         return name;
     }
     [[nodiscard]] static bool is_address(const std::string& name) {
-        in6_addr ignored{};  // has room for either kind
+        in6_addr ignored{};  // large enough for IPv4 and IPv6
         return ::inet_pton(AF_INET, name.c_str(), &ignored) == 1 ||
                ::inet_pton(AF_INET6, name.c_str(), &ignored) == 1;
     }
@@ -170,7 +171,7 @@ class TlsContext {
         if (!key || ::SSL_CTX_use_PrivateKey(context_.get(), key.get()) != 1) {
             refuse("tls_key_file", options.tls_key_file);
         }
-        if (::SSL_CTX_check_private_key(context_.get()) != 1) {  // one of another kind gets so far
+        if (::SSL_CTX_check_private_key(context_.get()) != 1) {  // catches a key of another algorithm
             refuse_tls_option("tls_key_file", options.tls_key_file, "it does not belong to tls_cert_file");
         }
     }
@@ -179,7 +180,7 @@ class TlsContext {
         refuse_tls_option(option, path, openssl_complaint());
     }
 
-    /// All in a PEM text, at least one.
+    /// Returns all certificates in a PEM text. Throws `std::invalid_argument` if it is malformed or has none.
     [[nodiscard]] static std::vector<OpensslCertificate> certificates(const std::string& option,
                                                                       const std::string& path,
                                                                       const std::string& pem) {
@@ -196,7 +197,7 @@ class TlsContext {
         return all;
     }
 
-    /// OpenSSL would ask for it on the terminal.
+    /// Refuses to supply a passphrase. By default, OpenSSL would prompt for one on the terminal.
     static int no_passphrase(char* /*buffer*/, int /*size*/, int /*writes*/, void* /*data*/) {
         return -1;
     }

@@ -15,7 +15,8 @@
 
 namespace kunci::hiredis_detail {
 
-/// What the files contain that the `tls_` options name, after `tidy_pem()`; empty where they name none. A value.
+/// The contents of the files that the `tls_` options name, after `tidy_pem()`. A member is empty if its
+/// option is not set. Value type.
 struct TlsFiles {
     std::string authorities;
     std::string certificates;
@@ -29,14 +30,14 @@ struct TlsFiles {
     throw std::invalid_argument("kunci: " + option + " '" + path + "' cannot be used: " + why);
 }
 
-/// No program that is started meanwhile inherits the descriptor, which may be that of a key. `flags`: for open(2).
+/// Reads a PEM file. Opens it close-on-exec, because it may hold a private key. `flags` is passed to open(2).
 [[nodiscard]] inline std::string read_tls_file(const std::string& option, const std::string& path,
                                                int flags) {
     std::string contents;
     if (path.empty()) return contents;
-    const Socket file{::open(path.c_str(), O_RDONLY | O_CLOEXEC | flags)};  // it closes any descriptor
+    const Socket file{::open(path.c_str(), O_RDONLY | O_CLOEXEC | flags)};  // Socket closes any descriptor
     if (file.fd() < 0) refuse_tls_option(option, path, error_text(errno));
-    std::array<char, 4096> buffer;  // NOLINT: read into
+    std::array<char, 4096> buffer;  // NOLINT: filled by read()
     while (true) {
         const ssize_t got = ::read(file.fd(), buffer.data(), buffer.size());
         if (got == 0) return tidy_pem(contents);
@@ -48,7 +49,7 @@ struct TlsFiles {
     }
 }
 
-/// Throws `std::invalid_argument` if one cannot be read. `flags`: for open(2).
+/// Throws `std::invalid_argument` if a file cannot be read. `flags` is passed to open(2).
 [[nodiscard]] inline TlsFiles read_tls_files(const HiredisOptions& options, int flags = 0) {
     return {read_tls_file("tls_ca_file", options.tls_ca_file, flags),
             read_tls_file("tls_cert_file", options.tls_cert_file, flags),

@@ -1,9 +1,11 @@
 #pragma once
 
-// Whether this file is built with TLS. The build defines KUNCI_TLS where it links OpenSSL. KUNCI_HIREDIS_TLS is its older name.
+// Decides whether this translation unit is built with TLS. The build defines KUNCI_TLS where it links
+// OpenSSL. KUNCI_HIREDIS_TLS is the older name of that macro.
 //
-// All files of a program must agree: the same names stand for different code, and the linker would keep one version at random. So
-// each side defines the variable below in its own way, as in detail/mode.hpp. GNU's linkers refuse the mixture and print its name.
+// All translation units of a program must agree. The same names stand for different code in the two modes,
+// and the linker would keep one version at random. So each mode defines the variable below differently, as in
+// detail/mode.hpp. The GNU linkers reject the mixture and print the variable's name.
 
 #include <atomic>
 #include <stdexcept>
@@ -22,9 +24,9 @@
 
 namespace kunci::hiredis_detail {
 
-// lld lets the mixture pass, and so does any linker if one side is a shared library. So each side also leaves a note when it is
-// loaded. The notes are weak symbols, which are shared exactly where kunci's inline functions are. A library that hides its symbols
-// may therefore still choose for itself.
+// lld accepts the mixture, and so does any linker if one side is a shared library. So each mode also sets a
+// flag at load time. The flags are weak symbols, which are shared exactly where kunci's inline functions are.
+// A library that hides its symbols may therefore still choose its own mode.
 [[gnu::weak]] std::atomic<bool> has_file_with_tls{false};     // NOLINT(misc-definitions-in-headers)
 [[gnu::weak]] std::atomic<bool> has_file_without_tls{false};  // NOLINT(misc-definitions-in-headers)
 
@@ -34,7 +36,7 @@ namespace kunci::hiredis_detail {
 [[gnu::visibility("hidden")]] inline const bool noted_file_without_tls = has_file_without_tls.exchange(true);
 #endif
 
-/// Throws `std::invalid_argument` in a program that has files of both sides.
+/// Throws `std::invalid_argument` if the program mixes both modes.
 inline void reject_mixed_tls_modes() {
     if (has_file_with_tls.load() && has_file_without_tls.load()) {
         throw std::invalid_argument(

@@ -1,6 +1,6 @@
 #pragma once
 
-// Included by tls_socket.hpp, where the build has OpenSSL. What people read when TLS fails: what is wrong, and what to do.
+// The messages for TLS failures: what is wrong, and how to fix it. Included only if the build has OpenSSL.
 
 #include <kunci/engine/hiredis/tls_context.hpp>
 
@@ -22,8 +22,8 @@
 
 namespace kunci::hiredis_detail {
 
-/// What `print` writes, between quotes. Of what comes from outside OpenSSL's own functions for that let nothing through but
-/// ASCII without control characters.
+/// Returns the output of `print` in quotes. OpenSSL's print functions reduce untrusted input to ASCII without
+/// control characters.
 template <typename Print>
 [[nodiscard]] std::string quoted_by_openssl(Print print) {
     const OpensslBio text{::BIO_new(::BIO_s_mem())};
@@ -51,7 +51,7 @@ template <typename Print>
     return "'" + std::string{text.data()} + "'";
 }
 
-/// The names and addresses that a certificate is for.
+/// Lists the names and addresses that a certificate is valid for.
 [[nodiscard]] inline std::string names_in(const X509* certificate) {
     constexpr int most = 5;
     const auto free_names = [](GENERAL_NAMES* names) { ::GENERAL_NAMES_free(names); };
@@ -68,11 +68,11 @@ template <typename Print>
         text += name->type == GEN_DNS ? quoted(name->d.dNSName) : quoted_address(name->d.iPAddress);
     }
     if (count > most) text += " and " + std::to_string(count - most) + " more";
-    // Without such names the subject's counts.
+    // Without alternative names, the subject's name applies.
     return count != 0 ? text : quoted(::X509_get_subject_name(certificate));
 }
 
-/// Why the server's certificate is not accepted. `name`: the one that it must bear.
+/// Explains why the server's certificate is rejected. `name` is the name that it must match.
 [[nodiscard]] inline std::string describe_bad_certificate(X509_STORE_CTX* check, const std::string& name) {
     const X509* certificate = ::X509_STORE_CTX_get_current_cert(check);
     const int error = ::X509_STORE_CTX_get_error(check);
@@ -107,8 +107,8 @@ template <typename Print>
     }
 }
 
-/// What to do about the alert with which a server ended the connection; empty if that is no matter of settings. `asked`: for
-/// a certificate of ours; `shown`: it was.
+/// Returns advice for the alert with which a server ended the connection, or an empty string if no setting
+/// would help. `asked`: the server requested a client certificate. `shown`: the client presented one.
 [[nodiscard]] constexpr std::string_view explain_alert(int alert, bool asked, bool shown) {
     constexpr int certificate_required = 116;  // RFC 8446; OpenSSL has no public name for it
     constexpr std::string_view missing =

@@ -1,6 +1,6 @@
 #pragma once
 
-// Included by stream.hpp, where the build has OpenSSL.
+// Included only if the build has OpenSSL.
 
 #include <kunci/detail/cancellation.hpp>
 #include <kunci/detail/rare_text.hpp>
@@ -29,16 +29,16 @@
 
 namespace kunci::hiredis_detail {
 
-/// The type of kunci's BIO. It is asked for only once, since OpenSSL has few numbers to give.
+/// The type of kunci's BIO. The index is allocated only once, because OpenSSL has few of them.
 [[nodiscard]] inline int record_io_type() {
     static const int index = ::BIO_get_new_index();
-    return BIO_TYPE_SOURCE_SINK | (index > 0 ? index : 0);  // it works without a number, too
+    return BIO_TYPE_SOURCE_SINK | (index > 0 ? index : 0);  // the BIO also works without an index
 }
 
-/// TLS over a connected socket. OpenSSL only turns bytes into records and back. The socket is read here, in one call to the
-/// kernel, and without the mutex: who waits for the server holds up nobody who sends.
+/// TLS over a connected socket. One thread may send while another receives.
 ///
-/// One thread at a time may send, and one receive.
+/// OpenSSL only converts between bytes and records. This class reads the socket itself, with one system call
+/// and without the mutex. So a thread that waits for the server does not block a thread that sends.
 class TlsSocket {
   public:
     TlsSocket(Socket socket, std::shared_ptr<const TlsContext> context)
@@ -50,7 +50,7 @@ class TlsSocket {
         if (bio == nullptr) throw std::bad_alloc{};
         ::BIO_set_data(bio, this);
         ::BIO_set_init(bio, 1);
-        ::SSL_set_bio(session_.get(), bio, bio);  // which owns it now
+        ::SSL_set_bio(session_.get(), bio, bio);  // the session now owns the BIO
         SSL_set_app_data(session_.get(), this);
         if (context_->accepts_anybody()) {
             ::SSL_set_verify(session_.get(), SSL_VERIFY_NONE, nullptr);
@@ -64,7 +64,8 @@ class TlsSocket {
 
     [[nodiscard]] int fd() const noexcept { return socket_.fd(); }
 
-    /// Makes sure who the server is; empty if that is so. After `connect_timeout` it may be called again, and goes on.
+    /// Runs the handshake, which verifies the server. Returns nothing on success. After `connect_timeout`,
+    /// another call resumes the handshake.
     [[nodiscard]] std::optional<Ending> handshake(const Limit& limit) {
         do {
             const int state = advance_handshake();
@@ -81,15 +82,16 @@ class TlsSocket {
             if (result.status != IoResult::Status::done) return give_up_handshake(result);
             unread_ = {records_.data(), result.bytes};
             if (std::exchange(silent_, false) && !begins_tls(unread_)) return ending_without_tls(unread_);
-        } while (!limit.has_passed(SteadyClock::now()));  // also if the server never ceases to send
+        } while (!limit.has_passed(SteadyClock::now()));  // even if the server never stops sending
         return Ending{"TLS: no answer before the deadline", Errc::connect_timeout};
     }
 
-    /// Not a byte has ever come in.
+    /// Whether no byte has been received yet.
     [[nodiscard]] bool is_silent() const noexcept { return silent_; }
 
-    /// A record that is out in part only does not count: nobody can read it. REQUIRES: after "again", `bytes` begin as
-    /// before and are no fewer.
+    /// Like `Socket::send()`. A partly sent record does not count as sent, because the server cannot decrypt
+    /// it.
+    /// REQUIRES: after the status `again`, `bytes` starts with all the bytes of the previous call.
     [[nodiscard]] IoResult send(std::string_view bytes) {
         const detail::CancellationDeferred deferred;
         const std::lock_guard lock{mutex_};
@@ -100,7 +102,7 @@ class TlsSocket {
         return result == 1 ? IoResult::done(sent) : failure(::SSL_get_error(session_.get(), result));
     }
 
-    /// As that of a plain socket. REQUIRES: `size` is not 0.
+    /// Like `Socket::receive()`. REQUIRES: `size` is not 0.
     [[nodiscard]] IoResult receive(char* buffer, std::size_t size, Wait wait) {
         if (ending_) return *ending_;
         std::size_t came = 0;
@@ -115,15 +117,17 @@ class TlsSocket {
         return decipher(buffer, size);
     }
 
-    /// Whether `receive()` has something that the kernel does not know of. For the thread that receives.
+    /// Whether input is buffered outside the kernel, where poll() cannot see it. Only for the receiving
+    /// thread.
     [[nodiscard]] bool has_more() const noexcept { return has_more_; }
 
-    /// As that of a plain socket; first it tells the server that nothing is missing, if there is room for that.
+    /// Like `Socket::finish()`, but first sends close_notify if the socket has room.
     void finish() {
         {
             const detail::CancellationDeferred deferred;
             const std::lock_guard lock{mutex_};
-            // The rest of a cut record would go out first, and what is in it may have been sent elsewhere since.
+            // A shutdown would first complete a partly sent record. Its commands may have been sent on
+            // another session since.
             if (!record_is_cut_) ::SSL_shutdown(session_.get());
             ::ERR_clear_error();
         }
@@ -134,7 +138,7 @@ class TlsSocket {
     using RecordIo = std::unique_ptr<BIO_METHOD, FreedBy<&::BIO_meth_free>>;
 
     [[nodiscard]] int advance_handshake() {
-        const detail::CancellationDeferred deferred;  // it may read the certificates of authorities
+        const detail::CancellationDeferred deferred;  // OpenSSL may read CA certificates from files
         ::ERR_clear_error();
         const int result = ::SSL_do_handshake(session_.get());
         return result == 1 ? SSL_ERROR_NONE : ::SSL_get_error(session_.get(), result);
@@ -145,7 +149,7 @@ class TlsSocket {
         if (!closed && why.code == Errc::tls_failed) return {why.error.str(), why.code};
         std::string message =
             closed ? "TLS: the server closed the connection during the handshake" : why.error.str();
-        // A full server cannot say so before the handshake. It hangs up, which may also arrive as a reset.
+        // A full server cannot report that before the handshake. It closes, which may also arrive as a reset.
         if (silent_) message += "; a server with TLS hangs up like this when it has reached maxclients";
         return {std::move(message), Errc::unreachable};
     }
@@ -160,7 +164,7 @@ class TlsSocket {
                 IoResult why = failure(::SSL_get_error(session_.get(), result));
                 has_more_ = why.status != IoResult::Status::again;
                 if (total == 0) return why;
-                if (has_more_) ending_ = std::move(why);  // to be told behind what came before it
+                if (has_more_) ending_ = std::move(why);  // reported after the data that preceded it
                 return IoResult::done(total);
             }
             total += bytes;
@@ -170,13 +174,13 @@ class TlsSocket {
         return IoResult::done(total);
     }
 
-    // ---- what went wrong ------------------------------------------------------------------------------
+    // ---- errors ---------------------------------------------------------------------------------------
 
-    /// `state`: what OpenSSL says of a call that did not do what it was to do.
+    /// Converts a failed OpenSSL call to a result. `state` is the value of SSL_get_error().
     [[nodiscard]] IoResult failure(int state) {
         if (state == SSL_ERROR_WANT_READ || state == SSL_ERROR_WANT_WRITE) return IoResult::again();
         if (state == SSL_ERROR_ZERO_RETURN) return IoResult::closed();
-        // Once: behind a broken way there may be last words that say more.
+        // Report a socket error only once. The server's last records may still be readable, and explain more.
         if (const auto trouble = std::exchange(trouble_, {}); !trouble.empty()) {
             return IoResult::failed("TLS: " + trouble.str());
         }
@@ -192,7 +196,8 @@ class TlsSocket {
         if (advice.empty()) return IoResult::failed("TLS: the server says '" + complaint + "'");
         return refused(std::string{advice}.append(" ('").append(complaint).append("')"));
     }
-    /// Until the server has said something of its own, nobody there has heard of us.
+    /// Returns a failure. Its code is `tls_failed` until the server has sent application data: before that,
+    /// the server has read no command.
     [[nodiscard]] IoResult refused(const std::string& why) const {
         IoResult result = IoResult::failed("TLS: " + why);
         if (!heard_) result.code = Errc::tls_failed;
@@ -205,12 +210,12 @@ class TlsSocket {
         auto& self = *static_cast<TlsSocket*>(SSL_get_app_data(static_cast<const SSL*>(session)));
         try {
             self.bad_certificate_ = describe_bad_certificate(check, self.context_->name());
-        } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): it is refused without many words
+        } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): rejected without details
         }
         return 0;
     }
 
-    // ---- what OpenSSL calls for its records -----------------------------------------------------------
+    // ---- BIO callbacks --------------------------------------------------------------------------------
 
     [[nodiscard]] static RecordIo make_record_io() {
         RecordIo io{::BIO_meth_new(record_io_type(), "kunci")};
@@ -218,7 +223,7 @@ class TlsSocket {
         ::BIO_meth_set_read(io.get(), &give_records);
         ::BIO_meth_set_write(io.get(), &take_records);
         ::BIO_meth_set_ctrl(io.get(), [](BIO* /*bio*/, int request, long /*number*/, void* /*data*/) {
-            return request == BIO_CTRL_FLUSH ? 1L : 0L;  // nothing is kept back
+            return request == BIO_CTRL_FLUSH ? 1L : 0L;  // nothing is buffered
         });
         return io;
     }
@@ -243,7 +248,7 @@ class TlsSocket {
             if (result.status == IoResult::Status::done) return static_cast<int>(result.bytes);
             if (result.status == IoResult::Status::again) BIO_set_retry_write(bio);
             self.trouble_ = result.error;
-        } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): it has failed, without many words
+        } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): fails without details
         }
         return -1;
     }
@@ -252,16 +257,16 @@ class TlsSocket {
     std::shared_ptr<const TlsContext> context_;
     RecordIo record_io_;
 
-    std::mutex mutex_;          // guards what both directions use: the session, and what it calls
-    OpensslSession session_;    // before record_io_ is gone
-    detail::RareText trouble_;  // of the socket
+    std::mutex mutex_;        // guards what both directions share: the session and the state of its callbacks
+    OpensslSession session_;  // destroyed before record_io_
+    detail::RareText trouble_;  // the socket's last error
     std::string bad_certificate_;
-    std::string_view unread_;  // what OpenSSL has not taken of the records
+    std::string_view unread_;  // the part of records_ that OpenSSL has not consumed
     bool record_is_cut_ = false;
     bool heard_ = false;
 
-    // The rest belongs to who is receiving.
-    std::array<char, 16 * 1024> records_;  // NOLINT: received into
+    // The remaining members are owned by the receiving thread.
+    std::array<char, 16 * 1024> records_;  // NOLINT: filled by receive()
     std::optional<IoResult> ending_;
     bool has_more_ = false;
     bool silent_ = true;

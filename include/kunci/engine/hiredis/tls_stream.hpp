@@ -1,6 +1,6 @@
 #pragma once
 
-// Included by stream.hpp, where the build has OpenSSL.
+// Included by stream.hpp if the build has OpenSSL.
 
 #include <kunci/detail/cancellation.hpp>
 #include <kunci/engine/hiredis/backoff.hpp>
@@ -27,7 +27,7 @@
 
 namespace kunci::hiredis_detail {
 
-/// What a session talks through: a socket, or TLS over one. One thread at a time may send, and one receive.
+/// The byte stream of a session: a plain socket, or TLS over one. One thread may send while another receives.
 class Stream {
   public:
     explicit Stream(Socket socket) noexcept : plain_{std::move(socket)} {}
@@ -48,19 +48,19 @@ class Stream {
     void finish() { tls_ ? tls_->finish() : plain_.finish(); }
 
   private:
-    Socket plain_;                    // none where there is TLS
-    std::unique_ptr<TlsSocket> tls_;  // where it stays: OpenSSL refers to it
+    Socket plain_;                    // unused with TLS
+    std::unique_ptr<TlsSocket> tls_;  // on the heap, because OpenSSL keeps a pointer to it
 };
 
-/// Makes streams of connected sockets. One thread at a time.
+/// Makes streams from connected sockets. Not thread-safe.
 class StreamFactory {
   public:
-    /// Throws `std::invalid_argument` if a certificate or the key is of no use.
+    /// Throws `std::invalid_argument` if a certificate or the key is unusable.
     explicit StreamFactory(const Target& target) : target_{target} {
         if (target.url.tls) context_ = std::make_shared<const TlsContext>(target_);
     }
 
-    /// The stream, or why there is none. `endpoint`: where the socket leads to.
+    /// Sets `stream`, or returns why the handshake failed. `endpoint` is the socket's peer.
     [[nodiscard]] std::optional<Ending> open(Socket socket, const Endpoint& endpoint, const Limit& limit,
                                              std::optional<Stream>& stream) {
         if (!context_) {
@@ -71,7 +71,8 @@ class StreamFactory {
         auto tls = std::make_unique<TlsSocket>(std::move(socket), context_);
         std::optional<Ending> ending = tls->handshake(soon(limit));
         if (ending && ending->code == Errc::connect_timeout && !limit.has_passed(SteadyClock::now())) {
-            // Without TLS it waits for the end of a line, for ever. So it has to be asked, though it may be merely slow.
+            // A Redis without TLS waits forever for the end of a line. Only a probe distinguishes it from a
+            // slow server.
             const auto answer =
                 tls->is_silent() && !knows_tls_ ? probe_for_tls(endpoint, limit, tls->fd()) : std::nullopt;
             if (answer && !answer->empty() && !begins_tls(*answer)) return ending_without_tls(*answer);
@@ -88,11 +89,12 @@ class StreamFactory {
         return limit.or_after_part(limit.deadline(), 2).or_at(SteadyClock::now() + Backoff::longest);
     }
 
-    /// Certificates are renewed while a program runs. What cannot be read now, or does not fit together yet, is as it was.
+    /// Reloads the TLS files, because certificates are renewed while a program runs. Keeps the old context if
+    /// the files cannot be read or do not match each other yet.
     void renew_context() {
         const detail::CancellationDeferred deferred;
         try {
-            TlsFiles files = read_tls_files(target_.options, O_NONBLOCK);  // a pipe would have no more to say
+            TlsFiles files = read_tls_files(target_.options, O_NONBLOCK);  // a drained pipe must not block
             if (files == target_.tls_files) return;
             Target now = target_;
             now.tls_files = std::move(files);
@@ -102,9 +104,9 @@ class StreamFactory {
         }
     }
 
-    Target target_;                              // of which the context was made
-    std::shared_ptr<const TlsContext> context_;  // null: plain
-    bool knows_tls_ = false;                     // the server does
+    Target target_;                              // the source of context_
+    std::shared_ptr<const TlsContext> context_;  // null without TLS
+    bool knows_tls_ = false;                     // a handshake with this server has succeeded
 };
 
 }  // namespace kunci::hiredis_detail

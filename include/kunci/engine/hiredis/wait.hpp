@@ -13,33 +13,35 @@
 
 namespace kunci::hiredis_detail {
 
-/// Until when a call waits, whatever it waits for: its deadline, or a request to stop, whichever comes first.
-/// A value; the stop token outlives it.
+/// The end of any wait within a call: its deadline or a stop request, whichever comes first. Value type. The
+/// stop token must outlive it.
 class Limit {
   public:
     Limit(Deadline deadline, const std::stop_token* stop = nullptr) noexcept  // NOLINT: implicit
         : deadline_{deadline}, stop_{stop != nullptr && stop->stop_possible() ? stop : nullptr} {}
 
     [[nodiscard]] Deadline deadline() const noexcept { return deadline_; }
-    /// Null if nobody can request a stop.
+    /// Null if no stop can be requested.
     [[nodiscard]] const std::stop_token* stop() const noexcept { return stop_; }
     [[nodiscard]] bool is_stopped() const noexcept { return stop_ != nullptr && stop_->stop_requested(); }
     [[nodiscard]] bool has_passed(TimePoint now) const noexcept { return now >= deadline_ || is_stopped(); }
 
-    /// The same, but `deadline` at the latest.
+    /// Returns this limit, but with `deadline` if that is earlier.
     [[nodiscard]] Limit or_at(Deadline deadline) const noexcept {
         return {(std::min)(deadline_, deadline), stop_};
     }
 
-    /// The same, but no longer than that part of the time from now to `end`.
+    /// Returns this limit, shortened to 1/`parts` of the time until `end` or its own deadline, whichever is
+    /// earlier.
     [[nodiscard]] Limit or_after_part(Deadline end, std::size_t parts) const noexcept {
         const TimePoint now = SteadyClock::now();
         return or_at(saturating_add(
             now, saturating_until(now, (std::min)(end, deadline_)) / static_cast<Duration::rep>(parts)));
     }
 
-    /// How long to sleep on descriptors. At most a second, since the kernel's clock for that stands still during suspend and
-    /// the deadline's does not; and since the kernel does not hear of a stop request, less where there may be one.
+    /// The longest single sleep on descriptors. It is at most a second, because the kernel's timer stops
+    /// during suspend and the deadline's clock does not. It is shorter with a stop token, because a stop
+    /// request does not wake the sleep.
     [[nodiscard]] Duration longest_sleep(TimePoint now) const {
         if (is_stopped()) return Duration::zero();
         constexpr Duration longest = std::chrono::seconds{1};
@@ -47,7 +49,8 @@ class Limit {
         return (std::min)(saturating_until(now, deadline_),
                           stop_ == nullptr ? longest : longest_without_wakeup);
     }
-    /// The same for poll(): rounded up, since rounding down would spin through the last millisecond.
+    /// `longest_sleep()` in milliseconds, for poll(). Rounds up: rounding down would spin through the last
+    /// millisecond.
     [[nodiscard]] int poll_timeout(TimePoint now) const {
         return static_cast<int>(std::chrono::ceil<std::chrono::milliseconds>(longest_sleep(now)).count());
     }
@@ -57,8 +60,9 @@ class Limit {
     const std::stop_token* stop_;
 };
 
-/// Waits until the descriptor has one of the events, and returns those that it has (an error or a hang-up is one, too:
-/// the next call on it then tells more). 0 if the limit came first; it looks at least once, however late it is.
+/// Waits until the descriptor has one of the events, and returns its events. An error or a hang-up counts as
+/// an event; the next call on the descriptor reports the details. Returns 0 if the limit passes first. Polls
+/// once even if the limit has already passed.
 [[nodiscard]] inline short wait_ready(int fd, short events, const Limit& limit) {
     for (TimePoint now = SteadyClock::now(); true;) {
         pollfd interest{fd, events, 0};
@@ -68,7 +72,7 @@ class Limit {
     }
 }
 
-/// Waits until one of two descriptors has something to read, or the limit comes. -1 stands for none.
+/// Waits until one of two descriptors is readable, or the limit passes. A descriptor of -1 is ignored.
 inline void wait_for_either(int one, int other, const Limit& limit) {
     for (TimePoint now = SteadyClock::now(); true;) {
         std::array<pollfd, 2> interests{pollfd{one, POLLIN, 0}, pollfd{other, POLLIN, 0}};

@@ -12,7 +12,8 @@
 
 namespace kunci::hiredis_detail {
 
-/// Calls a thread that sleeps in poll(2). Everything is for that thread, except `call()`, which is thread-safe.
+/// Wakes a thread that sleeps in poll(2), through an eventfd. `notify()` is thread-safe. Only the sleeping
+/// thread may call the other members.
 class Waker {
   public:
     Waker() = default;
@@ -22,30 +23,32 @@ class Waker {
         if (fd_ >= 0) close_descriptor(fd_);
     }
 
-    /// Lets the thread look what there is to do. Returns false if it was not about to sleep, or has been called already.
+    /// Wakes the thread so that it checks for work. Returns false if the waker is not armed or was already
+    /// notified.
     bool notify() noexcept {
         const std::uint32_t before = mark_notified(state_);
-        // By itself, since the function of the C library is a point where a thread may be cancelled.
+        // A raw system call, because the C library's write() is a cancellation point.
         if (before == asleep) ::syscall(SYS_write, fd_.load(), &one, sizeof one);
         return before == about_to_sleep || before == asleep;
     }
 
-    /// From now on it hears who calls.
+    /// Starts accepting notifications.
     void arm() noexcept { state_.store(about_to_sleep); }
-    /// From now on it does not.
+    /// Stops accepting notifications.
     void disarm() noexcept { state_.store(awake); }
-    /// Before poll(2). Returns false if it has been called since `listen()`.
+    /// Call it before poll(2). Returns false if a notification has arrived since `arm()`.
     [[nodiscard]] bool fall_asleep() noexcept {
         std::uint32_t before = about_to_sleep;
         return state_.compare_exchange_strong(before, asleep);
     }
 
-    /// To be polled for input; -1 if no descriptor is left: then nobody can wake it.
+    /// The descriptor to poll for input. Returns -1 if no descriptor is available: the thread cannot be woken
+    /// then.
     [[nodiscard]] int fd() noexcept {
         if (fd_ < 0) fd_ = ::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
         return fd_;
     }
-    /// After there was input.
+    /// Resets the descriptor after it was readable.
     void clear() const noexcept {
         std::uint64_t calls = 0;
         ::syscall(SYS_read, fd_.load(), &calls, sizeof calls);
