@@ -13,10 +13,10 @@ namespace {
 
 using kunci::driver::CallbackExecutor;
 
-class Told final : public CallbackExecutor::Task {
+class CountingTask final : public CallbackExecutor::Task {
   public:
-    explicit Told(std::function<void()> callback = nullptr) : callback_{std::move(callback)} {}
-    void tell() noexcept override {
+    explicit CountingTask(std::function<void()> callback = nullptr) : callback_{std::move(callback)} {}
+    void run() noexcept override {
         if (callback_) callback_();
         ++times;
     }
@@ -26,7 +26,7 @@ class Told final : public CallbackExecutor::Task {
     std::function<void()> callback_;
 };
 
-/// Tellers, and the thread that has time to start more of them.
+/// An executor, and the thread that starts its workers.
 class CallbackExecutorTest : public testing::Test {
   protected:
     ~CallbackExecutorTest() override {
@@ -36,62 +36,62 @@ class CallbackExecutorTest : public testing::Test {
 
     std::atomic<bool> called_ = true;
     std::atomic<bool> done_ = false;
-    CallbackExecutor executor_{CallbackExecutor::Urgency::at_once, [this] { called_ = true; }};
+    CallbackExecutor executor_{CallbackExecutor::Mode::concurrent, [this] { called_ = true; }};
     std::thread starter_{[this] {
         while (!done_) {
-            if (called_.exchange(false)) executor_.start_wanted();
+            if (called_.exchange(false)) executor_.start_worker_if_needed();
             std::this_thread::yield();
         }
     }};
 };
 
-TEST_F(CallbackExecutorTest, tells_each_though_the_callbacks_of_all_others_wait) {
-    constexpr int all_news = 20;
+TEST_F(CallbackExecutorTest, runs_each_task_though_all_others_block) {
+    constexpr int task_count = 20;
     std::atomic<int> begun = 0;
-    std::vector<std::shared_ptr<Told>> all;
-    for (int i = 0; i < all_news; ++i) {
-        all.push_back(std::make_shared<Told>([&] {
+    std::vector<std::shared_ptr<CountingTask>> all;
+    for (int i = 0; i < task_count; ++i) {
+        all.push_back(std::make_shared<CountingTask>([&] {
             ++begun;
-            while (begun < all_news) std::this_thread::yield();
+            while (begun < task_count) std::this_thread::yield();
         }));
     }
-    for (const auto& each : all) executor_.tell(each);
-    while (begun < all_news) std::this_thread::yield();
+    for (const auto& each : all) executor_.submit(each);
+    while (begun < task_count) std::this_thread::yield();
     for (const auto& each : all) {
-        executor_.settle(*each);
+        executor_.finish(*each);
         EXPECT_EQ(each->times, 1);
     }
 }
 
-TEST_F(CallbackExecutorTest, settles_what_nobody_has_to_tell) {
-    const Told never;
-    executor_.settle(never);
+TEST_F(CallbackExecutorTest, does_not_run_a_task_that_was_never_submitted) {
+    const CountingTask never;
+    executor_.finish(never);
     EXPECT_EQ(never.times, 0);
 }
 
-TEST_F(CallbackExecutorTest, gives_up_what_it_has_told_before_that_is_known) {
-    auto told = std::make_shared<Told>();
-    const Told* address = told.get();
-    const std::weak_ptr<Told> weak = told;
-    executor_.tell(told);
-    told.reset();
-    executor_.settle(*address);
+TEST_F(CallbackExecutorTest, drops_a_task_before_finish_returns) {
+    auto task = std::make_shared<CountingTask>();
+    const CountingTask* address = task.get();
+    const std::weak_ptr<CountingTask> weak = task;
+    executor_.submit(task);
+    task.reset();
+    executor_.finish(*address);
     EXPECT_TRUE(weak.expired());
 }
 
-TEST(CallbackExecutor, may_be_settled_and_destroyed_by_what_they_tell) {
-    auto executor = std::make_unique<CallbackExecutor>(CallbackExecutor::Urgency::at_once, [] {});
+TEST(CallbackExecutor, lets_a_task_finish_itself_and_destroy_the_executor) {
+    auto executor = std::make_unique<CallbackExecutor>(CallbackExecutor::Mode::concurrent, [] {});
     std::atomic<bool> destroyed = false;
-    std::shared_ptr<Told> told;
-    told = std::make_shared<Told>([&] {
-        executor->settle(*told);
+    std::shared_ptr<CountingTask> task;
+    task = std::make_shared<CountingTask>([&] {
+        executor->finish(*task);
         executor.reset();
         destroyed = true;
     });
-    executor->start_wanted();
-    executor->tell(told);
+    executor->start_worker_if_needed();
+    executor->submit(task);
     while (!destroyed) std::this_thread::yield();
-    while (told.use_count() > 1) std::this_thread::yield();
+    while (task.use_count() > 1) std::this_thread::yield();
 }
 
 }  // namespace

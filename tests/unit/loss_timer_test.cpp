@@ -24,9 +24,9 @@ class Ends final : public LossTimer::Watched {
   public:
     explicit Ends(TimePoint end) : at{end} {}
 
-    std::optional<TimePoint> look(TimePoint now) override {
-        ++looks;
-        if (during_look) std::exchange(during_look, nullptr)();
+    std::optional<TimePoint> poll(TimePoint now) override {
+        ++polls;
+        if (during_poll) std::exchange(during_poll, nullptr)();
         if (now < at.load()) return at.load();
         ++told;
         return std::nullopt;
@@ -37,9 +37,9 @@ class Ends final : public LossTimer::Watched {
     }
 
     std::atomic<TimePoint> at;
-    std::atomic<int> looks = 0;
+    std::atomic<int> polls = 0;
     std::atomic<int> told = 0;
-    std::function<void()> during_look;  // set before it is watched
+    std::function<void()> during_poll;  // set before it is watched
 };
 
 TEST(LossTimer, tells_when_the_time_has_come_and_only_once) {
@@ -83,11 +83,11 @@ TEST(LossTimer, follows_an_end_that_has_moved) {
     ends->at = clock.now() + 5s;  // refreshed; the timer is not told
     clock.advance(1s);
     ASSERT_TRUE(clock.await_sleepers(1));
-    EXPECT_EQ(ends->looks, 1);
+    EXPECT_EQ(ends->polls, 1);
     EXPECT_EQ(ends->told, 0);
     clock.advance(4s);
     ends->await_told();
-    EXPECT_EQ(ends->looks, 2);
+    EXPECT_EQ(ends->polls, 2);
 }
 
 /// The machine is suspended whenever the test says so.
@@ -113,7 +113,7 @@ class SuspendableClock final : public kunci::Clock {
     std::atomic<bool> suspended_ = false;
 };
 
-TEST(LossTimer, looks_at_everything_when_the_machine_was_suspended) {
+TEST(LossTimer, polls_everything_when_the_machine_was_suspended) {
     SuspendableClock clock;
     LossTimer timer{clock};
     std::vector<std::shared_ptr<Ends>> all;
@@ -123,56 +123,56 @@ TEST(LossTimer, looks_at_everything_when_the_machine_was_suspended) {
     }
     clock.suspend();
     for (const auto& each : all) {
-        while (each->looks == 0) std::this_thread::yield();
+        while (each->polls == 0) std::this_thread::yield();
         EXPECT_EQ(each->told, 0);
     }
 }
 
-TEST(LossTimer, looks_at_once_when_asked_to) {
+TEST(LossTimer, polls_at_once_when_asked_to) {
     ManualClock clock;
     LossTimer timer{clock};
     const auto ends = std::make_shared<Ends>(clock.now() + 1h);
     timer.watch(ends, ends->at.load());
     ends->at = TimePoint::min();
-    timer.look_now(*ends);
+    timer.poll_now(*ends);
     ends->await_told();
 }
 
-TEST(LossTimer, does_not_miss_what_changes_during_a_look) {
+TEST(LossTimer, does_not_miss_what_changes_during_a_poll) {
     ManualClock clock;
     LossTimer timer{clock};
     const auto ends = std::make_shared<Ends>(clock.now() + 1h);
-    // The first look sees the old end, while the new one is being told.
-    ends->during_look = [&] { timer.look_now(*ends); };
+    // The first poll sees the old end, and `poll_now` is called meanwhile.
+    ends->during_poll = [&] { timer.poll_now(*ends); };
     timer.watch(ends, clock.now());
-    while (ends->looks < 2) std::this_thread::yield();
+    while (ends->polls < 2) std::this_thread::yield();
     EXPECT_EQ(ends->told, 0);
 }
 
-TEST(LossTimer, forgets_what_it_need_not_watch_any_more) {
+TEST(LossTimer, drops_what_was_cancelled) {
     ManualClock clock;
     LossTimer timer{clock};
     auto ends = std::make_shared<Ends>(clock.now() + 1s);
     const auto other = std::make_shared<Ends>(clock.now() + 1s);
     timer.watch(ends, ends->at.load());
     timer.watch(other, other->at.load());
-    timer.let_go(*ends);
+    timer.cancel(*ends);
     const std::weak_ptr<Ends> weak = ends;
     clock.advance(1s);
     other->await_told();
-    EXPECT_EQ(ends->looks, 0);
+    EXPECT_EQ(ends->polls, 0);
     ends.reset();
     EXPECT_TRUE(weak.expired()) << "the timer must not keep it";
-    timer.let_go(*other);  // that it was told already does no harm
+    timer.cancel(*other);  // that it was told already does no harm
 }
 
-TEST(LossTimer, does_not_watch_again_what_was_given_up_during_a_look) {
+TEST(LossTimer, does_not_watch_again_what_was_cancelled_during_a_poll) {
     ManualClock clock;
     LossTimer timer{clock};
     auto ends = std::make_shared<Ends>(clock.now() + 1h);
     std::atomic<bool> given_up = false;
-    ends->during_look = [&] {
-        timer.let_go(*ends);
+    ends->during_poll = [&] {
+        timer.cancel(*ends);
         given_up = true;
     };
     const std::weak_ptr<Ends> weak = ends;
@@ -182,24 +182,24 @@ TEST(LossTimer, does_not_watch_again_what_was_given_up_during_a_look) {
     while (!weak.expired()) std::this_thread::yield();
 }
 
-TEST(LossTimer, lets_one_wait_for_the_end_of_a_look) {
+TEST(LossTimer, lets_one_wait_for_the_end_of_a_poll) {
     ManualClock clock;
     LossTimer timer{clock};
     const auto ends = std::make_shared<Ends>(clock.now() + 1h);
-    std::atomic<bool> looking = false;
+    std::atomic<bool> polling = false;
     std::atomic<bool> go_on = false;
-    std::atomic<bool> looked = false;
-    ends->during_look = [&] {
-        timer.forget(*ends);  // from the look itself it returns at once
-        looking = true;
+    std::atomic<bool> polled = false;
+    ends->during_poll = [&] {
+        timer.cancel_and_wait(*ends);  // from the poll itself it returns at once
+        polling = true;
         while (!go_on) std::this_thread::yield();
-        looked = true;
+        polled = true;
     };
     timer.watch(ends, clock.now());
-    while (!looking) std::this_thread::yield();
+    while (!polling) std::this_thread::yield();
     std::jthread waiter{[&] {
-        timer.forget(*ends);
-        EXPECT_TRUE(looked);
+        timer.cancel_and_wait(*ends);
+        EXPECT_TRUE(polled);
     }};
     go_on = true;
 }
@@ -223,7 +223,7 @@ TEST(LossTimer, may_be_destroyed_by_what_it_watches) {
     const auto ends = std::make_shared<Ends>(clock.now());
     std::atomic<bool> watched = false;
     std::atomic<bool> destroyed = false;
-    ends->during_look = [&] {
+    ends->during_poll = [&] {
         while (!watched) std::this_thread::yield();
         timer.reset();
         destroyed = true;

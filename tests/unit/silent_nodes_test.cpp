@@ -13,56 +13,56 @@ using kunci::driver::SilentNodes;
 
 constexpr TimePoint first_asked{1h};
 
-TEST(SilentNodes, rest_between_questions_while_the_others_do_not) {
+TEST(SilentNodes, pause_between_requests_while_the_others_do_not) {
     SilentNodes nodes{10ms};
-    nodes.note_question(0, first_asked);
-    nodes.note_question(1, first_asked);
-    EXPECT_TRUE(nodes.resting(first_asked).empty()) << "nobody has been silent yet";
+    nodes.note_request(0, first_asked);
+    nodes.note_request(1, first_asked);
+    EXPECT_TRUE(nodes.paused(first_asked).empty()) << "nobody has been silent yet";
     nodes.note_silence(1, first_asked);
-    EXPECT_TRUE(nodes.resting(first_asked + 9ms).has(1));
-    EXPECT_FALSE(nodes.resting(first_asked + 9ms).has(0));
-    EXPECT_EQ(nodes.next_question_at(first_asked + 9ms), first_asked + 10ms);
-    EXPECT_TRUE(nodes.resting(first_asked + 10ms).empty());
-    nodes.note_question(1, first_asked + 12ms);
-    EXPECT_TRUE(nodes.resting(first_asked + 21ms).has(1));
+    EXPECT_TRUE(nodes.paused(first_asked + 9ms).has(1));
+    EXPECT_FALSE(nodes.paused(first_asked + 9ms).has(0));
+    EXPECT_EQ(nodes.next_request_at(first_asked + 9ms), first_asked + 10ms);
+    EXPECT_TRUE(nodes.paused(first_asked + 10ms).empty());
+    nodes.note_request(1, first_asked + 12ms);
+    EXPECT_TRUE(nodes.paused(first_asked + 21ms).has(1));
 }
 
-TEST(SilentNodes, are_those_who_have_not_answered_many_questions_after_a_rest) {
+TEST(SilentNodes, include_a_node_with_many_unanswered_requests_after_a_pause) {
     SilentNodes nodes{10ms};
-    const auto ask = [&](std::size_t questions) {
-        for (std::size_t i = 0; i < questions; ++i) nodes.note_question(0, first_asked);
+    const auto ask = [&](std::size_t requests) {
+        for (std::size_t i = 0; i < requests; ++i) nodes.note_request(0, first_asked);
     };
     ask(SilentNodes::most_without_answer - 1);
     nodes.note_answer(0, first_asked);
     ask(SilentNodes::most_without_answer - 1);
-    EXPECT_TRUE(nodes.resting(first_asked).empty());
+    EXPECT_TRUE(nodes.paused(first_asked).empty());
     ask(1);
-    EXPECT_TRUE(nodes.resting(first_asked).has(0));
+    EXPECT_TRUE(nodes.paused(first_asked).has(0));
     ask(1);
     EXPECT_TRUE(nodes.all().empty()) << "it may have much to do";
-    nodes.note_question(0, first_asked + 10ms);
+    nodes.note_request(0, first_asked + 10ms);
     EXPECT_TRUE(nodes.all().has(0));
     nodes.note_answer(0, first_asked + 11ms);
     EXPECT_TRUE(nodes.all().empty());
-    EXPECT_TRUE(nodes.resting(first_asked + 11ms).empty());
+    EXPECT_TRUE(nodes.paused(first_asked + 11ms).empty());
 }
 
 TEST(SilentNodes, are_as_good_as_others_by_their_first_answer) {
     SilentNodes nodes{10ms};
     for (const auto at : {0ms, 10ms}) {
-        nodes.note_question(0, first_asked + at);
+        nodes.note_request(0, first_asked + at);
         nodes.note_silence(0, first_asked + at);
     }
     EXPECT_TRUE(nodes.all().has(0));
     nodes.note_answer(0, first_asked + 11ms);
     EXPECT_TRUE(nodes.all().empty());
-    EXPECT_TRUE(nodes.resting(first_asked + 12ms).empty());
+    EXPECT_TRUE(nodes.paused(first_asked + 12ms).empty());
 }
 
-TEST(SilentNodes, are_not_silent_for_a_question_that_was_lost_before_they_answered) {
+TEST(SilentNodes, are_not_silent_for_a_request_that_was_lost_before_they_answered) {
     SilentNodes nodes{10ms};
-    nodes.note_question(0, first_asked);
-    nodes.note_question(0, first_asked + 5ms);
+    nodes.note_request(0, first_asked);
+    nodes.note_request(0, first_asked + 5ms);
     nodes.note_answer(0, first_asked + 6ms);
     nodes.note_silence(0, first_asked);
     EXPECT_TRUE(nodes.all().empty());

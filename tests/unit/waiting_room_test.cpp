@@ -100,7 +100,7 @@ class WaitingRoom : public ::testing::Test {
     /// It becomes free, and nobody here is told.
     void free(const std::string& key = "k") { bench_.server.command({"DEL", "lock:" + key}); }
 
-    /// One more waiter, who sleeps when this returns.
+    /// Adds a waiter, which is asleep when this returns.
     Waiting& wait(const LockOptions& options = {.wait_timeout = 1h}, const std::string& key = "k") {
         Waiting& waiting = waiting_.emplace_back(bench_.locks, bench_.clock, key, options);
         expect_asleep(++asleep_);
@@ -112,7 +112,7 @@ class WaitingRoom : public ::testing::Test {
         ASSERT_TRUE(bench_.clock.await_sleepers(count));
     }
 
-    /// In steps, each of which lets everybody look who wants to. REQUIRES: nobody's wait ends.
+    /// Advances the clock in steps, and lets the waiters poll after each. REQUIRES: no wait ends.
     void let_pass(Duration time) {
         for (; time > 0ms; time -= 5ms) {
             bench_.clock.advance(5ms);
@@ -120,7 +120,7 @@ class WaitingRoom : public ::testing::Test {
         }
     }
 
-    /// In steps for which all others sleep, as far as `asleep` says; fails if he still waits after `most`.
+    /// Advances the clock in steps while `asleep` threads sleep. Fails if `waiting` is not over after `most`.
     void let_pass_until_over(const Waiting& waiting, Duration most, std::size_t asleep = 2) {
         const TimePoint end = bench_.clock.now() + most;
         while (!waiting.is_over() && bench_.clock.now() < end) {
@@ -149,7 +149,7 @@ class WaitingRoom : public ::testing::Test {
     std::size_t asleep_ = 0;
 };
 
-// ---- who looks ----
+// ---- which waiter polls ----
 
 TEST_F(WaitingRoom, sends_no_more_commands_for_many_waiters_than_for_one) {
     take("a");
@@ -168,7 +168,7 @@ TEST_F(WaitingRoom, sends_no_more_commands_for_many_waiters_than_for_one) {
     EXPECT_EQ(bench_.observer.count(Event::Kind::waiting), 40U);
 }
 
-TEST_F(WaitingRoom, lets_a_waiter_look_himself_only_if_none_before_him_looks_as_often_as_he_wants_to) {
+TEST_F(WaitingRoom, lets_a_waiter_poll_only_if_no_earlier_one_polls_often_enough) {
     take();
     wait({.wait_timeout = 1h, .retry_interval = 400ms});
     Waiting& often = wait({.wait_timeout = 1h, .retry_interval = 50ms});
@@ -197,7 +197,7 @@ TEST_F(WaitingRoom, lets_a_waiter_look_himself_only_if_none_before_him_looks_as_
     expect_about(after[2], 50ms);
 }
 
-TEST_F(WaitingRoom, lets_those_ask_themselves_who_cannot_wait_for_a_look_of_others) {
+TEST_F(WaitingRoom, lets_a_waiter_poll_if_it_cannot_wait_for_the_poll_of_another) {
     take();
     wait();
     static_cast<void>(looks());
@@ -211,7 +211,7 @@ TEST_F(WaitingRoom, lets_those_ask_themselves_who_cannot_wait_for_a_look_of_othe
     EXPECT_TRUE(bench_.locks.try_acquire("k")) << "who does not wait asks the server";
 }
 
-// ---- who comes next ----
+// ---- which waiter is next ----
 
 TEST_F(WaitingRoom, hands_a_released_lock_on_at_once_in_the_order_of_arrival) {
     const auto held = bench_.locks.acquire("k", {.ttl = 1h});
@@ -239,13 +239,13 @@ TEST_F(WaitingRoom, hands_a_released_lock_on_at_once_in_the_order_of_arrival) {
 
 TEST_F(WaitingRoom, hands_on_what_a_guard_releases) {
     auto guard = std::make_optional(bench_.locks.lock("k", {.auto_refresh = false}));
-    expect_asleep(1);  // who watches for its loss
+    expect_asleep(1);  // the loss timer
     Waiting& next = wait();
     guard.reset();
     EXPECT_TRUE(next.ending().token);
 }
 
-TEST_F(WaitingRoom, lets_nobody_past_who_releases_and_locks_again) {
+TEST_F(WaitingRoom, does_not_let_a_thread_jump_the_line_by_releasing_and_locking_again) {
     auto token = bench_.locks.acquire("k", {.ttl = 1h});
     for (int round = 0; round < 20; ++round) {
         std::atomic<bool> had_it = false;
@@ -261,9 +261,9 @@ TEST_F(WaitingRoom, lets_nobody_past_who_releases_and_locks_again) {
     }
 }
 
-TEST_F(WaitingRoom, passes_a_call_on_when_the_one_who_was_called_does_not_look_any_more) {
+TEST_F(WaitingRoom, wakes_the_next_waiter_if_the_woken_one_does_not_poll_any_more) {
     const auto held = bench_.locks.acquire("k", {.ttl = 1h});
-    // Neither would look by himself any more.
+    // Neither waiter would poll again unless it is woken.
     Waiting& late = wait({.wait_timeout = 500ms, .retry_interval = 1h});
     Waiting& next = wait({.wait_timeout = kunci::TimeSpan::max(), .retry_interval = 1h});
     let_pass(495ms);
@@ -274,7 +274,7 @@ TEST_F(WaitingRoom, passes_a_call_on_when_the_one_who_was_called_does_not_look_a
     EXPECT_TRUE(next.ending().token);
 }
 
-// ---- when the one who looks has gone ----
+// ---- when the polling waiter has gone ----
 
 /// A clock on which a thread's next sleep can fail.
 class UnreliableClock final : public kunci::Clock {
@@ -293,7 +293,7 @@ class UnreliableClock final : public kunci::Clock {
     std::atomic<bool> fails_ = false;
 };
 
-/// The first of two waiters has just gone, at an instant when he had looked, and the second one sleeps.
+/// The first of two waiters has just gone, right after a poll. The second one sleeps.
 class AfterTheLooker : public WaitingRoom {
   protected:
     void expect_that_the_next_goes_on(Waiting& next) {
@@ -364,10 +364,10 @@ TEST_F(AfterTheLooker, was_thrown_out_by_an_exception) {
     expect_that_the_next_goes_on(next);
 }
 
-// ---- who cannot be relied on ----
+// ---- waiters that cannot be relied on ----
 
-// His SET is executed, but no reply gets through; whoever looks for all is refused by that key.
-TEST_F(WaitingRoom, lets_a_waiter_look_himself_who_may_own_the_lock_without_knowing_it) {
+// The second waiter's SET is executed, but no reply gets through. That key then refuses the polling waiter.
+TEST_F(WaitingRoom, lets_a_waiter_poll_if_it_may_own_the_lock_without_knowing_it) {
     take();
     kunci::testing::FaultPlan breaks;  // without a clock: no time passes by that
     kunci::DistributedLock locks{kunci::testing::FaultyConnection{bench_.server.connect(), breaks},
@@ -376,7 +376,7 @@ TEST_F(WaitingRoom, lets_a_waiter_look_himself_who_may_own_the_lock_without_know
     expect_asleep(1);
     free();
     breaks.drop_reply({.times = 2});
-    // With this interval he asks before he waits.
+    // With this interval the waiter tries once before it waits.
     Waiting owner{locks, bench_.clock, "k", {.ttl = 1h, .wait_timeout = 2h, .retry_interval = 2h}};
     expect_asleep(2);
     ASSERT_TRUE(breaks.used_up());
@@ -501,7 +501,7 @@ TEST_F(WaitingRoom, hands_on_what_was_released_without_an_answer) {
 
 TEST_F(WaitingRoom, hands_on_what_is_released_in_the_background) {
     auto guard = std::make_optional(bench_.locks.lock("k", {.ttl = 1h, .auto_refresh = false}));
-    expect_asleep(1);  // who watches for its loss
+    expect_asleep(1);  // the loss timer
     Waiting& next = wait({.wait_timeout = 10h, .retry_interval = 1h});
     let_pass(100ms);
     bench_.faults.drop_request({.command = "EVALSHA", .times = 3});
@@ -596,7 +596,7 @@ TEST_F(WaitingRoom, keeps_an_error_of_fencing_from_a_waiter_that_wants_no_fencin
     EXPECT_TRUE(ending.token) << ending.what;
 }
 
-TEST_F(WaitingRoom, lets_a_waiter_go_at_once_who_is_cancelled) {
+TEST_F(WaitingRoom, lets_a_cancelled_waiter_go_at_once) {
     take();
     wait();
     Waiting& waiting = wait();
@@ -613,7 +613,7 @@ TEST_F(WaitingRoom, is_empty_in_a_forked_child) {
     wait();
     const pid_t child = ::fork();
     if (child == 0) {
-        ::alarm(20);  // behind a waiter who is not there it would wait for ever
+        ::alarm(20);  // behind a waiter that is not there it would wait for ever
         free();
         const auto token = bench_.locks.try_acquire("k", {.wait_timeout = 1h});
         ::_exit(token && bench_.locks.release(*token) ? 0 : 1);

@@ -67,7 +67,7 @@ class BackgroundReleaser {
             lease.forget_requests();
             lease.release(now, saturating_add(now, lease.terms().ttl), true);
             const std::lock_guard lock{state_->mutex};
-            if (state_->has_just_taken(lease, now)) return;
+            if (state_->is_duplicate(lease, now)) return;
             state_->incoming.push_back(std::move(lease));
             state_->remember(state_->incoming.back(), now);
             if (!state_->running) {
@@ -95,13 +95,13 @@ class BackgroundReleaser {
 
   private:
     /// Echoes are a precaution, on a connection that others use, too: after each, so many times as long without.
-    static constexpr int rest_per_echo = 4;
+    static constexpr int pause_per_echo = 4;
     /// But no more than this part of an operation timeout for each: after sixteen slow ones it still looks in time.
-    static constexpr int rests_per_operation_timeout = 16;
+    static constexpr int pauses_per_operation_timeout = 16;
     /// A silent node is asked as often, and not seldom if its timeout is long.
-    static constexpr Duration longest_rest_of_silent_node = std::chrono::milliseconds{100};
+    static constexpr Duration max_pause_of_silent_node = std::chrono::milliseconds{100};
     /// So many questions go out in one piece, so that what comes in meanwhile need not wait for all that there are.
-    static constexpr std::size_t most_at_once = 512;
+    static constexpr std::size_t max_batch = 512;
     /// As many are kept for silent nodes alone: they lock nobody out, and a node can hang for long.
     static constexpr std::size_t most_for_silent_nodes = 1000;
     /// What the last try of those may take.
@@ -114,13 +114,13 @@ class BackgroundReleaser {
     }
 
     /// A lease as it was taken over.
-    struct Taken {
+    struct UnfinishedLease {
         protocol::Lease lease;
         TimePoint at;
     };
 
     /// A release that has no answer yet.
-    struct Question {
+    struct PendingRelease {
         protocol::Lease* lease;
         std::uint64_t id;  // that the lease knows
         TimePoint sent_at;
@@ -128,7 +128,7 @@ class BackgroundReleaser {
     };
 
     /// The last one, before the thread ends.
-    enum class Round { not_yet, under_way, done };
+    enum class Round { not_yet, started, done };
 
     /// All its leases, driven as one machine: who does not answer holds up nobody else.
     struct State {
@@ -137,16 +137,16 @@ class BackgroundReleaser {
               clock{c},
               operation_timeout{timeout},
               on_free{std::move(f)},
-              silent{(std::min)(timeout / rests_per_operation_timeout, longest_rest_of_silent_node)} {}
+              silent{(std::min)(timeout / pauses_per_operation_timeout, max_pause_of_silent_node)} {}
 
         void run() noexcept {
             Pump pump{*transport, clock, &wakeup};
             while (fetch()) {
-                asked_at_once = 0;
+                batch_size = 0;
                 try {
-                    pump.step_together(*this) ? pump.take_what_has_come(*this) : rest();
+                    pump.step_together(*this) ? pump.deliver_ready(*this) : sleep();
                 } catch (...) {  // out of memory: the TTL ends the keys
-                    under_way.clear();
+                    in_flight.clear();
                     leases.clear();
                     next = leases.begin();
                     forget_all();
@@ -168,7 +168,7 @@ class BackgroundReleaser {
                     const TimePoint end = saturating_add(now, lease.terms().farewell_timeout());
                     lease.release(now, (std::min)(stop_by.load(), end), false);
                 }
-                last_round = Round::under_way;
+                last_round = Round::started;
                 next = leases.begin();
             }
             add_incoming();
@@ -190,16 +190,16 @@ class BackgroundReleaser {
         [[nodiscard]] std::optional<protocol::Request> next_request(TimePoint now) {
             if (next == leases.begin()) echoes = stopping() || now >= echo_from;
             if (now >= ends_at()) next = leases.end();
-            const kunci::detail::NodeSet busy = resting(now);
+            const kunci::detail::NodeSet busy = paused(now);
             for (; next != leases.end(); ++next) {
-                if (asked_at_once == most_at_once || is_window_full()) return std::nullopt;
+                if (batch_size == max_batch || is_window_full()) return std::nullopt;
                 const bool is_echo = next->only_echoes();
                 if (is_echo && !echoes) continue;
                 auto request = next->next_request(now, busy);
                 if (!request) continue;
-                under_way.emplace(++last_id, Question{&*next, request->id, now, is_echo});
-                silent.note_question(request->node, now);
-                ++asked_at_once;
+                in_flight.emplace(++last_id, PendingRelease{&*next, request->id, now, is_echo});
+                silent.note_request(request->node, now);
+                ++batch_size;
                 request->id = last_id;
                 return request;
             }
@@ -210,23 +210,23 @@ class BackgroundReleaser {
 
         void on_outcome(protocol::NodeIndex node, std::uint64_t id, const Outcome& outcome, TimePoint now) {
             if (outcome.has_reply()) silent.note_answer(node, now);
-            const auto found = under_way.find(id);
-            if (found == under_way.end()) return;
-            const Question question = found->second;
+            const auto found = in_flight.find(id);
+            if (found == in_flight.end()) return;
+            const PendingRelease sent = found->second;
             if (outcome.has_reply()) {
-                window.note_answer(now - question.sent_at, under_way.size());
+                window.note_answer(now - sent.sent_at, in_flight.size());
             } else {
-                silent.note_silence(node, question.sent_at);
+                silent.note_silence(node, sent.sent_at);
                 window.note_silence();
             }
-            under_way.erase(found);
-            protocol::Lease& lease = *question.lease;
+            in_flight.erase(found);
+            protocol::Lease& lease = *sent.lease;
             const bool had_answer = lease.only_echoes();
-            const protocol::Verdict* verdict = lease.on_outcome(node, question.id, outcome, now);
-            if (question.is_echo) {
+            const protocol::Verdict* verdict = lease.on_outcome(node, sent.id, outcome, now);
+            if (sent.is_echo) {
                 // Of several that were under way at once, each counts for the time that it took longer.
-                const Duration took = now - (std::max)(question.sent_at, last_echo_ended);
-                echo_from = saturating_add((std::max)(echo_from, now), rest_after_echo(took));
+                const Duration took = now - (std::max)(sent.sent_at, last_echo_ended);
+                echo_from = saturating_add((std::max)(echo_from, now), pause_after_echo(took));
                 last_echo_ended = now;
             }
             // What the first answer does not find may have been released by a command that had no answer.
@@ -240,11 +240,11 @@ class BackgroundReleaser {
             if (next != leases.begin()) return (TimePoint::min)();  // there are more to be asked for
             TimePoint wake = ends_at();
             const TimePoint now = clock.now();
-            const kunci::detail::NodeSet busy = resting(now);
-            const TimePoint end_of_rest = silent.next_question_at(now);
+            const kunci::detail::NodeSet busy = paused(now);
+            const TimePoint end_of_pause = silent.next_request_at(now);
             for (const auto& lease : leases) {
                 TimePoint due = lease.wake_at(busy);
-                if (end_of_rest < due) due = (std::max)(end_of_rest, lease.wake_at());
+                if (end_of_pause < due) due = (std::max)(end_of_pause, lease.wake_at());
                 wake = (std::min)(wake, lease.only_echoes() ? (std::max)(due, echo_from) : due);
             }
             return wake;
@@ -252,26 +252,26 @@ class BackgroundReleaser {
         [[nodiscard]] bool awaits_outcomes() const { return !leases.empty() && clock.now() < ends_at(); }
         void forget_requests() {
             for (auto& lease : leases) lease.forget_requests();
-            under_way.clear();
+            in_flight.clear();
         }
 
         /// Silent nodes that are not to be asked now. One that is alone holds up nobody else, and the last round is every lease's
         /// last chance.
-        [[nodiscard]] kunci::detail::NodeSet resting(TimePoint now) const {
+        [[nodiscard]] kunci::detail::NodeSet paused(TimePoint now) const {
             if (transport->nodes() == 1 || stopping()) return {};
-            return silent.resting(now);
+            return silent.paused(now);
         }
 
         /// Several nodes rest instead, one by one. The last round has no time to go slowly.
         [[nodiscard]] bool is_window_full() const {
-            return transport->nodes() == 1 && !stopping() && under_way.size() >= window.size();
+            return transport->nodes() == 1 && !stopping() && in_flight.size() >= window.size();
         }
 
-        [[nodiscard]] Duration rest_after_echo(Duration took) const {
-            return (std::min)(rest_per_echo * took, operation_timeout / rests_per_operation_timeout);
+        [[nodiscard]] Duration pause_after_echo(Duration took) const {
+            return (std::min)(pause_per_echo * took, operation_timeout / pauses_per_operation_timeout);
         }
 
-        void rest() {
+        void sleep() {
             if (stopping()) {
                 last_round = Round::done;
             } else if (!leases.empty()) {
@@ -291,23 +291,23 @@ class BackgroundReleaser {
                 each = leases.erase(each);
             }
             if (dropped.empty()) return;
-            std::erase_if(under_way, [&](const auto& item) { return dropped.contains(item.second.lease); });
+            std::erase_if(in_flight, [&](const auto& item) { return dropped.contains(item.second.lease); });
         }
 
         /// With mutex held.
         void remember(const protocol::Lease& lease, TimePoint now) {
-            unfinished.insert_or_assign(name_of(lease), Taken{lease, now});
+            unfinished.insert_or_assign(name_of(lease), UnfinishedLease{lease, now});
             unfinished_count.store(unfinished.size(), std::memory_order_release);
         }
 
         /// With mutex held. A caller that repeats a failed release in a loop hands in the same tenure each time.
-        [[nodiscard]] bool has_just_taken(const protocol::Lease& lease, TimePoint now) const {
+        [[nodiscard]] bool is_duplicate(const protocol::Lease& lease, TimePoint now) const {
             const auto found = unfinished.find(name_of(lease));
             if (found == unfinished.end() || now - found->second.at >= operation_timeout) return false;
             const kunci::detail::Traces known = found->second.lease.remains().traces();
-            const kunci::detail::Traces told = lease.remains().traces();
-            return known.absent == told.absent && known.in_doubt == told.in_doubt &&
-                   known.asked_again == told.asked_again;
+            const kunci::detail::Traces given = lease.remains().traces();
+            return known.absent == given.absent && known.in_doubt == given.in_doubt &&
+                   known.asked_again == given.asked_again;
         }
 
         void forget(const protocol::Lease& lease) {
@@ -343,11 +343,11 @@ class BackgroundReleaser {
         // The thread's own:
         std::list<protocol::Lease> leases;
         std::list<protocol::Lease>::iterator next = leases.begin();  // the one to be asked
-        std::map<std::uint64_t, Question> under_way;                 // by the id that the pump knows
+        std::map<std::uint64_t, PendingRelease> in_flight;           // by the id that the pump knows
         std::uint64_t last_id = 0;
-        std::size_t asked_at_once = 0;
+        std::size_t batch_size = 0;
         SilentNodes silent;
-        protocol::SendWindow window{operation_timeout / rests_per_operation_timeout};
+        protocol::SendWindow window{operation_timeout / pauses_per_operation_timeout};
         bool echoes = false;  // they are due in this round
         TimePoint echo_from = (TimePoint::min)();
         TimePoint last_echo_ended = (TimePoint::min)();
@@ -355,9 +355,9 @@ class BackgroundReleaser {
 
         std::atomic<std::size_t> unfinished_count{0};
         std::mutex mutex;
-        std::map<Name, Taken> unfinished;     // guarded by mutex
-        std::list<protocol::Lease> incoming;  // guarded by mutex
-        bool running = false;                 // guarded by mutex
+        std::map<Name, UnfinishedLease> unfinished;  // guarded by mutex
+        std::list<protocol::Lease> incoming;         // guarded by mutex
+        bool running = false;                        // guarded by mutex
     };
 
     std::shared_ptr<State> state_;

@@ -26,21 +26,21 @@ class CallbackExecutor {
         Task& operator=(const Task&) = delete;
         virtual ~Task() = default;
 
-        virtual void tell() noexcept = 0;
+        virtual void run() noexcept = 0;
     };
 
-    enum class Urgency {
+    enum class Mode {
         /// Each as soon as it is known, however long the callbacks of others take: one thread stands ready, and while it is
         /// busy and more is to be told, there are others.
-        at_once,
+        concurrent,
         /// One after the other, on one thread that the first one starts.
-        in_turn,
+        serial,
     };
 
     /// `call_for_more`: has `start_wanted()` called soon, by a thread that has time for that. It must not throw, nor do so
     /// itself.
-    CallbackExecutor(Urgency urgency, std::function<void()> call_for_more)
-        : state_{std::make_shared<State>(urgency, std::move(call_for_more))} {}
+    CallbackExecutor(Mode mode, std::function<void()> request_worker)
+        : state_{std::make_shared<State>(mode, std::move(request_worker))} {}
     CallbackExecutor(const CallbackExecutor&) = delete;
     CallbackExecutor& operator=(const CallbackExecutor&) = delete;
     /// REQUIRES: everything has been told, except by the calling thread.
@@ -50,124 +50,124 @@ class CallbackExecutor {
             state_->stopping = true;
         }
         state_->changed.notify_all();
-        for (Worker& worker : state_->executor) worker.thread.join_unless_self();
+        for (Worker& worker : state_->workers) worker.thread.join_unless_self();
     }
 
     /// Has `news` told, without waiting for that. For want of memory it is told here if it is urgent; or else never, and this
     /// returns false.
-    bool tell(const std::shared_ptr<Task>& news) noexcept {
-        if (state_->take(news)) return true;
-        if (state_->urgency == Urgency::in_turn) return false;
-        news->tell();
+    bool submit(const std::shared_ptr<Task>& task) noexcept {
+        if (state_->enqueue(task)) return true;
+        if (state_->mode == Mode::serial) return false;
+        task->run();
         return true;
     }
 
     /// Starts a thread if none is ready for what there is to tell. If there can be none, tells here what is urgent; this may be
     /// gone then.
-    void start_wanted() noexcept {
+    void start_worker_if_needed() noexcept {
         const std::shared_ptr<State> state = state_;
-        while (const std::shared_ptr<Task> news = state->start_or_take_out()) news->tell();
+        while (const std::shared_ptr<Task> task = state->start_or_dequeue()) task->run();
     }
 
     /// Returns when `news` has been told, if it ever was to be; unless it is being told by the calling thread. If nobody
     /// has begun, that does it.
-    void settle(const Task& news) {
-        if (const std::shared_ptr<Task> mine = state_->take_out(news)) mine->tell();
-        forget(news);
+    void finish(const Task& task) {
+        if (const std::shared_ptr<Task> queued = state_->dequeue(task)) queued->run();
+        cancel_and_wait(task);
     }
 
     /// Unless somebody has begun to tell `news`, nobody will. Does not wait.
-    void let_go(const Task& news) { static_cast<void>(state_->take_out(news)); }
+    void cancel(const Task& task) { static_cast<void>(state_->dequeue(task)); }
     /// The same, but returns when nobody is telling it, except the calling thread.
-    void forget(const Task& news) {
-        let_go(news);
-        state_->await_workers([&](const Worker& worker) { return worker.telling == &news; });
+    void cancel_and_wait(const Task& task) {
+        cancel(task);
+        state_->await_workers([&](const Worker& worker) { return worker.current == &task; });
     }
 
     /// Returns when all has been told that is being told now, except by the calling thread.
     void await_all() {
-        const std::uint64_t last = state_->last_told();
+        const std::uint64_t last = state_->last_started();
         state_->await_workers(
-            [&](const Worker& worker) { return worker.telling != nullptr && worker.number <= last; });
+            [&](const Worker& worker) { return worker.current != nullptr && worker.sequence <= last; });
     }
 
   private:
     struct Worker {
         BackgroundThread thread;
-        const Task* telling = nullptr;
-        std::uint64_t number = 0;  // of what it tells, in the order in which that was begun
-        bool done = false;         // its thread will touch nothing any more
+        const Task* current = nullptr;
+        std::uint64_t sequence = 0;  // of what it tells, in the order in which that was begun
+        bool done = false;           // its thread will touch nothing any more
     };
 
     // Shared with the threads, one of which may outlive the object when that is destroyed on it.
     struct State : std::enable_shared_from_this<State> {
-        State(Urgency u, std::function<void()> call) : urgency{u}, call_for_more{std::move(call)} {}
+        State(Mode m, std::function<void()> call) : mode{m}, request_worker{std::move(call)} {}
 
-        [[nodiscard]] std::uint64_t last_told() {
+        [[nodiscard]] std::uint64_t last_started() {
             const std::lock_guard lock{mutex};
-            return told;
+            return started;
         }
         /// Returns when no other thread is one that `concerns` us.
-        template <typename Concerns>
-        void await_workers(Concerns concerns) {
+        template <typename Predicate>
+        void await_workers(Predicate matches) {
             std::unique_lock lock{mutex};
             changed.wait(lock, [&] {
-                return std::ranges::none_of(executor, [&](const Worker& worker) {
-                    return concerns(worker) && !worker.thread.is_current();
+                return std::ranges::none_of(workers, [&](const Worker& worker) {
+                    return matches(worker) && !worker.thread.is_current();
                 });
             });
         }
 
         /// Returns false if there is no memory.
-        [[nodiscard]] bool take(const std::shared_ptr<Task>& news) noexcept {
+        [[nodiscard]] bool enqueue(const std::shared_ptr<Task>& task) noexcept {
             const std::lock_guard lock{mutex};
             try {
-                waiting.push_back(news);
+                queue.push_back(task);
             } catch (...) {
                 return false;
             }
             changed.notify_all();
-            if (needs_thread()) call_for_more();
+            if (needs_thread()) request_worker();
             return true;
         }
 
         /// Null if somebody has begun to tell it, or nobody has to.
-        [[nodiscard]] std::shared_ptr<Task> take_out(const Task& news) {
+        [[nodiscard]] std::shared_ptr<Task> dequeue(const Task& task) {
             const std::lock_guard lock{mutex};
-            const auto found = std::ranges::find(waiting, &news, &std::shared_ptr<Task>::get);
-            if (found == waiting.end()) return nullptr;
+            const auto found = std::ranges::find(queue, &task, &std::shared_ptr<Task>::get);
+            if (found == queue.end()) return nullptr;
             std::shared_ptr<Task> taken = std::move(*found);
-            waiting.erase(found);
+            queue.erase(found);
             return taken;
         }
 
         /// Returns what the calling thread must tell, since there can be no other.
-        [[nodiscard]] std::shared_ptr<Task> start_or_take_out() noexcept {
+        [[nodiscard]] std::shared_ptr<Task> start_or_dequeue() noexcept {
             const std::lock_guard lock{mutex};
             if (!needs_thread() || start_one()) return nullptr;
-            if (waiting.empty() || urgency == Urgency::in_turn) return nullptr;
-            std::shared_ptr<Task> taken = std::move(waiting.front());
-            waiting.pop_front();
+            if (queue.empty() || mode == Mode::serial) return nullptr;
+            std::shared_ptr<Task> taken = std::move(queue.front());
+            queue.pop_front();
             return taken;
         }
 
         void run(Worker& self) {
             std::unique_lock lock{mutex};
             while (true) {
-                changed.wait(lock, [this] { return stopping || !waiting.empty() || ready > 1; });
-                --ready;
-                if (waiting.empty()) break;  // it ends, or another one stands ready
-                std::shared_ptr<Task> news = std::move(waiting.front());
-                waiting.pop_front();
-                if (needs_thread()) call_for_more();
-                self.telling = news.get();
-                self.number = ++told;
+                changed.wait(lock, [this] { return stopping || !queue.empty() || idle > 1; });
+                --idle;
+                if (queue.empty()) break;  // it ends, or another one stands ready
+                std::shared_ptr<Task> task = std::move(queue.front());
+                queue.pop_front();
+                if (needs_thread()) request_worker();
+                self.current = task.get();
+                self.sequence = ++started;
                 lock.unlock();
-                news->tell();
-                news.reset();  // perhaps the last owner: before anybody is told that it is over
+                task->run();
+                task.reset();  // perhaps the last owner: before anybody is told that it is over
                 lock.lock();
-                self.telling = nullptr;
-                ++ready;
+                self.current = nullptr;
+                ++idle;
                 changed.notify_all();
             }
             self.done = true;
@@ -175,37 +175,37 @@ class CallbackExecutor {
 
         /// With mutex held.
         [[nodiscard]] bool needs_thread() const noexcept {
-            if (urgency == Urgency::in_turn) return executor.empty() && !waiting.empty();
-            return ready == 0 && (executor.empty() || !waiting.empty());
+            if (mode == Mode::serial) return workers.empty() && !queue.empty();
+            return idle == 0 && (workers.empty() || !queue.empty());
         }
 
         /// With mutex held. Returns false if there can be no further thread.
         [[nodiscard]] bool start_one() noexcept {
-            executor.remove_if([](Worker& worker) {
+            workers.remove_if([](Worker& worker) {
                 if (worker.done) worker.thread.join_unless_self();
                 return worker.done;
             });
             Worker* worker = nullptr;
             try {
-                worker = &executor.emplace_back();
+                worker = &workers.emplace_back();
                 worker->thread.start([self = shared_from_this(), worker] { self->run(*worker); });
             } catch (...) {
-                if (worker != nullptr) executor.pop_back();
+                if (worker != nullptr) workers.pop_back();
                 return false;
             }
-            ++ready;
+            ++idle;
             return true;
         }
 
-        const Urgency urgency;
-        const std::function<void()> call_for_more;
+        const Mode mode;
+        const std::function<void()> request_worker;
         std::mutex mutex;
         Condition changed;
-        std::deque<std::shared_ptr<Task>> waiting;  // guarded by mutex
-        std::list<Worker> executor;                 // guarded by mutex until the destructor
-        std::uint64_t told = 0;                     // begun so far; guarded by mutex
-        std::size_t ready = 0;                      // tellers that are not telling; guarded by mutex
-        bool stopping = false;                      // guarded by mutex
+        std::deque<std::shared_ptr<Task>> queue;  // guarded by mutex
+        std::list<Worker> workers;                // guarded by mutex until the destructor
+        std::uint64_t started = 0;                // begun so far; guarded by mutex
+        std::size_t idle = 0;                     // tellers that are not telling; guarded by mutex
+        bool stopping = false;                    // guarded by mutex
     };
 
     std::shared_ptr<State> state_;

@@ -42,13 +42,13 @@ class FencedClient final : public kunci::detail::Store {
     }
 
     [[nodiscard]] std::optional<std::string> get(std::string_view key, FencingToken token) override {
-        const Reply reply = carry_out({scripts::fenced_get, "read", key, token, std::nullopt});
+        const Reply reply = run({scripts::fenced_get, "read", key, token, std::nullopt});
         const Reply& value = reply.elements()[1];
         return value.is(Reply::Kind::nil) ? std::nullopt : std::optional{value.text()};
     }
 
     void set(std::string_view key, std::string_view value, FencingToken token) override {
-        static_cast<void>(carry_out({scripts::fenced_set, "write", key, token, value}));
+        static_cast<void>(run({scripts::fenced_set, "write", key, token, value}));
     }
 
   private:
@@ -58,12 +58,12 @@ class FencedClient final : public kunci::detail::Store {
         std::string_view key;
         FencingToken token;
         std::optional<std::string_view> value;  // none: it only reads
-        bool minds_locks = true;                // it looks whether the key is a lock key
+        bool checks_lock_key = true;            // it looks whether the key is a lock key
 
         [[nodiscard]] Command command(scripts::Form form) const {
-            Command command = scripts::call({script.text, script.sha1, minds_locks ? 4 : 2}, form);
+            Command command = scripts::call({script.text, script.sha1, checks_lock_key ? 4 : 2}, form);
             command.add_key(key).add_key(mark_of(key).view());
-            if (minds_locks) {
+            if (checks_lock_key) {
                 command.add_key(kunci::detail::fencing_counter(key).view()).add_key(spare_key_of(key).view());
             }
             command.add(token.value());
@@ -72,23 +72,23 @@ class FencedClient final : public kunci::detail::Store {
         }
 
         /// Whether the outcome is an answer of the script that begins with `first`.
-        [[nodiscard]] bool was_told(const Outcome& outcome, std::int64_t first) const {
+        [[nodiscard]] bool reply_starts_with(const Outcome& outcome, std::int64_t first) const {
             if (!outcome.has_reply()) return false;
             const auto& parts = outcome.reply().elements();
             const std::size_t size = first == 1 && value ? 1 : 2;
             return parts.size() == size && parts[0] == Reply::integer(first);
         }
-        [[nodiscard]] bool is_done(const Outcome& outcome) const { return was_told(outcome, 1); }
-        [[nodiscard]] bool is_refused(const Outcome& outcome) const { return was_told(outcome, 0); }
+        [[nodiscard]] bool is_done(const Outcome& outcome) const { return reply_starts_with(outcome, 1); }
+        [[nodiscard]] bool is_refused(const Outcome& outcome) const { return reply_starts_with(outcome, 0); }
     };
 
     /// Returns the answer of the script if it has done its work, and throws in every other case.
-    [[nodiscard]] Reply carry_out(Request request) {
+    [[nodiscard]] Reply run(Request request) {
         check(request);
         const Deadline deadline = saturating_add(clock_.now(), operation_timeout_);
         Outcome outcome = ask(request, deadline);
         if (denies_a_key(outcome)) {  // the user may have rights to the data and its mark alone
-            request.minds_locks = false;
+            request.checks_lock_key = false;
             outcome = ask(request, deadline);
         }
         if (request.is_done(outcome)) return outcome.reply();

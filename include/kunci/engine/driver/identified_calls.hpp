@@ -51,7 +51,7 @@ class IdentifiedCalls final : public Transport::Calls {
 
   private:
     /// The id of its own questions. Those of requests begin with 1.
-    static constexpr std::uint64_t who_are_you = 0;
+    static constexpr std::uint64_t identity_request_id = 0;
 
     void reconnect_twins() {
         const auto twins = identities_.take_twins_to_reconnect(clock_.now());
@@ -64,14 +64,14 @@ class IdentifiedCalls final : public Transport::Calls {
         if (asking_.has(node)) return;
         // Urgent, so that no refresh overtakes it.
         calls_->submit(node, Command{"INFO"}.add("server").make_urgent(), deadlines_[node],
-                       tag_of(node, who_are_you));
+                       tag_of(node, identity_request_id));
         asking_.add(node);
     }
 
     /// Returns false if the completion is to be handed out now.
     [[nodiscard]] bool absorb(Completion& completion) {
         const protocol::NodeIndex node = node_of(completion.tag);
-        if (id_of(completion.tag) == who_are_you) {
+        if (id_of(completion.tag) == identity_request_id) {
             asking_.remove(node);
             identities_.learn(node, completion.outcome, clock_.now());
             return true;

@@ -112,7 +112,7 @@ class LockClient final : WatchedNodes::Listener {
         }
         acquired.failure = misfit.empty() ? explain(acquisition, lease, purpose.holder_ttl)
                                           : failure_of_misfit(lease.key().view(), misfit.str());
-        tell_not_acquired(lease, *acquired.failure, started);
+        notify_not_acquired(lease, *acquired.failure, started);
         clean_up.finish();
         return acquired;
     }
@@ -130,7 +130,7 @@ class LockClient final : WatchedNodes::Listener {
         Pump{*transport_, clock_}.run(lease);
         clean_up.dismiss();
         Result result = conclude_release(lease);
-        tell_released(lease.key().view(), result, Duration::zero());
+        notify_released(lease.key().view(), result, Duration::zero());
         if (lease.leaves_remains()) releaser().take(std::move(lease));
         return result;
     }
@@ -153,16 +153,16 @@ class LockClient final : WatchedNodes::Listener {
                                    code_of_release(lease.verdict()))};
     }
 
-    void tell_acquired(std::string_view key, TimePoint valid_until, const Acquired& acquired) const {
+    void notify_acquired(std::string_view key, TimePoint valid_until, const Acquired& acquired) const {
         if (options_.observer == nullptr) return;
-        tell({.kind = Event::Kind::acquired,
-              .key = key,
-              .attempts = acquired.attempts,
-              .waited = acquired.waited,
-              .validity_left = saturating_until(clock_.now(), valid_until)});
+        notify({.kind = Event::Kind::acquired,
+                .key = key,
+                .attempts = acquired.attempts,
+                .waited = acquired.waited,
+                .validity_left = saturating_until(clock_.now(), valid_until)});
     }
 
-    void tell_released(std::string_view key, const Result& result, Duration held_for) const {
+    void notify_released(std::string_view key, const Result& result, Duration held_for) const {
         if (options_.observer == nullptr) return;
         Event event{.kind = Event::Kind::released, .key = key, .held_for = held_for};
         if (const auto& failure = result.failure) {
@@ -172,7 +172,7 @@ class LockClient final : WatchedNodes::Listener {
         } else if (!result.was_ours) {
             event.error = make_error_code(Errc::lease_lost);
         }
-        tell(event);
+        notify(event);
     }
 
     /// Raises the remaining TTL of a tenure that is known by its token. `past` learns from it, though it may fail.
@@ -223,9 +223,9 @@ class LockClient final : WatchedNodes::Listener {
     };
 
     /// Tells the observer, outside of every lock; what it throws is dropped.
-    void tell(const Event& event) const noexcept {
-        transport_->tell_news();
-        driver::tell(options_.observer, event);
+    void notify(const Event& event) const noexcept {
+        transport_->notify_server_events();
+        driver::notify(options_.observer, event);
     }
 
     /// For the owner of the client: a callback that has destroyed its own guard keeps the client until it has
@@ -236,7 +236,7 @@ class LockClient final : WatchedNodes::Listener {
         const kunci::detail::CancellationDeferred deferred;
         Helpers* helpers = helpers_.find();
         if (helpers == nullptr) return;
-        helpers->loss_timer.await_look();
+        helpers->loss_timer.await_poll();
         helpers->loss_executor.await_all();
         helpers->refresh_executor.await_all();
     }
@@ -261,8 +261,8 @@ class LockClient final : WatchedNodes::Listener {
         explicit Helpers(LockClient& client)
             : loss_timer{client.clock_,
                          [this] {
-                             refresh_executor.start_wanted();
-                             loss_executor.start_wanted();  // last: all of this may be gone then
+                             refresh_executor.start_worker_if_needed();
+                             loss_executor.start_worker_if_needed();  // last: all of this may be gone then
                          }},
               refresher{client.transport_, client.clock_},
               releaser{client.transport_, client.clock_,
@@ -274,8 +274,8 @@ class LockClient final : WatchedNodes::Listener {
         }
 
         // Before the timer, which uses them.
-        CallbackExecutor loss_executor{CallbackExecutor::Urgency::at_once, [this] { loss_timer.wake(); }};
-        CallbackExecutor refresh_executor{CallbackExecutor::Urgency::in_turn, [this] { loss_timer.wake(); }};
+        CallbackExecutor loss_executor{CallbackExecutor::Mode::concurrent, [this] { loss_timer.wake(); }};
+        CallbackExecutor refresh_executor{CallbackExecutor::Mode::serial, [this] { loss_timer.wake(); }};
         LossTimer loss_timer;
         Refresher refresher;
         BackgroundReleaser releaser;
@@ -283,7 +283,7 @@ class LockClient final : WatchedNodes::Listener {
 
     /// The timer knows every guard. Its look at one brings the refresh forward.
     void on_new_server() noexcept override {
-        if (Helpers* helpers = helpers_.find()) helpers->loss_timer.look_at_all_soon();
+        if (Helpers* helpers = helpers_.find()) helpers->loss_timer.poll_all_soon();
     }
 
     void give_to_releaser(protocol::Lease lease) noexcept {
@@ -331,14 +331,14 @@ class LockClient final : WatchedNodes::Listener {
     }
 
     [[nodiscard]] std::optional<Duration> ask_ttl(std::string_view key) {
-        protocol::TtlQuery question{
+        protocol::TtlQuery query{
             key, transport_->nodes(),
             saturating_add(clock_.now(), protocol::patience_of(options_.operation_timeout))};
         try {
-            Pump{*transport_, clock_}.run(question);
+            Pump{*transport_, clock_}.run(query);
         } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): the refusal is what counts
         }
-        return question.answer();
+        return query.answer();
     }
 
     /// A token that was rebuilt from its strings does not tell for how long its key may live on a server that is away. So long
@@ -364,14 +364,14 @@ class LockClient final : WatchedNodes::Listener {
         return seed;
     }
 
-    void tell_not_acquired(const protocol::Lease& lease, const Failure& failure, TimePoint started) const {
+    void notify_not_acquired(const protocol::Lease& lease, const Failure& failure, TimePoint started) const {
         if (options_.observer == nullptr) return;
-        tell({.kind = failure.code == Errc::lock_held ? Event::Kind::refused : Event::Kind::failed,
-              .key = lease.key().view(),
-              .attempts = failure.attempts,
-              .waited = clock_.now() - started,
-              .error = make_error_code(failure.code),
-              .detail = failure.detail});
+        notify({.kind = failure.code == Errc::lock_held ? Event::Kind::refused : Event::Kind::failed,
+                .key = lease.key().view(),
+                .attempts = failure.attempts,
+                .waited = clock_.now() - started,
+                .error = make_error_code(failure.code),
+                .detail = failure.detail});
     }
 
     std::shared_ptr<WatchedNodes> transport_;

@@ -33,7 +33,7 @@ class LockEngine final : public kunci::detail::Engine {
         auto acquired = client_->acquire(key, options, {.holder_ttl = throws_refusal(if_held, error)});
         if (!is_granted(acquired, if_held, error)) return nullptr;
         auto keeper = keep<OnDemand>(client_, std::move(acquired.lease), options.own_refresher);
-        if (client_->options().observer != nullptr) tell_acquired(*keeper, acquired);
+        if (client_->options().observer != nullptr) notify_acquired(*keeper, acquired);
         return keeper;
     }
 
@@ -102,14 +102,14 @@ class LockEngine final : public kunci::detail::Engine {
         token->fencing_token_ = lease.fencing_token();
         token->known_.traces = lease.remains().traces();
         token->known_.taken_until = lease.taken_until();
-        client_->tell_acquired(token->key(), token->valid_until(), acquired);
+        client_->notify_acquired(token->key(), token->valid_until(), acquired);
         return token;
     }
 
     /// The lock is being refreshed by now, so the observer may take its time. It must not throw: no guard has the lock yet.
-    void tell_acquired(const TenureKeeper<OnDemand>& keeper,
-                       const LockClient::Acquired& acquired) const noexcept {
-        client_->tell_acquired(keeper.key(), keeper.valid_until(), acquired);
+    void notify_acquired(const TenureKeeper<OnDemand>& keeper,
+                         const LockClient::Acquired& acquired) const noexcept {
+        client_->notify_acquired(keeper.key(), keeper.valid_until(), acquired);
     }
 
     std::shared_ptr<LockClient> client_;

@@ -52,29 +52,29 @@ class LossNotifier {
         }
     }
 
-    void tell(const LockClient& client, std::string_view key) noexcept {
+    void notify(const LockClient& client, std::string_view key) noexcept {
         // Whichever thread this is: what the callbacks may do and must not do is always the same.
         const bool was_on_background_thread = std::exchange(on_background_thread, true);
         worker_ = kunci::detail::this_thread();
         lost_.request_stop();
-        tell_observer(client, key);
+        notify_observer(client, key);
         on_background_thread = was_on_background_thread;
     }
 
     /// In a stop callback of this notice, tells the rest of it: the callback gives up the guard, and the observer may be
     /// gone as soon as it returns. Elsewhere it does nothing.
-    void tell_own_early(const LockClient& client, std::string_view key) noexcept {
-        if (worker_ == kunci::detail::this_thread()) tell_observer(client, key);
+    void notify_observer_early(const LockClient& client, std::string_view key) noexcept {
+        if (worker_ == kunci::detail::this_thread()) notify_observer(client, key);
     }
 
   private:
-    void tell_observer(const LockClient& client, std::string_view key) noexcept {
-        if (std::exchange(observer_knows_, true)) return;
-        client.tell({.kind = Event::Kind::lost,
-                     .key = key,
-                     .held_for = held_for_,
-                     .error = make_error_code(Errc::lease_lost),
-                     .detail = cause_});
+    void notify_observer(const LockClient& client, std::string_view key) noexcept {
+        if (std::exchange(observer_notified_, true)) return;
+        client.notify({.kind = Event::Kind::lost,
+                       .key = key,
+                       .held_for = held_for_,
+                       .error = make_error_code(Errc::lease_lost),
+                       .detail = cause_});
     }
 
     std::stop_source lost_;
@@ -82,7 +82,7 @@ class LossNotifier {
     Duration held_for_{0};
     std::string cause_ = {};
     std::atomic<kunci::detail::ThreadId> worker_{0};
-    bool observer_knows_ = false;  // the teller's own
+    bool observer_notified_ = false;  // the teller's own
 };
 
 }  // namespace kunci::driver

@@ -33,7 +33,7 @@ class LossTimer {
 
         /// Called on the timer's thread: has the loss told if there is one, without waiting for that. Returns when to
         /// look next, or nothing if there is nothing more to watch.
-        virtual std::optional<TimePoint> look(TimePoint now) = 0;
+        virtual std::optional<TimePoint> poll(TimePoint now) = 0;
 
         /// Whether it is the lease of this lock key. Takes no lock.
         [[nodiscard]] virtual bool is_of(std::string_view /*key*/) const { return false; }
@@ -41,8 +41,8 @@ class LossTimer {
 
     /// `chore`: called on the timer's thread once it has started, and after each `wake()`. It must not throw.
     explicit LossTimer(
-        Clock& clock, std::function<void()> chore = [] {})
-        : state_{std::make_shared<State>(clock, std::move(chore))} {}
+        Clock& clock, std::function<void()> on_wake = [] {})
+        : state_{std::make_shared<State>(clock, std::move(on_wake))} {}
     LossTimer(const LossTimer&) = delete;
     LossTimer& operator=(const LossTimer&) = delete;
     ~LossTimer() {
@@ -58,12 +58,12 @@ class LossTimer {
     }
 
     /// Looks at `watched` as soon as possible.
-    void look_now(const Watched& watched) {
+    void poll_now(const Watched& watched) {
         if (state_->timers.bring_forward(watched)) wake();
     }
 
     /// Looks at everything soon, 25 000 leases a second. A look may cause a refresh, and those that are due must not wait behind many.
-    void look_at_all_soon() {
+    void poll_all_soon() {
         state_->wants_all = true;
         wake();
     }
@@ -77,25 +77,25 @@ class LossTimer {
     void wake() { state_->wakeup.signal(); }
 
     /// No look begins after this; one that is under way is not waited for.
-    void let_go(const Watched& watched) { state_->timers.let_go(watched); }
+    void cancel(const Watched& watched) { state_->timers.cancel(watched); }
 
     /// The same, but returns when no look at `watched` is under way (unless called from it). Not with anything held
     /// that a look may want.
-    void forget(const Watched& watched) { state_->timers.forget(watched); }
+    void cancel_and_wait(const Watched& watched) { state_->timers.cancel_and_wait(watched); }
 
     /// Returns when no look is under way, unless called from one.
-    void await_look() { state_->timers.await_look(); }
+    void await_poll() { state_->timers.await_poll(); }
 
   private:
     // Shared with the thread, which may outlive the timer when the timer is destroyed on it.
     struct State {
-        State(Clock& c, std::function<void()> f) : clock{c}, chore{std::move(f)} {}
+        State(Clock& c, std::function<void()> f) : clock{c}, on_wake{std::move(f)} {}
 
         void run() {
             while (true) {
-                look_at_due();
+                poll_due();
                 if (stopping) return;  // then there may be nobody any more for whom to do the chore
-                chore();
+                on_wake();
                 if (stopping) return;  // and no clock
                 const TimePoint until = timers.begin_sleep(clock.now());
                 if (until == (TimePoint::max)()) {
@@ -106,19 +106,19 @@ class LossTimer {
             }
         }
 
-        void look_at_due() {
+        void poll_due() {
             const TimePoint now = clock.now();
             if (wants_all.exchange(false)) timers.spread_from(now, 250, std::chrono::milliseconds{10});
             while (!stopping) {
-                std::shared_ptr<Watched> due = timers.begin_look(now);
+                std::shared_ptr<Watched> due = timers.begin_poll(now);
                 if (!due) return;
-                const std::optional<TimePoint> next = due->look(now);
-                timers.end_look(std::move(due), next);
+                const std::optional<TimePoint> next = due->poll(now);
+                timers.end_poll(std::move(due), next);
             }
         }
 
         Clock& clock;
-        const std::function<void()> chore;
+        const std::function<void()> on_wake;
         Wakeup wakeup;
         TimerQueue<Watched> timers;
         std::atomic<bool> stopping{false};

@@ -6,7 +6,7 @@
 namespace kunci::driver {
 
 /// Tells the observer, if there is one, outside of every lock; what it throws is dropped.
-inline void tell(Observer* observer, const Event& event) noexcept {
+inline void notify(Observer* observer, const Event& event) noexcept {
     if (observer == nullptr) return;
     const kunci::detail::CancellationDeferred deferred;
     try {

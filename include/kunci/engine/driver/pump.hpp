@@ -34,7 +34,7 @@ class Pump {
     /// not null, a stop ends the request to one node; with several the machine has to be told.
     template <typename Machine>
     bool step(Machine& machine, const std::stop_token* stop = nullptr) {
-        if (transport_.nodes() > 1) return submit_and_take(machine);
+        if (transport_.nodes() > 1) return submit_and_deliver(machine);
         const auto request = machine.next_request(clock_.now());
         if (!request) return false;
         const Outcome outcome = execute(*request, machine, stop);
@@ -45,7 +45,7 @@ class Pump {
     /// As `step`, for a machine that may have many requests under way at one node, too, if its connection can do that.
     template <typename Machine>
     bool step_together(Machine& machine) {
-        return transport_.can_submit() ? submit_and_take(machine) : step(machine);
+        return transport_.can_submit() ? submit_and_deliver(machine) : step(machine);
     }
 
     /// Takes steps until there is nothing to be done, or a stop is requested.
@@ -59,8 +59,8 @@ class Pump {
 
     /// Hands over what has come besides, without waiting: for a machine to which every step is a look at much.
     template <typename Machine>
-    void take_what_has_come(Machine& machine) {
-        while (under_way_ > 0 && take_next(machine, (Deadline::min)())) {
+    void deliver_ready(Machine& machine) {
+        while (in_flight_ > 0 && deliver_next(machine, (Deadline::min)())) {
         }
     }
 
@@ -74,10 +74,10 @@ class Pump {
     void conclude(Machine& machine) {
         if (!calls_) return;
         calls_->withdraw(std::nullopt);
-        take_what_has_come(machine);
+        deliver_ready(machine);
         machine.forget_requests();
         calls_.reset();
-        under_way_ = 0;
+        in_flight_ = 0;
     }
 
   private:
@@ -99,13 +99,13 @@ class Pump {
     }
 
     template <typename Machine>
-    bool submit_and_take(Machine& machine) {
+    bool submit_and_deliver(Machine& machine) {
         while (const auto request = machine.next_request(clock_.now())) submit(machine, *request);
-        if (under_way_ == 0 || !machine.awaits_outcomes()) {
+        if (in_flight_ == 0 || !machine.awaits_outcomes()) {
             conclude(machine);
             return false;
         }
-        take_next(machine, machine.wake_at());
+        deliver_next(machine, machine.wake_at());
         return true;
     }
 
@@ -115,7 +115,7 @@ class Pump {
             if (!calls_) calls_ = transport_.open_calls();
             calls_->submit(request.node, request.command, request.deadline,
                            Calls::tag_of(request.node, request.id));
-            ++under_way_;
+            ++in_flight_;
         } catch (const std::exception&) {  // out of memory: the machine must not wait for it
             machine.on_outcome(request.node, request.id, Fault{}, clock_.now());
         }
@@ -123,10 +123,10 @@ class Pump {
 
     /// Returns whether an outcome has come.
     template <typename Machine>
-    bool take_next(Machine& machine, Deadline until) {
+    bool deliver_next(Machine& machine, Deadline until) {
         const std::optional<Completion> next = await(until);
         if (!next) return false;
-        --under_way_;
+        --in_flight_;
         machine.on_outcome(Calls::node_of(next->tag), Calls::id_of(next->tag), next->outcome, clock_.now());
         return true;
     }
@@ -141,7 +141,7 @@ class Pump {
     Clock& clock_;
     Wakeup* wakeup_;
     std::unique_ptr<Calls> calls_;  // while something is under way that was submitted
-    std::size_t under_way_ = 0;
+    std::size_t in_flight_ = 0;
 };
 
 }  // namespace kunci::driver

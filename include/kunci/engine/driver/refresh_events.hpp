@@ -32,17 +32,17 @@ class RefreshEvents final : public CallbackExecutor::Task {
     /// Returns whether this has to be handed in to be told; if not, it is about to be.
     [[nodiscard]] bool note(Refresh refresh) {
         const std::lock_guard lock{mutex_};
-        const bool is_news = !last_;
+        const bool was_empty = !last_;
         last_.emplace(std::move(refresh));
-        return is_news;
+        return was_empty;
     }
 
     /// It could not be handed in.
     void drop() { static_cast<void>(take()); }
 
-    void tell() noexcept override {
+    void run() noexcept override {
         try {
-            if (const std::optional<Refresh> refresh = take()) tell(*refresh);
+            if (const std::optional<Refresh> refresh = take()) notify(*refresh);
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; then the observer misses it
         }
     }
@@ -53,7 +53,7 @@ class RefreshEvents final : public CallbackExecutor::Task {
         return std::exchange(last_, std::nullopt);
     }
 
-    void tell(const Refresh& refresh) const {
+    void notify(const Refresh& refresh) const {
         std::string words;
         Event event{.kind = Event::Kind::refreshed,
                     .key = key_,
@@ -66,7 +66,7 @@ class RefreshEvents final : public CallbackExecutor::Task {
             words = words_of(refresh.verdict, client_.transport());
             event.detail = words;
         }
-        client_.tell(event);
+        client_.notify(event);
     }
 
     LockClient& client_;

@@ -33,12 +33,12 @@ namespace kunci::driver {
 class Refresher {
   public:
     /// A lease that is kept alive. Thread-safe; none of its functions waits for anything.
-    class Kept : public TimerQueue<Kept>::Entry {
+    class Refreshable : public TimerQueue<Refreshable>::Entry {
       public:
-        Kept() = default;
-        Kept(const Kept&) = delete;
-        Kept& operator=(const Kept&) = delete;
-        virtual ~Kept() = default;
+        Refreshable() = default;
+        Refreshable(const Refreshable&) = delete;
+        Refreshable& operator=(const Refreshable&) = delete;
+        virtual ~Refreshable() = default;
 
         /// The next refresh to send, if one is due. `busy`: nodes that are to be left alone for now.
         [[nodiscard]] virtual std::optional<protocol::Request> next_refresh(TimePoint now,
@@ -50,6 +50,7 @@ class Refresher {
         [[nodiscard]] virtual std::optional<TimePoint> next_refresh_at(
             TimePoint now, kunci::detail::NodeSet busy) noexcept = 0;
     };
+    using Kept = Refreshable;  // the name that tests/benchmark/registering.hpp uses
 
     Refresher(std::shared_ptr<Transport> transport, Clock& clock)
         : state_{std::make_shared<State>(std::move(transport), clock)} {}
@@ -67,14 +68,14 @@ class Refresher {
     void leave_to_parent() noexcept { state_->transport = nullptr; }
 
     /// Refreshes `kept` from `at` on. Throws `std::system_error` if the thread cannot be started.
-    void keep(std::shared_ptr<Kept> kept, TimePoint at) {
+    void keep(std::shared_ptr<Refreshable> lease, TimePoint at) {
         thread_.start_once(state_);
-        if (state_->timers.add(std::move(kept), at)) wake();
+        if (state_->timers.add(std::move(lease), at)) wake();
     }
 
     /// Asks `kept` for its next refresh now, since that was brought forward.
-    void look_now(const Kept& kept) {
-        if (state_->timers.bring_forward(kept)) wake();
+    void poll_now(const Refreshable& lease) {
+        if (state_->timers.bring_forward(lease)) wake();
     }
 
     /// Has the thread look at the clock: it may have overslept.
@@ -86,61 +87,61 @@ class Refresher {
     /// When it returns, no refresh of `kept` will ever be sent, and nothing of it is used here any more. `has_requests`: whether
     /// any has no outcome yet; there can be no new ones, since the tenure is over. With several nodes answers are ignored,
     /// since some may be dead. With a connection that can only execute, the thread comes to it after its present command.
-    void forget(const Kept& kept, bool has_requests, Answers answers) {
-        state_->timers.forget(kept);
-        if (has_requests) state_->see_off(kept, answers);
+    void forget(const Refreshable& lease, bool has_requests, Answers answers) {
+        state_->timers.cancel_and_wait(lease);
+        if (has_requests) state_->drain(lease, answers);
     }
 
   private:
     /// So many refreshes are under way at one node. Each has its deadline: if all that are due after an outage went out at once,
     /// the last ones would be late.
-    static constexpr std::size_t most_under_way = 512;
+    static constexpr std::size_t max_in_flight = 512;
     /// For want of memory, perhaps not for long.
-    static constexpr Duration rest_after_failure = std::chrono::milliseconds{10};
+    static constexpr Duration pause_after_failure = std::chrono::milliseconds{10};
 
     /// A refresh without an outcome.
-    struct Question {
-        std::shared_ptr<Kept> kept;  // null: nobody waits for it
-        std::uint64_t id = 0;        // that it knows
+    struct PendingRefresh {
+        std::shared_ptr<Refreshable> lease;  // null: nobody waits for it
+        std::uint64_t id = 0;                // that it knows
         protocol::NodeIndex node = 0;
     };
 
     /// Somebody who waits until nothing of a lease is under way any more; on his stack.
     struct DrainWaiter {
-        const Kept& kept;
+        const Refreshable& lease;
         const Answers answers;
         DrainWaiter* next;
-        bool over = false;
+        bool done = false;
     };
 
     /// A look that has begun; it ends in whatever way.
-    struct Look {
-        Look(TimerQueue<Kept>& a, std::shared_ptr<Kept> k, TimePoint n)
-            : timers{a}, kept{std::move(k)}, next{n} {}
-        Look(const Look&) = delete;
-        Look& operator=(const Look&) = delete;
-        ~Look() { timers.end_look(std::move(kept), next); }
+    struct PollScope {
+        PollScope(TimerQueue<Refreshable>& a, std::shared_ptr<Refreshable> k, TimePoint n)
+            : timers{a}, lease{std::move(k)}, next{n} {}
+        PollScope(const PollScope&) = delete;
+        PollScope& operator=(const PollScope&) = delete;
+        ~PollScope() { timers.end_poll(std::move(lease), next); }
 
-        TimerQueue<Kept>& timers;
-        std::shared_ptr<Kept> kept;
+        TimerQueue<Refreshable>& timers;
+        std::shared_ptr<Refreshable> lease;
         std::optional<TimePoint> next;
     };
 
     /// All leases, driven as one machine.
     struct State {
         State(std::shared_ptr<Transport> t, Clock& c)
-            : transport{std::move(t)}, clock{c}, under_way(transport->nodes()) {}
+            : transport{std::move(t)}, clock{c}, in_flight(transport->nodes()) {}
 
         void run() noexcept {
             Pump pump{*transport, clock, &wakeup};
             while (!stopping) {
                 try {
-                    if (somebody_leaves) see_off_all(pump);
+                    if (has_drain_waiters) serve_drain_waiters(pump);
                     if (!pump.step_together(*this))
                         clock.sleep_until(wakeup, timers.begin_sleep(clock.now()));
-                    pump.take_what_has_come(*this);
+                    pump.deliver_ready(*this);
                 } catch (...) {
-                    wakeup.wait_for(rest_after_failure);
+                    wakeup.wait_for(pause_after_failure);
                 }
             }
         }
@@ -148,41 +149,41 @@ class Refresher {
         // ---- ending it ---------------------------------------------------------------------------------
 
         /// Returns when the thread has done with `kept`.
-        void see_off(const Kept& kept, Answers answers) {
+        void drain(const Refreshable& lease, Answers answers) {
             std::unique_lock lock{mutex};
-            DrainWaiter mine{kept, transport->nodes() > 1 ? Answers::ignore : answers, farewells};
-            farewells = &mine;
-            somebody_leaves = true;
+            DrainWaiter waiter{lease, transport->nodes() > 1 ? Answers::ignore : answers, drain_waiters};
+            drain_waiters = &waiter;
+            has_drain_waiters = true;
             wakeup.signal();
-            seen_off.wait(lock, [&] { return mine.over; });
+            drained.wait(lock, [&] { return waiter.done; });
         }
 
-        void see_off_all(Pump& pump) {
+        void serve_drain_waiters(Pump& pump) {
             const std::lock_guard lock{mutex};
-            for (DrainWaiter** each = &farewells; *each != nullptr;) {
-                if ((*each)->answers == Answers::ignore) take_back(pump, (*each)->kept);
-                if (has_questions((*each)->kept)) {
+            for (DrainWaiter** each = &drain_waiters; *each != nullptr;) {
+                if ((*each)->answers == Answers::ignore) withdraw_requests(pump, (*each)->lease);
+                if (has_pending((*each)->lease)) {
                     each = &(*each)->next;
                 } else {
-                    (*each)->over = true;
+                    (*each)->done = true;
                     *each = (*each)->next;
                 }
             }
-            somebody_leaves = farewells != nullptr;
-            seen_off.notify_all();
+            has_drain_waiters = drain_waiters != nullptr;
+            drained.notify_all();
         }
 
-        [[nodiscard]] bool has_questions(const Kept& kept) const {
-            return std::ranges::any_of(questions,
-                                       [&](const auto& each) { return each.second.kept.get() == &kept; });
+        [[nodiscard]] bool has_pending(const Refreshable& lease) const {
+            return std::ranges::any_of(pending,
+                                       [&](const auto& each) { return each.second.lease.get() == &lease; });
         }
 
         /// What was sent is answered to nobody.
-        void take_back(Pump& pump, const Kept& kept) {
-            for (auto& [id, question] : questions) {
-                if (question.kept.get() != &kept) continue;
-                question.kept = nullptr;  // not the last owner, who waits
-                pump.withdraw(question.node, id);
+        void withdraw_requests(Pump& pump, const Refreshable& lease) {
+            for (auto& [id, refresh] : pending) {
+                if (refresh.lease.get() != &lease) continue;
+                refresh.lease = nullptr;  // not the last owner, who waits
+                pump.withdraw(refresh.node, id);
             }
         }
 
@@ -190,39 +191,39 @@ class Refresher {
 
         [[nodiscard]] std::optional<protocol::Request> next_request(TimePoint now) {
             while (!stopping && !is_full()) {
-                std::shared_ptr<Kept> due = timers.begin_look(now);
+                std::shared_ptr<Refreshable> due = timers.begin_poll(now);
                 if (!due) break;
-                if (auto request = look_at(std::move(due), now)) return request;
+                if (auto request = poll(std::move(due), now)) return request;
             }
             return std::nullopt;
         }
 
-        [[nodiscard]] std::optional<protocol::Request> look_at(std::shared_ptr<Kept> due, TimePoint now) {
-            Look look{timers, std::move(due), saturating_add(now, rest_after_failure)};
+        [[nodiscard]] std::optional<protocol::Request> poll(std::shared_ptr<Refreshable> due, TimePoint now) {
+            PollScope scope{timers, std::move(due), saturating_add(now, pause_after_failure)};
             // First, since nothing may fail behind the request. One that is not needed is there for the next.
-            Question& question = questions[last_id + 1];
-            auto request = look.kept->next_refresh(now, busy);
+            PendingRefresh& refresh = pending[last_id + 1];
+            auto request = scope.lease->next_refresh(now, busy);
             // Of several nodes, those that are due soon go along.
             const bool more = request && transport->nodes() > 1;
-            look.next = more ? now : look.kept->next_refresh_at(now, busy);
+            scope.next = more ? now : scope.lease->next_refresh_at(now, busy);
             if (!request) return request;
-            question = {look.kept, std::exchange(request->id, ++last_id), request->node};
-            if (++under_way[request->node] == most_under_way) busy.add(request->node);
+            refresh = {scope.lease, std::exchange(request->id, ++last_id), request->node};
+            if (++in_flight[request->node] == max_in_flight) busy.add(request->node);
             return request;
         }
 
         void on_outcome(protocol::NodeIndex node, std::uint64_t id, const Outcome& outcome, TimePoint now) {
-            const auto found = questions.find(id);
-            Question question = std::move(found->second);
-            questions.erase(found);
-            --under_way[node];
+            const auto found = pending.find(id);
+            PendingRefresh refresh = std::move(found->second);
+            pending.erase(found);
+            --in_flight[node];
             busy.remove(node);
-            if (!question.kept) return;
+            if (!refresh.lease) return;
             // So that who forgets it waits for this, too.
-            timers.begin_look_at(*question.kept);
-            Look look{timers, std::move(question.kept), now};
-            look.kept->on_outcome(node, question.id, outcome, now);
-            look.next = look.kept->next_refresh_at(now, busy);
+            timers.begin_poll_of(*refresh.lease);
+            PollScope scope{timers, std::move(refresh.lease), now};
+            scope.lease->on_outcome(node, refresh.id, outcome, now);
+            scope.next = scope.lease->next_refresh_at(now, busy);
         }
 
         [[nodiscard]] TimePoint wake_at() {
@@ -236,18 +237,18 @@ class Refresher {
         std::shared_ptr<Transport> transport;
         Clock& clock;
         Wakeup wakeup;
-        TimerQueue<Kept> timers;
+        TimerQueue<Refreshable> timers;
         std::atomic<bool> stopping{false};
         // The thread's own:
-        std::map<std::uint64_t, Question> questions;
+        std::map<std::uint64_t, PendingRefresh> pending;
         std::uint64_t last_id = 0;
-        std::vector<std::size_t> under_way;  // by node
+        std::vector<std::size_t> in_flight;  // by node
         kunci::detail::NodeSet busy;
 
-        std::atomic<bool> somebody_leaves{false};  // written with mutex held
+        std::atomic<bool> has_drain_waiters{false};  // written with mutex held
         std::mutex mutex;
-        DrainWaiter* farewells = nullptr;  // guarded by mutex, as are those it leads to
-        Condition seen_off;
+        DrainWaiter* drain_waiters = nullptr;  // guarded by mutex, as are those it leads to
+        Condition drained;
     };
 
     std::shared_ptr<State> state_;

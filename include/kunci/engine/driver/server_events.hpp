@@ -36,21 +36,21 @@ class ServerEvents {
     }
 
     /// Tells what is new. Throws `std::bad_alloc`.
-    void tell(Observer& observer, Transport& transport, TimePoint now) {
+    void notify(Observer& observer, Transport& transport, TimePoint now) {
         for (protocol::NodeIndex index = 0; index < transport.nodes(); ++index) {
             std::unique_lock lock{mutex_};
-            const auto news = nodes_[index].health.take_news(now);
-            if (!news) continue;
+            const auto change = nodes_[index].health.take_news(now);
+            if (!change) continue;
             const protocol::Verdict cause = nodes_[index].cause;
             lock.unlock();
-            const bool missed = news == protocol::NodeHealth::News::missed;
+            const bool missed = change == protocol::NodeHealth::News::missed;
             const std::string words = missed ? words_of_one(cause, transport) : std::string{};
             std::string server = transport.address(index);
             if (server.empty()) server = "number " + std::to_string(index + 1);
-            driver::tell(&observer, {.kind = missed ? Event::Kind::server_missed : Event::Kind::server_back,
-                                     .error = missed ? make_error_code(cause.code) : std::error_code{},
-                                     .detail = words,
-                                     .server = server});
+            driver::notify(&observer, {.kind = missed ? Event::Kind::server_missed : Event::Kind::server_back,
+                                       .error = missed ? make_error_code(cause.code) : std::error_code{},
+                                       .detail = words,
+                                       .server = server});
         }
     }
 

@@ -41,7 +41,7 @@ class ServerIdentities {
 
     /// Takes the answer to that. A server that does not tell, or not to this user, is taken for one of its own.
     void learn(protocol::NodeIndex node, const Outcome& info, TimePoint now) {
-        if (!info.has_reply() || may_tell_later(info.reply())) return;
+        if (!info.has_reply() || is_temporary_error(info.reply())) return;
         const std::string_view run_id = info_field(info.reply().text(), "run_id").value_or("");
         const std::lock_guard lock{mutex_};
         nodes_[node].remember(
@@ -116,7 +116,7 @@ class ServerIdentities {
     };
 
     /// It loads its data, for example.
-    [[nodiscard]] static bool may_tell_later(const Reply& reply) {
+    [[nodiscard]] static bool is_temporary_error(const Reply& reply) {
         if (!reply.is(Reply::Kind::error)) return false;
         return not_executed_error(server_error_word(reply.text())).value_or(Errc::acl_denied) !=
                Errc::acl_denied;

@@ -19,16 +19,16 @@ class SilentNodes {
     static constexpr std::size_t most_without_answer = 64;
 
     /// `rest`: from one question to such a node to the next.
-    explicit SilentNodes(Duration rest) : rest_{rest} {}
+    explicit SilentNodes(Duration pause) : pause_{pause} {}
 
-    void note_question(protocol::NodeIndex node, TimePoint now) {
-        if (behind_.has(node) && now >= end_of_rest(node)) silent_.add(node);
+    void note_request(protocol::NodeIndex node, TimePoint now) {
+        if (behind_.has(node) && now >= end_of_pause(node)) silent_.add(node);
         nodes_[node].asked_at = now;
-        if (++nodes_[node].asked_since == most_without_answer) behind_.add(node);
+        if (++nodes_[node].unanswered == most_without_answer) behind_.add(node);
     }
     void note_answer(protocol::NodeIndex node, TimePoint now) {
         nodes_[node].answered_at = now;
-        nodes_[node].asked_since = 0;
+        nodes_[node].unanswered = 0;
         behind_.remove(node);
         silent_.remove(node);
     }
@@ -41,16 +41,16 @@ class SilentNodes {
     [[nodiscard]] kunci::detail::NodeSet all() const { return silent_; }
 
     /// Those that are not to be asked now.
-    [[nodiscard]] kunci::detail::NodeSet resting(TimePoint now) const {
-        kunci::detail::NodeSet resting;
-        for_each_at_rest(now, [&](protocol::NodeIndex node) { resting.add(node); });
-        return resting;
+    [[nodiscard]] kunci::detail::NodeSet paused(TimePoint now) const {
+        kunci::detail::NodeSet paused;
+        for_each_paused(now, [&](protocol::NodeIndex node) { paused.add(node); });
+        return paused;
     }
 
     /// When the next of those that rest at `now` may be asked.
-    [[nodiscard]] TimePoint next_question_at(TimePoint now) const {
+    [[nodiscard]] TimePoint next_request_at(TimePoint now) const {
         TimePoint next = (TimePoint::max)();
-        for_each_at_rest(now, [&](protocol::NodeIndex node) { next = (std::min)(next, end_of_rest(node)); });
+        for_each_paused(now, [&](protocol::NodeIndex node) { next = (std::min)(next, end_of_pause(node)); });
         return next;
     }
 
@@ -58,21 +58,21 @@ class SilentNodes {
     struct Node {
         TimePoint asked_at = (TimePoint::min)();
         TimePoint answered_at = (TimePoint::min)();
-        std::size_t asked_since = 0;  // questions
+        std::size_t unanswered = 0;  // questions
     };
 
     template <typename Visit>
-    void for_each_at_rest(TimePoint now, Visit visit) const {
+    void for_each_paused(TimePoint now, Visit visit) const {
         if (silent_.empty() && behind_.empty()) return;
         for (protocol::NodeIndex node = 0; node < nodes_.size(); ++node) {
-            if ((silent_.has(node) || behind_.has(node)) && now < end_of_rest(node)) visit(node);
+            if ((silent_.has(node) || behind_.has(node)) && now < end_of_pause(node)) visit(node);
         }
     }
-    [[nodiscard]] TimePoint end_of_rest(protocol::NodeIndex node) const {
-        return saturating_add(nodes_[node].asked_at, rest_);
+    [[nodiscard]] TimePoint end_of_pause(protocol::NodeIndex node) const {
+        return saturating_add(nodes_[node].asked_at, pause_);
     }
 
-    Duration rest_;
+    Duration pause_;
     kunci::detail::NodeSet silent_;
     kunci::detail::NodeSet behind_;  // with their answers
     std::array<Node, kunci::detail::NodeSet::capacity> nodes_;

@@ -39,17 +39,17 @@ class Submitting {
     class Calls {
       public:
         void submit(Submitting& connection, const Command& command, Deadline deadline, std::uint64_t tag) {
-            book_.get().submit(connection, command, deadline, tag);
+            tracker_.get().submit(connection, command, deadline, tag);
         }
-        [[nodiscard]] std::optional<Completion> next(Deadline until) { return book_.get().next(until); }
-        void withdraw(std::optional<std::uint64_t> tag = std::nullopt) { book_.get().withdraw(tag); }
+        [[nodiscard]] std::optional<Completion> next(Deadline until) { return tracker_.get().next(until); }
+        void withdraw(std::optional<std::uint64_t> tag = std::nullopt) { tracker_.get().withdraw(tag); }
         void wake() noexcept {
-            if (Book* book = book_.find()) book->wake();
+            if (Tracker* tracker = tracker_.find()) tracker->wake();
         }
 
       private:
-        class Book;
-        kunci::detail::PerProcess<Book> book_;
+        class Tracker;
+        kunci::detail::PerProcess<Tracker> tracker_;
     };
 
     /// `clock`: the one by which the deadlines are meant; it outlives this.
@@ -108,7 +108,7 @@ class Submitting {
         ~Worker() {
             {
                 const std::lock_guard lock{mutex_};
-                orders_.clear();
+                queue_.clear();
             }
             stop_.request_stop();  // last: after what it ends, nothing else is begun
             thread_.join_unless_self();
@@ -116,26 +116,26 @@ class Submitting {
         void leave_to_parent() noexcept { node_ = nullptr; }
 
         /// What comes while there is nothing else to execute has been begun by then: it is not left out any more.
-        void take(std::shared_ptr<Job> job, std::shared_ptr<Inbox> inbox) {
-            std::list<Order> order;
-            order.push_back({{std::move(job)}, std::move(inbox)});
+        void enqueue(std::shared_ptr<Job> job, std::shared_ptr<Inbox> inbox) {
+            std::list<QueueEntry> entry;
+            entry.push_back({{std::move(job)}, std::move(inbox)});
             const std::lock_guard lock{mutex_};
-            if (running_) return orders_.splice(orders_.end(), order);
-            order.front().begin();
+            if (running_) return queue_.splice(queue_.end(), entry);
+            entry.front().begin();
             try {
-                thread_.start([this, first = order]() mutable { run(std::move(first)); });
+                thread_.start([this, first = entry]() mutable { run(std::move(first)); });
                 running_ = true;
             } catch (const std::system_error& error) {
-                order.front().settle(
+                entry.front().complete(
                     Fault::not_sent(Errc::unreachable, std::string{"no thread to send it: "} + error.what()));
             }
         }
 
       private:
-        struct Order {
+        struct QueueEntry {
             /// Returns false if it is not wanted any more.
             bool begin() { return !job.front()->begun.exchange(true); }
-            void settle(Outcome&& outcome) {
+            void complete(Outcome&& outcome) {
                 job.front()->outcome = std::move(outcome);
                 inbox->put(job);
             }
@@ -144,26 +144,26 @@ class Submitting {
             std::shared_ptr<Inbox> inbox;
         };
 
-        void run(std::list<Order> order) {
+        void run(std::list<QueueEntry> entry) {
             const std::stop_token stop = stop_.get_token();
-            while (!order.empty()) {
-                const Job& job = *order.front().job.front();
+            while (!entry.empty()) {
+                const Job& job = *entry.front().job.front();
                 Outcome outcome =
                     outcome_of([&] { return node_->execute(0, job.command, job.deadline, nullptr, &stop); });
                 // First: whoever is told the outcome finds the connection free for his next command.
-                std::list<Order> following = next();
-                order.front().settle(std::move(outcome));
-                order = std::move(following);
+                std::list<QueueEntry> following = next();
+                entry.front().complete(std::move(outcome));
+                entry = std::move(following);
             }
         }
 
         /// The oldest one that is still wanted, begun, or none: then the thread must touch nothing of this any more, since
         /// another one may have been started.
-        [[nodiscard]] std::list<Order> next() noexcept {
-            std::list<Order> first;
+        [[nodiscard]] std::list<QueueEntry> next() noexcept {
+            std::list<QueueEntry> first;
             const std::lock_guard lock{mutex_};
-            while (!orders_.empty()) {
-                first.splice(first.end(), orders_, orders_.begin());
+            while (!queue_.empty()) {
+                first.splice(first.end(), queue_, queue_.begin());
                 if (first.front().begin()) return first;
                 first.clear();
             }
@@ -174,9 +174,9 @@ class Submitting {
         std::shared_ptr<Transport> node_;
         std::stop_source stop_;
         std::mutex mutex_;
-        std::list<Order> orders_;  // guarded by mutex_
-        bool running_ = false;     // guarded by mutex_
-        BackgroundThread thread_;  // guarded by mutex_ until the destructor
+        std::list<QueueEntry> queue_;  // guarded by mutex_
+        bool running_ = false;         // guarded by mutex_
+        BackgroundThread thread_;      // guarded by mutex_ until the destructor
     };
 
     Clock* clock_;
@@ -186,28 +186,28 @@ class Submitting {
 
 /// What a thread knows of its commands.
 template <Connection C>
-class Submitting<C>::Calls::Book {
+class Submitting<C>::Calls::Tracker {
   public:
-    Book() = default;
-    Book(const Book&) = delete;
-    Book& operator=(const Book&) = delete;
-    ~Book() {
-        for (const auto& job : under_way_) job->begun.store(true);
+    Tracker() = default;
+    Tracker(const Tracker&) = delete;
+    Tracker& operator=(const Tracker&) = delete;
+    ~Tracker() {
+        for (const auto& job : in_flight_) job->begun.store(true);
     }
     void leave_to_parent() noexcept {}
 
     void submit(Submitting& connection, const Command& command, Deadline deadline, std::uint64_t tag) {
         clock_ = connection.clock_;
         Jobs job{std::make_shared<Job>(command, deadline, tag)};
-        connection.worker_->get().take(job.front(), inbox_);
-        under_way_.splice(under_way_.end(), job);
+        connection.worker_->get().enqueue(job.front(), inbox_);
+        in_flight_.splice(in_flight_.end(), job);
         next_end_ = (std::min)(next_end_, deadline);
     }
 
     [[nodiscard]] std::optional<Completion> next(Deadline until) {
-        while (!under_way_.empty()) {
+        while (!in_flight_.empty()) {
             if (const std::shared_ptr<Job> job = inbox_->take()) {
-                under_way_.erase(std::ranges::find(under_way_, job));
+                in_flight_.erase(std::ranges::find(in_flight_, job));
                 return Completion{job->tag, *std::move(job->outcome)};
             }
             const TimePoint now = clock_->now();
@@ -219,7 +219,7 @@ class Submitting<C>::Calls::Book {
     }
 
     void withdraw(std::optional<std::uint64_t> tag) {
-        for (const std::shared_ptr<Job>& job : under_way_) {
+        for (const std::shared_ptr<Job>& job : in_flight_) {
             if (tag && job->tag != *tag) continue;
             Jobs ended{job};
             if (job->begun.exchange(true)) continue;
@@ -239,14 +239,14 @@ class Submitting<C>::Calls::Book {
     [[nodiscard]] std::optional<Completion> end_late_one(TimePoint now) {
         if (now < next_end_) return std::nullopt;
         Deadline next_end = (Deadline::max)();
-        for (auto job = under_way_.begin(); job != under_way_.end(); ++job) {
+        for (auto job = in_flight_.begin(); job != in_flight_.end(); ++job) {
             if (now < (*job)->deadline) {
                 next_end = (std::min)(next_end, (*job)->deadline);
             } else if (!(*job)->begun.load()) {
                 Completion late{(*job)->tag, Fault::not_sent(Errc::not_sent_in_time,
                                                              "the deadline came before it could be sent")};
                 if ((*job)->begun.exchange(true)) continue;
-                under_way_.erase(job);
+                in_flight_.erase(job);
                 return late;
             }
         }
@@ -256,7 +256,7 @@ class Submitting<C>::Calls::Book {
 
     std::shared_ptr<Inbox> inbox_ = std::make_shared<Inbox>();
     std::atomic<bool> woken_{false};
-    Jobs under_way_;                         // in the order in which they came
+    Jobs in_flight_;                         // in the order in which they came
     Deadline next_end_ = (Deadline::max)();  // none is late before
     Clock* clock_ = nullptr;                 // while any are under way
 };

@@ -51,7 +51,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
                            public kunci::detail::HeldLock,
                            public CallbackExecutor::Task,
                            public LossTimer::Watched,
-                           public Refresher::Kept {
+                           public Refresher::Refreshable {
   public:
     /// REQUIRES: `lease` is held. If this throws, it is left as it was.
     TenureKeeper(std::shared_ptr<LockClient> client, protocol::Lease&& lease)
@@ -90,7 +90,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         const TimePoint end = held_until_.load(std::memory_order_acquire);
         if (end == (TimePoint::min)()) return Duration::zero();
         const Duration left = saturating_until(client_->clock().now(), end);
-        return left > Duration::zero() ? left : look_closely();
+        return left > Duration::zero() ? left : recheck_remaining();
     }
 
     [[nodiscard]] TimePoint valid_until() const override {
@@ -101,7 +101,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
     [[nodiscard]] std::stop_token stop_token() override {
         if (notice_fork()) return LossNotifier::stopped_token();
         const std::lock_guard lock{mutex_};
-        return extras().notice.stop_token();
+        return extras().notifier.stop_token();
     }
     [[nodiscard]] FencingToken fencing_token() const override { return grant().fencing_token; }
     [[nodiscard]] LockToken token() override {
@@ -135,18 +135,18 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         if (is_done_.load(std::memory_order_acquire)) return;
         leave_to_background();
         stop_refreshing();
-        stop_telling_refreshes();
+        cancel_refresh_events();
         if (on_background_thread) {
             // Called from a stop callback: those of two locks may each give up the other, and must not wait for that.
-            client_->loss_timer().let_go(*this);
-            if (Extras* extras = find_extras()) extras->notice.tell_own_early(*client_, key());
+            client_->loss_timer().cancel(*this);
+            if (Extras* extras = find_extras()) extras->notifier.notify_observer_early(*client_, key());
         } else {
-            client_->loss_timer().forget(*this);
-            client_->loss_executor().settle(*this);
+            client_->loss_timer().cancel_and_wait(*this);
+            client_->loss_executor().finish(*this);
         }
     }
 
-    std::optional<TimePoint> look(TimePoint now) override {
+    std::optional<TimePoint> poll(TimePoint now) override {
         std::unique_lock lock{mutex_};
         const bool held = tenure_.held(now);
         publish();
@@ -156,7 +156,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         lock.unlock();
         if (held) {
             if (overslept) refresher().wake();
-            if (hurried) refresher().look_now(*this);
+            if (hurried) refresher().poll_now(*this);
             return valid_until;
         }
         announce_loss();
@@ -187,16 +187,16 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
 
     /// What most tenures have no need of.
     struct Extras {
-        LossNotifier notice;
+        LossNotifier notifier;
         std::unique_ptr<Refresher> own_refresher;  // null: it has the one that all share
-        std::unique_ptr<RefreshEvents> news;
+        std::unique_ptr<RefreshEvents> events;
     };
 
     /// With mutex_ held, once others know of this.
     [[nodiscard]] Extras& extras() {
         if (!extras_) {
             extras_ = std::make_unique<Extras>();
-            if (tenure_.was_lost()) extras_->notice.stop();  // nobody can have asked for a stop token yet
+            if (tenure_.was_lost()) extras_->notifier.stop();  // nobody can have asked for a stop token yet
         }
         return *extras_;
     }
@@ -216,7 +216,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
     }
 
     // The lease has run out by the clock, unless it is being prolonged at this moment.
-    [[nodiscard]] Duration look_closely() {
+    [[nodiscard]] Duration recheck_remaining() {
         {
             const std::lock_guard lock{mutex_};
             const TimePoint now = client_->clock().now();
@@ -224,7 +224,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
             publish();
             if (held) return saturating_until(now, tenure_.valid_until());
         }
-        client_->loss_timer().look_now(*this);
+        client_->loss_timer().poll_now(*this);
         return Duration::zero();
     }
 
@@ -234,10 +234,10 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
     [[nodiscard]] bool notice_fork() {
         if (home_.is_of_this_process()) return false;
         if (held_until_.exchange((TimePoint::min)()) == (TimePoint::min)()) return true;
-        client_->tell({.kind = Event::Kind::lost,
-                       .key = key(),
-                       .error = make_error_code(Errc::lease_lost),
-                       .detail = "this process was forked, and the lock stays its parent's"});
+        client_->notify({.kind = Event::Kind::lost,
+                         .key = key(),
+                         .error = make_error_code(Errc::lease_lost),
+                         .detail = "this process was forked, and the lock stays its parent's"});
         return true;
     }
 
@@ -252,7 +252,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
     [[nodiscard]] Result release_within(Duration time) {
         auto result = release_silently(time);
         if (!result) return {};
-        client_->tell_released(key(), *result, client_->clock().now() - acquired_at_);
+        client_->notify_released(key(), *result, client_->clock().now() - acquired_at_);
         return std::move(*result);
     }
 
@@ -279,7 +279,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         const TimePoint now = client_->clock().now();
         releasing.lease.release(now, saturating_add(now, time), false);
         Pump{client_->transport(), client_->clock()}.run(releasing.lease);
-        stop_telling_refreshes();  // not before: an observer who takes his time must not keep others out
+        cancel_refresh_events();  // not before: an observer who takes his time must not keep others out
         return client_->conclude_release(releasing.lease);
     }
 
@@ -302,9 +302,9 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         if (!in_time) announce_loss();
         stop_refreshing();
         if (on_background_thread) {
-            client_->loss_timer().let_go(*this);
+            client_->loss_timer().cancel(*this);
         } else {
-            client_->loss_timer().forget(*this);
+            client_->loss_timer().cancel_and_wait(*this);
         }
         return in_time;
     }
@@ -317,13 +317,13 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
     }
 
     /// The observer hears nothing of its refreshes any more. A background thread, which may be his, does not wait for him.
-    void stop_telling_refreshes() {
+    void cancel_refresh_events() {
         const Extras* extras = find_extras();
-        if (extras == nullptr || !extras->news) return;
+        if (extras == nullptr || !extras->events) return;
         if (on_background_thread) {
-            client_->refresh_executor().let_go(*extras->news);
+            client_->refresh_executor().cancel(*extras->events);
         } else {
-            client_->refresh_executor().forget(*extras->news);
+            client_->refresh_executor().cancel_and_wait(*extras->events);
         }
     }
 
@@ -354,25 +354,25 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
 
     // The application's callbacks run then, so neither the timer nor whoever found the loss waits for them.
     void announce_loss() noexcept {
-        if (take_loss()) client_->loss_executor().tell(this->shared_from_this());
+        if (take_loss()) client_->loss_executor().submit(this->shared_from_this());
     }
 
     [[nodiscard]] bool take_loss() noexcept {
         const std::lock_guard lock{mutex_};
         if (!tenure_.take_loss()) return false;
         try {
-            extras().notice.note(client_->clock().now() - acquired_at_, tenure_.verdict(),
-                                 client_->transport());
+            extras().notifier.note(client_->clock().now() - acquired_at_, tenure_.verdict(),
+                                   client_->transport());
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; then it is told without the cause
         }
         return true;
     }
 
-    void tell() noexcept override {
-        if (Extras* extras = find_extras()) return extras->notice.tell(*client_, key());
-        LossNotifier notice{std::nostopstate};
-        notice.note(client_->clock().now() - acquired_at_, nullptr, client_->transport());
-        notice.tell(*client_, key());
+    void run() noexcept override {
+        if (Extras* extras = find_extras()) return extras->notifier.notify(*client_, key());
+        LossNotifier notifier{std::nostopstate};
+        notifier.note(client_->clock().now() - acquired_at_, nullptr, client_->transport());
+        notifier.notify(*client_, key());
     }
 
     // ---- keeping it alive -----------------------------------------------------------------------------
@@ -392,7 +392,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
             const std::lock_guard lock{mutex_};
             if (tenure_.is_held()) return busy.empty() ? tenure_.wake_at() : wake_beside(busy, now);
         }
-        client_->loss_timer().look_now(*this);
+        client_->loss_timer().poll_now(*this);
         return std::nullopt;
     }
 
@@ -408,21 +408,21 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         const bool was_held = tenure_.is_held();
         const protocol::Verdict* settled = tenure_.on_outcome(node, id, outcome, now);
         publish();
-        if (was_held && settled != nullptr) tell_refresh(*settled, now);
+        if (was_held && settled != nullptr) submit_refresh_event(*settled, now);
         // The old server may have answered.
         tenure_.refresh_if_older(client_->transport().new_server_at(), now);
         tenure_.compact();
     }
 
     /// With mutex_ held, so that nothing of it is told any more once the tenure is over.
-    void tell_refresh(const protocol::Verdict& verdict, TimePoint now) noexcept {
+    void submit_refresh_event(const protocol::Verdict& verdict, TimePoint now) noexcept {
         if (client_->options().observer == nullptr) return;
         try {
-            std::unique_ptr<RefreshEvents>& news = extras().news;
-            if (!news) news = std::make_unique<RefreshEvents>(*client_, key());
+            std::unique_ptr<RefreshEvents>& events = extras().events;
+            if (!events) events = std::make_unique<RefreshEvents>(*client_, key());
             const Duration left = saturating_until(now, held_until_.load(std::memory_order_relaxed));
-            if (!news->note({verdict, now - acquired_at_, left})) return;
-            if (!client_->refresh_executor().tell({this->shared_from_this(), news.get()})) news->drop();
+            if (!events->note({verdict, now - acquired_at_, left})) return;
+            if (!client_->refresh_executor().submit({this->shared_from_this(), events.get()})) events->drop();
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; then the observer misses it
         }
     }

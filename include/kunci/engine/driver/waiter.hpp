@@ -30,7 +30,7 @@ namespace kunci::driver {
 class Waiter {
   public:
     /// What it uses of its client.
-    struct Means {
+    struct Context {
         Transport& transport;
         Clock& clock;
         const ClientOptions& options;
@@ -39,18 +39,18 @@ class Waiter {
     };
 
     /// `lease`: that of the acquisition.
-    Waiter(Means means, protocol::Acquisition& acquisition, protocol::Lease& lease)
-        : means_{means},
+    Waiter(Context context, protocol::Acquisition& acquisition, protocol::Lease& lease)
+        : context_{context},
           acquisition_{acquisition},
           lease_{lease},
           key_{lease.key()},
-          seat_{means.room, key_.view(), acquisition, wakeup_} {}
+          seat_{context.room, key_.view(), acquisition, wakeup_} {}
 
     /// Returns why the nodes make no quorum, if that has ended the wait; otherwise nothing.
     [[nodiscard]] kunci::detail::RareText run(const std::stop_token& cancel) {
         const std::stop_callback wake_on_cancel{cancel, [this] { wakeup_.signal(); }};
         // Before the first try: what is finished by the time of a refusal may have been its cause.
-        unfinished_ = means_.releaser.unfinished(key_);
+        unfinished_ = context_.releaser.unfinished(key_);
         // Whoever might be locked out by that has to ask, to find out.
         if (unfinished_.empty() && acquisition_.can_wait_for_others()) seat_.take_behind_others(acquisition_);
         while (is_pending()) {
@@ -62,7 +62,7 @@ class Waiter {
             }
             const bool busy = due && pump_.step(acquisition_, &cancel);
             if (acquisition_.take_end_of_look()) {
-                note_look(cancel);
+                on_poll_ended(cancel);
             } else if (!busy && is_pending()) {
                 sleep();
             }
@@ -77,58 +77,58 @@ class Waiter {
     }
 
     /// One that has ended.
-    void note_look(const std::stop_token& cancel) {
+    void on_poll_ended(const std::stop_token& cancel) {
         // Who was granted the lock at his first try, or does not wait, has nothing to do with the others.
         if (seat_.taken() || (is_pending() && !acquisition_.once())) {
-            if (const auto look = acquisition_.take_look()) seat_.tell(*look);
+            if (const auto poll = acquisition_.take_look()) seat_.share(*poll);
         }
         if (acquisition_.refused_at_first()) note_unfinished();  // before this round is one of them
-        if (means_.transport.nodes() > 1) leave_round(cancel);
-        const bool may_be_free = acquisition_.refused_at_first() && give_back(cancel);
+        if (context_.transport.nodes() > 1) leave_round(cancel);
+        const bool may_be_free = acquisition_.refused_at_first() && release_unfinished(cancel);
         if (may_be_free) {
-            means_.room.call(key_.view());
+            context_.room.call(key_.view());
             // Who waits takes his turn.
-            if (!seat_.taken()) acquisition_.ask_once_more(means_.clock.now());
+            if (!seat_.taken()) acquisition_.ask_once_more(context_.clock.now());
         }
-        if (acquisition_.take_trouble()) tell_trouble();
+        if (acquisition_.take_trouble()) notify_trouble();
     }
 
     /// What some nodes have granted must not stand in the way of the next round, of this client or others: it is given back at
     /// once, and never asked for again, since a token that was released is burnt.
     void leave_round(const std::stop_token& cancel) {
         pump_.conclude(acquisition_);
-        misfit_ = means_.transport.misfit();
+        misfit_ = context_.transport.misfit();
         if (acquisition_.result() == protocol::Acquisition::Result::granted) return;
         if (!misfit_.empty()) acquisition_.cancel();
-        if (lease_.remains().may_hold_a_key()) give_back_round(cancel);
-        lease_.renew(kunci::detail::RandomToken{means_.options.label}.view());
+        if (lease_.remains().may_hold_a_key()) release_round(cancel);
+        lease_.renew(kunci::detail::RandomToken{context_.options.label}.view());
     }
 
     /// If the next round follows at once, its commands go behind the releases, on the same streams: the background could come
     /// too late on a busy machine, and the round would find what this one was given. A quorum has just answered, so this takes
     /// one round trip.
-    void give_back_round(const std::stop_token& cancel) {
+    void release_round(const std::stop_token& cancel) {
         protocol::Lease round = lease_;
         if (is_pending() && lease_.vote_was_split()) {
-            const TimePoint now = means_.clock.now();
-            round.release(now, saturating_add(now, means_.options.operation_timeout), false);
-            Pump{means_.transport, means_.clock, &wakeup_}.run(round, &cancel);
+            const TimePoint now = context_.clock.now();
+            round.release(now, saturating_add(now, context_.options.operation_timeout), false);
+            Pump{context_.transport, context_.clock, &wakeup_}.run(round, &cancel);
             if (round.release_is_certain() && !round.leaves_remains()) return;
         }
-        means_.releaser.take(std::move(round));
+        context_.releaser.take(std::move(round));
     }
 
     void sleep() {
-        if (acquisition_.waiting() && !acquisition_.once() && !std::exchange(told_waiting_, true)) {
-            tell(means_.options.observer, event(Event::Kind::waiting));
+        if (acquisition_.waiting() && !acquisition_.once() && !std::exchange(notified_waiting_, true)) {
+            notify(context_.options.observer, event(Event::Kind::waiting));
             return;  // that may have taken long, or gone on in a forked child
         }
-        means_.clock.sleep_until(wakeup_, acquisition_.wake_at());
+        context_.clock.sleep_until(wakeup_, acquisition_.wake_at());
     }
 
     /// Adds what this client has had yet to give back since the acquire began.
     void note_unfinished() {
-        for (protocol::Lease& added : means_.releaser.unfinished(key_)) {
+        for (protocol::Lease& added : context_.releaser.unfinished(key_)) {
             const bool known = std::ranges::any_of(
                 unfinished_, [&](const protocol::Lease& each) { return each.token() == added.token(); });
             if (!known) unfinished_.push_back(std::move(added));
@@ -138,47 +138,47 @@ class Waiter {
     /// Releases now what this client had yet to give back on that key: it must not be locked out by itself until the background
     /// comes round. All of it takes one operation timeout at the most, and ends with the wait. Returns whether there was
     /// something and the servers have answered.
-    [[nodiscard]] bool give_back(const std::stop_token& cancel) {
+    [[nodiscard]] bool release_unfinished(const std::stop_token& cancel) {
         const Deadline deadline = (std::min)(
-            acquisition_.ends_at(), saturating_add(means_.clock.now(), means_.options.operation_timeout));
+            acquisition_.ends_at(), saturating_add(context_.clock.now(), context_.options.operation_timeout));
         bool answered = false;
         for (protocol::Lease& lease : unfinished_) {
-            const TimePoint now = means_.clock.now();
+            const TimePoint now = context_.clock.now();
             if (now >= deadline) break;
             lease.forget_requests();
             lease.release(now, deadline, false);
-            Pump{means_.transport, means_.clock, &wakeup_}.run(lease, &cancel);
+            Pump{context_.transport, context_.clock, &wakeup_}.run(lease, &cancel);
             answered |= lease.release_is_certain();
         }
         return answered;
     }
 
-    void tell_trouble() const {
-        if (means_.options.observer == nullptr) return;
+    void notify_trouble() const {
+        if (context_.options.observer == nullptr) return;
         const protocol::Verdict& verdict = acquisition_.report().verdict();
-        const std::string words = words_of(verdict, means_.transport);
+        const std::string words = words_of(verdict, context_.transport);
         Event trouble = event(Event::Kind::trouble);
         trouble.error = make_error_code(verdict.code);
         trouble.detail = words;
-        tell(means_.options.observer, trouble);
+        notify(context_.options.observer, trouble);
     }
 
     [[nodiscard]] Event event(Event::Kind kind) const {
         return {.kind = kind,
                 .key = key_.view(),
                 .attempts = acquisition_.attempts(),
-                .waited = means_.clock.now() - acquisition_.patience().started};
+                .waited = context_.clock.now() - acquisition_.patience().started};
     }
 
-    const Means means_;
+    const Context context_;
     protocol::Acquisition& acquisition_;
     protocol::Lease& lease_;
     const LockKey& key_;
     std::vector<protocol::Lease> unfinished_;
     kunci::detail::RareText misfit_;
-    bool told_waiting_ = false;
+    bool notified_waiting_ = false;
     Wakeup wakeup_;
-    Pump pump_{means_.transport, means_.clock, &wakeup_};
+    Pump pump_{context_.transport, context_.clock, &wakeup_};
     WaitingRoom::Seat seat_;
 };
 

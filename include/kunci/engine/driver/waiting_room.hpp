@@ -65,7 +65,7 @@ class WaitingRoom {
         }
 
         /// Tells the others what he has found by a look of his own. Takes the seat if it is not taken.
-        void tell(const protocol::PollResult& look) {
+        void share(const protocol::PollResult& poll) {
             Lines& lines = room_.lines_.get();
             const std::lock_guard lock{lines.mutex};
             if (lines_ != &lines) {
@@ -74,9 +74,9 @@ class WaitingRoom {
                 room_.size_ = lines.of_key.size();
                 // A release that came right after the look has found nobody to call. It may have been of another lock, which
                 // costs a look in vain.
-                if (is_first && room_.releases_ != releases_before_) line_->call(look.at);
+                if (is_first && room_.releases_ != releases_before_) line_->call(poll.at);
             }
-            line_->note(*this, look);
+            line_->note(*this, poll);
         }
 
         /// Has `acquisition` told what it has missed, and what to do. Returns whether that is to be done now. REQUIRES: no

@@ -45,7 +45,7 @@ class WatchedNodes final : public Transport {
     /// `observer` may be null.
     WatchedNodes(std::shared_ptr<Transport> nodes, const Clock& clock, Observer* observer)
         : Transport{nodes->nodes()}, inner_{std::move(nodes)}, clock_{clock}, observer_{observer} {
-        if (observer != nullptr && inner_->nodes() > 1) news_ = std::make_unique<News>();
+        if (observer != nullptr && inner_->nodes() > 1) events_ = std::make_unique<Events>();
     }
 
     /// Null: nobody listens any more. A call that is under way is not waited for.
@@ -55,9 +55,9 @@ class WatchedNodes final : public Transport {
     [[nodiscard]] TimePoint new_server_at() const noexcept { return new_server_at_; }
 
     /// Tells the observer which servers are missed or back.
-    void tell_news() noexcept {
+    void notify_server_events() noexcept {
         try {
-            if (news_) news_->get().tell(*observer_, *this, clock_.now());
+            if (events_) events_->get().notify(*observer_, *this, clock_.now());
         } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch)
                                            // Out of memory; the observer misses it.
         }
@@ -80,7 +80,7 @@ class WatchedNodes final : public Transport {
     [[nodiscard]] std::string misfit() override { return inner_->misfit(); }
 
   private:
-    using News = kunci::detail::PerProcess<ServerEvents>;
+    using Events = kunci::detail::PerProcess<ServerEvents>;
 
     struct Node {
         std::atomic<std::uint64_t> origin{0};
@@ -122,7 +122,7 @@ class WatchedNodes final : public Transport {
     void note(protocol::NodeIndex node, const Outcome& outcome) noexcept {
         const bool is_usual =
             outcome.origin() == known_[node].origin.load(std::memory_order_relaxed) && !is_error(outcome);
-        if (!is_usual || news_) note_closely(node, outcome);
+        if (!is_usual || events_) note_closely(node, outcome);
     }
 
     [[gnu::noinline]] void note_closely(protocol::NodeIndex node, const Outcome& outcome) noexcept {
@@ -132,7 +132,7 @@ class WatchedNodes final : public Transport {
             note_origin(known_[node], outcome.origin());
         }
         try {
-            if (news_) news_->get().note(node, outcome, clock_.now());
+            if (events_) events_->get().note(node, outcome, clock_.now());
         } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch)
                                            // Out of memory; the next outcome tells it.
         }
@@ -158,7 +158,7 @@ class WatchedNodes final : public Transport {
     std::shared_ptr<Transport> inner_;
     const Clock& clock_;
     Observer* observer_;
-    std::unique_ptr<News> news_;  // null with one server, or without an observer
+    std::unique_ptr<Events> events_;  // null with one server, or without an observer
     std::atomic<Listener*> listener_{nullptr};
     std::atomic<TimePoint> new_server_at_{(TimePoint::min)()};
     std::array<Node, kunci::detail::NodeSet::capacity> known_;
