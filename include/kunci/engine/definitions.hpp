@@ -10,6 +10,8 @@
 
 namespace kunci::detail {
 
+// Defines the functions that detail/factory.hpp declares and documents.
+
 template <typename OnDemand>
 std::shared_ptr<Engine> make_engine(std::unique_ptr<Transport> transport, Clock& clock,
                                     ClientOptions&& options) {

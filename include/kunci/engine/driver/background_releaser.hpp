@@ -31,14 +31,19 @@
 
 namespace kunci::driver {
 
-/// Gives back in the background what nobody waits for: locks whose acquire was given up with an unknown outcome,
-/// locks whose release got no answer, and tenures that have ended while a command of theirs may yet be executed.
-/// It keeps trying for one TTL, after which the server has dropped the key anyway; but for a command that may still be under way,
-/// no longer than one can be. Its thread lives only while
-/// there is something to do. Thread-safe.
+/// Releases leases in the background, when no caller waits for the release. It takes over:
+/// - a lease whose acquire was given up with an unknown outcome,
+/// - a lease whose release got no reply,
+/// - a tenure that has ended while one of its commands may still be executed.
+///
+/// It retries for one TTL, after which the key has expired anyway. An "echo" is a release that is repeated
+/// after its reply, in case an earlier command arrives late. Echoes also stop once no such command can arrive
+/// any more.
+///
+/// Its thread exists only while there is work. Thread-safe.
 class BackgroundReleaser {
   public:
-    /// Told of a lock that may have become free; not any more when the destructor has ended.
+    /// Called with the key of a lock that may have become free. Never called after the destructor returns.
     using OnFree = std::function<void(const LockKey&)>;
 
     BackgroundReleaser(
@@ -49,18 +54,18 @@ class BackgroundReleaser {
     BackgroundReleaser(const BackgroundReleaser&) = delete;
     BackgroundReleaser& operator=(const BackgroundReleaser&) = delete;
 
-    /// Lets every lease have one more try, as far as one operation timeout goes for all of them, then stops. Nobody waits so
-    /// long for what locks nobody out.
+    /// Gives every lease one more try, then stops. All tries together take at most one operation timeout. The
+    /// limit is `last_try_of_minorities` if no lease can lock other clients out.
     ~BackgroundReleaser() {
         state_->stop_by.store(saturating_add(state_->clock.now(), state_->operation_timeout));
         state_->wakeup.signal();
         thread_.join_unless_self();
     }
 
-    /// In a forked child, instead of destroying it: it no longer keeps the connections alive.
+    /// Called in a forked child instead of the destructor. Drops the reference to the connections.
     void leave_to_parent() noexcept { state_->transport = nullptr; }
 
-    /// Takes over a tenure that has ended. If there can be no thread, the key is left to its TTL.
+    /// Takes over a tenure that has ended. If no thread can be started, the key is left to expire.
     void take(protocol::Lease lease) noexcept {
         try {
             const TimePoint now = state_->clock.now();
@@ -74,13 +79,13 @@ class BackgroundReleaser {
                 thread_.start([state = state_] { state->run(); });
                 state_->running = true;
             }
-        } catch (...) {  // NOLINT(bugprone-empty-catch): no memory or no thread; the TTL ends the key
+        } catch (...) {  // NOLINT(bugprone-empty-catch): no memory or no thread; the key will expire
         }
         state_->wakeup.signal();
     }
 
-    /// The tenures of this key that have not been given back for certain, and may lock others out: for whoever cannot wait for
-    /// that.
+    /// Returns the leases of `key` that may still lock other clients out, because their release is not
+    /// confirmed. For a caller that cannot wait for the background thread.
     [[nodiscard]] std::vector<protocol::Lease> unfinished(const LockKey& key) const {
         std::vector<protocol::Lease> found;
         if (state_->unfinished_count.load(std::memory_order_acquire) == 0) return found;
@@ -94,17 +99,20 @@ class BackgroundReleaser {
     }
 
   private:
-    /// Echoes are a precaution, on a connection that others use, too: after each, so many times as long without.
+    /// After an echo, echoes pause for this multiple of the time that it took. They are only a precaution,
+    /// and callers share the connection.
     static constexpr int pause_per_echo = 4;
-    /// But no more than this part of an operation timeout for each: after sixteen slow ones it still looks in time.
+    /// Caps each such pause at this fraction of the operation timeout. So even sixteen slow echoes delay the
+    /// next one by at most one timeout.
     static constexpr int pauses_per_operation_timeout = 16;
-    /// A silent node is asked as often, and not seldom if its timeout is long.
+    /// The pause between two requests to a silent node is the same fraction, but at most this long.
     static constexpr Duration max_pause_of_silent_node = std::chrono::milliseconds{100};
-    /// So many questions go out in one piece, so that what comes in meanwhile need not wait for all that there are.
+    /// The most requests sent in one batch, so that a new lease need not wait behind all the others.
     static constexpr std::size_t max_batch = 512;
-    /// As many are kept for silent nodes alone: they lock nobody out, and a node can hang for long.
+    /// Above this many leases, those that remain only on silent nodes are dropped. They lock no client out,
+    /// and a node can hang for a long time.
     static constexpr std::size_t most_for_silent_nodes = 1000;
-    /// What the last try of those may take.
+    /// How long the destructor waits if no lease can lock other clients out.
     static constexpr Duration last_try_of_minorities = std::chrono::milliseconds{50};
 
     /// The key and the token of a lease.
@@ -113,24 +121,24 @@ class BackgroundReleaser {
         return {std::string{lease.key().view()}, std::string{lease.token()}};
     }
 
-    /// A lease as it was taken over.
+    /// A copy of a lease as `take` received it, and the time of that call.
     struct UnfinishedLease {
         protocol::Lease lease;
         TimePoint at;
     };
 
-    /// A release that has no answer yet.
+    /// A release request in flight.
     struct PendingRelease {
         protocol::Lease* lease;
-        std::uint64_t id;  // that the lease knows
+        std::uint64_t id;  // the request id that the lease knows
         TimePoint sent_at;
         bool is_echo;
     };
 
-    /// The last one, before the thread ends.
+    /// The state of the last round of releases, which the destructor starts.
     enum class Round { not_yet, started, done };
 
-    /// All its leases, driven as one machine: who does not answer holds up nobody else.
+    /// Drives all leases as one state machine, so that a node that does not reply delays no other node.
     struct State {
         State(std::shared_ptr<Transport> t, Clock& c, Duration timeout, OnFree f)
             : transport{std::move(t)},
@@ -145,7 +153,7 @@ class BackgroundReleaser {
                 batch_size = 0;
                 try {
                     pump.step_together(*this) ? pump.deliver_ready(*this) : sleep();
-                } catch (...) {  // out of memory: the TTL ends the keys
+                } catch (...) {  // out of memory: the keys will expire
                     in_flight.clear();
                     leases.clear();
                     next = leases.begin();
@@ -154,8 +162,8 @@ class BackgroundReleaser {
             }
         }
 
-        /// Adds what has come in. Returns false if there is nothing to do: then the thread must touch nothing any
-        /// more, since another one may have been started.
+        /// Takes in the new leases. Returns false if there is no work. The thread must then touch nothing
+        /// more, because another thread may have been started.
         bool fetch() noexcept {
             const std::lock_guard lock{mutex};
             if (incoming.empty() && (leases.empty() || last_round == Round::done)) {
@@ -175,8 +183,8 @@ class BackgroundReleaser {
             return true;
         }
 
-        /// With mutex held. Of several nodes, all leases have been asked for at once, so new ones go first. One node is asked for
-        /// them in their order.
+        /// With several nodes new leases go first, because the requests of the older ones were all sent at
+        /// once. With one node leases keep their order. REQUIRES: `mutex` is held.
         void add_incoming() noexcept {
             if (incoming.empty()) return;
             const auto first_new = incoming.begin();
@@ -185,7 +193,7 @@ class BackgroundReleaser {
             if (next == place) next = first_new;
         }
 
-        // ---- as a machine ------------------------------------------------------------------------------
+        // ---- the state machine that Pump drives --------------------------------------------------------
 
         [[nodiscard]] std::optional<protocol::Request> next_request(TimePoint now) {
             if (next == leases.begin()) echoes = stopping() || now >= echo_from;
@@ -224,20 +232,21 @@ class BackgroundReleaser {
             const bool had_answer = lease.only_echoes();
             const protocol::Verdict* verdict = lease.on_outcome(node, sent.id, outcome, now);
             if (sent.is_echo) {
-                // Of several that were under way at once, each counts for the time that it took longer.
+                // Echoes that overlap must not count the same time twice.
                 const Duration took = now - (std::max)(sent.sent_at, last_echo_ended);
                 echo_from = saturating_add((std::max)(echo_from, now), pause_after_echo(took));
                 last_echo_ended = now;
             }
-            // What the first answer does not find may have been released by a command that had no answer.
+            // The lock may be free even if the first reply found no key: an earlier command that got no reply
+            // may have released it.
             const bool released = verdict != nullptr && verdict->answer == protocol::Verdict::Answer::yes;
             const bool has_answer = !had_answer && lease.only_echoes();
             if ((released || has_answer) && lease.may_free_the_lock() && !stopping()) on_free(lease.key());
         }
 
         [[nodiscard]] TimePoint wake_at() const {
-            if (is_window_full()) return ends_at();                 // an outcome comes first
-            if (next != leases.begin()) return (TimePoint::min)();  // there are more to be asked for
+            if (is_window_full()) return ends_at();                 // wait for an outcome first
+            if (next != leases.begin()) return (TimePoint::min)();  // the round has more leases to send
             TimePoint wake = ends_at();
             const TimePoint now = clock.now();
             const kunci::detail::NodeSet busy = paused(now);
@@ -255,14 +264,15 @@ class BackgroundReleaser {
             in_flight.clear();
         }
 
-        /// Silent nodes that are not to be asked now. One that is alone holds up nobody else, and the last round is every lease's
-        /// last chance.
+        /// Returns the silent nodes that get no request now. A single node is never paused, because it delays
+        /// no other node. No node is paused in the last round, which is every lease's last chance.
         [[nodiscard]] kunci::detail::NodeSet paused(TimePoint now) const {
             if (transport->nodes() == 1 || stopping()) return {};
             return silent.paused(now);
         }
 
-        /// Several nodes rest instead, one by one. The last round has no time to go slowly.
+        /// The window applies to a single node only; several nodes are paused individually instead. The last
+        /// round ignores the window, because its time is short.
         [[nodiscard]] bool is_window_full() const {
             return transport->nodes() == 1 && !stopping() && in_flight.size() >= window.size();
         }
@@ -294,13 +304,14 @@ class BackgroundReleaser {
             std::erase_if(in_flight, [&](const auto& item) { return dropped.contains(item.second.lease); });
         }
 
-        /// With mutex held.
+        /// REQUIRES: `mutex` is held.
         void remember(const protocol::Lease& lease, TimePoint now) {
             unfinished.insert_or_assign(name_of(lease), UnfinishedLease{lease, now});
             unfinished_count.store(unfinished.size(), std::memory_order_release);
         }
 
-        /// With mutex held. A caller that repeats a failed release in a loop hands in the same tenure each time.
+        /// Whether `take` received this lease, in the same state, within the last operation timeout. That
+        /// happens when a caller retries a failed release in a loop. REQUIRES: `mutex` is held.
         [[nodiscard]] bool is_duplicate(const protocol::Lease& lease, TimePoint now) const {
             const auto found = unfinished.find(name_of(lease));
             if (found == unfinished.end() || now - found->second.at >= operation_timeout) return false;
@@ -322,7 +333,7 @@ class BackgroundReleaser {
             unfinished_count.store(0, std::memory_order_release);
         }
 
-        /// When the thread ends, done or not.
+        /// Returns when the thread must exit, even if work is left.
         [[nodiscard]] TimePoint ends_at() const {
             const TimePoint last = stop_by.load();
             const auto may_lock_others_out = [](const protocol::Lease& lease) {
@@ -340,15 +351,15 @@ class BackgroundReleaser {
         const OnFree on_free;
         Wakeup wakeup;
         std::atomic<TimePoint> stop_by{(TimePoint::max)()};
-        // The thread's own:
+        // Used only by the thread:
         std::list<protocol::Lease> leases;
-        std::list<protocol::Lease>::iterator next = leases.begin();  // the one to be asked
-        std::map<std::uint64_t, PendingRelease> in_flight;           // by the id that the pump knows
+        std::list<protocol::Lease>::iterator next = leases.begin();  // the next lease to send for
+        std::map<std::uint64_t, PendingRelease> in_flight;           // by the id given to the pump
         std::uint64_t last_id = 0;
         std::size_t batch_size = 0;
         SilentNodes silent;
         protocol::SendWindow window{operation_timeout / pauses_per_operation_timeout};
-        bool echoes = false;  // they are due in this round
+        bool echoes = false;  // whether echoes are due in this round
         TimePoint echo_from = (TimePoint::min)();
         TimePoint last_echo_ended = (TimePoint::min)();
         Round last_round = Round::not_yet;

@@ -14,26 +14,26 @@
 
 namespace kunci::driver {
 
-/// Whether this is one of kunci's own threads: then code of the application, an observer or a stop callback,
-/// has been called from it, and must not wait for another of these threads, which may be waiting for it.
+/// True on kunci's own threads. A callback (an observer or a stop callback) running there must not wait for
+/// another kunci thread: that thread may be waiting for the callback.
 inline thread_local bool on_background_thread = false;
 
-/// A thread from `start_thread`, or in a simulation one of those that the scheduler runs. One thread at a time, except for
+/// A thread made by `start_thread`, or by the scheduler in a simulation. Not thread-safe, except for
 /// `is_current()`.
 class BackgroundThread {
   public:
     BackgroundThread() = default;
     BackgroundThread(const BackgroundThread&) = delete;
     BackgroundThread& operator=(const BackgroundThread&) = delete;
-    /// As `join_unless_self()`. In a forked child, where there is no such thread, it does nothing.
+    /// Calls `join_unless_self()`. Does nothing in a forked child, where the thread does not exist.
     ~BackgroundThread() {
         if (!is_of_this_process()) return;
         join_unless_self();
         std::destroy_at(&handle_.thread);
     }
 
-    /// Throws `std::system_error` if there can be no further thread. REQUIRES: there is none yet, or it has nothing to do any
-    /// more: then it is joined.
+    /// Joins the previous thread, if any, and runs `body` on a new one. Throws `std::system_error` if no
+    /// thread can be started. REQUIRES: the previous thread has finished its work.
     void start(std::function<void()> body) {
         join_unless_self();
         std::function<void()> run = [body = std::move(body)] {
@@ -47,7 +47,7 @@ class BackgroundThread {
         }
     }
 
-    /// False in a forked child, where there is no such thread.
+    /// False in a forked child, where the thread does not exist.
     [[nodiscard]] bool is_of_this_process() const { return home_.is_of_this_process(); }
     [[nodiscard]] bool started() const { return simulated_ != 0 || handle_.thread.joinable(); }
     [[nodiscard]] bool is_current() const {
@@ -56,8 +56,8 @@ class BackgroundThread {
         return scheduler != nullptr && scheduler->running() == simulated_;
     }
 
-    /// Ends with a thread that has been told to stop: waits for it, unless it is the calling thread itself (an
-    /// observer or a stop callback gave up the last owner), which then simply runs out.
+    /// Joins the thread, or detaches it if it is the calling thread. The latter happens when an observer or a
+    /// stop callback drops the last owner. REQUIRES: the thread has been asked to stop.
     void join_unless_self() {
         if (!started()) return;
         const kunci::detail::CancellationDeferred deferred;
@@ -73,27 +73,27 @@ class BackgroundThread {
     }
 
   private:
-    // Destroyed by hand: the destructor of a std::thread that was never joined ends the program, and a forked
-    // child cannot join it.
+    // The thread is destroyed manually. Destroying a joinable std::thread terminates the program, and a
+    // forked child cannot join it.
     union Handle {
         Handle() : thread{} {}
         Handle(const Handle&) = delete;
         Handle& operator=(const Handle&) = delete;
-        ~Handle() {}  // NOLINT(modernize-use-equals-default): that would be deleted
+        ~Handle() {}  // NOLINT(modernize-use-equals-default): a defaulted one would be deleted
 
         std::thread thread;
     };
 
     kunci::detail::ProcessMark home_;
     Handle handle_;
-    kunci::detail::Scheduler::Thread simulated_ = 0;  // 0: it is one of the operating system, or none
+    kunci::detail::Scheduler::Thread simulated_ = 0;  // 0: an operating system thread, or no thread
 };
 
-/// One that is started by whoever needs it first. Thread-safe, but for the destructor.
+/// A background thread that is started on first use. Thread-safe, except for the destructor.
 class ThreadOnDemand {
   public:
-    /// Runs `work->run()`, unless that was begun before. The thread keeps `work`. Throws `std::system_error` if there can be no
-    /// further thread.
+    /// Runs `work->run()` on the thread, unless the thread is already started. The thread keeps `work` alive.
+    /// Throws `std::system_error` if no thread can be started.
     template <typename Work>
     void start_once(const std::shared_ptr<Work>& work) {
         if (started_.load(std::memory_order_acquire)) return;

@@ -15,10 +15,10 @@
 
 namespace kunci::driver {
 
-/// Runs the application's callbacks on threads that are there for nothing else. Thread-safe.
+/// Runs the application's callbacks on dedicated worker threads. Thread-safe.
 class CallbackExecutor {
   public:
-    /// Something to tell, once for each time that it is handed in.
+    /// A unit of work. It runs once for each time that it is submitted.
     class Task {
       public:
         Task() = default;
@@ -30,20 +30,20 @@ class CallbackExecutor {
     };
 
     enum class Mode {
-        /// Each as soon as it is known, however long the callbacks of others take: one thread stands ready, and while it is
-        /// busy and more is to be told, there are others.
+        /// Each task starts at once, however long other tasks take. One worker stands by. More are started
+        /// while all are busy and tasks are queued.
         concurrent,
-        /// One after the other, on one thread that the first one starts.
+        /// Tasks run one after the other on a single worker, which is started for the first task.
         serial,
     };
 
-    /// `call_for_more`: has `start_wanted()` called soon, by a thread that has time for that. It must not throw, nor do so
-    /// itself.
+    /// `request_worker` is called when a worker is needed. It must arrange that a thread with time to spare
+    /// calls `start_worker_if_needed()` soon. It must not throw, and must not make that call itself.
     CallbackExecutor(Mode mode, std::function<void()> request_worker)
         : state_{std::make_shared<State>(mode, std::move(request_worker))} {}
     CallbackExecutor(const CallbackExecutor&) = delete;
     CallbackExecutor& operator=(const CallbackExecutor&) = delete;
-    /// REQUIRES: everything has been told, except by the calling thread.
+    /// REQUIRES: no task is queued, and none is running except on the calling thread.
     ~CallbackExecutor() {
         {
             const std::lock_guard lock{state_->mutex};
@@ -53,8 +53,8 @@ class CallbackExecutor {
         for (Worker& worker : state_->workers) worker.thread.join_unless_self();
     }
 
-    /// Has `news` told, without waiting for that. For want of memory it is told here if it is urgent; or else never, and this
-    /// returns false.
+    /// Enqueues `task` without waiting for it. If memory runs out, a concurrent executor runs the task on the
+    /// calling thread. A serial executor then drops the task and returns false.
     bool submit(const std::shared_ptr<Task>& task) noexcept {
         if (state_->enqueue(task)) return true;
         if (state_->mode == Mode::serial) return false;
@@ -62,29 +62,29 @@ class CallbackExecutor {
         return true;
     }
 
-    /// Starts a thread if none is ready for what there is to tell. If there can be none, tells here what is urgent; this may be
-    /// gone then.
+    /// Starts a worker if one is needed. If no thread can be started, a concurrent executor runs the queued
+    /// tasks on the calling thread. Such a task may destroy the executor.
     void start_worker_if_needed() noexcept {
         const std::shared_ptr<State> state = state_;
         while (const std::shared_ptr<Task> task = state->start_or_dequeue()) task->run();
     }
 
-    /// Returns when `news` has been told, if it ever was to be; unless it is being told by the calling thread. If nobody
-    /// has begun, that does it.
+    /// Runs `task` on the calling thread if it is still queued. Then waits until no other worker runs it.
+    /// Returns at once if it was never submitted.
     void finish(const Task& task) {
         if (const std::shared_ptr<Task> queued = state_->dequeue(task)) queued->run();
         cancel_and_wait(task);
     }
 
-    /// Unless somebody has begun to tell `news`, nobody will. Does not wait.
+    /// Removes `task` from the queue if it has not started. Does not wait.
     void cancel(const Task& task) { static_cast<void>(state_->dequeue(task)); }
-    /// The same, but returns when nobody is telling it, except the calling thread.
+    /// Like `cancel`, but also waits until no other worker runs `task`.
     void cancel_and_wait(const Task& task) {
         cancel(task);
         state_->await_workers([&](const Worker& worker) { return worker.current == &task; });
     }
 
-    /// Returns when all has been told that is being told now, except by the calling thread.
+    /// Waits for the tasks that workers are running now, except for one on the calling thread.
     void await_all() {
         const std::uint64_t last = state_->last_started();
         state_->await_workers(
@@ -94,12 +94,12 @@ class CallbackExecutor {
   private:
     struct Worker {
         BackgroundThread thread;
-        const Task* current = nullptr;
-        std::uint64_t sequence = 0;  // of what it tells, in the order in which that was begun
-        bool done = false;           // its thread will touch nothing any more
+        const Task* current = nullptr;  // the task that is running, or null
+        std::uint64_t sequence = 0;     // the value of `started` when `current` began
+        bool done = false;              // the thread will touch nothing more
     };
 
-    // Shared with the threads, one of which may outlive the object when that is destroyed on it.
+    // Shared with the workers. A worker outlives the executor if its task destroys the executor.
     struct State : std::enable_shared_from_this<State> {
         State(Mode m, std::function<void()> call) : mode{m}, request_worker{std::move(call)} {}
 
@@ -107,7 +107,7 @@ class CallbackExecutor {
             const std::lock_guard lock{mutex};
             return started;
         }
-        /// Returns when no other thread is one that `concerns` us.
+        /// Waits until `matches` is false for every worker except the calling thread.
         template <typename Predicate>
         void await_workers(Predicate matches) {
             std::unique_lock lock{mutex};
@@ -118,7 +118,7 @@ class CallbackExecutor {
             });
         }
 
-        /// Returns false if there is no memory.
+        /// Returns false if memory runs out.
         [[nodiscard]] bool enqueue(const std::shared_ptr<Task>& task) noexcept {
             const std::lock_guard lock{mutex};
             try {
@@ -131,7 +131,7 @@ class CallbackExecutor {
             return true;
         }
 
-        /// Null if somebody has begun to tell it, or nobody has to.
+        /// Returns null if `task` is not queued: it has started, or was never submitted.
         [[nodiscard]] std::shared_ptr<Task> dequeue(const Task& task) {
             const std::lock_guard lock{mutex};
             const auto found = std::ranges::find(queue, &task, &std::shared_ptr<Task>::get);
@@ -141,7 +141,8 @@ class CallbackExecutor {
             return taken;
         }
 
-        /// Returns what the calling thread must tell, since there can be no other.
+        /// Starts a worker if one is needed. If that fails in concurrent mode, returns a task that the
+        /// calling thread must run. Otherwise returns null.
         [[nodiscard]] std::shared_ptr<Task> start_or_dequeue() noexcept {
             const std::lock_guard lock{mutex};
             if (!needs_thread() || start_one()) return nullptr;
@@ -156,7 +157,7 @@ class CallbackExecutor {
             while (true) {
                 changed.wait(lock, [this] { return stopping || !queue.empty() || idle > 1; });
                 --idle;
-                if (queue.empty()) break;  // it ends, or another one stands ready
+                if (queue.empty()) break;  // the executor is stopping, or another worker stands by
                 std::shared_ptr<Task> task = std::move(queue.front());
                 queue.pop_front();
                 if (needs_thread()) request_worker();
@@ -164,7 +165,7 @@ class CallbackExecutor {
                 self.sequence = ++started;
                 lock.unlock();
                 task->run();
-                task.reset();  // perhaps the last owner: before anybody is told that it is over
+                task.reset();  // may be the last owner: destroy the task before waiters are notified
                 lock.lock();
                 self.current = nullptr;
                 ++idle;
@@ -173,13 +174,13 @@ class CallbackExecutor {
             self.done = true;
         }
 
-        /// With mutex held.
+        /// REQUIRES: `mutex` is held.
         [[nodiscard]] bool needs_thread() const noexcept {
             if (mode == Mode::serial) return workers.empty() && !queue.empty();
             return idle == 0 && (workers.empty() || !queue.empty());
         }
 
-        /// With mutex held. Returns false if there can be no further thread.
+        /// Returns false if no thread can be started. REQUIRES: `mutex` is held.
         [[nodiscard]] bool start_one() noexcept {
             workers.remove_if([](Worker& worker) {
                 if (worker.done) worker.thread.join_unless_self();
@@ -203,8 +204,8 @@ class CallbackExecutor {
         Condition changed;
         std::deque<std::shared_ptr<Task>> queue;  // guarded by mutex
         std::list<Worker> workers;                // guarded by mutex until the destructor
-        std::uint64_t started = 0;                // begun so far; guarded by mutex
-        std::size_t idle = 0;                     // tellers that are not telling; guarded by mutex
+        std::uint64_t started = 0;                // tasks started so far; guarded by mutex
+        std::size_t idle = 0;                     // workers without a task; guarded by mutex
         bool stopping = false;                    // guarded by mutex
     };
 

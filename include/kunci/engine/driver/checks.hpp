@@ -14,10 +14,11 @@
 
 namespace kunci::driver {
 
-/// The longest TTL: far from where the server's clock or ours would overflow.
+/// The longest TTL allowed. It is far below what would overflow the server's clock or ours.
 inline constexpr Duration longest_ttl = std::chrono::hours{24} * 365 * 100;
 
-/// The TTL as the server takes it, in whole milliseconds. Throws `std::invalid_argument` if it makes no sense.
+/// Returns `ttl` rounded up to whole milliseconds, as the server takes it. Throws `std::invalid_argument` if
+/// it is out of range or leaves no validity.
 [[nodiscard]] inline Duration checked_ttl(TimeSpan ttl, double drift_factor) {
     const Duration given = ttl.value();
     if (given < std::chrono::milliseconds{1}) {
@@ -35,7 +36,7 @@ inline constexpr Duration longest_ttl = std::chrono::hours{24} * 365 * 100;
     return whole;
 }
 
-/// Throws `std::invalid_argument`, naming the option, if a value makes no sense.
+/// Throws `std::invalid_argument` if an option is invalid. The message names the option.
 inline void check(const LockOptions& options) {
     if (options.retry_interval <= TimeSpan{}) {
         throw std::invalid_argument("kunci: retry_interval must be positive");
@@ -48,7 +49,8 @@ inline void check(const LockOptions& options) {
     }
 }
 
-/// Throws `std::invalid_argument` unless such nodes make a quorum worth its name. `addresses`: one for each, empty if unknown.
+/// Throws `std::invalid_argument` unless the nodes can form a useful quorum. `addresses` has one entry for
+/// each node, which is empty if the address is unknown.
 inline void check_nodes(const std::vector<std::string>& addresses) {
     const std::size_t nodes = addresses.size();
     if (nodes < 3 || nodes % 2 == 0 || nodes > protocol::most_nodes) {

@@ -7,7 +7,7 @@
 
 namespace kunci::driver {
 
-/// A condition variable, for the threads of the operating system and for those of a simulation.
+/// A condition variable that works for operating system threads and for simulated threads.
 class Condition {
   public:
     /// As `std::condition_variable::wait`.
@@ -16,7 +16,7 @@ class Condition {
         kunci::detail::Scheduler* const scheduler = kunci::detail::Scheduler::current();
         if (scheduler == nullptr) return variable_.wait(lock, holds);
         while (!holds()) {
-            lock.unlock();  // only who waits lets others run, so nothing is missed here
+            lock.unlock();  // no notification is missed: simulated threads switch only at a wait
             scheduler->wait(this);
             lock.lock();
         }

@@ -16,7 +16,7 @@
 
 namespace kunci::driver {
 
-/// Why an operation did not end as asked, before it is known whether the caller wants an exception.
+/// Describes why an operation failed. It later becomes an exception or an error code, as the caller chose.
 struct Failure {
     Errc code = Errc::maybe_executed;
     std::string what = {};
@@ -27,13 +27,13 @@ struct Failure {
     Error::Nodes nodes = {};
 };
 
-/// What a release or a refresh has come to.
+/// The result of a release or a refresh.
 struct Result {
     bool was_ours = false;  ///< False after a failure.
     std::optional<Failure> failure = std::nullopt;
 };
 
-/// What each of several nodes has said.
+/// Returns the outcome at each node. Empty if there is only one node.
 [[nodiscard]] inline Error::Nodes outcomes_of(const protocol::Verdict& common, Transport& transport) {
     Error::Nodes outcomes;
     if (common.nodes == nullptr) return outcomes;
@@ -46,7 +46,8 @@ struct Result {
     return outcomes;
 }
 
-/// What one server has said, and who it is: a fault names the address itself, a server cannot.
+/// Describes one node's verdict. Adds the node's address, unless the text comes from a fault, which already
+/// contains it.
 [[nodiscard]] inline std::string words_of_one(const protocol::Verdict& said, Transport& transport) {
     if (!said.in_reply && !said.detail.empty()) return said.detail.str();
     const std::string words = said.detail.empty() ? make_error_code(said.code).message() : said.detail.str();
@@ -54,8 +55,8 @@ struct Result {
     return address.empty() ? words : "redis at " + address + ": " + words;
 }
 
-/// What an answer says. Of several nodes, those have something to say that did not agree; but if it is only that somebody else
-/// holds the lock, that goes without saying.
+/// Describes a verdict. With several nodes, lists those that did not agree. Returns an empty string if the
+/// verdict only says that another client holds the lock.
 [[nodiscard]] inline std::string words_of(const protocol::Verdict& verdict, Transport& transport) {
     if (verdict.nodes == nullptr) {
         return verdict.detail.empty() ? std::string{} : words_of_one(verdict, transport);
@@ -87,14 +88,14 @@ struct Result {
     return failure;
 }
 
-/// The servers make no quorum, whatever they answer.
+/// The failure of an acquire on servers that cannot form a quorum, whatever they reply.
 [[nodiscard]] inline Failure failure_of_misfit(std::string_view key, const std::string& misfit) {
     return {.code = Errc::misconfigured,
             .what = "kunci: cannot acquire " + kunci::detail::printable(key) + ": " + misfit,
             .detail = misfit};
 }
 
-/// Why a release is not certain that has been driven to its end.
+/// Returns the error code for a release that has ended without a certain result.
 [[nodiscard]] inline Errc code_of_release(const protocol::Verdict& verdict) {
     // The other nodes' votes may be missing although this one answered.
     const bool answered =
@@ -102,7 +103,7 @@ struct Result {
     return answered ? Errc::maybe_executed : verdict.code;
 }
 
-/// How sure the cause of a failed wait is; it stands behind the cause.
+/// Returns a suffix for the message of a failed wait. It says how certain the reported cause is.
 [[nodiscard]] inline std::string note_on_wait(const protocol::WaitReport& report) {
     std::string note;
     if (!report.refused() && report.times() > 1) {
@@ -114,7 +115,7 @@ struct Result {
     return note.empty() ? note : " (" + note + ')';
 }
 
-/// A wait that its owner has ended.
+/// The failure of a wait that the caller cancelled.
 [[nodiscard]] inline Failure failure_of_cancelled_wait(std::string_view key,
                                                        const protocol::WaitReport& report,
                                                        Transport& transport) {
@@ -150,7 +151,7 @@ struct Result {
     throw ConnectionError{failure.code, failure.what, failure.nodes};
 }
 
-/// Returns whether `failure` is null. A failure is written to `error`, or thrown if that is null.
+/// Writes `failure` to `error`, or throws it if `error` is null. Returns true if `failure` is null.
 [[nodiscard]] inline bool report(const Failure* failure, std::error_code* error) {
     if (error != nullptr) {
         *error = failure != nullptr ? make_error_code(failure->code) : std::error_code{};
@@ -160,7 +161,7 @@ struct Result {
     return failure == nullptr;
 }
 
-/// Returns whether the lock was ours. A failure is reported as above.
+/// Returns whether the lock was ours. Reports a failure as the overload above does.
 [[nodiscard]] inline bool report(const Result& result, std::error_code* error) {
     return report(result.failure ? &*result.failure : nullptr, error) && result.was_ours;
 }

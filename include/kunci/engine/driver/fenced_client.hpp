@@ -32,7 +32,7 @@
 
 namespace kunci::driver {
 
-/// What a `FencedStore` does, whatever its connection: each call is one script and has one deadline. Thread-safe.
+/// Implements `FencedStore` for any connection. Each call runs one script and has one deadline. Thread-safe.
 template <typename OnDemand>  // see factory.hpp
 class FencedClient final : public kunci::detail::Store {
   public:
@@ -57,8 +57,8 @@ class FencedClient final : public kunci::detail::Store {
         std::string_view doing;
         std::string_view key;
         FencingToken token;
-        std::optional<std::string_view> value;  // none: it only reads
-        bool checks_lock_key = true;            // it looks whether the key is a lock key
+        std::optional<std::string_view> value;  // empty for a read
+        bool checks_lock_key = true;            // whether the script checks if `key` is a lock key
 
         [[nodiscard]] Command command(scripts::Form form) const {
             Command command = scripts::call({script.text, script.sha1, checks_lock_key ? 4 : 2}, form);
@@ -71,7 +71,7 @@ class FencedClient final : public kunci::detail::Store {
             return command;
         }
 
-        /// Whether the outcome is an answer of the script that begins with `first`.
+        /// Whether `outcome` is a well-formed reply of the script whose first element is `first`.
         [[nodiscard]] bool reply_starts_with(const Outcome& outcome, std::int64_t first) const {
             if (!outcome.has_reply()) return false;
             const auto& parts = outcome.reply().elements();
@@ -82,12 +82,12 @@ class FencedClient final : public kunci::detail::Store {
         [[nodiscard]] bool is_refused(const Outcome& outcome) const { return reply_starts_with(outcome, 0); }
     };
 
-    /// Returns the answer of the script if it has done its work, and throws in every other case.
+    /// Returns the script's reply if the script did its work. Otherwise throws.
     [[nodiscard]] Reply run(Request request) {
         check(request);
         const Deadline deadline = saturating_add(clock_.now(), operation_timeout_);
         Outcome outcome = ask(request, deadline);
-        if (denies_a_key(outcome)) {  // the user may have rights to the data and its mark alone
+        if (denies_a_key(outcome)) {  // the ACL may allow only the data key and its mark
             request.checks_lock_key = false;
             outcome = ask(request, deadline);
         }
@@ -106,13 +106,14 @@ class FencedClient final : public kunci::detail::Store {
             refuse(request, "an empty token", "the lock was taken without LockOptions::fencing",
                    FencingToken{});
         }
-        // Lua would take two of them for the same.
+        // Lua's numbers could not distinguish larger tokens.
         if (request.token.value() > FencingToken::largest) {
             throw std::invalid_argument("kunci: a fencing token must be below 2^53");
         }
     }
 
-    /// To read once more does no harm. A write is sent once: its first copy could come after the next write.
+    /// Sends the request. A read is retried once if its reply is lost. A write is never retried, because its
+    /// first copy could arrive after the next write.
     [[nodiscard]] Outcome ask(const Request& request, Deadline deadline) {
         if (request.value) try_idle_link(deadline);
         Outcome outcome = send(request, deadline);
@@ -122,8 +123,8 @@ class FencedClient final : public kunci::detail::Store {
         return outcome;
     }
 
-    /// A connection that was idle may be gone, which the write would be the first to find out. Whatever becomes of this
-    /// command, the connection is there afterwards, or a new one will be made.
+    /// Sends a PING if the connection has been idle, so that a write is not the first command to find it
+    /// broken. Whatever the outcome, the connection either works afterwards or will be replaced.
     void try_idle_link(Deadline deadline) {
         const bool idle =
             answered_at_.load(std::memory_order_relaxed) < clock_.now() - std::chrono::seconds{1};
@@ -160,7 +161,7 @@ class FencedClient final : public kunci::detail::Store {
         return FencingToken{number};
     }
 
-    /// What an outcome means that is no answer of the script.
+    /// Interprets an outcome that is not a regular reply of the script.
     [[nodiscard]] static protocol::Verdict verdict_of(const Outcome& outcome) {
         if (!outcome.has_reply()) return protocol::detail::interpret_fault(outcome.fault());
         protocol::Verdict verdict = is_error(outcome) && !wants_text(outcome)
@@ -174,7 +175,8 @@ class FencedClient final : public kunci::detail::Store {
     std::unique_ptr<Transport> transport_;
     Clock& clock_;
     const Duration operation_timeout_;
-    std::atomic<TimePoint> answered_at_{(TimePoint::max)()};  // never yet: then there is nothing to try
+    // The time of the last reply. Before the first reply it is max, so that no PING is sent.
+    std::atomic<TimePoint> answered_at_{(TimePoint::max)()};
 };
 
 }  // namespace kunci::driver

@@ -22,11 +22,12 @@
 
 namespace kunci::driver {
 
-/// The commands that one thread has under way to several nodes. Each reply tells by its origin which server it comes from. The first
-/// replies of a new session are held back until its server has said who it is.
+/// The commands that one thread has in flight to several nodes. Sets the origin of each reply to the identity
+/// of its server. The first replies of a new session are held back until the server has identified itself.
+/// For use by one thread, except for `wake()`.
 class IdentifiedCalls final : public Transport::Calls {
   public:
-    /// All of them outlive this. REQUIRES: `nodes` can submit.
+    /// All arguments must outlive this object. REQUIRES: `nodes.can_submit()`.
     IdentifiedCalls(Transport& nodes, ServerIdentities& identities, const Clock& clock)
         : nodes_{nodes}, identities_{identities}, clock_{clock} {}
 
@@ -50,7 +51,7 @@ class IdentifiedCalls final : public Transport::Calls {
     void wake() noexcept override { calls_->wake(); }
 
   private:
-    /// The id of its own questions. Those of requests begin with 1.
+    /// The request id of this class's own `INFO server` commands. All other ids start at 1.
     static constexpr std::uint64_t identity_request_id = 0;
 
     void reconnect_twins() {
@@ -68,7 +69,7 @@ class IdentifiedCalls final : public Transport::Calls {
         asking_.add(node);
     }
 
-    /// Returns false if the completion is to be handed out now.
+    /// Returns true if the completion was consumed or held back, false if the caller should get it now.
     [[nodiscard]] bool absorb(Completion& completion) {
         const protocol::NodeIndex node = node_of(completion.tag);
         if (id_of(completion.tag) == identity_request_id) {
@@ -87,7 +88,8 @@ class IdentifiedCalls final : public Transport::Calls {
         return true;
     }
 
-    /// One whose question has ended. The reply of a server that is still unknown must not count, so its outcome is unknown.
+    /// Returns a held completion whose node has no `INFO server` in flight any more. If the server is still
+    /// unidentified, its reply must not count, so the outcome becomes unknown.
     [[nodiscard]] std::optional<Completion> take_held() {
         const auto found = std::ranges::find_if(
             held_, [this](const Completion& each) { return !asking_.has(node_of(each.tag)); });

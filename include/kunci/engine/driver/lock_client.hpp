@@ -43,8 +43,8 @@
 
 namespace kunci::driver {
 
-/// What all locks of one client share: the nodes, the clock, the options and the background helpers; and the
-/// blocking operations, which do nothing but run the state machines. Thread-safe.
+/// Holds what all locks of one client share: the nodes, the clock, the options and the background helpers.
+/// Also provides the blocking operations, which only run the state machines. Thread-safe.
 class LockClient final : WatchedNodes::Listener {
   public:
     LockClient(std::shared_ptr<Transport> transport, Clock& clock, ClientOptions options)
@@ -59,7 +59,7 @@ class LockClient final : WatchedNodes::Listener {
     LockClient& operator=(const LockClient&) = delete;
     ~LockClient() { transport_->set_listener(nullptr); }
 
-    /// A lease that is held; or of no more use, and why.
+    /// The result of `acquire`. The lease is held if `failure` is empty, and unusable otherwise.
     struct Acquired {
         Acquired(LockKey&& key, std::string_view token, const protocol::LeaseTerms& terms, std::uint64_t seed)
             : lease{std::move(key), token, terms, seed} {}
@@ -71,16 +71,16 @@ class LockClient final : WatchedNodes::Listener {
         Duration waited{0};
     };
 
-    /// What an acquire is for.
+    /// What the caller of `acquire` needs.
     struct Purpose {
-        /// Nobody will refresh the lease but by its token.
+        /// The caller gets a token, not a guard, so the lease is not refreshed automatically.
         bool token = false;
-        /// A refusal tells how long the holder's key lives on, even where that takes a command of its own.
+        /// A refusal reports the remaining TTL of the holder's key, even if that takes an extra command.
         bool holder_ttl = false;
     };
 
-    /// Runs an acquisition to its end. Throws `std::invalid_argument` for bad arguments. The observer is told of a failure;
-    /// of a lock that is held by `tell_acquired`, as soon as that has a holder.
+    /// Runs an acquisition to its end. Throws `std::invalid_argument` for bad arguments. Notifies the
+    /// observer of a failure. After a success, the caller calls `notify_acquired` once the lock has a holder.
     [[nodiscard]] Acquired acquire(std::string_view key, const LockOptions& options, Purpose purpose) {
         protocol::LeaseTerms terms = terms_of(options_, options);
         terms.auto_refresh &= !purpose.token;
@@ -117,7 +117,7 @@ class LockClient final : WatchedNodes::Listener {
         return acquired;
     }
 
-    /// Releases a tenure that is known by its token only.
+    /// Releases a tenure that is known only by its token.
     [[nodiscard]] Result release(const LockToken& token, const protocol::KnownToken& past) {
         if (past.traces.nodes_id != nodes_id_) return release(token, for_these_nodes(past));
         const bool knows_ttl = past.traces.ttl > Duration::zero();
@@ -135,8 +135,8 @@ class LockClient final : WatchedNodes::Listener {
         return result;
     }
 
-    /// What a release has come to that has been driven to its end. If the lock may be free now, it goes on at once to who
-    /// has waited longest for it in this process.
+    /// Returns the result of a release that has run to its end. If the lock may be free now, wakes its oldest
+    /// waiter in this process.
     [[nodiscard]] Result conclude_release(const protocol::Lease& lease) {
         switch (lease.release_state()) {
             case protocol::Lease::Release::released:
@@ -175,7 +175,7 @@ class LockClient final : WatchedNodes::Listener {
         notify(event);
     }
 
-    /// Raises the remaining TTL of a tenure that is known by its token. `past` learns from it, though it may fail.
+    /// Raises the remaining TTL of a tenure that is known by its token. Updates `past`, also on failure.
     [[nodiscard]] Result refresh(const LockToken& token, protocol::KnownToken& past, TimeSpan ttl) {
         if (past.traces.nodes_id != nodes_id_) past = for_these_nodes(past);
         const protocol::LeaseTerms terms = terms_of(options_, ttl);
@@ -196,9 +196,9 @@ class LockClient final : WatchedNodes::Listener {
         return {.failure = failure("refresh", token.key(), lease.verdict(), lease.verdict().code)};
     }
 
-    /// Leaves to the background what an operation may leave on a server, however it ends: by a failure, by an exception,
-    /// or because its thread was cancelled. A lock that was not being released by then was never anybody's, so it is freed
-    /// without its least hold.
+    /// A scope guard that hands the lease to the background releaser if it may have left a key on a server.
+    /// It covers failures, exceptions and thread cancellation. A lease that was not being released never had
+    /// a holder, so its `hold_at_least` is ignored.
     class CleanUp {
       public:
         CleanUp(LockClient& client, protocol::Lease& lease) : client_{client}, lease_{&lease} {}
@@ -214,7 +214,7 @@ class LockClient final : WatchedNodes::Listener {
             if (lease->remains().may_hold_a_key()) client_.give_to_releaser(std::move(*lease));
         }
 
-        /// There is nothing to clean up, or somebody else does it.
+        /// Disarms the guard: there is nothing to clean up, or the caller takes care of it.
         void dismiss() { lease_ = nullptr; }
 
       private:
@@ -222,15 +222,20 @@ class LockClient final : WatchedNodes::Listener {
         protocol::Lease* lease_;
     };
 
-    /// Tells the observer, outside of every lock; what it throws is dropped.
+    /// Passes pending server events and then `event` to the observer. Ignores the observer's exceptions.
+    /// REQUIRES: no mutex is held.
     void notify(const Event& event) const noexcept {
         transport_->notify_server_events();
         driver::notify(options_.observer, event);
     }
 
-    /// For the owner of the client: a callback that has destroyed its own guard keeps the client until it has
-    /// returned. The clock and the observer may be destroyed right after the client, so it must not outlive this.
-    /// A callback does not wait: another one may be waiting for it, in `std::call_once` for example.
+    /// Waits for the callbacks that are running. The client's owner calls this before it drops the client.
+    ///
+    /// A callback that has destroyed its own guard keeps the client alive until it returns. The client must
+    /// not live on like that, because the application may destroy the clock and the observer next.
+    ///
+    /// Does not wait if called from a callback: another callback may be waiting for this one, for example in
+    /// `std::call_once`.
     void await_callbacks() {
         if (on_background_thread) return;
         const kunci::detail::CancellationDeferred deferred;
@@ -246,7 +251,7 @@ class LockClient final : WatchedNodes::Listener {
     [[nodiscard]] Clock& clock() { return clock_; }
     [[nodiscard]] const ClientOptions& options() const { return options_; }
     [[nodiscard]] LossTimer& loss_timer() { return helpers_.get().loss_timer; }
-    /// The one that all guards share who have none of their own.
+    /// The refresher shared by all guards that have none of their own.
     [[nodiscard]] Refresher& refresher() { return helpers_.get().refresher; }
     [[nodiscard]] std::unique_ptr<Refresher> make_refresher() const {
         return std::make_unique<Refresher>(transport_, clock_);
@@ -256,13 +261,14 @@ class LockClient final : WatchedNodes::Listener {
     [[nodiscard]] BackgroundReleaser& releaser() { return helpers_.get().releaser; }
 
   private:
-    // What has threads, which a forked child does not inherit.
+    // The parts that own threads. A forked child does not inherit threads, so it makes its own.
     struct Helpers {
         explicit Helpers(LockClient& client)
             : loss_timer{client.clock_,
                          [this] {
                              refresh_executor.start_worker_if_needed();
-                             loss_executor.start_worker_if_needed();  // last: all of this may be gone then
+                             // Must be last: it may run a callback that destroys the client.
+                             loss_executor.start_worker_if_needed();
                          }},
               refresher{client.transport_, client.clock_},
               releaser{client.transport_, client.clock_,
@@ -273,7 +279,7 @@ class LockClient final : WatchedNodes::Listener {
             releaser.leave_to_parent();
         }
 
-        // Before the timer, which uses them.
+        // Declared before the timer, which uses them.
         CallbackExecutor loss_executor{CallbackExecutor::Mode::concurrent, [this] { loss_timer.wake(); }};
         CallbackExecutor refresh_executor{CallbackExecutor::Mode::serial, [this] { loss_timer.wake(); }};
         LossTimer loss_timer;
@@ -281,7 +287,7 @@ class LockClient final : WatchedNodes::Listener {
         BackgroundReleaser releaser;
     };
 
-    /// The timer knows every guard. Its look at one brings the refresh forward.
+    /// Polls all guards, which brings their refreshes forward. The loss timer knows every guard.
     void on_new_server() noexcept override {
         if (Helpers* helpers = helpers_.find()) helpers->loss_timer.poll_all_soon();
     }
@@ -289,7 +295,7 @@ class LockClient final : WatchedNodes::Listener {
     void give_to_releaser(protocol::Lease lease) noexcept {
         try {
             releaser().take(std::move(lease));
-        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the TTL ends the key
+        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the key will expire
         }
     }
 
@@ -336,13 +342,13 @@ class LockClient final : WatchedNodes::Listener {
             saturating_add(clock_.now(), protocol::patience_of(options_.operation_timeout))};
         try {
             Pump{*transport_, clock_}.run(query);
-        } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): the refusal is what counts
+        } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): the TTL is optional
         }
         return query.answer();
     }
 
-    /// A token that was rebuilt from its strings does not tell for how long its key may live on a server that is away. So long
-    /// its release is tried again.
+    /// How long a release is retried if the TTL is unknown. A token rebuilt from its strings does not say how
+    /// long its key may live on an unreachable server.
     static constexpr Duration most_of_unknown_ttl = std::chrono::hours{24};
 
     [[nodiscard]] protocol::KnownToken for_these_nodes(protocol::KnownToken token) const {
@@ -357,7 +363,7 @@ class LockClient final : WatchedNodes::Listener {
         return {LockKey::from_complete(token.key()), token.token(), terms, 0};
     }
 
-    // Every tenure jitters differently; that its token is random is all that is used.
+    // Derives a seed from the random token, so that every tenure has different jitter.
     [[nodiscard]] static std::uint64_t seed_of(const kunci::detail::RandomToken& token, std::size_t which) {
         std::uint64_t seed = 0;
         std::memcpy(&seed, token.view().data() + which * sizeof seed, sizeof seed);
@@ -380,9 +386,9 @@ class LockClient final : WatchedNodes::Listener {
     const std::uint64_t nodes_id_ = id_of_nodes(*transport_);
     ScriptProbes probes_{*transport_};
     std::atomic<bool> has_asked_{false};
-    // See LeaseTerms: by this machine's clock, until a server has told it.
+    // See `LeaseTerms::time_of_day`. Taken from this machine's clock until a server reports its time.
     std::atomic<Duration> time_of_day_{clock_.time_of_day() - clock_.now().time_since_epoch()};
-    WaitingRoom waiting_room_{clock_};  // before the helpers, which use it
+    WaitingRoom waiting_room_{clock_};  // declared before the helpers, which use it
     kunci::detail::PerProcess<Helpers, LockClient&> helpers_;
 };
 

@@ -19,7 +19,8 @@
 
 namespace kunci::driver {
 
-/// Turns the results of a `LockClient` into what an application gets: guards, tokens, exceptions and error codes. Thread-safe.
+/// Turns the results of a `LockClient` into what the application gets: guards, tokens, exceptions and error
+/// codes. Thread-safe.
 template <typename OnDemand>  // see factory.hpp
 class LockEngine final : public kunci::detail::Engine {
     using IfHeld = kunci::detail::IfHeld;
@@ -59,7 +60,7 @@ class LockEngine final : public kunci::detail::Engine {
         return report(client_->release(token, token.known_), error);
     }
 
-    /// The token learns from each outcome, a failure too.
+    /// Updates `token` with every outcome, including a failure.
     bool refresh(LockToken& token, TimeSpan ttl, std::error_code* error) override {
         if (token.burnt_) return report(Result{}, error);
         return report(client_->refresh(token, token.known_, ttl), error);
@@ -81,7 +82,7 @@ class LockEngine final : public kunci::detail::Engine {
     void await_callbacks() override { client_->await_callbacks(); }
 
   private:
-    /// Only the exception tells the holder's TTL, which may cost a command.
+    /// Only the exception reports the holder's TTL. Finding that out may cost a command.
     [[nodiscard]] static bool throws_refusal(IfHeld if_held, const std::error_code* error) {
         return if_held == IfHeld::fail && error == nullptr;
     }
@@ -93,10 +94,10 @@ class LockEngine final : public kunci::detail::Engine {
         return report(is_error ? &*failure : nullptr, error) && !failure;
     }
 
-    /// Never empty. It is made inside the optional, since moving a token copies its bytes.
+    /// Never returns an empty optional. The token is built in place, because moving a token copies its bytes.
     [[nodiscard]] std::optional<LockToken> token_of(LockClient::Acquired& acquired) const {
         protocol::Lease& lease = acquired.lease;
-        LockClient::CleanUp clean_up{*client_, lease};  // if there is no memory for a long key
+        LockClient::CleanUp clean_up{*client_, lease};  // in case copying a long key throws
         std::optional<LockToken> token{std::in_place, lease.key(), lease.token(), lease.valid_until()};
         clean_up.dismiss();
         token->fencing_token_ = lease.fencing_token();
@@ -106,7 +107,8 @@ class LockEngine final : public kunci::detail::Engine {
         return token;
     }
 
-    /// The lock is being refreshed by now, so the observer may take its time. It must not throw: no guard has the lock yet.
+    /// The lock is already being refreshed, so the observer may be slow. Must not throw, because no guard
+    /// owns the lock yet.
     void notify_acquired(const TenureKeeper<OnDemand>& keeper,
                          const LockClient::Acquired& acquired) const noexcept {
         client_->notify_acquired(keeper.key(), keeper.valid_until(), acquired);

@@ -19,41 +19,44 @@
 
 namespace kunci::driver {
 
-/// How the holder of a tenure is told that it was lost: first by its stop token, then by the event `lost`. `note` comes
-/// before `tell`, each once; `stop_token` and `tell_own_early` may be called at any time.
+/// Notifies a holder that its tenure was lost: first through the stop token, then with the event `lost`.
+///
+/// Call `note` and then `notify`, each once. `stop_token` and `notify_observer_early` may be called at any
+/// time.
 class LossNotifier {
   public:
     LossNotifier() = default;
-    /// For nobody's stop token, which takes memory.
+    /// Makes a notifier without a stop state, which would need an allocation.
     explicit LossNotifier(std::nostopstate_t none) : lost_{none} {}
 
-    /// It also stops in a forked child. One thread at a time.
+    /// The token is also stopped in a forked child. Calls must not overlap.
     [[nodiscard]] std::stop_token stop_token() {
         if (!in_children_) in_children_.emplace(lost_);
         return lost_.get_token();
     }
 
-    /// One that has stopped already.
+    /// Returns a token that is already stopped.
     [[nodiscard]] static std::stop_token stopped_token() {
         std::stop_source source;
         source.request_stop();
         return source.get_token();
     }
 
-    /// For who asks for a stop token from now on.
+    /// Stops the source, so that `stop_token` returns stopped tokens from now on.
     void stop() noexcept { lost_.request_stop(); }
 
-    /// `last`: of the last refresh; null if nothing is to be said of it.
+    /// Records the details for the event. `last` is the verdict of the last refresh, or null if there is none
+    /// to report.
     void note(Duration held_for, const protocol::Verdict* last, Transport& transport) noexcept {
         held_for_ = held_for;
         try {
             if (last != nullptr) cause_ = words_of(*last, transport);  // empty after a success
-        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; then without the cause
+        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the event lacks the cause
         }
     }
 
     void notify(const LockClient& client, std::string_view key) noexcept {
-        // Whichever thread this is: what the callbacks may do and must not do is always the same.
+        // Callbacks follow the same rules on every thread, so mark this one as a background thread.
         const bool was_on_background_thread = std::exchange(on_background_thread, true);
         worker_ = kunci::detail::this_thread();
         lost_.request_stop();
@@ -61,8 +64,8 @@ class LossNotifier {
         on_background_thread = was_on_background_thread;
     }
 
-    /// In a stop callback of this notice, tells the rest of it: the callback gives up the guard, and the observer may be
-    /// gone as soon as it returns. Elsewhere it does nothing.
+    /// Notifies the observer now if called from a stop callback that `notify` is running. Otherwise does
+    /// nothing. Such a callback is destroying the guard, and the observer may be gone once it returns.
     void notify_observer_early(const LockClient& client, std::string_view key) noexcept {
         if (worker_ == kunci::detail::this_thread()) notify_observer(client, key);
     }
@@ -82,7 +85,7 @@ class LossNotifier {
     Duration held_for_{0};
     std::string cause_ = {};
     std::atomic<kunci::detail::ThreadId> worker_{0};
-    bool observer_notified_ = false;  // the teller's own
+    bool observer_notified_ = false;  // used only by the thread that runs `notify`
 };
 
 }  // namespace kunci::driver

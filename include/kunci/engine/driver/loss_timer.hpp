@@ -15,15 +15,17 @@
 
 namespace kunci::driver {
 
-/// Notices in time that a lease has ended. One thread for all leases of a client, started by the first; it does no
-/// I/O, takes no lock that is held during I/O, and runs no code of the application, so nothing that hangs can delay
+/// Detects in time that a lease has expired. One thread serves all leases of a client; the first lease starts
 /// it. Thread-safe.
 ///
-/// A lease is looked at when it would have ended as of the last look, and when the machine was suspended. Refreshing it
-/// does not touch the timer, and a new lease wakes the thread only if it ends before all others.
+/// Nothing that hangs can delay the thread. It does no I/O and takes no mutex that is held during I/O. It
+/// runs no application code, unless `CallbackExecutor` runs out of memory or threads.
+///
+/// A lease is polled at the expiry time that its last poll returned, and after the machine was suspended. A
+/// refresh does not touch the timer. A new lease wakes the thread only if it expires before all others.
 class LossTimer {
   public:
-    /// Something that ends at an instant which may move.
+    /// An object with an expiry time that may move.
     class Watched : public TimerQueue<Watched>::Entry {
       public:
         Watched() = default;
@@ -31,15 +33,16 @@ class LossTimer {
         Watched& operator=(const Watched&) = delete;
         virtual ~Watched() = default;
 
-        /// Called on the timer's thread: has the loss told if there is one, without waiting for that. Returns when to
-        /// look next, or nothing if there is nothing more to watch.
+        /// Called on the timer's thread. If the lease is lost, starts the notification without waiting for
+        /// it. Returns the time of the next poll, or nothing to stop watching.
         virtual std::optional<TimePoint> poll(TimePoint now) = 0;
 
-        /// Whether it is the lease of this lock key. Takes no lock.
+        /// Whether this is a lease on the given lock key. Takes no mutex.
         [[nodiscard]] virtual bool is_of(std::string_view /*key*/) const { return false; }
     };
 
-    /// `chore`: called on the timer's thread once it has started, and after each `wake()`. It must not throw.
+    /// `on_wake` is called on the timer's thread once it has started, and after each `wake()`. It must not
+    /// throw.
     explicit LossTimer(
         Clock& clock, std::function<void()> on_wake = [] {})
         : state_{std::make_shared<State>(clock, std::move(on_wake))} {}
@@ -51,57 +54,59 @@ class LossTimer {
         thread_.join_unless_self();
     }
 
-    /// Looks at `watched` from `at` on. Throws `std::system_error` if the thread cannot be started.
+    /// Adds `watched`, to be polled first at `at`. Throws `std::system_error` if the thread cannot be
+    /// started.
     void watch(std::shared_ptr<Watched> watched, TimePoint at) {
         thread_.start_once(state_);
         if (state_->timers.add(std::move(watched), at)) wake();
     }
 
-    /// Looks at `watched` as soon as possible.
+    /// Polls `watched` as soon as possible.
     void poll_now(const Watched& watched) {
         if (state_->timers.bring_forward(watched)) wake();
     }
 
-    /// Looks at everything soon, 25 000 leases a second. A look may cause a refresh, and those that are due must not wait behind many.
+    /// Polls all leases soon, at 25 000 a second. The rate is limited because a poll may trigger a refresh,
+    /// and refreshes that are due must not queue behind many others.
     void poll_all_soon() {
         state_->wants_all = true;
         wake();
     }
 
-    /// Whether a lease of this lock key is watched. Its time grows with the number of leases.
+    /// Whether a lease on this lock key is watched. Linear in the number of leases.
     [[nodiscard]] bool watches(std::string_view key) {
         return state_->timers.has_any([key](const Watched& each) { return each.is_of(key); });
     }
 
-    /// Has the chore done soon.
+    /// Makes the thread call `on_wake` soon.
     void wake() { state_->wakeup.signal(); }
 
-    /// No look begins after this; one that is under way is not waited for.
+    /// Stops watching `watched`. No new poll of it begins. Does not wait for a poll in progress.
     void cancel(const Watched& watched) { state_->timers.cancel(watched); }
 
-    /// The same, but returns when no look at `watched` is under way (unless called from it). Not with anything held
-    /// that a look may want.
+    /// Like `cancel`, but also waits for a poll of `watched` in progress, unless called from that poll.
+    /// REQUIRES: the caller holds no mutex that a poll may need.
     void cancel_and_wait(const Watched& watched) { state_->timers.cancel_and_wait(watched); }
 
-    /// Returns when no look is under way, unless called from one.
+    /// Waits until no poll is in progress. Returns at once if called from a poll.
     void await_poll() { state_->timers.await_poll(); }
 
   private:
-    // Shared with the thread, which may outlive the timer when the timer is destroyed on it.
+    // Shared with the thread. The thread outlives the timer if it destroys the timer itself.
     struct State {
         State(Clock& c, std::function<void()> f) : clock{c}, on_wake{std::move(f)} {}
 
         void run() {
             while (true) {
                 poll_due();
-                if (stopping) return;  // then there may be nobody any more for whom to do the chore
+                if (stopping) return;  // the objects that on_wake uses may be gone
                 on_wake();
-                if (stopping) return;  // and no clock
+                if (stopping) return;  // the clock may be gone
                 const TimePoint until = timers.begin_sleep(clock.now());
                 if (until == (TimePoint::max)()) {
                     clock.sleep_until(wakeup, until);
                 } else if (clock.watch_until(wakeup, until)) {
-                    timers.bring_all_forward();  // after a suspend the others have overslept
+                    timers.bring_all_forward();  // after a suspend, the other threads have overslept
                 }
             }
         }

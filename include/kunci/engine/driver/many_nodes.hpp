@@ -20,11 +20,11 @@
 
 namespace kunci::driver {
 
-/// The servers of a Redlock. It learns who each of them is, so that none has two votes.
+/// The servers of a Redlock. Learns the identity of each server, so that no server votes twice.
 template <typename OnDemand>  // see factory.hpp
 class ManyNodes final : public Transport {
   public:
-    /// Throws `std::invalid_argument` if they cannot make a quorum.
+    /// Throws `std::invalid_argument` if the servers cannot form a quorum.
     ManyNodes(std::unique_ptr<Transport> servers, Clock& clock) : Transport{servers->nodes()}, clock_{clock} {
         for (protocol::NodeIndex node = 0; node < nodes(); ++node)
             addresses_.push_back(servers->address(node));
@@ -57,7 +57,7 @@ class ManyNodes final : public Transport {
     }
 
   private:
-    /// One node of a transport as a connection.
+    /// Presents one node of a transport as a connection.
     struct Node {
         Outcome execute(const Command& command, Deadline deadline) const {
             return transport->execute(index, command, deadline, nullptr, nullptr);
@@ -72,7 +72,7 @@ class ManyNodes final : public Transport {
         protocol::NodeIndex index;
     };
 
-    /// A connection that can only execute is given a thread while there is something to send.
+    /// Wraps connections that cannot submit. Each gets a thread while it has commands to send.
     [[nodiscard]] static std::unique_ptr<Transport> with_threads(const std::shared_ptr<Transport>& servers,
                                                                  Clock& clock) {
         std::vector<Submitting<Node>> each;
@@ -83,7 +83,7 @@ class ManyNodes final : public Transport {
 
     const Clock& clock_;
     kunci::detail::PerProcess<ServerIdentities, std::size_t> identities_{nodes()};
-    std::vector<std::string> addresses_;  // empty strings if the connections do not tell
+    std::vector<std::string> addresses_;  // empty strings where a connection reports no address
     std::unique_ptr<Transport> servers_;
 };
 

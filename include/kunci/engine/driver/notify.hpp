@@ -5,13 +5,13 @@
 
 namespace kunci::driver {
 
-/// Tells the observer, if there is one, outside of every lock; what it throws is dropped.
+/// Calls the observer, if there is one, and ignores its exceptions. REQUIRES: no mutex is held.
 inline void notify(Observer* observer, const Event& event) noexcept {
     if (observer == nullptr) return;
     const kunci::detail::CancellationDeferred deferred;
     try {
         observer->on_event(event);
-    } catch (...) {  // NOLINT(bugprone-empty-catch): an observer must not disturb what it watches
+    } catch (...) {  // NOLINT(bugprone-empty-catch): an observer must not disturb the lock
     }
 }
 

@@ -18,20 +18,26 @@
 
 namespace kunci::driver {
 
-/// Carries the requests of one state machine to the nodes and the outcomes back: the one place where machines meet the
-/// network. With one node a request is executed at a time, unless the machine asks for more; several nodes are asked at once.
-/// For one thread.
+/// Sends the requests of one state machine to the nodes and delivers the outcomes to it. This is the only
+/// place where the state machines meet the network. For use by one thread.
 ///
-/// A machine has `next_request`, `on_outcome` and `awaits_outcomes`, `recall_command` if any of its requests can be recalled, and
-/// for several nodes `wake_at` and `forget_requests`.
+/// With one node, requests are executed one at a time, except in `step_together`. With several nodes, they
+/// are sent concurrently.
+///
+/// A machine provides `next_request`, `on_outcome` and `awaits_outcomes`. For concurrent requests it also
+/// provides `wake_at` and `forget_requests`. It needs `recall_command` if a request can be recalled.
 class Pump {
   public:
-    /// What they refer to outlives this. A signal to `wakeup`, if given, ends the wait for several nodes.
+    /// All arguments must outlive the pump. A signal to `wakeup`, if given, ends a wait for concurrent
+    /// requests.
     Pump(Transport& transport, Clock& clock, Wakeup* wakeup = nullptr)
         : transport_{transport}, clock_{clock}, wakeup_{wakeup} {}
 
-    /// Sends what is due, and hands over one outcome. Returns false if there is nothing to be done or waited for. `stop`: if
-    /// not null, a stop ends the request to one node; with several the machine has to be told.
+    /// Sends the requests that are due and delivers at most one outcome. Returns false if there is nothing to
+    /// send or to wait for.
+    ///
+    /// With one node, a stop request on `stop` (may be null) ends the request in flight. With several nodes,
+    /// `stop` is ignored and the caller must cancel the machine.
     template <typename Machine>
     bool step(Machine& machine, const std::stop_token* stop = nullptr) {
         if (transport_.nodes() > 1) return submit_and_deliver(machine);
@@ -42,34 +48,36 @@ class Pump {
         return true;
     }
 
-    /// As `step`, for a machine that may have many requests under way at one node, too, if its connection can do that.
+    /// Like `step`, but allows many requests in flight to a single node too, if its connection can submit.
     template <typename Machine>
     bool step_together(Machine& machine) {
         return transport_.can_submit() ? submit_and_deliver(machine) : step(machine);
     }
 
-    /// Takes steps until there is nothing to be done, or a stop is requested.
+    /// Calls `step` until there is nothing to do or a stop is requested.
     template <typename Machine>
     void run(Machine& machine, const std::stop_token* stop = nullptr) {
         while (step(machine, stop)) {
-            if (!calls_ && !machine.awaits_outcomes()) return;  // one node, and it has said all
+            if (!calls_ && !machine.awaits_outcomes()) return;  // one node, and no outcome is missing
             if (calls_ && stop != nullptr && stop->stop_requested()) return conclude(machine);
         }
     }
 
-    /// Hands over what has come besides, without waiting: for a machine to which every step is a look at much.
+    /// Delivers all outcomes that have already arrived, without waiting. This saves steps for a machine whose
+    /// steps are expensive.
     template <typename Machine>
     void deliver_ready(Machine& machine) {
         while (in_flight_ > 0 && deliver_next(machine, (Deadline::min)())) {
         }
     }
 
-    /// If that request has not been sent, it never will be: then its outcome says so.
+    /// Cancels the request if it has not been sent yet. Its outcome then says that it was not sent.
     void withdraw(protocol::NodeIndex node, std::uint64_t id) {
         if (calls_) calls_->withdraw(Calls::tag_of(node, id));
     }
 
-    /// Waits for nothing more: the machine is told what has come, what was not sent, and that nobody brings the rest.
+    /// Stops waiting. Withdraws the unsent requests and delivers the outcomes that are ready. The machine
+    /// then forgets the remaining requests.
     template <typename Machine>
     void conclude(Machine& machine) {
         if (!calls_) return;
@@ -116,12 +124,12 @@ class Pump {
             calls_->submit(request.node, request.command, request.deadline,
                            Calls::tag_of(request.node, request.id));
             ++in_flight_;
-        } catch (const std::exception&) {  // out of memory: the machine must not wait for it
+        } catch (const std::exception&) {  // out of memory: the machine must not wait for this request
             machine.on_outcome(request.node, request.id, Fault{}, clock_.now());
         }
     }
 
-    /// Returns whether an outcome has come.
+    /// Returns whether an outcome was delivered.
     template <typename Machine>
     bool deliver_next(Machine& machine, Deadline until) {
         const std::optional<Completion> next = await(until);
@@ -140,7 +148,7 @@ class Pump {
     Transport& transport_;
     Clock& clock_;
     Wakeup* wakeup_;
-    std::unique_ptr<Calls> calls_;  // while something is under way that was submitted
+    std::unique_ptr<Calls> calls_;  // set while submitted requests are in flight
     std::size_t in_flight_ = 0;
 };
 

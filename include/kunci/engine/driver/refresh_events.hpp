@@ -16,8 +16,8 @@
 
 namespace kunci::driver {
 
-/// What became of the last refresh of a lock, for an observer who takes his time: he misses those that another has followed
-/// meanwhile, and nothing piles up. Thread-safe.
+/// Holds the result of a lock's latest refresh until the observer is notified. A newer result replaces an
+/// undelivered one, so a slow observer misses events and no backlog grows. Thread-safe.
 class RefreshEvents final : public CallbackExecutor::Task {
   public:
     struct Refresh {
@@ -26,10 +26,10 @@ class RefreshEvents final : public CallbackExecutor::Task {
         Duration validity_left;
     };
 
-    /// Both outlive this.
+    /// Both arguments must outlive this object.
     RefreshEvents(LockClient& client, std::string_view key) : client_{client}, key_{key} {}
 
-    /// Returns whether this has to be handed in to be told; if not, it is about to be.
+    /// Stores `refresh`. Returns true if the caller must submit this task, false if it is already pending.
     [[nodiscard]] bool note(Refresh refresh) {
         const std::lock_guard lock{mutex_};
         const bool was_empty = !last_;
@@ -37,13 +37,13 @@ class RefreshEvents final : public CallbackExecutor::Task {
         return was_empty;
     }
 
-    /// It could not be handed in.
+    /// Discards the stored result. Call it if the task could not be submitted.
     void drop() { static_cast<void>(take()); }
 
     void run() noexcept override {
         try {
             if (const std::optional<Refresh> refresh = take()) notify(*refresh);
-        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; then the observer misses it
+        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the observer misses the event
         }
     }
 

@@ -25,14 +25,18 @@
 
 namespace kunci::driver {
 
-/// Keeps leases alive: one thread for any number of them, started by the first. It sends together what is due together, waits for
-/// all answers at once, and runs no code of the application; so what hangs for one lease delays no other. Only where the
-/// connection cannot submit, it sends one refresh after the other, and then it is for one lease. Thread-safe.
+/// Refreshes any number of leases on one thread, which the first lease starts. Thread-safe.
+///
+/// Refreshes that are due together are sent together, and their replies are awaited concurrently. The thread
+/// runs no callbacks of the application. So a hang that affects one lease delays no other.
+///
+/// If the connection cannot submit, refreshes are sent one at a time. Each lease then gets a refresher of its
+/// own.
 ///
 /// A new lease wakes the thread only if it is due before all others.
 class Refresher {
   public:
-    /// A lease that is kept alive. Thread-safe; none of its functions waits for anything.
+    /// A lease as the refresher sees it. Implementations must be thread-safe and must not block.
     class Refreshable : public TimerQueue<Refreshable>::Entry {
       public:
         Refreshable() = default;
@@ -40,13 +44,13 @@ class Refresher {
         Refreshable& operator=(const Refreshable&) = delete;
         virtual ~Refreshable() = default;
 
-        /// The next refresh to send, if one is due. `busy`: nodes that are to be left alone for now.
+        /// Returns the next refresh to send, if one is due. Nodes in `busy` must get no request now.
         [[nodiscard]] virtual std::optional<protocol::Request> next_refresh(TimePoint now,
                                                                             kunci::detail::NodeSet busy) = 0;
-        /// What became of one.
+        /// Receives the outcome of a refresh.
         virtual void on_outcome(protocol::NodeIndex node, std::uint64_t id, const Outcome& outcome,
                                 TimePoint now) noexcept = 0;
-        /// When to ask for the next one; nothing if there will be none.
+        /// Returns when to call `next_refresh` again, or nothing if no more refreshes will follow.
         [[nodiscard]] virtual std::optional<TimePoint> next_refresh_at(
             TimePoint now, kunci::detail::NodeSet busy) noexcept = 0;
     };
@@ -56,57 +60,60 @@ class Refresher {
         : state_{std::make_shared<State>(std::move(transport), clock)} {}
     Refresher(const Refresher&) = delete;
     Refresher& operator=(const Refresher&) = delete;
-    /// REQUIRES: it was told to forget everything.
+    /// REQUIRES: `forget` was called for every lease.
     ~Refresher() {
-        if (!thread_.is_of_this_process()) return;  // the parent's: a forked child has no such thread
+        if (!thread_.is_of_this_process()) return;  // a forked child: the thread is the parent's
         state_->stopping = true;
         state_->wakeup.signal();
         thread_.join_unless_self();
     }
 
-    /// In a forked child, instead of destroying it: it no longer keeps the connections alive.
+    /// Called in a forked child instead of the destructor. Drops the reference to the connections.
     void leave_to_parent() noexcept { state_->transport = nullptr; }
 
-    /// Refreshes `kept` from `at` on. Throws `std::system_error` if the thread cannot be started.
+    /// Refreshes `lease` from `at` on. Throws `std::system_error` if the thread cannot be started.
     void keep(std::shared_ptr<Refreshable> lease, TimePoint at) {
         thread_.start_once(state_);
         if (state_->timers.add(std::move(lease), at)) wake();
     }
 
-    /// Asks `kept` for its next refresh now, since that was brought forward.
+    /// Polls `lease` as soon as possible. Call it when the next refresh was brought forward.
     void poll_now(const Refreshable& lease) {
         if (state_->timers.bring_forward(lease)) wake();
     }
 
-    /// Has the thread look at the clock: it may have overslept.
+    /// Makes the thread read the clock again, in case it has overslept.
     void wake() { state_->wakeup.signal(); }
 
-    /// What `forget` does about refreshes that were sent and have no answer yet.
+    /// Whether `forget` waits for the replies to refreshes in flight.
     enum class Answers { await, ignore };
 
-    /// When it returns, no refresh of `kept` will ever be sent, and nothing of it is used here any more. `has_requests`: whether
-    /// any has no outcome yet; there can be no new ones, since the tenure is over. With several nodes answers are ignored,
-    /// since some may be dead. With a connection that can only execute, the thread comes to it after its present command.
+    /// Removes `lease`. After the call no refresh of it is ever sent, and the refresher no longer uses it.
+    /// `has_requests` says whether a refresh still lacks its outcome.
+    /// REQUIRES: the tenure is over, so no new refresh can start.
+    ///
+    /// With several nodes replies are always ignored, because some nodes may be dead. If the connection
+    /// cannot submit, the call waits for the command that is being executed.
     void forget(const Refreshable& lease, bool has_requests, Answers answers) {
         state_->timers.cancel_and_wait(lease);
         if (has_requests) state_->drain(lease, answers);
     }
 
   private:
-    /// So many refreshes are under way at one node. Each has its deadline: if all that are due after an outage went out at once,
-    /// the last ones would be late.
+    /// The most refreshes in flight to one node. Each has a deadline: if all that are due after an outage
+    /// were sent at once, the last ones would miss it.
     static constexpr std::size_t max_in_flight = 512;
-    /// For want of memory, perhaps not for long.
+    /// The pause after an exception. Memory has run out then, perhaps only briefly.
     static constexpr Duration pause_after_failure = std::chrono::milliseconds{10};
 
-    /// A refresh without an outcome.
+    /// A refresh in flight.
     struct PendingRefresh {
-        std::shared_ptr<Refreshable> lease;  // null: nobody waits for it
-        std::uint64_t id = 0;                // that it knows
+        std::shared_ptr<Refreshable> lease;  // null: the outcome is ignored
+        std::uint64_t id = 0;                // the request id that the lease knows
         protocol::NodeIndex node = 0;
     };
 
-    /// Somebody who waits until nothing of a lease is under way any more; on his stack.
+    /// A thread that waits until a lease has no refresh in flight. Lives on that thread's stack.
     struct DrainWaiter {
         const Refreshable& lease;
         const Answers answers;
@@ -114,7 +121,7 @@ class Refresher {
         bool done = false;
     };
 
-    /// A look that has begun; it ends in whatever way.
+    /// Ends a poll when it goes out of scope, also after an exception.
     struct PollScope {
         PollScope(TimerQueue<Refreshable>& a, std::shared_ptr<Refreshable> k, TimePoint n)
             : timers{a}, lease{std::move(k)}, next{n} {}
@@ -127,7 +134,7 @@ class Refresher {
         std::optional<TimePoint> next;
     };
 
-    /// All leases, driven as one machine.
+    /// Drives all leases as one state machine.
     struct State {
         State(std::shared_ptr<Transport> t, Clock& c)
             : transport{std::move(t)}, clock{c}, in_flight(transport->nodes()) {}
@@ -146,9 +153,9 @@ class Refresher {
             }
         }
 
-        // ---- ending it ---------------------------------------------------------------------------------
+        // ---- removing a lease --------------------------------------------------------------------------
 
-        /// Returns when the thread has done with `kept`.
+        /// Waits until the refresher's thread no longer uses `lease`.
         void drain(const Refreshable& lease, Answers answers) {
             std::unique_lock lock{mutex};
             DrainWaiter waiter{lease, transport->nodes() > 1 ? Answers::ignore : answers, drain_waiters};
@@ -178,16 +185,16 @@ class Refresher {
                                        [&](const auto& each) { return each.second.lease.get() == &lease; });
         }
 
-        /// What was sent is answered to nobody.
+        /// Withdraws the unsent refreshes of `lease`. The replies to those already sent will be ignored.
         void withdraw_requests(Pump& pump, const Refreshable& lease) {
             for (auto& [id, refresh] : pending) {
                 if (refresh.lease.get() != &lease) continue;
-                refresh.lease = nullptr;  // not the last owner, who waits
+                refresh.lease = nullptr;  // not the last owner: the drain waiter's thread is one too
                 pump.withdraw(refresh.node, id);
             }
         }
 
-        // ---- as a machine ------------------------------------------------------------------------------
+        // ---- the state machine that Pump drives --------------------------------------------------------
 
         [[nodiscard]] std::optional<protocol::Request> next_request(TimePoint now) {
             while (!stopping && !is_full()) {
@@ -200,10 +207,11 @@ class Refresher {
 
         [[nodiscard]] std::optional<protocol::Request> poll(std::shared_ptr<Refreshable> due, TimePoint now) {
             PollScope scope{timers, std::move(due), saturating_add(now, pause_after_failure)};
-            // First, since nothing may fail behind the request. One that is not needed is there for the next.
+            // Allocate first: nothing may throw once the request exists. An unused entry serves the next
+            // request.
             PendingRefresh& refresh = pending[last_id + 1];
             auto request = scope.lease->next_refresh(now, busy);
-            // Of several nodes, those that are due soon go along.
+            // With several nodes, poll again at once: refreshes that are due soon join this batch.
             const bool more = request && transport->nodes() > 1;
             scope.next = more ? now : scope.lease->next_refresh_at(now, busy);
             if (!request) return request;
@@ -219,7 +227,7 @@ class Refresher {
             --in_flight[node];
             busy.remove(node);
             if (!refresh.lease) return;
-            // So that who forgets it waits for this, too.
+            // Counts as a poll, so that `forget` also waits for this call.
             timers.begin_poll_of(*refresh.lease);
             PollScope scope{timers, std::move(refresh.lease), now};
             scope.lease->on_outcome(node, refresh.id, outcome, now);
@@ -239,7 +247,7 @@ class Refresher {
         Wakeup wakeup;
         TimerQueue<Refreshable> timers;
         std::atomic<bool> stopping{false};
-        // The thread's own:
+        // Used only by the thread:
         std::map<std::uint64_t, PendingRefresh> pending;
         std::uint64_t last_id = 0;
         std::vector<std::size_t> in_flight;  // by node
@@ -247,7 +255,7 @@ class Refresher {
 
         std::atomic<bool> has_drain_waiters{false};  // written with mutex held
         std::mutex mutex;
-        DrainWaiter* drain_waiters = nullptr;  // guarded by mutex, as are those it leads to
+        DrainWaiter* drain_waiters = nullptr;  // a linked list; guarded by mutex, as are its elements
         Condition drained;
     };
 

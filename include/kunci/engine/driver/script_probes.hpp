@@ -10,9 +10,10 @@
 
 namespace kunci::driver {
 
-/// Remembers which nodes of a client have yet to show that they run scripts. Thread-safe.
+/// Tracks which nodes of a client have not yet shown that they can run scripts. Thread-safe.
 ///
-/// Only a connection with an address is probed. Others may lead to the model server of a test, which counts the commands.
+/// Only connections with an address are probed. Others may lead to a test's model server, which counts
+/// commands.
 class ScriptProbes {
   public:
     explicit ScriptProbes(Transport& transport) : nodes_{transport.nodes()} {
@@ -27,8 +28,8 @@ class ScriptProbes {
         return unprobed_.load(std::memory_order_relaxed);
     }
 
-    /// After an acquire that has left these nodes unprobed. A quorum is enough: nobody waits for the probe of a slow node, so that
-    /// node would never be asked for a lock.
+    /// Records the nodes that an acquire has `left` unprobed. Probing ends once a quorum has passed. No
+    /// acquire waits for the probe of a slow node, so that node would otherwise never be asked for a lock.
     void note(kunci::detail::NodeSet left) {
         if (nodes_ - left.size() >= protocol::quorum_of(nodes_)) left = {};
         if (left.size() < unprobed().size()) unprobed_.store(left, std::memory_order_relaxed);

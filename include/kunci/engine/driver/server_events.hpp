@@ -20,12 +20,13 @@
 
 namespace kunci::driver {
 
-/// Collects which servers of a Redlock are missed or back, until a thread comes that may call the observer. Thread-safe.
+/// Records which servers of a Redlock are missed or back, until a thread that may call the observer calls
+/// `notify`. Thread-safe.
 class ServerEvents {
   public:
     void leave_to_parent() noexcept {}
 
-    /// Takes the outcome of any command. Throws `std::bad_alloc`.
+    /// Records the outcome of any command. May throw `std::bad_alloc`.
     void note(protocol::NodeIndex index, const Outcome& outcome, TimePoint now) {
         std::optional<protocol::Verdict> failure = failure_in(outcome);
         const std::lock_guard lock{mutex_};
@@ -35,7 +36,7 @@ class ServerEvents {
         if (node.health.note_failure(failure->code, failure->in_reply, now)) node.cause = *std::move(failure);
     }
 
-    /// Tells what is new. Throws `std::bad_alloc`.
+    /// Notifies the observer of the changes since the last call. May throw `std::bad_alloc`.
     void notify(Observer& observer, Transport& transport, TimePoint now) {
         for (protocol::NodeIndex index = 0; index < transport.nodes(); ++index) {
             std::unique_lock lock{mutex_};
@@ -57,7 +58,7 @@ class ServerEvents {
   private:
     struct Node {
         protocol::NodeHealth health;
-        protocol::Verdict cause;  // why it is missed
+        protocol::Verdict cause;  // why the node is missed
     };
 
     [[nodiscard]] static std::optional<protocol::Verdict> failure_in(const Outcome& outcome) {
@@ -71,7 +72,7 @@ class ServerEvents {
         return verdict;
     }
 
-    /// Whether it is the yes to a SET, a claim, a refresh or a release.
+    /// Whether `reply` confirms a SET, a claim, a refresh or a release.
     [[nodiscard]] static bool shows_a_write(const Reply& reply) {
         const Reply& first = reply.elements().empty() ? reply : reply.elements().front();
         return first.is(Reply::Kind::status) || (first.is(Reply::Kind::integer) && first.integer() > 0);

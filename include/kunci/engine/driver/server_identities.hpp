@@ -23,23 +23,24 @@
 
 namespace kunci::driver {
 
-/// Which server each of several nodes is, whatever its address says. That is learnt for each session, since a name may move to
-/// another server. Thread-safe.
+/// Tracks which server is behind each node, regardless of its address. The identity is learnt again for each
+/// session, because a host name may move to another server. Thread-safe.
 class ServerIdentities {
   public:
-    /// Two nodes that are one server.
+    /// Two nodes that lead to the same server.
     using Twins = std::pair<protocol::NodeIndex, protocol::NodeIndex>;
 
     explicit ServerIdentities(std::size_t nodes) : nodes_(nodes) {}
 
     void leave_to_parent() noexcept {}
 
-    /// Whether `INFO server` should go ahead of the next command to this node.
+    /// Whether `INFO server` should be sent before the next command to this node.
     [[nodiscard]] bool should_ask(protocol::NodeIndex node) const noexcept {
         return !nodes_[node].known || any_twins_;
     }
 
-    /// Takes the answer to that. A server that does not tell, or not to this user, is taken for one of its own.
+    /// Records the outcome of `INFO server`. A server that reports no `run_id`, or denies the command to this
+    /// user, counts as distinct from all others.
     void learn(protocol::NodeIndex node, const Outcome& info, TimePoint now) {
         if (!info.has_reply() || is_temporary_error(info.reply())) return;
         const std::string_view run_id = info_field(info.reply().text(), "run_id").value_or("");
@@ -54,13 +55,13 @@ class ServerIdentities {
         any_twins_ = find_twins().has_value();
     }
 
-    /// Gives a reply the origin that all replies of its server have, by whatever node. Returns false if the server has to be asked
-    /// first.
+    /// Sets the origin of a reply to the identity of its server, which is the same through every node.
+    /// Returns false if the server must be asked for its identity first.
     [[nodiscard]] bool identify(protocol::NodeIndex index, Outcome& outcome) {
         const std::lock_guard lock{mutex_};
         Node& node = nodes_[index];
         if (!outcome.has_reply()) {
-            // A fault is the only sign of a new session where the connection tells no origins.
+            // If the connection reports no origins, a fault is the only sign of a new session.
             if (node.sessions.front().origin == 0) node.known = false;
             return true;
         }
@@ -70,7 +71,7 @@ class ServerIdentities {
         const bool is_known = session != node.sessions.end();
         if (is_known) outcome.set_origin(session->server);
         if (!is_known) node.known = false;
-        return is_known || outcome.reply().is(Reply::Kind::error);  // an error is no vote
+        return is_known || outcome.reply().is(Reply::Kind::error);  // an error is not a vote
     }
 
     [[nodiscard]] std::optional<Twins> twins() const {
@@ -80,7 +81,8 @@ class ServerIdentities {
     }
     [[nodiscard]] bool has_twins() const noexcept { return any_twins_; }
 
-    /// Twins whose names may have been put right by now, which only new sessions show. They count as twins again when those do.
+    /// Returns twins that should reconnect, and forgets their identities. Their host names may have been
+    /// corrected, which only a new session shows. They count as twins again if the new sessions confirm it.
     [[nodiscard]] std::optional<Twins> take_twins_to_reconnect(TimePoint now) {
         const std::lock_guard lock{mutex_};
         if (now < saturating_add(twins_since_, fresh_for)) return std::nullopt;
@@ -91,12 +93,12 @@ class ServerIdentities {
     }
 
   private:
-    /// So long an answer is reason enough to refuse locks.
+    /// How long a reply to `INFO server` is recent enough to justify refusing locks.
     static constexpr Duration fresh_for = std::chrono::milliseconds{250};
 
     struct Session {
-        std::uint64_t origin = 0;  // as its connection tells it
-        std::uint64_t server = 0;  // 0: it does not tell
+        std::uint64_t origin = 0;  // as reported by the connection
+        std::uint64_t server = 0;  // 0: the server reports no identity
     };
 
     struct Node {
@@ -111,18 +113,19 @@ class ServerIdentities {
 
         std::atomic<bool> known{false};  // written with mutex_ held
         TimePoint learnt_at;             // guarded by mutex_
-        std::array<Session, 8>
-            sessions;  // the newest first; the others may still owe replies. Guarded by mutex_
+        // Newest first. Older sessions may still deliver replies. Guarded by mutex_.
+        std::array<Session, 8> sessions;
     };
 
-    /// It loads its data, for example.
+    /// Whether a later `INFO server` may succeed, for example after the server has loaded its data.
     [[nodiscard]] static bool is_temporary_error(const Reply& reply) {
         if (!reply.is(Reply::Kind::error)) return false;
         return not_executed_error(server_error_word(reply.text())).value_or(Errc::acl_denied) !=
                Errc::acl_denied;
     }
 
-    /// With mutex_ held. A node may have moved on since it answered, so both are asked again before anybody is refused for it.
+    /// Forgets the identities of twins if one of them is stale: that node may lead to another server by now.
+    /// Both are then asked again before a lock is refused. REQUIRES: `mutex_` is held.
     void doubt_old_twins(TimePoint now) {
         const std::optional<Twins> twins = find_twins();
         if (!twins) return;
@@ -132,7 +135,7 @@ class ServerIdentities {
             first.known = second.known = false;
     }
 
-    /// With mutex_ held.
+    /// REQUIRES: `mutex_` is held.
     [[nodiscard]] std::optional<Twins> find_twins() const {
         for (protocol::NodeIndex second = 1; second < nodes_.size(); ++second) {
             const std::uint64_t server = nodes_[second].server();

@@ -10,15 +10,15 @@
 
 namespace kunci::driver {
 
-/// Which nodes do not answer: a question got none in time, or many got none for a while. Each of them is asked one question in
-/// a while, so that it costs nothing however much there is to ask it. By the first answer it is as good as the others again.
-/// Not thread-safe.
+/// Tracks which nodes do not reply. A node is silent if a request got no reply in time, or if many requests
+/// got none for a while. A silent node gets only one request per pause, so it costs little however much there
+/// is to send. Its first reply makes it a normal node again. Not thread-safe.
 class SilentNodes {
   public:
-    /// After so many questions without an answer a node rests, too: it may be silent, or have much to do.
+    /// A node is also paused after this many requests without a reply. It may be silent, or just busy.
     static constexpr std::size_t most_without_answer = 64;
 
-    /// `rest`: from one question to such a node to the next.
+    /// `pause` is the time between two requests to a paused node.
     explicit SilentNodes(Duration pause) : pause_{pause} {}
 
     void note_request(protocol::NodeIndex node, TimePoint now) {
@@ -32,22 +32,22 @@ class SilentNodes {
         behind_.remove(node);
         silent_.remove(node);
     }
-    /// A question that was asked at `asked_at` has got no answer; that is no news if a later one has.
+    /// Records that the request sent at `asked_at` got no reply. Ignored if the node has replied since then.
     void note_silence(protocol::NodeIndex node, TimePoint asked_at) {
         if (asked_at >= nodes_[node].answered_at) silent_.add(node);
     }
 
-    /// Those that do not answer.
+    /// Returns the silent nodes.
     [[nodiscard]] kunci::detail::NodeSet all() const { return silent_; }
 
-    /// Those that are not to be asked now.
+    /// Returns the nodes that must get no request now.
     [[nodiscard]] kunci::detail::NodeSet paused(TimePoint now) const {
         kunci::detail::NodeSet paused;
         for_each_paused(now, [&](protocol::NodeIndex node) { paused.add(node); });
         return paused;
     }
 
-    /// When the next of those that rest at `now` may be asked.
+    /// Returns the earliest time at which a node that is paused at `now` may get a request.
     [[nodiscard]] TimePoint next_request_at(TimePoint now) const {
         TimePoint next = (TimePoint::max)();
         for_each_paused(now, [&](protocol::NodeIndex node) { next = (std::min)(next, end_of_pause(node)); });
@@ -58,7 +58,7 @@ class SilentNodes {
     struct Node {
         TimePoint asked_at = (TimePoint::min)();
         TimePoint answered_at = (TimePoint::min)();
-        std::size_t unanswered = 0;  // questions
+        std::size_t unanswered = 0;  // requests since the last reply
     };
 
     template <typename Visit>
@@ -74,7 +74,7 @@ class SilentNodes {
 
     Duration pause_;
     kunci::detail::NodeSet silent_;
-    kunci::detail::NodeSet behind_;  // with their answers
+    kunci::detail::NodeSet behind_;  // nodes with too many unanswered requests
     std::array<Node, kunci::detail::NodeSet::capacity> nodes_;
 };
 

@@ -25,9 +25,11 @@
 
 namespace kunci::driver {
 
-/// Any connection as one that meets the SubmittingConnection requirements: a thread executes what is submitted, one command
-/// after the other. It exists only while there is something to execute. Thread-safe but for moving and destroying, which
-/// waits for the command that is being executed: until its deadline, or for 50 ms with a CancellableConnection.
+/// Adapts any connection to the SubmittingConnection requirements. A thread executes the submitted commands
+/// one at a time. The thread exists only while there are commands to execute.
+///
+/// Thread-safe, except for moving and destroying. Destruction waits for the command that is being executed:
+/// until its deadline, or for at most 50 ms with a CancellableConnection.
 template <Connection C>
 class Submitting {
     struct Job;
@@ -35,7 +37,7 @@ class Submitting {
     class Worker;
 
   public:
-    /// The commands that one thread has under way at once; see the requirements.
+    /// The commands that one thread has in flight. See the SubmittingConnection requirements.
     class Calls {
       public:
         void submit(Submitting& connection, const Command& command, Deadline deadline, std::uint64_t tag) {
@@ -52,7 +54,7 @@ class Submitting {
         kunci::detail::PerProcess<Tracker> tracker_;
     };
 
-    /// `clock`: the one by which the deadlines are meant; it outlives this.
+    /// Deadlines refer to `clock`, which must outlive this object.
     explicit Submitting(C connection, Clock& clock = SystemClock::instance())
         : clock_{&clock},
           node_{std::make_shared<kunci::detail::SingleNode<C>>(std::move(connection))},
@@ -73,11 +75,11 @@ class Submitting {
         const Command command;
         const Deadline deadline;
         const std::uint64_t tag;
-        std::atomic<bool> begun{false};  // or never will be
+        std::atomic<bool> begun{false};  // also set if the job will never begin
         std::optional<Outcome> outcome;
     };
 
-    /// Where the outcomes for one thread come in. Thread-safe.
+    /// Receives the finished jobs of one submitting thread. Thread-safe.
     struct Inbox {
         void put(Jobs& job) {
             {
@@ -99,7 +101,7 @@ class Submitting {
         Jobs ended;  // guarded by mutex
     };
 
-    /// A thread that executes what is to be sent over one connection. Thread-safe.
+    /// The thread that executes the commands of one connection. Thread-safe.
     class Worker {
       public:
         explicit Worker(std::shared_ptr<Transport> node) : node_{std::move(node)} {}
@@ -110,12 +112,12 @@ class Submitting {
                 const std::lock_guard lock{mutex_};
                 queue_.clear();
             }
-            stop_.request_stop();  // last: after what it ends, nothing else is begun
+            stop_.request_stop();  // after the queue is cleared, so that no other command begins
             thread_.join_unless_self();
         }
         void leave_to_parent() noexcept { node_ = nullptr; }
 
-        /// What comes while there is nothing else to execute has been begun by then: it is not left out any more.
+        /// If the worker is idle, the job counts as begun when this returns, and can no longer be withdrawn.
         void enqueue(std::shared_ptr<Job> job, std::shared_ptr<Inbox> inbox) {
             std::list<QueueEntry> entry;
             entry.push_back({{std::move(job)}, std::move(inbox)});
@@ -133,14 +135,14 @@ class Submitting {
 
       private:
         struct QueueEntry {
-            /// Returns false if it is not wanted any more.
+            /// Returns false if the job is no longer wanted.
             bool begin() { return !job.front()->begun.exchange(true); }
             void complete(Outcome&& outcome) {
                 job.front()->outcome = std::move(outcome);
                 inbox->put(job);
             }
 
-            Jobs job;  // one
+            Jobs job;  // exactly one element
             std::shared_ptr<Inbox> inbox;
         };
 
@@ -150,15 +152,16 @@ class Submitting {
                 const Job& job = *entry.front().job.front();
                 Outcome outcome =
                     outcome_of([&] { return node_->execute(0, job.command, job.deadline, nullptr, &stop); });
-                // First: whoever is told the outcome finds the connection free for his next command.
+                // Advance first, so that the receiver of the outcome finds the connection free for its next
+                // command.
                 std::list<QueueEntry> following = next();
                 entry.front().complete(std::move(outcome));
                 entry = std::move(following);
             }
         }
 
-        /// The oldest one that is still wanted, begun, or none: then the thread must touch nothing of this any more, since
-        /// another one may have been started.
+        /// Begins and returns the oldest entry that is still wanted. Returns an empty list if there is none.
+        /// The thread must then stop using this object, because another thread may have been started.
         [[nodiscard]] std::list<QueueEntry> next() noexcept {
             std::list<QueueEntry> first;
             const std::lock_guard lock{mutex_};
@@ -184,7 +187,7 @@ class Submitting {
     std::unique_ptr<PerProcess> worker_;
 };
 
-/// What a thread knows of its commands.
+/// Tracks the commands that one thread has submitted.
 template <Connection C>
 class Submitting<C>::Calls::Tracker {
   public:
@@ -235,7 +238,8 @@ class Submitting<C>::Calls::Tracker {
     }
 
   private:
-    /// Of those that have not been begun: the connection ends the others by itself.
+    /// Fails one job whose deadline has passed before it began. The connection itself times out the jobs that
+    /// have begun.
     [[nodiscard]] std::optional<Completion> end_late_one(TimePoint now) {
         if (now < next_end_) return std::nullopt;
         Deadline next_end = (Deadline::max)();
@@ -256,9 +260,9 @@ class Submitting<C>::Calls::Tracker {
 
     std::shared_ptr<Inbox> inbox_ = std::make_shared<Inbox>();
     std::atomic<bool> woken_{false};
-    Jobs in_flight_;                         // in the order in which they came
-    Deadline next_end_ = (Deadline::max)();  // none is late before
-    Clock* clock_ = nullptr;                 // while any are under way
+    Jobs in_flight_;                         // in the order of submission
+    Deadline next_end_ = (Deadline::max)();  // no job times out before this
+    Clock* clock_ = nullptr;                 // valid while jobs are in flight
 };
 
 }  // namespace kunci::driver

@@ -41,11 +41,12 @@
 
 namespace kunci::driver {
 
-/// What stands behind a guard: one tenure, and who drives it. All decisions are the tenure's; it is locked
-/// while it computes, never during I/O. Thread-safe; shared by the guard, the refresher, the client's loss
-/// timer, and who tells its loss.
+/// Implements a guard: owns one `protocol::Tenure` and connects it to the threads that drive it. The tenure
+/// makes all decisions. Its mutex is held while it computes, never during I/O.
 ///
-/// Whether the lease is held is compared with the clock at every look, so it needs no thread to be true.
+/// Thread-safe. Shared by the guard, the refresher, the client's loss timer and the callback executors.
+///
+/// Every query compares the lease with the clock, so the answer is right even if no background thread runs.
 template <typename OnDemand>  // see factory.hpp
 class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDemand>>,
                            public kunci::detail::HeldLock,
@@ -53,7 +54,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
                            public LossTimer::Watched,
                            public Refresher::Refreshable {
   public:
-    /// REQUIRES: `lease` is held. If this throws, it is left as it was.
+    /// REQUIRES: `lease` is held. If the constructor throws, `lease` is unchanged.
     TenureKeeper(std::shared_ptr<LockClient> client, protocol::Lease&& lease)
         : client_{std::move(client)},
           acquired_at_{client_->clock().now()},
@@ -68,12 +69,12 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         abandon();
     }
 
-    /// Has it watched and refreshed, by a refresher of its own or by the one that all share. Throws `std::system_error` if there
-    /// can be no further thread.
+    /// Registers the tenure with the loss timer and with a refresher, either its own or the shared one.
+    /// Throws `std::system_error` if a thread cannot be started.
     void start(bool own_refresher) {
-        const TimePoint refresh_at = tenure_.wake_at();  // here only this thread knows of it
+        const TimePoint refresh_at = tenure_.wake_at();  // no other thread knows this object yet
         const bool refreshes = grant().auto_refresh();
-        // A connection that executes one command at a time would let each lock wait for all others.
+        // On a connection that cannot submit, a shared refresher would make each lock wait for all others.
         const bool alone = own_refresher || !client_->transport().can_submit();
         if (refreshes && alone) extras().own_refresher = client_->make_refresher();
         client_->loss_timer().watch(this->shared_from_this(), held_until_.load());
@@ -84,7 +85,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
 
     [[nodiscard]] bool is_of(std::string_view lock_key) const override { return lock_key == key(); }
 
-    /// Who is the first to see that the lease is over makes it so for everybody.
+    /// The first thread to see that the lease has expired marks it as lost for all threads.
     [[nodiscard]] Duration remaining() override {
         if (notice_fork()) return Duration::zero();
         const TimePoint end = held_until_.load(std::memory_order_acquire);
@@ -116,9 +117,10 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         return token;
     }
 
-    /// Ends the tenure: true if it was ours until now, false if it had ended before. A failure leaves it to be
-    /// tried again. When it returns, no refresh of this tenure will ever be sent. On a background thread, where
-    /// it is called by an observer or a stop callback, a lost lease is given back without waiting for it.
+    /// Ends the tenure. Returns true if the lock was ours until now, false if the tenure had already ended.
+    /// After a failure the call can be repeated. Once it returns, no refresh of this tenure is ever sent.
+    ///
+    /// In an observer or a stop callback on a background thread, a lost lease is released without waiting.
     [[nodiscard]] bool release(std::error_code* error) override {
         return report(home_.is_of_this_process() ? release_within(grant().operation_timeout) : Result{},
                       error);
@@ -130,14 +132,15 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         const kunci::detail::CancellationDeferred deferred;
         try {
             static_cast<void>(release_within(grant().terms().farewell_timeout()));
-        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the background does it, or the TTL
+        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; left to the releaser or the TTL
         }
         if (is_done_.load(std::memory_order_acquire)) return;
         leave_to_background();
         stop_refreshing();
         cancel_refresh_events();
         if (on_background_thread) {
-            // Called from a stop callback: those of two locks may each give up the other, and must not wait for that.
+            // Called from a stop callback, so do not wait: the callbacks of two locks may each destroy the
+            // other's guard.
             client_->loss_timer().cancel(*this);
             if (Extras* extras = find_extras()) extras->notifier.notify_observer_early(*client_, key());
         } else {
@@ -167,7 +170,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
   private:
     using Mutex = kunci::detail::SmallMutex;
 
-    /// The lease while one thread releases it, on whose stack this is.
+    /// Borrows the lease from the tenure while one thread releases it. Lives on that thread's stack.
     struct Releasing {
         explicit Releasing(TenureKeeper& k) : keeper{k}, lease{k.begin_release()} {}
         Releasing(const Releasing&) = delete;
@@ -185,37 +188,39 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         return tenure_.begin_release();
     }
 
-    /// What most tenures have no need of.
+    /// State that most tenures never need, allocated on demand.
     struct Extras {
         LossNotifier notifier;
-        std::unique_ptr<Refresher> own_refresher;  // null: it has the one that all share
+        std::unique_ptr<Refresher> own_refresher;  // null: the shared refresher is used
         std::unique_ptr<RefreshEvents> events;
     };
 
-    /// With mutex_ held, once others know of this.
+    /// Creates the extras if needed. REQUIRES: `mutex_` is held, or no other thread knows this object yet.
     [[nodiscard]] Extras& extras() {
         if (!extras_) {
             extras_ = std::make_unique<Extras>();
-            if (tenure_.was_lost()) extras_->notifier.stop();  // nobody can have asked for a stop token yet
+            if (tenure_.was_lost()) extras_->notifier.stop();  // no token exists yet, so no callback runs
         }
         return *extras_;
     }
-    /// Null if there are none. Once made, they stay; the news are there from the first refresh that is told.
+    /// Returns null if there are no extras. Once created, they stay. Their `events` exist from the first
+    /// refresh that is reported.
     [[nodiscard]] Extras* find_extras() const {
         const std::lock_guard lock{mutex_};
         return extras_.get();
     }
 
-    /// What never changes, and needs no mutex.
+    /// The immutable part of the tenure. Needs no mutex.
     [[nodiscard]] const protocol::Grant& grant() const { return tenure_.grant(); }
 
-    /// With mutex_ held, after every step of the tenure.
+    /// Updates `held_until_`. Call it after every step of the tenure. REQUIRES: `mutex_` is held.
     void publish() {
         const bool held = tenure_.is_held();
         held_until_.store(held ? tenure_.valid_until() : (TimePoint::min)(), std::memory_order_release);
     }
 
-    // The lease has run out by the clock, unless it is being prolonged at this moment.
+    // Checks again under the mutex. By the clock the lease has expired, but a refresh may be extending it
+    // right now.
     [[nodiscard]] Duration recheck_remaining() {
         {
             const std::lock_guard lock{mutex_};
@@ -228,9 +233,10 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         return Duration::zero();
     }
 
-    // ---- in a forked child, where a thread that is not there may hold mutex_ ---------------------------
+    // ---- in a forked child, where mutex_ may be held by a thread that does not exist -------------------
 
-    /// Whether this is a forked child. The tenure stays the parent's, so it is lost here: the first look tells the observer.
+    /// Returns whether this is a forked child. The tenure stays with the parent, so the child counts it as
+    /// lost. The first call in the child notifies the observer.
     [[nodiscard]] bool notice_fork() {
         if (home_.is_of_this_process()) return false;
         if (held_until_.exchange((TimePoint::min)()) == (TimePoint::min)()) return true;
@@ -241,13 +247,14 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         return true;
     }
 
-    /// The parent's helpers keep this object for ever, so it must not keep the child's connections and threads.
+    /// Drops the references to the child's connections and threads. The helpers inherited from the parent
+    /// keep this object alive for ever.
     void leave_to_parent() noexcept {
         if (extras_ && extras_->own_refresher) extras_->own_refresher->leave_to_parent();
         client_ = nullptr;
     }
 
-    // ---- ending it ------------------------------------------------------------------------------------
+    // ---- ending the tenure ----------------------------------------------------------------------------
 
     [[nodiscard]] Result release_within(Duration time) {
         auto result = release_silently(time);
@@ -256,7 +263,8 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         return std::move(*result);
     }
 
-    /// Nothing if it has been released before, or is being released by another thread that must not be waited for.
+    /// Releases without the event `released`. Returns nothing if the tenure is already released, or if
+    /// another thread is releasing it and this thread must not wait.
     [[nodiscard]] std::optional<Result> release_silently(Duration time) {
         const auto one_at_a_time = enter_release();
         if (!one_at_a_time) return std::nullopt;
@@ -268,7 +276,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         }
         std::optional<Result> result{drive_release(time)};
         std::unique_lock lock{mutex_};
-        // Then there is no refresher any more, no timer looks, and there was no loss to tell.
+        // If true, neither the refresher nor the timer uses this object, and there was no loss to report.
         is_done_ = *in_time && tenure_.is_finished() && !on_background_thread;
         if (tenure_.has_remains()) clean_up(std::move(lock));
         return result;
@@ -279,18 +287,19 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         const TimePoint now = client_->clock().now();
         releasing.lease.release(now, saturating_add(now, time), false);
         Pump{client_->transport(), client_->clock()}.run(releasing.lease);
-        cancel_refresh_events();  // not before: an observer who takes his time must not keep others out
+        cancel_refresh_events();  // after the release: a slow observer must not keep the lock taken
         return client_->conclude_release(releasing.lease);
     }
 
-    // Whoever releases may wait for a background thread, so those do not wait for him.
+    // A releasing thread may wait for a background thread, so a background thread must not wait for it.
     [[nodiscard]] std::unique_lock<Mutex> enter_release() {
         if (on_background_thread) return std::unique_lock{release_mutex_, std::try_to_lock};
         return std::unique_lock{release_mutex_};
     }
 
-    // From here on the lease is not held, whatever the server says; and no refresh will be sent. Returns false if it had been lost before; whoever
-    // finds that tells it, since nobody will look any more. Returns nothing if there is nothing more to release.
+    // Marks the lease as not held, whatever the server says, and stops its refreshes. Returns false if it had
+    // already been lost. The loss is then announced here, because the timer will not poll again. Returns
+    // nothing if there is nothing left to release.
     std::optional<bool> end() {
         bool in_time = false;
         {
@@ -309,14 +318,16 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         return in_time;
     }
 
-    /// Once it is not held any more. A background thread waits for no answer, if the connection can submit.
+    /// A background thread does not wait for replies, if the connection can submit.
+    /// REQUIRES: the lease is no longer held.
     void stop_refreshing() {
         if (!grant().auto_refresh()) return;
         refresher().forget(*this, has_requests(),
                            on_background_thread ? Refresher::Answers::ignore : Refresher::Answers::await);
     }
 
-    /// The observer hears nothing of its refreshes any more. A background thread, which may be his, does not wait for him.
+    /// Stops the refresh events. Waits for an observer call in progress, except on a background thread, which
+    /// may be the one that runs the observer.
     void cancel_refresh_events() {
         const Extras* extras = find_extras();
         if (extras == nullptr || !extras->events) return;
@@ -339,20 +350,22 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         clean_up(std::move(lock));
     }
 
-    /// `lock`: of mutex_; it is free afterwards.
+    /// Hands the tenure's remains, if any, to the background releaser. `lock` holds `mutex_` and is unlocked
+    /// afterwards.
     void clean_up(std::unique_lock<Mutex> lock) noexcept {
         try {
             if (!tenure_.has_remains()) return;
             protocol::Lease remains = tenure_.take_remains();
             lock.unlock();
             client_->releaser().take(std::move(remains));
-        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the TTL ends the key
+        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the key will expire
         }
     }
 
-    // ---- telling its loss -----------------------------------------------------------------------------
+    // ---- reporting the loss ---------------------------------------------------------------------------
 
-    // The application's callbacks run then, so neither the timer nor whoever found the loss waits for them.
+    // The executor runs the application's callbacks, so the thread that found the loss (often the timer) does
+    // not wait for them.
     void announce_loss() noexcept {
         if (take_loss()) client_->loss_executor().submit(this->shared_from_this());
     }
@@ -363,7 +376,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         try {
             extras().notifier.note(client_->clock().now() - acquired_at_, tenure_.verdict(),
                                    client_->transport());
-        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; then it is told without the cause
+        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the event lacks the cause
         }
         return true;
     }
@@ -375,7 +388,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         notifier.notify(*client_, key());
     }
 
-    // ---- keeping it alive -----------------------------------------------------------------------------
+    // ---- refreshing -----------------------------------------------------------------------------------
 
     [[nodiscard]] Refresher& refresher() {
         const Extras* extras = find_extras();
@@ -396,7 +409,8 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         return std::nullopt;
     }
 
-    /// What is due at a busy node is tried again, since nobody tells when that has time.
+    /// Returns the next poll time while some nodes are busy. A refresh that is due at a busy node is retried
+    /// after an interval, because nothing signals when the node is free again.
     [[nodiscard]] TimePoint wake_beside(kunci::detail::NodeSet busy, TimePoint now) const {
         const TimePoint again = saturating_add(now, grant().terms().refresh_retry_interval());
         return (std::min)(tenure_.wake_at(busy), (std::max)(tenure_.wake_at(), again));
@@ -409,12 +423,12 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         const protocol::Verdict* settled = tenure_.on_outcome(node, id, outcome, now);
         publish();
         if (was_held && settled != nullptr) submit_refresh_event(*settled, now);
-        // The old server may have answered.
+        // The reply may have come from the old server.
         tenure_.refresh_if_older(client_->transport().new_server_at(), now);
         tenure_.compact();
     }
 
-    /// With mutex_ held, so that nothing of it is told any more once the tenure is over.
+    /// REQUIRES: `mutex_` is held. That ensures that no event is submitted after the tenure has ended.
     void submit_refresh_event(const protocol::Verdict& verdict, TimePoint now) noexcept {
         if (client_->options().observer == nullptr) return;
         try {
@@ -423,25 +437,25 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
             const Duration left = saturating_until(now, held_until_.load(std::memory_order_relaxed));
             if (!events->note({verdict, now - acquired_at_, left})) return;
             if (!client_->refresh_executor().submit({this->shared_from_this(), events.get()})) events->drop();
-        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; then the observer misses it
+        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the observer misses the event
         }
     }
 
-    // In this order, with the bases, they take the least room: there are as many of these as locks are held.
+    // This order, with the bases, gives the smallest object. There is one object for each held lock.
     mutable Mutex mutex_;
     Mutex release_mutex_;
     const kunci::detail::ProcessMark home_;
-    std::shared_ptr<LockClient> client_;  // null in a forked child, once the guard is gone
+    std::shared_ptr<LockClient> client_;  // null in a forked child once the guard is gone
     std::unique_ptr<Extras> extras_;      // guarded by mutex_
     const TimePoint acquired_at_;
-    // Behind what may throw; guarded by mutex_, but for its grant.
+    // Declared after the members whose initialisation may throw. Guarded by mutex_, except for its grant.
     [[no_unique_address]] protocol::Tenure tenure_;
-    std::atomic<bool> is_done_{false};   // released, and nothing of it runs
-    std::atomic<TimePoint> held_until_;  // written with mutex_ held; min: it is over
+    std::atomic<bool> is_done_{false};   // released, and no thread works on the tenure
+    std::atomic<TimePoint> held_until_;  // written with mutex_ held; min: the tenure is over
 };
 
-/// What stands behind a new guard, at work. If there is no memory or no thread for it, the lock is given back, and what was
-/// wrong is thrown. REQUIRES: `lease` is held.
+/// Creates and starts the keeper for a new guard. If memory or threads run out, releases the lock and
+/// rethrows. REQUIRES: `lease` is held.
 template <typename OnDemand>
 [[nodiscard]] std::shared_ptr<TenureKeeper<OnDemand>> keep(const std::shared_ptr<LockClient>& client,
                                                            protocol::Lease&& lease, bool own_refresher) {

@@ -15,22 +15,23 @@
 
 namespace kunci::driver {
 
-/// What one thread has to look at, each item at its time. Others add items, bring them forward and take them out; it allocates
-/// only when there are more of them than ever before. Thread-safe, except for what is for that one thread.
+/// A queue of items ordered by the time at which one thread, the poller, must poll them. Other threads add
+/// items, bring them forward and cancel them. The queue allocates only when it grows beyond its largest size
+/// so far. Thread-safe, except for the functions reserved for the poller.
 ///
-/// `Item` derives from `TimerQueue<Item>::Entry`, and is in one agenda of its kind at a time.
+/// `Item` derives from `TimerQueue<Item>::Entry`. An item is in at most one `TimerQueue<Item>` at a time.
 template <typename Item>
 class TimerQueue {
-    using Index = std::uint32_t;  // small, since there are as many entries as locks are held
+    using Index = std::uint32_t;  // small, because there is one entry for each held lock
     static constexpr Index no_index = static_cast<Index>(-1);
 
   public:
     class Entry {
         friend TimerQueue;
-        Index index_ = no_index;  // in the heap; guarded by the agenda's mutex
+        Index index_ = no_index;  // position in the heap; guarded by the queue's mutex
     };
 
-    /// Has `item` looked at from `at` on. Returns whether the thread has to be woken for that.
+    /// Schedules `item` for `at`. Returns whether the caller must wake the poller.
     [[nodiscard]] bool add(std::shared_ptr<Item> item, TimePoint at) {
         const std::lock_guard lock{mutex_};
         heap_.push_back({at, std::move(item)});
@@ -40,8 +41,8 @@ class TimerQueue {
         return true;
     }
 
-    /// Has `item` looked at as soon as possible, and once more if it is being looked at; does nothing if it is not there.
-    /// Returns whether the thread has to be woken for that.
+    /// Makes `item` due at once. If it is being polled, it will be polled again. Does nothing if it is not in
+    /// the queue. Returns whether the caller must wake the poller.
     [[nodiscard]] bool bring_forward(const Item& item) {
         const std::lock_guard lock{mutex_};
         if (index_of(item) == no_index) return false;
@@ -53,17 +54,18 @@ class TimerQueue {
         for (Due& each : heap_) each.at = (TimePoint::min)();
     }
 
-    /// Has all items looked at soon: `batch` of them now, and as many more after each `pause`. For the thread that looks.
+    /// Makes all items due soon: `batch` of them now, and `batch` more after each `pause`. For the poller
+    /// only.
     void spread_from(TimePoint now, std::size_t batch, Duration pause) {
         const std::lock_guard lock{mutex_};
-        // The bound grows with the place, so no parent in the heap becomes later than its children.
+        // The limit grows with the index, so no parent in the heap becomes later than its children.
         for (std::size_t index = 0; index < heap_.size(); ++index) {
             heap_[index].at =
                 (std::min)(heap_[index].at, now + pause * static_cast<Duration::rep>(index / batch));
         }
     }
 
-    /// Whether `is_so(item)` for some item. It is called with the mutex held.
+    /// Whether `matches(item)` is true for any item. `matches` is called with the mutex held.
     template <typename Predicate>
     [[nodiscard]] bool has_any(Predicate matches) {
         const std::lock_guard lock{mutex_};
@@ -73,28 +75,29 @@ class TimerQueue {
         return false;
     }
 
-    /// No look at `item` begins after this; one that is under way is not waited for.
+    /// Removes `item`. No new poll of it begins. Does not wait for a poll in progress.
     void cancel(const Item& item) {
-        std::shared_ptr<Item> owner;  // perhaps the last: it is released when the mutex is free
+        std::shared_ptr<Item> owner;  // may be the last owner, so it is destroyed after the unlock
         const std::lock_guard lock{mutex_};
         owner = remove(item);
     }
-    /// The same, but returns when no look at it is under way, unless called from it. Not with anything held that a look may want.
+    /// Like `cancel`, but also waits for a poll of `item` in progress, unless called from that poll.
+    /// REQUIRES: the caller holds no mutex that a poll may need.
     void cancel_and_wait(const Item& item) {
         std::shared_ptr<Item> owner;  // as above
         std::unique_lock lock{mutex_};
         owner = remove(item);
         poll_ended_.wait(lock, [&] { return polled_ != &item || is_poller(); });
     }
-    /// Returns when no look is under way, unless called from one.
+    /// Waits until no poll is in progress. Returns at once if called from a poll.
     void await_poll() {
         std::unique_lock lock{mutex_};
         poll_ended_.wait(lock, [this] { return polled_ == nullptr || is_poller(); });
     }
 
-    // ---- for the thread that looks: one look at a time --------------------------------------------------
+    // ---- for the poller only: one poll at a time --------------------------------------------------------
 
-    /// The item that is due first, if any is at `now`; then its look has begun.
+    /// Begins a poll of the earliest item and returns the item. Returns null if no item is due at `now`.
     [[nodiscard]] std::shared_ptr<Item> begin_poll(TimePoint now) {
         const std::lock_guard lock{mutex_};
         sleeps_until_ = (TimePoint::min)();
@@ -104,13 +107,13 @@ class TimerQueue {
         move(0, (TimePoint::max)());
         return item;
     }
-    /// The same for one that may not be due, nor here any more.
+    /// Begins a poll of `item`, which need not be due or in the queue.
     void begin_poll_of(const Item& item) {
         const std::lock_guard lock{mutex_};
         note_poll(item);
     }
 
-    /// Ends it. `next`: when to look again; nothing if there is no need.
+    /// Ends the poll. Reschedules `item` for `next`, or removes it if `next` is empty.
     void end_poll(std::shared_ptr<Item> item, std::optional<TimePoint> next) {
         std::shared_ptr<Item> owner;
         {
@@ -121,15 +124,15 @@ class TimerQueue {
                 owner = remove(*item);
             }
         }
-        owner = nullptr;  // perhaps the last two: before anybody is told that the look is over
+        owner = nullptr;  // these may be the last two owners: drop them before waiters are notified
         item = nullptr;
         const std::lock_guard lock{mutex_};
         polled_ = nullptr;
         poll_ended_.notify_all();
     }
 
-    /// Until when the thread may sleep. Who adds something that is due sooner will wake it. So it wakes once in vain for items
-    /// that come and go, instead of being woken by each of them.
+    /// Returns until when the poller may sleep. A thread that adds an earlier item will wake it. The alarm of
+    /// a cancelled item stays set. So short-lived items cause one needless wake-up in all, not one each.
     [[nodiscard]] TimePoint begin_sleep(TimePoint now) {
         const std::lock_guard lock{mutex_};
         const TimePoint due = heap_.empty() ? (TimePoint::max)() : heap_.front().at;
@@ -148,7 +151,7 @@ class TimerQueue {
     [[nodiscard]] static Index index_of(const Item& item) { return static_cast<const Entry&>(item).index_; }
     [[nodiscard]] bool is_poller() const { return poller_ == kunci::detail::this_thread(); }
 
-    // ---- with the mutex held: a binary heap, the earliest first ------------------------------------------
+    // ---- a binary heap, earliest first; the mutex must be held -------------------------------------------
 
     void note_poll(const Item& item) {
         polled_ = &item;
@@ -176,7 +179,7 @@ class TimerQueue {
         return removed;
     }
 
-    /// Moves what stands at `place` to where it belongs.
+    /// Moves the element at `index` up or down to its place in the heap.
     void sift(std::size_t index) {
         while (index != 0 && heap_[index].at < heap_[(index - 1) / 2].at) {
             exchange(index, (index - 1) / 2);
@@ -201,10 +204,10 @@ class TimerQueue {
 
     std::mutex mutex_;
     std::vector<Due> heap_;
-    TimePoint sleeps_until_ = (TimePoint::min)();  // min: awake, will look what is due
-    TimePoint alarm_ = (TimePoint::min)();         // when it wakes or has woken, if nobody wakes it before
+    TimePoint sleeps_until_ = (TimePoint::min)();  // min: the poller is awake and will see what is due
+    TimePoint alarm_ = (TimePoint::min)();         // when the poller wakes, or woke, if left alone
     const Item* polled_ = nullptr;
-    kunci::detail::ThreadId poller_ = 0;  // whose look is the current one, or was the last
+    kunci::detail::ThreadId poller_ = 0;  // the thread of the current or last poll
     Condition poll_ended_;
 };
 

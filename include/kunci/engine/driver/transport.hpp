@@ -16,8 +16,8 @@ using kunci::detail::Transport;
     return outcome.has_reply() && outcome.reply().is(Reply::Kind::error);
 }
 
-/// What `execute()` of a connection returns. What it throws proves nothing about the command, so that becomes an unknown
-/// outcome.
+/// Returns `execute()`, a call to a connection. An exception proves nothing about the command, so it becomes
+/// an unknown outcome.
 template <typename Execute>
 [[nodiscard]] Outcome outcome_of(Execute execute) {
     try {

@@ -26,10 +26,11 @@
 
 namespace kunci::driver {
 
-/// A thread that wants a lock: runs its acquisition to the end, asking by itself or waiting together with others.
+/// Runs one thread's acquisition to its end. The waiter either polls the lock itself or relies on the polls
+/// of other waiters. For use by that thread only.
 class Waiter {
   public:
-    /// What it uses of its client.
+    /// The parts of the client that a waiter uses.
     struct Context {
         Transport& transport;
         Clock& clock;
@@ -38,7 +39,7 @@ class Waiter {
         WaitingRoom& room;
     };
 
-    /// `lease`: that of the acquisition.
+    /// `lease` is the lease that `acquisition` drives.
     Waiter(Context context, protocol::Acquisition& acquisition, protocol::Lease& lease)
         : context_{context},
           acquisition_{acquisition},
@@ -46,15 +47,15 @@ class Waiter {
           key_{lease.key()},
           seat_{context.room, key_.view(), acquisition, wakeup_} {}
 
-    /// Returns why the nodes make no quorum, if that has ended the wait; otherwise nothing.
+    /// Returns why the nodes cannot form a quorum, if that ended the wait. Otherwise returns an empty text.
     [[nodiscard]] kunci::detail::RareText run(const std::stop_token& cancel) {
         const std::stop_callback wake_on_cancel{cancel, [this] { wakeup_.signal(); }};
-        // Before the first try: what is finished by the time of a refusal may have been its cause.
+        // Read before the first try: a lease that is released by the time of a refusal may have caused it.
         unfinished_ = context_.releaser.unfinished(key_);
-        // Whoever might be locked out by that has to ask, to find out.
+        // A waiter that those leases might lock out must send a try of its own to find out.
         if (unfinished_.empty() && acquisition_.can_wait_for_others()) seat_.take_behind_others(acquisition_);
         while (is_pending()) {
-            // Nobody looks without having been told to: the others have to know of it, since they rely on each other.
+            // A poll starts only when the line allows it. The other waiters rely on it, so they must know.
             const bool due = acquisition_.is_looking() || seat_.brief(acquisition_);
             if (cancel.stop_requested()) {
                 acquisition_.cancel();
@@ -76,25 +77,26 @@ class Waiter {
         return acquisition_.result() == protocol::Acquisition::Result::pending;
     }
 
-    /// One that has ended.
+    /// Handles the end of a poll.
     void on_poll_ended(const std::stop_token& cancel) {
-        // Who was granted the lock at his first try, or does not wait, has nothing to do with the others.
+        // A waiter stays out of the line if its first try succeeded or if it does not wait.
         if (seat_.taken() || (is_pending() && !acquisition_.once())) {
             if (const auto poll = acquisition_.take_look()) seat_.share(*poll);
         }
-        if (acquisition_.refused_at_first()) note_unfinished();  // before this round is one of them
+        if (acquisition_.refused_at_first()) note_unfinished();  // before this round joins those leases
         if (context_.transport.nodes() > 1) leave_round(cancel);
         const bool may_be_free = acquisition_.refused_at_first() && release_unfinished(cancel);
         if (may_be_free) {
             context_.room.call(key_.view());
-            // Who waits takes his turn.
+            // A waiter in the line waits for its turn.
             if (!seat_.taken()) acquisition_.ask_once_more(context_.clock.now());
         }
         if (acquisition_.take_trouble()) notify_trouble();
     }
 
-    /// What some nodes have granted must not stand in the way of the next round, of this client or others: it is given back at
-    /// once, and never asked for again, since a token that was released is burnt.
+    /// Ends a round on several nodes. If it failed, the keys that some nodes granted are released at once, so
+    /// that they block no client's next round. The next round gets a new token, because a released token must
+    /// never be used again.
     void leave_round(const std::stop_token& cancel) {
         pump_.conclude(acquisition_);
         misfit_ = context_.transport.misfit();
@@ -104,9 +106,10 @@ class Waiter {
         lease_.renew(kunci::detail::RandomToken{context_.options.label}.view());
     }
 
-    /// If the next round follows at once, its commands go behind the releases, on the same streams: the background could come
-    /// too late on a busy machine, and the round would find what this one was given. A quorum has just answered, so this takes
-    /// one round trip.
+    /// Releases the keys of a failed round, on this thread if the next round follows at once. That round's
+    /// commands then follow the releases on the same connections. On a busy machine the background releaser
+    /// could be too late, and the round would find the old keys. A quorum has just replied, so the release
+    /// takes one round trip.
     void release_round(const std::stop_token& cancel) {
         protocol::Lease round = lease_;
         if (is_pending() && lease_.vote_was_split()) {
@@ -121,12 +124,12 @@ class Waiter {
     void sleep() {
         if (acquisition_.waiting() && !acquisition_.once() && !std::exchange(notified_waiting_, true)) {
             notify(context_.options.observer, event(Event::Kind::waiting));
-            return;  // that may have taken long, or gone on in a forked child
+            return;  // the observer may have been slow, or may have forked
         }
         context_.clock.sleep_until(wakeup_, acquisition_.wake_at());
     }
 
-    /// Adds what this client has had yet to give back since the acquire began.
+    /// Adds the leases on this key that the background releaser has received since the acquire began.
     void note_unfinished() {
         for (protocol::Lease& added : context_.releaser.unfinished(key_)) {
             const bool known = std::ranges::any_of(
@@ -135,9 +138,9 @@ class Waiter {
         }
     }
 
-    /// Releases now what this client had yet to give back on that key: it must not be locked out by itself until the background
-    /// comes round. All of it takes one operation timeout at the most, and ends with the wait. Returns whether there was
-    /// something and the servers have answered.
+    /// Releases this client's unfinished leases on the key now, so that the client does not lock itself out
+    /// until the background releaser gets to them. Takes at most one operation timeout in total, and ends
+    /// with the wait. Returns whether the servers confirmed the release of at least one lease.
     [[nodiscard]] bool release_unfinished(const std::stop_token& cancel) {
         const Deadline deadline = (std::min)(
             acquisition_.ends_at(), saturating_add(context_.clock.now(), context_.options.operation_timeout));

@@ -17,23 +17,24 @@
 
 namespace kunci::driver {
 
-/// Where the threads of this process wait for the locks of one client: a line for each lock key. It only moves threads;
-/// who of them looks at a lock, and when, is decided by the `protocol::WaitingLine`. A forked child has a room of its
-/// own. Thread-safe.
+/// Holds the threads of this process that wait for the locks of one client, in one line for each lock key. It
+/// only synchronises and wakes the threads. `protocol::WaitingLine` decides which waiter polls the lock, and
+/// when. A forked child has its own lines. Thread-safe.
 class WaitingRoom {
     struct Lines {
         void leave_to_parent() noexcept {}
 
         std::mutex mutex;
-        std::map<std::string, protocol::WaitingLine, std::less<>> of_key;  // guarded by mutex; none is empty
+        // Guarded by mutex. No line is empty.
+        std::map<std::string, protocol::WaitingLine, std::less<>> of_key;
     };
 
   public:
-    /// The seat of one who wants a lock, not taken at first. He leaves it with this object, whatever ends his wait. For
-    /// his own thread.
+    /// A waiter's place in a line. A new seat is not taken: the waiter is in no line yet. The destructor
+    /// leaves the line, however the wait ends. For use by the waiter's thread only.
     class Seat final : private protocol::WaitingLine::Place {
       public:
-        /// `wakeup` ends the waiter's sleep when there is something to do. All arguments outlive the seat.
+        /// `wakeup` is signalled when the waiter has something to do. All arguments must outlive the seat.
         Seat(WaitingRoom& room, std::string_view key, const protocol::Acquisition& acquisition,
              Wakeup& wakeup)
             : Place{acquisition.patience().retry_interval, acquisition.terms()},
@@ -50,10 +51,11 @@ class WaitingRoom {
             --room_.present_;
         }
 
-        /// In a child that was forked from within his wait the seat is not his any more: the lines are the parent's.
+        /// Whether the waiter is in a line. False in a child that was forked during the wait, because the
+        /// lines belong to the parent.
         [[nodiscard]] bool taken() const { return lines_ != nullptr && lines_ == room_.lines_.find(); }
 
-        /// Takes it if others wait for that lock already. Otherwise he has to ask for it first.
+        /// Joins the line if other threads already wait for this lock. Otherwise the waiter must try first.
         void take_behind_others(protocol::Acquisition& acquisition) {
             if (room_.size_ == 0) return;
             Lines& lines = room_.lines_.get();
@@ -64,7 +66,7 @@ class WaitingRoom {
             line->second.welcome(acquisition, acquisition.patience().started);
         }
 
-        /// Tells the others what he has found by a look of his own. Takes the seat if it is not taken.
+        /// Shares the result of this waiter's own poll with the line. Joins the line first if necessary.
         void share(const protocol::PollResult& poll) {
             Lines& lines = room_.lines_.get();
             const std::lock_guard lock{lines.mutex};
@@ -72,21 +74,21 @@ class WaitingRoom {
                 const auto [line, is_first] = lines.of_key.try_emplace(std::string{key_});
                 join(lines, line->second);
                 room_.size_ = lines.of_key.size();
-                // A release that came right after the look has found nobody to call. It may have been of another lock, which
-                // costs a look in vain.
+                // A release right after the poll found no waiter to wake. It may have been a release of
+                // another lock, which costs one needless poll.
                 if (is_first && room_.releases_ != releases_before_) line_->call(poll.at);
             }
             line_->note(*this, poll);
         }
 
-        /// Has `acquisition` told what it has missed, and what to do. Returns whether that is to be done now. REQUIRES: no
-        /// look is under way.
+        /// Passes the other waiters' results to `acquisition` and schedules its next action. Returns whether
+        /// that action is due now. REQUIRES: the waiter has no poll in flight.
         [[nodiscard]] bool brief(protocol::Acquisition& acquisition) {
-            if (lines_ == nullptr) return true;  // he asks by himself
+            if (lines_ == nullptr) return true;  // not in a line: the waiter polls for itself
             const TimePoint now = room_.clock_.now();
             if (!taken()) {
                 lines_ = nullptr;
-                acquisition.look_at(now);  // those he relied on are not there
+                acquisition.look_at(now);  // forked: the waiters that it relied on do not exist here
                 return true;
             }
             const std::lock_guard lock{lines_->mutex};
@@ -121,14 +123,14 @@ class WaitingRoom {
 
     explicit WaitingRoom(const Clock& clock) : clock_{clock} {}
 
-    /// Calls who has waited longest for this lock, which may have been released just now. Costs one load if nobody wants
-    /// any.
+    /// Wakes the oldest waiter for this lock, which may have just been released. Costs one atomic load if no
+    /// thread is acquiring any lock of this client.
     void call(std::string_view key) {
         if (present_ == 0) return;
         ++releases_;
         if (size_ == 0) return;
         Lines* lines = lines_.find();
-        if (lines == nullptr) return;  // a forked child, in which nobody has waited yet
+        if (lines == nullptr) return;  // a forked child in which no thread has waited yet
         const std::lock_guard lock{lines->mutex};
         const auto line = lines->of_key.find(key);
         if (line != lines->of_key.end()) line->second.call(clock_.now());
@@ -136,10 +138,10 @@ class WaitingRoom {
 
   private:
     const Clock& clock_;
-    // In a forked child they may go on to count its parent's waiters, which costs it a look in vain at most.
+    // In a forked child these may still count the parent's waiters. That costs at most a needless poll.
     std::atomic<std::size_t> present_{0};     // seats, taken or not
     std::atomic<std::size_t> size_{0};        // lines; written with their mutex held
-    std::atomic<std::uint64_t> releases_{0};  // as far as somebody was present
+    std::atomic<std::uint64_t> releases_{0};  // counted only while a seat exists
     kunci::detail::PerProcess<Lines> lines_;
 };
 

@@ -24,18 +24,18 @@
 
 namespace kunci::driver {
 
-/// The nodes of a client. Every outcome passes through here, and may tell something about its server:
+/// Wraps the nodes of a client and inspects every outcome for what it shows about the server:
 ///
-/// - A new origin: the server may be another one now, which lacks our locks.
-/// - A refused EVALSHA: scripts go to that node as text from then on.
-/// - Failures of one of several servers, which a quorum hides from the callers: the observer is told.
+/// - A new origin: the node may now be another server, which lacks our locks.
+/// - A refused EVALSHA: from then on, scripts are sent to that node as text.
+/// - Failures of one of several servers, which the quorum hides from callers: the observer is notified.
 ///
 /// Thread-safe.
 class WatchedNodes final : public Transport {
   public:
     class Listener {
       public:
-        /// Called on the thread that has received the first reply of a new origin.
+        /// Called on the thread that received the first reply with a new origin.
         virtual void on_new_server() noexcept = 0;
 
       protected:
@@ -48,18 +48,18 @@ class WatchedNodes final : public Transport {
         if (observer != nullptr && inner_->nodes() > 1) events_ = std::make_unique<Events>();
     }
 
-    /// Null: nobody listens any more. A call that is under way is not waited for.
+    /// Null removes the listener. Does not wait for a call in progress.
     void set_listener(Listener* listener) noexcept { listener_ = listener; }
 
-    /// When the last new origin was seen. An answer to a command from before may be the old server's.
+    /// Returns when a new origin was last seen. A reply to a command sent earlier may be from the old server.
     [[nodiscard]] TimePoint new_server_at() const noexcept { return new_server_at_; }
 
-    /// Tells the observer which servers are missed or back.
+    /// Notifies the observer of servers that are missed or back.
     void notify_server_events() noexcept {
         try {
             if (events_) events_->get().notify(*observer_, *this, clock_.now());
         } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch)
-                                           // Out of memory; the observer misses it.
+                                           // Out of memory: the observer misses the event.
         }
     }
 
@@ -134,11 +134,11 @@ class WatchedNodes final : public Transport {
         try {
             if (events_) events_->get().note(node, outcome, clock_.now());
         } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch)
-                                           // Out of memory; the next outcome tells it.
+                                           // Out of memory: the next outcome will show the same.
         }
     }
 
-    /// The rights may have changed if EVAL is refused, too. Then EVALSHA gets another try.
+    /// If EVAL is refused too, the ACL may have changed. EVALSHA then gets another try.
     static void note_error(Node& node, const std::string& error) noexcept {
         if (protocol::refuses_evalsha(error)) {
             node.needs_text = true;
