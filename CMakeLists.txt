@@ -48,7 +48,7 @@ function(kunci_add_headers target)
         VERIFY_INTERFACE_HEADER_SETS ${KUNCI_BUILD_TESTS} INTERFACE_HEADER_SETS_TO_VERIFY HEADERS)
 endfunction()
 
-# The core: no third party, no compiler flags. Whoever links it gets C++20, threads and the include path.
+# The core: no third party, no compiler flags. A target that links it gets C++20, threads and the include path.
 add_library(kunci INTERFACE)
 add_library(kunci::kunci ALIAS kunci)
 target_compile_features(kunci INTERFACE cxx_std_20)

@@ -1,4 +1,4 @@
-# What only the project's own tests and examples need. Nothing here reaches who links the library's targets.
+# What only the project's own tests and examples need. Nothing here reaches a project that links the library.
 
 set(KUNCI_SANITIZE "" CACHE STRING "Sanitizer of the tests: empty, address (with undefined behaviour), thread")
 set_property(CACHE KUNCI_SANITIZE PROPERTY STRINGS "" address thread)

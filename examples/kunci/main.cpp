@@ -100,7 +100,7 @@ void add_run(CLI::App& app, RunOptions& options) {
              [&options](kunci::TimeSpan time) { options.grace = time; });
     app.add_flag_callback(
         "--no-fencing", [&options] { options.lock.fencing = false; }, "Do without KUNCI_FENCING_TOKEN");
-    app.add_option("--label", options.servers.client.label, "Who this is, for others [host:process]")
+    app.add_option("--label", options.servers.client.label, "The holder's name [host:process]")
         ->type_name("TEXT");
     add_exit_code(app, "--busy-exit-code", "When somebody else has the lock", options.busy_exit_code);
     add_exit_code(app, "--trouble-exit-code", "When Redis cannot be used", options.trouble_exit_code);
@@ -125,7 +125,7 @@ class Subcommands {
             ->required();
         add_json(release_app, release_.json);
 
-        CLI::App& break_app = add(app, "break", "Take a lock away from whoever holds it", break_, break_lock);
+        CLI::App& break_app = add(app, "break", "Take a lock away from its holder", break_, break_lock);
         add_key(break_app, break_.key);
         break_app.add_flag("-y,--yes", break_.yes, "Do not ask");
         add_json(break_app, break_.json);

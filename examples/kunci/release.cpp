@@ -38,7 +38,7 @@ struct Ending {
     if (deleted == 0)
         return {exit_code::failure, "not broken: it has ended or changed hands in the meantime"};
     if (state != State::held) return {0, "broken"};
-    return {0, "broken; who held it notices at the next refresh, at most a third of the ttl later"};
+    return {0, "broken; its holder notices at the next refresh, at most a third of the ttl later"};
 }
 
 [[nodiscard]] Ending try_to_break(const LockState& lock, const BreakOptions& options) {

@@ -92,7 +92,7 @@ void measure_direct(const Scale& scale, Judge& judge) {
               << " refreshes.\n\n"
               << "| | | bound | |\n|---|---|---|---|\n"
               << "| locks lost | " << costs.lost << " | 0 | " << judge.judge(costs.lost == 0) << " |\n"
-              << "| threads: refresher, timer of losses, who tells them | " << costs.threads << " | 3 | "
+              << "| threads: refresher, loss timer, callback executor | " << costs.threads << " | 3 | "
               << judge.judge(costs.threads <= 3) << " |\n"
               << "| resident bytes, each lock | " << costs.bytes << " | 400 | "
               << judge.judge(costs.bytes < 400) << " |\n"

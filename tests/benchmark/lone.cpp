@@ -55,7 +55,7 @@ struct Scale {
     int cycles = 2000;  ///< Of each run.
 };
 
-/// Somebody who can take a lock and give it back.
+/// A client that can acquire and release a lock.
 struct Client {
     std::string_view name;
     std::function<double(int cycles)> run;  ///< Returns the median, in microseconds.

@@ -42,7 +42,7 @@ class Registering {
     }
 
   private:
-    class Resting final : public driver::Refresher::Kept {
+    class Resting final : public driver::Refresher::Refreshable {
         std::optional<protocol::Request> next_refresh(TimePoint /*now*/, detail::NodeSet /*busy*/) override {
             return std::nullopt;
         }

@@ -168,7 +168,7 @@ TEST(Run, talks_tls_with_the_certificates_that_it_is_told) {
     const std::string url = "rediss://127.0.0.1:" + std::to_string(port);
     Program nameless{{"run", "k", "--", "true"}, {.url = url}};
     EXPECT_EQ(nameless.exit_code(), 69);
-    EXPECT_NE(nameless.err().find("whom nobody here trusts"), std::string::npos) << nameless.err();
+    EXPECT_NE(nameless.err().find("which is not trusted"), std::string::npos) << nameless.err();
     Program program{
         {"run", "k", "--tls-ca-file", directory.file("authority.crt"), "--tls-cert-file", certificate,
          "--tls-key-file", key, "--tls-server-name", "redis.example.com", "--", "echo", "it runs"},

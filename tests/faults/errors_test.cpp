@@ -1,4 +1,4 @@
-// Every trouble has a code of its own, the words of who reported it, and the address; the passing ones are
+// Every trouble has a code of its own, the words of its source, and the address; the passing ones are
 // waited out with few commands, the others are told at once.
 #include "support/descriptor_exhaustion.hpp"
 #include "support/locks_on_redis.hpp"

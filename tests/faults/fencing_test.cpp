@@ -32,7 +32,7 @@ using namespace std::chrono_literals;
 
 constexpr std::string_view counter = "fence:{lock:k}";
 
-/// The tokens of a lock in the order in which it was held; to be added to by who holds it.
+/// The tokens of a lock in the order in which it was held; each holder adds its own.
 class Tenures {
   public:
     void add(FencingToken token) {

@@ -170,7 +170,7 @@ const std::vector<Stranger>& strangers() {
         {"memcached", "memcached", {.answer = "ERROR\r\nERROR\r\nERROR\r\n"}},
         {"mysql", "MySQL", {.greeting = handshake}},
         {"tls_with_alert", "rediss://", {.answer = alert, .answer_to_tls = alert}},
-        // As OpenSSL does it since 1.1.1: not a word to who does not speak TLS.
+        // As OpenSSL does it since 1.1.1: a client without TLS gets no reply.
         {"tls", "rediss://", {.answer_to_tls = alert}},
         {"smtp", "another kind of server", {.greeting = "220 mail.example.com ESMTP\r\n"}},
     };
@@ -183,7 +183,7 @@ INSTANTIATE_TEST_SUITE_P(All, NoRedis, ::testing::ValuesIn(strangers()),
                          [](const auto& tested) { return std::string{tested.param.name}; });
 
 // redis/ioredis#1262
-TEST_P(NoRedis, is_told_at_once_also_to_who_would_wait) {
+TEST_P(NoRedis, is_told_at_once_also_to_a_caller_that_would_wait) {
     for (const std::string login : {"", ":secret@"}) {
         for (const TimeSpan patience : {0s, 3s}) {
             const Peer peer{GetParam().manners};
@@ -208,7 +208,7 @@ TEST_P(NoRedis, is_told_at_once_also_to_who_would_wait) {
 }
 
 // redis/ioredis#1262
-TEST_P(NoRedis, is_told_at_once_to_who_asks_several_servers) {
+TEST_P(NoRedis, is_told_at_once_to_a_caller_that_asks_several_servers) {
     for (const std::string login : {"", ":secret@"}) {
         const Peer peer{GetParam().manners};
         HiredisConnection connection{url_of(peer, login)};

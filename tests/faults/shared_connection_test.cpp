@@ -27,7 +27,7 @@ using Way = Relay::Way;
 struct LinkFault {
     const char* name;
     int times;
-    /// Nothing is lost by it: who has the time to wait is answered, whatever becomes of the others.
+    /// Nothing is lost by it: a caller with time to wait is answered, whatever becomes of the others.
     bool harmless;
     std::function<void(RedisServer&, Relay&, int)> inject;
 };

@@ -110,7 +110,7 @@ TEST_F(FiveLinks, hold_each_other_up_neither_connected_nor_not) {
     }
 }
 
-TEST_F(FiveLinks, are_found_again_by_who_goes_on_asking) {
+TEST_F(FiveLinks, are_found_again_by_a_caller_that_goes_on_asking) {
     connect_all();
     Calls calls;
     for (int round = 0; round < 5; ++round) {

@@ -102,7 +102,7 @@ TEST_F(PemFiles, give_no_trust_to_an_authority_that_is_commented_out) {
     const std::string multiplexer =
         read("another.crt") + "# " + with_line_ends(read("authority.crt"), "\n# ");
     const std::string told = ping(multiplexer, read("client.crt"), read("client.key"));
-    EXPECT_TRUE(contains(told, "whom nobody here trusts")) << told;
+    EXPECT_TRUE(contains(told, "which is not trusted")) << told;
 }
 
 }  // namespace

@@ -149,8 +149,8 @@ TEST_F(Tls, refuses_a_certificate_that_is_not_valid_now_or_not_signed_by_who_is_
     for (const auto& [name, authority, complaint] :
          {std::tuple{"old", "authority", "the server's certificate has expired on '"},
           {"new", "authority", "is this machine's clock right?"},
-          {"server", "stranger", "is signed by 'CN = Our authority', whom nobody here trusts"},
-          {"stranger", "authority", "is signed by 'CN = Some stranger', whom nobody here trusts"}}) {
+          {"server", "stranger", "is signed by 'CN = Our authority', which is not trusted"},
+          {"stranger", "authority", "is signed by 'CN = Some stranger', which is not trusted"}}) {
         const RedisServer server{showing(name)};
         const std::string told = refusal_of_server(trusting(authority), url());
         EXPECT_TRUE(contains(told, complaint)) << told;
@@ -164,7 +164,7 @@ TEST_F(Tls, refuses_a_certificate_that_is_not_valid_now_or_not_signed_by_who_is_
 TEST_F(Tls, finds_authorities_by_their_hash_in_a_directory) {
     const RedisServer server{showing("server")};
     HiredisOptions options{.tls_ca_directory = directory_.path()};
-    EXPECT_TRUE(contains(refusal_of_server(options, url()), "whom nobody here trusts"));
+    EXPECT_TRUE(contains(refusal_of_server(options, url()), "which is not trusted"));
     std::filesystem::copy_file(file("authority.crt"), file(authority_.hash() + ".0"));
     HiredisConnection connection{url(), options};
     EXPECT_EQ(text(run(connection, {"PING"})), "PONG");

@@ -41,14 +41,14 @@ TEST(Wakeup, ends_the_sleep_of_another_thread) {
     wakeup.signal();
 }
 
-/// Counts who wakes it.
+/// Counts its wake-ups.
 class CountingBed final : public Wakeup::Bed {
   public:
     void wake() noexcept override { ++wakes; }
     int wakes = 0;
 };
 
-TEST(Wakeup, also_wakes_who_sleeps_elsewhere) {
+TEST(Wakeup, also_wakes_a_thread_that_sleeps_elsewhere) {
     Wakeup wakeup;
     CountingBed bed;
     wakeup.signal();

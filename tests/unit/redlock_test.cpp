@@ -134,7 +134,7 @@ TEST_F(RedlockOnModels, counts_on_the_servers_that_still_have_the_key_and_on_no_
     EXPECT_LE(token.valid_until(), clock_.now());
 }
 
-/// The machine's clock, on which the background stands still: who asks it on another thread waits for `go_on`.
+/// The machine's clock, on which the background stands still: a call from another thread waits for `go_on`.
 class StandingBackground : public kunci::Clock {
   public:
     [[nodiscard]] kunci::TimePoint now() const noexcept override {

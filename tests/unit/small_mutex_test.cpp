@@ -56,7 +56,7 @@ TEST(SmallMutex, lets_in_all_who_have_slept_in_front_of_it) {
     EXPECT_EQ(inside, 3);
 }
 
-TEST(SmallMutex, is_refused_at_once_to_who_does_not_wait) {
+TEST(SmallMutex, is_refused_at_once_to_a_thread_that_does_not_wait) {
     SmallMutex mutex;
     EXPECT_TRUE(mutex.try_lock());
     EXPECT_FALSE(mutex.try_lock());

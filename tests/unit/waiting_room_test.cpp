@@ -76,7 +76,7 @@ class Waiting {
     /// Waits for it, but not for longer than any test should.
     [[nodiscard]] Ending ending() {
         if (ending_.wait_for(20s) != std::future_status::ready) {
-            ADD_FAILURE() << "he still waits";
+            ADD_FAILURE() << "it still waits";
             cancel();
         }
         return ending_.get();
@@ -191,7 +191,7 @@ TEST_F(WaitingRoom, lets_a_waiter_poll_only_if_no_earlier_one_polls_often_enough
     expect_asleep(3);
     let_pass(4s);
     const auto after = looks();
-    ASSERT_EQ(after.size(), 3U) << "both relied on him";
+    ASSERT_EQ(after.size(), 3U) << "both relied on it";
     expect_about(after[0], 400ms);
     expect_about(after[1], 100ms);
     expect_about(after[2], 50ms);
@@ -208,7 +208,7 @@ TEST_F(WaitingRoom, lets_a_waiter_poll_if_it_cannot_wait_for_the_poll_of_another
     EXPECT_EQ(hasty.ending().error, Errc::lock_held);
     expect_asleep(1);
     free();
-    EXPECT_TRUE(bench_.locks.try_acquire("k")) << "who does not wait asks the server";
+    EXPECT_TRUE(bench_.locks.try_acquire("k")) << "a caller that does not wait asks the server";
 }
 
 // ---- which waiter is next ----
@@ -300,7 +300,7 @@ class AfterTheLooker : public WaitingRoom {
         expect_asleep(1);
         static_cast<void>(looks());
         bench_.clock.advance(24ms);
-        EXPECT_TRUE(looks().empty()) << "he keeps to the pace";
+        EXPECT_TRUE(looks().empty()) << "it keeps to the pace";
         expect_asleep(1);
         bench_.clock.advance(26ms);
         expect_asleep(1);
@@ -344,7 +344,7 @@ TEST_F(AfterTheLooker, had_no_more_time) {
     expect_asleep(1);
     bench_.clock.advance(40ms);
     expect_asleep(1);
-    EXPECT_EQ(looks(), std::vector{1}) << "50 ms after the last look, not after he had gone";
+    EXPECT_EQ(looks(), std::vector{1}) << "50 ms after the last look, not after it had gone";
     free();
     bench_.clock.advance(50ms);
     EXPECT_TRUE(next.ending().token);
@@ -459,7 +459,7 @@ TEST_F(WaitingRoom, does_not_wait_for_a_look_that_hangs) {
             const auto token = second.ending().token;
             ASSERT_TRUE(token);
             ASSERT_TRUE(locks.release(*token));
-            EXPECT_TRUE(third.ending().token) << "he is called though the first one still hangs";
+            EXPECT_TRUE(third.ending().token) << "it is called though the first one still hangs";
             first.cancel();
             bench_.clock.advance(10s);
             static_cast<void>(first.ending());

@@ -54,7 +54,6 @@ class Refresher {
         [[nodiscard]] virtual std::optional<TimePoint> next_refresh_at(
             TimePoint now, kunci::detail::NodeSet busy) noexcept = 0;
     };
-    using Kept = Refreshable;  // the name that tests/benchmark/registering.hpp uses
 
     Refresher(std::shared_ptr<Transport> transport, Clock& clock)
         : state_{std::make_shared<State>(std::move(transport), clock)} {}

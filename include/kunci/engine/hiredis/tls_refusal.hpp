@@ -99,7 +99,7 @@ template <typename Print>
         case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
         case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
             return which + " is signed by " + quoted(::X509_get_issuer_name(certificate)) +
-                   ", whom nobody here trusts: name its certificate with tls_ca_file; for one that everybody "
+                   ", which is not trusted: name its certificate with tls_ca_file; for one that everybody "
                    "trusts, install "
                    "ca-certificates";
         default:

@@ -113,7 +113,7 @@ class Rules {
                 continue;
             }
             if (each->lost_.stop_requested())
-                breaks("no_revival", who(*each) + " has the lock again that he was told to have lost");
+                breaks("no_revival", who(*each) + " has the lock again after it was told of its loss");
             // The passing of time alone cannot break containment. Skip the check if nothing else has changed.
             if (std::exchange(each->certain_until_, until) == until &&
                 std::exchange(each->changes_, changes) == changes)
@@ -152,14 +152,14 @@ class Rules {
         breaks("containment", who(watch) + " is certain of the lock until " +
                                   std::to_string(until / std::chrono::microseconds{1}) + " us, and " +
                                   std::to_string(keeping) + " of " + std::to_string(servers_.size()) +
-                                  " servers keep his token so long");
+                                  " servers keep its token that long");
     }
 
     void check_notified(const Watch& watch) {
         const bool can_be_notified =
             watch.lost_.stop_possible() && watch.machine_.paused_until < timeline_.now();
         if (can_be_notified && !watch.lost_.stop_requested())
-            breaks("loss_in_time", who(watch) + " was not told that he has lost the lock");
+            breaks("loss_in_time", who(watch) + " was not told that it has lost the lock");
     }
 
     void note_tenure(Watch& watch, FencingToken token) {
