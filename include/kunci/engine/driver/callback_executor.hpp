@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/this_thread.hpp>
 #include <kunci/engine/driver/background_thread.hpp>
 #include <kunci/engine/driver/condition.hpp>
 
@@ -63,10 +64,11 @@ class CallbackExecutor {
     }
 
     /// Starts a worker if one is needed. If no thread can be started, a concurrent executor runs the queued
-    /// tasks on the calling thread. Such a task may destroy the executor.
+    /// tasks on the calling thread, as its worker. Such a task may destroy the executor.
+    /// REQUIRES: only one thread at a time calls this.
     void start_worker_if_needed() noexcept {
         const std::shared_ptr<State> state = state_;
-        while (const std::shared_ptr<Task> task = state->start_or_dequeue()) task->run();
+        state->start_or_run_here();
     }
 
     /// Runs `task` on the calling thread if it is still queued. Then waits until no other worker runs it.
@@ -112,6 +114,7 @@ class CallbackExecutor {
         void await_workers(Predicate matches) {
             std::unique_lock lock{mutex};
             changed.wait(lock, [&] {
+                if (matches(stand_in) && stand_in_thread != kunci::detail::this_thread()) return false;
                 return std::ranges::none_of(workers, [&](const Worker& worker) {
                     return matches(worker) && !worker.thread.is_current();
                 });
@@ -141,15 +144,12 @@ class CallbackExecutor {
             return taken;
         }
 
-        /// Starts a worker if one is needed. If that fails in concurrent mode, returns a task that the
-        /// calling thread must run. Otherwise returns null.
-        [[nodiscard]] std::shared_ptr<Task> start_or_dequeue() noexcept {
-            const std::lock_guard lock{mutex};
-            if (!needs_thread() || start_one()) return nullptr;
-            if (queue.empty() || mode == Mode::serial) return nullptr;
-            std::shared_ptr<Task> taken = std::move(queue.front());
-            queue.pop_front();
-            return taken;
+        void start_or_run_here() noexcept {
+            std::unique_lock lock{mutex};
+            while (needs_thread() && !start_one() && !queue.empty() && mode == Mode::concurrent) {
+                stand_in_thread = kunci::detail::this_thread();
+                run_task(stand_in, pop(), lock);
+            }
         }
 
         void run(Worker& self) {
@@ -158,20 +158,31 @@ class CallbackExecutor {
                 changed.wait(lock, [this] { return stopping || !queue.empty() || idle > 1; });
                 --idle;
                 if (queue.empty()) break;  // the executor is stopping, or another worker stands by
-                std::shared_ptr<Task> task = std::move(queue.front());
-                queue.pop_front();
+                std::shared_ptr<Task> task = pop();
                 if (needs_thread()) request_worker();
-                self.current = task.get();
-                self.sequence = ++started;
-                lock.unlock();
-                task->run();
-                task.reset();  // may be the last owner: destroy the task before waiters are notified
-                lock.lock();
-                self.current = nullptr;
+                run_task(self, std::move(task), lock);
                 ++idle;
-                changed.notify_all();
             }
             self.done = true;
+        }
+
+        /// Runs `task` as `worker`, and releases `lock` meanwhile.
+        void run_task(Worker& worker, std::shared_ptr<Task> task, std::unique_lock<std::mutex>& lock) {
+            worker.current = task.get();
+            worker.sequence = ++started;
+            lock.unlock();
+            task->run();
+            task.reset();  // may be the last owner: destroy the task before waiters are notified
+            lock.lock();
+            worker.current = nullptr;
+            changed.notify_all();
+        }
+
+        /// REQUIRES: `mutex` is held, and a task is queued.
+        [[nodiscard]] std::shared_ptr<Task> pop() noexcept {
+            std::shared_ptr<Task> task = std::move(queue.front());
+            queue.pop_front();
+            return task;
         }
 
         /// REQUIRES: `mutex` is held.
@@ -207,6 +218,10 @@ class CallbackExecutor {
         std::uint64_t started = 0;                // tasks started so far; guarded by mutex
         std::size_t idle = 0;                     // workers without a task; guarded by mutex
         bool stopping = false;                    // guarded by mutex
+
+        // The record and the id of a caller that runs tasks because no thread starts. Guarded by mutex.
+        Worker stand_in;
+        kunci::detail::ThreadId stand_in_thread = 0;
     };
 
     std::shared_ptr<State> state_;
