@@ -165,6 +165,33 @@ TEST_CASE("a world that makes no sense is refused") {
     CHECK_THROWS_AS(Simulation({.longest_latency = 1s}), std::invalid_argument);
 }
 
+TEST_CASE("a link to a server that does not exist is refused") {
+    Simulation simulation{{.servers = 3}};
+    CHECK_THROWS_AS(simulation.cut(0, 3, 1s), std::out_of_range);
+    CHECK_THROWS_AS(simulation.delay(0, 3, 1s), std::out_of_range);
+}
+
+TEST_CASE("the fencing tokens of different locks are not compared") {
+    Simulation simulation{{.likelihoods = Likelihoods::none()}};
+    auto& client = simulation.client(0);
+    client.start([&] {
+        const auto older = client.locks().lock("a", {.fencing = true});
+        const auto newer = client.locks().lock("b", {.fencing = true});
+        CHECK(older.fencing_token().value() < newer.fencing_token().value());
+        const auto first_watch = simulation.watch(client, newer);
+        const auto second_watch = simulation.watch(client, older);
+    });
+    simulation.run();
+    CHECK_FALSE(simulation.broken());
+}
+
+TEST_CASE("a written test keeps moving names, which change the rules") {
+    std::ostringstream test;
+    kunci::testing::write_as_test(test,
+                                  {.world = {.likelihoods = {.moved_name = 1}}, .seed = 1, .broken = {}});
+    CHECK(test.str().find(".likelihoods = {.moved_name = 1}") != std::string::npos);
+}
+
 TEST_CASE("a simulated client is for the threads that run on it, while they do") {
     Simulation simulation{{.likelihoods = Likelihoods::none()}};
     CHECK_THROWS_AS(simulation.client(0).locks(), std::logic_error);

@@ -31,6 +31,7 @@ class WorldWriter {
         member("longest_hold", world.longest_hold, usual.longest_hold);
         member("longest_break", world.longest_break, usual.longest_break);
         member("duration", world.duration, usual.duration);
+        write(world.likelihoods);
         member("shortest_latency", world.shortest_latency, usual.shortest_latency);
         member("longest_latency", world.longest_latency, usual.longest_latency);
         member("clock_error", world.clock_error, usual.clock_error);
@@ -68,6 +69,14 @@ class WorldWriter {
         member("operation_timeout", client.operation_timeout.value(), plain.operation_timeout.value());
         out_ << '}';
         between_ = line;
+    }
+
+    // `World::only` replaces all other likelihoods. This one also changes which rules are checked.
+    void write(const Likelihoods& likelihoods) {
+        if (likelihoods.moved_name <= 0) return;
+        out_ << between_ << ".likelihoods = {.moved_name = ";
+        write(likelihoods.moved_name);
+        out_ << '}';
     }
 
     template <typename Value>

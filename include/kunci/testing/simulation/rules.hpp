@@ -18,6 +18,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <optional>
 #include <stop_token>
 #include <string>
@@ -165,11 +166,12 @@ class Rules {
     void note_tenure(Watch& watch, FencingToken token) {
         watch.tenure_ = ++tenures_;
         if (!token) return;
-        if (token.value() <= newest_token_.value()) {
+        FencingToken& newest = newest_tokens_[watch.key_];
+        if (token.value() <= newest.value()) {
             breaks("fencing", who(watch) + " was given " + std::to_string(token.value()) + " after " +
-                                  std::to_string(newest_token_.value()));
+                                  std::to_string(newest.value()));
         }
-        newest_token_ = token;
+        newest = token;
     }
 
     const Timeline& timeline_;
@@ -179,7 +181,7 @@ class Rules {
     std::optional<BrokenRule> broken_;
     std::uint64_t tenures_ = 0;
     std::uint64_t last_user_ = 0;
-    FencingToken newest_token_;
+    std::map<std::string, FencingToken> newest_tokens_;  // by lock key
     FencingGate gate_;
 };
 

@@ -198,6 +198,7 @@ class Simulation {
         clients_->back().connect(network_, links, world_.client);
     }
     [[nodiscard]] detail::Network::Link& link(std::size_t client, std::size_t server) {
+        if (server >= world_.servers) throw std::out_of_range("kunci: the simulation has no such server");
         return links_.at(client * world_.servers + server);
     }
 
