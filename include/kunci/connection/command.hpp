@@ -12,27 +12,32 @@
 
 namespace kunci {
 
-/// One Redis command: its arguments, any bytes, in order; the first is the command's name.
+/// One Redis command: a list of binary-safe arguments, of which the first is the command's name.
 ///
-/// It owns its bytes, and keeps them in the wire format of Redis (an array of RESP bulk strings) from the start, so that
-/// a connection which speaks that format itself sends `wire()` as it is. Any other client takes the arguments one by
-/// one: `for (std::size_t i = 0; i < c.size(); ++i) use(c[i]);`. Commands of the usual length need no heap. A value; not
-/// thread-safe. One that was moved from can only be assigned to or destroyed.
+/// The command owns its bytes, and stores them in the Redis wire format (a RESP array of bulk strings). A
+/// connection that speaks RESP can send `wire()` unchanged. Any other connection reads the arguments one by
+/// one:
+///
+///     for (std::size_t i = 0; i < command.size(); ++i) use(command[i]);
+///
+/// A command of typical length does not allocate. Value type; not thread-safe. A moved-from command can only
+/// be assigned to or destroyed.
 class Command {
   public:
-    /// The most arguments a command can have.
+    /// The maximum number of arguments, including the name.
     static constexpr std::size_t capacity = 24;
 
+    /// Creates a command whose only argument is `name`.
     explicit Command(std::string_view name) : Command{} { add(name); }
 
-    /// One that begins with these arguments, as `add_formatted` takes them.
+    /// Creates a command from `count` arguments in wire format. See `add_formatted()`.
     [[nodiscard]] static Command formatted(std::string_view arguments, std::size_t count) {
         Command command;
         command.add_formatted(arguments, count);
         return command;
     }
 
-    /// Appends one argument. REQUIRES: fewer than `capacity` arguments so far.
+    /// Appends one argument. REQUIRES: `size()` is less than `capacity`.
     Command& add(std::string_view argument) {
         const std::size_t size = argument.size();
         const std::size_t digits = digits_of(size);
@@ -51,32 +56,34 @@ class Command {
         return add(std::string_view{digits.data(), static_cast<std::size_t>(end - digits.data())});
     }
 
-    /// Appends `count` arguments that are in the wire format already ("$2\r\nNX\r\n"), as constants can be. REQUIRES: they are, and
-    /// there is room for them.
+    /// Appends `count` arguments that are already in wire format, such as the constant `"$2\r\nNX\r\n"`.
+    /// REQUIRES: `arguments` is well-formed, and the total does not exceed `capacity`.
     Command& add_formatted(std::string_view arguments, std::size_t count) {
         wire_.append(arguments);
         count_up(count);
         return *this;
     }
 
-    /// Appends a key. The first one is the routing key: where there are several servers by slot, the command
-    /// goes to the one that owns it.
+    /// Appends a key. The first key becomes the `routing_key()`.
     Command& add_key(std::string_view key) {
         if (routing_ == no_routing) routing_ = count_;
         return add(key);
     }
 
-    /// Marks it as one that should go before others which wait to be sent: it keeps a lock, or gives it back, and does
-    /// not ask for one. A connection that sends at once what it is given need not care.
+    /// Marks the command to be sent ahead of other queued commands. kunci marks commands that refresh or
+    /// release a lock, but not those that acquire one. A connection without a queue may ignore the mark.
     Command& make_urgent() noexcept {
         urgent_ = true;
         return *this;
     }
+    /// Returns true if `make_urgent()` was called.
     [[nodiscard]] bool is_urgent() const noexcept { return urgent_; }
 
+    /// Returns the number of arguments, including the name.
     [[nodiscard]] std::size_t size() const noexcept { return count_; }
 
-    /// The argument at `index`, valid until the command is changed, moved or destroyed. It is looked for from the first on.
+    /// Returns the argument at `index`, in linear time. The view is valid until the command is changed, moved
+    /// or destroyed. REQUIRES: `index` is less than `size()`.
     [[nodiscard]] std::string_view operator[](std::size_t index) const noexcept {
         assert(index < count_);
         std::string_view rest = body();
@@ -84,7 +91,8 @@ class Command {
         return take_argument(rest);
     }
 
-    /// All of them, in one pass; each as long valid as with `[]`.
+    /// Returns all arguments in one pass. The entries from `size()` on are empty. The views are valid until
+    /// the command is changed, moved or destroyed.
     [[nodiscard]] std::array<std::string_view, capacity> arguments() const noexcept {
         std::array<std::string_view, capacity> all;
         std::string_view rest = body();
@@ -92,30 +100,32 @@ class Command {
         return all;
     }
 
+    /// Returns the first argument.
     [[nodiscard]] std::string_view name() const noexcept { return (*this)[0]; }
 
-    /// Empty where the command has no key.
+    /// Returns the first key, or an empty view if the command has none. A cluster connection sends the
+    /// command to the server that owns the slot of this key.
     [[nodiscard]] std::string_view routing_key() const noexcept {
         return routing_ == no_routing ? std::string_view{} : (*this)[routing_];
     }
 
-    /// The whole command in wire format.
+    /// Returns the whole command in wire format.
     [[nodiscard]] std::string_view wire() const noexcept {
         std::string_view bytes = wire_.view();
         bytes.remove_prefix(count_ < 10 ? 1 : 0);
         return bytes;
     }
 
-    /// The first line of `wire()`, such as "*3\r\n", as a copy. Its `view()` gives the bytes.
+    /// Returns a copy of the first line of `wire()`, such as `"*3\r\n"`. Call `view()` on it for the bytes.
     [[nodiscard]] detail::SmallBytes<24> header() const {
         return detail::SmallBytes<24>{wire().substr(0, wire().size() - body().size())};
     }
 
-    /// The rest of `wire()`: the arguments.
+    /// Returns the arguments in wire format: `wire()` without `header()`.
     [[nodiscard]] std::string_view body() const noexcept { return wire_.view().substr(header_size); }
 
   private:
-    /// The first of what is left, which is shortened by it.
+    /// Removes the first argument from `rest`, and returns it.
     [[nodiscard]] static std::string_view take_argument(std::string_view& rest) noexcept {
         std::size_t size = 0;
         const std::size_t line = rest.find('\r');
@@ -125,8 +135,8 @@ class Command {
         return argument;
     }
 
-    static constexpr std::size_t header_size =
-        5;  // "*24\r\n", or with one digit, behind a byte that is not used
+    // The size of "*24\r\n". A header with one digit starts after one unused byte.
+    static constexpr std::size_t header_size = 5;
     static constexpr std::size_t no_routing = capacity;
 
     Command() { std::memcpy(wire_.extend(header_size), " *0\r\n", header_size); }
@@ -151,10 +161,10 @@ class Command {
         return digits;
     }
 
-    // The line before an argument. Returns its end.
+    // Writes the length line that precedes an argument. Returns the end of that line.
     static char* write_size(char* at, std::size_t size, std::size_t digits) {
         *at++ = '$';
-        if (digits == 2) {  // as most are: without a loop
+        if (digits == 2) {  // the common case, without a loop
             at[1] = static_cast<char>('0' + size % 10);
             size /= 10;
         } else if (digits > 2) {
@@ -166,7 +176,7 @@ class Command {
         return at + digits + 2;
     }
 
-    detail::SmallBytes<760> wire_;  // a release by text, with a key of usual length
+    detail::SmallBytes<760> wire_;  // fits a release with the script's text and a typical key
     std::size_t count_ = 0;
     std::size_t routing_ = no_routing;
     bool urgent_ = false;

@@ -13,100 +13,117 @@
 
 namespace kunci {
 
-// Requirements of a Connection
-// ----------------------------
-// A type C meets the Connection requirements if it is movable and, for an lvalue c of type C, a `const
-// Command` lvalue q and a `Deadline` d (an instant of the clock that the lock was given, `SteadyClock` by
-// default):
-//
-//   expression          return type   semantics
-//   ------------------  ------------  ----------------------------------------------------------------------
-//   c.execute(q, d)     Outcome       Sends q to the one server behind c and waits for its reply until d.
-//                                     - A reply of the server, errors included, is a `Reply`; a server error
-//                                       is never thrown.
-//                                     - Otherwise a `Fault`. `not_sent` only if not one byte of q was handed
-//                                       to the operating system; in all doubt `maybe_executed`.
-//                                     - Returns by d, or shortly after; connecting, name look-up and waiting
-//                                       for other threads count into it. d may have passed already.
-//                                     - After a fault no later call may receive the reply to q.
-//                                     - q is never sent twice within one call.
-//                                     - Thread-safe: called from several threads at once. May throw only
-//                                       what allocation throws.
-//                                     - q need not outlive the call.
-//                                     - A reply should tell its `Outcome::origin()`, by which a Redlock notices that the
-//                                       address leads to another server. Otherwise it notices that only after a fault.
-//
-// Constructing and moving C does not block, and destroying it takes 50 ms at most. Moving is not thread-safe.
-//
-// A C that also meets the RecallingConnection requirements offers, for a `const Recall` lvalue r:
-//
-//   c.execute(q, d, r)  Outcome       As above; and if d passes after q was sent whole, r.command() is written behind it
-//                                     on the same byte stream, as far as that goes without waiting, before
-//                                     the stream is closed. Nobody reads the reply to it. It is never sent
-//                                     before d, nor after another fault: the caller may still repeat q then.
-//                                     The server thus sees it after q, which no second connection can
-//                                     guarantee: a lock that gives up so removes what its late SET creates.
-//
-// A C that also meets the CancellableConnection requirements offers, for a `const Recall*` p that may be null and a
-// `const std::stop_token` lvalue s:
-//
-//   c.execute(q, d, p,  Outcome       As above, with *p as r. Once a stop is requested through s it returns within
-//             s)                      50 ms, in the same way as if d had passed, with a fault of code `cancelled`.
-//                                     Without this, a wait that is cancelled lasts until its command has ended.
-//
-// A C that also meets the SubmittingConnection requirements has a type C::Calls: the commands that one thread has under way at
-// once, on any number of connections. Making one takes no arguments and does not block. For an lvalue s of it and a
-// `std::uint64_t` t:
-//
-//   s.submit(c, q, d,   void          Has q executed as c.execute(q, d), but waits for nothing: the outcome comes from
-//            t)                       s.next(), with t. q need not outlive the call; c outlives the command. q is sent when
-//                                     s.next() waits, or sooner, in one piece with others.
-//   s.next(d)           std::optional The next outcome, in whatever order they come. Waits for it until d, and looks once if d
-//                        <Completion> has passed. Nothing if none has come, if no command is under way, or if s.wake() was
-//                                     called.
-//   s.withdraw()        void          What has not been sent never will be; its outcome is `not_sent`. Does not wait.
-//   s.withdraw(t)       void          The same for what was submitted with t.
-//   s.wake()            void          Ends the present s.next(), or else the next one that would wait. Thread-safe; does not
-//                                     throw.
-//
-// All but wake() is for one thread, and may throw only what allocation throws. Destroying s does not block: nobody waits any
-// more for what is under way. What was not sent never will be; the rest may be executed. A forked child has nothing under way.
-// `driver::Submitting<C>` does the same for any other C, with a thread that executes one command after the other. Guards of a lock
-// on one server behind such a C each have a refresher of their own, so that no lock waits for the refresh of another.
-//
-// A C that also meets the AddressedConnection requirements offers, thread-safe:
-//
-//   c.address()         std::string   Where the server is, for messages: "host:port/db", a path. No password.
-//                                     Before its first SET, a lock checks by one script that such a server runs scripts.
-//
-// A C that also meets the ReconnectingConnection requirements offers, thread-safe:
-//
-//   c.reconnect()       void          Further commands go over a new connection. What is under way still gets its reply.
-//                                     Does not block. A Redlock calls it while two of its addresses lead to one server.
-
+/// A connection to one Redis server. Implement it to run kunci over any Redis client.
+/// examples/08_your_own_connection.cpp shows how.
+///
+/// The type must be movable, and have this member function:
+///
+///     Outcome execute(const Command& command, Deadline deadline);
+///
+/// `execute()` sends `command`, and waits for the reply until `deadline`. The deadline is on the lock
+/// client's clock, which is `SteadyClock` by default. The function must follow these rules:
+/// - It returns every reply of the server as a `Reply`. That includes error replies, which are never thrown.
+/// - Without a reply, it returns a `Fault`. The fault is `not_sent` only if no byte of the command was passed
+///   to the operating system. In any doubt, it is `maybe_executed`.
+/// - It returns by the deadline, or shortly after. Connecting, name resolution and waiting for other threads
+///   count towards the deadline. The deadline may already have passed.
+/// - After a fault, no later call receives the reply to this command.
+/// - It never sends the command twice.
+/// - It does not use `command` after it has returned.
+/// - It is thread-safe, and throws only if an allocation fails.
+///
+/// A reply should also carry its `Outcome::origin()`. A `Redlock` uses the origin to notice that an address
+/// now leads to another server. Without the origin, it notices that only after a fault.
+///
+/// Constructing and moving a connection must not block. Destroying it must take at most 50 ms. Moving need
+/// not be thread-safe.
+///
+/// A connection may offer more, and kunci detects that at compile time:
+///
+/// | Concept                  | Adds                                          |
+/// |--------------------------|-----------------------------------------------|
+/// | `RecallingConnection`    | undoing a command that timed out              |
+/// | `CancellableConnection`  | cancelling a command in flight                |
+/// | `SubmittingConnection`   | many commands in flight from one thread       |
+/// | `AddressedConnection`    | the server's address in messages              |
+/// | `ReconnectingConnection` | switching to a new connection on request      |
 template <typename C>
 concept Connection = std::movable<C> && requires(C& c, const Command& command, Deadline deadline) {
     { c.execute(command, deadline) } -> std::same_as<Outcome>;
 };
 
+/// A `Connection` that can undo a command that timed out.
+///
+///     Outcome execute(const Command& command, Deadline deadline, const Recall& recall);
+///
+/// This overload follows the rules of `Connection`. In addition, it sends `recall.command()` if the deadline
+/// passes after `command` was sent completely:
+/// - The recall goes on the same byte stream, before that stream is closed. It is written only as far as that
+///   is possible without waiting.
+/// - The reply to the recall is discarded.
+/// - The recall is never sent before the deadline, nor after any other fault. The caller may still want to
+///   repeat the command in those cases.
+///
+/// The server thus executes the recall after the command, which a second connection could not guarantee. An
+/// acquire that gives up uses this to remove the key that its late SET creates.
 template <typename C>
 concept RecallingConnection = Connection<C> &&
     requires(C& c, const Command& command, Deadline deadline, const Recall& recall) {
     { c.execute(command, deadline, recall) } -> std::same_as<Outcome>;
 };
 
+/// A `Connection` whose calls can be cancelled.
+///
+///     Outcome execute(const Command& command, Deadline deadline, const Recall* recall,
+///                     const std::stop_token& stop);
+///
+/// This overload follows the rules of `RecallingConnection`, except that `recall` may be null. It returns
+/// within 50 ms of a stop request. It then acts as if the deadline had passed, and returns a fault with the
+/// code `Errc::cancelled`.
+///
+/// Without this overload, a cancelled wait lasts until its command has ended.
 template <typename C>
 concept CancellableConnection = Connection<C> && requires(C& c, const Command& command, Deadline deadline,
                                                           const Recall* recall, const std::stop_token& stop) {
     { c.execute(command, deadline, recall, stop) } -> std::same_as<Outcome>;
 };
 
-/// What became of a command that was submitted with that tag.
+/// The outcome of a submitted command. See `SubmittingConnection`.
 struct Completion {
-    std::uint64_t tag;
-    Outcome outcome;
+    std::uint64_t tag;  ///< The tag that the command was submitted with.
+    Outcome outcome;    ///< The reply or the fault.
 };
 
+/// A `Connection` that lets one thread have many commands in flight, on any number of connections.
+///
+/// The type has a nested class `Calls`, which tracks the commands of one thread:
+///
+///     Calls();
+///     void submit(C& connection, const Command& command, Deadline deadline, std::uint64_t tag);
+///     std::optional<Completion> next(Deadline until);
+///     void withdraw();
+///     void withdraw(std::uint64_t tag);
+///     void wake() noexcept;
+///
+/// Its functions must follow these rules:
+/// - `submit()` starts the command as `execute()` would, but does not wait. The command is sent when `next()`
+///   waits, or sooner, and may be batched with others. `command` need not outlive the call. `connection` must
+///   live until the command has ended.
+/// - `next()` returns one outcome with its tag. Outcomes may come in any order. It waits until `until`, and
+///   polls once if that time has passed. It returns `std::nullopt` if no outcome has arrived, if no command
+///   is in flight, or if `wake()` was called.
+/// - `withdraw()` cancels the commands that have not been sent yet, and does not wait. They are never sent,
+///   and their outcome is `not_sent`. With a tag, it cancels only the commands submitted with that tag.
+/// - `wake()` ends the current `next()`, or else the next one that would wait.
+/// - The constructor and the destructor do not block. After destruction, unsent commands are never sent.
+///   Commands that were sent may still be executed.
+///
+/// `wake()` is thread-safe. The other functions are called from one thread, and throw only if an allocation
+/// fails. In a forked child, no command is in flight.
+///
+/// Other connections work too, at the cost of threads. A `Redlock` wraps each one in `driver::Submitting`
+/// (`kunci/driver/submitting.hpp`), whose thread executes one command after another. A `DistributedLock`
+/// gives each guard its own refresh thread, so that no lock waits for the refresh of another.
 template <typename C>
 concept SubmittingConnection = Connection<C> && std::default_initializable<typename C::Calls> &&
     requires(C& c, typename C::Calls& calls, const Command& command, Deadline deadline, std::uint64_t tag) {
@@ -118,11 +135,27 @@ concept SubmittingConnection = Connection<C> && std::default_initializable<typen
     noexcept;
 };
 
+/// A `Connection` that knows its server's address.
+///
+///     std::string address();
+///
+/// `address()` returns `host:port/db` or a path, for messages. It must be thread-safe, and the result must
+/// not contain a password.
+///
+/// Over such a connection, a lock client runs one script before its first SET. This checks that the server
+/// supports scripts.
 template <typename C>
 concept AddressedConnection = Connection<C> && requires(C& c) {
     { c.address() } -> std::convertible_to<std::string>;
 };
 
+/// A `Connection` that can switch to a new connection on request.
+///
+///     void reconnect();
+///
+/// After `reconnect()`, later commands use a new connection. Commands in flight still get their replies. The
+/// function must be thread-safe, and must not block. A `Redlock` calls it while two of its addresses lead to
+/// one server.
 template <typename C>
 concept ReconnectingConnection = Connection<C> && requires(C& c) {
     c.reconnect();

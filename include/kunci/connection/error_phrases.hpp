@@ -6,16 +6,17 @@
 #include <array>
 #include <string_view>
 
-// Server errors whose first word, ERR, says nothing. They are known by a phrase in their text.
+// Classifies server errors that begin with the generic word ERR, by a phrase in their text.
 
 namespace kunci::detail {
 
-/// A phrase that shows that a command has left the lock key as it was. Inside a script that is so because ours write it last.
+/// A phrase which proves that a command left the lock key unchanged. That also holds for an error inside a
+/// script, because kunci's scripts write the lock key last.
 struct ErrorPhrase {
     std::string_view phrase;
     Errc code;
-    std::string_view code_word;  ///< What Redis says outside of scripts.
-    std::string_view hint = {};  ///< Stands behind the server's words.
+    std::string_view code_word;  ///< The code word that Redis uses for this error outside scripts.
+    std::string_view hint = {};  ///< Appended to the server's message.
 };
 
 inline constexpr std::string_view needs_scripts =
@@ -34,7 +35,7 @@ inline constexpr std::array error_phrases{
     ErrorPhrase{"Unknown Redis command called from", Errc::misconfigured, "ERR"},
 };
 
-/// Null if the error has none of the phrases.
+/// Returns the first known phrase that `error` contains, or null if there is none.
 [[nodiscard]] inline const ErrorPhrase* find_phrase(std::string_view error) {
     for (const ErrorPhrase& each : error_phrases) {
         if (without_arguments(error).find(each.phrase) != std::string_view::npos) return &each;
@@ -42,7 +43,7 @@ inline constexpr std::array error_phrases{
     return nullptr;
 }
 
-/// Whether the error has a phrase that stands for `code`.
+/// Returns true if `error` contains a phrase that maps to `code`.
 [[nodiscard]] inline bool has_phrase_for(Errc code, std::string_view error) {
     const ErrorPhrase* known = find_phrase(error);
     return known != nullptr && known->code == code;

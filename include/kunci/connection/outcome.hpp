@@ -10,48 +10,61 @@
 
 namespace kunci {
 
-/// Why there is no reply, told in the two words that a lock must know.
+/// The reason why a command has no reply.
 struct Fault {
+    /// Whether the command may have reached the server.
     enum class Delivery {
-        not_sent,        ///< Not a byte of the command went out: it has not been executed and never will be.
-        maybe_executed,  ///< Bytes went out: it may have been executed, or may be executed later.
+        not_sent,        ///< No byte was sent. The command was not executed, and never will be.
+        maybe_executed,  ///< Bytes were sent. The command may have been executed, or may be later.
     };
 
+    /// Whether the command may have reached the server.
     Delivery delivery = Delivery::maybe_executed;
-    /// Of the group `unreachable` or `maybe_executed` for the network; of `server_refused`, `not_permitted`
-    /// or `misconfigured` when the connection itself was refused (only with `not_sent`); `cancelled` if the
-    /// caller has ended the call before its deadline.
+    /// The cause of the fault.
+    /// - A network failure has a code in the group `Errc::unreachable` or `Errc::maybe_executed`.
+    /// - A rejected connection has a code in the group `Errc::server_refused`, `Errc::not_permitted` or
+    ///   `Errc::misconfigured`. The delivery must then be `Delivery::not_sent`.
+    /// - A call that was cancelled before its deadline has `Errc::cancelled`.
     Errc code = Errc::maybe_executed;
-    /// What happened and at which address, for a human. Never a password, never a token.
+    /// What happened and at which address, for people to read. It must not contain a password or a token.
     std::string message = {};
-    /// The first word of the server's own answer where it refused the connection; otherwise empty.
+    /// The first word of the server's error if it rejected the connection. Otherwise empty.
     std::string code_word = {};
 
+    /// Creates a fault for a command that was certainly not sent.
     [[nodiscard]] static Fault not_sent(Errc code, std::string message, std::string code_word = {}) {
         return {Delivery::not_sent, code, std::move(message), std::move(code_word)};
     }
+    /// Creates a fault for a command that may have reached the server.
     [[nodiscard]] static Fault maybe_executed(std::string message, Errc code = Errc::maybe_executed) {
         return {Delivery::maybe_executed, code, std::move(message), {}};
     }
 };
 
-/// What became of one command: the server's reply, or a fault. A value; not thread-safe.
+/// The result of one command: either the server's `Reply` or a `Fault`. Value type; not thread-safe.
 class Outcome {
   public:
-    Outcome(const Reply& reply) : value_{reply} {}                 // NOLINT: implicit, an outcome is either
-    Outcome(Reply&& reply) noexcept : value_{std::move(reply)} {}  // NOLINT: the same
-    Outcome(Fault fault) : value_{std::move(fault)} {}             // NOLINT: the same
+    /// Converts implicitly from a reply, which is copied.
+    Outcome(const Reply& reply) : value_{reply} {}  // NOLINT: implicit, an outcome is a reply or a fault
+    /// Converts implicitly from a reply, which is moved.
+    Outcome(Reply&& reply) noexcept : value_{std::move(reply)} {}  // NOLINT: implicit, as above
+    /// Converts implicitly from a fault.
+    Outcome(Fault fault) : value_{std::move(fault)} {}  // NOLINT: implicit, as above
+    /// Creates an outcome from a reply and its `origin()`.
     Outcome(Reply&& reply, std::uint64_t origin) noexcept : value_{std::move(reply)}, origin_{origin} {}
 
+    /// Returns true for a reply, including an error reply, and false for a fault.
     [[nodiscard]] bool has_reply() const noexcept { return std::holds_alternative<Reply>(value_); }
-    /// REQUIRES: has_reply().
+    /// Returns the reply. REQUIRES: `has_reply()` is true.
     [[nodiscard]] const Reply& reply() const { return std::get<Reply>(value_); }
-    /// REQUIRES: !has_reply().
+    /// Returns the fault. REQUIRES: `has_reply()` is false.
     [[nodiscard]] const Fault& fault() const { return std::get<Fault>(value_); }
 
-    /// Replies with the same origin come from the same server; 0 if that is not known. A connection counts it up each time that it
-    /// connects.
+    /// Returns a number that identifies the source of the reply, or 0 if that is unknown. Replies of one
+    /// `Connection` with the same origin come from the same server. A connection should increment the number
+    /// each time it connects.
     [[nodiscard]] std::uint64_t origin() const noexcept { return origin_; }
+    /// Sets the value that `origin()` returns.
     void set_origin(std::uint64_t origin) noexcept { origin_ = origin; }
 
   private:

@@ -6,24 +6,28 @@
 
 namespace kunci {
 
-/// The command that undoes another one which is given up (see RecallingConnection). Hardly any is ever sent, so it is made when it
-/// is needed; if there is no memory for it then, it is not sent. Refers to what makes it, which lives until the call ends that it
-/// is given to.
+/// The command that undoes a command that timed out. See `RecallingConnection`.
+///
+/// A recall is rarely sent, so its command is built on demand. If there is no memory for it then, it is not
+/// sent. A `Recall` only refers to its source, which must outlive the call that the `Recall` is passed to.
 class Recall {
   public:
-    Recall(const Command& command)  // NOLINT: implicit, it is one that is made already
+    /// Refers to a command that is already built.
+    Recall(const Command& command)  // NOLINT: implicit, a command is a recall that is already built
         : source_{&command}, make_{[](const void* source) {
               return Command{*static_cast<const Command*>(source)};
           }} {}
-    /// `maker()` returns it.
+    /// Refers to a function object that builds the command. `maker()` must return a `Command`.
     template <std::invocable Maker>
     explicit Recall(Maker& maker)
         : source_{&maker}, make_{[](const void* source) { return (*static_cast<const Maker*>(source))(); }} {}
 
+    /// Builds the command.
     [[nodiscard]] Command command() const { return make_(source_); }
 
-    /// Lets a connection declare its third parameter as `const Command& recall`. Without this, such a connection would compile
-    /// and never be asked to recall. It costs that connection one more command made for each acquire.
+    /// Converts implicitly to `command()`. This lets a connection declare its third parameter as
+    /// `const Command& recall`, at the cost of building one more command for each acquire. Without the
+    /// conversion, such a connection would compile but never receive a recall.
     operator Command() const { return command(); }  // NOLINT: implicit, as said above
 
   private:

@@ -11,34 +11,44 @@
 
 namespace kunci {
 
-/// One answer of a Redis server, owned. A server error is such a value too: it says for certain what
-/// happened. A value; not thread-safe.
+/// One reply of a Redis server. An error reply is also a `Reply`: unlike a `Fault`, it is an answer from the
+/// server. A reply owns its contents. Value type; not thread-safe.
 class Reply {
   public:
+    /// The RESP type of a reply. `status` is a simple string, and `string` is a bulk string.
     enum class Kind { nil, status, integer, string, array, error };
 
+    /// Creates a nil reply.
     [[nodiscard]] static Reply nil() { return {Kind::nil, std::int64_t{0}}; }
+    /// Creates a status reply, such as "OK".
     [[nodiscard]] static Reply status(std::string_view text) { return {Kind::status, text}; }
+    /// Creates a bulk string reply.
     [[nodiscard]] static Reply string(std::string bytes) { return {Kind::string, std::move(bytes)}; }
-    /// `text` as the server sent it, without the leading minus: "NOSCRIPT No matching script."
+    /// Creates an error reply. `text` is the server's line without the leading minus sign, such as "NOSCRIPT
+    /// No matching script."
     [[nodiscard]] static Reply error(std::string text) { return {Kind::error, std::move(text)}; }
+    /// Creates an integer reply.
     [[nodiscard]] static Reply integer(std::int64_t value) { return {Kind::integer, value}; }
+    /// Creates an array reply.
     [[nodiscard]] static Reply array(std::vector<Reply> elements) {
         return {Kind::array, std::move(elements)};
     }
 
+    /// Returns the type of this reply.
     [[nodiscard]] Kind kind() const noexcept { return kind_; }
+    /// Returns true if this reply has the type `kind`.
     [[nodiscard]] bool is(Kind kind) const noexcept { return kind_ == kind; }
 
-    /// The text of a status, string or error; empty for the other kinds.
+    /// Returns the text of a status, string or error. Empty for the other kinds.
     [[nodiscard]] const std::string& text() const noexcept { return content<std::string>(); }
-    /// The value of an integer; 0 for the other kinds.
+    /// Returns the value of an integer, or 0 for the other kinds.
     [[nodiscard]] std::int64_t integer() const noexcept { return content<std::int64_t>(); }
-    /// The elements of an array; none for the other kinds.
+    /// Returns the elements of an array. Empty for the other kinds.
     [[nodiscard]] const std::vector<Reply>& elements() const noexcept {
         return content<std::vector<Reply>>();
     }
 
+    /// Compares the kinds and the contents.
     friend bool operator==(const Reply&, const Reply&) = default;
 
   private:
@@ -53,7 +63,7 @@ class Reply {
     }
 
     Kind kind_;
-    // One of them instead of all: a reply is moved from hand to hand until it is read.
+    // A variant rather than three members, because a reply is moved several times before it is read.
     std::variant<std::int64_t, std::string, std::vector<Reply>> content_;
 };
 

@@ -16,7 +16,7 @@ struct ServerErrorRule {
     Errc code;
 };
 
-// Errors that Redis gives before it touches a key; every other error leaves the outcome open.
+// Errors that Redis returns before it touches a key. After any other error, the outcome is unknown.
 // Source: the shared error replies in server.c and the checks in processCommand() of Redis 7.0.
 inline constexpr std::array not_executed_errors{
     ServerErrorRule{"LOADING", Errc::loading},
@@ -38,8 +38,9 @@ inline constexpr std::array not_executed_errors{
 
 }  // namespace detail
 
-/// The word that tells the kind of a server error: the first one, except that Redis before 7.0 hides the error
-/// of a command inside a script behind "ERR Error running script".
+/// Returns the code word of a server error, such as READONLY. This is normally the first word of `text`.
+/// Redis before 7.0 wraps an error inside a script in "ERR Error running script". In that case the result is
+/// the wrapped word, if kunci knows it.
 [[nodiscard]] inline std::string_view server_error_word(std::string_view text) {
     if (text.starts_with("ERR Error running script")) {
         if (text.find("WRONGTYPE ") != std::string_view::npos) return "WRONGTYPE";
@@ -53,12 +54,14 @@ inline constexpr std::array not_executed_errors{
     return text.substr(0, text.find(' '));
 }
 
-/// An error without the arguments that Redis quotes of an unknown command. They hold the user's key and the secret token.
+/// Returns `error` without the arguments that Redis quotes for an unknown command. Those arguments contain
+/// the user's key and the secret token.
 [[nodiscard]] inline std::string_view without_arguments(std::string_view error) {
     return error.substr(0, error.find(", with args beginning with"));
 }
 
-/// What a server error with this first word is called here, if Redis gives it before it touches a key.
+/// Returns the `Errc` for a code word, if Redis returns that error before it touches a key. Returns
+/// `std::nullopt` for any other word.
 [[nodiscard]] inline std::optional<Errc> not_executed_error(std::string_view word) {
     const auto* rule = std::ranges::find(detail::not_executed_errors, word, &detail::ServerErrorRule::word);
     if (rule == detail::not_executed_errors.end()) return std::nullopt;

@@ -6,8 +6,8 @@
 
 namespace kunci {
 
-/// The value of the field `name` in a server's reply to INFO, a line `name:value`; empty if it has no such line. Valid for
-/// as long as `info` is.
+/// Returns the value of the line `name:value` in a reply to INFO, or `std::nullopt` if there is no such line.
+/// The result is a view into `info`.
 [[nodiscard]] inline std::optional<std::string_view> info_field(std::string_view info,
                                                                 std::string_view name) {
     constexpr std::string_view line_end = "\r\n";

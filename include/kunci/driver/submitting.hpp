@@ -1,4 +1,5 @@
 #pragma once
 
-// The path under which `driver::Submitting` was released. Redlock uses it by itself where a connection needs it.
+// Keeps the path under which `driver::Submitting` was released. New code rarely needs it: a `Redlock` wraps a
+// connection in `Submitting` automatically if the connection cannot submit.
 #include <kunci/engine/driver/submitting.hpp>  // IWYU pragma: export

@@ -18,55 +18,72 @@
 
 namespace kunci {
 
-/// A connection to one Redis server, with hiredis as the reader of its replies.
+/// A connection to one Redis server, which uses hiredis to parse replies. It meets the requirements of
+/// `Connection`, `RecallingConnection`, `CancellableConnection`, `SubmittingConnection`,
+/// `AddressedConnection` and `ReconnectingConnection`.
 ///
-/// It connects at its first use, and again when the connection was lost, with a growing pause (10 to 250 ms)
-/// between attempts that fail, for all threads together; a connection that never answers a command counts as
-/// one. Every new connection is authenticated and set to its database first. One that owes an answer for much longer than it
-/// takes to connect is given up for a new one, as soon as somebody has waited in vain.
+/// Every `execute()` keeps its deadline, whatever the name server, the network and the server do.
 ///
-/// An attempt to connect goes on for the next calls when its own call has too little time: on a thread of its own, for 0.8 s at
-/// first, later for four times as long as the last one took, and for up to 4 s while attempts run out of time.
+/// **Threads.** All functions are thread-safe, except for moving and destruction. Concurrent calls share one
+/// socket. Their commands are sent in batches, urgent ones first, and no command waits for the reply to
+/// another. A call that times out does not affect the others.
 ///
-/// A network may forget a connection that is idle, and swallow without a word what is sent on it then. So TCP
-/// probes it each 30 s; and a command that finds it idle for a second or more waits for its answer for half of its
-/// time only, if the other half is enough to connect again. Then it ends as `maybe_executed`, with
-/// `Errc::connection_lost`, and its repetition has a new connection. From then on, 100 ms count as idle.
+/// **Connecting.** It connects on first use, and again after the connection was lost. Each new connection
+/// first logs in and selects its database. After a failed attempt, all threads share a backoff that grows
+/// from 10 ms to 250 ms. A connection that never answers a command counts as a failed attempt. A connection
+/// is also replaced if a call has timed out and the server has been silent for much longer than connecting
+/// takes.
 ///
-/// Every `execute()` keeps its deadline, whatever name server, network and server do. Raises no SIGPIPE; no
-/// program started by the process inherits its descriptor. After fork() the child closes its copy at the first
-/// use and makes a connection of its own.
+/// If a call has too little time to connect, a background thread continues the attempt for later calls. The
+/// first attempt gets 0.8 s. A later one gets four times as long as the last successful one took. While
+/// attempts keep timing out, the limit grows to at most 4 s.
 ///
-/// Thread-safe but for moving and destroying. Concurrent calls share the connection: their commands go out together,
-/// urgent ones first, and none waits for the reply to another. A call that ends at its deadline takes nothing from the
-/// others. A moved-from connection can only be destroyed or assigned to. Meets Connection, RecallingConnection,
-/// CancellableConnection, SubmittingConnection, AddressedConnection and ReconnectingConnection.
+/// **Idle connections.** A NAT or a firewall may forget an idle connection, and then silently drop its
+/// packets. TCP keepalive therefore probes the connection every 30 s. After 1 s or more of idleness, a
+/// command also waits for only half of its time, provided that the other half is enough to reconnect. Without
+/// a reply by then, it fails as `maybe_executed` with `Errc::connection_lost`, and a retry uses a new
+/// connection. Once that has happened, 100 ms count as idle.
+///
+/// **Processes.** It never raises SIGPIPE. Programs started by this process do not inherit its file
+/// descriptor. A forked child closes its copy on first use, and makes its own connection.
 class HiredisConnection {
   public:
-    /// `url` as `parse_redis_url()` reads it. Does not block and does not care whether the server is there.
-    /// Throws `std::invalid_argument`, without the password, if the URL, an option or a file that it names is of no
-    /// use, or if the URL asks for TLS and the program was built without OpenSSL.
+    /// Creates a connection to `url`, in the format of `parse_redis_url()`. It does not connect yet, so the
+    /// server need not be up.
+    ///
+    /// Throws `std::invalid_argument` if the URL, an option, or a file named by an option is invalid. Also
+    /// throws it if the URL requires TLS and the program was built without OpenSSL. The message never
+    /// contains the password.
     KUNCI_INLINE explicit HiredisConnection(std::string_view url, const HiredisOptions& options = {});
+    /// Takes over `other`, which can then only be destroyed or assigned to.
     KUNCI_INLINE HiredisConnection(HiredisConnection&& other) noexcept;
+    /// Closes this connection, and takes over `other`.
     KUNCI_INLINE HiredisConnection& operator=(HiredisConnection&& other) noexcept;
+    /// Closes the connection. Waits for a running call of `HiredisOptions::credentials`.
     KUNCI_INLINE ~HiredisConnection();
 
-    /// Sends the command and waits for the reply until the deadline. A `not_sent` fault is of the group
-    /// `Errc::unreachable`, or, where the server refused the connection, of `not_permitted` (password, ACL),
-    /// `misconfigured` (no such database; no Redis at all) or `server_refused`. Throws `std::bad_alloc` only.
+    /// Sends `command`, and waits for the reply until `deadline`. Throws only `std::bad_alloc`.
+    ///
+    /// A `not_sent` fault normally has a code in the group `Errc::unreachable`. If the server rejected the
+    /// connection, the group is one of these:
+    /// - `Errc::not_permitted`, for a wrong password or an ACL rule.
+    /// - `Errc::misconfigured`, for example if the database does not exist or the peer is not Redis.
+    /// - `Errc::server_refused`, for any other error.
     [[nodiscard]] KUNCI_INLINE Outcome execute(const Command& command, Deadline deadline);
 
-    /// The same; if the deadline passes after the command went out whole, `recall` is written behind it.
+    /// Like `execute()`, but can undo a command that times out. If the deadline passes after `command` was
+    /// sent completely, `recall` is sent after it. See `RecallingConnection`.
     [[nodiscard]] KUNCI_INLINE Outcome execute(const Command& command, Deadline deadline,
                                                const Recall& recall);
 
-    /// The same, where `recall` may be null; ends within 50 ms of a request to stop, as if the deadline had passed, with
-    /// `Errc::cancelled`.
+    /// Like `execute()` with a recall, but can be cancelled. `recall` may be null. Within 50 ms of a stop
+    /// request, the call ends as if its deadline had passed, with `Errc::cancelled`.
     [[nodiscard]] KUNCI_INLINE Outcome execute(const Command& command, Deadline deadline,
                                                const Recall* recall, const std::stop_token& stop);
 
-    /// Many commands of one thread at once, to any number of servers, as the SubmittingConnection requirements say. It waits
-    /// for all of them together; a thread of its own connects where that is needed, and ends when that is done.
+    /// The commands that one thread has in flight, to any number of servers. The thread waits for all of them
+    /// together. If a connection has to be made, a temporary background thread makes it.
+    /// `SubmittingConnection` has the full contract.
     class Calls {
       public:
         KUNCI_INLINE Calls();
@@ -74,10 +91,15 @@ class HiredisConnection {
         Calls& operator=(const Calls&) = delete;
         KUNCI_INLINE ~Calls();
 
+        /// Starts `command` without waiting. `next()` returns its outcome together with `tag`.
         KUNCI_INLINE void submit(HiredisConnection& connection, const Command& command, Deadline deadline,
                                  std::uint64_t tag);
+        /// Returns the next outcome, and waits for it until `until`. Returns `std::nullopt` on a timeout,
+        /// after `wake()`, or if no command is in flight.
         [[nodiscard]] KUNCI_INLINE std::optional<Completion> next(Deadline until);
+        /// Cancels the unsent commands that were submitted with `tag`, or all unsent commands without a tag.
         KUNCI_INLINE void withdraw(std::optional<std::uint64_t> tag = std::nullopt);
+        /// Ends the current `next()`, or else the next one that would wait. Thread-safe.
         KUNCI_INLINE void wake() noexcept;
 
       private:
@@ -85,10 +107,11 @@ class HiredisConnection {
         std::unique_ptr<State> state_;
     };
 
-    /// "host:port/db", or the path of the Unix socket: for messages, never with a password.
+    /// Returns `host:port/db`, or the path of the Unix socket, for messages. It never contains a password.
     [[nodiscard]] KUNCI_INLINE std::string address() const;
 
-    /// Further commands go over a new connection, for which the name is looked up again. What is under way still gets its reply.
+    /// Sends later commands over a new connection, and resolves the host name again. Commands in flight still
+    /// get their replies.
     KUNCI_INLINE void reconnect();
 
   private:
@@ -105,7 +128,8 @@ static_assert(ReconnectingConnection<HiredisConnection>);
 template <Connection C>
 class DistributedLock;  // in distributed_lock.hpp, which hiredis.hpp includes
 
-/// Locks on one Redis server, with hiredis. Unlike a bare `DistributedLock`, this name also works for a member of a class.
+/// A lock client for one Redis server, over a `HiredisConnection`. Unlike `DistributedLock` without template
+/// arguments, this name can also declare a class member.
 ///
 ///     kunci::RedisLock locks{"redis://127.0.0.1:6379/0"};
 using RedisLock = DistributedLock<HiredisConnection>;

@@ -9,95 +9,114 @@
 
 namespace kunci {
 
-/// What a connection logs in with.
+/// The user and password with which a connection logs in. See `HiredisOptions::credentials`.
 struct RedisCredentials {
-    std::string user = {};  ///< Empty: the user of the URL, or else the server's default user.
-    std::string password = {};
+    std::string user = {};      ///< If empty, the URL's user, or else the server's default user.
+    std::string password = {};  ///< The password or access token.
 };
 
-/// What a URL does not say about a connection; an aggregate for designated initialisers. The `tls_` options
-/// belong to `rediss://` URLs and are refused with any other.
+/// The options of a `HiredisConnection` that are not part of its URL. Set them with designated initialisers:
 ///
-/// Their files are read by the constructor, and again for each new connection to the server, so that a renewed
-/// certificate is used without a restart; what cannot be read then is used as it was.
+///     kunci::HiredisConnection redis{"rediss://db.example.com", {.tls_ca_file = "ca.pem"}};
 ///
-/// A PEM file may have any line ends, byte order marks, indentation, and text around its certificates. It may be UTF-16.
+/// The `tls_` options require a `rediss://` or `valkeys://` URL, and are rejected with any other.
 ///
-/// TLS empties OpenSSL's queue of errors of the calling thread. OpenSSL takes everything back when the process exits if somebody
-/// has used it before kunci did; locks that other threads keep alive must have ended by then.
+/// The constructor reads the TLS files. They are read again for each new connection, so a renewed certificate
+/// takes effect without a restart. If they cannot be read then, the previous contents are used. A PEM file
+/// may have any line endings, byte order marks, indentation, and text around its certificates. It may be
+/// UTF-16.
+///
+/// Two notes for programs that also use OpenSSL themselves:
+/// - kunci clears the OpenSSL error queue of the calling thread.
+/// - If the program uses OpenSSL before kunci does, OpenSSL frees its state when the process exits. Locks
+///   that background threads refresh must have ended by then.
 struct HiredisOptions {
-    /// PEM file with the certificates of the authorities to trust. Empty, and no `tls_ca_directory`: those
-    /// that the system trusts.
+    /// A PEM file with the CA certificates to trust. If both this and `tls_ca_directory` are empty, the
+    /// system's CA certificates are trusted.
     std::string tls_ca_file = {};
 
-    /// Directory with such certificates, named by their hashes (`openssl rehash`).
+    /// A directory of CA certificates to trust, named by their hashes (`openssl rehash`).
     std::string tls_ca_directory = {};
 
-    /// PEM file with the certificate (chain) that this client shows; needs `tls_key_file`.
+    /// A PEM file with this client's certificate or certificate chain. Requires `tls_key_file`.
     std::string tls_cert_file = {};
 
-    /// PEM file with the private key to `tls_cert_file`.
+    /// A PEM file with the private key for `tls_cert_file`.
     std::string tls_key_file = {};
 
-    /// The name or address that the server's certificate must bear, if it is not the host of the URL: through a tunnel,
-    /// for example. The server is told it, too, unless it is an address.
+    /// The name or IP address that the server's certificate must match. By default this is the host in the
+    /// URL. Set it if you connect through a tunnel, for example. A name, but not an address, is also sent to
+    /// the server (SNI).
     std::string tls_server_name = {};
 
-    /// Ignored; do not use. It takes the sixth value of an initialiser without names. One release read that value as
-    /// `tls_verify`, the next as its opposite. So only an option that is set by name switches the check of certificates off.
+    /// Ignored; do not use. It absorbs the sixth value of a positional initialiser. One release read that
+    /// value as `tls_verify`, and the next release as its opposite. So the certificate check can be switched
+    /// off only by naming an option.
     bool unnamed_sixth = false;
 
-    /// Do not use. It takes the seventh value of an initialiser without names, which counts as `min_uptime` while that is 0.
+    /// Do not use. It absorbs the seventh value of a positional initialiser, and is used as `min_uptime` if
+    /// that is 0.
     TimeSpan unnamed_seventh = {};
 
-    /// False means the same as `tls_dangerously_accept_anybody`. Either of the two switches the check off.
+    /// Whether the server's certificate is checked. False has the same effect as
+    /// `tls_dangerously_accept_anybody`: either one switches the check off.
     bool tls_verify = true;
 
-    /// Takes any certificate, of anybody: who stands between client and server can read and change everything, and grant a
-    /// lock to all. For experiments only.
+    /// Accepts any server certificate; for experiments only. An attacker between client and server can then
+    /// read and change all traffic, and grant a lock to every client.
     bool tls_dangerously_accept_anybody = false;
 
-    /// How long a server must have been up, by its own clock, before it is used; 0: not asked. One that restarts without
-    /// its data has forgotten locks that are still valid, and would grant them again: with the longest `ttl` or
-    /// `hold_at_least` in use by anybody here, it cannot. Until then it is refused with `Errc::too_young`, which is waited
-    /// out. That goes for refreshes, too, so a server that keeps its data over a restart should not be made to wait.
+    /// How long a server must have been up before it is used. 0 switches the check off.
     ///
-    /// The server counts its uptime by its wall clock. One that starts with a clock that is behind, and is then set right, gets its
-    /// vote too early.
+    /// A server that restarts without its data has forgotten locks that are still valid, and would grant them
+    /// again. To prevent that, set this to the longest `LockOptions::ttl` or `LockOptions::hold_at_least` of
+    /// any client of that server.
     ///
-    /// Asked with each new connection, in the same round trip; the user needs the right to `INFO`.
+    /// Until then, commands fail with `Errc::too_young`, which is retried like any temporary error. Refreshes
+    /// fail too, so do not set this for a server that keeps its data across restarts.
+    ///
+    /// The server measures its uptime with its wall clock. If that clock is behind at startup and is then
+    /// corrected, the server is used too early.
+    ///
+    /// Each new connection reads the uptime in the round trip that logs in. The user needs the right to INFO.
     TimeSpan min_uptime = {};
 
-    /// Gives user and password for each new connection: for tokens that expire. The URL must have no password then.
+    /// A function that returns the user and password for each new connection, for access tokens that expire.
+    /// If it is set, the URL must not contain a password.
     ///
-    /// It is called when the server has been reached, and with TLS when its certificate has been accepted. While the server refuses
-    /// the login, that happens several times a second, so keep a token that is costly to get.
+    /// It is called after the server has been reached and, with TLS, after its certificate has been accepted.
+    /// While the server rejects the login, it is called several times a second. So cache a token that is
+    /// expensive to get.
     ///
-    /// It runs on a thread of its own, one call at a time for each `HiredisConnection`. So commands keep their deadlines while it is
-    /// slow: they fail with `Errc::connect_timeout`, and its late result serves the next attempt. The destructor of the connection
-    /// waits for a call that is under way, so the function needs a time limit of its own.
+    /// It runs on a background thread, one call at a time for each `HiredisConnection`. Commands keep their
+    /// deadlines while it is slow: they fail with `Errc::connect_timeout`, and the next attempt uses the late
+    /// result. The connection's destructor waits for a running call, so the function needs its own timeout.
     ///
-    /// If it throws, the attempt fails with `Errc::unreachable` and is repeated like any other. The exception's text is not shown,
-    /// since it may quote a secret: log it in the function.
+    /// If it throws, the attempt fails with `Errc::unreachable` and is retried like any other. The
+    /// exception's text is not reported, because it may contain a secret. Log it inside the function.
     ///
-    /// A forked child calls its own copy of the function, which must not need a thread or a mutex of the parent.
+    /// A forked child calls its own copy of the function, which must not depend on a thread or a mutex of the
+    /// parent.
     std::function<RedisCredentials()> credentials = {};
 
-    /// A connection is replaced before it is so old, for servers that end one after a time; 0: never. At least 100 ms otherwise.
+    /// The age before which a connection is replaced, for servers that close old connections. 0 means never.
+    /// Any other value must be at least 100 ms.
     ///
-    /// A thread makes the new connection after three quarters of this time, while the old one still carries the commands. If that
-    /// fails, it tries again. After 95 % the old one takes no further command in any case.
+    /// After 75 % of this time, a background thread makes the new connection, and retries if that fails. The
+    /// old connection carries the commands meanwhile. After 95 % it takes no more commands, even if there is
+    /// no replacement.
     TimeSpan max_connection_age = {};
 };
 
 namespace hiredis_detail {
 
-/// Whether the check of the server's certificate is switched off.
+/// Returns true if the check of the server's certificate is switched off.
 [[nodiscard]] inline bool accepts_any_certificate(const HiredisOptions& options) {
     return !options.tls_verify || options.tls_dangerously_accept_anybody;
 }
 
-/// For a connection without TLS: an option that nothing reads would leave its user in a false safety.
+/// Throws `std::invalid_argument` if a `tls_` option is set. For connections without TLS: ignoring the option
+/// would give a false sense of security.
 inline void reject_tls_options(const HiredisOptions& options) {
     if (!options.tls_ca_file.empty() || !options.tls_ca_directory.empty() || !options.tls_cert_file.empty() ||
         !options.tls_key_file.empty() || !options.tls_server_name.empty() ||
@@ -106,14 +125,15 @@ inline void reject_tls_options(const HiredisOptions& options) {
     }
 }
 
-/// `min_uptime` in whole seconds, as servers count. Throws `std::invalid_argument` if it makes no sense.
+/// Returns `min_uptime` rounded up to whole seconds, the unit that servers report. Throws
+/// `std::invalid_argument` if it is negative.
 [[nodiscard]] inline std::chrono::seconds checked_min_uptime(const HiredisOptions& options) {
     const TimeSpan least = options.min_uptime != TimeSpan{} ? options.min_uptime : options.unnamed_seventh;
     if (least < TimeSpan{}) throw std::invalid_argument("kunci: min_uptime must not be negative");
     return std::chrono::ceil<std::chrono::seconds>(least.value());
 }
 
-/// `max_connection_age`. Throws `std::invalid_argument` if it makes no sense.
+/// Returns `max_connection_age`. Throws `std::invalid_argument` if it is invalid.
 [[nodiscard]] inline Duration checked_max_connection_age(const HiredisOptions& options) {
     constexpr TimeSpan shortest = std::chrono::milliseconds{100};
     if (options.max_connection_age != TimeSpan{} && options.max_connection_age < shortest) {

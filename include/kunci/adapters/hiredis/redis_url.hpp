@@ -16,20 +16,22 @@
 
 namespace kunci {
 
-/// Where a Redis server is and who asks, as a URL says it. A value; not thread-safe.
+/// The parts of a Redis URL, as returned by `parse_redis_url()`. Value type; not thread-safe.
 struct RedisUrl {
-    bool tls = false;           ///< The scheme was `rediss` or `valkeys`.
-    std::string host;           ///< A name or an address, IPv6 without brackets; empty for a Unix socket.
-    std::uint16_t port = 6379;  ///< Means nothing for a Unix socket.
-    std::string socket_path;    ///< The path of the Unix socket; empty for TCP.
-    std::string user;           ///< Empty: the server's default user.
-    std::string password;       ///< Empty: none.
-    int database = 0;
+    bool tls = false;           ///< True if the scheme is `rediss` or `valkeys`.
+    std::string host;           ///< A name or an IP address, without brackets. Empty for a Unix socket.
+    std::uint16_t port = 6379;  ///< The TCP port. Unused for a Unix socket.
+    std::string socket_path;    ///< The path of the Unix socket. Empty for TCP.
+    std::string user;           ///< The user name. Empty for the server's default user.
+    std::string password;       ///< The password. Empty if there is none.
+    int database = 0;           ///< The database number.
 
+    /// Returns true if the URL names a Unix socket.
     [[nodiscard]] bool is_unix_socket() const noexcept { return !socket_path.empty(); }
+    /// Returns true if the URL has a user or a password.
     [[nodiscard]] bool has_credentials() const noexcept { return !user.empty() || !password.empty(); }
 
-    /// For messages: `host:port/db`, or the socket's path. Neither user nor password is in it.
+    /// Returns `host:port/db`, or the socket's path, for messages. It contains neither user nor password.
     [[nodiscard]] std::string address() const {
         if (is_unix_socket()) return socket_path;
         const bool bracketed = host.find(':') != std::string::npos;
@@ -40,8 +42,8 @@ struct RedisUrl {
 
 namespace detail {
 
-/// Takes a URL apart. No message repeats a piece of the URL in which a password may hide: a misplaced '/' or
-/// '@' moves a password into any part.
+/// Parses a URL. Error messages never quote a part of the URL that might contain a password. A misplaced '/'
+/// or '@' can move a password into any part.
 class RedisUrlParser {
   public:
     explicit RedisUrlParser(std::string_view url) : rest_{url} {}
@@ -136,7 +138,7 @@ class RedisUrlParser {
         if (rest_.find('#') != std::string_view::npos) fail("has a fragment ('#'), which means nothing here");
     }
 
-    /// Sets user and password, and returns what follows the '@'.
+    /// Sets the user and the password, and returns the text after the '@'.
     std::string_view take_credentials(std::string_view authority) {
         const std::size_t at = authority.rfind('@');
         if (at == std::string_view::npos) return authority;
@@ -209,7 +211,7 @@ class RedisUrlParser {
         std::string_view value;
     };
 
-    /// The next parameter of the query; without a name if there is none.
+    /// Consumes the next query parameter. Its name is empty if there is none.
     Parameter take_parameter() {
         if (rest_.size() < 2) return {};
         rest_.remove_prefix(1);
@@ -262,12 +264,18 @@ class RedisUrlParser {
 
 }  // namespace detail
 
-/// Parses `redis://[user[:password]@]host[:port][/db]`, `rediss://` likewise, or
-/// `unix://[user[:password]@]/path[?db=n]`. User, password and path are percent-decoded; an IPv6 address
-/// stands in brackets; without a port it is 6379, without a db 0. `redis://:password@host` has a password
-/// and no user. `valkey://` means the same as `redis://`, and `valkeys://` as `rediss://`.
+/// Parses a Redis URL. These forms are accepted:
 ///
-/// Throws `std::invalid_argument` that says which part is wrong and what was expected, never a password.
+///     redis://[user[:password]@]host[:port][/db]
+///     rediss://[user[:password]@]host[:port][/db]     with TLS
+///     unix://[user[:password]@]/path[?db=n]
+///
+/// `valkey://` is the same as `redis://`, and `valkeys://` is the same as `rediss://`. The default port is
+/// 6379, and the default database is 0. User, password and path are percent-decoded. An IPv6 address goes in
+/// brackets. `redis://:password@host` has a password and no user.
+///
+/// Throws `std::invalid_argument` for an invalid URL. The message says which part is wrong and what was
+/// expected. It never contains the password.
 [[nodiscard]] inline RedisUrl parse_redis_url(std::string_view url) {
     return detail::RedisUrlParser{url}.parse();
 }
