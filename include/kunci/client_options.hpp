@@ -11,30 +11,39 @@
 
 namespace kunci {
 
-/// What holds for all locks of one client; an aggregate for designated initialisers.
+/// The options that apply to all locks of one lock client. Set them with designated initialisers:
+/// `{.key_prefix = "app:", .label = "worker-3"}`.
 struct ClientOptions {
-    /// Stands before the user's key in Redis. Everybody who locks the same thing must use the same one.
-    /// With an empty one, keep the names of locks and data apart: a plain SET overwrites the lock of that name.
+    /// The text that precedes a lock's name in its Redis key. All clients that share a lock must use the same
+    /// prefix. If it is empty, give locks and data different names: a plain SET overwrites the lock of that
+    /// name.
     std::string key_prefix = "lock:";
 
-    /// How far the clocks of client and server may drift apart, as a part of the elapsed time; the lease is
-    /// shortened by it. 0.01 covers clocks that run up to 0.5 % wrong on either side. A machine whose clock
-    /// is being slewed by chrony's defaults runs up to 8 % off: use 0.1 there, or set `maxslewrate 1000`.
+    /// How far the clocks of client and server may drift apart, as a fraction of the elapsed time. The lease
+    /// is shortened by this fraction of the TTL. Must be at least 0 and less than 1.
+    ///
+    /// The default covers two clocks that each run up to 0.5 % fast or slow. With its default settings,
+    /// chrony slews a clock by up to 8 %. On such a machine use 0.1, or set `maxslewrate 1000`.
     double drift_factor = 0.01;
 
-    /// The longest that one command may take, connecting included: a refresh is given a sixth of the TTL if
-    /// that is less, an acquire what is left of its wait; one on several servers a quarter of the TTL, but at least 50 ms.
+    /// The time limit for one command, including the time to connect. Must be positive.
+    ///
+    /// Some commands have a shorter limit:
+    /// - A guard's refresh takes at most `ttl / 6`, and at most 5 s.
+    /// - An attempt to acquire takes at most the rest of `LockOptions::wait_timeout`, if that is positive.
+    /// - An attempt to acquire on a `Redlock` takes at most `ttl / 4` or 50 ms, whichever is longer.
     TimeSpan operation_timeout = std::chrono::seconds{1};
 
-    /// Who this is, for whoever looks at the lock in Redis: part of the value of its key (`label_of`). A host and a process,
-    /// for example. No secret; up to 200 bytes, no control characters.
+    /// Identifies this client as the holder of a lock, for example by host and process. The label is stored
+    /// in the value of the lock key, where `label_of()` finds it, so it must not be a secret. It may have up
+    /// to 200 bytes, and no control characters.
     std::string label = {};
 
-    /// Sees what happens to the locks; none by default. It must outlive the client and its guards.
+    /// Receives the events of this client's locks, unless null. It must outlive the client and its guards.
     Observer* observer = nullptr;
 };
 
-/// Throws `std::invalid_argument`, naming the option, if a value makes no sense.
+/// Throws `std::invalid_argument` if an option is invalid. The message names the option.
 inline void validate(const ClientOptions& options) {
     const bool drift_in_range = options.drift_factor >= 0 && options.drift_factor < 1;  // false for a NaN
     if (!drift_in_range) {

@@ -11,26 +11,29 @@
 
 namespace kunci {
 
-/// What a sleeping thread is woken by. `signal()` before, during or after the sleep ends exactly one sleep,
-/// so no wake-up is ever lost. One sleeper at a time; any number of signalling threads.
+/// A signal that wakes a sleeping thread, for implementations of `Clock`.
+///
+/// A signal is never lost: it stays pending until it has ended one sleep. Only one thread may sleep at a
+/// time. Any number of threads may signal.
 class Wakeup {
   public:
-    /// Where a thread sleeps that waits for more than a signal.
+    /// Interface to another way of sleeping, for a thread that waits for more than a signal.
     class Bed {
       public:
         Bed() = default;
         Bed(const Bed&) = delete;
         Bed& operator=(const Bed&) = delete;
-        /// Ends the current sleep, or the next one. Thread-safe.
+        /// Ends the current sleep, or the next one if no thread sleeps now. Thread-safe.
         virtual void wake() noexcept = 0;
 
       protected:
         ~Bed() = default;
     };
 
-    /// While it lives, signals also wake who sleeps in `bed`; one that is pending does so at once. One at a time.
+    /// Forwards the signals of a `Wakeup` to a `Bed` for a scope. A `Wakeup` may have only one at a time.
     class Elsewhere {
       public:
+        /// Starts forwarding. A pending signal is consumed, and wakes `bed` at once.
         Elsewhere(Wakeup& wakeup, Bed& bed) : wakeup_{wakeup} {
             if (wakeup_.move_to(&bed)) bed.wake();
         }
@@ -42,7 +45,7 @@ class Wakeup {
         Wakeup& wakeup_;
     };
 
-    /// Ends the current sleep, or the next one if nobody sleeps now. Thread-safe.
+    /// Ends the current sleep, or the next one if no thread sleeps now. Thread-safe.
     void signal() {
         {
             const std::lock_guard lock{mutex_};
@@ -52,8 +55,8 @@ class Wakeup {
         condition_.notify_one();
     }
 
-    /// Sleeps on the operating system's clock until `signal()` or for `longest`; returns whether it was
-    /// signalled.
+    /// Sleeps until a signal arrives, for at most `longest` on the operating system's clock. Consumes the
+    /// signal, and returns true if there was one.
     bool wait_for(Duration longest) {
         std::unique_lock lock{mutex_};
         condition_.wait_until(lock, std::chrono::steady_clock::now() + longest,
@@ -61,34 +64,34 @@ class Wakeup {
         return std::exchange(signalled_, false);
     }
 
-    /// Sleeps until `signal()`, and takes the signal.
+    /// Sleeps until a signal arrives, and consumes the signal.
     void wait() {
         std::unique_lock lock{mutex_};
         condition_.wait(lock, [this] { return signalled_; });
         signalled_ = false;
     }
 
-    /// Sleeps until `signal()`, and leaves it pending: for a clock that counts who sleeps, and takes the signal in
-    /// the same step in which it ceases to count the sleeper.
+    /// Sleeps until a signal arrives, and leaves the signal pending. This lets a clock that counts its
+    /// sleepers consume the signal and lower the count in one step.
     void await() {
         std::unique_lock lock{mutex_};
         condition_.wait(lock, [this] { return signalled_; });
     }
 
-    /// Whether a signal has ended no sleep yet.
+    /// Returns true if a signal has arrived and has not been consumed yet.
     [[nodiscard]] bool pending() const {
         const std::lock_guard lock{mutex_};
         return signalled_;
     }
 
-    /// Takes the signal, if there is one; returns whether there was.
+    /// Consumes the pending signal, and returns true if there was one.
     bool take() {
         const std::lock_guard lock{mutex_};
         return std::exchange(signalled_, false);
     }
 
   private:
-    /// Returns whether a signal was pending, which whoever sleeps there now takes.
+    /// Sets the bed, or removes it if `bed` is null. Returns true if a pending signal was consumed for `bed`.
     bool move_to(Bed* bed) {
         const std::lock_guard lock{mutex_};
         bed_ = bed;
@@ -101,8 +104,9 @@ class Wakeup {
     Bed* bed_ = nullptr;      // guarded by mutex_
 };
 
-/// The time a lock lives by: the real one, or one that a test moves (`testing::ManualClock`).
-/// Every member is called from several threads at once. A clock outlives everything that was given it.
+/// The source of time for locks. The default is `SystemClock`. Tests use `testing::ManualClock`.
+///
+/// An implementation must be thread-safe. A clock must outlive every object that it is passed to.
 class Clock {
   public:
     Clock() = default;
@@ -110,26 +114,28 @@ class Clock {
     Clock& operator=(const Clock&) = delete;
     virtual ~Clock() = default;
 
+    /// Returns the current time, which never goes backwards.
     [[nodiscard]] virtual TimePoint now() const noexcept = 0;
 
-    /// Since 1970, as far as this machine knows; it may jump, and nothing that matters depends on it.
+    /// Returns this machine's wall-clock time since 1970. It may jump: no guarantee of a lock depends on it.
     [[nodiscard]] virtual Duration time_of_day() const noexcept {
         return std::chrono::system_clock::now().time_since_epoch();
     }
 
-    /// Sleeps until `wakeup` is signalled or `until` has come, whichever is first; may return early. It may oversleep by
-    /// the time for which the machine was suspended meanwhile.
+    /// Sleeps until `wakeup` is signalled or the time is `until`. It may return early. If the machine is
+    /// suspended meanwhile, it may return late by the length of the suspension.
     virtual void sleep_until(Wakeup& wakeup, TimePoint until) = 0;
 
-    /// The same, for the one thread that watches for the others: if the machine was suspended, it returns soon after, with
-    /// true. By default no machine ever is.
+    /// Sleeps like `sleep_until()`, but detects a suspension of the machine. Returns true soon after the
+    /// machine resumes, and false if it was not suspended. One thread of a client calls this on behalf of the
+    /// others. The default implementation never reports a suspension.
     virtual bool watch_until(Wakeup& wakeup, TimePoint until) {
         sleep_until(wakeup, until);
         return false;
     }
 };
 
-/// The real clock: `SteadyClock`.
+/// The real clock, which reads `SteadyClock`.
 class SystemClock final : public Clock {
   public:
     [[nodiscard]] TimePoint now() const noexcept override { return SteadyClock::now(); }
@@ -138,27 +144,28 @@ class SystemClock final : public Clock {
         wakeup.wait_for(std::clamp(saturating_until(now(), until), Duration::zero(), longest_sleep));
     }
 
-    // A condition variable waits on a clock that stands still while the machine is suspended. Nothing in user space is
-    // told of that, so somebody has to look; one in a client is enough.
+    // A condition variable waits on a clock that stops while the machine is suspended. User space is not
+    // notified of a suspension, so a thread has to poll. One such thread for each client is enough.
     bool watch_until(Wakeup& wakeup, TimePoint until) override {
         const Duration before = suspended();
         for (TimePoint now = this->now(); now < until; now = this->now()) {
-            if (wakeup.wait_for((std::min)(saturating_until(now, until), between_looks))) return false;
+            if (wakeup.wait_for((std::min)(saturating_until(now, until), poll_interval))) return false;
             if (suspended() - before > shortest_suspend) return true;
         }
         return false;
     }
 
-    /// The instance that locks use unless they are given another clock. It has no state, and is never destroyed:
-    /// guards may live until the very end of the process.
+    /// Returns the clock that locks use by default. It has no state and is never destroyed, so guards may
+    /// live until the very end of the process.
     static SystemClock& instance() { return detail::immortal<SystemClock>(); }
 
   private:
-    static constexpr Duration longest_sleep = std::chrono::hours{24};  // keeps the sum within range
-    static constexpr Duration between_looks = std::chrono::seconds{1};
+    static constexpr Duration longest_sleep = std::chrono::hours{24};  // avoids an overflow in wait_for()
+    static constexpr Duration poll_interval = std::chrono::seconds{1};
     static constexpr Duration shortest_suspend = std::chrono::milliseconds{100};
 
-    /// For how long the machine was suspended since it was started, give or take the time between two looks at a clock.
+    /// Returns the total time that the machine has been suspended since it booted. The result is inexact by
+    /// the time between the two clock readings.
     [[nodiscard]] static Duration suspended() {
         return SteadyClock::now().time_since_epoch() - std::chrono::steady_clock::now().time_since_epoch();
     }

@@ -16,45 +16,57 @@ namespace kunci {
 
 namespace detail {
 
-/// A text that makes a `C`, but does not convert to one by itself: that would fit two constructors of `DistributedLock`.
+/// A string from which a `C` can be constructed, but only explicitly. An implicit conversion would match two
+/// constructors of `DistributedLock`.
 template <typename Url, typename C>
 concept UrlFor = std::convertible_to<const Url&, std::string_view> &&
     std::constructible_from<C, const Url&> && !std::convertible_to<const Url&, C>;
 
 }  // namespace detail
 
-/// Locks on one Redis server, behind any `Connection`: the main type of this library.
+/// A lock client for one Redis server, over any `Connection`. This is the main type of the library. Its
+/// functions are those of `LockOperations`.
 ///
 ///     kunci::DistributedLock locks{kunci::HiredisConnection{"redis://127.0.0.1:6379/0"}};
 ///     if (auto guard = locks.try_lock("daily-notif", {.ttl = 30s})) { ... }
 ///
-/// As a member of a class it needs its full type. With hiredis that is `kunci::RedisLock locks{"redis://127.0.0.1:6379/0"};`.
+/// A class member needs the full type. With hiredis, that type is `RedisLock`.
 ///
-/// Make one and share it by reference: it is thread-safe, serves any number of keys, keeps no state for a key
-/// that nobody waits for, and lets its threads wait for one together. A forked child may go on using it: it then has a connection and threads of its own, and none of the
-/// parent's locks. Constructing it sends nothing. Guards may outlive it. Destroying it takes at most two
-/// `operation_timeout`s or 10 s, and that only if a clean-up is still under way: it has one more try, and what comes to the
-/// server later than that (an acquire without an answer that was still on its way) lives for one TTL.
-/// See `LockOperations` for what it does, and README.md for what a lock can promise.
+/// Create one client and share it by reference. It is thread-safe and serves any number of keys. Threads that
+/// wait for the same key share their polling. The client keeps no state for a key that is not in use.
+///
+/// A forked child may keep using the client. The child gets its own connection and threads, and holds none of
+/// the parent's locks.
+///
+/// Guards may outlive the client. The destructor waits for running callbacks, as `~LockOperations()` does.
+/// Otherwise it blocks only if a background release is unfinished. That release gets one last attempt, which
+/// takes at most two `ClientOptions::operation_timeout`s, and never more than 10 s. If an unanswered acquire
+/// reaches the server after that, its key lives for one TTL.
+///
+/// include/kunci/README.md describes what a lock promises.
 template <Connection C>
 class DistributedLock : public LockOperations {
   public:
-    /// Throws `std::invalid_argument` if an option makes no sense.
+    /// Creates a client that owns `connection`. Sends nothing to the server. Throws `std::invalid_argument`
+    /// if an option is invalid.
     explicit DistributedLock(C connection, ClientOptions options = {})
         : DistributedLock{std::move(connection), SystemClock::instance(), std::move(options)} {}
 
-    /// The same, from the URL that the connection is made of. Also throws what making the connection throws.
+    /// Creates a client, and constructs its connection from the string `url`. Throws `std::invalid_argument`
+    /// if an option is invalid, and anything that the connection's constructor throws.
     template <detail::UrlFor<C> Url>
     explicit DistributedLock(const Url& url, ClientOptions options = {})
         : DistributedLock{C(url), std::move(options)} {}
 
-    /// As the first, on another clock, which outlives this and every guard: for tests.
+    /// Creates a client that uses `clock`, for tests. The clock must outlive the client and its guards.
     DistributedLock(C connection, Clock& clock, ClientOptions options = {})
         : LockOperations{
               detail::make_engine(detail::make_transport<detail::SingleNode<C>>(std::move(connection)), clock,
                                   std::move(options))} {}
 
+    /// Takes over another client, which can then only be destroyed or assigned to.
     DistributedLock(DistributedLock&&) noexcept = default;
+    /// Drops this client as the destructor would, and takes over another one.
     DistributedLock& operator=(DistributedLock&&) noexcept = default;
 };
 

@@ -23,24 +23,30 @@
 
 namespace kunci {
 
-/// One distributed lock as a standard mutex: it meets the *TimedLockable* requirements, so that
-/// `std::scoped_lock`, `std::unique_lock` and their like work on it, also over several at once without deadlock.
+/// One distributed lock as a standard mutex. It meets the *TimedLockable* requirements, so it works with
+/// `std::unique_lock` and `std::scoped_lock`. The latter locks several mutexes without deadlock.
 ///
-/// It excludes threads and processes alike. Like `std::mutex` it is not recursive, and `unlock` belongs to the
-/// thread that locked; unlike it, it can be lost while locked: `held()` and `stop_token()` tell. Thread-safe.
-/// The lock object that it is made from outlives it. A forked child makes one of its own: another thread may have
-/// been in the middle of a call of this one.
+///     kunci::DistributedMutex from{locks, "account:1"}, to{locks, "account:2"};
+///     std::scoped_lock both{from, to};
 ///
-/// `std::lock` and `std::scoped_lock` unlock what they have when a further mutex is taken, and begin again. The mutex knows that by a
-/// lock, a failed `try_lock()` of another `DistributedMutex` and the unlock, each within 1 ms of the call before:
-/// - Such an unlock frees the lock at once, whatever `hold_at_least` says.
-/// - Two mutexes for one lock under one `std::lock` would keep each other out for ever. After three rounds each, they share one
-///   tenure until both are unlocked. If their options differ, `try_lock()` throws `std::system_error` with
-///   `std::errc::resource_deadlock_would_occur` instead.
+/// It excludes both threads and processes. Like `std::mutex`, it is not recursive, and the thread that locked
+/// it should unlock it. Unlike `std::mutex`, it can be lost while locked: check `held()` or `stop_token()`.
+///
+/// Thread-safe. The lock client must outlive the mutex. A forked child must create its own mutex, because
+/// another thread may have been inside a call at the time of the fork.
+///
+/// `std::lock` and `std::scoped_lock` back off when one mutex is busy: they unlock the others and start a new
+/// round. The mutex detects a back-off from three calls, each within 1 ms of the previous one: a lock, a
+/// failed `try_lock()` on another `DistributedMutex`, and the unlock. The detection has two effects:
+/// - The unlock of a back-off frees the lock at once, regardless of `LockOptions::hold_at_least`.
+/// - Two mutexes for the same lock in one `std::lock` do not block each other for ever. After three rounds
+///   each, they share one tenure until both are unlocked. If their options differ, `try_lock()` throws
+///   `std::system_error` with `std::errc::resource_deadlock_would_occur` instead.
 class DistributedMutex {
   public:
-    /// `options.wait_timeout` bounds `lock()`; 0, the default, means without limit, as for any mutex.
-    /// Throws `std::invalid_argument` if the key or an option makes no sense.
+    /// Creates an unlocked mutex for the lock `key`. `options.wait_timeout` limits how long `lock()` waits.
+    /// Here its default of 0 means no limit, as with any mutex. Throws `std::invalid_argument` if the key or
+    /// an option is invalid.
     DistributedMutex(LockOperations& locks, std::string_view key, LockOptions options = {})
         : locks_{locks}, key_{key}, options_{std::move(options)} {
         locks_.validate(key_, options_);
@@ -50,7 +56,7 @@ class DistributedMutex {
     DistributedMutex& operator=(const DistributedMutex&) = delete;
     ~DistributedMutex() = default;
 
-    /// Waits for the lock. Throws what `LockOperations::lock` throws.
+    /// Blocks until the lock is acquired. Throws the same exceptions as `LockOperations::lock()`.
     void lock() {
         LockOptions options = options_;
         if (options.wait_timeout == TimeSpan{}) options.wait_timeout = (TimeSpan::max)();
@@ -59,14 +65,15 @@ class DistributedMutex {
         keep(tenure_of(locks_.lock(key_, options)), rounds);
     }
 
-    /// True if the lock is ours now, false if somebody else holds it; does not wait.
+    /// Tries to acquire the lock without waiting. Returns true on success, and false if the lock is already
+    /// held. Throws an `Error` on any other failure.
     [[nodiscard]] bool try_lock() {
         Rounds rounds{clock_};
         rounds.note_try(this);
         return try_for(TimeSpan{}, rounds) || (rounds.goes_in_circles(this) && share(rounds));
     }
 
-    /// As try_lock, but waits for up to `limit`; a limit of 0 or less does not wait.
+    /// Like `try_lock()`, but waits for up to `limit`. A limit of 0 or less does not wait.
     template <typename Rep, typename Period>
     [[nodiscard]] bool try_lock_for(const std::chrono::duration<Rep, Period>& limit) {
         Rounds::end();
@@ -74,36 +81,40 @@ class DistributedMutex {
         return try_for((std::max)(TimeSpan{limit}, TimeSpan{}), rounds);
     }
 
-    /// As try_lock, but waits until `limit` by its own clock, read once.
+    /// Like `try_lock()`, but waits until `limit`. The clock of `limit` is read only once, at the start.
     template <typename ClockType, typename D>
     [[nodiscard]] bool try_lock_until(const std::chrono::time_point<ClockType, D>& limit) {
         const auto now = ClockType::now();
         return limit > now ? try_lock_for(limit - now) : try_lock();
     }
 
-    /// Releases the lock that this thread took. In a thread that took none (a `std::unique_lock` may have been
-    /// moved) it ends one that has been lost, if there is one, else the only one there is. Never throws: what
-    /// cannot be released now goes on in the background, and the observer sees it.
+    /// Releases the lock that this thread acquired. Never throws: a release that fails is reported to the
+    /// observer, and retried in the background.
+    ///
+    /// Another thread may call it too, for example after a `std::unique_lock` was moved. The call then ends a
+    /// tenure that was lost, if there is one. Otherwise it ends the mutex's only tenure.
     void unlock() noexcept {
         Rounds rounds{clock_};
-        // Released outside of the mutex, which must not be held during I/O.
+        // The lock is released outside mutex_, which must not be held during I/O.
         const std::shared_ptr<Tenure> ended = take();
         if (rounds.note_unlock(ended) && ended.use_count() == 1) ended->guard.withdraw();
     }
 
-    /// Whether the lock that this thread took is certainly ours at this instant.
+    /// Returns true if this thread acquired the lock and certainly still holds it. See `LockGuard::held()`.
     [[nodiscard]] bool held() const {
         const auto own = use_own();
         return own && own->guard.held();
     }
 
-    /// Stops when the lock that this thread took is lost; a token that never stops if it took none.
+    /// Returns a token that is stopped when this thread's lock is lost. If this thread has not acquired the
+    /// lock, the token is never stopped.
     [[nodiscard]] std::stop_token stop_token() const {
         const auto own = use_own();
         return own ? own->guard.stop_token() : std::stop_token{};
     }
 
-    /// The number of the tenure that this thread has; empty if it took no lock, or took it without `LockOptions::fencing`.
+    /// Returns the fencing token of this thread's tenure. It is empty if this thread has not acquired the
+    /// lock, or if `LockOptions::fencing` is off.
     [[nodiscard]] FencingToken fencing_token() const {
         const auto own = use_own();
         return own ? own->guard.fencing_token() : FencingToken{};
@@ -116,7 +127,8 @@ class DistributedMutex {
     };
     using Rounds = detail::LockRounds<Tenure>;
 
-    // There is more than one only when a lock was lost: its thread does not know yet, while another has it.
+    // A tenure and its thread. There are several only after a loss: one thread has not unlocked yet, and
+    // another has acquired the lock.
     struct Owned {
         detail::ThreadId owner;
         std::shared_ptr<Tenure> tenure;
@@ -130,7 +142,8 @@ class DistributedMutex {
         return guard.has_value();
     }
 
-    /// Joins the tenure of another mutex of this round, if that is what keeps this one out.
+    /// Shares the tenure of another mutex of this round, if that tenure is what blocks this mutex. Returns
+    /// true if it is shared now.
     [[nodiscard]] bool share(Rounds& rounds) {
         if (own()) return false;
         const auto twin = rounds.find_taken([this](const Tenure& each) { return is_of_this_lock(each); });
@@ -149,7 +162,8 @@ class DistributedMutex {
                a.max_hold == b.max_hold && a.hold_at_least == b.hold_at_least;
     }
 
-    /// The tenure may be of another lock object, on other servers. So ours are asked whether they have its token.
+    /// Returns true if `tenure` holds this mutex's lock. An equal key is not enough: the tenure may belong to
+    /// another client on other servers. A refresh shows whether our servers have its token.
     [[nodiscard]] bool is_of_this_lock(const Tenure& tenure) const {
         const LockToken token = tenure.guard.token();
         return token.key() == LockKey{locks_.engine_->key_prefix(), key_}.view() &&
@@ -166,13 +180,13 @@ class DistributedMutex {
         owned_.push_back({detail::this_thread(), tenure});
     }
 
-    /// The tenure that this thread took last; null if it took none.
+    /// Returns the tenure that this thread acquired last, or null if it has none.
     [[nodiscard]] std::shared_ptr<Tenure> own() const {
         const std::lock_guard lock{mutex_};
         const Owned* found = find_own();
         return found != nullptr ? found->tenure : nullptr;
     }
-    /// The same, for the critical section: the next unlock is no back-off.
+    /// Like `own()`, but also records that the thread uses the lock, so the next unlock is not a back-off.
     [[nodiscard]] std::shared_ptr<Tenure> use_own() const {
         Rounds::end();
         return own();

@@ -9,66 +9,71 @@
 
 namespace kunci {
 
-/// Why an operation did not end as asked. Each value is one thing that a caller may want to act on.
+/// The reasons why an operation fails. Each value is a case that a caller may want to handle separately.
 ///
-/// Some values stand for a group, and the ones below them for its members. Comparing an error code with a group
-/// asks for any of its members, as comparing with `std::errc` does: `error == Errc::unreachable` holds for a
-/// refused connection, too. In a code itself always stands the most special one that is known.
+/// Some values name a group, whose members are listed after it. An error code always holds the most specific
+/// value known. Comparing it with a group matches every member, as with `std::errc`:
+///
+///     if (error == kunci::Errc::unreachable) { ... }  // also true for Errc::connection_refused
+///
+/// Later versions may add values, so a `switch` needs a `default`.
 enum class Errc {
-    /// Somebody else holds the lock, and `wait_timeout` has passed.
+    /// The lock is already held, and `LockOptions::wait_timeout` has passed.
     lock_held = 1,
-    /// The wait was ended through `LockOptions::cancel`.
+    /// The wait was cancelled through `LockOptions::cancel`.
     cancelled,
-    /// The lease ran out before the operation ended, or the server said that the lock is not ours any more.
+    /// The lease expired before the operation ended, or the server replied that the lock is no longer ours.
     lease_lost,
-    /// A resource has refused the fencing token: a newer holder of the lock has been there.
+    /// A resource rejected the fencing token: it has seen a newer one, or the token is empty.
     fenced_out,
 
-    /// Group: no connection to the server could be made, or it was not used. Nothing has been executed.
+    /// Group: the client could not connect, or could not send the command. Nothing was executed.
     unreachable = 10,
-    connection_refused,  ///< Nobody listens at the address.
-    connect_timeout,     ///< The server did not answer the attempt to connect, or the greeting, in time.
-    name_not_found,      ///< The name of the host could not be resolved.
-    no_descriptors,      ///< The process or the system can open no further descriptor.
-    not_sent_in_time,    ///< The deadline came before the command could be sent.
+    connection_refused,  ///< Nothing listens at the address.
+    connect_timeout,     ///< Connecting or logging in timed out.
+    name_not_found,      ///< The host name could not be resolved.
+    no_descriptors,      ///< The process or the system is out of file descriptors.
+    not_sent_in_time,    ///< The deadline passed before the command could be sent.
 
-    /// Group: the command went out and no answer came. It may or may not have been executed.
+    /// Group: the command was sent, but no valid reply arrived. It may or may not have been executed.
     maybe_executed = 20,
-    connection_lost,  ///< The connection broke or was closed before the answer.
-    no_answer,        ///< The deadline came before the answer.
-    bad_reply,        ///< What came back is not Redis's protocol.
+    connection_lost,  ///< The connection broke or was closed before the reply arrived.
+    no_answer,        ///< The deadline passed before the reply arrived.
+    bad_reply,        ///< The reply does not follow the Redis protocol.
 
-    /// Group: the server answered with an error (its code word and text are in the exception). The members are
-    /// temporary: they are waited out within `wait_timeout`, and within the lease by a refresher.
+    /// Group: the server replied with an error. The exception has its code word and text. The members are
+    /// temporary: an acquire retries within `LockOptions::wait_timeout`, and a guard's refresh within the
+    /// lease.
     server_refused = 30,
-    loading,           ///< LOADING: it reads its data set from disk.
-    script_running,    ///< BUSY: a script runs for too long.
-    read_only,         ///< READONLY: it is a replica, most often after a failover.
-    master_down,       ///< MASTERDOWN: it is a replica that has lost its master.
+    loading,           ///< LOADING: the server is loading its data set.
+    script_running,    ///< BUSY: a script has been running for too long.
+    read_only,         ///< READONLY: the server is a replica, usually after a failover.
+    master_down,       ///< MASTERDOWN: the server is a replica that has lost its master.
     too_few_replicas,  ///< NOREPLICAS: `min-replicas-to-write` is not met.
-    disk_failing,      ///< MISCONF: it cannot write its snapshots.
+    disk_failing,      ///< MISCONF: the server cannot save its data set.
     out_of_memory,     ///< OOM: `maxmemory` is reached.
-    cluster_down,      ///< CLUSTERDOWN, TRYAGAIN: the cluster does not serve this slot now.
+    cluster_down,      ///< CLUSTERDOWN or TRYAGAIN: the cluster does not serve this slot now.
     too_many_clients,  ///< `maxclients` is reached.
-    too_young = 131,   ///< It is up for less than `HiredisOptions::min_uptime`. Nothing has been executed.
+    too_young = 131,   ///< The uptime is below `HiredisOptions::min_uptime`. Nothing was executed.
 
-    /// Group: the server does not let this user do it. Permanent: told at once.
+    /// Group: the server denies this user access. These errors are permanent, and are reported at once.
     not_permitted = 40,
-    password_required,  ///< NOAUTH.
-    wrong_password,     ///< WRONGPASS.
+    password_required,  ///< NOAUTH: the server requires a password.
+    wrong_password,     ///< WRONGPASS: the server rejected the user or the password.
     acl_denied,         ///< NOPERM: an ACL rule forbids the command or the key.
 
-    /// Group: client and server do not fit together, a setting must be changed. Permanent: told at once.
+    /// Group: a setting of the client or the server must be changed. These errors are permanent, and are
+    /// reported at once.
     misconfigured = 50,
-    wrong_node,        ///< MOVED, ASK: another node of the cluster has this slot.
-    cross_slot,        ///< CROSSSLOT: the keys of one command are on several nodes.
+    wrong_node,        ///< MOVED or ASK: another node of the cluster serves this slot.
+    cross_slot,        ///< CROSSSLOT: the keys of one command are in different cluster slots.
     no_such_database,  ///< The database in the URL does not exist.
-    not_redis,         ///< Something else listens at the address, or wants TLS. Nothing has been executed.
-    tls_failed,  ///< One side does not accept the other's certificate, or speaks no TLS. Nothing has been executed.
+    not_redis,         ///< The peer is not Redis, or it requires TLS. Nothing was executed.
+    tls_failed,        ///< One side rejected the other's certificate, or has no TLS. Nothing was executed.
 };
 
-/// The group that `code` belongs to; what is in no group stands for itself. A group has ten numbers, and goes on a hundred
-/// higher when they are used up.
+/// Returns the group of `code`, or `code` itself if it belongs to no group. A group has ten numbers. When
+/// they are used up, it continues 100 higher: 131 belongs to group 30.
 [[nodiscard]] constexpr Errc group_of(Errc code) noexcept {
     constexpr int group_size = 10;
     const int value = static_cast<int>(code);
@@ -155,8 +160,9 @@ namespace detail {
 
 }  // namespace detail
 
-/// The category of `Errc`; its name is "kunci".
-// Exported, so that the shared libraries of a program have one category: an error is made where the locks were made.
+/// Returns the error category of `Errc`, whose name is "kunci".
+// Exported, so that all shared libraries of a program use one category. An error is created in the library
+// that created the lock client, and may be compared in another.
 [[nodiscard, gnu::visibility("default"), gnu::noinline]] inline const std::error_category&
 error_category() noexcept {
     class Category final : public std::error_category {
@@ -165,7 +171,7 @@ error_category() noexcept {
             return std::string{detail::message_of(static_cast<Errc>(value))};
         }
         [[nodiscard]] bool equivalent(int value, const std::error_condition& asked) const noexcept override {
-            // By name, since a plug-in may still have a category of its own.
+            // Compares names, because a plug-in may still have its own instance of the category.
             if (std::string_view{asked.category().name()} != name()) return false;
             return value == asked.value() ||
                    static_cast<int>(group_of(static_cast<Errc>(value))) == asked.value();
@@ -174,16 +180,19 @@ error_category() noexcept {
     return detail::immortal<Category>();
 }
 
+/// Returns `e` as an error code.
 [[nodiscard]] inline std::error_code make_error_code(Errc e) noexcept {
     return {static_cast<int>(e), error_category()};
 }
 
-/// What an error code is compared with.
+/// Returns `e` as an error condition. This makes `error == Errc::unreachable` work.
 [[nodiscard]] inline std::error_condition make_error_condition(Errc e) noexcept {
     return {static_cast<int>(e), error_category()};
 }
 
 }  // namespace kunci
 
+/// \cond
 template <>
 struct std::is_error_condition_enum<kunci::Errc> : std::true_type {};
+/// \endcond

@@ -15,47 +15,52 @@
 
 namespace kunci {
 
-/// What became of an operation on one of the several servers of a `Redlock`.
+/// The result of an operation on one server of a `Redlock`.
 struct NodeOutcome {
-    std::string address;    ///< Empty if the connection does not tell.
-    std::error_code error;  ///< None if the server did what it was asked; else an `Errc`.
-    std::string detail;     ///< The server's or the operating system's words, if any.
+    std::string address;    ///< The server's address. Empty if the connection does not provide one.
+    std::error_code error;  ///< An `Errc`, or no error if the server carried out the request.
+    std::string detail;     ///< The message of the server or the operating system, if any.
 };
 
-/// The root of everything that kunci throws about the world; bad arguments throw `std::invalid_argument`.
-/// `code()` compares with `Errc`, a group included; `what()` names the key and the reason, never the secret token or a
-/// password.
+/// The base class of kunci's exceptions. Invalid arguments throw `std::invalid_argument` instead.
+///
+/// `code()` can be compared with an `Errc`, including a group. `what()` names the key and the reason. It
+/// never contains the secret token or a password.
 class Error : public std::system_error {
   public:
+    /// One result for each server of a `Redlock`.
     using Nodes = std::vector<NodeOutcome>;
 
+    /// Creates an error with the message `what`.
     Error(Errc code, const std::string& what, Nodes nodes = {})
         : std::system_error{make_error_code(code), what},
           nodes_{nodes.empty() ? nullptr : std::make_shared<const Nodes>(std::move(nodes))} {}
 
-    /// What each server said, in the order in which they were given to the `Redlock`; empty with a single server.
+    /// Returns the result of each server, in the order given to the `Redlock`. Empty for a single server.
     [[nodiscard]] const Nodes& nodes() const noexcept { return nodes_ ? *nodes_ : detail::immortal<Nodes>(); }
 
-    /// The code as the enumeration, for a `switch`.
+    /// Returns `code()` as an `Errc`, for use in a `switch`.
     [[nodiscard]] Errc errc() const noexcept { return static_cast<Errc>(code().value()); }
 
   private:
-    std::shared_ptr<const Nodes> nodes_;  // exceptions are copied without a chance to fail
+    std::shared_ptr<const Nodes> nodes_;  // shared, because copying an exception must not throw
 };
 
-/// Somebody else holds the lock, and the wait, if any, is over. Nothing of this attempt is left on the
-/// server.
+/// Thrown when the lock is still held by another holder at the end of the wait. The code is
+/// `Errc::lock_held`. The attempt leaves nothing behind on the server.
 class LockAcquisitionFailed : public Error {
   public:
+    /// Creates an error with the code `Errc::lock_held`.
     LockAcquisitionFailed(const std::string& what, std::optional<std::chrono::milliseconds> holder_ttl,
                           std::size_t attempts, Nodes nodes = {})
         : Error{Errc::lock_held, what, std::move(nodes)}, holder_ttl_{holder_ttl}, attempts_{attempts} {}
 
-    /// How long the holder's lock would have lived on, unrefreshed, when last asked. Empty where that is not
-    /// known: the key has no expiry, or it went away between the two commands.
+    /// Returns the remaining TTL of the holder's key at the last check. The holder may still refresh it.
+    /// Empty if it is unknown, for example because the key has no expiry or vanished before its TTL was read.
     [[nodiscard]] std::optional<std::chrono::milliseconds> holder_ttl() const noexcept { return holder_ttl_; }
 
-    /// How many times the lock was asked for, by this thread or by another one that waited with it.
+    /// Returns the number of attempts to acquire the lock. This includes the attempts of other threads that
+    /// waited together with this one.
     [[nodiscard]] std::size_t attempts() const noexcept { return attempts_; }
 
   private:
@@ -63,49 +68,55 @@ class LockAcquisitionFailed : public Error {
     std::size_t attempts_;
 };
 
-/// The wait was ended through `LockOptions::cancel`; nothing of it is left on the server.
+/// Thrown when a wait is cancelled through `LockOptions::cancel`. The wait leaves nothing behind on the
+/// server.
 class WaitCancelled : public Error {
   public:
+    /// Creates an error with the code `Errc::cancelled`.
     explicit WaitCancelled(const std::string& what, Nodes nodes = {})
         : Error{Errc::cancelled, what, std::move(nodes)} {}
 };
 
-/// The network failed: a code of the group `Errc::unreachable` (nothing was executed) or
-/// `Errc::maybe_executed` (unknown).
+/// Thrown when the network fails. The code is in the group `Errc::unreachable` if nothing was executed, and
+/// in the group `Errc::maybe_executed` if that is unknown.
 class ConnectionError : public Error {
   public:
     using Error::Error;
 };
 
-/// The server answered with an error: a code of the group `Errc::server_refused`, `not_permitted` or
-/// `misconfigured`.
+/// Thrown when the server rejects a command or the connection. The code is in the group
+/// `Errc::server_refused`, `Errc::not_permitted` or `Errc::misconfigured`.
 class ServerError : public Error {
   public:
+    /// Creates an error for a reply that begins with `code_word`.
     ServerError(Errc code, const std::string& what, std::string code_word, Nodes nodes = {})
         : Error{code, what, std::move(nodes)}, code_word_{std::move(code_word)} {}
 
-    /// The first word of the server's answer (READONLY, OOM, NOPERM ...); empty where the server said
-    /// nothing.
+    /// Returns the first word of the server's error, such as READONLY or OOM. Empty if the server sent none.
     [[nodiscard]] const std::string& code_word() const noexcept { return code_word_; }
 
   private:
     std::string code_word_;
 };
 
-/// The lock was granted, but so late that nothing of the lease was left.
+/// Thrown when the lock was granted so late that its lease had already expired.
 class LeaseLost : public Error {
   public:
+    /// Creates an error with the code `Errc::lease_lost`.
     explicit LeaseLost(const std::string& what, Nodes nodes = {})
         : Error{Errc::lease_lost, what, std::move(nodes)} {}
 };
 
-/// A resource has refused a fencing token: a newer one has been there, or it is empty. Nothing was read or written.
+/// Thrown when a resource rejects a fencing token. The resource has seen a newer token, or the token is
+/// empty. Nothing was read or written.
 class FencedOut : public Error {
   public:
+    /// Creates an error with the code `Errc::fenced_out`.
     FencedOut(const std::string& what, FencingToken newest)
         : Error{Errc::fenced_out, what}, newest_{newest} {}
 
-    /// The newest token that the resource has seen. Empty where it was not asked, since the refused one is empty.
+    /// Returns the newest token that the resource has seen. Empty if the rejected token was empty, because
+    /// the resource is not contacted in that case.
     [[nodiscard]] FencingToken newest() const noexcept { return newest_; }
 
   private:

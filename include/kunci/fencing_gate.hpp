@@ -7,19 +7,21 @@
 
 namespace kunci {
 
-/// The check that makes fencing tokens worth having, for a resource inside this process: it admits nobody who is older than
-/// the newest that it has admitted. One for each thing that a lock protects.
+/// Checks fencing tokens for a resource inside this process. It rejects every token that is older than the
+/// newest one admitted. Use one gate for each resource that a lock protects.
 ///
-/// Ask it before the first *read* that a write will depend on, too, not only before the write: otherwise the new holder may
-/// read, the old one write, and the new one overwrite that. The check and what follows it must be one step for others, so
-/// both belong under the resource's own mutex. Thread-safe; waits for nobody.
+/// Call `admit()` before each write, and also before the first *read* that a write depends on. Otherwise the
+/// old holder can write after the new holder has read, and the new holder then overwrites that write.
+///
+/// The gate is thread-safe and never blocks. The check and the access must be one atomic step, so do both
+/// under the resource's own mutex.
 class FencingGate {
   public:
     FencingGate() = default;
-    /// One that has been kept somewhere: it goes on where that one was.
+    /// Restores a gate from the saved result of `newest()`.
     explicit FencingGate(FencingToken newest) : newest_{newest.value()} {}
 
-    /// Whether `token` may pass: no newer one has. An empty one never may.
+    /// Admits `token` and returns true, unless it is empty or a newer token has been admitted.
     [[nodiscard]] bool admit(FencingToken token) noexcept {
         std::uint64_t newest = newest_.load(std::memory_order_acquire);
         while (newest < token.value()) {
@@ -28,7 +30,7 @@ class FencingGate {
         return token && newest == token.value();
     }
 
-    /// The newest that was admitted; empty if none was.
+    /// Returns the newest token admitted, or an empty token if there is none.
     [[nodiscard]] FencingToken newest() const noexcept {
         return FencingToken{newest_.load(std::memory_order_acquire)};
     }

@@ -6,27 +6,33 @@
 
 namespace kunci {
 
-/// The number of a tenure of a lock: each tenure of one key has a larger one than those before it. A resource that has seen
-/// one refuses every smaller one, so a holder who was paused beyond his lease can no longer write.
+/// A number that grows with each tenure of a lock. A resource rejects every number below the largest one that
+/// it has seen. So a holder that was paused beyond its lease cannot overwrite a newer holder's work.
 ///
-/// A plain value, no secret; below 2^53, so that a double, a JSON number or an SQL `bigint` holds it. Asked for with
-/// `LockOptions::fencing`; without that it is empty, and older than every other, so that every check refuses it.
+/// Request one with `LockOptions::fencing`. Without that option the token is empty. An empty token is older
+/// than all others, and every check rejects it.
+///
+/// Value type. Tokens can be compared, and written to a stream. The number is not a secret. It is below 2^53,
+/// so a double, a JSON number or an SQL `bigint` holds it exactly.
 class FencingToken {
   public:
-    /// No number is beyond this.
+    /// The largest number that kunci issues.
     static constexpr std::uint64_t largest = (std::uint64_t{1} << 53U) - 1;
 
+    /// Creates an empty token.
     constexpr FencingToken() = default;
-    /// One that was stored or sent as its `value()`.
+    /// Restores a token from its `value()`.
     constexpr explicit FencingToken(std::uint64_t value) : value_{value} {}
 
-    /// 0 if it is empty.
+    /// Returns the number, or 0 if the token is empty.
     [[nodiscard]] constexpr std::uint64_t value() const noexcept { return value_; }
-    /// Whether it is not empty.
+    /// Returns true if the token is not empty.
     [[nodiscard]] constexpr explicit operator bool() const noexcept { return value_ != 0; }
 
+    /// Compares by number. A newer token is greater.
     friend constexpr auto operator<=>(FencingToken, FencingToken) = default;
 
+    /// Writes the number to a stream.
     template <typename Char, typename Traits>
     friend std::basic_ostream<Char, Traits>& operator<<(std::basic_ostream<Char, Traits>& out,
                                                         FencingToken token) {

@@ -15,22 +15,28 @@ namespace kunci {
 
 class LockOperations;
 
-/// Holds a lock for a scope: keeps it alive in the background, says when it is lost, and releases it at the end.
+/// Holds a lock for a scope. The guard refreshes the lock in the background, reports its loss, and releases
+/// it in the destructor. `LockOperations::lock()` and `LockOperations::try_lock()` create guards.
 ///
-/// Move-only. Obtained from `lock` or `try_lock`; it may be moved to another thread, and outlive the lock object
-/// that it came from. `held`, `remaining`, `valid_until`, `stop_token`, `token` and `release` may be called from
-/// several threads at once; moving and destroying may not run beside them. A guard that was moved from holds
-/// nothing.
+///     auto guard = locks.lock("report", {.ttl = 10s});
+///     while (guard.held() && has_work()) do_some_work();
 ///
-/// In a forked child the lock is lost, since it stays the parent's: so call daemon(3) before locking. `held()` is false there,
-/// and stop tokens have stopped (those from before the fork only with libstdc++). The observer is told `lost` when the child first
-/// calls `held`, `remaining` or `stop_token`. Stop callbacks that were registered before the fork run in the parent only, so that
-/// a holder can start other programs.
+/// A guard is move-only, and a moved-from guard holds nothing. It may be moved to another thread, and may
+/// outlive its lock client. All member functions are thread-safe, except for moving and destruction.
+///
+/// In a forked child the lock counts as lost, because it still belongs to the parent. So call daemon(3)
+/// before you lock. In the child:
+/// - `held()` returns false.
+/// - Stop tokens are stopped. For tokens obtained before the fork, this works only with libstdc++.
+/// - The observer receives `Event::Kind::lost` at the first call of `held()`, `remaining()` or
+///   `stop_token()`.
+/// - Stop callbacks registered before the fork do not run, so a holder can safely start other programs.
 class LockGuard {
   public:
+    /// Takes over the lock of another guard, which then holds nothing.
     LockGuard(LockGuard&&) noexcept = default;
 
-    /// Releases what this guard held before, as the destructor would.
+    /// Releases this guard's lock as the destructor would, and takes over the lock of `other`.
     LockGuard& operator=(LockGuard&& other) noexcept {
         LockGuard taken{std::move(other)};
         std::swap(tenure_, taken.tenure_);
@@ -40,52 +46,68 @@ class LockGuard {
     LockGuard(const LockGuard&) = delete;
     LockGuard& operator=(const LockGuard&) = delete;
 
-    /// Stops the refresher and releases the lock. Never throws, and is back within one refresh that is under
-    /// way and one release, whatever the server does: each takes at most `operation_timeout`, and never more than 5 s.
-    /// What could not be released by then, or may yet be executed, is released in the background, for one TTL. A loss
-    /// is told before it returns: it waits for the stop callbacks, and these must not wait for it; and so for the observer, if he
-    /// is being told of a refresh.
+    /// Stops refreshing and releases the lock. Never throws.
+    ///
+    /// It waits for at most one refresh in flight and one release, whatever the server does. Each takes at
+    /// most `ClientOptions::operation_timeout`, and never more than 5 s. If the release fails, or an earlier
+    /// command may still be executed, a background thread repeats the release for up to one TTL.
+    ///
+    /// If the lock was lost, the loss is reported before the destructor returns. The destructor therefore
+    /// waits for the stop callbacks. It also waits for the observer, if that is handling a refresh of this
+    /// lock. These callbacks must not wait for the destructor.
     ~LockGuard() {
         if (tenure_) tenure_->abandon();
     }
 
-    /// Whether the lock is certainly ours at this instant: false from `valid_until()` on, and for ever once it
-    /// was lost or released. It asks the clock, not the server, and depends on no thread.
-    /// A process can be paused right behind this call: critical writes also need a check at the resource.
+    /// Returns true if the lock is certainly held at this instant. It is false from `valid_until()` on, and
+    /// stays false after a loss or a release. It reads the clock, and depends on neither the server nor a
+    /// background thread.
+    ///
+    /// The process can be paused right after this call. A critical write therefore also needs a check at the
+    /// resource: see `fencing_token()`.
     [[nodiscard]] bool held() const { return remaining() > Duration::zero(); }
 
-    /// How much of the lease is left; 0 if it is not held.
+    /// Returns the time left of the lease, or 0 if the lock is not held.
     [[nodiscard]] Duration remaining() const { return tenure_ ? tenure_->remaining() : Duration::zero(); }
 
-    /// The instant, of the lock's clock, up to which the lock is certainly ours unless it is refreshed again.
+    /// Returns the time until which the lock is certainly held, on the client's clock. Each successful
+    /// refresh moves it forward.
     [[nodiscard]] TimePoint valid_until() const {
         return tenure_ ? tenure_->valid_until() : (TimePoint::min)();
     }
 
-    /// Stops when the lock is lost, not when it is released. Its callbacks run on a thread of the client that tells
-    /// losses, or on the one that destroys this guard. They may take their time: only that destructor waits for them, and
-    /// the event `lost`. They may release or destroy this guard, which then goes on in the background. Throws only what memory
-    /// throws.
+    /// Returns a token that is stopped when the lock is lost. A release does not stop it. Throws only
+    /// `std::bad_alloc`.
+    ///
+    /// Stop callbacks run on a background thread of the client, or on the thread that destroys this guard.
+    /// They may be slow: they delay only the event `Event::Kind::lost` and the destructors of this guard and
+    /// its client. A callback may release or destroy this guard. The release then continues in the
+    /// background.
     [[nodiscard]] std::stop_token stop_token() const {
         return tenure_ ? tenure_->stop_token() : std::stop_token{};
     }
 
-    /// The number of this tenure, for the check at the resource; it stays what it is when the lock is lost or released. Empty if
-    /// the lock was taken without `LockOptions::fencing`: then every check refuses it.
+    /// Returns the fencing token of this tenure, for the check at the resource. It does not change when the
+    /// lock is lost or released. It is empty if `LockOptions::fencing` was off, and every check then rejects
+    /// it.
     [[nodiscard]] FencingToken fencing_token() const {
         return tenure_ ? tenure_->fencing_token() : FencingToken{};
     }
 
-    /// This tenure as a value. It holds the secret, and does not keep the lock.
+    /// Returns this tenure as a `LockToken`. The token contains the secret, but does not keep the lock alive.
+    ///
     /// REQUIRES: the guard was not moved from.
     [[nodiscard]] LockToken token() const { return tenure_->token(); }
 
-    /// Releases now. True: it was ours until now, and is free. False: it was not ours any more (expired, taken,
-    /// or released before). When it returns or throws, `held()` is false, and no refresh of this tenure will
-    /// ever be sent. Throws an `Error` if no answer tells which; then it may be called again.
+    /// Releases the lock now. Returns true if it was held until now. Returns false if it had expired, had
+    /// been taken over, or was already released. Throws an `Error` if the result is unknown or the server
+    /// failed. The call may then be repeated.
+    ///
+    /// In every case `held()` is false afterwards, and no further refresh of this tenure is sent. A released
+    /// lock is free at once, unless `LockOptions::hold_at_least` keeps it taken.
     [[nodiscard]] bool release() { return tenure_ && tenure_->release(nullptr); }
 
-    /// As release(), but reports through `error`, and then returns false. Throws only what memory throws.
+    /// Like `release()`, but on failure sets `error` and returns false. Throws only `std::bad_alloc`.
     [[nodiscard]] bool release(std::error_code& error) {
         error.clear();
         return tenure_ && tenure_->release(&error);
@@ -97,7 +119,7 @@ class LockGuard {
 
     explicit LockGuard(std::shared_ptr<detail::HeldLock> tenure) : tenure_{std::move(tenure)} {}
 
-    /// Releases a lock that was never used, without its `hold_at_least`. REQUIRES: the guard was not moved from.
+    /// Releases a lock that was never used, ignoring `hold_at_least`. REQUIRES: the guard was not moved from.
     void withdraw() noexcept { std::exchange(tenure_, nullptr)->withdraw(); }
 
     std::shared_ptr<detail::HeldLock> tenure_;

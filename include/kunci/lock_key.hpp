@@ -11,14 +11,15 @@
 
 namespace kunci {
 
-/// The longest key that Redis takes (`proto-max-bulk-len`, 512 MiB by default).
+/// The longest key that Redis accepts, in bytes. This is the default of `proto-max-bulk-len`, 512 MiB.
 inline constexpr std::size_t max_key_length = std::size_t{512} * 1024 * 1024;
 
-/// The key of a lock in Redis: the prefix (`lock:` unless changed) followed by the user's name of it,
-/// exactly. Any bytes are allowed. A value; not thread-safe.
+/// The Redis key of a lock: `ClientOptions::key_prefix` followed by the lock's name, unchanged. Any bytes are
+/// allowed. Value type; not thread-safe.
 class LockKey {
   public:
-    /// Throws `std::invalid_argument` if `key` is empty or the whole longer than `max_key_length`.
+    /// Joins `prefix` and `key`. Throws `std::invalid_argument` if `key` is empty, or if the result is longer
+    /// than `max_key_length`.
     LockKey(std::string_view prefix, std::string_view key) {
         if (key.empty()) throw std::invalid_argument("kunci: the key of a lock must not be empty");
         if (key.size() > max_key_length || prefix.size() > max_key_length - key.size()) {
@@ -30,21 +31,25 @@ class LockKey {
         bytes_.append(key);
     }
 
-    /// A lock key that is complete already, as `LockToken::key()` gives it.
+    /// Wraps a key that already includes its prefix, such as the result of `LockToken::key()`.
     [[nodiscard]] static LockKey from_complete(std::string_view lock_key) { return LockKey{{}, lock_key}; }
 
+    /// Returns the whole key, including the prefix.
     [[nodiscard]] std::string_view view() const noexcept { return bytes_.view(); }
 
+    /// Compares the whole keys.
     friend bool operator==(const LockKey&, const LockKey&) = default;
 
   private:
     detail::SmallBytes<64> bytes_;
 };
 
-/// Splits one hot key over `stripes` locks: `striped_key("stock", 37, 16)` is "stock:5", since 37 % 16 is 5.
-/// Things with different remainders no longer wait for each other, while two users of one `id` still meet at
-/// the same lock. A negative `id` counts as its remainder from 0 to `stripes - 1`.
-/// Everybody must use the same number of stripes. Throws `std::invalid_argument` if `stripes` is 0.
+/// Spreads one hot key over `stripes` locks, and returns the lock name for `id`. For example,
+/// `striped_key("stock", 37, 16)` returns "stock:5", because 37 modulo 16 is 5.
+///
+/// IDs with different remainders no longer wait for each other. Two users of the same `id` still get the same
+/// lock. The remainder is from 0 to `stripes - 1`, also for a negative `id`. All clients must use the same
+/// number of stripes. Throws `std::invalid_argument` if `stripes` is 0.
 template <std::integral Id>
 [[nodiscard]] std::string striped_key(std::string_view key, Id id, unsigned stripes) {
     if (stripes == 0) throw std::invalid_argument("kunci: striped_key needs at least one stripe");
@@ -56,8 +61,9 @@ template <std::integral Id>
     return std::string{key} + ':' + std::to_string(stripe);
 }
 
-/// The key in Redis under which the last fencing token of a lock stands, in decimal, for a day after its end. `lock_key`: with its
-/// prefix, as `LockKey::view()` and `LockToken::key()` give it.
+/// Returns the Redis key that holds a lock's last fencing token, in decimal. That key lives for at least a
+/// day plus the TTL after each acquire. `lock_key` must include its prefix, like the result of
+/// `LockKey::view()` or `LockToken::key()`.
 [[nodiscard]] inline std::string fencing_counter_key(std::string_view lock_key) {
     return std::string{detail::fencing_counter(lock_key).view()};
 }

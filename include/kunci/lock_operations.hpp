@@ -14,11 +14,26 @@
 
 namespace kunci {
 
-/// What can be done with locks, whatever nodes they live on: the interface of `DistributedLock`.
+/// Acquires, refreshes and releases locks. This is the interface of `DistributedLock` and `Redlock`. Code
+/// that only uses locks should take a `LockOperations&`.
 ///
-/// Thread-safe: one object serves all threads and all keys. Every function that has no `std::error_code&`
-/// throws an `Error` when it cannot tell what it was asked, and all throw `std::invalid_argument` for options
-/// or keys that make no sense, before anything is sent.
+/// | Function        | Returns                   | If the lock is still held after the wait |
+/// |-----------------|---------------------------|------------------------------------------|
+/// | `lock()`        | a `LockGuard`             | throws `LockAcquisitionFailed`           |
+/// | `try_lock()`    | an optional `LockGuard`   | returns `std::nullopt`                   |
+/// | `acquire()`     | a `LockToken`             | throws `LockAcquisitionFailed`           |
+/// | `try_acquire()` | an optional `LockToken`   | returns `std::nullopt`                   |
+///
+/// Any other failure throws an `Error`. The overloads with a `std::error_code&` set that code instead, and
+/// clear it on success. All overloads throw `std::invalid_argument` for an invalid key or option, before
+/// anything is sent. They also throw if the process runs out of memory or threads.
+///
+/// Prefer a guard, which refreshes and releases its lock automatically. A token can be stored or passed to
+/// another process, but you must call `refresh()` and `release()` yourself.
+///
+/// Locks are not reentrant: a second acquire of a held key is refused, even in the same thread.
+///
+/// Thread-safe: one object serves all threads and all keys.
 class LockOperations {
   public:
     LockOperations(const LockOperations&) = delete;
@@ -26,111 +41,136 @@ class LockOperations {
 
     // ---- with a guard: the usual way ------------------------------------------------------------------
 
-    /// Takes the lock `key`, waiting for it up to `options.wait_timeout`.
-    /// Throws `LockAcquisitionFailed` if somebody else holds it until then, `WaitCancelled` if the wait was
-    /// cancelled, another `Error` if the server could not be asked.
+    /// Acquires the lock `key`, and returns a guard for it. Waits for up to `LockOptions::wait_timeout`,
+    /// which is 0 by default.
+    ///
+    /// Throws `LockAcquisitionFailed` if the lock is still held after the wait, and `WaitCancelled` if the
+    /// wait was cancelled. Throws another `Error` if the server or the network failed.
     [[nodiscard]] LockGuard lock(std::string_view key, const LockOptions& options = {}) {
         return LockGuard{engine_->lock(key, options, IfHeld::fail, nullptr)};
     }
 
-    /// As `lock`, but empty if somebody else holds it.
+    /// Like `lock()`, but returns `std::nullopt` if the lock is still held after the wait.
     [[nodiscard]] std::optional<LockGuard> try_lock(std::string_view key, const LockOptions& options = {}) {
         return guard_of(engine_->lock(key, options, IfHeld::return_empty, nullptr));
     }
 
-    /// As `lock`, but empty with the reason in `error`; `Errc::lock_held` if somebody else holds it.
+    /// Like `lock()`, but on failure sets `error` and returns `std::nullopt`. The error is `Errc::lock_held`
+    /// if the lock is still held after the wait.
     [[nodiscard]] std::optional<LockGuard> lock(std::string_view key, const LockOptions& options,
                                                 std::error_code& error) {
         return guard_of(engine_->lock(key, options, IfHeld::fail, &error));
     }
 
-    /// As `try_lock`: empty without an error if somebody else holds it.
+    /// Like `try_lock()`, but on failure sets `error` and returns `std::nullopt`. A lock that is still held
+    /// after the wait is not a failure: the result is `std::nullopt`, and `error` is cleared.
     [[nodiscard]] std::optional<LockGuard> try_lock(std::string_view key, const LockOptions& options,
                                                     std::error_code& error) {
         return guard_of(engine_->lock(key, options, IfHeld::return_empty, &error));
     }
 
-    // ---- by hand: a token that may be stored and passed on ----------------------------------------------
+    // ---- manually: with a token that may be stored and passed on --------------------------------------
 
-    /// As `lock`, but nothing refreshes or releases it: the lock ends by `release`, or after the TTL.
+    /// Acquires the lock `key`, and returns a token for it. Waits and throws like `lock()`. Nothing refreshes
+    /// or releases the lock automatically: it lasts until `release()`, or until its TTL expires.
     [[nodiscard]] LockToken acquire(std::string_view key, const LockOptions& options = {}) {
         return *engine_->acquire(key, options, IfHeld::fail, nullptr);
     }
 
-    /// As `acquire`, but empty if somebody else holds it.
+    /// Like `acquire()`, but returns `std::nullopt` if the lock is still held after the wait.
     [[nodiscard]] std::optional<LockToken> try_acquire(std::string_view key,
                                                        const LockOptions& options = {}) {
         return engine_->acquire(key, options, IfHeld::return_empty, nullptr);
     }
 
-    /// As `acquire`, but empty with the reason in `error`; `Errc::lock_held` if somebody else holds it.
+    /// Like `acquire()`, but on failure sets `error` and returns `std::nullopt`. The error is
+    /// `Errc::lock_held` if the lock is still held after the wait.
     [[nodiscard]] std::optional<LockToken> acquire(std::string_view key, const LockOptions& options,
                                                    std::error_code& error) {
         return engine_->acquire(key, options, IfHeld::fail, &error);
     }
 
-    /// As `try_acquire`: empty without an error if somebody else holds it.
+    /// Like `try_acquire()`, but on failure sets `error` and returns `std::nullopt`. A lock that is still
+    /// held after the wait is not a failure: the result is `std::nullopt`, and `error` is cleared.
     [[nodiscard]] std::optional<LockToken> try_acquire(std::string_view key, const LockOptions& options,
                                                        std::error_code& error) {
         return engine_->acquire(key, options, IfHeld::return_empty, &error);
     }
 
-    /// Gives the lock back. True: it was ours until now, and is free. False: it was not ours any more (expired,
-    /// taken, or released before), and nothing was touched. If it throws, the same token can be released again,
-    /// but it is burnt: the release may still come into effect, so the token cannot be refreshed any more.
-    /// If an attempt to acquire it had no answer and may yet be executed, the release is repeated in the background
-    /// for one TTL, so that no key comes back; a token that was rebuilt from its strings knows of no such attempt.
+    /// Releases the lock of `token`. Returns true if the token held the lock until now. Returns false, and
+    /// changes nothing, if the lock had expired, had been taken over, or was already released. The lock
+    /// becomes free at once, unless `LockOptions::hold_at_least` keeps it taken.
+    ///
+    /// If the call throws, it may be repeated. The token can no longer be refreshed, because the failed
+    /// release may still take effect.
+    ///
+    /// An unanswered attempt to acquire this lock may still reach the server and recreate the key. In that
+    /// case a background thread repeats the release for up to one TTL. A token rebuilt from its strings knows
+    /// nothing of such attempts, nor of `LockOptions::hold_at_least`.
     [[nodiscard]] bool release(LockToken& token) { return engine_->release(token, nullptr); }
 
-    /// As above, but reports through `error`, and then returns false.
+    /// Like `release()`, but on failure sets `error` and returns false.
     [[nodiscard]] bool release(LockToken& token, std::error_code& error) {
         return engine_->release(token, &error);
     }
 
-    /// As above, for a token that cannot note it: after this it must not be refreshed.
+    /// Releases the lock of a const token. The token cannot record the release, so you must make sure that it
+    /// is not refreshed afterwards.
     [[nodiscard]] bool release(const LockToken& token) { return engine_->release(token, nullptr); }
+    /// Like `release()` for a const token, but on failure sets `error` and returns false.
     [[nodiscard]] bool release(const LockToken& token, std::error_code& error) {
         return engine_->release(token, &error);
     }
 
-    /// Raises the time the lock still lives to `ttl`; it never shortens it. True: it is ours, and `token` knows
-    /// its new `valid_until()`. False: it is not ours any more; a tenure that is over is never revived. If it
-    /// throws, `token` knows what is left: as much as before, or longer, unless one of several servers has refused it and the
-    /// rest are too few. Then `valid_until()` has come. A guard's token may be refreshed for longer
-    /// than the guard's TTL, by any process. That time holds until the lock is released, as the guard does when it ends.
+    /// Extends the lock's remaining TTL to `ttl`. It never shortens the TTL. Returns true if the token still
+    /// holds the lock, and updates `LockToken::valid_until()`. Returns false if the tenure is over: a refresh
+    /// never revives it.
+    ///
+    /// If the call throws, `LockToken::valid_until()` is still reliable, and normally no earlier than before.
+    /// The exception is a `Redlock` where one server has refused the token and the others are too few for a
+    /// quorum. The lease then counts as expired.
+    ///
+    /// Any process may refresh a guard's token to more than the guard's TTL. The longer TTL applies until the
+    /// lock is released, which the guard's destructor does.
     [[nodiscard]] bool refresh(LockToken& token, TimeSpan ttl) {
         return engine_->refresh(token, ttl, nullptr);
     }
 
-    /// As above, but reports through `error`, and then returns false.
+    /// Like `refresh()`, but on failure sets `error` and returns false.
     [[nodiscard]] bool refresh(LockToken& token, TimeSpan ttl, std::error_code& error) {
         return engine_->refresh(token, ttl, &error);
     }
 
-    /// As above, for a token that cannot note its new validity: so it is not asked for its old one either, and the
-    /// server alone decides. It is the way to refresh a copy, which does not know how far another has come.
+    /// Refreshes the lock of a const token. It neither checks nor updates `LockToken::valid_until()`, so only
+    /// the server decides. Use it for a copy of a token, which does not know about refreshes through other
+    /// copies.
     [[nodiscard]] bool refresh(const LockToken& token, TimeSpan ttl) {
         return engine_->refresh(token, ttl, nullptr);
     }
+    /// Like `refresh()` for a const token, but on failure sets `error` and returns false.
     [[nodiscard]] bool refresh(const LockToken& token, TimeSpan ttl, std::error_code& error) {
         return engine_->refresh(token, ttl, &error);
     }
 
-    /// Throws `std::invalid_argument` if a lock with this key and these options would be refused.
+    /// Throws `std::invalid_argument` if `key` or an option is invalid. Sends nothing to the server.
     void validate(std::string_view key, const LockOptions& options) const { engine_->validate(key, options); }
 
-    /// The instant by the clock that `valid_until()` is told in.
+    /// Returns the current time on the client's clock, for comparison with `valid_until()`.
     [[nodiscard]] TimePoint now() const { return engine_->clock().now(); }
 
   protected:
+    /// \private
     explicit LockOperations(std::shared_ptr<detail::Engine> engine) : engine_{std::move(engine)} {}
+    /// Takes over another client.
     LockOperations(LockOperations&&) noexcept = default;
+    /// Waits for running callbacks as the destructor does, and takes over `other`.
     LockOperations& operator=(LockOperations&& other) noexcept {
         if (engine_ && engine_ != other.engine_) engine_->await_callbacks();
         engine_ = std::move(other.engine_);
         return *this;
     }
-    /// Waits for the callbacks of its background threads that run at this moment, unless it is called from one.
+    /// Waits for the callbacks that are running on the client's background threads. It does not wait if it is
+    /// called from one of them.
     ~LockOperations() {
         if (engine_) engine_->await_callbacks();
     }

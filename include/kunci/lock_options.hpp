@@ -8,56 +8,85 @@
 
 namespace kunci {
 
-/// How one lock is taken; an aggregate for designated initialisers:
-/// `locks.lock("k", {.ttl = 10s, .wait_timeout = 2s})`. Every duration of `std::chrono` will do.
-/// Values that make no sense are refused with `std::invalid_argument` before anything is sent.
+/// The options for acquiring one lock. Set them with designated initialisers:
+///
+///     auto guard = locks.lock("checkout", {.ttl = 10s, .wait_timeout = 2s});
+///
+/// Any `std::chrono` duration is accepted. An invalid value throws `std::invalid_argument` before anything is
+/// sent.
 struct LockOptions {
-    /// How long the lock lives in Redis without a refresh: so long is everybody locked out when the holder
-    /// dies. From 3 ms (less leaves no validity after the clocks' allowance) to 100 years; rounded up to
-    /// whole milliseconds.
+    /// How long the lock lives in Redis without a refresh. If the holder dies, other clients wait for up to
+    /// this long.
+    ///
+    /// It is rounded up to whole milliseconds, and may be from 3 ms to 100 years. A shorter TTL leaves no
+    /// lease after the margin for clock drift. A large `ClientOptions::drift_factor` raises the minimum.
     TimeSpan ttl = std::chrono::seconds{30};
 
-    /// How long to wait for a lock that somebody else holds, and for a server that cannot answer now. 0 or less: try
-    /// once. `TimeSpan::max()`: without limit. However short it is, the first try has 100 ms; and `lock` and
-    /// `acquire` may take one more command to tell how long the holder's key lives on. Where so many ask several servers at
-    /// once that nobody gets enough of them, each asks again a few times after some milliseconds, also with 0.
+    /// How long to wait for a held lock, or for a server with a temporary failure. 0 or less means one
+    /// attempt. `TimeSpan::max()` means no limit.
+    ///
+    /// A call can take longer than this:
+    /// - The first attempt gets 100 ms even if the wait is shorter. With 0, only the limits under
+    ///   `ClientOptions::operation_timeout` apply.
+    /// - `LockOperations::lock()` and `LockOperations::acquire()` may send one more command, to report the
+    ///   holder's TTL in their exception.
+    /// - Clients that compete for a `Redlock` may split the vote, so that none gets a quorum. Each client
+    ///   then retries a few times, some milliseconds apart, even with a timeout of 0.
     TimeSpan wait_timeout = std::chrono::nanoseconds{0};
 
-    /// While waiting, the longest time between two looks at the lock, but a second at most after one that has failed;
-    /// each is shortened at random by up to half, so that waiters do not march in step. Of the threads that wait for it
-    /// through one lock object only the oldest looks, and tells the others; one who wants it more often than those before
-    /// him looks, too, and the next one does when a look hangs. When one of them releases the lock, the oldest looks at
-    /// once. Whoever waits at least twice this and 100 ms takes his turn behind those who wait already; a shorter wait
-    /// begins with a try.
+    /// The longest pause between two polls of the lock while waiting. Must be positive. After a failed poll,
+    /// the pause is at most 1 s. Each pause is shortened at random by up to half, so that waiters do not poll
+    /// in step.
+    ///
+    /// Threads that wait for one lock through the same client form a queue:
+    /// - The oldest waiter polls, and shares the result with the others.
+    /// - A waiter also polls if its interval is shorter than that of all waiters ahead of it.
+    /// - If a poll hangs, the next waiter polls.
+    /// - When this client releases the lock, the oldest waiter polls at once.
+    /// - A new waiter joins the end of the queue if its `wait_timeout` is at least twice this interval plus
+    ///   100 ms. With a shorter timeout, it first makes an attempt of its own.
     TimeSpan retry_interval = std::chrono::milliseconds{50};
 
-    /// Whether a guard keeps the lock alive in the background, for as long as it lives. Without it, the
-    /// guard's lease ends after the TTL. Only guards have a refresher, a bare `LockToken` has none.
+    /// Whether a guard refreshes the lock in the background for as long as the guard lives. If false, the
+    /// lock expires after `ttl`. A `LockToken` is never refreshed automatically.
     bool auto_refresh = true;
 
-    /// Whether the guard has a refresher of its own: a thread that it starts, and ends in its destructor. Otherwise one thread of
-    /// the client refreshes all its locks, together, which costs a guard next to nothing; but that takes a connection that can
-    /// submit, as HiredisConnection can.
+    /// Whether the guard refreshes its lock on a thread of its own. The guard starts that thread, and ends it
+    /// in its destructor.
+    ///
+    /// If false, one thread refreshes all locks of the client, which costs almost nothing for each guard. On
+    /// a single server, that needs a `SubmittingConnection` such as `HiredisConnection`. With any other
+    /// connection, each guard gets its own thread regardless of this option.
     bool own_refresher = false;
 
-    /// Whether the tenure gets a fencing token: a number that is larger than that of every tenure before. A resource that checks
-    /// it refuses a holder who was paused beyond his lease (`FencingGate`, `FencedStore`). It is given with the lock; only servers whose clocks
-    /// are more than half a second apart need a second round trip to agree on it.
+    /// Whether the tenure gets a `FencingToken`, a number larger than that of every earlier tenure. A
+    /// resource that checks the number can reject a holder that was paused beyond its lease. See
+    /// `FencingGate` and `FencedStore`.
+    ///
+    /// The number arrives with the lock, in the same round trip. A `Redlock` needs a second round trip if the
+    /// clocks of its servers differ by more than half a second.
     bool fencing = false;
 
-    /// When a guard stops refreshing: the longest a stuck holder can keep the lock is this and one TTL.
-    /// None: for as long as the guard lives.
+    /// How long after the acquire a guard stops refreshing. A stuck holder then keeps the lock for at most
+    /// this time plus one TTL. Must be positive if set. By default, a guard refreshes for as long as it
+    /// lives.
     std::optional<TimeSpan> max_hold = std::nullopt;
 
-    /// A release that comes sooner than this after the grant leaves the key taken for the rest of the time. For jobs that
-    /// must run once per firing: one that is shorter than the clocks of the servers differ would otherwise run on each of
-    /// them, one after the other. Up to 100 years; it may be longer than `ttl`, which still ends the lock of a holder that
-    /// dies.
+    /// The minimum time for which the lock stays taken after it was granted. An earlier release leaves the
+    /// key in place for the rest of this time.
+    ///
+    /// Use it for a scheduled job that must run only once. Without it, a job that is shorter than the clock
+    /// difference between the machines runs on each of them in turn.
+    ///
+    /// It may be from 0 to 100 years, and longer than `ttl`. If the holder dies, the lock still expires after
+    /// `ttl`.
     TimeSpan hold_at_least = std::chrono::nanoseconds{0};
 
-    /// Ends the wait, and only the wait, when a stop is requested: `WaitCancelled` is thrown at once, also in the middle of
-    /// a command if the connection is a CancellableConnection, as HiredisConnection is; with another one when the command
-    /// has ended.
+    /// Cancels the wait when a stop is requested. The call then throws `WaitCancelled`. A lock that is
+    /// already held is not affected.
+    ///
+    /// A `CancellableConnection`, such as `HiredisConnection`, is interrupted even in the middle of a
+    /// command. With any other connection, the call may first wait for the command in flight.
     std::stop_token cancel = {};
 };
 

@@ -21,38 +21,44 @@ template <typename>
 class TenureKeeper;
 }  // namespace driver
 
-/// One tenure of a lock: the lock key, the secret token that proves it, and until when it is valid.
+/// One tenure of a lock: the lock key, the secret token that proves ownership, and the end of the lease.
 ///
-/// A plain value: it may be copied, moved to another thread, or stored as its two strings and rebuilt in
-/// another process. It does nothing on destruction; whoever wants that takes a `LockGuard`. Whoever knows the
-/// token can release the lock, so it belongs in no log. Not thread-safe by itself.
+/// Value type; not thread-safe. It may be copied or moved to another thread. It may also be stored as two
+/// strings, `key()` and `token()`, and rebuilt in another process. The destructor does not release the lock:
+/// use a `LockGuard` for that.
+///
+/// Do not log `token()`. Any client that knows it can release the lock.
 class LockToken {
   public:
-    /// Rebuilds a tenure from its two strings: `lock_key` complete with its prefix, as `key()` gives it, and
-    /// `token` as `token()` gives it. Nothing is known of its validity until it has been refreshed.
-    /// Throws `std::invalid_argument` if one of them is empty, or the key is longer than `max_key_length`.
+    /// Rebuilds a tenure from the results of `key()` and `token()`. `lock_key` includes the prefix. The end
+    /// of the lease is unknown until the first refresh. Throws `std::invalid_argument` if either string is
+    /// empty, or if the key is longer than `max_key_length`.
     LockToken(std::string_view lock_key, std::string_view token)
         : LockToken{LockKey::from_complete(lock_key), token, (TimePoint::min)()} {}
 
+    /// Creates a token whose lease ends at `valid_until`. Throws `std::invalid_argument` if `token` is empty.
     LockToken(LockKey lock_key, std::string_view token, TimePoint valid_until)
         : key_{std::move(lock_key)}, token_{token}, known_{.valid_until = valid_until} {
         if (token.empty()) throw std::invalid_argument("kunci: the token of a lock must not be empty");
     }
 
-    /// The lock key in Redis, prefix included.
+    /// Returns the lock's key in Redis, including the prefix.
     [[nodiscard]] std::string_view key() const noexcept { return key_.view(); }
-    /// The secret. Anybody who has it can release and refresh the lock.
+    /// Returns the secret token. Any client that has it can release and refresh the lock.
     [[nodiscard]] std::string_view token() const noexcept { return token_.view(); }
 
-    /// The instant, of the lock's clock, from which on somebody else may hold the lock.
-    /// `TimePoint::min()` if that is not known, since the token was rebuilt from its strings; or if it was released. A release
-    /// that has failed leaves it as it is: so long it is worth another try.
+    /// Returns the time from which another client may hold the lock, on the client's clock.
+    ///
+    /// It is `TimePoint::min()` after a release, and for a rebuilt token that has not been refreshed yet. A
+    /// failed release leaves it unchanged: the release is worth retrying until this time.
     [[nodiscard]] TimePoint valid_until() const noexcept { return known_.valid_until; }
 
-    /// The number of this tenure, for the check at the resource. Empty if it was taken without `LockOptions::fencing`, or
-    /// rebuilt from its strings: whoever stores those stores `fencing_token().value()` beside them.
+    /// Returns the fencing token of this tenure, for the check at the resource. It is empty if
+    /// `LockOptions::fencing` was off, or if this token was rebuilt from its strings. To keep it, store its
+    /// `FencingToken::value()` with the strings.
     [[nodiscard]] FencingToken fencing_token() const noexcept { return fencing_token_; }
 
+    /// Compares the keys and the secret tokens, and nothing else.
     friend bool operator==(const LockToken& a, const LockToken& b) noexcept {
         return a.key_ == b.key_ && a.token_ == b.token_;
     }
@@ -67,11 +73,12 @@ class LockToken {
     detail::SmallBytes<40> token_;
     detail::KnownToken known_;
     FencingToken fencing_token_;
-    bool burnt_ = false;  // its release was asked for: it must never hold a lock again
+    bool burnt_ = false;  // a release was attempted, so this token must never hold the lock again
 };
 
-/// Who holds a lock, as far as its token tells, which is the value of the lock key in Redis: the `ClientOptions::label` of its
-/// holder. Empty if he has none, or if something else has made the token. Valid for as long as `token` is.
+/// Returns the `ClientOptions::label` of a lock's holder. `token` is the value of the lock key in Redis. The
+/// result is empty if the holder has no label, or if kunci did not create the token. It is a view into
+/// `token`.
 [[nodiscard]] inline std::string_view label_of(std::string_view token) noexcept {
     constexpr std::size_t digits = detail::RandomToken::digits;
     const bool labelled = token.size() > digits && token[digits] == '/' &&

@@ -8,45 +8,66 @@
 
 namespace kunci {
 
-/// Something that happened to a lock. The views are valid during the call only. The secret token is never in
-/// it. Later versions may add kinds at the end, so a `switch` needs a default.
+/// Something that happened to a lock, as reported to an `Observer`. The string views are valid only during
+/// the call of `Observer::on_event()`. An event never contains the secret token.
 struct Event {
+    /// The kinds of event. Later versions may add kinds at the end, so a `switch` needs a `default`.
     enum class Kind {
-        acquired,  ///< The lock was granted.
-        waiting,   ///< Somebody else holds it, and the wait begins; told once per acquire.
-        trouble,  ///< The lock cannot be asked for, for the reason in `error` and `detail`, and the wait goes
-                  ///< on. Told at first, at another failure, and every 10 s, by the waiter who looks.
-        refused,  ///< Not acquired, since somebody else holds it.
-        failed,   ///< Not acquired, for the reason in `error` and `detail`.
-        refreshed,       ///< The lease was prolonged.
-        refresh_failed,  ///< One refresh failed; it is tried again while the lease lasts.
-        lost,  ///< The lease of a guard is over, though it was not released; `detail` tells what was wrong
-               ///< with the last refresh, if anything. Told once per guard.
-        released,        ///< Released, or found to be over already (then `error` is `Errc::lease_lost`).
-        release_failed,  ///< The release got no answer. A guard's destructor leaves it to the background, for up to
-                         ///< one TTL; after a call of release() it is the caller's turn.
-        server_missed,  ///< A server of a Redlock takes no part, for the reason in `error` and `detail`. Locks work while a quorum
-        ///< is left. Told once per outage, at most every 10 s for a server, just before another event.
-        server_back,  ///< It takes part again.
+        /// The lock was granted.
+        acquired,
+        /// The lock is held by another holder, and the wait begins. Reported once per acquire.
+        waiting,
+        /// A poll failed, and the wait continues. `error` and `detail` give the reason. The waiter that polls
+        /// reports the first failure, a change of the error, and the same error every 10 s. It reports at
+        /// most one a second.
+        trouble,
+        /// The acquire ended without the lock, because another holder has it.
+        refused,
+        /// The acquire ended without the lock, for the reason in `error` and `detail`.
+        failed,
+        /// A guard's refresh extended the lease.
+        refreshed,
+        /// A guard's refresh failed. It is retried while the lease lasts.
+        refresh_failed,
+        /// A guard's lease ended without a release. `detail` says why the last refresh failed, if it did.
+        /// Reported once per guard.
+        lost,
+        /// The lock was released. If the tenure was already over, `error` is `Errc::lease_lost`.
+        released,
+        /// A release failed, or got no reply. After a guard's destructor, a background thread retries for up
+        /// to one TTL. After a call of `release()`, the caller has to retry.
+        release_failed,
+        /// A server of a `Redlock` is unavailable, for the reason in `error` and `detail`. Locks keep working
+        /// while a quorum is left. Reported just before another event, once per outage, and at most every
+        /// 10 s for each server.
+        server_missed,
+        /// A server that was reported as missed is available again.
+        server_back,
     };
 
-    Kind kind = Kind::acquired;
-    std::string_view key = {};     ///< The lock key, prefix included.
-    std::size_t attempts = 0;      ///< Looks at it so far, those of others that were heard of included.
-    Duration waited{0};            ///< From the call of acquire until now, or until it was granted.
-    Duration held_for{0};          ///< Since it was granted.
-    Duration validity_left{0};     ///< How much of the lease is left.
-    std::error_code error = {};    ///< An `Errc`, or none.
-    std::string_view detail = {};  ///< The server's or the operating system's words, if any.
-    std::string_view server =
-        {};  ///< The address, with `server_missed` and `server_back`. These have no key.
+    Kind kind = Kind::acquired;    ///< What happened.
+    std::string_view key = {};     ///< The lock key, including the prefix.
+    std::size_t attempts = 0;      ///< The number of polls so far, including those shared by other waiters.
+    Duration waited{0};            ///< The time from the start of the acquire to now, or to the grant.
+    Duration held_for{0};          ///< The time since the lock was granted.
+    Duration validity_left{0};     ///< The time left of the lease.
+    std::error_code error = {};    ///< An `Errc`, or no error.
+    std::string_view detail = {};  ///< The message of the server or the operating system, if any.
+    /// The server's address, for `Kind::server_missed` and `Kind::server_back`. These events have no `key`.
+    std::string_view server = {};
 };
 
-/// Watches what happens to the locks of a client, for logs and metrics. Called from the threads that use the
-/// locks and from the client's background threads, at several at once, outside of every internal lock; what
-/// it throws is dropped. It delays what called it, so it should be quick; but never a refresh. A guard's lock is kept alive while it
-/// is told that this was acquired. If it takes so long that a lock was refreshed again, it is told of the last time only. It may release a guard, but not destroy one, since the call may come from
-/// within it. It outlives the client and its guards.
+/// Receives the events of a lock client, for logs and metrics. Set it in `ClientOptions::observer`. It must
+/// outlive the client and its guards.
+///
+/// An implementation must be thread-safe. It is called from the threads that use the locks, and from the
+/// client's background threads. No internal mutex is held during a call.
+///
+/// A call delays the calling thread, so it should be quick. It never delays a refresh: a guard's lock is
+/// already being refreshed during `Event::Kind::acquired`. If a lock is refreshed several times during one
+/// slow call, only the last refresh is reported.
+///
+/// The observer may release a guard. It must not destroy one, because the call may come from that guard.
 class Observer {
   public:
     Observer() = default;
@@ -54,6 +75,7 @@ class Observer {
     Observer& operator=(const Observer&) = delete;
     virtual ~Observer() = default;
 
+    /// Handles one event. Any exception that it throws is ignored.
     virtual void on_event(const Event& event) = 0;
 };
 

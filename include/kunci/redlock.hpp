@@ -15,43 +15,53 @@
 
 namespace kunci {
 
-/// Locks on several independent Redis servers, of which a minority may be down: what `DistributedLock` is for one.
+/// A lock client for several independent Redis servers, which keeps working while a minority is down. Its
+/// functions are those of `LockOperations`.
 ///
 ///     kunci::Redlock<kunci::HiredisConnection> locks{{"redis://a", "redis://b", "redis://c"}};
 ///     auto guard = locks.lock("payment:42", {.ttl = 10s, .wait_timeout = 2s});
 ///
-/// A lock is held while a quorum, more than half of all that were given, certainly has it. All are asked at once, and nobody
-/// waits for a server that the result does not depend on. Source of the algorithm: Redis's documentation, "Distributed Locks
-/// with Redis"; with validity counted for each server, as `protocol::Lease` tells.
+/// A lock is held while a quorum certainly has it. A quorum is more than half of the configured servers.
+/// Requests go to all servers at once, and a call does not wait for a server that cannot change the result.
+/// The algorithm is from "Distributed Locks with Redis" in the Redis documentation. kunci tracks the lease
+/// separately for each server.
 ///
-/// The servers must have nothing to do with each other: no replicas, no cluster. One that has restarted without its data must
-/// not vote before the longest TTL has passed: `HiredisOptions::min_uptime`. README.md tells when this is worth it.
+/// The servers must be independent: no replicas, and no cluster. A server that restarts without its data must
+/// not vote until the longest TTL has passed. Set `HiredisOptions::min_uptime` for that.
 ///
-/// A server has one vote, however many of the addresses lead to it: it is asked who it is at each connect, if the user may send
-/// INFO. While two addresses are known to lead to one server, acquires fail with `Errc::misconfigured`; that ends by itself when
-/// the names are put right. All programs must name the same servers; README.md tells how to replace one.
+/// Each server has one vote, even if several addresses lead to it. The client identifies a server with INFO
+/// on each new connection, if the user may send that command. While two addresses are known to lead to one
+/// server, acquires fail with `Errc::misconfigured`. They work again as soon as the addresses lead to
+/// different servers.
 ///
-/// Thread-safe, and otherwise as `DistributedLock`.
+/// All programs must use the same servers. examples/README.md explains how to replace one, and when several
+/// servers are worth their cost.
+///
+/// Thread-safe. Forking and destruction work as with `DistributedLock`.
 template <Connection C>
 class Redlock : public LockOperations {
   public:
-    /// An odd number of at least three servers. Throws `std::invalid_argument` if it is another, if two have the same
-    /// address, or if an option makes no sense. Sends nothing, and does not care whether they are there.
+    /// Creates a client that owns one connection to each server. Sends nothing, so the servers need not be
+    /// up. Throws `std::invalid_argument` unless the number of servers is odd and from 3 to 31. Also throws
+    /// it if two servers have the same address, or if an option is invalid.
     explicit Redlock(std::vector<C> servers, ClientOptions options = {})
         : Redlock{std::move(servers), SystemClock::instance(), std::move(options)} {}
 
-    /// The same, from what each connection is made of.
+    /// Creates a client, and constructs one connection from each URL. Throws like the first constructor, and
+    /// also anything that the connection's constructor throws.
     explicit Redlock(const std::vector<std::string>& urls,
                      ClientOptions options = {}) requires std::constructible_from<C, const std::string&>
         : Redlock{std::vector<C>(urls.begin(), urls.end()), std::move(options)} {}
 
-    /// On another clock, which outlives this and every guard: for tests.
+    /// Creates a client that uses `clock`, for tests. The clock must outlive the client and its guards.
     Redlock(std::vector<C> servers, Clock& clock, ClientOptions options = {})
         : LockOperations{detail::make_engine(
               detail::make_quorum(detail::make_transport<detail::Connections<C>>(std::move(servers)), clock),
               clock, std::move(options))} {}
 
+    /// Takes over another client, which can then only be destroyed or assigned to.
     Redlock(Redlock&&) noexcept = default;
+    /// Drops this client as the destructor would, and takes over another one.
     Redlock& operator=(Redlock&&) noexcept = default;
 };
 

@@ -12,20 +12,22 @@
 
 namespace kunci {
 
+/// A length of time as kunci reports it. Options take a `TimeSpan` instead.
 using Duration = std::chrono::nanoseconds;
 
-/// A monotonic clock that goes on while the machine is suspended.
+/// A monotonic clock that keeps running while the machine is suspended.
 ///
-/// A lease runs out on the server whether or not this machine sleeps, so `std::chrono::steady_clock`, which
-/// stands still during suspend on Linux, would keep a lease alive that the server has long ended.
-/// CLOCK_BOOTTIME is used where there is one. The epoch is unspecified. Thread-safe.
+/// A lease expires on the server even while this machine sleeps. On Linux, `std::chrono::steady_clock` stops
+/// during a suspension, so it would show an expired lease as valid. This clock uses `CLOCK_BOOTTIME` where
+/// that exists. The epoch is unspecified. Thread-safe.
 struct SteadyClock {
-    using duration = Duration;
-    using rep = duration::rep;
-    using period = duration::period;
-    using time_point = std::chrono::time_point<SteadyClock, duration>;
-    static constexpr bool is_steady = true;
+    using duration = Duration;                                          ///< Nanoseconds.
+    using rep = duration::rep;                                          ///< The type of a tick count.
+    using period = duration::period;                                    ///< The length of a tick.
+    using time_point = std::chrono::time_point<SteadyClock, duration>;  ///< The same as `TimePoint`.
+    static constexpr bool is_steady = true;                             ///< The clock never goes backwards.
 
+    /// Returns the current time.
     static time_point now() noexcept {
 #ifdef CLOCK_BOOTTIME
         timespec ts{};
@@ -38,32 +40,40 @@ struct SteadyClock {
     }
 };
 
+/// A point in time on a lock client's `Clock`.
 using TimePoint = SteadyClock::time_point;
 
-/// The absolute instant at which an operation must have ended.
+/// The point in time by which an operation must have ended.
 using Deadline = TimePoint;
 
-/// A length of time given by the user: converts from every `std::chrono` duration, integral or floating,
-/// and saturates instead of overflowing (`std::chrono::hours::max()` is "longer than anything", not undefined
-/// behaviour). Fractions of a nanosecond round up. Throws `std::invalid_argument` for a NaN.
+/// A length of time in an option or an argument. Every `std::chrono` duration converts to it, whether
+/// integral or floating-point. A plain number does not.
+///
+/// The conversion saturates instead of overflowing: `std::chrono::hours::max()` becomes `max()`. Fractions of
+/// a nanosecond are rounded up.
 class TimeSpan {
   public:
     constexpr TimeSpan() = default;
 
+    /// Converts a duration implicitly. Throws `std::invalid_argument` for a NaN.
     template <typename Rep, typename Period>
     constexpr TimeSpan(std::chrono::duration<Rep, Period> d) : value_{saturate(d)} {}  // NOLINT: implicit
 
+    /// Returns the longest span, about 292 years. As a timeout it means no limit.
     static constexpr TimeSpan(max)() { return TimeSpan{(Duration::max)()}; }
 
+    /// Returns the span in nanoseconds.
     [[nodiscard]] constexpr Duration value() const { return value_; }
+    /// Converts implicitly to `value()`.
     constexpr operator Duration() const { return value_; }  // NOLINT: implicit, it is the same thing
 
+    /// Compares by length.
     friend constexpr auto operator<=>(TimeSpan, TimeSpan) = default;
 
   private:
 #if __has_attribute(unavailable)
-    // Makes the compiler point at the 30 in `.ttl = 30`. Private, since g++ would otherwise report to
-    // `std::is_convertible` that a number converts.
+    // Makes the compiler's error point at the 30 in `.ttl = 30`. It is private because g++ would otherwise
+    // let `std::is_convertible` report that a number converts.
     template <typename Number>
     requires std::is_arithmetic_v<Number>
     __attribute__((
@@ -98,14 +108,14 @@ class TimeSpan {
     Duration value_{0};
 };
 
-/// `at + d`, held at the ends of the clock's range instead of wrapping round.
+/// Returns `at + d`, clamped to the range of `TimePoint`.
 [[nodiscard]] constexpr TimePoint saturating_add(TimePoint at, Duration d) {
     if (d > Duration::zero() && at > (TimePoint::max)() - d) return (TimePoint::max)();
     if (d < Duration::zero() && at < (TimePoint::min)() - d) return (TimePoint::min)();
     return at + d;
 }
 
-/// `end - start` for `start <= end`, held at the longest duration instead of wrapping round.
+/// Returns `end - start`, clamped to the range from 0 to `Duration::max()`.
 [[nodiscard]] constexpr Duration saturating_until(TimePoint start, TimePoint end) {
     if (end <= start) return Duration::zero();
     if (start < TimePoint{} && end > (TimePoint::max)() + start.time_since_epoch()) return (Duration::max)();
