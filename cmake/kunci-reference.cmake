@@ -1,9 +1,11 @@
-# The target kunci_reference: the API reference as HTML in reference/html of the build folder. A warning fails it.
+# The target kunci_reference writes the API reference to reference/html in the build folder. Any Doxygen
+# warning fails the target. The main page is the comment in kunci.hpp.
 
 find_package(Doxygen 1.9 QUIET)
 if(NOT DOXYGEN_FOUND)
     add_custom_target(kunci_reference
-        COMMAND "${CMAKE_COMMAND}" -E echo "kunci_reference needs Doxygen 1.9 or newer. Install it and run cmake again."
+        COMMAND "${CMAKE_COMMAND}" -E echo
+                "kunci_reference needs Doxygen 1.9 or newer. Install it and run cmake again."
         COMMAND "${CMAKE_COMMAND}" -E false)
     return()
 endif()
@@ -17,7 +19,12 @@ function(kunci_add_reference)
     set(DOXYGEN_STRIP_FROM_PATH "${PROJECT_SOURCE_DIR}/include")
     set(DOXYGEN_STRIP_FROM_INC_PATH "${PROJECT_SOURCE_DIR}/include")
     set(DOXYGEN_EXCLUDE_SYMBOLS "*detail*" kunci::driver kunci::protocol std)
-    set(DOXYGEN_PREDEFINED KUNCI_HAS_CXX20 __linux__)
+    set(DOXYGEN_PREDEFINED KUNCI_HAS_CXX20 __linux__ KUNCI_INLINE=)
+    set(DOXYGEN_MACRO_EXPANSION YES)    # removes KUNCI_INLINE from the signatures
+    set(DOXYGEN_EXPAND_ONLY_PREDEF YES)
+    set(DOXYGEN_VERBATIM_HEADERS NO)    # the source listings would show private code
+    set(DOXYGEN_SHOW_INCLUDE_FILES NO)
+    set(DOXYGEN_ALWAYS_DETAILED_SEC YES)  # lists every overload in full, even one with a one-line comment
     set(DOXYGEN_JAVADOC_AUTOBRIEF YES)  # the first sentence of a comment is its summary
     set(DOXYGEN_DISTRIBUTE_GROUP_DOC YES)
     set(DOXYGEN_SORT_MEMBER_DOCS NO)    # the order of the options matters to designated initialisers

@@ -1,6 +1,8 @@
 #pragma once
 
-// For the file that connects: HiredisConnection, and all of kunci.hpp. Link the target kunci::hiredis or kunci::compiled.
+/// \file
+/// Provides `kunci::HiredisConnection` and all of kunci.hpp. Include it in the file that connects, and link
+/// the CMake target `kunci::hiredis` or `kunci::compiled`.
 
 #include <kunci/detail/standard.hpp>
 

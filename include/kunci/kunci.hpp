@@ -1,25 +1,67 @@
 #pragma once
 
-// kunci: distributed locks on Redis. Start here.
-//
-// What a file includes:
-//   locks.hpp      to use locks that it is given: LockOperations, LockGuard, DistributedMutex, options, errors
-//   kunci.hpp      that, and to make locks over any connection: DistributedLock, Redlock, FencedStore, ClientOptions
-//   hiredis.hpp    that, and HiredisConnection
-//   testing.hpp    a model Redis and a clock to move, to test code that locks
-//   src.hpp        to compile the engine once for a whole program
-//
-// The headers beside this one are for users, and so are those in these folders:
-//   connection/    Command, Reply, Outcome and the Connection concept, for a connection of your own
-//   adapters/      the connections that come with kunci
-//   testing/       the parts of testing.hpp, and the simulation
-//
-// These folders are private, and may change with any version:
-//   detail/            helpers; engine.hpp is the seam that locks.hpp calls through, factory.hpp makes what is behind it
-//   scripts/           the Lua texts, which the engine sends and the model Redis knows
-//   engine/driver/     threads and blocking calls, which run the state machines
-//   engine/protocol/   the state machines: no I/O, no clock, no thread
-//   engine/hiredis/    the Redis client behind HiredisConnection
+/// \mainpage Distributed locks on Redis
+///
+/// Start with kunci::DistributedLock, which connects to one server, and kunci::LockOperations, which takes
+/// and releases locks. kunci::Redlock uses several servers.
+///
+///     kunci::DistributedLock locks{kunci::HiredisConnection{"redis://127.0.0.1:6379/0"}};
+///     if (auto guard = locks.try_lock("daily-job", {.ttl = 30s})) run_job(guard->stop_token());
+///
+/// ### Which header to include
+///
+/// | Header      | Include it to                                                                      |
+/// |-------------|------------------------------------------------------------------------------------|
+/// | locks.hpp   | use a lock client that another file creates: guards, mutexes, options and errors   |
+/// | kunci.hpp   | also create a lock client or a fenced store, over any connection                   |
+/// | hiredis.hpp | also create a kunci::HiredisConnection, the connection that comes with kunci       |
+/// | testing.hpp | test code that takes locks, with a model Redis and a manual clock (kunci::testing) |
+/// | src.hpp     | compile the engine once for a whole program                                        |
+///
+/// ### Terms
+///
+/// | Term          | Meaning                                                                        |
+/// |---------------|--------------------------------------------------------------------------------|
+/// | lock client   | A kunci::DistributedLock or a kunci::Redlock. It serves all threads and keys.  |
+/// | tenure        | One holding of a lock, from the acquire to the release or loss.                |
+/// | lease         | The time for which a lock is certainly held: the TTL minus a margin for drift. |
+/// | token         | The secret value of the lock key. It proves a tenure (kunci::LockToken).       |
+/// | fencing token | A number that grows with each tenure of a lock (kunci::FencingToken).          |
+///
+/// ### Macros
+///
+/// | Macro                 | Meaning                                                                      |
+/// |-----------------------|------------------------------------------------------------------------------|
+/// | `KUNCI_TLS`           | Define it for all files, and link OpenSSL, to enable `rediss://`.            |
+/// | `KUNCI_COMPILED`      | Define it for all files if one file includes src.hpp.                        |
+/// | `KUNCI_NO_HIREDIS`    | Define it to leave kunci::HiredisConnection out of src.hpp.                  |
+/// | `KUNCI_VERSION_MAJOR` | Defined by kunci, as are `KUNCI_VERSION_MINOR` and `KUNCI_VERSION_PATCH`.    |
+///
+/// ### Folders
+///
+/// The headers directly in `kunci/` are public, and so are these folders:
+///
+/// | Folder        | Contents                                                                     |
+/// |---------------|------------------------------------------------------------------------------|
+/// | `connection/` | the kunci::Connection concept and its types, for a connection of your own    |
+/// | `adapters/`   | the connections that come with kunci                                         |
+/// | `testing/`    | the parts of testing.hpp, and the simulation                                 |
+///
+/// These folders are private, and may change in any version:
+///
+/// | Folder             | Contents                                                                       |
+/// |--------------------|--------------------------------------------------------------------------------|
+/// | `detail/`          | helpers, the engine's interface (`engine.hpp`) and its factory (`factory.hpp`) |
+/// | `scripts/`         | the Lua scripts, which the engine sends and the model Redis recognises         |
+/// | `engine/driver/`   | the threads and blocking calls that run the state machines                     |
+/// | `engine/protocol/` | the state machines, which use no I/O, no clock and no thread                   |
+/// | `engine/hiredis/`  | the Redis client behind kunci::HiredisConnection                               |
+
+/// \file
+/// Provides `kunci::DistributedLock`, `kunci::Redlock`, `kunci::FencedStore` and all of locks.hpp.
+
+/// \namespace kunci
+/// Distributed locks on Redis.
 
 #include <kunci/detail/standard.hpp>
 

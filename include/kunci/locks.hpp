@@ -1,17 +1,21 @@
 #pragma once
 
-// For files that use locks which they are given. It is quick to compile, and needs no macro and no library.
-//
-//   lock_operations.hpp    LockOperations: lock, acquire, release, refresh. DistributedLock and Redlock derive from it
-//   lock_guard.hpp         LockGuard: holds a lock for a scope, keeps it alive, tells when it is lost
-//   distributed_mutex.hpp  DistributedMutex: one lock as a standard TimedLockable
-//   lock_token.hpp         LockToken: one tenure as a value, for locking by hand
-//   lock_options.hpp       LockOptions: ttl, waiting, refreshing
-//   fencing_token.hpp      FencingToken: the number of a tenure, by which a resource knows the newest holder
-//   fencing_gate.hpp       FencingGate: that check inside this process
-//   error.hpp              Errc and the exceptions
-//   observer.hpp           Observer: what happens to the locks, for logs
-//   lock_key.hpp           LockKey, striped_key
+/// \file
+/// Provides everything needed to use a lock client that another file creates. It compiles quickly, and needs
+/// no macro and no library.
+///
+/// | Header                  | Main type               | Purpose                                       |
+/// |-------------------------|-------------------------|-----------------------------------------------|
+/// | `lock_operations.hpp`   | kunci::LockOperations   | takes, refreshes and releases locks           |
+/// | `lock_guard.hpp`        | kunci::LockGuard        | holds a lock for a scope, and reports a loss  |
+/// | `distributed_mutex.hpp` | kunci::DistributedMutex | one lock as a standard *TimedLockable*        |
+/// | `lock_token.hpp`        | kunci::LockToken        | one tenure as a value, for manual locking     |
+/// | `lock_options.hpp`      | kunci::LockOptions      | the TTL, waiting and refreshing               |
+/// | `fencing_token.hpp`     | kunci::FencingToken     | lets a resource recognise the newest holder   |
+/// | `fencing_gate.hpp`      | kunci::FencingGate      | checks fencing tokens inside this process     |
+/// | `error.hpp`             | kunci::Error            | the exceptions, and the codes in kunci::Errc  |
+/// | `observer.hpp`          | kunci::Observer         | receives events, for logs and metrics         |
+/// | `lock_key.hpp`          | kunci::LockKey          | the key in Redis; also kunci::striped_key()   |
 
 #include <kunci/detail/standard.hpp>
 

@@ -1,11 +1,12 @@
 #pragma once
 
-// Compiles kunci's engine once for a whole program. Include it in exactly one file, and define KUNCI_COMPILED for all files. The CMake
-// target kunci::compiled does both.
-//
-// Only this file needs the headers of hiredis, and only this file reads these macros:
-//   KUNCI_TLS          speak rediss://; link OpenSSL then
-//   KUNCI_NO_HIREDIS   leave HiredisConnection out, for a program with a connection of its own
+/// \file
+/// Compiles kunci's engine once for a whole program. Include it in exactly one file, and define
+/// `KUNCI_COMPILED` for all files. The CMake target `kunci::compiled` does both.
+///
+/// Only that one file then needs the headers of hiredis, and only that file reads these macros:
+/// - `KUNCI_TLS` enables `rediss://`. The program must link OpenSSL.
+/// - `KUNCI_NO_HIREDIS` leaves `kunci::HiredisConnection` out, for a program with a connection of its own.
 
 #include <kunci/detail/standard.hpp>
 

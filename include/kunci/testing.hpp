@@ -1,6 +1,13 @@
 #pragma once
 
-// Testing an application that uses kunci, without Redis and without waiting.
+/// \file
+/// Provides a model Redis, a manual clock and fault injection, in kunci::testing.
+
+/// \namespace kunci::testing
+/// Tools to test an application that uses kunci, without a Redis server and without waiting.
+///
+/// Include testing.hpp for `InMemoryServer`, `ManualClock` and `FaultyConnection`. Include
+/// `kunci/testing/simulation.hpp` for the simulation.
 
 #include <kunci/detail/standard.hpp>
 
