@@ -1,5 +1,5 @@
-// One lock on five servers that have nothing to do with each other. Two of them fail in the middle, and the work goes on.
-// Usage: 11_redlock <url>... See examples/with_five_servers, which starts them, and stops two.
+// One lock on five independent servers. Two of them fail in the middle, and the work goes on.
+// Usage: 11_redlock <url>... examples/with_five_servers starts the servers, and stops two.
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 

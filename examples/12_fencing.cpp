@@ -1,9 +1,9 @@
-// A shop stands still for longer than its lock lives, and writes when another one has long gone on. No lock can prevent
-// that, and a look at the lock before the write only makes the gap smaller. The database can, by the lock's fencing token,
-// which comes with every request.
+// A shop is paused for longer than its lease, and then writes after another shop has sold. No lock can
+// prevent that, and calling held() before the write only makes the gap smaller. The database can prevent it,
+// by checking the fencing token of every request.
 //
-// This process is the database. The shops are processes of their own, and the first is stopped in the middle of its sale. The
-// story is told twice: where nobody looks at the tokens, an update is lost.
+// This process is the database. Each shop is a child process, and the first one is stopped in the middle of
+// its sale. The story runs twice. Without the check, an update is lost.
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
@@ -163,7 +163,7 @@ class Shop {
     int socket_ = -1;
 };
 
-/// Lets two shops sell, with a database that answers by `answer`. Returns whether the late write was admitted.
+/// Lets two shops sell; `answer` plays the database. Returns whether the late write was admitted.
 bool sell_two(const char* url, const std::function<Answer(const Request&)>& answer) {
     Shop slow{url};
     const Request question = slow.next_request();  // it has the lock, and asks for the stock

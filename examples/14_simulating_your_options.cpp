@@ -1,4 +1,4 @@
-// How would your locks do with these options where much goes wrong? Hundreds of bad days, simulated in a second.
+// Simulates many runs with many faults, and counts how often locks with these options are busy or lost.
 #include <kunci/kunci.hpp>
 #include <kunci/testing/simulation.hpp>
 

@@ -1,4 +1,4 @@
-// Leader election: of all instances of a service, one leads. It steps down when it loses the lock, or at shutdown.
+// Leader election: one instance of a service leads. It steps down when it loses the lock, or at shutdown.
 #include <kunci/hiredis.hpp>
 
 #include <chrono>

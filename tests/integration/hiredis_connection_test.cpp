@@ -81,12 +81,12 @@ std::vector<int> sockets_to(int port) {
 
 /// Waits until a command to that port is under way: bytes have gone out and are not acknowledged yet.
 void await_bytes_under_way(int port) {
-    const auto under_way = [port] {
+    const auto in_flight = [port] {
         const std::vector<int> sockets = sockets_to(port);
         int bytes = 0;
         return !sockets.empty() && ::ioctl(sockets[0], TIOCOUTQ, &bytes) == 0 && bytes > 0;
     };
-    EXPECT_TRUE(poll_until(under_way, patience));
+    EXPECT_TRUE(poll_until(in_flight, patience));
 }
 
 /// Overshoot of a deadline. The machine may be busy, so it is the least of a few rounds.
@@ -1097,13 +1097,13 @@ TEST(ForeignProtocol, finds_nothing_foreign_in_what_a_redis_may_say) {
 }
 
 TEST(IdleLink, has_half_of_the_time_only_where_the_other_half_is_enough_to_connect) {
-    using hiredis_detail::patience_on_idle_link;
+    using hiredis_detail::wait_on_idle_link;
     const TimePoint now = SteadyClock::now();
-    EXPECT_EQ(patience_on_idle_link(now, now + 1s, 1ms), now + 500ms);
-    EXPECT_EQ(patience_on_idle_link(now, now + 1s, 125ms), now + 500ms);
-    EXPECT_EQ(patience_on_idle_link(now, now + 1s, 126ms), now + 1s);
-    EXPECT_EQ(patience_on_idle_link(now, now - 1s, 1ms), now - 1s);
-    EXPECT_LT(patience_on_idle_link(now, TimePoint::max(), 1ms), TimePoint::max());
+    EXPECT_EQ(wait_on_idle_link(now, now + 1s, 1ms), now + 500ms);
+    EXPECT_EQ(wait_on_idle_link(now, now + 1s, 125ms), now + 500ms);
+    EXPECT_EQ(wait_on_idle_link(now, now + 1s, 126ms), now + 1s);
+    EXPECT_EQ(wait_on_idle_link(now, now - 1s, 1ms), now - 1s);
+    EXPECT_LT(wait_on_idle_link(now, TimePoint::max(), 1ms), TimePoint::max());
 }
 
 TEST(Backoff, grows_from_10_to_250_ms_with_jitter_and_starts_again_after_a_success) {

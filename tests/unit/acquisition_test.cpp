@@ -45,7 +45,7 @@ class Attempt {
                 const Outcome outcome = server(*request, now);
                 now += latency;
                 acquisition.on_outcome(request->node, request->id, outcome, now);
-                if (acquisition.take_end_of_look() && lease.terms().nodes > 1) leave_round();
+                if (acquisition.take_end_of_poll() && lease.terms().nodes > 1) leave_round();
             } else {
                 now = std::max(now, acquisition.wake_at());
             }
@@ -438,7 +438,7 @@ TEST(Acquisition, reports_what_others_have_found_and_asks_nothing_itself) {
     a.acquisition.hear(others_were_refused(9s), 0, 1ms);
     EXPECT_TRUE(a.acquisition.waiting());
     a.acquisition.hear(others_were_refused(7s), 5, 1ms);
-    a.acquisition.leave_looking_to_others(TimePoint::max());
+    a.acquisition.leave_polling_to_others(TimePoint::max());
     EXPECT_EQ(a.run(busy), Result::refused);
     EXPECT_EQ(a.elapsed(), 1s);
     EXPECT_TRUE(a.asked.empty());
@@ -449,7 +449,7 @@ TEST(Acquisition, reports_what_others_have_found_and_asks_nothing_itself) {
 TEST(Acquisition, asks_itself_in_time_if_it_has_heard_of_no_look) {
     Attempt a{1s, 500ms};
     a.acquisition.hear(others_were_refused(9s), 0, 1ms);  // from before this wait
-    a.acquisition.leave_looking_to_others(TimePoint::max());
+    a.acquisition.leave_polling_to_others(TimePoint::max());
     const auto then_dead = [](const Request&, TimePoint) { return LeaseScript::unreachable(); };
     EXPECT_EQ(a.run(then_dead), Result::failed) << "that it was taken once says nothing of this wait";
     EXPECT_EQ(a.elapsed(), 1s);
@@ -471,32 +471,32 @@ TEST(Acquisition, goes_on_looking_in_the_pace_of_another_and_never_beyond_the_ho
     Attempt a{10s, 1s};
     a.now += 2s;
     a.acquisition.hear(others_were_refused(9s), 3, 1ms);
-    a.acquisition.take_over_looking(a.now - 100ms, a.now);
+    a.acquisition.take_over_polling(a.now - 100ms, a.now);
     EXPECT_GE(a.acquisition.wake_at(), a.now + 400ms);
     EXPECT_LE(a.acquisition.wake_at(), a.now + 900ms);
     a.acquisition.hear(others_were_refused(300ms), 1, 1ms);
-    a.acquisition.take_over_looking(a.now - 100ms, a.now);
+    a.acquisition.take_over_polling(a.now - 100ms, a.now);
     EXPECT_EQ(a.acquisition.wake_at(), a.now + 201ms);
 }
 
 TEST(Acquisition, tells_others_once_what_it_has_found) {
     Attempt a{10s};
-    EXPECT_FALSE(a.acquisition.take_look());
+    EXPECT_FALSE(a.acquisition.take_poll_result());
     const auto set = a.acquisition.next_request(a.now);
-    EXPECT_FALSE(a.acquisition.take_look());
+    EXPECT_FALSE(a.acquisition.take_poll_result());
     a.acquisition.on_outcome(0, set->id, LeaseScript::unreachable(), a.now);
-    const auto trouble = a.acquisition.take_look();
+    const auto trouble = a.acquisition.take_poll_result();
     ASSERT_TRUE(trouble);
     EXPECT_EQ(trouble->state, LeaseTry::failed);
     EXPECT_EQ(trouble->verdict.code, Errc::unreachable);
-    EXPECT_FALSE(a.acquisition.take_look());
+    EXPECT_FALSE(a.acquisition.take_poll_result());
 
     a.now += 50ms;
     const auto claim = a.acquisition.next_request(a.now);
     a.acquisition.on_outcome(0, claim->id,
                              claim->verb == Verb::set ? LeaseScript::ok() : LeaseScript::claimed(), a.now);
     ASSERT_EQ(a.acquisition.result(), Result::granted);
-    const auto taken = a.acquisition.take_look();
+    const auto taken = a.acquisition.take_poll_result();
     ASSERT_TRUE(taken);
     EXPECT_EQ(taken->at, a.now);
     EXPECT_EQ(taken->state, LeaseTry::refused) << "to the others it is taken";
@@ -510,8 +510,8 @@ TEST(Acquisition, tells_others_nothing_while_a_look_is_under_way) {
     a.acquisition.ask_once_more(a.now);
     const auto claim = a.acquisition.next_request(a.now);
     a.acquisition.on_outcome(0, claim->id, LeaseScript::maybe_executed(), a.now);
-    ASSERT_TRUE(a.acquisition.is_looking()) << "it is repeated at once";
-    EXPECT_FALSE(a.acquisition.take_look());
+    ASSERT_TRUE(a.acquisition.is_polling()) << "it is repeated at once";
+    EXPECT_FALSE(a.acquisition.take_poll_result());
 }
 
 TEST(Acquisition, may_own_the_lock_from_an_outcome_in_doubt_to_the_next_definite_answer) {
@@ -550,8 +550,8 @@ TEST(Acquisition, looks_again_within_a_second_after_a_look_that_failed) {
 TEST(Acquisition, begins_no_look_that_would_take_too_long_by_what_others_have_seen) {
     Attempt a{1s};
     a.acquisition.hear(others_were_refused(9s), 1, 200ms);
-    a.acquisition.look_at(a.start + 850ms);
-    EXPECT_FALSE(a.acquisition.looks_at());
+    a.acquisition.schedule_poll(a.start + 850ms);
+    EXPECT_FALSE(a.acquisition.polls_at());
     EXPECT_EQ(a.run(busy), Result::refused);
     EXPECT_TRUE(a.asked.empty());
 }
@@ -563,7 +563,7 @@ TEST(Acquisition, tells_others_nothing_when_it_was_cut_off_by_the_end_of_its_own
         return LeaseScript::maybe_executed();
     };
     EXPECT_EQ(a.run(hangs), Result::failed);
-    EXPECT_FALSE(a.acquisition.take_look());
+    EXPECT_FALSE(a.acquisition.take_poll_result());
 }
 
 /// Five nodes on which others have so many votes each, in turns.

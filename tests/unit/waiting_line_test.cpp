@@ -57,12 +57,12 @@ class WaitingLineTest : public testing::Test {
 
     /// Makes `waiter` poll now, and gives it its next instructions.
     void look(Waiter& waiter, TimePoint now, const Outcome& outcome, Duration took = 0ms) {
-        waiter.acquisition.look_at(now);
+        waiter.acquisition.schedule_poll(now);
         while (const auto request = waiter.acquisition.next_request(now)) {
             now += took;
             waiter.acquisition.on_outcome(0, request->id, outcome, now);
         }
-        const auto found = waiter.acquisition.take_look();
+        const auto found = waiter.acquisition.take_poll_result();
         ASSERT_TRUE(found);
         line_.note(waiter, *found);
         line_.brief(waiter, waiter.acquisition, now);
@@ -123,14 +123,14 @@ TEST_F(WaitingLineTest, lets_fewer_and_fewer_look_while_looks_hang) {
     std::size_t looking = 0;
     for (TimePoint now = beginning; now < beginning + 10s; now += 5ms) {
         for (Waiter& waiter : waiters_) {
-            if (waiter.acquisition.is_looking() || now < waiter.acquisition.wake_at()) continue;
+            if (waiter.acquisition.is_polling() || now < waiter.acquisition.wake_at()) continue;
             line_.brief(waiter, waiter.acquisition, now);
             if (now < waiter.acquisition.wake_at()) continue;
             ASSERT_TRUE(waiter.acquisition.next_request(now));
             ++looking;
         }
         for (Waiter& waiter : waiters_) {
-            if (waiter.woken && !waiter.acquisition.is_looking())
+            if (waiter.woken && !waiter.acquisition.is_polling())
                 line_.brief(waiter, waiter.acquisition, now);
             waiter.woken = false;
         }

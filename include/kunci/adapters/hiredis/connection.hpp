@@ -111,7 +111,7 @@ class HiredisConnection {
     [[nodiscard]] KUNCI_INLINE std::string address() const;
 
     /// Sends later commands over a new connection, and resolves the host name again. Commands in flight still
-    /// get their replies.
+    /// get their replies. Does nothing while eight connections are open, which bounds the use of descriptors.
     KUNCI_INLINE void reconnect();
 
   private:

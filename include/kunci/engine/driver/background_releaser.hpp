@@ -173,7 +173,7 @@ class BackgroundReleaser {
             if (stopping() && last_round == Round::not_yet) {
                 for (auto& lease : leases) {
                     const TimePoint now = clock.now();
-                    const TimePoint end = saturating_add(now, lease.terms().farewell_timeout());
+                    const TimePoint end = saturating_add(now, lease.terms().destructor_timeout());
                     lease.release(now, (std::min)(stop_by.load(), end), false);
                 }
                 last_round = Round::started;

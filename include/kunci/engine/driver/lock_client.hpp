@@ -272,7 +272,7 @@ class LockClient final : WatchedNodes::Listener {
                          }},
               refresher{client.transport_, client.clock_},
               releaser{client.transport_, client.clock_,
-                       protocol::patience_of(client.options_.operation_timeout),
+                       protocol::background_timeout(client.options_.operation_timeout),
                        [&room = client.waiting_room_](const LockKey& key) { room.call(key.view()); }} {}
         void leave_to_parent() noexcept {
             refresher.leave_to_parent();
@@ -339,7 +339,7 @@ class LockClient final : WatchedNodes::Listener {
     [[nodiscard]] std::optional<Duration> ask_ttl(std::string_view key) {
         protocol::TtlQuery query{
             key, transport_->nodes(),
-            saturating_add(clock_.now(), protocol::patience_of(options_.operation_timeout))};
+            saturating_add(clock_.now(), protocol::background_timeout(options_.operation_timeout))};
         try {
             Pump{*transport_, clock_}.run(query);
         } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): the TTL is optional

@@ -40,11 +40,11 @@ class ServerEvents {
     void notify(Observer& observer, Transport& transport, TimePoint now) {
         for (protocol::NodeIndex index = 0; index < transport.nodes(); ++index) {
             std::unique_lock lock{mutex_};
-            const auto change = nodes_[index].health.take_news(now);
+            const auto change = nodes_[index].health.take_change(now);
             if (!change) continue;
             const protocol::Verdict cause = nodes_[index].cause;
             lock.unlock();
-            const bool missed = change == protocol::NodeHealth::News::missed;
+            const bool missed = change == protocol::NodeHealth::Change::missed;
             const std::string words = missed ? words_of_one(cause, transport) : std::string{};
             std::string server = transport.address(index);
             if (server.empty()) server = "number " + std::to_string(index + 1);

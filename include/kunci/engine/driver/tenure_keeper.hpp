@@ -131,7 +131,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         if (is_done_.load(std::memory_order_acquire)) return;
         const kunci::detail::CancellationDeferred deferred;
         try {
-            static_cast<void>(release_within(grant().terms().farewell_timeout()));
+            static_cast<void>(release_within(grant().terms().destructor_timeout()));
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; left to the releaser or the TTL
         }
         if (is_done_.load(std::memory_order_acquire)) return;

@@ -56,13 +56,13 @@ class Waiter {
         if (unfinished_.empty() && acquisition_.can_wait_for_others()) seat_.take_behind_others(acquisition_);
         while (is_pending()) {
             // A poll starts only when the line allows it. The other waiters rely on it, so they must know.
-            const bool due = acquisition_.is_looking() || seat_.brief(acquisition_);
+            const bool due = acquisition_.is_polling() || seat_.brief(acquisition_);
             if (cancel.stop_requested()) {
                 acquisition_.cancel();
                 break;
             }
             const bool busy = due && pump_.step(acquisition_, &cancel);
-            if (acquisition_.take_end_of_look()) {
+            if (acquisition_.take_end_of_poll()) {
                 on_poll_ended(cancel);
             } else if (!busy && is_pending()) {
                 sleep();
@@ -81,7 +81,7 @@ class Waiter {
     void on_poll_ended(const std::stop_token& cancel) {
         // A waiter stays out of the line if its first try succeeded or if it does not wait.
         if (seat_.taken() || (is_pending() && !acquisition_.once())) {
-            if (const auto poll = acquisition_.take_look()) seat_.share(*poll);
+            if (const auto poll = acquisition_.take_poll_result()) seat_.share(*poll);
         }
         if (acquisition_.refused_at_first()) note_unfinished();  // before this round joins those leases
         if (context_.transport.nodes() > 1) leave_round(cancel);
@@ -170,7 +170,7 @@ class Waiter {
         return {.kind = kind,
                 .key = key_.view(),
                 .attempts = acquisition_.attempts(),
-                .waited = context_.clock.now() - acquisition_.patience().started};
+                .waited = context_.clock.now() - acquisition_.retry_policy().started};
     }
 
     const Context context_;

@@ -37,7 +37,7 @@ class WaitingRoom {
         /// `wakeup` is signalled when the waiter has something to do. All arguments must outlive the seat.
         Seat(WaitingRoom& room, std::string_view key, const protocol::Acquisition& acquisition,
              Wakeup& wakeup)
-            : Place{acquisition.patience().retry_interval, acquisition.terms()},
+            : Place{acquisition.retry_policy().retry_interval, acquisition.terms()},
               room_{room},
               key_{key},
               wakeup_{wakeup} {
@@ -61,9 +61,9 @@ class WaitingRoom {
             Lines& lines = room_.lines_.get();
             const std::lock_guard lock{lines.mutex};
             const auto line = lines.of_key.find(key_);
-            if (line == lines.of_key.end() || !line->second.has_hope()) return;
+            if (line == lines.of_key.end() || !line->second.has_live_waiters()) return;
             join(lines, line->second);
-            line->second.welcome(acquisition, acquisition.patience().started);
+            line->second.welcome(acquisition, acquisition.retry_policy().started);
         }
 
         /// Shares the result of this waiter's own poll with the line. Joins the line first if necessary.
@@ -88,7 +88,7 @@ class WaitingRoom {
             const TimePoint now = room_.clock_.now();
             if (!taken()) {
                 lines_ = nullptr;
-                acquisition.look_at(now);  // forked: the waiters that it relied on do not exist here
+                acquisition.schedule_poll(now);  // forked: the waiters that it relied on do not exist here
                 return true;
             }
             const std::lock_guard lock{lines_->mutex};

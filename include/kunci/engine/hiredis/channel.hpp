@@ -90,7 +90,7 @@ class Channel {
         ++awaited_;
         ++last_batch_;
         slot.enter(*this, first_number_ + pending_.size() - 1,
-                   maybe_dead_ ? patience_on_idle_link(used_at_, slot.limit().deadline(), connecting_)
+                   maybe_dead_ ? wait_on_idle_link(used_at_, slot.limit().deadline(), connecting_)
                                : (Deadline::max)());
     }
 

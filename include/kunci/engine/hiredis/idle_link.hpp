@@ -49,7 +49,7 @@ inline constexpr Duration forgettable_link_is_sound_for = std::chrono::milliseco
 /// Returns the deadline for the first reply on an idle link. The link may be dead, and only silence shows
 /// that. The wait gets half of the remaining time if the other half is enough to reconnect, and all of it
 /// otherwise. `connecting` is the time that the last connect took.
-[[nodiscard]] inline Deadline patience_on_idle_link(TimePoint now, Deadline deadline, Duration connecting) {
+[[nodiscard]] inline Deadline wait_on_idle_link(TimePoint now, Deadline deadline, Duration connecting) {
     constexpr int enough = 4;  // one share to connect, one for the reply, two as a margin
     const Duration half = saturating_until(now, deadline) / 2;
     return half / enough < connecting ? deadline : saturating_add(now, half);

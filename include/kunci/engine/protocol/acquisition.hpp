@@ -44,9 +44,9 @@ struct PollResult {
 /// failure ends the wait at once.
 ///
 /// A waiter either polls the lock, or uses the poll results of other waiters for the same lock
-/// (`WaitingLine`). A poll is one try of the `Lease`; public names call it a "look". The pause between two
-/// polls is `retry_interval`, shortened by jitter. It ends early when the holder's key expires. After a
-/// failed poll it is at most one second.
+/// (`WaitingLine`). A poll is one try of the `Lease`. The pause between two polls is `retry_interval`,
+/// shortened by jitter. It ends early when the holder's key expires. After a failed poll it is at most one
+/// second.
 class Acquisition {
   public:
     enum class Result { pending, granted, refused, failed, cancelled };
@@ -83,7 +83,7 @@ class Acquisition {
     }
 
     /// Returns true once after a poll has ended.
-    [[nodiscard]] bool take_end_of_look() { return std::exchange(has_ended_, false); }
+    [[nodiscard]] bool take_end_of_poll() { return std::exchange(has_ended_, false); }
 
     /// Whether the first try found the lock taken, and nothing has been sent since. The cause may be a key
     /// that this client has not released yet. The caller can release that key and then call `ask_once_more`.
@@ -115,7 +115,7 @@ class Acquisition {
 
     /// Returns the result of this waiter's last poll, once. Empty while a poll is in flight. Also empty if
     /// the end of the wait cut the poll off: that says nothing to waiters with more time.
-    [[nodiscard]] std::optional<PollResult> take_look() {
+    [[nodiscard]] std::optional<PollResult> take_poll_result() {
         if (!std::exchange(has_poll_result_, false)) return std::nullopt;
         const Verdict& verdict = lease_->verdict();
         const bool failed = lease_->try_state() == LeaseTry::failed;
@@ -146,23 +146,23 @@ class Acquisition {
 
     /// Lets other waiters poll for this one, which wakes at `until` to check that they still do. If it has no
     /// poll result shortly before the end of the wait, it polls itself.
-    void leave_looking_to_others(TimePoint until) { poll_at_ = (std::min)(until, last_chance()); }
+    void leave_polling_to_others(TimePoint until) { poll_at_ = (std::min)(until, last_chance()); }
 
     /// Makes this waiter poll from now on. It continues the schedule of the waiters ahead of it, whose last
     /// poll was at `last_poll`.
-    void take_over_looking(TimePoint last_poll, TimePoint now) {
-        look_at((std::max)(now, next_poll(last_poll, !report_.refused())));
+    void take_over_polling(TimePoint last_poll, TimePoint now) {
+        schedule_poll((std::max)(now, next_poll(last_poll, !report_.refused())));
     }
 
     /// Schedules the next poll for `at`, unless the reply would come after the end of the wait. Such a poll
     /// could only turn a definite result into an unknown one.
-    void look_at(TimePoint at) {
+    void schedule_poll(TimePoint at) {
         const bool in_time = saturating_add(at, time_for_poll_) < give_up_at_;
         poll_at_ = in_time ? (std::min)(at, last_chance()) : last_chance();
     }
 
     /// When the next poll is due. Empty if no time is left for one.
-    [[nodiscard]] std::optional<TimePoint> looks_at() const {
+    [[nodiscard]] std::optional<TimePoint> polls_at() const {
         return poll_at_ < give_up_at_ ? std::optional{poll_at_} : std::nullopt;
     }
 
@@ -173,9 +173,9 @@ class Acquisition {
     [[nodiscard]] Command recall_command() const { return lease_->recall_command(); }
     [[nodiscard]] TimePoint wake_at() const { return trying_ ? lease_->wake_at() : poll_at_; }
     /// Whether a poll is in flight.
-    [[nodiscard]] bool is_looking() const { return trying_; }
+    [[nodiscard]] bool is_polling() const { return trying_; }
     [[nodiscard]] Result result() const { return result_; }
-    [[nodiscard]] const RetryPolicy& patience() const { return policy_; }
+    [[nodiscard]] const RetryPolicy& retry_policy() const { return policy_; }
     [[nodiscard]] const LeaseTerms& terms() const { return lease_->terms(); }
     /// Whether the lock was found taken, and the wait continues.
     [[nodiscard]] bool waiting() const { return result_ == Result::pending && !trying_ && report_.refused(); }
@@ -237,14 +237,14 @@ class Acquisition {
         report_.note(state, lease_->verdict(), cut_off);
         set_was_refused_ = lease_->set_was_refused();
         split_votes_ = lease_->vote_was_split() ? split_votes_ + 1 : 0;
-        if (split_votes_ > 0 && split_votes_ <= most_split_votes) return look_at(after_split_vote(now));
+        if (split_votes_ > 0 && split_votes_ <= most_split_votes) return schedule_poll(after_split_vote(now));
         if (once() || failed_permanently() || now >= give_up_at_) {
             give_up();
             return;
         }
         in_trouble_ = !report_.refused() && trouble_throttle_.is_news(report_.verdict().code, now);
         // If there was no reply, the timeout has served as the pause.
-        look_at(answered ? next_poll(now, state == Lease::Try::failed) : now);
+        schedule_poll(answered ? next_poll(now, state == Lease::Try::failed) : now);
     }
 
     /// Whether the wait ended before this try got a reply.

@@ -25,7 +25,7 @@ class Exchange {
         deadline_ = deadline;
     }
 
-    [[nodiscard]] bool under_way() const { return awaited_ != 0; }
+    [[nodiscard]] bool in_flight() const { return awaited_ != 0; }
     [[nodiscard]] bool awaits(std::uint64_t id) const { return awaited_ == id; }
 
     /// Stops waiting for the outcome, which will never be delivered.

@@ -25,7 +25,6 @@ class KeyRecord {
         released,   ///< This tenure has certainly released the key.
     };
 
-    [[nodiscard]] KeyState standing() const { return state_; }
     [[nodiscard]] bool is(KeyState state) const { return state_ == state; }
     [[nodiscard]] bool touched() const { return !is(KeyState::untouched); }
 

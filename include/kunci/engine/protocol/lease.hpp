@@ -218,7 +218,7 @@ class Lease : public LeaseRecord {
         phase_ = Phase::releasing;
         release_state_ = Release::pending;
         release_.set_end(deadline, persistent);
-        if (persistent) terms_.operation_timeout = patience_of(terms_.operation_timeout);
+        if (persistent) terms_.operation_timeout = background_timeout(terms_.operation_timeout);
         stragglers_.forget();
         for (auto& node : nodes_) {
             if (!again || !node.is_clean()) ReleasePlan::start(node, now);

@@ -36,7 +36,7 @@ struct LeaseNode {
     // When the release began:
     bool had_it_last = false;  ///< The node certainly held our token.
 
-    [[nodiscard]] bool is_due(TimePoint now) const { return due && *due <= now && !exchange.under_way(); }
+    [[nodiscard]] bool is_due(TimePoint now) const { return due && *due <= now && !exchange.in_flight(); }
     [[nodiscard]] bool answered() const { return progress == Progress::answered; }
 
     /// Makes a new request due at `at`.
@@ -56,12 +56,12 @@ struct LeaseNode {
     /// What is known about the key if the request in flight never gets an outcome.
     [[nodiscard]] KeyRecord key_without_answer() const {
         KeyRecord known = key;
-        if (exchange.under_way()) known.note_unanswered(exchange.verb());
+        if (exchange.in_flight()) known.note_unanswered(exchange.verb());
         return known;
     }
     /// Adds this node's state to `traces`. A request in flight counts as unanswered.
     void leave_traces(kunci::detail::Traces& traces, std::size_t position) const {
-        if (exchange.under_way()) {
+        if (exchange.in_flight()) {
             key_without_answer().leave_traces(traces, position);
         } else {
             key.leave_traces(traces, position);
@@ -75,7 +75,7 @@ struct LeaseNode {
 
     /// Whether `key` and `due` are all the state that must be kept.
     [[nodiscard]] bool is_compact() const {
-        return !exchange.under_way() && exchange.said(Verdict::Answer::yes) && !in_trouble && !missed_at;
+        return !exchange.in_flight() && exchange.said(Verdict::Answer::yes) && !in_trouble && !missed_at;
     }
 
     /// Whether nothing is left to release on this node.

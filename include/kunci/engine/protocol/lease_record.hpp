@@ -122,7 +122,7 @@ class LeaseRecord {
         TimePoint wake = phase_ == Phase::held ? valid_until() : stragglers_.wake_at();
         for (std::size_t i = 0; i < nodes_.size(); ++i) {
             const LeaseNode& node = nodes_[i];
-            if (node.due && !node.exchange.under_way() && !busy.has(i)) wake = (std::min)(wake, *node.due);
+            if (node.due && !node.exchange.in_flight() && !busy.has(i)) wake = (std::min)(wake, *node.due);
         }
         return wake;
     }
@@ -135,7 +135,7 @@ class LeaseRecord {
 
     /// Whether any request is in flight.
     [[nodiscard]] bool has_requests() const {
-        return std::ranges::any_of(nodes_, [](const LeaseNode& node) { return node.exchange.under_way(); });
+        return std::ranges::any_of(nodes_, [](const LeaseNode& node) { return node.exchange.in_flight(); });
     }
 
     // ---- compact form --------------------------------------------------------------------------------

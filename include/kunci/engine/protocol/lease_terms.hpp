@@ -14,7 +14,7 @@ namespace kunci::protocol {
 
 /// The timeout for a reply that the user has not asked for: in the background and in destructors. It is
 /// capped because `operation_timeout` may be long or unlimited.
-[[nodiscard]] constexpr Duration patience_of(Duration operation_timeout) {
+[[nodiscard]] constexpr Duration background_timeout(Duration operation_timeout) {
     return std::min<Duration>(operation_timeout, std::chrono::seconds{5});
 }
 
@@ -56,12 +56,12 @@ struct LeaseTerms {
     [[nodiscard]] Duration refresh_interval() const { return (std::min)(ttl / 3, validity() / 2); }
     /// Short enough that three more refreshes fit into the lease after one that hangs.
     [[nodiscard]] Duration refresh_timeout() const {
-        return (std::min)(patience_of(operation_timeout), ttl / 6);
+        return (std::min)(background_timeout(operation_timeout), ttl / 6);
     }
     /// The longest that a destructor waits for the release. After that, the release continues in the
     /// background.
-    [[nodiscard]] Duration farewell_timeout() const {
-        return (std::min)(patience_of(operation_timeout),
+    [[nodiscard]] Duration destructor_timeout() const {
+        return (std::min)(background_timeout(operation_timeout),
                           std::max<Duration>(ttl / 6, std::chrono::seconds{1}));
     }
     [[nodiscard]] Duration refresh_retry_interval() const {

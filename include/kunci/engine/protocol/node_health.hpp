@@ -20,7 +20,7 @@ class NodeHealth {
     static constexpr std::size_t slight_failures = 3;
     static constexpr Duration slight_failures_last = std::chrono::seconds{1};
 
-    enum class News { missed, back };
+    enum class Change { missed, back };
 
     /// Records a successful reply. `wrote`: the server has changed a key. A server that has rejected commands
     /// recovers only by a write, because a replica answers reads too.
@@ -43,12 +43,12 @@ class NodeHealth {
     }
 
     /// Returns the change to report now, if any, and marks it as reported.
-    [[nodiscard]] std::optional<News> take_news(TimePoint now) {
+    [[nodiscard]] std::optional<Change> take_change(TimePoint now) {
         if (is_missed_ == reported_missed_ || (is_missed_ && now < quiet_until_)) return std::nullopt;
         reported_missed_ = is_missed_;
-        if (!is_missed_) return News::back;
+        if (!is_missed_) return Change::back;
         quiet_until_ = saturating_add(now, quiet_time);
-        return News::missed;
+        return Change::missed;
     }
 
   private:

@@ -55,7 +55,7 @@ class ReleasePlan {
 
     /// Stops sending to the node. Does nothing while a request is in flight: that one still gets its outcome.
     static void give_up(LeaseNode& node) {
-        if (node.exchange.under_way()) return;
+        if (node.exchange.in_flight()) return;
         node.due.reset();
         node.progress = LeaseNode::Progress::answered;
     }

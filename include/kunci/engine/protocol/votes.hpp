@@ -174,7 +174,7 @@ namespace detail {
 [[nodiscard]] inline Verdict common_verdict(const LeaseNodes& nodes, std::size_t quorum) {
     std::vector<Verdict> all;
     for (const LeaseNode& node : nodes) {
-        all.push_back(node.exchange.under_way() ? Verdict{.detail = "no answer yet"}
+        all.push_back(node.exchange.in_flight() ? Verdict{.detail = "no answer yet"}
                                                 : node.exchange.verdict());
         all.back().node = all.size() - 1;
     }

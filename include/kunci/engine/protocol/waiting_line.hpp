@@ -73,12 +73,12 @@ class WaitingLine {
 
     /// Whether the line has waiters that may still get the lock. After a permanent error they are all about
     /// to return it to their callers.
-    [[nodiscard]] bool has_hope() const {
+    [[nodiscard]] bool has_live_waiters() const {
         return !empty() && (report_.refused() || !report_.verdict().permanent);
     }
 
     /// Appends `place` to the line. `place` must stay at its address until `leave`.
-    /// REQUIRES: the waiter has polled, or `has_hope()`.
+    /// REQUIRES: the waiter has polled, or `has_live_waiters()`.
     void join(Place& place) {
         place.polls_seen_ = polls_;
         place.reliable_until_ = (TimePoint::max)();
@@ -118,7 +118,7 @@ class WaitingLine {
         place.serves_request_ = false;
         // The waiter schedules its next poll right after this call.
         set_reliable_until(place, saturating_add(result.at, grace_period()));
-        if (!has_hope()) wake_all();
+        if (!has_live_waiters()) wake_all();
     }
 
     /// Asks the oldest waiter to poll at once, because the lock may just have been released.
@@ -133,18 +133,18 @@ class WaitingLine {
         const Others others = others_for(place, now);
         const bool requested = std::exchange(place.poll_requested_, false);
         if (!requested && !acquisition.may_own_it() && others.poll_until > now) {
-            acquisition.leave_looking_to_others(others.poll_until);
+            acquisition.leave_polling_to_others(others.poll_until);
             return set_reliable_until(place, (TimePoint::max)());
         }
         if (requested || (place.is_passive() && others.overdue > 0)) {
-            acquisition.look_at(now);
+            acquisition.schedule_poll(now);
         } else if (place.is_passive()) {
-            acquisition.take_over_looking(polled_at_, now);
+            acquisition.take_over_polling(polled_at_, now);
         } else {
-            acquisition.look_at(
+            acquisition.schedule_poll(
                 (std::max)(now, acquisition.wake_at()));  // as planned, if there is still time
         }
-        const auto next = acquisition.looks_at();
+        const auto next = acquisition.polls_at();
         set_reliable_until(
             place, next ? saturating_add(*next, (others.overdue + 1) * grace_period()) : (TimePoint::min)());
         if (!requested) return;
