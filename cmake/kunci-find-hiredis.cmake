@@ -80,18 +80,27 @@ endfunction()
 # Finds OpenSSL, and makes it visible where hiredis is.
 macro(kunci_find_openssl)
     if(NOT TARGET OpenSSL::SSL)
-        find_package(OpenSSL 1.1.1 QUIET)
+        # No version is asked for: Conan's package of OpenSSL 3 refuses a request for 1.1.1.
+        find_package(OpenSSL QUIET)
         if(TARGET OpenSSL::SSL AND KUNCI_HIREDIS_SCOPE)
             set_target_properties(OpenSSL::SSL OpenSSL::Crypto PROPERTIES IMPORTED_GLOBAL TRUE)
         endif()
     endif()
-    if(TARGET OpenSSL::SSL AND NOT OPENSSL_VERSION VERSION_LESS 1.1.1)
+    # CMake's module and a package's own files spell the variable differently.
+    if(TARGET OpenSSL::SSL AND (OPENSSL_VERSION VERSION_GREATER_EQUAL 1.1.1
+                                OR OpenSSL_VERSION VERSION_GREATER_EQUAL 1.1.1))
         set(KUNCI_HAS_TLS ON)
     endif()
 endmacro()
 
 set(KUNCI_HAS_TLS OFF)
-if(NOT TARGET kunci::hiredis_client)
+if(TARGET kunci::hiredis_client)
+    # An earlier find_package(kunci) has decided.
+    get_target_property(kunci_hiredis_definitions kunci::hiredis_client INTERFACE_COMPILE_DEFINITIONS)
+    if(kunci_hiredis_definitions MATCHES "KUNCI_TLS=1")
+        set(KUNCI_HAS_TLS ON)
+    endif()
+else()
     kunci_find_hiredis_library(kunci_hiredis_target)
     kunci_find_hiredis_headers("${kunci_hiredis_target}" kunci_hiredis_include)
     if(kunci_hiredis_target AND kunci_hiredis_include)
