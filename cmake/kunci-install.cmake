@@ -1,5 +1,5 @@
-# Install rules: headers, CMake package and pkg-config files. Nothing here depends on the architecture, so
-# all but the headers goes under share/, and the whole prefix may be moved afterwards.
+# Install rules: headers, licence, CMake package and pkg-config files. Nothing here depends on the architecture,
+# so all but the headers goes under share/, and the whole prefix may be moved afterwards.
 
 include(GNUInstallDirs)
 include(CMakePackageConfigHelpers)
@@ -7,6 +7,22 @@ include(CMakePackageConfigHelpers)
 set(kunci_package_dir "${CMAKE_INSTALL_DATADIR}/cmake/kunci")
 set(kunci_pkgconfig_dir "${CMAKE_INSTALL_DATADIR}/pkgconfig")
 
+# A package manager sets this, since it decides whether a program gets OpenSSL.
+set(KUNCI_INSTALLED_WITH_TLS "" CACHE STRING
+    "KUNCI_WITH_TLS for users of the installed kunci who do not set it: empty (where they have OpenSSL), ON, OFF")
+set_property(CACHE KUNCI_INSTALLED_WITH_TLS PROPERTY STRINGS "" ON OFF)
+mark_as_advanced(KUNCI_INSTALLED_WITH_TLS)
+
+# A project that embeds kunci keeps its own install components, and its own folder for documents.
+set(kunci_outer_component "${CMAKE_INSTALL_DEFAULT_COMPONENT_NAME}")
+if(PROJECT_IS_TOP_LEVEL)
+    set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME library)
+    set(kunci_doc_dir "${CMAKE_INSTALL_DOCDIR}")
+else()
+    set(kunci_doc_dir "${CMAKE_INSTALL_DATADIR}/doc/kunci")
+endif()
+
+install(FILES "${PROJECT_SOURCE_DIR}/LICENSE" DESTINATION "${kunci_doc_dir}")
 install(TARGETS kunci EXPORT kunci-targets FILE_SET HEADERS FILE_SET inner_headers)
 install(EXPORT kunci-targets NAMESPACE kunci:: DESTINATION "${kunci_package_dir}")
 
@@ -14,8 +30,9 @@ configure_package_config_file(
     "${CMAKE_CURRENT_LIST_DIR}/kunci-config.cmake.in" "${PROJECT_BINARY_DIR}/kunci-config.cmake"
     INSTALL_DESTINATION "${kunci_package_dir}"
     NO_SET_AND_CHECK_MACRO NO_CHECK_REQUIRED_COMPONENTS_MACRO)
+# Any newer version will do, since a program that was written for a release keeps compiling and working.
 write_basic_package_version_file(
-    "${PROJECT_BINARY_DIR}/kunci-config-version.cmake" COMPATIBILITY SameMinorVersion ARCH_INDEPENDENT)
+    "${PROJECT_BINARY_DIR}/kunci-config-version.cmake" COMPATIBILITY AnyNewerVersion ARCH_INDEPENDENT)
 install(FILES
         "${CMAKE_CURRENT_LIST_DIR}/kunci-compiled.cmake"
         "${CMAKE_CURRENT_LIST_DIR}/kunci.cpp"
@@ -53,4 +70,11 @@ if(KUNCI_HAS_HIREDIS)
         set(kunci_pc_hiredis_cflags "")
     endif()
     kunci_install_pc(kunci-hiredis)
+endif()
+
+set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME "${kunci_outer_component}")
+
+if(PROJECT_IS_TOP_LEVEL)
+    # Deferred, since it is not known yet whether there is a command to pack.
+    cmake_language(DEFER CALL include "${PROJECT_SOURCE_DIR}/cmake/packaging/cpack.cmake")
 endif()

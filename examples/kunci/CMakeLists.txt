@@ -15,9 +15,10 @@ endif()
 target_compile_definitions(kunci_command PRIVATE KUNCI_VERSION_STRING="${PROJECT_VERSION}")
 target_link_libraries(kunci_command PRIVATE kunci::compiled CLI11::CLI11 nlohmann_json::nlohmann_json)
 # Where there is one. It starts faster by a fifth then, and on machines that have an older library.
+option(KUNCI_STATIC_LIBSTDCXX "Link the C++ library into the program kunci; distributions switch this off" ON)
 include(CheckLinkerFlag)
 check_linker_flag(CXX "-static-libstdc++" KUNCI_HAS_STATIC_LIBSTDCXX)
-if(KUNCI_HAS_STATIC_LIBSTDCXX AND NOT KUNCI_SANITIZE)
+if(KUNCI_STATIC_LIBSTDCXX AND KUNCI_HAS_STATIC_LIBSTDCXX AND NOT KUNCI_SANITIZE)
     target_link_options(kunci_command PRIVATE -static-libstdc++ -static-libgcc)
 endif()
 if(KUNCI_BUILD_TESTS)
@@ -29,12 +30,18 @@ endif()
 
 if(KUNCI_INSTALL)
     include(GNUInstallDirs)
+    if(PROJECT_IS_TOP_LEVEL)
+        set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME command)  # a Debian package of its own
+    endif()
     # Who wants the headers alone installs without building; then none of this is there.
     set(texts "${CMAKE_CURRENT_BINARY_DIR}/texts")
     add_custom_command(TARGET kunci_command POST_BUILD
         COMMAND "${CMAKE_COMMAND}" -E make_directory "${texts}"
         COMMAND "${CMAKE_COMMAND}" -E copy kunci.1 kunci.bash "${texts}"
         WORKING_DIRECTORY "${CMAKE_CURRENT_SOURCE_DIR}")
+    # A changed text links the program again, so that a package never gets an old copy.
+    set_property(TARGET kunci_command APPEND PROPERTY LINK_DEPENDS
+        "${CMAKE_CURRENT_SOURCE_DIR}/kunci.1" "${CMAKE_CURRENT_SOURCE_DIR}/kunci.bash")
     install(TARGETS kunci_command RUNTIME DESTINATION "${CMAKE_INSTALL_BINDIR}" OPTIONAL)
     install(FILES "${texts}/kunci.1" DESTINATION "${CMAKE_INSTALL_MANDIR}/man1" OPTIONAL)
     install(FILES "${texts}/kunci.bash" DESTINATION "${CMAKE_INSTALL_DATADIR}/bash-completion/completions"

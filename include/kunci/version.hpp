@@ -1,6 +1,6 @@
 #pragma once
 
-// The one place that holds the version; the build reads it from here.
+// The build and the Conan recipe read the version from here. The vcpkg port has a copy, which a test checks.
 #define KUNCI_VERSION_MAJOR 0
-#define KUNCI_VERSION_MINOR 1
+#define KUNCI_VERSION_MINOR 2
 #define KUNCI_VERSION_PATCH 0

@@ -43,9 +43,13 @@ endfunction()
 kunci_add_consumer(find_package_core -DCMAKE_PREFIX_PATH=${prefix})
 kunci_add_refusal(unknown_component "${CMAKE_CURRENT_SOURCE_DIR}/refused" "kunci has no component 'valkey'"
     -DCMAKE_PREFIX_PATH=${prefix} -DCOMPONENT=valkey)
-kunci_add_refusal(other_minor_version "${CMAKE_CURRENT_SOURCE_DIR}/refused" "compatible with"
-    -DCMAKE_PREFIX_PATH=${prefix} -DVERSION=0.0)
-set(needs_prefix find_package_core unknown_component other_minor_version)
+math(EXPR next_minor "${PROJECT_VERSION_MINOR} + 1")
+math(EXPR next_patch "${PROJECT_VERSION_PATCH} + 1")
+kunci_add_refusal(newer_minor_version "${CMAKE_CURRENT_SOURCE_DIR}/refused" "compatible with"
+    -DCMAKE_PREFIX_PATH=${prefix} -DVERSION=${PROJECT_VERSION_MAJOR}.${next_minor})
+kunci_add_refusal(newer_patch_version "${CMAKE_CURRENT_SOURCE_DIR}/refused" "compatible with"
+    -DCMAKE_PREFIX_PATH=${prefix} -DVERSION=${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR}.${next_patch})
+set(needs_prefix find_package_core unknown_component newer_minor_version newer_patch_version)
 
 if(TARGET kunci::hiredis)
     kunci_add_consumer(find_package -DCMAKE_PREFIX_PATH=${prefix} -DKUNCI_VERSION=${PROJECT_VERSION})
@@ -94,3 +98,5 @@ if(TARGET kunci::hiredis)
         ${no_hiredis} -DCMAKE_FIND_ROOT_PATH_MODE_PACKAGE=NEVER)
     set_tests_properties(consumer.component_lacks_its_library PROPERTIES FIXTURES_REQUIRED kunci_prefix)
 endif()
+
+include(packages/packages.cmake)

@@ -1,0 +1,13 @@
+cmake_minimum_required(VERSION 3.24)
+project(consumer LANGUAGES CXX)
+include(../../../../tests/consumer/consumer.cmake)
+
+if(EXPECT_HIREDIS)
+    find_package(kunci REQUIRED COMPONENTS hiredis compiled)
+    if(NOT KUNCI_HAS_TLS STREQUAL EXPECT_TLS)
+        message(FATAL_ERROR "the option with_tls is ${EXPECT_TLS}, but KUNCI_HAS_TLS is ${KUNCI_HAS_TLS}")
+    endif()
+else()
+    find_package(kunci REQUIRED COMPONENTS compiled)
+endif()
+consumer(kunci::compiled)

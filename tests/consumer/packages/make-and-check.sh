@@ -1,0 +1,83 @@
+#!/usr/bin/env bash
+# make-and-check.sh CPACK BUILD FOLDER VERSION [hiredis] [tls] [command]: makes the packages of the build folder in
+# FOLDER and checks them. They stay unpacked in FOLDER/tgz and, where there is dpkg, in FOLDER/deb/usr.
+set -euo pipefail
+cpack=$1 build=$2 folder=$3 version=$4
+features=" ${*:5} "
+licence=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)/LICENSE
+
+has() { [[ $features == *" $1 "* ]]; }
+fail() {
+    echo "$*" >&2
+    exit 1
+}
+expect() { [ "$2" = "$3" ] || fail "$1 is '$2', not '$3'"; } # WHAT ACTUAL EXPECTED
+
+# Reads the listing of tar. Only folders and the command may be executable, and all may be read by all.
+check_modes() {
+    expect "what has wrong permissions" "$(awk '
+        { mode = /^d/ ? "drwxr-xr-x" : /\/bin\/kunci$/ ? "-rwxr-xr-x" : "-rw-r--r--" }
+        $1 != mode')" ''
+}
+
+check_deb() { # PACKAGE ARCHITECTURE
+    local file=$1_${version}_$2.deb
+    expect "the name in $file" "$(dpkg-deb --field "$file" Package)" "$1"
+    expect "the version of $1" "$(dpkg-deb --field "$file" Version)" "$version"
+    expect "the architecture of $1" "$(dpkg-deb --field "$file" Architecture)" "$2"
+    dpkg-deb --contents "$file" | check_modes
+    expect "the owner of the files of $1" "$(dpkg-deb --contents "$file" | awk '{ print $2 }' | sort -u)" root/root
+    dpkg-deb --extract "$file" deb
+    expect "the top of $1" "$(ls deb)" usr
+    cmp "$licence" "deb/usr/share/doc/$1/copyright"
+    gzip --test "deb/usr/share/doc/$1/changelog.gz"
+}
+
+rm -rf "$folder"
+mkdir -p "$folder/tgz"
+cd "$folder"
+
+# The strict umask must not reach the packages. With Makefiles cpack would first build all, beside the other tests;
+# told that the generator is Ninja, it builds nothing.
+(umask 077 && "$cpack" --config "$build/CPackConfig.cmake" -B "$folder" -D CPACK_CMAKE_GENERATOR=Ninja)
+
+name=kunci-$version
+if has command; then name+=-Linux-$(uname -m); fi
+sha256sum --check --quiet ./*.sha256
+tar -tvf "$name.tar.gz" | check_modes
+expect "the top of the archive" "$(tar -tf "$name.tar.gz" | cut -d/ -f1 | sort -u)" "$name"
+tar -xf "$name.tar.gz" -C tgz --strip-components=1
+cmp "$licence" tgz/share/doc/kunci/LICENSE
+expect "the version for pkg-config" "$(pkg-config --modversion tgz/share/pkgconfig/kunci.pc)" "$version"
+if has command; then
+    expect "what the command says" "$(tgz/bin/kunci --version)" "kunci $version"
+    [ -s tgz/share/man/man1/kunci.1 ] || fail 'the archive has no man page'
+fi
+
+if ! command -v dpkg >/dev/null; then
+    echo 'no dpkg here, so no .deb'
+    exit 0
+fi
+
+check_deb libkunci-dev all
+depends=''
+if has hiredis; then depends='libhiredis-dev (>= 0.14)'; fi
+if has tls; then depends+=', libssl-dev (>= 1.1.1)'; fi
+expect "what libkunci-dev depends on" "$(dpkg-deb --field libkunci-dev_*.deb Depends)" "$depends"
+[ ! -e deb/usr/bin ] || fail 'libkunci-dev is for all architectures, but has a program'
+for part in include share/cmake share/pkgconfig; do diff -r "tgz/$part" "deb/usr/$part"; done
+
+if has command; then
+    check_deb kunci "$(dpkg --print-architecture)"
+    depends=$(dpkg-deb --field kunci_*.deb Depends)
+    [[ $depends == *libc6* && $depends == *libhiredis* ]] || fail "kunci depends only on '$depends'"
+    if has tls; then [[ $depends == *libssl* ]] || fail "kunci depends only on '$depends'"; fi
+    [[ $(LC_ALL=C file deb/usr/bin/kunci) == *', stripped'* ]] || fail 'the command is not stripped'
+    gzip -dc deb/usr/share/man/man1/kunci.1.gz | cmp - tgz/share/man/man1/kunci.1
+    [ -s deb/usr/share/bash-completion/completions/kunci ] || fail 'kunci has no completion'
+    # dpkg refuses to install two packages that have the same file.
+    expect "what is in both packages" \
+        "$(for file in ./*.deb; do dpkg-deb --contents "$file"; done | awk '/^-/ { print $6 }' | sort | uniq -d)" ''
+else
+    expect "the Debian packages" "$(echo ./*.deb)" "./libkunci-dev_${version}_all.deb"
+fi
