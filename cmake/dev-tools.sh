@@ -34,9 +34,11 @@ missing_command_needs() { # of the program kunci, and of its tests
     has_header nlohmann/json.hpp || echo nlohmann-json3-dev
     has_command ps || echo procps
 }
-missing_check_tools() { # of the checks of scripts and documents
+missing_check_tools() { # of the checks of scripts, documents and packages
     has_command sqlite3 || echo sqlite3 # runs the SQL of the guide
     has_command doxygen || echo doxygen
+    has_command file || echo file # cpack needs it and the next one
+    has_command dpkg-shlibdeps || echo dpkg-dev
     has_command shellcheck || echo shellcheck
     has_command mandoc || echo mandoc
 }

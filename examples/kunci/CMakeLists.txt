@@ -33,7 +33,7 @@ if(KUNCI_INSTALL)
     if(PROJECT_IS_TOP_LEVEL)
         set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME command)  # a Debian package of its own
     endif()
-    # Who wants the headers alone installs without building; then none of this is there.
+    # All of this is optional, so that the headers can be installed without a build.
     set(texts "${CMAKE_CURRENT_BINARY_DIR}/texts")
     add_custom_command(TARGET kunci_command POST_BUILD
         COMMAND "${CMAKE_COMMAND}" -E make_directory "${texts}"

@@ -3,16 +3,17 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/page.sh"
 
-mkdir kunci
-cp -R "$root"/{CMakeLists.txt,LICENSE,README.md,cmake,examples,include} kunci
+copy_checkout
 (cd kunci && DESTDIR=$work/system CMAKE_GENERATOR=Ninja run_block cmake/README.md 1)
 prefix=$work/system/usr/local
 paste_hello "$1"
 
-cmake_project cmake/README.md
-cmake -B build -G Ninja -DCMAKE_PREFIX_PATH="$prefix"
-cmake --build build
-expect_output 'got the lock' build/hello
+for page in cmake/README.md cmake/packaging/README.md; do
+    cmake_project "$page"
+    cmake -B build -G Ninja -DCMAKE_PREFIX_PATH="$prefix"
+    cmake --build build
+    expect_output 'got the lock' build/hello
+done
 
 PKG_CONFIG_PATH=$prefix/share/pkgconfig run_block cmake/README.md 2
 expect_output 'got the lock' ./hello

@@ -28,6 +28,12 @@ run_block() {
     bash -e -c "$code"
 }
 
+# copy_checkout: copies kunci without its tests into the folder kunci, for commands that write there.
+copy_checkout() {
+    mkdir kunci
+    cp -R "$root"/{CMakeLists.txt,LICENSE,README.md,cmake,examples,include} kunci
+}
+
 # paste_hello URL: saves the README's program as hello.cpp. Only its URL changes, to the test's own server.
 paste_hello() {
     awk 'inside && $0 == "```" { exit } inside { print } $0 == "```cpp" { inside = 1 }' "$root/README.md" |

@@ -9,8 +9,10 @@ function(kunci_add_page_test name)
         COMMAND bash "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/${name}.sh" ${arg_UNPARSED_ARGUMENTS})
 endfunction()
 
-kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" cmake.sh crontab.sh fencing_sql.sh hello.sh installed.sh page.sh)
+kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" cmake.sh crontab.sh fencing_sql.sh hello.sh installed.sh
+    packages.sh page.sh)
 kunci_add_page_test(fencing_sql)
+kunci_add_page_test(packages)
 if(TARGET kunci::hiredis)
     kunci_add_page_test(hello REDIS)
     kunci_add_page_test(cmake REDIS)
