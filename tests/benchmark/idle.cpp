@@ -5,8 +5,10 @@
 #include "judge.hpp"
 #include "program.hpp"
 #include "server.hpp"
+#include "support/child_process.hpp"
 #include "support/process_facts.hpp"
 
+#include <chrono>
 #include <cstddef>
 #include <iostream>
 #include <stdexcept>
@@ -39,8 +41,9 @@ class Growth {
                           << " |\n";
     }
 
-  private:
     [[nodiscard]] std::size_t threads() const { return test::threads_of_this_process() - threads_before_; }
+
+  private:
     [[nodiscard]] std::size_t descriptors() const { return test::open_descriptors() - descriptors_before_; }
     std::ostream& print_cells(std::string_view when) const {
         return std::cout << "| " << when << " | " << threads() << " | " << descriptors() << " | ";
@@ -62,6 +65,8 @@ bool measure(bool /*quick*/) {
     growth.print("a lock taken and given back", {0, 1}, judge);
     {
         const auto guard = locks.lock("guard");
+        // The loss timer starts the third thread, a moment after the lock was granted.
+        test::poll_until([&] { return growth.threads() >= 3; }, std::chrono::seconds{1});
         growth.print("a guard is there");
     }
     growth.print("the guard is gone");
