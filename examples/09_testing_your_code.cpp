@@ -4,6 +4,7 @@
 
 #include <chrono>
 #include <cstdio>
+#include <future>
 #include <string>
 
 using namespace std::chrono_literals;
@@ -14,7 +15,7 @@ namespace {
 std::string nightly_report(kunci::LockOperations& locks) {
     std::error_code error;
     const auto guard = locks.try_lock("nightly-report", {.ttl = 30s}, error);
-    if (error) return "no lock service: " + error.message();
+    if (error) return "no lock service";
     return guard ? "reported" : "skipped";
 }
 
@@ -23,6 +24,20 @@ int failures = 0;
 void expect(const std::string& what, const std::string& actual, const std::string& expected) {
     std::printf("%s: %s\n", what.c_str(), actual.c_str());
     if (actual != expected) ++failures;
+}
+
+bool a_wait_times_out() {
+    kunci::testing::ManualClock clock;
+    kunci::testing::InMemoryServer server{clock};
+    kunci::DistributedLock locks{server.connect(), clock};
+    // [waiting]
+    const auto holder = locks.acquire("cart", {.ttl = 30s});
+    auto waiter =
+        std::async(std::launch::async, [&] { return locks.try_lock("cart", {.wait_timeout = 2s}); });
+    const bool is_waiting = clock.await_sleepers(1);
+    clock.advance(2s);
+    return is_waiting && !waiter.get().has_value();  // the wait has ended without the lock
+    // [/waiting]
 }
 
 }  // namespace
@@ -41,10 +56,13 @@ int main() {
     expect("while another runs it", nightly_report(ours), "skipped");
     clock.advance(31s);  // the other one has died; no test sleeps
     expect("after the other's lock has expired", nightly_report(ours), "reported");
+
+    faults.cut_link();  // an outage, until mend_link()
+    expect("while Redis is down", nightly_report(ours), "no lock service");
+    faults.mend_link();
+    faults.drop_reply({.command = "SET"});  // the next SET is executed, and its reply is lost
+    expect("without a reply", nightly_report(ours), "no lock service");
     // [/testing]
 
-    faults.drop_reply({.command = "SET"});  // executed, and the answer is lost on the way
-    expect("in doubt", nightly_report(ours),
-           "no lock service: no answer came; the command may have been executed");
-    return holder && failures == 0 ? 0 : 1;
+    return holder && failures == 0 && a_wait_times_out() ? 0 : 1;
 }

@@ -82,8 +82,8 @@ struct LockOptions {
     /// `ttl`.
     TimeSpan hold_at_least = std::chrono::nanoseconds{0};
 
-    /// Cancels the wait when a stop is requested. The call then throws `WaitCancelled`. A lock that is
-    /// already held is not affected.
+    /// Cancels the wait when a stop is requested. The call then throws `WaitCancelled` at once. A lock that
+    /// is already held is not affected.
     ///
     /// A `CancellableConnection`, such as `HiredisConnection`, is interrupted even in the middle of a
     /// command. With any other connection, the call may first wait for the command in flight.

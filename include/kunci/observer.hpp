@@ -27,7 +27,7 @@ struct Event {
         failed,
         /// A guard's refresh extended the lease.
         refreshed,
-        /// A guard's refresh failed. It is retried while the lease lasts.
+        /// A guard's refresh failed. It is retried while the lease lasts, unless the lock was taken away.
         refresh_failed,
         /// A guard's lease ended without a release. `detail` says why the last refresh failed, if it did.
         /// Reported once per guard.

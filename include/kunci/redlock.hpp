@@ -31,7 +31,7 @@ namespace kunci {
 ///
 /// Each server has one vote, even if several addresses lead to it. The client identifies a server with INFO
 /// on each new connection, if the user may send that command. While two addresses are known to lead to one
-/// server, acquires fail with `Errc::misconfigured`. They work again as soon as the addresses lead to
+/// server, acquires fail with `Errc::misconfigured`. They recover by themselves once the addresses lead to
 /// different servers.
 ///
 /// All programs must use the same servers. examples/README.md explains how to replace one, and when several

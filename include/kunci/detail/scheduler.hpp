@@ -19,7 +19,7 @@ class Scheduler {
     Scheduler& operator=(const Scheduler&) = delete;
 
     /// Returns the scheduler that controls the calling thread, or null if the operating system schedules it.
-    [[nodiscard]] static Scheduler* current() noexcept { return current_; }
+    [[nodiscard]] static Scheduler* current() noexcept { return installed; }
 
     /// Creates a thread. The new thread does not run before the calling thread waits.
     [[nodiscard]] virtual Thread start(std::function<void()> body) = 0;
@@ -39,17 +39,17 @@ class Scheduler {
     /// Makes `scheduler` control the calling thread for the lifetime of this object.
     class Scope {
       public:
-        explicit Scope(Scheduler& scheduler) : before_{current_} { current_ = &scheduler; }
+        explicit Scope(Scheduler& scheduler) : before_{installed} { installed = &scheduler; }
         Scope(const Scope&) = delete;
         Scope& operator=(const Scope&) = delete;
-        ~Scope() { current_ = before_; }
+        ~Scope() { installed = before_; }
 
       private:
         Scheduler* before_;
     };
 
   private:
-    static inline constinit thread_local Scheduler* current_ = nullptr;
+    static inline constinit thread_local Scheduler* installed = nullptr;
 };
 
 }  // namespace kunci::detail

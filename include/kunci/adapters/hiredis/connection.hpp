@@ -48,8 +48,8 @@ namespace kunci {
 /// descriptor. A forked child closes its copy on first use, and makes its own connection.
 class HiredisConnection {
   public:
-    /// Creates a connection to `url`, in the format of `parse_redis_url()`. It does not connect yet, so the
-    /// server need not be up.
+    /// Creates a connection to `url`, in the format of `parse_redis_url()`. It does not block or connect
+    /// yet, so the server need not be up.
     ///
     /// Throws `std::invalid_argument` if the URL, an option, or a file named by an option is invalid. Also
     /// throws it if the URL requires TLS and the program was built without OpenSSL. The message never
@@ -97,7 +97,7 @@ class HiredisConnection {
         /// Returns the next outcome, and waits for it until `until`. Returns `std::nullopt` on a timeout,
         /// after `wake()`, or if no command is in flight.
         [[nodiscard]] KUNCI_INLINE std::optional<Completion> next(Deadline until);
-        /// Cancels the unsent commands that were submitted with `tag`, or all unsent commands without a tag.
+        /// Cancels the unsent commands that were submitted with `tag`. If no tag is given, cancels all.
         KUNCI_INLINE void withdraw(std::optional<std::uint64_t> tag = std::nullopt);
         /// Ends the current `next()`, or else the next one that would wait. Thread-safe.
         KUNCI_INLINE void wake() noexcept;
