@@ -175,7 +175,7 @@ TEST(Fencing, lost_counter_does_no_harm_unless_the_clock_is_set_back_as_well) {
     EXPECT_GT(third, second);
     server.command({"FLUSHALL"});
     clock.step(-1h);
-    EXPECT_LT(next(locks), third) << "as the README says";
+    EXPECT_LT(next(locks), third) << "as the reference says";
 }
 
 TEST(Fencing, counters_lost_by_a_majority_do_no_harm_after_a_second_unless_the_clocks_are_set_back) {
@@ -194,7 +194,7 @@ TEST(Fencing, counters_lost_by_a_majority_do_no_harm_after_a_second_unless_the_c
     EXPECT_GT(second, first);
     lose_all();
     clock.step(-1h);
-    EXPECT_LT(next(locks), second) << "as the README says";
+    EXPECT_LT(next(locks), second) << "as the reference says";
 }
 
 TEST(Fencing, bad_counter_gives_no_lock_and_is_left_as_it_is) {

@@ -213,7 +213,7 @@ TEST_CASE("all rules hold with unusual options") {
     }
 }
 
-// ---- beyond what locks on Redis can promise: README.md, "It assumes" ------------------------------------------------------
+// ---- beyond what locks on Redis can promise: examples/README.md, "What Redlock assumes" ----
 
 TEST_CASE("clocks that are further apart than their allowance break the rule that exclusion follows from") {
     const World world{.servers = 3, .clock_error = 0.05};
