@@ -40,6 +40,24 @@ bool a_wait_times_out() {
     // [/waiting]
 }
 
+bool only_an_outage_loses_the_lock() {
+    kunci::testing::ManualClock clock;
+    kunci::testing::InMemoryServer server{clock};
+    kunci::testing::FaultPlan faults;
+    kunci::DistributedLock locks{kunci::testing::FaultyConnection{server.connect(), faults}, clock};
+    // [keeping]
+    const auto guard = locks.lock("job", {.ttl = 3s});
+    const auto held_after = [&](int seconds) {
+        for (int i = 0; i < seconds && guard.held() && clock.await_sleepers(2); ++i) clock.advance(1s);
+        return guard.held();
+    };
+    const bool kept = held_after(10);
+    faults.cut_link();
+    const bool lost = !held_after(4);
+    // [/keeping]
+    return kept && lost;
+}
+
 }  // namespace
 
 int main() {
@@ -64,5 +82,5 @@ int main() {
     expect("without a reply", nightly_report(ours), "no lock service");
     // [/testing]
 
-    return holder && failures == 0 && a_wait_times_out() ? 0 : 1;
+    return holder && failures == 0 && a_wait_times_out() && only_an_outage_loses_the_lock() ? 0 : 1;
 }

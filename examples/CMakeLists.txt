@@ -18,6 +18,7 @@ set(examples
     14_simulating_your_options.cpp
     15_leader.cpp
     16_without_a_guard.cpp
+    17_fenced_store.cpp
     cron_worker.cpp)
 kunci_check_list("${CMAKE_CURRENT_SOURCE_DIR}" "*.cpp" ${examples}
     kunci/doctor.cpp kunci/main.cpp kunci/release.cpp kunci/run.cpp kunci/status.cpp kunci/watchdog.cpp)
