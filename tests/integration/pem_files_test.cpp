@@ -93,15 +93,14 @@ TEST_F(PemFiles, are_read_however_they_were_saved_and_joined) {
         {"UTF-16 LE", [](const std::string& pem) { return in_utf16(with_line_ends(pem, "\r\n"), true); }},
         {"UTF-16 BE", [](const std::string& pem) { return in_utf16(pem, false); }}};
     for (const auto& [name, saved] : ways) {
-        const std::string multiplexer = saved(read("another.crt")) + saved(read("authority.crt"));
-        EXPECT_EQ(ping(multiplexer, saved(read("client.crt")), saved(read("client.key"))), "PONG") << name;
+        const std::string bundle = saved(read("another.crt")) + saved(read("authority.crt"));
+        EXPECT_EQ(ping(bundle, saved(read("client.crt")), saved(read("client.key"))), "PONG") << name;
     }
 }
 
 TEST_F(PemFiles, give_no_trust_to_an_authority_that_is_commented_out) {
-    const std::string multiplexer =
-        read("another.crt") + "# " + with_line_ends(read("authority.crt"), "\n# ");
-    const std::string told = ping(multiplexer, read("client.crt"), read("client.key"));
+    const std::string bundle = read("another.crt") + "# " + with_line_ends(read("authority.crt"), "\n# ");
+    const std::string told = ping(bundle, read("client.crt"), read("client.key"));
     EXPECT_TRUE(contains(told, "which is not trusted")) << told;
 }
 
