@@ -1,12 +1,8 @@
 # The code on the pages that is not C++. Each script takes its blocks from a page, and runs them.
 
+# kunci_add_page_test(<name> [<argument>...] [REDIS]). kunci_add_test reads the word REDIS.
 function(kunci_add_page_test name)
-    cmake_parse_arguments(PARSE_ARGV 1 arg "REDIS" "" "")
-    if(arg_REDIS)
-        set(redis REDIS)
-    endif()
-    kunci_add_test(pages.${name} LABEL static ${redis}
-        COMMAND bash "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/${name}.sh" ${arg_UNPARSED_ARGUMENTS})
+    kunci_add_test(pages.${name} LABEL static COMMAND bash "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/${name}.sh" ${ARGN})
 endfunction()
 
 kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" cmake.sh crontab.sh fencing_sql.sh hello.sh installed.sh
@@ -19,5 +15,5 @@ if(TARGET kunci::hiredis)
     kunci_add_page_test(installed REDIS)
 endif()
 if(TARGET kunci_command)
-    kunci_add_page_test(crontab REDIS $<TARGET_FILE:kunci_command>)
+    kunci_add_page_test(crontab $<TARGET_FILE:kunci_command> REDIS)
 endif()
