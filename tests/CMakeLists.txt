@@ -42,6 +42,7 @@ set(threaded_unit_tests
     lock_guard_test.cpp
     loss_timer_test.cpp
     manual_clock_test.cpp
+    printable_test.cpp
     process_mark_test.cpp
     redlock_test.cpp
     redlock_tokens_test.cpp

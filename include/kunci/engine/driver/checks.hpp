@@ -2,6 +2,7 @@
 
 #include <kunci/client_options.hpp>
 #include <kunci/engine/protocol/lease_terms.hpp>
+#include <kunci/engine/protocol/validity.hpp>
 #include <kunci/engine/protocol/votes.hpp>
 #include <kunci/lock_options.hpp>
 
@@ -17,22 +18,28 @@ namespace kunci::driver {
 /// The longest TTL allowed. It is far below what would overflow the server's clock or ours.
 inline constexpr Duration longest_ttl = std::chrono::hours{24} * 365 * 100;
 
+/// Throws `std::invalid_argument` for a `ttl` that leaves no validity. The message names the shortest TTL that
+/// leaves some.
+[[noreturn]] inline void refuse_short_ttl(Duration ttl, double drift_factor) {
+    constexpr Duration step = std::chrono::milliseconds{1};
+    const double estimate = static_cast<double>(protocol::granularity / step) / (1 - drift_factor);
+    auto least = static_cast<Duration::rep>((std::min)(estimate, static_cast<double>(longest_ttl / step)));
+    if (protocol::validity(least * step, drift_factor) <= Duration::zero()) ++least;
+    const bool is_whole = ttl % step == Duration::zero();
+    throw std::invalid_argument(
+        "kunci: a ttl of " +
+        (is_whole ? std::to_string(ttl / step) + " ms" : std::to_string(ttl.count()) + " ns") +
+        " is too short: it must be at least " + std::to_string(least) + " ms, to allow for clock drift");
+}
+
 /// Returns `ttl` rounded up to whole milliseconds, as the server takes it. Throws `std::invalid_argument` if
 /// it is out of range or leaves no validity.
 [[nodiscard]] inline Duration checked_ttl(TimeSpan ttl, double drift_factor) {
     const Duration given = ttl.value();
-    if (given < std::chrono::milliseconds{1}) {
-        throw std::invalid_argument("kunci: ttl must be at least 1 ms, not " + std::to_string(given.count()) +
-                                    " ns");
-    }
+    if (given <= Duration::zero()) refuse_short_ttl(given, drift_factor);
     if (given > longest_ttl) throw std::invalid_argument("kunci: ttl must not be longer than 100 years");
     const Duration whole = std::chrono::ceil<std::chrono::milliseconds>(given);
-    if (protocol::validity(whole, drift_factor) <= Duration::zero()) {
-        throw std::invalid_argument(
-            "kunci: a ttl of " + std::to_string(whole / std::chrono::milliseconds{1}) +
-            " ms leaves nothing once the clocks' allowance is taken off (2 ms and drift_factor " +
-            std::to_string(drift_factor) + " of it)");
-    }
+    if (protocol::validity(whole, drift_factor) <= Duration::zero()) refuse_short_ttl(given, drift_factor);
     return whole;
 }
 
