@@ -96,6 +96,7 @@ set(faults_tests
     waiting_test.cpp)
 
 set(command_tests
+    command_line_test.cpp
     cron_test.cpp
     doctor_test.cpp
     inspect_test.cpp

@@ -6,22 +6,20 @@
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
+#include "durations.hpp"
+#include "messages.hpp"
 #include "options.hpp"
 
 #include <nlohmann/json.hpp>
 
 #include <algorithm>
-#include <array>
 #include <chrono>
 #include <future>
-#include <iomanip>
 #include <iostream>
 #include <optional>
-#include <sstream>
 #include <string>
 #include <string_view>
 #include <type_traits>
-#include <utility>
 #include <vector>
 
 namespace kunci::command {
@@ -30,24 +28,12 @@ using Json = nlohmann::ordered_json;
 
 /// Prints `document`. Replaces invalid UTF-8, which a Redis key may contain and JSON may not.
 inline void print(const Json& document) {
-    std::cout << document.dump(2, ' ', false, Json::error_handler_t::replace) << std::endl;
-}
-
-/// Escapes `bytes`, so that a terminal does not interpret them as control sequences.
-[[nodiscard]] inline std::string printable(std::string_view bytes) {
-    const std::string quoted = Json(bytes).dump(-1, ' ', true, Json::error_handler_t::replace);
-    return quoted.substr(1, quoted.size() - 2);
-}
-
-/// Formats a duration in the units that the options accept, for example "27.43s".
-[[nodiscard]] inline std::string readable(std::chrono::duration<double, std::milli> time) {
-    constexpr std::array<std::pair<const char*, double>, 5> units{
-        {{"d", 86'400'000}, {"h", 3'600'000}, {"m", 60'000}, {"s", 1000}, {"ms", 1}}};
-    const auto* unit =
-        std::find_if(units.begin(), units.end() - 1, [&](auto& each) { return time.count() >= each.second; });
-    std::ostringstream text;
-    text << std::fixed << std::setprecision(2) << time.count() / unit->second << unit->first;
-    return text.str();
+    const auto text = [&](int indent, bool only_ascii) {
+        return document.dump(indent, ' ', only_ascii, Json::error_handler_t::replace);
+    };
+    // JSON does not escape every character that a terminal obeys.
+    const std::string line = text(-1, false);
+    std::cout << text(2, printable(line) != line) << std::endl;
 }
 
 /// Sends a command and returns the reply, which may be an error reply. Throws an `Error` if no reply arrives

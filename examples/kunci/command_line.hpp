@@ -2,80 +2,192 @@
 
 // The parts of command-line parsing that CLI11 does not cover.
 
-#include <kunci/time.hpp>
-
+#include "durations.hpp"
 #include "messages.hpp"
 
 #include <algorithm>
-#include <array>
-#include <charconv>
-#include <chrono>
-#include <cmath>
 #include <cstddef>
 #include <cstdlib>
 #include <cstring>
-#include <optional>
+#include <map>
+#include <numeric>
 #include <span>
 #include <sstream>
 #include <stdexcept>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <utility>
 #include <vector>
 
 namespace kunci::command {
 
-/// Parses a duration such as "30s", "1.5h", "500ms", "0" or "unlimited". Returns nullopt for invalid text.
-[[nodiscard]] inline std::optional<TimeSpan> time_from(std::string_view text) {
-    using Milliseconds = std::chrono::duration<double, std::milli>;
-    constexpr std::array<std::pair<std::string_view, double>, 5> units{
-        {{"ms", 1}, {"s", 1000}, {"m", 60'000}, {"h", 3'600'000}, {"d", 86'400'000}}};
-    if (text == "unlimited") return (TimeSpan::max)();
-    if (text == "0") return TimeSpan{};
-    double number = 0;
-    const char* end = text.data() + text.size();
-    const auto [unit_begin, error] = std::from_chars(text.data(), end, number);
-    const std::string_view unit{unit_begin, static_cast<std::size_t>(end - unit_begin)};
-    const auto* found =
-        std::find_if(units.begin(), units.end(), [&](const auto& each) { return each.first == unit; });
-    if (error != std::errc{} || !(number >= 0) || std::isinf(number) || found == units.end())
-        return std::nullopt;
-    return TimeSpan{Milliseconds{number * found->second}};
+using Words = std::vector<std::string>;
+
+/// What follows the name of an option.
+enum class Takes { nothing, value, time };
+/// The options of each subcommand, by their names with dashes.
+using Grammar = std::map<std::string, std::map<std::string, Takes>>;
+
+/// Returns how many letters must be added, removed, replaced or swapped to turn `from` into `to`.
+[[nodiscard]] inline std::size_t edit_distance(std::string_view from, std::string_view to) {
+    std::vector<std::size_t> row(to.size() + 1);
+    std::iota(row.begin(), row.end(), 0);
+    std::vector<std::size_t> last = row;
+    for (std::size_t i = 1; i <= from.size(); ++i) {
+        const std::vector<std::size_t> before_last = std::exchange(last, row);
+        row[0] = i;
+        for (std::size_t j = 1; j <= to.size(); ++j) {
+            row[j] =
+                (std::min)({last[j] + 1, row[j - 1] + 1, last[j - 1] + (from[i - 1] == to[j - 1] ? 0 : 1)});
+            const bool is_swapped = i > 1 && j > 1 && from[i - 1] == to[j - 2] && from[i - 2] == to[j - 1];
+            if (is_swapped) row[j] = (std::min)(row[j], before_last[j - 2] + 1);
+        }
+    }
+    return row.back();
 }
 
-/// Returns how many leading arguments may be meant for kunci itself. For `kunci run`, they end at the first
-/// "--".
-[[nodiscard]] inline std::size_t count_own_arguments(std::span<char*> arguments) {
-    const auto is = [](std::string_view text) {
-        return [text](const char* argument) { return argument == text; };
-    };
-    if (arguments.size() < 2 || !is("run")(arguments[1])) return arguments.size();
-    return static_cast<std::size_t>(std::find_if(arguments.begin(), arguments.end(), is("--")) -
-                                    arguments.begin());
+/// Returns the key of `known` that `word` is most likely a typo or a beginning of. Empty if none is close.
+template <typename Map>
+[[nodiscard]] std::string closest(std::string_view word, const Map& known) {
+    std::string best;
+    std::size_t least = word.size() <= 5 ? 2 : 3;
+    if (word.size() < 3) return best;
+    for (const auto& [name, unused] : known) {
+        const std::size_t distance = name.starts_with(word) ? 1 : edit_distance(word, name);
+        if (distance >= least) continue;
+        least = distance;
+        best = name;
+    }
+    return best;
 }
 
-/// Returns the command of `kunci run`, exactly as it was given. The "--" before it is optional. `left_over`
-/// is the part of the first `own` arguments that the parser did not consume. Throws `std::invalid_argument`
-/// for an unknown option, or if the key or the command is missing.
-[[nodiscard]] inline std::vector<std::string> command_behind(std::span<char*> arguments, std::size_t own,
-                                                             const std::vector<std::string>& left_over,
-                                                             const std::string& key) {
-    const auto option = std::find_if(left_over.begin(), left_over.end(),
-                                     [](const auto& each) { return each.starts_with('-'); });
-    const auto begin = own - left_over.size();
-    const bool is_end = std::equal(left_over.begin(), left_over.end(),
-                                   arguments.begin() + static_cast<std::ptrdiff_t>(begin));
-    if (option != left_over.end() && (!is_end || option == left_over.begin())) {
-        throw std::invalid_argument("run does not know the option " + *option + "; see kunci run --help");
+/// A command line, brought into the order that CLI11 expects.
+///
+/// Options may stand before the subcommand. A time may have its unit in a word of its own. The command of
+/// `kunci run` begins behind "--", or else at the first word after the key that is not an option.
+class CommandLine {
+  public:
+    /// `words` are the arguments without the program's name. Throws `std::invalid_argument` for an unknown
+    /// subcommand or option.
+    CommandLine(Words words, const Grammar& grammar) : grammar_{grammar}, rest_{std::move(words)} {
+        while (next_is_option()) take_option();
+        if (rest_.empty()) {
+            check_without_subcommand();
+        } else {
+            take_subcommand();
+            take_arguments();
+        }
     }
-    const auto command = arguments.subspan((std::min)(left_over.empty() ? own + 1 : begin, arguments.size()));
-    if (key.empty()) throw std::invalid_argument("run needs the KEY of a lock; see kunci run --help");
-    if (command.empty()) {
-        throw std::invalid_argument("run needs a command behind the key: kunci run " + key + " -- COMMAND");
+
+    /// The words that are meant for kunci itself. The subcommand comes first.
+    [[nodiscard]] const Words& own() const { return own_; }
+    /// The command of `kunci run`, exactly as it was given.
+    [[nodiscard]] const Words& command() const { return rest_; }
+
+  private:
+    std::string take() {
+        std::string word = std::move(rest_.front());
+        rest_.erase(rest_.begin());
+        return word;
     }
-    return {command.begin(), command.end()};
-}
+
+    /// As for CLI11, "-" and negative numbers are not options.
+    [[nodiscard]] bool next_is_option() const {
+        if (rest_.empty() || rest_.front().size() < 2 || rest_.front() == "--") return false;
+        return rest_.front()[0] == '-' && (rest_.front()[1] < '0' || rest_.front()[1] > '9');
+    }
+
+    void take_option() {
+        const std::string option = take();
+        options_.push_back(option.substr(0, option.find('=')));
+        own_.push_back(option);
+        const Takes takes = what_follows(option);
+        if (takes == Takes::nothing || rest_.empty() || rest_.front() == "--") return;
+        own_.push_back(take());
+        const bool lacks_unit = takes == Takes::time && !time_from(own_.back());
+        if (lacks_unit && !rest_.empty() && unit_named(rest_.front())) own_.back() += take();
+    }
+
+    /// The subcommand may not be known yet. An option takes the same in every subcommand that has it.
+    [[nodiscard]] Takes what_follows(const std::string& option) const {
+        for (const auto& [name, options] : grammar_) {
+            if (const auto known = options.find(option); known != options.end()) return known->second;
+        }
+        return Takes::nothing;
+    }
+
+    void take_subcommand() {
+        subcommand_ = take();
+        if (subcommand_ == "help") {
+            own_.emplace_back("--help");
+            if (rest_.empty()) return;
+            subcommand_ = take();
+        }
+        if (!grammar_.contains(subcommand_)) {
+            check_options();  // the word may be the value of a misspelt option
+            const bool wants_list = subcommand_ == "list" || subcommand_ == "ls";
+            refuse("unknown subcommand \"" + subcommand_ + '"',
+                   wants_list ? "status" : closest(subcommand_, grammar_), "kunci");
+        }
+        own_.insert(own_.begin(), subcommand_);
+    }
+
+    void take_arguments() {
+        const bool has_command = subcommand_ == "run";
+        for (std::size_t keys = 0; !rest_.empty() && rest_.front() != "--";) {
+            if (next_is_option()) {
+                take_option();
+            } else if (!has_command || ++keys == 1) {
+                own_.push_back(take());
+            } else {
+                break;
+            }
+        }
+        check_options();
+        while (!has_command && !rest_.empty()) own_.push_back(take());
+        if (!rest_.empty() && rest_.front() == "--") take();
+    }
+
+    void check_without_subcommand() const {
+        check_options();
+        if (std::ranges::any_of(options_, is_about_kunci)) return;
+        std::string names;
+        for (const auto& [name, unused] : grammar_) names += (names.empty() ? "" : ", ") + name;
+        refuse("a subcommand is required: " + names, "", "kunci");
+    }
+
+    [[nodiscard]] static bool is_about_kunci(const std::string& option) {
+        return option == "-h" || option == "--help" || option == "--version";
+    }
+
+    /// Without a valid subcommand, the options of all subcommands are accepted.
+    void check_options() const {
+        const bool has_subcommand = grammar_.contains(subcommand_);
+        std::map<std::string, Takes> known;
+        for (const auto& [name, options] : grammar_) {
+            if (name == subcommand_ || !has_subcommand) known.insert(options.begin(), options.end());
+        }
+        for (const std::string& option : options_) {
+            if (known.contains(option) || is_about_kunci(option)) continue;
+            if (!has_subcommand) refuse("unknown option " + option, closest(option, known), "kunci");
+            refuse(subcommand_ + " does not know the option " + option, closest(option, known),
+                   "kunci " + subcommand_);
+        }
+    }
+
+    [[noreturn]] static void refuse(const std::string& what, const std::string& guess,
+                                    const std::string& help) {
+        throw std::invalid_argument(without_passwords(what) + (guess.empty()
+                                                                   ? "; see " + help + " --help"
+                                                                   : "; did you mean " + guess + '?'));
+    }
+
+    const Grammar& grammar_;
+    Words rest_;  // not yet taken; in the end, the command
+    Words own_;
+    Words options_;  // the names of the options in own_
+    std::string subcommand_;
+};
 
 /// Returns the servers to use without --redis: the space-separated URLs in KUNCI_REDIS_URL, or else
 /// localhost.

@@ -72,7 +72,7 @@ void print_findings(const std::string& title, const Findings& findings) {
     if (!findings.empty()) std::cout << title << '\n';
     for (const Finding& each : findings) {
         std::cout << std::left << std::setw(6) << name_of(each.grade) << std::setw(13) << each.check
-                  << each.found << (each.advice.empty() ? "" : "; " + each.advice) << '\n';
+                  << printable(each.found + (each.advice.empty() ? "" : "; " + each.advice)) << '\n';
     }
 }
 

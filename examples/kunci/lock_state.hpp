@@ -22,8 +22,6 @@
 
 namespace kunci::command {
 
-using std::chrono::milliseconds;
-
 enum class State {
     unknown,  ///< Too few servers answer.
     free,

@@ -4,7 +4,8 @@
 #include <kunci/error.hpp>
 #include <kunci/version.hpp>
 
-#include "arguments.hpp"
+#include "command_line.hpp"
+#include "durations.hpp"
 #include "messages.hpp"
 #include "options.hpp"
 
@@ -31,7 +32,8 @@ void add_time(CLI::App& app, const std::string& name, const std::string& help,
     const auto parse = [set, name](const std::string& text) {
         const auto time = time_from(text);
         if (!time)
-            throw CLI::ValidationError(name, '"' + text + "\" is no time; expected one like 500ms, 30s, 5m");
+            throw CLI::ValidationError(name,
+                                       '"' + text + "\" is no time; expected one like 500ms, 30s, 5m, 1h30m");
         set(*time);
     };
     app.add_option_function<std::string>(name, parse, help)->type_name("TIME");
@@ -85,8 +87,7 @@ class RunHelp : public CLI::Formatter {
 
 void add_run(CLI::App& app, RunOptions& options) {
     app.formatter(std::make_shared<RunHelp>());
-    app.prefix_command();
-    add_key(app, options.key).required(false);  // command_behind reports a missing key
+    add_key(app, options.key).required(false);  // `take_command` reports a missing key
     add_time(app, "--ttl", "How long the lock outlives this machine [30s]", options.lock.ttl);
     add_time(app, "--wait-timeout", "How long to wait for the lock [0]", options.lock.wait_timeout);
     add_time(app, "--retry-interval", "The longest time between two looks [50ms]",
@@ -107,11 +108,27 @@ void add_run(CLI::App& app, RunOptions& options) {
     add_exit_code(app, "--lost-exit-code", "When the lock was lost meanwhile", options.lost_exit_code);
 }
 
+/// Returns the names of all subcommands and their options.
+[[nodiscard]] Grammar grammar_of(const CLI::App& app) {
+    Grammar grammar;
+    for (const CLI::App* subcommand : app.get_subcommands({})) {
+        auto& options = grammar[subcommand->get_name()];
+        for (const CLI::Option* option : subcommand->get_options()) {
+            const Takes takes = option->get_expected_min() == 0     ? Takes::nothing
+                                : option->get_type_name() == "TIME" ? Takes::time
+                                                                    : Takes::value;
+            for (const std::string& name : option->get_lnames()) options["--" + name] = takes;
+            for (const std::string& name : option->get_snames()) options["-" + name] = takes;
+        }
+    }
+    return grammar;
+}
+
 /// The subcommands and their parsed options.
 class Subcommands {
   public:
     explicit Subcommands(CLI::App& app)
-        : run_app_{add(app, "run", "Run a command while holding a lock", run_, run)} {
+        : app_{app}, run_app_{add(app, "run", "Run a command while holding a lock", run_, run)} {
         add_run(run_app_, run_);
 
         CLI::App& status_app = add(app, "status", "Tell who holds locks, and for how long", status_, status);
@@ -135,17 +152,29 @@ class Subcommands {
         add_json(doctor_app, doctor_.json);
     }
 
-    /// Takes the command of `kunci run` from the remaining arguments, and hides the secrets in kunci's own.
-    /// REQUIRES: the first `own` arguments have been parsed.
-    void take_rest(std::span<char*> arguments, std::size_t own) {
-        if (run_app_.parsed()) run_.command = command_behind(arguments, own, run_app_.remaining(), run_.key);
-        hide_secrets(arguments.first(arguments.size() - run_.command.size()), release_.token);
+    /// Parses the arguments of the program, and hides the secrets in them.
+    void parse(std::span<char*> arguments) {
+        const Grammar grammar = grammar_of(app_);
+        const CommandLine line{{arguments.begin(), arguments.end()}, grammar};
+        app_.parse(Words{line.own().rbegin(), line.own().rend()});  // CLI11 wants the last word first
+        if (run_app_.parsed()) take_command(line.command());
+        hide_secrets(arguments.first(arguments.size() - line.command().size()), release_.token);
     }
 
     /// Runs the chosen subcommand and returns the exit code. REQUIRES: a subcommand was parsed.
     [[nodiscard]] int work() const { return work_(); }
 
   private:
+    void take_command(const Words& command) {
+        if (run_.key.empty())
+            throw std::invalid_argument("run needs the KEY of a lock; see kunci run --help");
+        if (command.empty()) {
+            throw std::invalid_argument(without_passwords("run needs a command behind the key: kunci run " +
+                                                          run_.key + " -- COMMAND"));
+        }
+        run_.command = command;
+    }
+
     template <typename Options>
     CLI::App& add(CLI::App& app, const char* name, const char* help, Options& options,
                   int (*act)(const Options&)) {
@@ -164,15 +193,9 @@ class Subcommands {
     BreakOptions break_;
     DoctorOptions doctor_;
     std::function<int()> work_;
+    CLI::App& app_;
     CLI::App& run_app_;
 };
-
-/// Prints an error. Hides the password, because the message may quote a URL from the command line.
-void print_error(const std::exception& error, const std::string& more = {}) {
-    std::string text = error.what() + more;
-    hide_password(text);
-    say(text);
-}
 
 }  // namespace
 
@@ -182,24 +205,23 @@ int main(int argc, char** argv) {
     app.set_version_flag("--version", std::string{"kunci "} + KUNCI_VERSION_STRING);
     app.require_subcommand(1);
     Subcommands subcommands{app};
-    const std::span arguments{argv, static_cast<std::size_t>(argc)};
-    const std::size_t own = count_own_arguments(arguments);
+    app.footer(
+        "Options may stand before or behind the subcommand. See kunci SUBCOMMAND --help, and man kunci.");
     try {
-        app.parse(static_cast<int>(own), argv);
-        subcommands.take_rest(arguments, own);
+        subcommands.parse(std::span{argv, static_cast<std::size_t>(argc)}.subspan(argc > 0 ? 1 : 0));
         const int code = subcommands.work();
         if (std::cout.flush()) return code;
         throw std::runtime_error("the output cannot be written");
     } catch (const CLI::Success& asked) {  // --help, --version
         return app.exit(asked);
     } catch (const CLI::ParseError& error) {
-        print_error(error, "; see kunci --help");
+        say(without_passwords(error.what()) + "; see kunci --help");
         return exit_code::usage;
     } catch (const std::invalid_argument& error) {
-        print_error(error);
+        say(error.what());
         return exit_code::usage;
     } catch (const std::exception& error) {
-        print_error(error);
+        say(error.what());
         return exit_code::trouble;
     }
 }

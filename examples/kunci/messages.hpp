@@ -1,5 +1,7 @@
 #pragma once
 
+#include <kunci/detail/printable.hpp>
+
 #include <fcntl.h>
 #include <poll.h>
 #include <unistd.h>
@@ -13,7 +15,7 @@
 
 namespace kunci::command {
 
-/// Overwrites the password in the first URL of a text.
+/// Overwrites the password in one argument that contains a URL.
 inline void hide_password(std::span<char> text) {
     const std::string_view url{text.data(), text.size()};
     const std::size_t scheme = url.find("://");
@@ -25,13 +27,24 @@ inline void hide_password(std::span<char> text) {
                   text.begin() + static_cast<std::ptrdiff_t>(at), 'x');
 }
 
+/// Returns a message that quotes arguments, with their passwords overwritten.
+[[nodiscard]] inline std::string without_passwords(std::string message) {
+    hide_password(message);
+    return message;
+}
+
+/// Escapes a key, a label or a server's words, so that a terminal does not obey them.
+[[nodiscard]] inline std::string printable(std::string_view bytes) {
+    return detail::escaped(bytes);
+}
+
 /// Prints one line to stderr. A single write keeps the lines of several processes from mixing. If stderr is
 /// full, the line is dropped so that the caller does not block. Adds the prefix "kunci: " unless the text has
 /// it already, as the library's error messages do.
 inline void say(std::string_view text) {
     constexpr std::string_view name = "kunci: ";
     std::string line{name};
-    line += text.starts_with(name) ? text.substr(name.size()) : text;
+    line += printable(text.starts_with(name) ? text.substr(name.size()) : text);
     line += '\n';
     pollfd interest{STDERR_FILENO, POLLOUT, 0};
     if (::poll(&interest, 1, 0) == 0) return;

@@ -260,7 +260,7 @@ TEST(Doctor, notices_a_clock_that_is_wrong) {
         diagnose_by_time(Reply::array({Reply::string("1000000000"), Reply::string("0")}));
     EXPECT_EQ(diagnosis.exit_code, 0);
     EXPECT_EQ(diagnosis.grade("clock"), "warn");
-    EXPECT_PRED2(mentions, diagnosis.found("clock"), "d behind ours");
+    EXPECT_PRED2(mentions, diagnosis.found("clock"), " behind ours");
 }
 
 TEST(Doctor, reads_a_time_that_comes_as_integers) {

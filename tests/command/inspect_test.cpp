@@ -2,23 +2,19 @@
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
+#include "fixtures.hpp"
 #include "program.hpp"
 #include "support/child_process.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/redis_server.hpp"
 
-#include <fcntl.h>
 #include <gtest/gtest.h>
 #include <nlohmann/json.hpp>
-#include <stdlib.h>
-#include <unistd.h>
 
-#include <algorithm>
 #include <array>
 #include <chrono>
 #include <cstddef>
 #include <optional>
-#include <stdexcept>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -35,92 +31,16 @@ ClientOptions labelled(const std::string& label) {
     return {.operation_timeout = 10s, .label = label};
 }
 
-/// What a run has printed, and ended with.
-struct Result {
-    int exit_code;
-    std::string out;
-    std::string err;
-
-    [[nodiscard]] json document() const { return json::parse(out); }
-};
-
-Result result_of(Program program) {
-    const int exit_code = program.exit_code();
-    return {exit_code, program.out(), program.err()};
-}
-/// With limits that a busy machine keeps.
-Result kunci_on(const std::string& urls, std::vector<std::string> arguments) {
-    arguments.insert(arguments.end(), {"--operation-timeout", "10s"});
-    return result_of(Program{arguments, {.url = urls}});
-}
-Result kunci_on(const RedisServer& server, const std::vector<std::string>& arguments) {
-    return kunci_on(server.url(), arguments);
-}
-
-bool contains(const std::string& text, std::string_view part) {
-    return text.find(part) != std::string::npos;
-}
 /// The digits alone can release the lock.
 std::string secret_of(const LockToken& token) {
     return std::string{token.token().substr(0, 32)};
 }
 
-/// Three independent servers, as a lock and the program want them.
-class ThreeServers {
-  public:
-    [[nodiscard]] std::string urls() const {
-        return servers_[0].url() + ' ' + servers_[1].url() + ' ' + servers_[2].url();
-    }
-    [[nodiscard]] Redlock<HiredisConnection> locks(const ClientOptions& options) const {
-        const std::vector<std::string> urls{servers_[0].url(), servers_[1].url(), servers_[2].url()};
-        return Redlock<HiredisConnection>{urls, options};
-    }
-    RedisServer& operator[](std::size_t index) { return servers_[index]; }
-    /// Waits until all have the key, since an acquire returns with a quorum.
-    [[nodiscard]] bool all_have(const std::string& key) const {
-        return poll_until(
-            [&] {
-                return std::ranges::all_of(servers_, [&](const RedisServer& server) {
-                    return server.command({"EXISTS", key}).integer() == 1;
-                });
-            },
-            10s);
-    }
-
-  private:
-    std::array<RedisServer, 3> servers_;
-};
-
-/// A terminal on which a test answers.
-class Terminal {
-  public:
-    Terminal() : descriptor_{::posix_openpt(O_RDWR | O_NOCTTY | O_CLOEXEC)} {
-        std::array<char, 64> name{};
-        if (::grantpt(descriptor_) != 0 || ::unlockpt(descriptor_) != 0 ||
-            ::ptsname_r(descriptor_, name.data(), name.size()) != 0) {
-            throw std::runtime_error("no pseudo-terminal");
-        }
-        path_ = name.data();
-    }
-    Terminal(const Terminal&) = delete;
-    Terminal& operator=(const Terminal&) = delete;
-    ~Terminal() { ::close(descriptor_); }
-
-    [[nodiscard]] const std::string& path() const { return path_; }
-    void type(std::string_view line) const {
-        ASSERT_EQ(::write(descriptor_, line.data(), line.size()), static_cast<ssize_t>(line.size()));
-    }
-
-  private:
-    const int descriptor_;
-    std::string path_;
-};
-
 /// `kunci break k` on a terminal, up to its question; `before_answer` happens while it waits.
 template <typename Action>
 Result break_and_answer(const RedisServer& server, std::string_view answer, Action before_answer,
                         std::vector<std::string> arguments = {"break", "k"}) {
-    const Terminal terminal;
+    const PseudoTerminal terminal;
     arguments.insert(arguments.end(), {"--operation-timeout", "10s"});
     Program program{arguments, {.url = server.url(), .input = terminal.path()}};
     EXPECT_TRUE(poll_until([&] { return contains(program.err(), "Break it? [y/N]"); }, 60s)) << program.err();

@@ -80,7 +80,7 @@ TEST(Run, refuses_what_makes_no_sense_before_it_asks_for_the_lock) {
         {{"run", "k", "--once-per=-1h", "--", "true"}, "\"-1h\" is no time"},
         {{"run", "k", "--redis", "http://u:secret@h", "--", "true"}, "unknown scheme"},
         {{"doctor", "redis://u:secret@h"}, "u:xxxxxx@h"},
-        {{"run", "k", "--rediss=redis://u:secret@h", "--", "true"}, "u:xxxxxx@h"},
+        {{"run", "k", "--rediss=redis://u:secret@h", "--", "true"}, "did you mean --redis?"},
         {{"run", "k", "--redis", "redis://a", "--redis", "redis://b", "--", "true"}, "odd number of servers"},
     };
     for (const auto& [arguments, text] : cases) {

@@ -1,0 +1,105 @@
+#pragma once
+
+// What the tests of several subcommands need.
+
+#include <kunci/hiredis.hpp>
+#include <kunci/kunci.hpp>
+
+#include "program.hpp"
+#include "support/redis_server.hpp"
+
+#include <fcntl.h>
+#include <gtest/gtest.h>
+#include <nlohmann/json.hpp>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstddef>
+#include <stdexcept>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace kunci::test {
+
+/// What a run has printed, and ended with.
+struct Result {
+    int exit_code;
+    std::string out;
+    std::string err;
+
+    [[nodiscard]] nlohmann::json document() const { return nlohmann::json::parse(out); }
+};
+
+inline Result result_of(Program program) {
+    const int exit_code = program.exit_code();
+    return {exit_code, program.out(), program.err()};
+}
+/// With limits that a busy machine keeps.
+inline Result kunci_on(const std::string& urls, std::vector<std::string> arguments) {
+    arguments.insert(arguments.begin(), {"--operation-timeout", "10s"});
+    return result_of(Program{arguments, {.url = urls}});
+}
+inline Result kunci_on(const RedisServer& server, const std::vector<std::string>& arguments) {
+    return kunci_on(server.url(), arguments);
+}
+
+inline bool contains(const std::string& text, std::string_view part) {
+    return text.find(part) != std::string::npos;
+}
+
+/// Three independent servers, as a lock and the program want them.
+class ThreeServers {
+  public:
+    [[nodiscard]] std::string urls() const {
+        return servers_[0].url() + ' ' + servers_[1].url() + ' ' + servers_[2].url();
+    }
+    [[nodiscard]] Redlock<HiredisConnection> locks(const ClientOptions& options) const {
+        const std::vector<std::string> urls{servers_[0].url(), servers_[1].url(), servers_[2].url()};
+        return Redlock<HiredisConnection>{urls, options};
+    }
+    RedisServer& operator[](std::size_t index) { return servers_[index]; }
+    /// Waits until all have the key, since an acquire returns with a quorum.
+    [[nodiscard]] bool all_have(const std::string& key) const {
+        return poll_until(
+            [&] {
+                return std::ranges::all_of(servers_, [&](const RedisServer& server) {
+                    return server.command({"EXISTS", key}).integer() == 1;
+                });
+            },
+            std::chrono::seconds{10});
+    }
+
+  private:
+    std::array<RedisServer, 3> servers_;
+};
+
+/// A terminal on which a test answers.
+class PseudoTerminal {
+  public:
+    PseudoTerminal() : descriptor_{::posix_openpt(O_RDWR | O_NOCTTY | O_CLOEXEC)} {
+        std::array<char, 64> name{};
+        if (::grantpt(descriptor_) != 0 || ::unlockpt(descriptor_) != 0 ||
+            ::ptsname_r(descriptor_, name.data(), name.size()) != 0) {
+            throw std::runtime_error("no pseudo-terminal");
+        }
+        path_ = name.data();
+    }
+    PseudoTerminal(const PseudoTerminal&) = delete;
+    PseudoTerminal& operator=(const PseudoTerminal&) = delete;
+    ~PseudoTerminal() { ::close(descriptor_); }
+
+    [[nodiscard]] const std::string& path() const { return path_; }
+    void type(std::string_view line) const {
+        ASSERT_EQ(::write(descriptor_, line.data(), line.size()), static_cast<ssize_t>(line.size()));
+    }
+
+  private:
+    const int descriptor_;
+    std::string path_;
+};
+
+}  // namespace kunci::test
