@@ -100,6 +100,7 @@ set(command_tests
     cron_test.cpp
     doctor_test.cpp
     inspect_test.cpp
+    job_test.cpp
     run_test.cpp
     supervision_test.cpp
     terminal_test.cpp)

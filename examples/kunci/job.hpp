@@ -12,7 +12,9 @@
 
 namespace kunci::command {
 
-/// The processes of a command: the command itself and its descendants.
+/// The processes of a command. A descendant belongs to the job if it is in kunci's session, or if its parent
+/// belongs to the job. An orphan in another session is a daemon, and does not belong to it.
+///
 /// REQUIRES: the calling process is their nearest ancestor that is a subreaper (`PR_SET_CHILD_SUBREAPER`), so
 /// that it adopts the orphans among them.
 class Job {
@@ -20,7 +22,8 @@ class Job {
     struct Processes {
         /// The process groups of all live processes. There may be several: timeout(1) creates its own group,
         /// su(1) a whole session, and a shell with job control one group per job.
-        std::set<pid_t> groups;
+        std::set<pid_t> groups = {};
+        std::set<pid_t> sessions = {};
         /// True if no process is left. An exited process counts until it is reaped. A scan is not atomic, so
         /// it may have missed orphans that the process left to us.
         bool are_over = true;
@@ -29,27 +32,35 @@ class Job {
         bool are_hidden = false;
     };
 
-    /// Returns the processes that still belong to the job. `command` is the command's process id. An orphan
-    /// in a session that no earlier scan saw is excluded: it has detached on purpose, as a daemon does.
-    [[nodiscard]] Processes scan(pid_t command) {
+    /// Returns the processes that belong to the job now. `command` is the command's process id. `outsider` is
+    /// a child of this process that is not part of the job, or 0.
+    [[nodiscard]] Processes scan(pid_t command, pid_t outsider = 0) const {
         const ProcessTree tree;
         const std::vector<pid_t> children = tree.children_of(::getpid());
         if (children.empty()) return scan_without_proc(command);
         Processes found;
         for (const pid_t child : children) {
-            if (child == command || sessions_.count(::getsid(child)) != 0) add(child, tree, found);
+            if (child != outsider) visit(child, child == command, tree, found);
         }
         return found;
     }
 
+    /// Keeps `processes` in the job even if they become orphans. Call it before ending the job: otherwise the
+    /// work under su(1) would count as a daemon once su has died.
+    void pin(const Processes& processes) {
+        sessions_.insert(processes.sessions.begin(), processes.sessions.end());
+    }
+
   private:
-    void add(pid_t process, const ProcessTree& tree, Processes& found) {
-        found.are_over = false;
+    void visit(pid_t process, bool parent_belongs, const ProcessTree& tree, Processes& found) const {
         // -1 if the process has just ended. kill(2) would take that value for a different target.
         const pid_t group = ::getpgid(process);
-        if (group > 0) sessions_.insert(::getsid(process));
-        if (group > 0 && !ProcessTree::has_ended(process)) found.groups.insert(group);
-        for (const pid_t child : tree.children_of(process)) add(child, tree, found);
+        const pid_t session = ::getsid(process);
+        const bool belongs = parent_belongs || sessions_.contains(session);
+        if (belongs) found.are_over = false;
+        if (belongs && session > 0) found.sessions.insert(session);
+        if (belongs && group > 0 && !ProcessTree::has_ended(process)) found.groups.insert(group);
+        for (const pid_t child : tree.children_of(process)) visit(child, belongs, tree, found);
     }
 
     /// Asks the kernel for children, because there may be some although /proc shows none. Every child counts
@@ -58,7 +69,7 @@ class Job {
         if (!has_child(P_ALL, 0)) return {};
         // If one of our children is in the group, the group id cannot have been reused.
         if (has_child(P_PGID, command)) return {.groups = {command}, .are_over = false};
-        return {.groups = {}, .are_over = false, .are_hidden = true};
+        return {.are_over = false, .are_hidden = true};
     }
 
     /// True if this process has a child that matches `kind` and `id`. Does not reap it.

@@ -192,6 +192,7 @@ class Run final : public Observer {
         if (group_ == 0) return;
         Job job;
         for (auto left = job.scan(group_); !left.are_over; left = job.scan(group_)) {
+            job.pin(left);
             for (const pid_t group : left.groups) ::kill(-group, SIGKILL);
             await(10);  // reaps them
         }
@@ -243,8 +244,10 @@ class Run final : public Observer {
             default:
                 break;
         }
-        if (is_started_) {
+        if (is_started_ && signal.ssi_code == SI_KERNEL) {  // the terminal signals only our own group
             watchdog_.pass_on(number);
+        } else if (is_started_) {
+            watchdog_.pass_on_unless_heard(number);
         } else if (number == SIGTSTP) {
             Signals::send_and_receive(number, ::getpid());
         } else if (number != SIGCONT && number != SIGWINCH && number != SIGURG &&

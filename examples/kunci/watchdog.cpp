@@ -4,7 +4,9 @@
 
 #include "job.hpp"
 #include "messages.hpp"
+#include "signal_filter.hpp"
 #include "signals.hpp"
+#include "timer.hpp"
 
 #include <errno.h>
 #include <poll.h>
@@ -12,9 +14,7 @@
 #include <stdlib.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
-#include <sys/timerfd.h>
 #include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -35,28 +35,6 @@ using namespace std::chrono_literals;
 using Order = Watchdog::Order;
 using Report = Watchdog::Report;
 
-/// A timer that wakes poll(2) at a deadline. Time that the machine spends suspended counts too.
-class Timer {
-  public:
-    [[nodiscard]] int descriptor() const { return descriptor_.value(); }
-
-    void set(TimePoint at) const {
-        constexpr Duration least{1};  // 0 would disarm the timer
-        const Duration left = std::clamp<Duration>(saturating_until(SteadyClock::now(), at), least, 1h);
-        const auto seconds = std::chrono::floor<std::chrono::seconds>(left);
-        const itimerspec when{
-            {}, {static_cast<time_t>(seconds.count()), static_cast<long>((left - seconds).count())}};
-        ::timerfd_settime(descriptor(), 0, &when, nullptr);
-    }
-    void clear() const {
-        std::uint64_t count = 0;
-        [[maybe_unused]] const ssize_t got = ::read(descriptor(), &count, sizeof count);
-    }
-
-  private:
-    Descriptor descriptor_{::timerfd_create(CLOCK_BOOTTIME, TFD_NONBLOCK | TFD_CLOEXEC), "timerfd_create"};
-};
-
 /// The main loop of the watchdog process. Single-threaded. It outlives kunci if necessary.
 class Watch {
   public:
@@ -73,20 +51,26 @@ class Watch {
         ::setpgid(0, 0);
         ::prctl(PR_SET_NAME, "lock-watchdog");
         ::prctl(PR_SET_CHILD_SUBREAPER, 1);  // orphaned descendants become our children
+        filter_.witness().start();
         while (true) {
             await();
             take_orders();
             take_children();
+            while (const auto signal = filter_.next(SteadyClock::now())) pass_on(*signal);
             keep_time();
-            if (!is_over()) continue;
-            take_children();  // reaps the children that have exited meanwhile
-            ::_exit(0);
+            if (is_over()) exit();
         }
     }
 
   private:
+    [[noreturn]] void exit() {
+        filter_.witness().end();
+        take_children();  // reaps the children that have exited meanwhile
+        ::_exit(0);
+    }
+
     void await() const {
-        timer_.set(next_wakeup());
+        timer_.set((std::min)(next_wakeup(), filter_.next_wakeup()));
         std::array<pollfd, 3> interests{
             {{signals_.descriptor(), POLLIN, 0}, {timer_.descriptor(), POLLIN, 0}, {channel_, POLLIN, 0}}};
         ::poll(interests.data(), interests.size(), -1);  // poll ignores a descriptor of -1
@@ -96,8 +80,10 @@ class Watch {
     [[nodiscard]] TimePoint next_wakeup() const {
         if (group_ == 0) return (TimePoint::max)();
         const TimePoint next = asked_to_end_ ? kill_at() : ask_at();
-        // Poll each second: we get no SIGCHLD for a process whose parent is alive but has left the job.
-        return command_ended_ ? (std::min)(next, SteadyClock::now() + 1s) : next;
+        if (!command_ended_) return next;
+        // No signal tells that a process has become a daemon. That mostly happens just after its parent ends.
+        const TimePoint now = SteadyClock::now();
+        return (std::min)(next, now + std::clamp<Duration>(now - last_exit_at_, 2ms, 1s));
     }
     [[nodiscard]] TimePoint ask_at() const { return saturating_add(valid_until_, -grace_); }
     [[nodiscard]] TimePoint kill_at() const {
@@ -131,6 +117,9 @@ class Watch {
             case Order::Kind::signal:
                 pass_on(static_cast<int>(order.value));
                 break;
+            case Order::Kind::filtered_signal:
+                filter_.add(static_cast<int>(order.value), SteadyClock::now());
+                break;
             case Order::Kind::lose:
                 lose();
                 break;
@@ -140,7 +129,7 @@ class Watch {
     void start(std::int64_t fencing_token, bool in_foreground) {
         if (SteadyClock::now() >= ask_at()) {  // too late: kunci was stopped after it acquired the lock
             send_report(Report::Kind::ending, 0);
-            ::_exit(0);
+            exit();
         }
         ::unsetenv("KUNCI_FENCING_TOKEN");  // may be inherited from an outer `kunci run`
         if (fencing_token != 0) ::setenv("KUNCI_FENCING_TOKEN", std::to_string(fencing_token).c_str(), 1);
@@ -151,7 +140,7 @@ class Watch {
         // NOLINTNEXTLINE(clang-analyzer-unix.Vfork): it makes system calls only
         if (command == 0) become_command(watchdog, in_foreground);
         if (command < 0) send_report(Report::Kind::not_started, errno);
-        if (command < 0 || exec_failed_) ::_exit(0);
+        if (command < 0 || exec_failed_) exit();
         group_ = command;
         detach({STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO});
     }
@@ -176,24 +165,40 @@ class Watch {
     void take_children() {
         static_cast<void>(signals_.next());  // the signal only wakes us; waitpid has the details
         int status = 0;
-        pid_t child = 0;
-        while ((child = ::waitpid(-1, &status, WNOHANG | WUNTRACED)) > 0) {
-            if (child != group_) continue;
-            if (WIFSTOPPED(status)) {
+        for (pid_t child = 0; (child = ::waitpid(-1, &status, WNOHANG | WUNTRACED)) > 0;) {
+            if (!WIFSTOPPED(status)) {
+                take_exit(child, status);
+            } else if (child == group_) {
                 send_report(Report::Kind::stopped, WSTOPSIG(status));
-            } else {
-                command_ended_ = true;
-                send_report(Report::Kind::ended, status);
-                signal_other_groups();
             }
         }
-        childless_ = child < 0;
+    }
+
+    void take_exit(pid_t child, int status) {
+        last_exit_at_ = SteadyClock::now();
+        if (child == filter_.witness().process()) filter_.witness_has_ended(status, last_exit_at_);
+        if (child != group_ || std::exchange(command_ended_, true)) return;
+        send_report(Report::Kind::ended, status);
+        signal_other_groups();
+    }
+
+    [[nodiscard]] Job::Processes scan() {
+        Witness& witness = filter_.witness();
+        Job::Processes left = job_.scan(group_, witness.process());
+        if (!left.are_hidden || witness.process() == 0) return left;
+        witness.end();  // without /proc, it cannot be told from the job
+        return job_.scan(group_);
+    }
+
+    [[nodiscard]] static bool ends_jobs(int signal) {
+        return signal == SIGTERM || signal == SIGINT || signal == SIGHUP || signal == SIGQUIT ||
+               signal == SIGKILL;
     }
 
     /// Forwards the signal that ended the command to the job's other process groups.
     void signal_other_groups() {
         if (passed_on_ == 0) return;
-        for (const pid_t group : job_.scan(group_).groups) {
+        for (const pid_t group : scan().groups) {
             if (group != group_) deliver(group, passed_on_);
         }
     }
@@ -221,7 +226,8 @@ class Watch {
 
     /// Sends `signal` to every process of the job. The command may be a shell whose children do the work.
     void send(int signal) {
-        Job::Processes left = job_.scan(group_);
+        Job::Processes left = scan();
+        if (ends_jobs(signal)) job_.pin(left);
         if (!command_ended_) left.groups.insert(group_);  // after that, the id may have been reused
         for (const pid_t group : left.groups) deliver(group, signal);
         if (left.are_hidden && !std::exchange(hidden_reported_, true)) send_report(Report::Kind::hidden, 0);
@@ -233,9 +239,11 @@ class Watch {
     void pass_on(int signal) {
         if (group_ == 0) return;
         if (command_ended_) return send(signal);
-        deliver(group_, signal);
-        if (signal == SIGTERM || signal == SIGINT || signal == SIGHUP || signal == SIGQUIT)
+        if (ends_jobs(signal)) {
+            job_.pin(scan());
             passed_on_ = signal;
+        }
+        deliver(group_, signal);
     }
 
     void deliver(pid_t group, int signal) {
@@ -246,7 +254,7 @@ class Watch {
     /// True if no process that needs the lock is left.
     [[nodiscard]] bool is_over() {
         if (group_ == 0) return channel_ < 0;
-        return command_ended_ && (childless_ || job_.scan(group_).are_over);
+        return command_ended_ && scan().are_over;
     }
 
     void send_report(Report::Kind kind, std::int64_t value) const {
@@ -263,15 +271,16 @@ class Watch {
     volatile bool exec_failed_ = false;  // set by the child
     pid_t group_ = 0;                    // the command's group and process id; 0 if not started
     Job job_;
+    SignalFilter filter_;
     bool command_ended_ = false;
     int passed_on_ = 0;  // the last terminating signal forwarded to the command
-    bool childless_ = false;
     bool asked_to_end_ = false;
     bool protected_ = false;
     bool hidden_reported_ = false;
     TimePoint valid_until_ = (TimePoint::max)();
     TimePoint last_chance_ = (TimePoint::max)();
     TimePoint kill_again_at_ = (TimePoint::min)();
+    TimePoint last_exit_at_;  // of any child
 };
 
 }  // namespace

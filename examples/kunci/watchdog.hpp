@@ -60,6 +60,8 @@ class Watchdog {
     /// Sends `signal` to the command's group. If the command then ends, its remaining descendants get the
     /// signal too.
     void pass_on(int signal) { send({Order::Kind::signal, signal}); }
+    /// Like `pass_on`, unless the command turns out to have received the signal too. See `SignalFilter`.
+    void pass_on_unless_heard(int signal) { send({Order::Kind::filtered_signal, signal}); }
     /// Reports that the lock is already lost. The command has one second to exit, or `grace` if that is
     /// shorter.
     void lose() { send({Order::Kind::lose, 0}); }
@@ -77,7 +79,7 @@ class Watchdog {
     void reap_children();
 
     struct Order {
-        enum class Kind : std::int64_t { extend, start, start_in_foreground, signal, lose };
+        enum class Kind : std::int64_t { extend, start, start_in_foreground, signal, filtered_signal, lose };
         Kind kind;
         std::int64_t value;
     };
