@@ -101,7 +101,9 @@ set(command_tests
     doctor_test.cpp
     inspect_test.cpp
     job_test.cpp
+    listing_test.cpp
     run_test.cpp
+    schedule_test.cpp
     supervision_test.cpp
     terminal_test.cpp)
 

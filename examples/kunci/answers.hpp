@@ -47,12 +47,18 @@ inline void print(const Json& document) {
     return outcome.reply();
 }
 
-/// Throws an `Error` if `reply` is an error reply, unless its first word is `expected`.
-inline void check(const HiredisConnection& server, const Reply& reply, std::string_view expected = {}) {
+/// Returns an `Error` if `reply` is an error reply, unless its first word is `expected`.
+[[nodiscard]] inline std::optional<Error> error_of(const HiredisConnection& server, const Reply& reply,
+                                                   std::string_view expected = {}) {
     const std::string_view word = server_error_word(reply.text());
-    if (!reply.is(Reply::Kind::error) || word == expected) return;
-    throw Error{not_executed_error(word).value_or(Errc::server_refused),
-                "redis at " + server.address() + ": " + reply.text()};
+    if (!reply.is(Reply::Kind::error) || word == expected) return std::nullopt;
+    return Error{not_executed_error(word).value_or(Errc::server_refused),
+                 "redis at " + server.address() + ": " + reply.text()};
+}
+
+/// Throws what `error_of` returns.
+inline void check(const HiredisConnection& server, const Reply& reply, std::string_view expected = {}) {
+    if (const auto error = error_of(server, reply, expected)) throw Error{*error};
 }
 
 /// Returns the message from the server or the system, without the description of the error code. That

@@ -13,6 +13,7 @@
 #include <cmath>
 #include <cstddef>
 #include <cstdio>
+#include <ctime>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -89,6 +90,37 @@ inline constexpr std::array<TimeUnit, 6> time_units{{
     std::snprintf(text.data(), text.size(), rest >= 1 ? "%.0f%s%.0f%s" : "%.0f%s", whole,
                   large->names[0].data(), rest, small->names[0].data());
     return text.data();
+}
+
+/// A point in time, as the time since 1970 on the clock of `this_moment()`.
+using Moment = milliseconds;
+
+[[nodiscard]] inline Moment wall_clock() {
+    return std::chrono::floor<milliseconds>(std::chrono::system_clock::now().time_since_epoch());
+}
+
+/// Reads a clock that starts at the wall clock's time, and does not follow when that is set.
+[[nodiscard]] inline Moment this_moment() {
+    static const Moment first = wall_clock();
+    static const TimePoint start = SteadyClock::now();
+    return first + std::chrono::floor<milliseconds>(SteadyClock::now() - start);
+}
+
+/// Returns `moment` as the wall clock would show it now.
+[[nodiscard]] inline Moment on_wall_clock(Moment moment) {
+    return moment + wall_clock() - this_moment();
+}
+
+/// Formats a time of the wall clock as local time: "18:30:00" for today, else "2026-12-20 18:30:00".
+[[nodiscard]] inline std::string time_of_day(Moment on_wall) {
+    const auto format = [](Moment moment, const char* pattern) {
+        const std::time_t seconds = std::chrono::floor<std::chrono::seconds>(moment).count();
+        std::tm local{};
+        ::localtime_r(&seconds, &local);
+        std::array<char, 64> text{};
+        return std::string{text.data(), std::strftime(text.data(), text.size(), pattern, &local)};
+    };
+    return format(on_wall, format(on_wall, "%F") == format(wall_clock(), "%F") ? "%T" : "%F %T");
 }
 
 }  // namespace kunci::command

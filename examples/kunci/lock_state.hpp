@@ -1,11 +1,17 @@
 #pragma once
 
+// Reads what the servers know about locks.
+
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_token.hpp>
 
 #include "answers.hpp"
-#include "messages.hpp"
-#include "servers.hpp"
+#include "copies.hpp"
+#include "durations.hpp"
+#include "history.hpp"
+#include "last_runs.hpp"
+#include "record.hpp"
+#include "server_set.hpp"
 
 #include <algorithm>
 #include <charconv>
@@ -13,10 +19,9 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <iomanip>
 #include <map>
 #include <optional>
-#include <sstream>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -28,19 +33,6 @@ enum class State {
     held,
     released,  ///< Released, but kept taken until `hold_at_least` ends.
     foreign,   ///< The key exists but is not a kunci lock.
-};
-NLOHMANN_JSON_SERIALIZE_ENUM(State, {{State::unknown, "unknown"},
-                                     {State::free, "free"},
-                                     {State::held, "held"},
-                                     {State::released, "released"},
-                                     {State::foreign, "foreign"}})
-
-/// The state of a lock's key on one server.
-struct Entry {
-    bool taken = false;
-    std::optional<std::string> value = {};  ///< As in `LockState`.
-    milliseconds left = {};
-    std::int64_t fencing_token = 0;
 };
 
 /// The state of a lock, combined from all servers.
@@ -54,36 +46,31 @@ struct LockState {
     std::int64_t fencing_token = 0;  ///< The last one issued, or 0 if unknown.
     std::size_t on_servers = 0;      ///< The number of servers that have `value`.
     std::size_t servers = 0;
+    bool is_stuck = false;  ///< On a quorum, the key never expires. The values may differ.
+    Record history = {};
+    LastRuns last_runs = {};
+    std::vector<Error> errors = {};  ///< Of the servers that did not answer.
 
     [[nodiscard]] std::string holder() const { return std::string{label_of(value.value_or(""))}; }
     [[nodiscard]] bool never_ends() const { return on_servers > 0 && left == (milliseconds::max)(); }
+    /// Returns what the history says about the current holder.
+    [[nodiscard]] std::optional<History::Holder> recorded_holder() const {
+        return state == State::held ? history_in(history).holder_with(value.value_or("")) : std::nullopt;
+    }
+    /// True if there is a sign that a lock of this name is in use.
+    [[nodiscard]] bool is_in_use() const {
+        return on_servers > 0 || fencing_token > 0 || !history.document().is_null() || !last_runs.empty();
+    }
 };
 
-[[nodiscard]] inline Entry read_entry(HiredisConnection& server, TimeSpan timeout, const LockKey& key) {
-    const Reply value = ask(server, timeout, {"GET", key.view()});
-    check(server, value, "WRONGTYPE");
-    const Reply left = ask(server, timeout, {"PTTL", key.view()});
-    check(server, left);
-    // An error is ignored here: the Redis user may lack the right to read the counter, and does not need it.
-    const std::string counter = ask(server, timeout, {"GET", fencing_counter_key(key.view())}).text();
-    const bool ended_meanwhile = left.integer() == -2;
-    Entry entry{.taken = !value.is(Reply::Kind::nil) && !ended_meanwhile};
-    if (value.is(Reply::Kind::string)) entry.value = value.text();
-    entry.left = left.integer() == -1 ? (milliseconds::max)() : milliseconds{left.integer()};
-    std::from_chars(counter.data(), counter.data() + counter.size(), entry.fencing_token);
-    return entry;
-}
-
-/// Combines the `entries` of the servers that replied. `servers` is the total number of servers.
-[[nodiscard]] inline LockState combine(const std::string& key, const std::vector<Entry>& entries,
-                                       std::size_t servers) {
-    LockState lock{.key = key, .servers = servers};
+/// Returns the state that the copies of the lock key alone tell.
+[[nodiscard]] inline LockState combine(const std::string& key, const Copies& copies) {
+    LockState lock{.key = key, .servers = copies.servers, .errors = copies.errors};
     std::map<std::optional<std::string>, std::vector<milliseconds>> tenures;
-    for (const Entry& entry : entries) {
-        if (entry.taken) tenures[entry.value].push_back(entry.left);
-        lock.fencing_token = (std::max)(lock.fencing_token, entry.fencing_token);
-    }
-    const std::size_t quorum = servers / 2 + 1;
+    for (const Copy& copy : copies.found) tenures[copy.value].push_back(copy.left);
+    const std::size_t quorum = copies.quorum();
+    const auto endless = std::ranges::count(copies.found, (milliseconds::max)(), &Copy::left);
+    lock.is_stuck = static_cast<std::size_t>(endless) >= quorum;
     for (auto& [value, left] : tenures) {
         if (left.size() <= lock.on_servers) continue;
         lock.value = value;
@@ -92,7 +79,7 @@ struct LockState {
         lock.left = left[(std::min)(quorum, left.size()) - 1];  // after that, no quorum has the key
     }
     if (lock.on_servers < quorum) {
-        lock.state = lock.on_servers + servers - entries.size() < quorum ? State::free : State::unknown;
+        lock.state = lock.on_servers + copies.errors.size() < quorum ? State::free : State::unknown;
     } else if (lock.value == "released") {
         lock.state = State::released;
     } else {
@@ -102,79 +89,81 @@ struct LockState {
     return lock;
 }
 
-/// Reads the state of each key from all servers. Prints the errors of the servers that fail, and appends them
-/// to `errors`.
-[[nodiscard]] inline std::vector<LockState> read_locks(const ServerOptions& servers,
-                                                       const std::vector<std::string>& keys,
-                                                       std::string& errors) {
-    const ClientOptions& client = servers.client;
-    const auto answers = for_each_server(servers, [&](const std::string& url) {
-        HiredisConnection server = connect(url, servers);
-        std::vector<Entry> entries;
-        for (const std::string& key : keys) {
-            entries.push_back(read_entry(server, client.operation_timeout, {client.key_prefix, key}));
-        }
-        return entries;
-    });
-    for (const auto& answer : answers) {
-        if (!answer.error.empty()) errors += (errors.empty() ? "" : "; ") + answer.error;
+[[nodiscard]] inline std::int64_t last_fencing_token(const Copies& counter) {
+    std::int64_t last = 0;
+    for (const Copy& copy : counter.found) {
+        const std::string digits = copy.value.value_or("");
+        std::int64_t number = 0;
+        std::from_chars(digits.data(), digits.data() + digits.size(), number);
+        last = (std::max)(last, number);
     }
-    if (!errors.empty()) say(errors);
+    return last;
+}
+
+/// Reads the state of the locks named `keys`. Only the lock keys must be readable: the Redis user may lack
+/// the rights to the others.
+[[nodiscard]] inline std::vector<LockState> read_locks(ServerSet& servers, std::span<const std::string> keys,
+                                                       const Haste& haste) {
+    constexpr std::size_t per_round_trip = 25;  // so that each round fits into one operation timeout
     std::vector<LockState> locks;
-    for (std::size_t i = 0; i < keys.size(); ++i) {
-        std::vector<Entry> entries;
-        for (const auto& answer : answers) {
-            if (answer.value) entries.push_back((*answer.value)[i]);
+    while (locks.size() < keys.size()) {
+        const auto some = keys.subspan(locks.size(), (std::min)(per_round_trip, keys.size() - locks.size()));
+        std::vector<std::string> wanted;
+        for (const std::string& key : some) {
+            const std::string lock{LockKey{servers.key_prefix(), key}.view()};
+            wanted.insert(wanted.end(), {lock, fencing_counter_key(lock), history_key(lock),
+                                         lock + std::string{last_runs_suffix}});
         }
-        locks.push_back(combine(keys[i], entries, answers.size()));
+        const std::vector<Copies> all = read_copies(servers, wanted, haste);
+        for (std::size_t i = 0; i < some.size(); ++i) {
+            LockState& lock = locks.emplace_back(combine(some[i], all[4 * i]));
+            lock.fencing_token = last_fencing_token(all[4 * i + 1]);
+            lock.history = Record{all[4 * i + 2]};
+            lock.last_runs = last_runs_in(Record{all[4 * i + 3]});
+        }
     }
     return locks;
 }
 
-[[nodiscard]] inline std::string headline(State state) {
-    switch (state) {
-        case State::released:
-            return "released, but kept taken for a while";
-        case State::foreign:
-            return "taken by something that is no lock of kunci";
-        case State::unknown:
-            return "unknown, since too few servers answer";
-        case State::free:
-        case State::held:
-            break;
-    }
-    return state == State::free ? "free" : "held";
+[[nodiscard]] inline LockState read_lock(ServerSet& servers, const std::string& key, const Haste& haste) {
+    return read_locks(servers, {&key, 1}, haste).front();
 }
 
-/// Returns a human-readable description, one fact per line.
-[[nodiscard]] inline std::string describe(const LockState& lock) {
-    std::ostringstream text;
-    const auto line = [&text](const char* name, const std::string& fact) {
-        text << "  " << std::left << std::setw(20) << name << fact << '\n';
-    };
-    text << printable(lock.key) << ": " << headline(lock.state) << '\n';
-    if (lock.state == State::held)
-        line("holder", lock.holder().empty() ? "no label" : printable(lock.holder()));
-    const std::string endless = "unlimited: nobody else will ever get it; see kunci break";
-    if (lock.on_servers > 0) line("time left", lock.never_ends() ? endless : readable(lock.left));
-    if (lock.on_servers > 0 && lock.servers > 1) {
-        line("on", std::to_string(lock.on_servers) + " of " + std::to_string(lock.servers) + " servers");
-    }
-    if (lock.fencing_token > 0) line("last fencing token", std::to_string(lock.fencing_token));
-    return text.str();
+/// Returns `key` without the key prefix, if it begins with that, as the names that redis-cli shows do.
+[[nodiscard]] inline std::optional<std::string> without_prefix(const std::string& key,
+                                                               const std::string& prefix) {
+    if (prefix.empty() || key == prefix || !key.starts_with(prefix)) return std::nullopt;
+    return key.substr(prefix.size());
 }
 
-/// Fields that are unknown or do not apply are null.
-[[nodiscard]] inline Json json_of(const LockState& lock) {
-    const bool ends = lock.on_servers > 0 && !lock.never_ends();
-    return {{"key", lock.key},
-            {"state", lock.state},
-            {"holder", lock.holder().empty() ? Json{} : Json(lock.holder())},
-            {"ttl_ms", ends ? Json(lock.left.count()) : Json{}},
-            {"never_ends", lock.never_ends()},
-            {"fencing_token", lock.fencing_token > 0 ? Json(lock.fencing_token) : Json{}},
-            {"on_servers", lock.on_servers},
-            {"servers", lock.servers}};
+/// Like `read_locks`, for names that a user has typed: "lock:job" means the lock "job". The exception is a
+/// lock that is really named "lock:job" and is in use.
+[[nodiscard]] inline std::vector<LockState> look_up(ServerSet& servers,
+                                                    const std::vector<std::string>& keys) {
+    std::vector<LockState> locks = read_locks(servers, keys, {});
+    for (LockState& lock : locks) {
+        const auto shorter = without_prefix(lock.key, servers.key_prefix());
+        if (!shorter || lock.state == State::unknown) continue;
+        if (!lock.is_in_use()) {
+            lock = read_lock(servers, *shorter, {});
+        } else if (is_watched()) {
+            say("a lock is really named " + lock.key + "; if you mean the lock " + *shorter + ", say " +
+                *shorter);
+        }
+    }
+    return locks;
+}
+
+/// Returns the distinct errors in `locks`, as one line.
+[[nodiscard]] inline std::string errors_in(std::span<const LockState> locks) {
+    std::string line;
+    for (const LockState& lock : locks) {
+        for (const Error& error : lock.errors) {
+            if (line.find(text_of(error)) == std::string::npos)
+                line += (line.empty() ? "" : "; ") + text_of(error);
+        }
+    }
+    return line;
 }
 
 }  // namespace kunci::command

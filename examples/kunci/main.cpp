@@ -132,7 +132,12 @@ class Subcommands {
         add_run(run_app_, run_);
 
         CLI::App& status_app = add(app, "status", "Tell who holds locks, and for how long", status_, status);
-        status_app.add_option("KEY", status_.keys, "The names of the locks")->type_name("")->required();
+        status_app.add_option("KEY", status_.keys, "The names of the locks [all that are held]")
+            ->type_name("");
+        status_app.add_option("--limit", status_.limit, "Without KEY: the most locks to list [100]")
+            ->check(CLI::Range(1, 1'000'000).description(""))
+            ->type_name("N");
+        status_app.add_flag("--watch", status_.watch, "Show it again each second, until interrupted");
         add_json(status_app, status_.json);
 
         CLI::App& release_app = add(app, "release", "Release a lock whose token you have", release_, release);

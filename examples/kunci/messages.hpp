@@ -51,6 +51,12 @@ inline void say(std::string_view text) {
     [[maybe_unused]] const ssize_t written = ::write(STDERR_FILENO, line.data(), line.size());
 }
 
+/// Replaces the last line of the terminal on stderr. Empty text erases it.
+inline void show_progress(std::string_view text) {
+    const std::string line = "\r\x1b[K" + std::string{text};
+    [[maybe_unused]] const ssize_t written = ::write(STDERR_FILENO, line.data(), line.size());
+}
+
 /// True if stderr is a terminal, so that a human is likely to read `say` now. Under cron, any output becomes
 /// a mail.
 [[nodiscard]] inline bool is_watched() {

@@ -48,7 +48,9 @@ struct RunOptions {
 
 struct StatusOptions {
     ServerOptions servers = {};
-    std::vector<std::string> keys = {};
+    std::vector<std::string> keys = {};  ///< If empty, the locks that are held are listed.
+    std::size_t limit = 100;             ///< The most locks to list.
+    bool watch = false;
     bool json = false;
 };
 

@@ -4,8 +4,10 @@
 
 #include "answers.hpp"
 #include "lock_state.hpp"
+#include "lock_text.hpp"
 #include "messages.hpp"
 #include "options.hpp"
+#include "server_set.hpp"
 #include "servers.hpp"
 
 #include <unistd.h>
@@ -63,10 +65,14 @@ struct Ending {
 }  // namespace
 
 int release(const ReleaseOptions& options) {
-    const LockToken token{LockKey{options.servers.client.key_prefix, options.key}.view(), options.token};
+    const std::string& prefix = options.servers.client.key_prefix;
+    const LockToken token{LockKey{prefix, options.key}.view(), options.token};
     try {
-        const bool released =
-            with_locks(options.servers, [&](LockOperations& locks) { return locks.release(token); });
+        // The key may be the name that redis-cli shows. Trying both is safe: the token fits only one lock.
+        const bool released = with_locks(options.servers, [&](LockOperations& locks) {
+            return locks.release(token) || (without_prefix(options.key, prefix) &&
+                                            locks.release(LockToken{options.key, options.token}));
+        });
         if (options.json) {
             print({{"key", options.key}, {"released", released}});
         } else {
@@ -80,8 +86,9 @@ int release(const ReleaseOptions& options) {
 }
 
 int break_lock(const BreakOptions& options) {
-    std::string errors;
-    const LockState lock = read_locks(options.servers, {options.key}, errors).front();
+    ServerSet servers{options.servers};
+    const LockState lock = look_up(servers, {options.key}).front();
+    if (!lock.errors.empty()) say(errors_in({&lock, 1}));
     if (!options.json || !options.yes) (options.json ? std::cerr : std::cout) << describe(lock) << std::flush;
     const Ending ending = try_to_break(lock, options);
     if (options.json) {

@@ -45,6 +45,15 @@ namespace kunci::command {
     return text.data();
 }
 
+[[nodiscard]] inline bool is_slot_key(std::string_view key) {
+    constexpr std::string_view form = "@0000-00-00T00:00:00";
+    if (key.ends_with('Z')) key.remove_suffix(1);
+    const auto fits = [](char wanted, char found) {
+        return wanted == '0' ? found >= '0' && found <= '9' : found == wanted;
+    };
+    return key.size() >= form.size() && std::ranges::equal(form, key.substr(key.size() - form.size()), fits);
+}
+
 /// The exclusive right to run the command in one time slot. Unless `use()` was called, the destructor frees
 /// the slot for another machine.
 class Slot {

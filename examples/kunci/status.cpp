@@ -1,26 +1,103 @@
-// `kunci status`: prints the holder and the remaining time of each lock.
+// `kunci status`: prints the state of the given locks, or lists all that are held.
 
 #include "answers.hpp"
+#include "durations.hpp"
+#include "key_scan.hpp"
 #include "lock_state.hpp"
+#include "lock_text.hpp"
+#include "messages.hpp"
 #include "options.hpp"
+#include "server_set.hpp"
+
+#include <unistd.h>
 
 #include <algorithm>
+#include <chrono>
 #include <iostream>
 #include <string>
+#include <thread>
+#include <vector>
 
 namespace kunci::command {
 
-int status(const StatusOptions& options) {
-    std::string errors;
-    const auto locks = read_locks(options.servers, options.keys, errors);
-    Json document{{"locks", Json::array()}};
-    for (const LockState& lock : locks) {
-        if (!options.json) std::cout << describe(lock);
-        document["locks"].push_back(json_of(lock));
+namespace {
+
+struct Overview {
+    std::vector<LockState> locks = {};
+    std::string errors = {};
+    bool is_cut_off = false;
+    bool is_reliable = true;  ///< Enough servers have answered.
+};
+
+[[nodiscard]] Overview read_overview(ServerSet& servers, const StatusOptions& options) {
+    Overview overview;
+    if (options.keys.empty()) {
+        const KeyScan::Result scan = KeyScan{servers, options}.run();
+        // A dead server has cost its timeout once already.
+        overview = {read_locks(servers, scan.keys, {.quorum_suffices = !scan.errors.empty()}), scan.errors,
+                    scan.is_cut_off, scan.servers_read >= servers.quorum()};
+        std::erase_if(overview.locks,
+                      [](const LockState& lock) { return lock.state == State::free && !lock.is_stuck; });
+    } else {
+        overview.locks = look_up(servers, options.keys);
     }
-    if (!errors.empty()) document["error"] = errors;
-    if (options.json) print(document);
-    return std::ranges::count(locks, State::unknown, &LockState::state) == 0 ? 0 : exit_code::trouble;
+    if (overview.errors.empty()) overview.errors = errors_in(overview.locks);
+    if (std::ranges::count(overview.locks, State::unknown, &LockState::state) > 0)
+        overview.is_reliable = false;
+    return overview;
+}
+
+void print_json(const Overview& overview, const StatusOptions& options) {
+    Json document{{"locks", Json::array()}};
+    for (const LockState& lock : overview.locks) document["locks"].push_back(json_of(lock));
+    if (options.keys.empty()) document["cut_off"] = overview.is_cut_off;
+    if (!overview.errors.empty()) document["error"] = overview.errors;
+    print(document);
+}
+
+void print_text(const Overview& overview, const StatusOptions& options) {
+    if (!options.keys.empty()) {
+        for (const LockState& lock : overview.locks) std::cout << describe(lock);
+    } else if (!overview.locks.empty()) {
+        std::cout << tabulate(overview.locks);
+    } else if (overview.is_reliable && !overview.is_cut_off) {
+        std::cout << "no lock is held under " << printable('"' + options.servers.client.key_prefix) << "\"\n";
+    }
+}
+
+void show(const Overview& overview, const StatusOptions& options) {
+    options.json ? print_json(overview, options) : print_text(overview, options);
+    std::cout.flush();
+    if (!overview.errors.empty()) say(overview.errors);
+    if (overview.is_cut_off)
+        say("there are more than " + std::to_string(options.limit) + " locks; see --limit");
+}
+
+/// Returns only when the output cannot be written.
+void watch(ServerSet& servers, const StatusOptions& options) {
+    const char* separator = ::isatty(STDOUT_FILENO) == 1 ? "\x1b[H\x1b[2J" : "\n";  // clears the screen
+    while (std::cout) {
+        const TimePoint start = SteadyClock::now();
+        const Overview overview = read_overview(servers, options);
+        const Duration took = SteadyClock::now() - start;
+        if (!options.json) std::cout << separator << time_of_day(wall_clock()) << '\n';
+        show(overview, options);
+        // A large database is searched for at most a third of the time.
+        std::this_thread::sleep_for((std::max)(Duration{std::chrono::seconds{1}}, 2 * took));
+    }
+}
+
+}  // namespace
+
+int status(const StatusOptions& options) {
+    ServerSet servers{options.servers};
+    if (options.watch) {
+        watch(servers, options);
+        return exit_code::trouble;
+    }
+    const Overview overview = read_overview(servers, options);
+    show(overview, options);
+    return overview.is_reliable ? 0 : exit_code::trouble;
 }
 
 }  // namespace kunci::command

@@ -11,6 +11,7 @@
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <nlohmann/json.hpp>
+#include <poll.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -51,6 +52,9 @@ inline bool contains(const std::string& text, std::string_view part) {
     return text.find(part) != std::string::npos;
 }
 
+/// Prints "running", and then runs until it is told to end.
+inline const Arguments endless_job{"sh", "-c", "echo running; exec sleep 600"};
+
 /// Three independent servers, as a lock and the program want them.
 class ThreeServers {
   public:
@@ -77,7 +81,7 @@ class ThreeServers {
     std::array<RedisServer, 3> servers_;
 };
 
-/// A terminal on which a test answers.
+/// A terminal on which a test types and reads.
 class PseudoTerminal {
   public:
     PseudoTerminal() : descriptor_{::posix_openpt(O_RDWR | O_NOCTTY | O_CLOEXEC)} {
@@ -97,8 +101,26 @@ class PseudoTerminal {
         ASSERT_EQ(::write(descriptor_, line.data(), line.size()), static_cast<ssize_t>(line.size()));
     }
 
+    /// Returns all that programs have written to it so far.
+    [[nodiscard]] const std::string& shown() {
+        std::array<char, 4096> text{};
+        pollfd interest{descriptor_, POLLIN, 0};
+        for (ssize_t got = 0;
+             ::poll(&interest, 1, 0) > 0 && (got = ::read(descriptor_, text.data(), text.size())) > 0;)
+            shown_.append(text.data(), static_cast<std::size_t>(got));
+        return shown_;
+    }
+
+    /// Starts `kunci` with its output and its errors on this terminal.
+    [[nodiscard]] Program run(const std::string& url, const Arguments& arguments) const {
+        Arguments line{"-c", R"(exec "$@" >"$0" 2>&1)", path_, KUNCI_COMMAND};
+        line.insert(line.end(), arguments.begin(), arguments.end());
+        return Program{line, {.url = url, .program = "sh"}};
+    }
+
   private:
     const int descriptor_;
+    std::string shown_;
     std::string path_;
 };
 

@@ -1,0 +1,92 @@
+#pragma once
+
+// The record of who holds a lock since when, and how long its job usually takes. It only serves messages:
+// nothing fails if the Redis user may not use its key.
+
+#include <kunci/detail/companion_key.hpp>
+#include <kunci/scripts/lock_scripts.hpp>
+
+#include "answers.hpp"
+#include "durations.hpp"
+#include "record.hpp"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace kunci::command {
+
+inline constexpr std::string_view history_prefix = "history:";
+
+[[nodiscard]] inline std::string history_key(std::string_view lock_key) {
+    return std::string{detail::companion_key(history_prefix, lock_key).view()};
+}
+
+struct History {
+    struct Holder {
+        std::int64_t digest = 0;  ///< Of its token, which must stay secret.
+        Moment since = {};
+        bool is_exact = false;  ///< If false, `since` is when a skipped job first saw this holder.
+        bool leads = false;     ///< It runs with --restart, so it is meant to hold the lock for ever.
+        std::optional<Moment> reported_at = {};
+    };
+
+    std::optional<Holder> holder = {};
+    std::vector<milliseconds> durations = {};  ///< Of the last successful runs, oldest first.
+
+    /// Returns the holder if it is the one with `token`.
+    [[nodiscard]] std::optional<Holder> holder_with(std::string_view token) const {
+        return holder && holder->digest == scripts::holder_digest(token) ? holder : std::nullopt;
+    }
+
+    void add_duration(milliseconds duration) {
+        constexpr std::ptrdiff_t most = 5;
+        durations.push_back(duration);
+        if (std::ssize(durations) > most) durations.erase(durations.begin(), durations.end() - most);
+    }
+
+    /// Returns the median duration, if there are at least three.
+    [[nodiscard]] std::optional<milliseconds> usual_duration() const {
+        if (durations.size() < 3) return std::nullopt;
+        std::vector<milliseconds> sorted = durations;
+        std::ranges::sort(sorted);
+        return sorted[sorted.size() / 2];
+    }
+};
+
+[[nodiscard]] inline History history_in(const Record& record) {
+    const Json& document = record.document();
+    History history;
+    const auto digest = number_of(document, "holder");
+    const auto since = record.moment_of(document, "since_at");
+    if (digest && since) {
+        const std::string kind = string_of(document, "kind");
+        history.holder = {*digest, *since, kind != "seen", kind == "leader",
+                          record.moment_of(document, "reported_at")};
+    }
+    if (const auto runs = document.find("runs"); runs != document.end()) {
+        for (const Json& run : *runs) {
+            if (const auto duration = number_of(run, "took_ms"))
+                history.add_duration(milliseconds{*duration});
+        }
+    }
+    return history;
+}
+
+[[nodiscard]] inline Json json_of(const History& history) {
+    Json content = Json::object();
+    if (const auto& holder = history.holder) {
+        content["holder"] = holder->digest;
+        content["kind"] = holder->leads ? "leader" : holder->is_exact ? "job" : "seen";
+        content["since_at"] = holder->since.count();
+        if (holder->reported_at) content["reported_at"] = holder->reported_at->count();
+    }
+    for (const milliseconds each : history.durations) content["runs"].push_back({{"took_ms", each.count()}});
+    return content;
+}
+
+}  // namespace kunci::command

@@ -1,0 +1,119 @@
+#pragma once
+
+#include <kunci/kunci.hpp>
+
+#include "answers.hpp"
+#include "history.hpp"
+#include "last_runs.hpp"
+#include "messages.hpp"
+#include "options.hpp"
+#include "server_set.hpp"
+#include "slots.hpp"
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstddef>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace kunci::command {
+
+/// Finds the names of the locks that exist. It uses SCAN, which does not block the server as KEYS would.
+class KeyScan {
+  public:
+    struct Result {
+        std::vector<std::string> keys = {};  ///< Sorted, and without the prefix.
+        bool is_cut_off = false;             ///< There are more keys than the limit.
+        std::size_t servers_read = 0;
+        std::string errors = {};
+    };
+
+    KeyScan(ServerSet& servers, const StatusOptions& options) : servers_{servers}, options_{options} {}
+
+    /// Shows a progress line on a terminal if it takes long.
+    [[nodiscard]] Result run() {
+        Result result;
+        for (std::size_t server = 0; server < servers_.size(); ++server) {
+            try {
+                scan(servers_[server]);
+                ++result.servers_read;
+            } catch (const Error& error) {
+                result.errors += (result.errors.empty() ? "" : "; ") + text_of(error);
+            }
+        }
+        if (shows_progress_) show_progress("");
+        result.is_cut_off = keys_.size() > options_.limit;
+        result.keys.assign(keys_.begin(), keys_.end());
+        result.keys.resize((std::min)(keys_.size(), options_.limit));
+        return result;
+    }
+
+  private:
+    static constexpr std::size_t per_command = 1000;
+
+    void scan(HiredisConnection& server) {
+        const std::string pattern = literally(servers_.key_prefix()) + '*';
+        const std::string count = std::to_string(per_command);
+        for (std::string cursor = "0"; keys_.size() <= options_.limit;) {
+            const Reply reply = ask(server, options_.servers.client.operation_timeout,
+                                    {"SCAN", cursor, "MATCH", pattern, "COUNT", count});
+            check(server, reply);
+            if (reply.elements().size() != 2 || reply.elements()[0].text().empty())
+                throw Error{Errc::bad_reply,
+                            "redis at " + server.address() + ": the answer to SCAN is not understood"};
+            for (const Reply& key : reply.elements()[1].elements()) add(key.text());
+            cursor = reply.elements()[0].text();
+            if (cursor == "0") return;
+            report_progress();
+        }
+    }
+
+    void add(const std::string& key) {
+        const std::string& prefix = servers_.key_prefix();
+        if (key.size() > prefix.size() && !is_bookkeeping(key)) keys_.insert(key.substr(prefix.size()));
+    }
+
+    /// True for the keys that kunci keeps beside locks. An empty key prefix matches all of them.
+    [[nodiscard]] static bool is_bookkeeping(std::string_view key) {
+        const auto is_companion = [key](std::string_view prefix) {
+            return key.starts_with(prefix) && key.find_first_of("{:", prefix.size()) == prefix.size();
+        };
+        constexpr std::array<std::string_view, 4> prefixes{
+            "fence:", "fenced:", "fenced-value:", history_prefix};
+        return key.ends_with(last_runs_suffix) || is_slot_key(key) ||
+               std::ranges::any_of(prefixes, is_companion);
+    }
+
+    /// Escapes the characters that a glob pattern would interpret.
+    [[nodiscard]] static std::string literally(std::string_view text) {
+        std::string pattern;
+        for (const char each : text) {
+            if (std::string_view{"*?[]\\"}.find(each) != std::string_view::npos) pattern += '\\';
+            pattern += each;
+        }
+        return pattern;
+    }
+
+    void report_progress() {
+        searched_ += per_command;
+        if (SteadyClock::now() < next_report_ || !is_watched()) return;
+        next_report_ = SteadyClock::now() + report_interval;
+        shows_progress_ = true;
+        show_progress("searched about " + std::to_string(searched_) + " keys, found " +
+                      std::to_string(keys_.size()) + " locks");
+    }
+
+    static constexpr std::chrono::milliseconds report_interval{200};
+
+    ServerSet& servers_;
+    const StatusOptions& options_;
+    std::set<std::string> keys_;
+    std::size_t searched_ = 0;
+    TimePoint next_report_ = SteadyClock::now() + report_interval;
+    bool shows_progress_ = false;
+};
+
+}  // namespace kunci::command

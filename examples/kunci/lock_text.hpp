@@ -1,0 +1,140 @@
+#pragma once
+
+// The state of a lock, for people and for scripts.
+
+#include "answers.hpp"
+#include "durations.hpp"
+#include "history.hpp"
+#include "last_runs.hpp"
+#include "lock_state.hpp"
+#include "messages.hpp"
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstddef>
+#include <iomanip>
+#include <optional>
+#include <sstream>
+#include <string>
+#include <vector>
+
+namespace kunci::command {
+
+NLOHMANN_JSON_SERIALIZE_ENUM(State, {{State::unknown, "unknown"},
+                                     {State::free, "free"},
+                                     {State::held, "held"},
+                                     {State::released, "released"},
+                                     {State::foreign, "foreign"}})
+
+/// How long the current holder has had a lock.
+struct Age {
+    milliseconds time;
+    std::string bound;  ///< "at least", "at most", or empty if the time is exact.
+
+    [[nodiscard]] std::string since() const { return time_of_day(wall_clock() - time); }
+    [[nodiscard]] std::string text() const { return (bound.empty() ? "" : bound + ' ') + readable(time); }
+};
+
+[[nodiscard]] inline std::optional<Age> age_of(const LockState& lock) {
+    const auto until_now = [](Moment since, Moment now) { return (std::max)(now - since, milliseconds{0}); };
+    if (const auto holder = lock.recorded_holder())
+        return Age{until_now(holder->since, this_moment()), holder->is_exact ? "" : "at least"};
+    if (lock.state != State::held || lock.fencing_token <= 0) return std::nullopt;
+    // A fencing token is the time of its grant in microseconds. A later holder may have come without one.
+    return Age{until_now(Moment{lock.fencing_token / 1000}, wall_clock()), "at most"};
+}
+
+[[nodiscard]] inline std::string headline(State state) {
+    switch (state) {
+        case State::released:
+            return "released, but kept taken for a while";
+        case State::foreign:
+            return "taken by something that is no lock of kunci";
+        case State::unknown:
+            return "unknown, since too few servers answer";
+        case State::free:
+        case State::held:
+            break;
+    }
+    return state == State::free ? "free" : "held";
+}
+
+/// Returns a human-readable description, one fact per line.
+[[nodiscard]] inline std::string describe(const LockState& lock) {
+    std::ostringstream text;
+    const auto line = [&text](const std::string& name, const std::string& fact) {
+        text << "  " << std::left << std::setw(19) << name << ' ' << fact << '\n';
+    };
+    text << printable(lock.key) << ": " << headline(lock.state) << '\n';
+    if (lock.state == State::held)
+        line("holder", lock.holder().empty() ? "no label" : printable(lock.holder()));
+    if (const auto age = age_of(lock)) line("held for", age->text() + ", since " + age->since());
+    if (const auto usual = history_in(lock.history).usual_duration()) line("usually takes", readable(*usual));
+    const std::string endless = "unlimited: nobody else will ever get it; see kunci break";
+    if (lock.on_servers > 0) line("time left", lock.never_ends() ? endless : readable(lock.left));
+    if (lock.on_servers > 0 && lock.servers > 1) {
+        line("on", std::to_string(lock.on_servers) + " of " + std::to_string(lock.servers) + " servers");
+    }
+    if (lock.fencing_token > 0) line("last fencing token", std::to_string(lock.fencing_token));
+    for (const LastRun& run : lock.last_runs) line("once per " + readable(run.period), describe(run));
+    return text.str();
+}
+
+/// Returns a table with one line for each lock.
+[[nodiscard]] inline std::string tabulate(const std::vector<LockState>& locks) {
+    using Row = std::array<std::string, 5>;
+    std::vector<Row> rows{{"KEY", "HOLDER", "SINCE", "FOR", "TIME LEFT"}};
+    for (const LockState& lock : locks) {
+        const std::string label = lock.holder().empty() ? "no label" : printable(lock.holder());
+        const auto age = age_of(lock);
+        rows.push_back({printable(lock.key),
+                        lock.state == State::held ? label : '(' + Json(lock.state).get<std::string>() + ')',
+                        age ? age->since() : "-", age ? age->text() : "-",
+                        lock.never_ends() ? "unlimited" : readable(lock.left)});
+    }
+    const auto width = [](const std::string& cell) {  // in characters, not in the bytes of UTF-8
+        return static_cast<std::size_t>(
+            std::ranges::count_if(cell, [](char each) { return (each & 0xC0) != 0x80; }));
+    };
+    std::array<std::size_t, 4> widths{};
+    for (const Row& row : rows) {
+        for (std::size_t i = 0; i < widths.size(); ++i) widths[i] = (std::max)(widths[i], width(row[i]));
+    }
+    std::string table;
+    for (const Row& row : rows) {
+        for (std::size_t i = 0; i < widths.size(); ++i)
+            table += row[i] + std::string(widths[i] + 2 - width(row[i]), ' ');
+        table += row.back() + '\n';
+    }
+    return table;
+}
+
+/// Fields that are unknown or do not apply are null.
+[[nodiscard]] inline Json json_of(const LockState& lock) {
+    const bool ends = lock.on_servers > 0 && !lock.never_ends();
+    const auto age = age_of(lock);
+    const auto usual = history_in(lock.history).usual_duration();
+    Json runs = Json::array();
+    for (const LastRun& run : lock.last_runs) {
+        runs.push_back({{"period_ms", run.period.count()},
+                        {"holder", run.holder},
+                        {"began_at", on_wall_clock(run.began_at).count()},
+                        {"next_at", on_wall_clock(run.next_at).count()},
+                        {"exit_code", run.exit_code ? Json(*run.exit_code) : Json{}}});
+    }
+    return {{"key", lock.key},
+            {"state", lock.state},
+            {"holder", lock.holder().empty() ? Json{} : Json(lock.holder())},
+            {"ttl_ms", ends ? Json(lock.left.count()) : Json{}},
+            {"never_ends", lock.never_ends()},
+            {"fencing_token", lock.fencing_token > 0 ? Json(lock.fencing_token) : Json{}},
+            {"on_servers", lock.on_servers},
+            {"servers", lock.servers},
+            {"held_ms", age ? Json(age->time.count()) : Json{}},
+            {"held_ms_is", age ? Json(age->bound.empty() ? "exact" : age->bound) : Json{}},
+            {"usual_ms", usual ? Json(usual->count()) : Json{}},
+            {"once_per", runs}};
+}
+
+}  // namespace kunci::command

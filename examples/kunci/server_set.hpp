@@ -1,0 +1,99 @@
+#pragma once
+
+#include <kunci/hiredis.hpp>
+#include <kunci/kunci.hpp>
+
+#include "answers.hpp"
+#include "durations.hpp"
+#include "options.hpp"
+#include "servers.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kunci::command {
+
+/// How long `ServerSet::ask` waits.
+struct Haste {
+    /// Once a quorum has answered, the other servers get only a moment more.
+    bool quorum_suffices = false;
+    /// A stop request ends the wait with `WaitCancelled`.
+    std::stop_token cancel = {};
+};
+
+/// What one server has made of several commands.
+struct Outcomes {
+    std::vector<Outcome> of_commands;
+    Moment received_at = {};
+};
+
+/// Connections to all servers, for the commands that the lock client does not send. Thread-safe.
+class ServerSet {
+  public:
+    /// Sends nothing. Throws `std::invalid_argument` if a URL or an option is invalid.
+    explicit ServerSet(const ServerOptions& options) : options_{options} {
+        for (const std::string& url : options.urls) connections_.push_back(connect(url, options));
+    }
+
+    [[nodiscard]] std::size_t size() const { return connections_.size(); }
+    [[nodiscard]] std::size_t quorum() const { return size() / 2 + 1; }
+    [[nodiscard]] const std::string& key_prefix() const { return options_.client.key_prefix; }
+
+    /// Sends the same commands to all servers at once. Returns one entry for each server.
+    [[nodiscard]] std::vector<Outcomes> ask(const std::vector<Command>& commands, const Haste& haste) {
+        HiredisConnection::Calls calls;
+        const std::stop_callback wake{haste.cancel, [&calls] { calls.wake(); }};
+        std::vector<Outcomes> outcomes = submit(calls, commands);
+        std::vector<std::size_t> open(size(), commands.size());
+        std::size_t answered = 0;
+        TimePoint until = (TimePoint::max)();  // each command ends at its own deadline
+        for (std::size_t left = size() * commands.size(); left > 0 && SteadyClock::now() < until;) {
+            if (haste.cancel.stop_requested()) throw WaitCancelled{"kunci: the wait was cancelled"};
+            std::optional<Completion> done = calls.next(until);
+            if (!done) continue;
+            --left;
+            const std::size_t server = done->tag / commands.size();
+            outcomes[server].of_commands[done->tag % commands.size()] = std::move(done->outcome);
+            outcomes[server].received_at = this_moment();
+            if (--open[server] > 0 || error_in(server, outcomes[server].of_commands.front())) continue;
+            if (++answered == quorum() && haste.quorum_suffices) until = SteadyClock::now() + moment;
+        }
+        return outcomes;
+    }
+
+    /// Returns the fault or the error reply in `outcome`, if any. WRONGTYPE is an answer, not an error.
+    [[nodiscard]] std::optional<Error> error_in(std::size_t server, const Outcome& outcome) const {
+        if (!outcome.has_reply()) return Error{outcome.fault().code, outcome.fault().message};
+        return error_of(connections_[server], outcome.reply(), "WRONGTYPE");
+    }
+
+    [[nodiscard]] HiredisConnection& operator[](std::size_t server) { return connections_[server]; }
+
+  private:
+    static constexpr std::chrono::milliseconds moment{100};
+
+    /// Returns the outcomes that stand if the servers do not answer.
+    std::vector<Outcomes> submit(HiredisConnection::Calls& calls, const std::vector<Command>& commands) {
+        const TimePoint deadline = saturating_add(SteadyClock::now(), options_.client.operation_timeout);
+        std::vector<Outcomes> outcomes;
+        std::size_t tag = 0;
+        for (HiredisConnection& server : connections_) {
+            for (const Command& command : commands) calls.submit(server, command, deadline, tag++);
+            const Fault late =
+                Fault::maybe_executed("redis at " + server.address() + " is slower than the others");
+            outcomes.push_back({std::vector<Outcome>(commands.size(), late)});
+        }
+        return outcomes;
+    }
+
+    const ServerOptions& options_;
+    std::vector<HiredisConnection> connections_;
+};
+
+}  // namespace kunci::command

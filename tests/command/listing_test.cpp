@@ -1,0 +1,151 @@
+// `kunci status` without a key, and the names that redis-cli shows.
+#include "fixtures.hpp"
+#include "program.hpp"
+#include "stand_in.hpp"
+#include "support/locks_on_redis.hpp"
+
+#include <gtest/gtest.h>
+#include <nlohmann/json.hpp>
+
+#include <atomic>
+#include <chrono>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace kunci::test {
+namespace {
+
+using namespace std::chrono_literals;
+
+const std::string some_token(32, 'a');
+
+std::vector<std::string> listed_keys(const Result& result) {
+    const nlohmann::json document = result.document();
+    std::vector<std::string> keys;
+    for (const nlohmann::json& lock : document["locks"]) keys.push_back(lock["key"]);
+    return keys;
+}
+
+TEST(Listing, tells_who_holds_which_lock) {
+    const RedisServer server;
+    EXPECT_EQ(kunci_on(server, {"status"}).out, "no lock is held under \"lock:\"\n");
+    server.command({"SET", "lock:ключ", some_token + "/web-3"});
+    server.command({"RPUSH", "lock:list", "1"});
+    server.command({"SET", "session:1", "not under the prefix"});
+    const Result result = kunci_on(server, {"status"});
+    EXPECT_EQ(result.exit_code, 0);
+    EXPECT_EQ(result.out,
+              "KEY   HOLDER     SINCE  FOR  TIME LEFT\n"
+              "list  (foreign)  -      -    unlimited\n"
+              "ключ  web-3      -      -    unlimited\n");
+}
+
+TEST(Listing, leaves_out_what_kunci_keeps_beside_the_locks) {
+    const RedisServer server;
+    for (const std::string prefix : {"", "lock:"}) {
+        server.command({"FLUSHALL"});
+        server.command({"SET", prefix + "held", some_token});
+        server.command({"SET", prefix + "old@2026-12-20T13:00:00Z", some_token});
+        ASSERT_EQ(
+            kunci_on(server, {"--key-prefix", prefix, "run", "job", "--once-per", "1d", "true"}).exit_code,
+            0);
+        EXPECT_EQ(listed_keys(kunci_on(server, {"--key-prefix", prefix, "status", "--json"})),
+                  Arguments{"held"});
+    }
+}
+
+TEST(Listing, takes_the_prefix_literally) {
+    const RedisServer server;
+    for (const char* key : {"a[1]*:mine", "a1:other", "a[1]x:other"})
+        server.command({"SET", key, some_token});
+    EXPECT_EQ(listed_keys(kunci_on(server, {"status", "--key-prefix", "a[1]*:", "--json"})),
+              Arguments{"mine"});
+}
+
+TEST(Listing, scans_a_large_database_up_to_a_limit) {
+    const RedisServer server;
+    server.command(
+        {"EVAL",
+         "for i = 1, 20000 do redis.call('set', (i <= 150 and 'lock:' or 'other:') .. i, ARGV[1]) end", "0",
+         some_token});
+    const Result some = kunci_on(server, {"status", "--json"});
+    EXPECT_EQ(some.exit_code, 0);
+    EXPECT_EQ(listed_keys(some).size(), 100U);
+    EXPECT_EQ(some.document()["cut_off"], true);
+    EXPECT_EQ(some.err, "kunci: there are more than 100 locks; see --limit\n");
+    const Result all = kunci_on(server, {"status", "--json", "--limit", "150"});
+    EXPECT_EQ(listed_keys(all).size(), 150U);
+    EXPECT_EQ(all.err, "");
+    EXPECT_EQ(server.executed("keys"), 0U);
+}
+
+TEST(Listing, shows_its_progress_on_a_terminal) {
+    std::atomic<bool> goes_on = true;
+    const StandIn huge{[&](const std::string& request) -> std::optional<Reply> {
+        if (RespFramer::name_of(request) != "SCAN") return std::nullopt;
+        return Reply::array({Reply::string(goes_on ? "7" : "0"), Reply::array({})});
+    }};
+    PseudoTerminal terminal;
+    Program program = terminal.run(huge.url(), {"status", "--operation-timeout", "10s"});
+    EXPECT_TRUE(poll_until([&] { return contains(terminal.shown(), " keys, found 0 locks"); }, 60s));
+    goes_on = false;
+    EXPECT_EQ(program.exit_code(), 0);
+    EXPECT_TRUE(contains(terminal.shown(), "\r\x1b[Kno lock is held")) << terminal.shown();
+}
+
+TEST(Listing, is_what_a_quorum_has) {
+    ThreeServers servers;
+    for (const std::size_t each : {1U, 2U}) servers[each].command({"SET", "lock:held", some_token});
+    servers[0].command({"SET", "lock:alone", some_token});
+    EXPECT_EQ(listed_keys(kunci_on(servers.urls(), {"status", "--json"})), Arguments{"held"});
+    servers[0].kill();
+    const Result result = kunci_on(servers.urls(), {"status", "--json"});
+    EXPECT_EQ(result.exit_code, 0);
+    EXPECT_EQ(listed_keys(result), Arguments{"held"});
+    EXPECT_TRUE(contains(result.err, std::to_string(servers[0].port()))) << result.err;
+}
+
+TEST(Listing, does_not_say_that_nothing_is_held_when_it_cannot_scan) {
+    for (const Reply& answer :
+         {Reply::error("NOPERM no permissions to run the 'scan' command"), Reply::integer(7)}) {
+        const StandIn server{StandIn::Answers{{"SCAN", answer}}};
+        const Result result = kunci_on(server.url(), {"status"});
+        EXPECT_EQ(result.exit_code, 69);
+        EXPECT_EQ(result.out, "");
+        EXPECT_TRUE(contains(result.err, "scan") || contains(result.err, "SCAN")) << result.err;
+    }
+}
+
+TEST(Listing, is_renewed_with_watch_through_an_outage) {
+    RedisServer server;
+    Program program{server, {"status", "--watch"}};
+    static_cast<void>(program.line("no lock is held"));
+    server.kill();
+    ASSERT_TRUE(poll_until([&] { return !program.err().empty(); }, 60s));
+    server.restart();
+    server.command({"SET", "lock:job", some_token + "/web-3"});
+    EXPECT_TRUE(contains(program.line("job "), "web-3"));
+    EXPECT_FALSE(contains(program.out(), "\x1b"));
+}
+
+TEST(NameWithPrefix, means_the_lock_in_status_break_and_release) {
+    const RedisServer server;
+    server.command({"SET", "lock:job", some_token});
+    EXPECT_TRUE(kunci_on(server, {"status", "lock:job"}).out.starts_with("job: held\n"));
+    EXPECT_EQ(kunci_on(server, {"break", "lock:job", "--yes"}).exit_code, 0);
+    EXPECT_EQ(server.cli({"EXISTS", "lock:job"}), "0");
+    server.command({"SET", "lock:job", some_token});
+    EXPECT_EQ(kunci_on(server, {"release", "lock:job", "--token", some_token}).out, "released\n");
+}
+
+TEST(NameWithPrefix, means_a_lock_of_that_very_name_if_one_is_in_use) {
+    const RedisServer server;
+    server.command({"SET", "lock:job", some_token});
+    EXPECT_EQ(kunci_on(server, {"run", "lock:job", "true"}).exit_code, 0);
+    EXPECT_TRUE(kunci_on(server, {"break", "lock:job", "--yes"}).out.starts_with("lock:job: free\n"));
+    EXPECT_EQ(server.cli({"EXISTS", "lock:job"}), "1");
+}
+
+}  // namespace
+}  // namespace kunci::test
