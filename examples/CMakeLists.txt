@@ -21,7 +21,8 @@ set(examples
     17_fenced_store.cpp
     cron_worker.cpp)
 kunci_check_list("${CMAKE_CURRENT_SOURCE_DIR}" "*.cpp" ${examples}
-    kunci/doctor.cpp kunci/main.cpp kunci/release.cpp kunci/run.cpp kunci/status.cpp kunci/watchdog.cpp)
+    kunci/doctor.cpp kunci/main.cpp kunci/release.cpp kunci/run.cpp kunci/status.cpp kunci/supervisor.cpp
+    kunci/watchdog.cpp)
 
 if(NOT TARGET kunci::hiredis)
     message(STATUS "kunci: no examples, since they use kunci::hiredis")

@@ -6,6 +6,7 @@ add_executable(kunci_command
     release.cpp
     run.cpp
     status.cpp
+    supervisor.cpp
     watchdog.cpp)
 set_target_properties(kunci_command PROPERTIES
     OUTPUT_NAME kunci CXX_STANDARD 20 CXX_STANDARD_REQUIRED ON CXX_EXTENSIONS OFF)

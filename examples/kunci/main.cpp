@@ -89,14 +89,23 @@ void add_run(CLI::App& app, RunOptions& options) {
     app.formatter(std::make_shared<RunHelp>());
     add_key(app, options.key).required(false);  // `take_command` reports a missing key
     add_time(app, "--ttl", "How long the lock outlives this machine [30s]", options.lock.ttl);
-    add_time(app, "--wait-timeout", "How long to wait for the lock [0]", options.lock.wait_timeout);
+    add_time(app, "--wait-timeout", "How long to wait for the lock [0; with --restart, unlimited]",
+             options.lock.wait_timeout);
     add_time(app, "--retry-interval", "The longest time between two looks [50ms]",
              options.lock.retry_interval);
     add_time(app, "--hold-at-least", "Keep it so long, however soon the command ends [0]",
              options.lock.hold_at_least);
     add_time(app, "--max-hold", "End the command after so long [unlimited]",
              [&options](kunci::TimeSpan time) { options.lock.max_hold = time; });
-    add_time(app, "--once-per", "Run at most once per slot: 1m, 1h, 1d", options.once_per);
+    add_time(app, "--once-per", "Run once per period on all machines: 1m, 1h, 1d", options.once_per);
+    app.add_flag("--retry-failed", options.retry_failed,
+                 "With --once-per: a run that failed or died does not count")
+        ->needs("--once-per");
+    CLI::Option* restart =
+        app.add_flag("--restart", options.restart, "Wait again when the command or the lock ends");
+    restart->excludes("--once-per");
+    add_time(app, "--warn-after", "Report a holder that takes longer [1d, or 10 times the usual]",
+             [&options](kunci::TimeSpan time) { options.warn_after = time; });
     add_time(app, "--grace", "SIGTERM comes so long before the lock ends [ttl / 4]",
              [&options](kunci::TimeSpan time) { options.grace = time; });
     app.add_flag_callback(
@@ -178,6 +187,8 @@ class Subcommands {
                                                           run_.key + " -- COMMAND"));
         }
         run_.command = command;
+        if (run_.restart && run_app_.count("--wait-timeout") == 0)
+            run_.lock.wait_timeout = (kunci::TimeSpan::max)();
     }
 
     template <typename Options>

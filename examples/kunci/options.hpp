@@ -7,6 +7,7 @@
 #include <kunci/lock_options.hpp>
 #include <kunci/time.hpp>
 
+#include <cstddef>
 #include <optional>
 #include <string>
 #include <vector>
@@ -36,14 +37,25 @@ struct RunOptions {
     ServerOptions servers = {};
     std::string key = {};
     LockOptions lock = {.fencing = true};
-    /// The command runs at most once in each time slot of this length. 0 disables slots.
+    /// The command runs once in each period of this length. With 0, it runs every time.
     TimeSpan once_per = {};
+    /// With `once_per`, a run that has failed or died does not count.
+    bool retry_failed = false;
+    /// A skipped command reports a holder that has had the lock for so long. The default depends on the job.
+    std::optional<TimeSpan> warn_after = std::nullopt;
+    /// Goes back to waiting whenever the command ends or the lock is lost.
+    bool restart = false;
     /// The command gets SIGTERM this long before the lease expires. The default is a quarter of the ttl.
     std::optional<TimeSpan> grace = std::nullopt;
     int busy_exit_code = exit_code::busy;
     int trouble_exit_code = exit_code::trouble;
     int lost_exit_code = exit_code::lost;
     std::vector<std::string> command = {};
+
+    /// Whether to keep a `History`. With --no-fencing, users expect no key besides the lock.
+    [[nodiscard]] bool keeps_history() const {
+        return warn_after ? *warn_after != (TimeSpan::max)() : lock.fencing;
+    }
 };
 
 struct StatusOptions {

@@ -1,37 +1,35 @@
-// `kunci run`: acquires the lock, keeps it alive while the watchdog runs the command, and releases it.
+// `kunci run`: acquires the lock, keeps it alive while the supervisor runs the command, and releases it.
 
 #include <kunci/kunci.hpp>
 
-#include "job.hpp"
+#include "complaints.hpp"
+#include "history_writer.hpp"
+#include "lock_state.hpp"
 #include "messages.hpp"
+#include "once_per.hpp"
 #include "options.hpp"
+#include "pauses.hpp"
+#include "server_set.hpp"
 #include "servers.hpp"
-#include "signals.hpp"
-#include "slots.hpp"
-#include "terminal.hpp"
-#include "watchdog.hpp"
+#include "supervisor.hpp"
 
 #include <errno.h>
 #include <limits.h>
-#include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
-#include <sys/prctl.h>
-#include <sys/types.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <chrono>
-#include <future>
-#include <memory>
-#include <mutex>
+#include <exception>
 #include <optional>
-#include <stdexcept>
 #include <stop_token>
 #include <string>
 #include <system_error>
+#include <thread>
 #include <utility>
 
 namespace kunci::command {
@@ -47,320 +45,231 @@ using namespace std::chrono_literals;
     return host.data() + (':' + std::to_string(::getpid()));
 }
 
+[[nodiscard]] std::string reason_of(const Event& event) {
+    const std::string what = event.error.message();
+    return event.detail.empty() ? what : what + ": " + std::string{event.detail};
+}
+
 class Run final : public Observer {
   public:
-    explicit Run(const RunOptions& options)
-        : options_{options}, grace_{grace_of(options)}, watchdog_{options.command, grace_, signals_} {
-        ::prctl(PR_SET_CHILD_SUBREAPER, 1);  // adopts the watchdog's children if the watchdog is killed
-    }
+    explicit Run(const RunOptions& options) : options_{options}, supervisor_{options} {}
 
-    void work() {
+    /// Returns the exit code of the process.
+    [[nodiscard]] int work() {
         ServerOptions servers = options_.servers;
         servers.client.observer = this;
-        if (servers.client.label.empty()) servers.client.label = default_label();
-        try {
-            with_locks(servers, [this](LockOperations& locks) { work(locks); });
-        } catch (const WaitCancelled&) {  // NOLINT(bugprone-empty-catch)
-            // A signal cancelled the wait. That signal determines the exit code.
-        }
-    }
-
-    /// Returns the exit code of the process, based on how far `work()` got.
-    [[nodiscard]] int exit_code() const {
-        if (ended_by_ != 0) return exit_code::signalled + ended_by_;
-        if (start_error_ != 0) return start_error_ == ENOENT ? exit_code::not_found : exit_code::not_runnable;
-        if (lost_) return options_.lost_exit_code;
-        if (!status_) return options_.trouble_exit_code;
-        return WIFSIGNALED(*status_) ? exit_code::signalled + WTERMSIG(*status_) : WEXITSTATUS(*status_);
-    }
-
-    /// If Ctrl-C ended the command, kills this process with SIGINT and does not return. A shell aborts its
-    /// script only if its child died of SIGINT and the shell received the signal too.
-    /// REQUIRES: all other work is done.
-    void die_if_interrupted() const {
-        if (exit_code() != exit_code::signalled + SIGINT) return;
-        if (interrupted_ || had_terminal_) Signals::send_and_receive(SIGINT, had_terminal_ ? 0 : ::getpid());
+        const int code = with_locks(servers, [this](LockOperations& locks) {
+            locks.validate(options_.key, options_.lock);
+            return options_.restart ? lead(locks) : run_once(locks);
+        });
+        supervisor_.die_if_interrupted(code);
+        return code;
     }
 
     void on_event(const Event& event) override {
         switch (event.kind) {
             case Event::Kind::refreshed:
-                bell_.ring();
+                supervisor_.lease_was_extended();
                 break;
             case Event::Kind::waiting:
-                if (is_watched()) say("waiting for " + options_.key + ", which is held by somebody else");
+                if (is_watched() || options_.restart) announce_wait();
                 break;
             case Event::Kind::trouble:
-                say("still waiting for " + options_.key + ": " + reason_of(event));
+                announce("still waiting for " + options_.key + ": " + reason_of(event));
                 break;
-            case Event::Kind::refresh_failed: {
-                const std::lock_guard lock{mutex_};
-                last_trouble_ = reason_of(event);
+            case Event::Kind::refresh_failed:
+                supervisor_.refresh_has_failed(reason_of(event));
                 break;
-            }
             default:
                 break;
         }
     }
 
   private:
-    [[nodiscard]] static Duration grace_of(const RunOptions& options) {
-        const Duration ttl = options.lock.ttl;
-        if (!options.grace) return ttl / 4;
-        const Duration grace = options.grace->value();
-        if (grace <= Duration::zero() || grace > ttl / 2) {
-            throw std::invalid_argument("kunci: --grace must be more than 0, and at most half of --ttl");
+    /// Runs the command again and again, until a signal or an error that no restart cures.
+    int lead(LockOperations& locks) {
+        // Long enough for a waiting machine to take over.
+        const Duration shortest = 2 * std::clamp<Duration>(options_.lock.retry_interval, 500ms, 15s);
+        constexpr Duration longest = 30s;
+        for (Duration pause = shortest;; pause = (std::min)(2 * pause, longest)) {
+            const int code = run_once(locks);
+            if (supervisor_.ended_by() != 0 || !supervisor_.can_run()) return code_after_stop(code);
+            if (ran_for_ >= longest) pause = shortest;
+            announce("no longer leading " + options_.key +
+                     (result_.lost ? "" : ": the command has ended with " + std::to_string(code)) +
+                     "; trying again in " + readable(pause));
+            supervisor_.while_hearing_signals(
+                [pause](const std::stop_token& cancel) { pause_for(pause, cancel); });
+            if (supervisor_.ended_by() != 0)
+                return code_after_stop(exit_code::signalled + supervisor_.ended_by());
         }
-        return grace;
     }
 
-    [[nodiscard]] static std::string reason_of(const Event& event) {
-        const std::string what = event.error.message();
-        return event.detail.empty() ? what : what + ": " + std::string{event.detail};
+    /// SIGTERM is the normal end of a service. With 143, systemd would mark the unit as failed.
+    [[nodiscard]] int code_after_stop(int code) const {
+        return supervisor_.ended_by() == SIGTERM && code == exit_code::signalled + SIGTERM ? 0 : code;
     }
 
-    void work(LockOperations& locks) {
-        locks.validate(options_.key, options_.lock);
-        std::optional<Slot> slot;
-        LockGuard guard = acquire(locks, slot);
-        if (ended_by_ == 0) supervise(guard);
-        if (group_ == 0) {
-            // The command never ran, so `hold_at_least` must not apply. A token rebuilt from its strings
-            // ignores that option.
-            const LockToken token = guard.token();
-            std::error_code ignored;
-            static_cast<void>(locks.release(LockToken{token.key(), token.token()}, ignored));
-            return;
+    int run_once(LockOperations& locks) {
+        std::optional<OncePer> firing;
+        if (options_.once_per > TimeSpan{}) firing.emplace(options_, servers_, locks);
+        OncePer* const once_per = firing ? &*firing : nullptr;
+        try {
+            LockGuard guard = supervisor_.while_hearing_signals(
+                [&](const std::stop_token& cancel) { return acquire(locks, once_per, cancel); });
+            return run_holding(guard, locks, once_per);
+        } catch (const WaitCancelled&) {
+            return exit_code::signalled + supervisor_.ended_by();
+        } catch (const HasHadItsRun& skipped) {
+            if (is_watched()) say(skipped.what());
+            return options_.busy_exit_code;
         }
-        if (slot) slot->use();
-        release_lock(guard);
     }
 
-    /// Acquires the lock on another thread, while the calling thread handles signals.
-    LockGuard acquire(LockOperations& locks, std::optional<Slot>& slot) {
-        std::future<LockGuard> result = std::async(std::launch::async, [&] {
-            const auto ring = [](const Bell* bell) { bell->ring(); };
-            const std::unique_ptr<const Bell, decltype(ring)> at_the_end{&bell_, ring};
-            LockOptions wanted = options_.lock;
-            wanted.cancel = cancel_.get_token();
-            if (options_.once_per > TimeSpan{}) slot.emplace(locks, options_, wanted.cancel);
+    LockGuard acquire(LockOperations& locks, OncePer* once_per, const std::stop_token& cancel) {
+        if (once_per != nullptr) once_per->check(cancel);
+        has_complained_ = false;
+        std::optional<LockGuard> guard;
+        try {
+            guard = wait_for_lock(locks, once_per, cancel);
+            if (once_per != nullptr) once_per->begin(cancel);
+            return std::move(*guard);
+        } catch (const LockAcquisitionFailed&) {
+            explain_refusal(cancel);
+            throw;
+        } catch (...) {
+            if (guard) give_back(*guard, locks, once_per);
+            throw;
+        }
+    }
+
+    /// A second thread looks each second whether the wait still makes sense.
+    LockGuard wait_for_lock(LockOperations& locks, const OncePer* once_per, const std::stop_token& cancel) {
+        std::stop_source give_up;
+        const std::stop_callback on_signal{cancel, [&give_up] { give_up.request_stop(); }};
+        std::exception_ptr reason;
+        const auto keep_watch = [&](const std::stop_token& stop) {
+            try {
+                while (pause_for(1s, stop)) {
+                    if (once_per != nullptr) once_per->check(stop);
+                    if (!has_complained_) complain(read_lock(servers_, options_.key, {true, stop}), stop);
+                }
+            } catch (...) {
+                if (!stop.stop_requested()) reason = std::current_exception();
+                give_up.request_stop();
+            }
+        };
+        std::jthread lookout;
+        if (options_.lock.wait_timeout.value() > 1s) lookout = std::jthread{keep_watch};
+        LockOptions wanted = options_.lock;
+        wanted.cancel = give_up.get_token();
+        try {
             return locks.lock(options_.key, wanted);
-        });
-        while (!bell_.take()) await(-1);
-        return result.get();
+        } catch (const WaitCancelled&) {
+            lookout = {};
+            if (reason) std::rethrow_exception(reason);
+            throw;
+        }
+    }
+
+    /// A held lock is normal under cron, where any output becomes a mail.
+    void explain_refusal(const std::stop_token& cancel) {
+        if (has_complained_) return;
+        const LockState lock = read_lock(servers_, options_.key, {true, cancel});
+        complain(lock, cancel);
+        if (!has_complained_ && (is_watched() || options_.restart)) say(holder_in_words(lock));
+    }
+
+    void complain(const LockState& lock, const std::stop_token& cancel) {
+        std::optional<std::string> complaint = complaint_about_key(lock);
+        // A user at a terminal must not use up the day's mail. A leader's rivals expect it to stay.
+        if (!complaint && !is_watched() && !options_.restart)
+            complaint = complaint_about_holder(lock, options_, servers_, {true, cancel});
+        if (complaint && !has_complained_.exchange(true)) say(*complaint);
+    }
+
+    void announce_wait() {
+        announce("waiting: " + holder_in_words(read_lock(servers_, options_.key, {true})));
+        supervisor_.manager().tell("READY=1\n");  // otherwise `systemctl start` would wait for the lock too
+    }
+
+    void announce(const std::string& change) const {
+        say(change);
+        supervisor_.manager().tell("STATUS=" + printable(change) + '\n');
+    }
+
+    int run_holding(LockGuard& guard, LockOperations& locks, OncePer* once_per) {
+        if (supervisor_.ended_by() != 0) {
+            give_back(guard, locks, once_per);
+            return exit_code::signalled + supervisor_.ended_by();
+        }
+        if (options_.restart) announce("leading " + options_.key);
+        supervise(guard);
+        if (result_.has_run()) {
+            if (once_per != nullptr) once_per->end(code_of_result());
+            release_lock(guard);
+        } else {
+            give_back(guard, locks, once_per);
+        }
+        return code_of_result();
     }
 
     void supervise(const LockGuard& guard) {
-        const std::stop_callback wake_at_loss{guard.stop_token(), [this] { bell_.ring(); }};
-        if (options_.lock.max_hold) end_ = saturating_add(SteadyClock::now(), *options_.lock.max_hold);
-        const auto extend = [&] {
-            watchdog_.extend((std::min)(guard.valid_until(), saturating_add(end_, grace_)));
-        };
-        extend();
-        watchdog_.start(guard.fencing_token(), terminal_.is_of(::getpgrp()) && has_only_terminals());
-        is_started_ = true;
-        while (!watchdog_.has_ended()) {
-            await(until_leftovers_are_reported());
-            if (bell_.take()) extend();
-            if (guard.stop_token().stop_requested()) watchdog_.lose();
-        }
-        if (watchdog_.was_killed()) replace_watchdog();
-        terminal_.take_if_abandoned();
+        const TimePoint start = SteadyClock::now();
+        std::optional<HistoryWriter> history;
+        if (options_.keeps_history()) history.emplace(options_, servers_, guard);
+        result_ = supervisor_.run_command(guard);
+        ran_for_ = SteadyClock::now() - start;
+        if (history && result_.status == 0 && !result_.lost && !options_.restart) history->add_success();
     }
 
-    [[nodiscard]] static bool has_only_terminals() {
-        return ::isatty(STDIN_FILENO) == 1 && ::isatty(STDOUT_FILENO) == 1 && ::isatty(STDERR_FILENO) == 1;
+    /// Releases a lock under which nothing has run. A token rebuilt from its strings ignores `hold_at_least`.
+    static void give_back(const LockGuard& guard, LockOperations& locks, OncePer* once_per) {
+        if (once_per != nullptr) once_per->take_back();
+        const LockToken token = guard.token();
+        std::error_code ignored;
+        static_cast<void>(locks.release(LockToken{token.key(), token.token()}, ignored));
     }
 
-    /// Returns the timeout for poll(2), in milliseconds. If the command's descendants are still running 3 s
-    /// after it ended, prints a notice once.
-    [[nodiscard]] int until_leftovers_are_reported() {
-        if (!status_ || leftovers_reported_) return -1;
-        const Duration left = saturating_until(SteadyClock::now(), ended_at_ + 3s);
-        const auto milliseconds = std::chrono::ceil<std::chrono::milliseconds>(left).count();
-        if (milliseconds > 0) return static_cast<int>(milliseconds);
-        say("the command has ended, but processes that it has started have not; the lock is kept for them");
-        leftovers_reported_ = true;
-        return -1;
-    }
-
-    /// Kills the command's descendants after the watchdog was killed. The kernel has killed only the command
-    /// itself.
-    void replace_watchdog() {
-        say("somebody has killed the process that watches over the command" +
-            std::string{group_ != 0 ? ", and so the command" : ", which has not run"});
-        if (group_ == 0) return;
-        Job job;
-        for (auto left = job.scan(group_); !left.are_over; left = job.scan(group_)) {
-            job.pin(left);
-            for (const pid_t group : left.groups) ::kill(-group, SIGKILL);
-            await(10);  // reaps them
-        }
-        if (!status_) status_ = SIGKILL;
-        terminal_.hand_over(group_, ::getpgrp());
-    }
-
-    /// Releases the lock. A failed release is retried once more when the client is destroyed. If that fails
-    /// too, the lock expires after its ttl.
+    /// A failed release is retried once more when the client is destroyed. If that fails too, the lock
+    /// expires after its ttl.
     void release_lock(LockGuard& guard) {
         std::error_code error;
         const bool was_ours = guard.release(error);
         if (error) {
             say("the lock " + options_.key +
                 " could not be released, and may live on for its ttl: " + error.message());
-        } else if (!was_ours && !std::exchange(lost_, true)) {
+        } else if (!was_ours && !std::exchange(result_.lost, true)) {
             say("the lock " + options_.key + " was lost while the command ran");
         }
     }
 
-    /// Waits for a signal, a watchdog report or the bell. Handles signals and reports, but not the bell.
-    void await(int milliseconds) {
-        std::array<pollfd, 3> interests{{{signals_.descriptor(), POLLIN, 0},
-                                         {watchdog_.descriptor(), POLLIN, 0},
-                                         {bell_.descriptor(), POLLIN, 0}}};
-        if (watchdog_.has_ended()) interests[1].fd = -1;  // it would always be readable
-        ::poll(interests.data(), interests.size(), milliseconds);
-        // One signal per call, so that a flood of signals cannot starve the other work.
-        if (const auto signal = signals_.next()) take(*signal);
-        while (const auto report = watchdog_.next()) take(*report);
-    }
-
-    void take(const signalfd_siginfo& signal) {
-        const int number = static_cast<int>(signal.ssi_signo);
-        switch (number) {
-            case SIGCHLD:
-                watchdog_.reap_children();
-                return;
-            case SIGPIPE:  // these concern only this process
-            case SIGTTIN:
-            case SIGTTOU:
-                return;
-            case SIGINT:
-                interrupted_ = signal.ssi_code == SI_KERNEL;
-                break;
-            case SIGTSTP:
-                told_to_stop_ = true;
-                break;
-            default:
-                break;
-        }
-        if (is_started_ && signal.ssi_code == SI_KERNEL) {  // the terminal signals only our own group
-            watchdog_.pass_on(number);
-        } else if (is_started_) {
-            watchdog_.pass_on_unless_heard(number);
-        } else if (number == SIGTSTP) {
-            Signals::send_and_receive(number, ::getpid());
-        } else if (number != SIGCONT && number != SIGWINCH && number != SIGURG &&
-                   !Signals::is_ignored(number)) {
-            ended_by_ = number;
-            cancel_.request_stop();
-        }
-    }
-
-    void take(const Watchdog::Report& report) {
-        using Kind = Watchdog::Report::Kind;
-        switch (report.kind) {
-            case Kind::started:
-                group_ = static_cast<pid_t>(report.value);
-                // Only the command keeps these streams open, so that a reader sees EOF when the command
-                // closes them.
-                detach({STDIN_FILENO, STDOUT_FILENO});
-                break;
-            case Kind::not_started:
-                group_ = 0;
-                start_error_ = static_cast<int>(report.value);
-                say("cannot run " + options_.command.front() + ": " +
-                    std::generic_category().message(start_error_));
-                break;
-            case Kind::stopped:
-                follow_stop(static_cast<int>(report.value));
-                break;
-            case Kind::ending:
-                report_end();
-                break;
-            case Kind::protected_:
-                say("the command runs as another user, and cannot be ended: let that one run kunci");
-                break;
-            case Kind::hidden:
-                say("processes have left the command's group, and cannot be ended without /proc; waiting for "
-                    "them");
-                break;
-            case Kind::ended:
-                status_ = static_cast<int>(report.value);
-                ended_at_ = SteadyClock::now();
-                had_terminal_ = terminal_.hand_over(group_, ::getpgrp());
-                break;
-        }
-    }
-
-    void report_end() {
-        lost_ = true;
-        std::string reason = " cannot be kept";
-        if (SteadyClock::now() >= end_) {
-            reason = " has been held for --max-hold";
-        } else if (const std::lock_guard lock{mutex_}; !last_trouble_.empty()) {
-            reason += " (" + last_trouble_ + ')';
-        }
-        say("the lock " + options_.key + reason + "; the command is being ended");
-    }
-
-    /// Handles a stop of the command. If the terminal caused the stop, this process stops too, because the
-    /// shell watches only this process.
-    void follow_stop(int signal) {
-        const bool wants_terminal = signal == SIGTTIN || signal == SIGTTOU;
-        if (wants_terminal && terminal_.hand_over(::getpgrp(), group_)) return watchdog_.pass_on(SIGCONT);
-        const bool was_told = std::exchange(told_to_stop_, false);
-        const bool had_terminal = signal != SIGSTOP && terminal_.hand_over(group_, ::getpgrp());
-        // Another process stopped only the command, and is expected to continue it.
-        if (!wants_terminal && !had_terminal && !was_told) return;
-        if (is_watched()) say("stopped; the lock, and with it the command, ends after its ttl");
-        // A Ctrl-Z sent to our own group has reached all its members already. A stop that the terminal sent
-        // to the command's group has not, so it is forwarded to our whole group.
-        const bool continued =
-            Signals::send_and_receive(signal, had_terminal || wants_terminal ? 0 : ::getpid());
-        if (had_terminal) terminal_.hand_over(::getpgrp(), group_);
-        // We did not stop, because no shell is there to continue us. Send SIGHUP, as the kernel does to an
-        // orphaned job.
-        if (!continued && wants_terminal) watchdog_.pass_on(SIGHUP);
-        watchdog_.pass_on(SIGCONT);
+    [[nodiscard]] int code_of_result() const {
+        if (result_.start_error != 0)
+            return result_.start_error == ENOENT ? exit_code::not_found : exit_code::not_runnable;
+        if (result_.lost) return options_.lost_exit_code;
+        if (!result_.status) return options_.trouble_exit_code;
+        const int status = *result_.status;
+        return WIFSIGNALED(status) ? exit_code::signalled + WTERMSIG(status) : WEXITSTATUS(status);
     }
 
     const RunOptions& options_;
-    const Duration grace_;
-    const Signals signals_;  // must be constructed before any thread, and before the watchdog, which uses it
-    const Bell bell_;
-    const Terminal terminal_;
-    Watchdog watchdog_;
-    std::stop_source cancel_;
-
-    int ended_by_ = 0;                    // the signal that cancelled the wait for the lock
-    bool is_started_ = false;             // the watchdog was ordered to start the command
-    int start_error_ = 0;                 // the errno of exec
-    pid_t group_ = 0;                     // the command's process group; 0 if it never ran
-    std::optional<int> status_;           // the command's wait status
-    TimePoint ended_at_;                  // when the command ended
-    TimePoint end_ = (TimePoint::max)();  // when --max-hold ends
-    bool lost_ = false;
-    bool leftovers_reported_ = false;
-    bool told_to_stop_ = false;  // this process received SIGTSTP
-    bool interrupted_ = false;   // this process received SIGINT from the terminal
-    bool had_terminal_ = false;  // the command ended in the foreground, where only it gets Ctrl-C
-
-    std::mutex mutex_;
-    std::string last_trouble_;  // guarded by mutex_
+    Supervisor supervisor_;
+    ServerSet servers_{options_.servers};
+    Supervisor::Result result_;
+    Duration ran_for_{};
+    std::atomic<bool> has_complained_ = false;  // during this wait
 };
 
 }  // namespace
 
-int run(const RunOptions& options) {
+int run(const RunOptions& given) {
+    RunOptions options = given;
+    if (options.servers.client.label.empty()) options.servers.client.label = default_label();
     ::setenv("KUNCI_KEY", options.key.c_str(), 1);  // NOLINT(concurrency-mt-unsafe): there is one thread
     try {
-        Run run{options};
-        run.work();
-        run.die_if_interrupted();
-        return run.exit_code();
-    } catch (const LockAcquisitionFailed& busy) {
-        if (is_watched()) say(busy.what());  // expected in a cron job, so silent there
+        return Run{options}.work();
+    } catch (const LockAcquisitionFailed&) {
         return options.busy_exit_code;
     } catch (const std::system_error& trouble) {
         say(trouble.what());

@@ -1,45 +1,41 @@
 #pragma once
 
+// kunci 0.1.0 implements --once-per with one key for each time slot, such as lock:job@2026-12-20T13:00:00Z.
+// This file lets it share a crontab line with this version. It runs the job if it can create the key with a
+// token in it. This version honours such a key, and creates one with a mark in it when it runs the job.
+
 #include <kunci/kunci.hpp>
 
-#include "options.hpp"
+#include "copies.hpp"
+#include "durations.hpp"
+#include "server_set.hpp"
 
 #include <time.h>
 
 #include <algorithm>
 #include <array>
 #include <chrono>
-#include <condition_variable>
+#include <cstddef>
 #include <cstdio>
-#include <mutex>
+#include <ctime>
 #include <optional>
-#include <stdexcept>
-#include <stop_token>
 #include <string>
-#include <system_error>
+#include <string_view>
 
 namespace kunci::command {
 
-/// Returns the name of the time slot that contains `now`, such as "2026-12-20T13:05:00". A day is divided
-/// into slots of `length`. Machines compute the same name for the same crontab line even if their clocks
-/// differ, because each machine reads the same clock as its cron.
-///
-/// Slots of up to an hour are counted in UTC, so that time zones do not matter. Longer slots are counted in
-/// local time, where a job's hour stays the same when daylight saving time begins.
-[[nodiscard]] inline std::string slot_of(std::time_t now, TimeSpan length) {
-    const auto seconds = std::chrono::floor<std::chrono::seconds>(length.value());
-    if (seconds.count() < 1 || seconds != length.value() ||
-        std::chrono::hours{24} % seconds != std::chrono::seconds{0}) {
-        throw std::invalid_argument(
-            "kunci: --once-per must be a part of a day in whole seconds, as 1m, 5m, 1h, 6h or 1d");
-    }
+/// Returns the suffix of the key for the slot that contains `now`. Slots of up to an hour are counted in UTC,
+/// longer ones in local time. Returns nullopt for a `length` that 0.1.0 refuses.
+[[nodiscard]] inline std::optional<std::string> slot_suffix(std::time_t now, milliseconds length) {
+    const auto seconds = std::chrono::floor<std::chrono::seconds>(length);
+    if (seconds != length || std::chrono::hours{24} % seconds != std::chrono::seconds{0}) return std::nullopt;
     const bool is_local = seconds > std::chrono::hours{1};
     std::tm time{};
     static_cast<void>(is_local ? ::localtime_r(&now, &time) : ::gmtime_r(&now, &time));
     const long of_day = (time.tm_hour * 60L + time.tm_min) * 60 + (std::min)(time.tm_sec, 59);
     const long begin = of_day / seconds.count() * seconds.count();
-    std::array<char, 64> text{};
-    std::snprintf(text.data(), text.size(), "%04d-%02d-%02dT%02ld:%02ld:%02ld%s", time.tm_year + 1900,
+    std::array<char, 80> text{};
+    std::snprintf(text.data(), text.size(), "@%04d-%02d-%02dT%02ld:%02ld:%02ld%s", time.tm_year + 1900,
                   time.tm_mon + 1, time.tm_mday, begin / 3600, begin / 60 % 60, begin % 60,
                   is_local ? "" : "Z");
     return text.data();
@@ -54,52 +50,36 @@ namespace kunci::command {
     return key.size() >= form.size() && std::ranges::equal(form, key.substr(key.size() - form.size()), fits);
 }
 
-/// The exclusive right to run the command in one time slot. Unless `use()` was called, the destructor frees
-/// the slot for another machine.
-class Slot {
-  public:
-    /// Claims the current slot. Retries after server errors for up to `wait_timeout`, as for the lock itself.
-    /// Throws `LockAcquisitionFailed` at once if the slot is taken.
-    Slot(LockOperations& locks, const RunOptions& options, const std::stop_token& cancel) : locks_{locks} {
-        const std::string key = options.key + '@' + slot_of(::time(nullptr), options.once_per);
-        const TimeSpan ttl = options.once_per.value() + longest_clock_error;
-        const TimePoint until = saturating_add(locks.now(), options.lock.wait_timeout);
-        while (true) {
-            try {
-                token_ = locks.acquire(key, {.ttl = ttl, .cancel = cancel});
-                return;
-            } catch (const LockAcquisitionFailed& taken) {
-                throw LockAcquisitionFailed{
-                    "kunci: " + key + " has had its run; without --once-per it runs again",
-                    taken.holder_ttl(), taken.attempts()};
-            } catch (const Error& error) {
-                const bool may_pass = error.code() == Errc::unreachable ||
-                                      error.code() == Errc::maybe_executed ||
-                                      error.code() == Errc::server_refused;
-                if (!may_pass || locks.now() >= until) throw;
-            }
-            std::mutex mutex;
-            std::unique_lock lock{mutex};
-            const Duration pause =
-                (std::min)(options.lock.retry_interval.value(), Duration{std::chrono::seconds{1}});
-            std::condition_variable_any{}.wait_for(lock, cancel, pause, [] { return false; });
-        }
+/// The value of a slot key begins with this if this version has created it.
+inline constexpr std::string_view slot_mark = "see-last-run/";
+
+[[nodiscard]] inline std::size_t count_marks(const Copies& slot) {
+    const auto is_mark = [](const Copy& copy) { return copy.value.value_or("").starts_with(slot_mark); };
+    return static_cast<std::size_t>(std::ranges::count_if(slot.found, is_mark));
+}
+
+/// True if 0.1.0 has claimed the slot.
+[[nodiscard]] inline bool is_claimed(const Copies& slot) {
+    return slot.found.size() - count_marks(slot) >= slot.quorum();
+}
+
+/// Creates the slot key with `mark` where it does not exist. Returns true if a quorum now has a mark, so that
+/// 0.1.0 cannot claim the slot. Throws an `Error` if too few servers answer.
+[[nodiscard]] inline bool mark_slot(ServerSet& servers, const std::string& key, const std::string& mark,
+                                    milliseconds length, const Haste& haste) {
+    constexpr std::chrono::hours longest_clock_error{24};
+    Command set{"SET"};
+    set.add_key(key).add(mark).add("NX").add("PX").add((length + longest_clock_error).count());
+    const std::vector<Outcomes> answers = servers.ask({set}, haste);
+    Copies written{.servers = servers.size()};
+    for (std::size_t server = 0; server < answers.size(); ++server) {
+        if (const auto error = servers.error_in(server, answers[server].of_commands.front()))
+            written.errors.push_back(*error);
     }
-    Slot(const Slot&) = delete;
-    Slot& operator=(const Slot&) = delete;
-    ~Slot() {
-        std::error_code ignored;  // on failure the slot stays unused, which still meets "at most once"
-        if (!used_) static_cast<void>(locks_.release(*token_, ignored));
-    }
-
-    void use() { used_ = true; }
-
-  private:
-    static constexpr std::chrono::hours longest_clock_error{24};
-
-    LockOperations& locks_;
-    std::optional<LockToken> token_;
-    bool used_ = false;
-};
+    written.require_quorum();
+    const Copies slot = read_copies(servers, {key}, haste).front();
+    slot.require_quorum();
+    return count_marks(slot) >= slot.quorum();
+}
 
 }  // namespace kunci::command

@@ -19,6 +19,8 @@ class Terminal {
         if (descriptor_ >= 0) ::close(descriptor_);
     }
 
+    [[nodiscard]] bool exists() const { return descriptor_ >= 0; }
+
     [[nodiscard]] bool is_of(pid_t group) const {
         return descriptor_ >= 0 && group > 0 && ::tcgetpgrp(descriptor_) == group;
     }

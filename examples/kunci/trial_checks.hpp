@@ -111,8 +111,7 @@ namespace kunci::command {
         readable(std::chrono::abs(ahead)) + (ahead.count() < 0 ? " behind" : " ahead of") + " ours";
     if (std::chrono::abs(ahead) <= std::chrono::milliseconds{500} + half_way)
         return {Grade::ok, "clock", offset};
-    return {Grade::warn, "clock",
-            offset + ", by which kunci run --once-per goes; fencing tokens of several servers take longer",
+    return {Grade::warn, "clock", offset + ": fencing tokens of several servers take longer",
             "let NTP set both"};
 }
 

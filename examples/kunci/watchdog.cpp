@@ -35,40 +35,34 @@ using namespace std::chrono_literals;
 using Order = Watchdog::Order;
 using Report = Watchdog::Report;
 
-/// The main loop of the watchdog process. Single-threaded. It outlives kunci if necessary.
+/// The watchdog process during one run of the command. Single-threaded. It outlives kunci if necessary.
 class Watch {
   public:
-    Watch(int channel, const std::vector<std::string>& command, Duration grace, const Signals& signals,
-          const Timer& timer)
-        : channel_{channel}, signals_{signals}, timer_{timer}, grace_{grace}, margin_{grace / 10} {
-        for (const std::string& argument : command)
+    Watch(int channel, const Watchdog::Plan& plan, const Signals& signals, const Timer& timer)
+        : channel_{channel}, signals_{signals}, timer_{timer}, grace_{plan.grace}, repeats_{plan.repeats} {
+        for (const std::string& argument : plan.command)
             arguments_.push_back(const_cast<char*>(argument.c_str()));  // NOLINT: execvp
         arguments_.push_back(nullptr);
     }
 
-    [[noreturn]] void run() noexcept {
-        // Use a separate process group, so that signals meant for the job do not stop or kill the watchdog.
-        ::setpgid(0, 0);
-        ::prctl(PR_SET_NAME, "lock-watchdog");
-        ::prctl(PR_SET_CHILD_SUBREAPER, 1);  // orphaned descendants become our children
+    /// Returns when the job is over. The result is true if kunci may start the command again.
+    [[nodiscard]] bool run() {
         filter_.witness().start();
-        while (true) {
+        while (!is_over()) {
             await();
             take_orders();
             take_children();
             while (const auto signal = filter_.next(SteadyClock::now())) pass_on(*signal);
             keep_time();
-            if (is_over()) exit();
         }
+        filter_.witness().end();
+        take_children();  // reaps the children that have exited meanwhile
+        if (!repeats_ || exec_failed_ || channel_ < 0) return false;
+        send_report(Report::Kind::over, 0);
+        return true;
     }
 
   private:
-    [[noreturn]] void exit() {
-        filter_.witness().end();
-        take_children();  // reaps the children that have exited meanwhile
-        ::_exit(0);
-    }
-
     void await() const {
         timer_.set((std::min)(next_wakeup(), filter_.next_wakeup()));
         std::array<pollfd, 3> interests{
@@ -87,7 +81,8 @@ class Watch {
     }
     [[nodiscard]] TimePoint ask_at() const { return saturating_add(valid_until_, -grace_); }
     [[nodiscard]] TimePoint kill_at() const {
-        return (std::max)(kill_again_at_, (std::min)(last_chance_, saturating_add(valid_until_, -margin_)));
+        return (std::max)(kill_again_at_,
+                          (std::min)(last_chance_, saturating_add(valid_until_, -grace_ / 10)));
     }
 
     void take_orders() {
@@ -129,7 +124,8 @@ class Watch {
     void start(std::int64_t fencing_token, bool in_foreground) {
         if (SteadyClock::now() >= ask_at()) {  // too late: kunci was stopped after it acquired the lock
             send_report(Report::Kind::ending, 0);
-            exit();
+            is_too_late_ = true;
+            return;
         }
         ::unsetenv("KUNCI_FENCING_TOKEN");  // may be inherited from an outer `kunci run`
         if (fencing_token != 0) ::setenv("KUNCI_FENCING_TOKEN", std::to_string(fencing_token).c_str(), 1);
@@ -139,10 +135,13 @@ class Watch {
         const pid_t command = ::vfork();
         // NOLINTNEXTLINE(clang-analyzer-unix.Vfork): it makes system calls only
         if (command == 0) become_command(watchdog, in_foreground);
-        if (command < 0) send_report(Report::Kind::not_started, errno);
-        if (command < 0 || exec_failed_) exit();
+        if (command < 0) {
+            send_report(Report::Kind::not_started, errno);
+            exec_failed_ = true;
+        }
+        if (exec_failed_) return;
         group_ = command;
-        detach({STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO});
+        if (!repeats_) detach({STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO});
     }
 
     [[noreturn]] void become_command(pid_t watchdog, bool in_foreground) {
@@ -213,8 +212,9 @@ class Watch {
     }
 
     void lose() {
+        if (group_ == 0) return;  // the order may be meant for the run before
         last_chance_ = (std::min)(last_chance_, SteadyClock::now() + (std::min)(grace_, Duration{1s}));
-        if (group_ != 0) ask_to_end();
+        ask_to_end();
     }
 
     void ask_to_end() {
@@ -253,7 +253,7 @@ class Watch {
 
     /// True if no process that needs the lock is left.
     [[nodiscard]] bool is_over() {
-        if (group_ == 0) return channel_ < 0;
+        if (group_ == 0) return channel_ < 0 || exec_failed_ || is_too_late_;
         return command_ended_ && scan().are_over;
     }
 
@@ -266,12 +266,13 @@ class Watch {
     const Signals& signals_;
     const Timer& timer_;
     Duration grace_;
-    Duration margin_;
+    bool repeats_;
     std::vector<char*> arguments_;
     volatile bool exec_failed_ = false;  // set by the child
     pid_t group_ = 0;                    // the command's group and process id; 0 if not started
     Job job_;
     SignalFilter filter_;
+    bool is_too_late_ = false;
     bool command_ended_ = false;
     int passed_on_ = 0;  // the last terminating signal forwarded to the command
     bool asked_to_end_ = false;
@@ -283,9 +284,20 @@ class Watch {
     TimePoint last_exit_at_;  // of any child
 };
 
+[[noreturn]] void be_watchdog(int channel, const Watchdog::Plan& plan, const Signals& signals,
+                              const Timer& timer) noexcept {
+    // Use a separate process group, so that signals meant for the job do not stop or kill the watchdog.
+    ::setpgid(0, 0);
+    ::prctl(PR_SET_NAME, "lock-watchdog");
+    ::prctl(PR_SET_CHILD_SUBREAPER, 1);  // orphaned descendants become our children
+    while (Watch{channel, plan, signals, timer}.run()) {
+    }
+    ::_exit(0);
+}
+
 }  // namespace
 
-Watchdog::Watchdog(const std::vector<std::string>& command, Duration grace, const Signals& signals) {
+Watchdog::Watchdog(const Plan& plan, const Signals& signals) {
     const Timer timer;  // created before the fork, where a failure can still be thrown
     std::array<int, 2> ends{};
     if (::socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends.data()) != 0) {
@@ -294,7 +306,7 @@ Watchdog::Watchdog(const std::vector<std::string>& command, Duration grace, cons
     process_ = ::fork();
     if (process_ == 0) {
         ::close(ends[0]);
-        Watch{ends[1], command, grace, signals, timer}.run();
+        be_watchdog(ends[1], plan, signals, timer);
     }
     const int error = errno;
     ::close(ends[1]);

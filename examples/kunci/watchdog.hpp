@@ -34,14 +34,22 @@ class Watchdog {
             protected_,   ///< The command cannot be ended: it runs as another user.
             hidden,       ///< Processes of the command cannot be ended: /proc does not show them.
             ended,        ///< value: the command's wait status, as from waitpid(2).
+            over,         ///< No process of the job is left. Only with `Plan::repeats`.
         };
         Kind kind;
         std::int64_t value;
     };
 
-    /// Forks the watchdog, so the process should have no other thread. Does not start the command. The
-    /// command gets SIGTERM `grace` before its lease expires, and SIGKILL when a tenth of `grace` is left.
-    Watchdog(const std::vector<std::string>& command, Duration grace, const Signals& signals);
+    struct Plan {
+        std::vector<std::string> command;
+        /// The command gets SIGTERM this long before its lease expires, and SIGKILL when a tenth is left.
+        Duration grace;
+        /// The watchdog stays when the job is over, and can start the command again.
+        bool repeats;
+    };
+
+    /// Forks the watchdog, so the process should have no other thread. Does not start the command.
+    Watchdog(const Plan& plan, const Signals& signals);
     Watchdog(const Watchdog&) = delete;
     Watchdog& operator=(const Watchdog&) = delete;
     /// Ends the command if it is still running, and waits for it to exit.
@@ -69,7 +77,7 @@ class Watchdog {
     /// Becomes readable when there is a report, and when the watchdog has ended.
     [[nodiscard]] int descriptor() const { return channel_; }
     [[nodiscard]] std::optional<Report> next();
-    /// True if the watchdog has exited. It exits when no process of the command is left.
+    /// True if the watchdog has exited. It exits when the job is over, unless the plan repeats.
     [[nodiscard]] bool has_ended() const { return ended_; }
     /// True if a signal killed the watchdog. REQUIRES: has_ended().
     [[nodiscard]] bool was_killed();

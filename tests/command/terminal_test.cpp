@@ -162,6 +162,15 @@ TEST(Terminal, interrupts_the_wait) {
     shell.expect("code 130");
 }
 
+TEST(Terminal, interrupts_a_leader_for_good) {
+    const RedisServer server;
+    Shell shell{server};
+    shell.type("run --restart -- sh -c 'trap \"exit 0\" INT; echo star\"\"ted; " + until("$GO") + "'\n");
+    shell.expect("started");
+    shell.interrupt();
+    EXPECT_EQ(server.cli({"EXISTS", "lock:k"}), "0");
+}
+
 TEST(Terminal, stops_and_continues) {
     const RedisServer server;
     Shell shell{server};

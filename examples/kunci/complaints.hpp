@@ -1,0 +1,82 @@
+#pragma once
+
+// A job that finds its lock held is skipped in silence, because another machine runs it. This file finds the
+// cases in which that is not so, and somebody has to be told.
+
+#include <kunci/kunci.hpp>
+
+#include "durations.hpp"
+#include "history.hpp"
+#include "lock_state.hpp"
+#include "lock_text.hpp"
+#include "options.hpp"
+#include "record.hpp"
+#include "server_set.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <optional>
+#include <string>
+
+namespace kunci::command {
+
+/// Returns a complaint if the key is not that of a normal lock.
+[[nodiscard]] inline std::optional<std::string> complaint_about_key(const LockState& lock) {
+    const std::string cure = lock.value.value_or("").empty() ? "redis-cli del" : "kunci break";
+    const std::string rest = ", so the command cannot run; see kunci status, and " + cure;
+    if (lock.state == State::foreign) {
+        return lock.key + " is " + headline(lock.state) + (lock.is_stuck ? " and has no expiry" : "") + rest;
+    }
+    if (lock.is_stuck) return "the lock " + lock.key + " has no expiry" + rest;
+    return std::nullopt;
+}
+
+/// Returns, for example, "job is held by web-3:4711, for 2m5s now".
+[[nodiscard]] inline std::string holder_in_words(const LockState& lock) {
+    if (lock.state == State::released) return lock.key + " is " + headline(lock.state);
+    const auto age = age_of(lock);
+    return lock.key + " is held by " + (lock.holder().empty() ? "somebody else" : lock.holder()) +
+           (age ? ", for " + age->text() + " now" : "");
+}
+
+/// Returns for how long a holder may have the lock before it is reported.
+[[nodiscard]] inline milliseconds longest_tenure(const History& history, const RunOptions& options) {
+    if (options.warn_after) return std::chrono::floor<milliseconds>(options.warn_after->value());
+    constexpr milliseconds least =
+        std::chrono::seconds{10};  // load alone can make a short job ten times slower
+    constexpr milliseconds most = std::chrono::days{1};
+    return std::clamp(10 * history.usual_duration().value_or(most), least, most);
+}
+
+/// Returns a complaint if the holder has had the lock for too long, at most once a day for each holder. Notes
+/// a holder that the history does not know, so that a later firing can tell its age.
+[[nodiscard]] inline std::optional<std::string> complaint_about_holder(const LockState& lock,
+                                                                       const RunOptions& options,
+                                                                       ServerSet& servers,
+                                                                       const Haste& haste) {
+    if (lock.state != State::held || !options.keeps_history()) return std::nullopt;
+    const Moment now = this_moment();
+    History history = history_in(lock.history);
+    const std::optional<History::Holder> known = lock.recorded_holder();
+    History::Holder holder =
+        known.value_or(History::Holder{scripts::holder_digest(lock.value.value_or("")), now});
+    if (known) {
+        // Less than a day, so that each firing of a daily job reports.
+        const bool is_reported = holder.reported_at && now - *holder.reported_at < std::chrono::hours{22};
+        if (holder.leads || is_reported || now - holder.since <= longest_tenure(history, options))
+            return std::nullopt;
+        holder.reported_at = now;
+    }
+    history.holder = holder;
+    try {
+        constexpr std::chrono::days kept_for{8};  // until the next firing of a weekly job
+        Record{lock.history}.annotate(servers, json_of(history), kept_for, haste);
+    } catch (const Error&) {  // NOLINT(bugprone-empty-catch): the next firing tries again
+    }
+    if (!known) return std::nullopt;
+    const auto usual = history.usual_duration();
+    return holder_in_words(lock) + (usual ? "; it usually takes " + readable(*usual) : "") +
+           "; if it hangs, end it or see kunci break; if not, see --warn-after";
+}
+
+}  // namespace kunci::command

@@ -1,0 +1,199 @@
+#pragma once
+
+#include <kunci/kunci.hpp>
+
+#include "copies.hpp"
+#include "durations.hpp"
+#include "last_runs.hpp"
+#include "messages.hpp"
+#include "options.hpp"
+#include "pauses.hpp"
+#include "record.hpp"
+#include "schedule.hpp"
+#include "server_set.hpp"
+#include "slots.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <optional>
+#include <random>
+#include <stdexcept>
+#include <stop_token>
+#include <string>
+#include <system_error>
+#include <vector>
+
+namespace kunci::command {
+
+/// Thrown when `--once-per` skips a firing. It is not an error.
+class HasHadItsRun : public std::runtime_error {
+  public:
+    using std::runtime_error::runtime_error;
+};
+
+/// One firing of a job with `--once-per`. It writes nothing until it has the lock, so a machine that dies
+/// while it waits leaves the run to the others. schedule.hpp has the rule.
+class OncePer {
+  public:
+    /// Throws `std::invalid_argument` if the period is out of range.
+    OncePer(const RunOptions& options, ServerSet& servers, LockOperations& locks)
+        : options_{options}, servers_{servers}, locks_{locks}, period_{checked_period(options.once_per)} {
+        if (const auto suffix = slot_suffix(::time(nullptr), period_)) slot_key_ = lock_key_ + *suffix;
+    }
+
+    /// Throws `HasHadItsRun` if there is no point in taking the lock. Ignores errors: `begin` decides.
+    void check(const std::stop_token& cancel) const {
+        const Haste haste{true, cancel};
+        std::vector<std::string> keys{record_key_};
+        if (slot_key_) keys.push_back(*slot_key_);
+        const std::vector<Copies> copies = read_copies(servers_, keys, haste);
+        if (copies.front().answered() < servers_.quorum()) return;
+        const Record record{copies.front()};
+        try {
+            record.repair(servers_, haste);
+        } catch (const Error&) {  // NOLINT(bugprone-empty-catch): the next firing tries again
+        }
+        require_due(last_of(last_runs_in(record)));
+        if (slot_key_ && is_claimed(copies.back())) refuse_claimed_slot();
+    }
+
+    /// Records that the job begins, or throws `HasHadItsRun`. Retries after server errors until the wait is
+    /// over. Call `take_back` if it throws. REQUIRES: the lock is held.
+    void begin(const std::stop_token& cancel) {
+        const Duration pause =
+            (std::min)(options_.lock.retry_interval.value(), Duration{std::chrono::seconds{1}});
+        while (true) {
+            try {
+                return try_to_begin({true, cancel});
+            } catch (const Error& error) {
+                const bool may_pass = error.code() == Errc::unreachable ||
+                                      error.code() == Errc::maybe_executed ||
+                                      error.code() == Errc::server_refused;
+                if (!may_pass || SteadyClock::now() >= wait_until_) throw;
+            }
+            pause_for(pause, cancel);
+        }
+    }
+
+    /// Undoes `begin`, because the job has not run.
+    void take_back() {
+        std::error_code ignored;  // a mark that stays only makes 0.1.0 skip the slot
+        if (has_marked_) static_cast<void>(locks_.release(LockToken{slot_key_.value_or(""), mark_}, ignored));
+        if (!own_) return;
+        if (const auto error = replace_own(before_)) {
+            say(options_.key + " has not run, but may count as run until " +
+                time_of_day(on_wall_clock(own_->next_at)) + ": " + *error);
+        }
+    }
+
+    /// Records how the job has ended. REQUIRES: `begin` has returned.
+    void end(int exit_code) {
+        LastRun ended = own_.value_or(LastRun{});
+        ended.exit_code = exit_code;
+        const auto error = replace_own(ended);
+        if (error && exit_code == 0 && options_.retry_failed)
+            say("the success of " + options_.key + " could not be recorded, so it may run again: " + *error);
+    }
+
+  private:
+    [[nodiscard]] static milliseconds checked_period(TimeSpan period) {
+        if (period.value() < std::chrono::seconds{1} || period.value() > std::chrono::years{100})
+            throw std::invalid_argument("kunci: --once-per must be from 1s to 100 years");
+        return std::chrono::ceil<milliseconds>(period.value());
+    }
+
+    [[nodiscard]] std::optional<LastRun> last_of(const LastRuns& runs) const {
+        const auto last = std::ranges::find(runs, period_, &LastRun::period);
+        return last == runs.end() ? std::nullopt : std::optional{*last};
+    }
+
+    void require_due(const std::optional<LastRun>& last) const {
+        if (!last || is_due(*last, fired_at_, this_moment())) return;
+        // A run without an exit code is still going on, or has died. Only the lock can tell which.
+        if (options_.retry_failed && last->exit_code != 0) return;
+        throw HasHadItsRun{options_.key + ' ' + describe(*last) + "; without --once-per it runs now"};
+    }
+
+    [[noreturn]] void refuse_claimed_slot() const {
+        throw HasHadItsRun{options_.key +
+                           " has had its run under an older kunci; without --once-per it runs now"};
+    }
+
+    [[nodiscard]] Record read(const Haste& haste) const {
+        const Copies copies = read_copies(servers_, {record_key_}, haste).front();
+        copies.require_quorum();
+        Record record{copies};
+        if (record.has_foreign_copy()) {
+            throw Error{Errc::misconfigured,
+                        "kunci: --once-per needs the key " + record_key_ +
+                            ", but something else uses it; delete it, or rename the job"};
+        }
+        return record;
+    }
+
+    void write(Record& record, const std::optional<LastRun>& run, const Haste& haste) const {
+        LastRuns runs = last_runs_in(record);
+        std::erase_if(runs, [this](const LastRun& each) { return each.period == period_; });
+        if (run) runs.push_back(*run);
+        write_last_runs(record, servers_, runs, haste);
+    }
+
+    void try_to_begin(const Haste& haste) {
+        Record record = read(haste);
+        const std::optional<LastRun> last = last_of(last_runs_in(record));
+        if (!last || last->id != id_) {  // otherwise an earlier try has got through
+            require_due(last);
+            before_ = last;
+        }
+        if (slot_key_) close_slot(*slot_key_, haste);
+        const Moment now = this_moment();
+        own_ = {period_, id_, options_.servers.client.label, now, next_run(before_, period_, fired_at_, now)};
+        write(record, own_, haste);
+    }
+
+    /// 0.1.0 claims the slot first, and gives it back if it finds the lock held. So a claim may be about to
+    /// vanish, and skipping at once would leave the slot without a run.
+    void close_slot(const std::string& key, const Haste& haste) {
+        using namespace std::chrono_literals;
+        has_marked_ = true;
+        const TimePoint until = SteadyClock::now() + 2s;
+        while (!mark_slot(servers_, key, mark_, period_, haste)) {
+            if (SteadyClock::now() >= until) refuse_claimed_slot();
+            pause_for(10ms, haste.cancel);
+        }
+    }
+
+    /// Does nothing if another run has replaced ours. Returns the error if it fails twice. The first try may
+    /// only find out that the idle connection is dead.
+    [[nodiscard]] std::optional<std::string> replace_own(const std::optional<LastRun>& run) const {
+        for (bool is_last_try = false;; is_last_try = true) {
+            try {
+                Record record = read({true});
+                const std::optional<LastRun> last = last_of(last_runs_in(record));
+                if (!last || last->id == id_ || (before_ && last->id == before_->id))
+                    write(record, run, {true});
+                return std::nullopt;
+            } catch (const Error& error) {
+                if (is_last_try) return text_of(error);
+            }
+        }
+    }
+
+    const RunOptions& options_;
+    ServerSet& servers_;
+    LockOperations& locks_;
+    const milliseconds period_;
+    const Moment fired_at_ = this_moment();
+    const TimePoint wait_until_ = saturating_add(SteadyClock::now(), options_.lock.wait_timeout);
+    const std::string id_ =
+        std::to_string(std::random_device{}()) + '-' + std::to_string(std::random_device{}());
+    const std::string lock_key_ = servers_.key_prefix() + options_.key;
+    const std::string record_key_ = lock_key_ + std::string{last_runs_suffix};
+    const std::string mark_ = std::string{slot_mark} + id_;
+    std::optional<std::string> slot_key_;
+    bool has_marked_ = false;        // some server may have our mark
+    std::optional<LastRun> before_;  // the run that ours replaces
+    std::optional<LastRun> own_;     // set as soon as some server may have it
+};
+
+}  // namespace kunci::command
