@@ -97,11 +97,14 @@ set(faults_tests
 
 set(command_tests
     command_line_test.cpp
+    complaints_test.cpp
     cron_test.cpp
     doctor_test.cpp
     inspect_test.cpp
     job_test.cpp
+    leader_test.cpp
     listing_test.cpp
+    once_per_test.cpp
     run_test.cpp
     schedule_test.cpp
     supervision_test.cpp

@@ -41,6 +41,23 @@ TEST(Listing, tells_who_holds_which_lock) {
               "ключ  web-3      -      -    unlimited\n");
 }
 
+TEST(Listing, tells_since_when_as_exactly_as_that_is_known) {
+    const RedisServer server;
+    auto locks = client(server, {.operation_timeout = 10s});
+    const LockToken fenced = locks.acquire("a", {.ttl = 1h, .fencing = true});
+    const LockToken plain = locks.acquire("b", {.ttl = 1h});
+    const Program job{server, run_arguments("c", {"--ttl", "1h"}, endless_job)};
+    ASSERT_TRUE(poll_until([&] { return server.cli({"EXISTS", "history:{lock:c}"}) == "1"; }, 60s));
+    const nlohmann::json found = kunci_on(server, {"status", "--json"}).document()["locks"];
+    ASSERT_EQ(found.size(), 3U);
+    EXPECT_EQ(found[0]["held_ms_is"], "at most");
+    EXPECT_LT(found[0]["held_ms"], 120'000);
+    EXPECT_TRUE(found[1]["held_ms"].is_null());
+    EXPECT_EQ(found[2]["held_ms_is"], "exact");
+    EXPECT_LT(found[2]["held_ms"], 120'000);
+    EXPECT_TRUE(contains(kunci_on(server, {"status", "c"}).out, ", since "));
+}
+
 TEST(Listing, leaves_out_what_kunci_keeps_beside_the_locks) {
     const RedisServer server;
     for (const std::string prefix : {"", "lock:"}) {
