@@ -99,6 +99,7 @@ set(command_tests
     command_line_test.cpp
     complaints_test.cpp
     cron_test.cpp
+    doctor_fuzz_test.cpp
     doctor_test.cpp
     inspect_test.cpp
     job_test.cpp

@@ -60,6 +60,7 @@ class Examination {
         if (info && info->is_cluster_node() && !is_replica && !passes(check_cluster(patient_))) return;
         if (!has_rights() || is_replica) return;
         add(check_locks(patient_));
+        for (const Finding& finding : check_optional_rights(patient_)) add(finding);
         add(check_database(patient_));
     }
 
@@ -70,7 +71,7 @@ class Examination {
         if (is_error(reply, "NOPERM")) {
             add(Finding{Grade::warn, "info", "forbidden" + unchecked, grant(patient_.url().user, " +info")});
         } else {
-            add(Finding{Grade::warn, "info", "not told" + unchecked});
+            add(Finding{Grade::warn, "info", "not known" + unchecked});
         }
         return std::nullopt;
     }

@@ -1,7 +1,7 @@
 #pragma once
 
 // The checks of `kunci doctor` that need only the server's reply to INFO.
-// Redis-compatible servers omit some fields. A missing field is a warning ("not told"), never an error.
+// Redis-compatible servers omit some fields. A missing field is a warning ("not known"), never an error.
 
 #include <kunci/connection/server_info.hpp>
 
@@ -52,7 +52,7 @@ class Info {
     for (const auto& [name, field] : others) {
         if (!info[field].empty()) return {Grade::ok, "version", name + info[field]};
     }
-    if (info["redis_version"].empty()) return {Grade::warn, "version", "not told"};
+    if (info["redis_version"].empty()) return {Grade::warn, "version", "not known"};
     return {Grade::ok, "version", info["redis_version"]};
 }
 
@@ -87,10 +87,10 @@ class Info {
                 "an active replica: it and its peer can grant the same lock at the same time",
                 "set active-replica no, and point the URL at the master"};
     }
-    if (info["role"].empty()) return {Grade::warn, "role", "not told", "see that it is the only master"};
+    if (info["role"].empty()) return {Grade::warn, "role", "not known", "see that it is the only master"};
     const std::string replicas = info["connected_slaves"];
     if (replicas == "0") return {Grade::ok, "role", "master without replicas"};
-    const std::string which = replicas.empty() ? "master, replicas not told" : "master with replicas";
+    const std::string which = replicas.empty() ? "master, replicas not known" : "master with replicas";
     return {Grade::warn, "role", which + ": a failover loses the locks that they have not seen yet",
             "check fencing tokens, or use several independent servers"};
 }
@@ -122,7 +122,7 @@ class Info {
     if (info["maxmemory"] == "0") return {Grade::ok, "eviction", "none, since there is no maxmemory"};
     if (policy == "noeviction") return {Grade::ok, "eviction", "none"};
     if (policy.empty()) {
-        return {Grade::warn, "eviction", "not told",
+        return {Grade::warn, "eviction", "not known",
                 "see that the server deletes no keys when its memory is full"};
     }
     const std::string found = policy + " may delete locks that are held";
@@ -130,7 +130,7 @@ class Info {
         "CONFIG SET maxmemory-policy noeviction; on a managed service, set it in the parameter group or the "
         "settings; where it cannot be changed, check fencing tokens";
     if (info["maxmemory"].empty())
-        return {Grade::warn, "eviction", "maxmemory not told, and " + found, advice};
+        return {Grade::warn, "eviction", "maxmemory not known, and " + found, advice};
     return {Grade::bad, "eviction", found, advice};
 }
 

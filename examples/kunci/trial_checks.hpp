@@ -6,6 +6,7 @@
 
 #include "answers.hpp"
 #include "findings.hpp"
+#include "history.hpp"
 #include "info_checks.hpp"
 #include "patient.hpp"
 
@@ -16,7 +17,9 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <system_error>
+#include <utility>
 #include <vector>
 
 namespace kunci::command {
@@ -66,12 +69,12 @@ namespace kunci::command {
                        std::string{"use --min-uptime with the longest ttl, or set appendonly yes"} +
                            (alone ? "" : " and appendfsync always")};
     };
-    if (info["aof_enabled"].empty()) return may_forget(Grade::warn, "not told");
+    if (info["aof_enabled"].empty()) return may_forget(Grade::warn, "not known");
     if (info["aof_enabled"] != "1")
         return may_forget(alone ? Grade::warn : Grade::bad, "no append-only file");
     if (alone) return {Grade::ok, "persistence", "append-only file"};
     const std::vector<Reply> setting = patient.ask({"CONFIG", "GET", "appendfsync"}).elements();
-    if (setting.size() != 2) return may_forget(Grade::warn, "appendfsync is unknown");
+    if (setting.size() != 2) return may_forget(Grade::warn, "appendfsync is not known");
     if (setting[1].text() != "always") return may_forget(Grade::bad, "appendfsync is " + setting[1].text());
     return {Grade::ok, "persistence", "append-only file, appendfsync always"};
 }
@@ -140,6 +143,23 @@ namespace kunci::command {
     }
     patient.ask({"DEL", patient.counter_key()});
     return finding;
+}
+
+/// Warns of missing rights that locks work without.
+[[nodiscard]] inline Findings check_optional_rights(Patient& patient) {
+    Findings findings;
+    const auto probe = [&](const std::vector<std::string_view>& command, Finding finding,
+                           const std::string& right) {
+        if (!is_error(patient.ask(command), "NOPERM")) return;
+        finding.advice = grant(patient.url().user, right);
+        findings.push_back(std::move(finding));
+    };
+    probe({"GET", history_key(patient.lock_key())},
+          {Grade::warn, "history", "forbidden: kunci run cannot report a holder that takes too long"},
+          " ~" + std::string{history_prefix} + '*');
+    probe({"SCAN", "0", "COUNT", "1"}, {Grade::warn, "listing", "forbidden: kunci status needs a KEY"},
+          " +scan");
+    return findings;
 }
 
 /// Detects servers that accept SELECT and ignore it, such as Redis Software and Redis Cloud. On those, a test

@@ -186,6 +186,15 @@ TEST(Doctor, knows_which_rights_are_missing_and_how_to_give_them) {
     }
 }
 
+TEST(Doctor, only_warns_of_rights_that_locks_work_without) {
+    const RedisServer server;
+    server.command({"ACL", "SETUSER", "worker", "on", ">sesame", "+@all", "-scan", "~lock:*", "~fence*"});
+    const Diagnosis diagnosis = diagnose(url_of_worker(server));
+    EXPECT_EQ(diagnosis.exit_code, 0);
+    EXPECT_EQ(diagnosis.advice("history"), "ACL SETUSER worker ~history:*");
+    EXPECT_EQ(diagnosis.advice("listing"), "ACL SETUSER worker +scan");
+}
+
 TEST(Doctor, goes_on_where_it_may_not_look) {
     const RedisServer server;
     server.command({"ACL", "SETUSER", "worker", "on", ">sesame", "+@all", "-info", "-ping", "~*"});
@@ -315,7 +324,7 @@ TEST(Doctor, only_warns_of_what_the_server_does_not_tell) {
     EXPECT_EQ(diagnosis.exit_code, 0);
     for (const char* check : {"version", "role", "eviction", "persistence"}) {
         EXPECT_EQ(diagnosis.grade(check), "warn") << check;
-        EXPECT_PRED2(mentions, diagnosis.found(check), "not told");
+        EXPECT_PRED2(mentions, diagnosis.found(check), "not known");
     }
     EXPECT_EQ(diagnose_by_info("maxmemory_policy:volatile-lru").grade("eviction"), "warn");
 }
