@@ -2,15 +2,13 @@
 # shellcheck shell=bash
 
 _kunci() {
-    local current=${COMP_WORDS[COMP_CWORD]} subcommand=${COMP_WORDS[1]} at words
+    local current=${COMP_WORDS[COMP_CWORD]} subcommands subcommand='' at words
     COMPREPLY=()
-    if [ "$COMP_CWORD" -eq 1 ]; then
-        words=$("${COMP_WORDS[0]}" --help 2>/dev/null | sed -n '/^Subcommands:/,$s/^  \([a-z]*\) .*/\1/p')
-        mapfile -t COMPREPLY < <(compgen -W "$words" -- "$current")
-        return
-    fi
-    for ((at = 2; at < COMP_CWORD; at++)); do
-        if [ "$subcommand" = run ] && [ "${COMP_WORDS[at]}" = -- ]; then # the rest is another command
+    subcommands=$("${COMP_WORDS[0]}" --help 2>/dev/null | sed -n '/^Subcommands:/,$s/^  \([a-z]*\) .*/\1/p')
+    for ((at = 1; at < COMP_CWORD; at++)); do
+        if [ -z "$subcommand" ]; then # options may stand before it
+            if grep -qxF -- "${COMP_WORDS[at]}" <<<"$subcommands"; then subcommand=${COMP_WORDS[at]}; fi
+        elif [ "$subcommand" = run ] && [ "${COMP_WORDS[at]}" = -- ]; then # the rest is another command
             if declare -F _command_offset >/dev/null; then
                 _command_offset $((at + 1))
             else
@@ -20,7 +18,11 @@ _kunci() {
         fi
     done
     if [[ $current == -* ]]; then
-        words=$("${COMP_WORDS[0]}" "$subcommand" --help 2>/dev/null | grep -oE '^  [^ ]*--[a-z-]+' | grep -oE -- '--[a-z-]+')
-        mapfile -t COMPREPLY < <(compgen -W "$words" -- "$current")
+        # Without a subcommand, those of doctor: the options of the servers.
+        words=$("${COMP_WORDS[0]}" "${subcommand:-doctor}" --help 2>/dev/null | grep -oE '^  [^ ]*--[a-z-]+' |
+            grep -oE -- '--[a-z-]+')
+    elif [ -z "$subcommand" ]; then
+        words=$subcommands
     fi
+    mapfile -t COMPREPLY < <(compgen -W "${words-}" -- "$current")
 } && complete -F _kunci kunci

@@ -87,7 +87,7 @@ class RunHelp : public CLI::Formatter {
 
 void add_run(CLI::App& app, RunOptions& options) {
     app.formatter(std::make_shared<RunHelp>());
-    add_key(app, options.key).required(false);  // `take_command` reports a missing key
+    add_key(app, options.key).required(false);  // `complete_run` reports a missing key
     add_time(app, "--ttl", "How long the lock outlives this machine [30s]", options.lock.ttl);
     add_time(app, "--wait-timeout", "How long to wait for the lock [0; with --restart, unlimited]",
              options.lock.wait_timeout);
@@ -99,11 +99,8 @@ void add_run(CLI::App& app, RunOptions& options) {
              [&options](kunci::TimeSpan time) { options.lock.max_hold = time; });
     add_time(app, "--once-per", "Run once per period on all machines: 1m, 1h, 1d", options.once_per);
     app.add_flag("--retry-failed", options.retry_failed,
-                 "With --once-per: a run that failed or died does not count")
-        ->needs("--once-per");
-    CLI::Option* restart =
-        app.add_flag("--restart", options.restart, "Wait again when the command or the lock ends");
-    restart->excludes("--once-per");
+                 "With --once-per: a run that failed or died does not count");
+    app.add_flag("--restart", options.restart, "Wait again when the command or the lock ends");
     add_time(app, "--warn-after", "Report a holder that takes longer [1d, or 10 times the usual]",
              [&options](kunci::TimeSpan time) { options.warn_after = time; });
     add_time(app, "--grace", "SIGTERM comes so long before the lock ends [ttl / 4]",
@@ -140,7 +137,8 @@ class Subcommands {
         : app_{app}, run_app_{add(app, "run", "Run a command while holding a lock", run_, run)} {
         add_run(run_app_, run_);
 
-        CLI::App& status_app = add(app, "status", "Tell who holds locks, and for how long", status_, status);
+        CLI::App& status_app =
+            add(app, "status", "List the locks that are held, or tell of some", status_, status);
         status_app.add_option("KEY", status_.keys, "The names of the locks [all that are held]")
             ->type_name("");
         status_app.add_option("--limit", status_.limit, "Without KEY: the most locks to list [100]")
@@ -171,7 +169,7 @@ class Subcommands {
         const Grammar grammar = grammar_of(app_);
         const CommandLine line{{arguments.begin(), arguments.end()}, grammar};
         app_.parse(Words{line.own().rbegin(), line.own().rend()});  // CLI11 wants the last word first
-        if (run_app_.parsed()) take_command(line.command());
+        if (run_app_.parsed()) complete_run(line.command());
         hide_secrets(arguments.first(arguments.size() - line.command().size()), release_.token);
     }
 
@@ -179,7 +177,7 @@ class Subcommands {
     [[nodiscard]] int work() const { return work_(); }
 
   private:
-    void take_command(const Words& command) {
+    void complete_run(const Words& command) {
         if (run_.key.empty())
             throw std::invalid_argument("run needs the KEY of a lock; see kunci run --help");
         if (command.empty()) {
@@ -187,6 +185,10 @@ class Subcommands {
                                                           run_.key + " -- COMMAND"));
         }
         run_.command = command;
+        const bool is_periodic = run_.once_per > kunci::TimeSpan{};
+        if (run_.retry_failed && !is_periodic)
+            throw std::invalid_argument("--retry-failed requires --once-per");
+        if (run_.restart && is_periodic) throw std::invalid_argument("--restart excludes --once-per");
         if (run_.restart && run_app_.count("--wait-timeout") == 0)
             run_.lock.wait_timeout = (kunci::TimeSpan::max)();
     }

@@ -93,6 +93,12 @@ class OncePer {
         const auto error = replace_own(ended);
         if (error && exit_code == 0 && options_.retry_failed)
             say("the success of " + options_.key + " could not be recorded, so it may run again: " + *error);
+        // A user who tries a crontab line by hand may not expect that cron then skips the job.
+        if (is_watched() && (exit_code == 0 || !options_.retry_failed)) {
+            say("firings before " + time_of_day(on_wall_clock(ended.next_at)) +
+                " will be skipped; to undo that: kunci break " + options_.key +
+                std::string{last_runs_suffix});
+        }
     }
 
   private:

@@ -206,6 +206,15 @@ TEST_F(OncePer, is_told_by_status_and_on_a_terminal) {
     EXPECT_FALSE(contains(terminal.shown(), "held")) << terminal.shown();
 }
 
+TEST_F(OncePer, tells_a_user_who_tries_it_how_to_undo_the_run) {
+    PseudoTerminal terminal;
+    EXPECT_EQ(terminal.run(url, run_arguments("job", daily, {"true"})).exit_code(), 0);
+    EXPECT_TRUE(contains(terminal.shown(), "will be skipped; to undo that: kunci break job@last-run"))
+        << terminal.shown();
+    EXPECT_EQ(kunci_on(server, {"break", "job@last-run", "--yes"}).exit_code, 0);
+    EXPECT_EQ(fire(daily), 0);
+}
+
 TEST_F(OncePer, needs_no_more_rights_than_the_lock) {
     server.command({"ACL", "SETUSER", "cron", "on", ">sesame", "~lock:*", "+set", "+get", "+del", "+pttl",
                     "+pexpire", "+evalsha", "+eval"});

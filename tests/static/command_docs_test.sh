@@ -29,6 +29,9 @@ for subcommand in $subcommands; do
     known+=$options$'\n'
 done
 [ "$(complete_with run key --ttl 3s -- mkdi)" = mkdir ] || fail 'completes no command'
+[ "$(complete_with --red)" = --redis ] || fail 'completes no option before the subcommand'
+[ "$(complete_with --redis URL st)" = status ] || fail 'completes no subcommand behind an option'
+[ "$(complete_with --redis URL status --wa)" = --watch ] || fail 'does not find the subcommand behind an option'
 
 # The man page tells each option, and no other.
 told=$(grep -oE -- '--[a-z][a-z-]+' <<<"$page" | sort -u)
