@@ -13,10 +13,8 @@ block examples/README.md crontab | sed -E "s,/usr/local/bin/,./,g; s,=redis://.*
 } <crontab.txt
 [ "$variable" = "KUNCI_REDIS_URL=$2" ] || fail "the crontab does not begin with the URL: $variable"
 
-hour=$(date -u +%H)
 env "$variable" sh -c "$line"
 status=0
 env "$variable" sh -c "$line" || status=$?
-# Each hour has its own run.
-[ "$(date -u +%H)" != "$hour" ] || [ "$status $(cat runs)" = '75 ran' ] ||
+[ "$status $(cat runs)" = '75 ran' ] ||
     fail "the second firing ended with $status, and the runs are: $(cat runs)"
