@@ -31,12 +31,17 @@ namespace kunci::command {
     return std::nullopt;
 }
 
-/// Returns, for example, "job is held by web-3:4711, for 2m5s now".
+/// Returns, for example, "job is held by web-3:4711".
 [[nodiscard]] inline std::string holder_in_words(const LockState& lock) {
-    if (lock.state == State::released) return lock.key + " is " + headline(lock.state);
+    if (lock.state == State::released || lock.state == State::foreign)
+        return lock.key + " is " + headline(lock.state);
+    return lock.key + " is held by " + (lock.holder().empty() ? "somebody else" : lock.holder());
+}
+
+/// Returns, for example, "job is held by web-3:4711, for 2m5s now".
+[[nodiscard]] inline std::string holder_and_age(const LockState& lock) {
     const auto age = age_of(lock);
-    return lock.key + " is held by " + (lock.holder().empty() ? "somebody else" : lock.holder()) +
-           (age ? ", for " + age->text() + " now" : "");
+    return holder_in_words(lock) + (age ? ", for " + age->text() + " now" : "");
 }
 
 /// Returns for how long a holder may have the lock before it is reported.
@@ -75,7 +80,7 @@ namespace kunci::command {
     }
     if (!known) return std::nullopt;
     const auto usual = history.usual_duration();
-    return holder_in_words(lock) + (usual ? "; it usually takes " + readable(*usual) : "") +
+    return holder_and_age(lock) + (usual ? "; it usually takes " + readable(*usual) : "") +
            "; if it hangs, end it or see kunci break; if not, see --warn-after";
 }
 

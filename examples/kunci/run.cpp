@@ -2,6 +2,7 @@
 
 #include <kunci/kunci.hpp>
 
+#include "answers.hpp"
 #include "complaints.hpp"
 #include "history_writer.hpp"
 #include "lock_state.hpp"
@@ -45,9 +46,16 @@ using namespace std::chrono_literals;
     return host.data() + (':' + std::to_string(::getpid()));
 }
 
+/// The library describes these errors as "the command may have been executed" and "the lease has run out".
+/// Here the first would seem to be about the job, and the second is untrue after `kunci break`.
+[[nodiscard]] bool is_misleading(const std::error_code& error) {
+    return error == Errc::maybe_executed || error == Errc::lease_lost;
+}
+
 [[nodiscard]] std::string reason_of(const Event& event) {
-    const std::string what = event.error.message();
-    return event.detail.empty() ? what : what + ": " + std::string{event.detail};
+    const std::string detail{event.detail};
+    if (detail.empty()) return event.error.message();
+    return is_misleading(event.error) ? detail : event.error.message() + ": " + detail;
 }
 
 class Run final : public Observer {
@@ -177,7 +185,7 @@ class Run final : public Observer {
         if (has_complained_) return;
         const LockState lock = read_lock(servers_, options_.key, {true, cancel});
         complain(lock, cancel);
-        if (!has_complained_ && (is_watched() || options_.restart)) say(holder_in_words(lock));
+        if (!has_complained_ && (is_watched() || options_.restart)) say(holder_and_age(lock));
     }
 
     void complain(const LockState& lock, const std::stop_token& cancel) {
@@ -237,8 +245,8 @@ class Run final : public Observer {
         std::error_code error;
         const bool was_ours = guard.release(error);
         if (error) {
-            say("the lock " + options_.key +
-                " could not be released, and may live on for its ttl: " + error.message());
+            say("the lock " + options_.key + " could not be released, and may live on for its ttl: " +
+                (is_misleading(error) ? "the server does not answer" : error.message()));
         } else if (!was_ours && !std::exchange(result_.lost, true)) {
             say("the lock " + options_.key + " was lost while the command ran");
         }
@@ -271,6 +279,9 @@ int run(const RunOptions& given) {
         return Run{options}.work();
     } catch (const LockAcquisitionFailed&) {
         return options.busy_exit_code;
+    } catch (const Error& trouble) {
+        say(is_misleading(trouble.code()) ? text_of(trouble) : trouble.what());
+        return options.trouble_exit_code;
     } catch (const std::system_error& trouble) {
         say(trouble.what());
         return options.trouble_exit_code;

@@ -111,7 +111,7 @@ TEST_F(Leader, hands_over_when_its_daemon_ends_and_waits_again) {
     ASSERT_EQ(lines.size(), 4U) << first.err();
     EXPECT_EQ(lines[0], "kunci: leading boss");
     EXPECT_EQ(lines[1], "kunci: no longer leading boss: the command has ended with 137; trying again in 1s");
-    EXPECT_TRUE(lines[2].starts_with("kunci: waiting: boss is held by second")) << lines[2];
+    EXPECT_EQ(lines[2], "kunci: waiting: boss is held by second");
     EXPECT_EQ(lines[3], "kunci: leading boss");
 }
 

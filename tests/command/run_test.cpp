@@ -154,6 +154,15 @@ TEST(Run, never_runs_the_command_without_the_lock) {
     EXPECT_EQ(program.exit_code(), 9);
 }
 
+TEST(Run, does_not_say_that_a_command_may_have_been_executed_when_the_job_has_not_run) {
+    RedisServer server;
+    server.pause();
+    Program program{server, {"run", "k", "--operation-timeout", "200ms", "--", "true"}};
+    EXPECT_EQ(program.exit_code(), 69);
+    EXPECT_NE(program.err().find(std::to_string(server.port())), std::string::npos) << program.err();
+    EXPECT_EQ(program.err().find("executed"), std::string::npos) << program.err();
+}
+
 #ifdef KUNCI_TLS
 TEST(Run, talks_tls_with_the_certificates_that_it_is_told) {
     const kunci::test::TemporaryDirectory directory;
