@@ -30,6 +30,8 @@ class Job {
         /// True if processes are left but cannot be found: /proc does not show them, and they have left the
         /// command's group.
         bool are_hidden = false;
+        /// The sessions of the descendants that do not belong to the job.
+        std::set<pid_t> daemons = {};
     };
 
     /// Returns the processes that belong to the job now. `command` is the command's process id. `outsider` is
@@ -45,11 +47,9 @@ class Job {
         return found;
     }
 
-    /// Keeps `processes` in the job even if they become orphans. Call it before ending the job: otherwise the
-    /// work under su(1) would count as a daemon once su has died.
-    void pin(const Processes& processes) {
-        sessions_.insert(processes.sessions.begin(), processes.sessions.end());
-    }
+    /// Keeps the processes of `sessions` in the job even if they become orphans. Call it before ending the
+    /// job: otherwise the work under su(1) would count as a daemon once su has died.
+    void pin(const std::set<pid_t>& sessions) { sessions_.insert(sessions.begin(), sessions.end()); }
 
   private:
     void visit(pid_t process, bool parent_belongs, const ProcessTree& tree, Processes& found) const {
@@ -58,7 +58,7 @@ class Job {
         const pid_t session = ::getsid(process);
         const bool belongs = parent_belongs || sessions_.contains(session);
         if (belongs) found.are_over = false;
-        if (belongs && session > 0) found.sessions.insert(session);
+        if (session > 0) (belongs ? found.sessions : found.daemons).insert(session);
         if (belongs && group > 0 && !ProcessTree::has_ended(process)) found.groups.insert(group);
         for (const pid_t child : tree.children_of(process)) visit(child, belongs, tree, found);
     }

@@ -80,10 +80,11 @@ class Run final : public Observer {
                 supervisor_.lease_was_extended();
                 break;
             case Event::Kind::waiting:
-                if (is_watched() || options_.restart) announce_wait();
+                if (is_watched() || options_.restart)
+                    announce_wait("waiting: " + holder_in_words(read_lock(servers_, options_.key, {true})));
                 break;
             case Event::Kind::trouble:
-                announce("still waiting for " + options_.key + ": " + reason_of(event));
+                announce_wait("still waiting for " + options_.key + ": " + reason_of(event));
                 break;
             case Event::Kind::refresh_failed:
                 supervisor_.refresh_has_failed(reason_of(event));
@@ -196,8 +197,8 @@ class Run final : public Observer {
         if (complaint && !has_complained_.exchange(true)) say(*complaint);
     }
 
-    void announce_wait() {
-        announce("waiting: " + holder_in_words(read_lock(servers_, options_.key, {true})));
+    void announce_wait(const std::string& why) const {
+        announce(why);
         supervisor_.manager().tell("READY=1\n");  // otherwise `systemctl start` would wait for the lock too
     }
 

@@ -4,6 +4,7 @@
 
 #include "witness.hpp"
 
+#include <signal.h>
 #include <sys/types.h>
 #include <sys/wait.h>
 
@@ -21,25 +22,33 @@ namespace kunci::command {
 /// for a moment, to see whether it also reaches the `Witness`.
 class SignalFilter {
   public:
+    static constexpr std::chrono::milliseconds delay{250};
+
+    struct Verdict {
+        int signal;
+        bool is_heard;  ///< Every process has received it, so it must not be passed on.
+    };
+
     [[nodiscard]] Witness& witness() { return witness_; }
 
-    /// Holds back a signal that another process has sent to kunci. A repetition within the delay is dropped.
+    /// Holds back a signal that another process has sent to kunci.
     void add(int signal, TimePoint now) {
-        if (std::ranges::count(held_, signal, &Held::signal) > 0) return;
-        const bool may_be_heard = Witness::can_hear(signal) && witness_.process() != 0;
-        held_.push_back({signal, may_be_heard ? now + delay : now});
+        const bool has_witness = witness_.process() != 0 || now < heard_.until;
+        held_.push_back({signal, Witness::can_hear(signal) && has_witness ? now + delay : now});
     }
+
+    [[nodiscard]] bool holds_any() const { return !held_.empty(); }
 
     /// Takes the wait status of the witness.
     void witness_has_ended(int status, TimePoint now) {
         witness_.forget();
-        if (!WIFSIGNALED(status)) return;  // a new one would fail too
-        heard_ = {WTERMSIG(status), now + memory};
+        if (!WIFSIGNALED(status)) return;              // a new one would fail too
+        heard_ = {WTERMSIG(status), now + 2 * delay};  // kunci may report the same signal later
         replace_at_ = now + delay;  // systemd signals each new process that it finds while it stops a unit
     }
 
-    /// Returns the next signal to pass on now, if there is one.
-    [[nodiscard]] std::optional<int> next(TimePoint now) {
+    /// Returns the next signal that is decided, if there is one.
+    [[nodiscard]] std::optional<Verdict> next(TimePoint now) {
         if (now >= replace_at_) {
             replace_at_ = (TimePoint::max)();
             witness_.start();
@@ -47,12 +56,15 @@ class SignalFilter {
         const auto is_heard = [&](const Held& each) {
             return each.signal == heard_.signal && now < heard_.until;
         };
-        if (std::erase_if(held_, is_heard) > 0) heard_ = {};
-        const auto due = std::ranges::find_if(held_, [now](const Held& each) { return each.until <= now; });
-        if (due == held_.end()) return std::nullopt;
-        const int signal = due->signal;
-        held_.erase(due);
-        return signal;
+        const auto is_due = [now](const Held& each) { return each.until <= now; };
+        auto found = std::ranges::find_if(held_, is_heard);
+        if (found == held_.end()) found = std::ranges::find_if(held_, is_due);
+        if (found == held_.end()) return std::nullopt;
+        const Verdict verdict{found->signal, is_heard(*found)};
+        held_.erase(found);
+        // With SendSIGHUP=yes, systemd sends that right behind SIGTERM. The witness can die only once.
+        if (verdict.is_heard) heard_.signal = verdict.signal == SIGTERM ? SIGHUP : 0;
+        return verdict;
     }
 
     /// Returns when `next` has to be called again.
@@ -67,10 +79,6 @@ class SignalFilter {
         int signal = 0;
         TimePoint until = {};
     };
-
-    static constexpr std::chrono::milliseconds delay{250};
-    /// The witness may die before kunci reports the same signal.
-    static constexpr std::chrono::seconds memory{1};
 
     Witness witness_;
     std::vector<Held> held_;

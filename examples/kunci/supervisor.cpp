@@ -215,7 +215,7 @@ void Supervisor::replace_watchdog() {
     if (!result_.has_run()) return;
     Job job;
     for (auto left = job.scan(result_.group); !left.are_over; left = job.scan(result_.group)) {
-        job.pin(left);
+        job.pin(left.sessions);
         for (const pid_t group : left.groups) ::kill(-group, SIGKILL);
         static_cast<void>(await(10ms));  // reaps them
     }

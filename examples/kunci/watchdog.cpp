@@ -22,6 +22,7 @@
 #include <chrono>
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <system_error>
 #include <utility>
@@ -47,12 +48,11 @@ class Watch {
 
     /// Returns when the job is over. The result is true if kunci may start the command again.
     [[nodiscard]] bool run() {
-        filter_.witness().start();
         while (!is_over()) {
             await();
             take_orders();
             take_children();
-            while (const auto signal = filter_.next(SteadyClock::now())) pass_on(*signal);
+            while (const auto verdict = filter_.next(SteadyClock::now())) take(*verdict);
             keep_time();
         }
         filter_.witness().end();
@@ -141,6 +141,7 @@ class Watch {
         }
         if (exec_failed_) return;
         group_ = command;
+        filter_.witness().start();  // not earlier: it must not hear a signal that the command has missed
         if (!repeats_) detach({STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO});
     }
 
@@ -178,20 +179,39 @@ class Watch {
         if (child == filter_.witness().process()) filter_.witness_has_ended(status, last_exit_at_);
         if (child != group_ || std::exchange(command_ended_, true)) return;
         send_report(Report::Kind::ended, status);
+        const bool has_hung_up =
+            WIFSIGNALED(status) ? WTERMSIG(status) == SIGHUP : WEXITSTATUS(status) == 128 + SIGHUP;
+        if (has_hung_up && sessions_at_hangup_ && passed_on_ == 0) {
+            job_.pin(*sessions_at_hangup_);
+            passed_on_ = SIGHUP;
+        }
+        // If a signal to every process has ended the command, the filter may not know of it yet.
+        settled_at_ = status == 0 && !repeats_ ? last_exit_at_ : last_exit_at_ + SignalFilter::delay;
         signal_other_groups();
+    }
+
+    void take(const SignalFilter::Verdict& verdict) {
+        if (!verdict.is_heard) return pass_on(verdict.signal);
+        if (!ends_jobs(verdict.signal)) return;
+        // The signal has already made orphans, which cannot be told from daemons. All were told to end.
+        const Job::Processes left = scan();
+        job_.pin(left.sessions);
+        job_.pin(left.daemons);
+        is_told_to_end_ = true;
     }
 
     [[nodiscard]] Job::Processes scan() {
         Witness& witness = filter_.witness();
         Job::Processes left = job_.scan(group_, witness.process());
-        if (!left.are_hidden || witness.process() == 0) return left;
-        witness.end();  // without /proc, it cannot be told from the job
+        const bool sees_none = left.are_hidden || (left.are_over && left.daemons.empty());
+        if (!sees_none || witness.process() == 0) return left;
+        witness.end();  // so that the kernel can tell whether there are children that /proc does not show
         return job_.scan(group_);
     }
 
+    /// SIGHUP is not among them, because it often means "reload".
     [[nodiscard]] static bool ends_jobs(int signal) {
-        return signal == SIGTERM || signal == SIGINT || signal == SIGHUP || signal == SIGQUIT ||
-               signal == SIGKILL;
+        return signal == SIGTERM || signal == SIGINT || signal == SIGQUIT || signal == SIGKILL;
     }
 
     /// Forwards the signal that ended the command to the job's other process groups.
@@ -206,9 +226,18 @@ class Watch {
         if (group_ == 0) return;
         const TimePoint now = SteadyClock::now();
         if (now >= ask_at()) ask_to_end();
+        if (repeats_ && command_ended_ && now >= settled_at_ && !is_told_to_end_) end_leftovers(now);
         if (now < kill_at()) return;
         send(SIGKILL);
         kill_again_at_ = now + 100ms;  // catches processes that were being forked
+    }
+
+    /// The workers of a crashed daemon would otherwise keep the lock, and no machine would lead.
+    void end_leftovers(TimePoint now) {
+        last_chance_ = (std::min)(last_chance_, now + grace_);
+        asked_to_end_ = true;
+        send(SIGTERM);
+        send(SIGCONT);
     }
 
     void lose() {
@@ -227,7 +256,10 @@ class Watch {
     /// Sends `signal` to every process of the job. The command may be a shell whose children do the work.
     void send(int signal) {
         Job::Processes left = scan();
-        if (ends_jobs(signal)) job_.pin(left);
+        if (ends_jobs(signal)) {
+            job_.pin(left.sessions);
+            is_told_to_end_ = true;
+        }
         if (!command_ended_) left.groups.insert(group_);  // after that, the id may have been reused
         for (const pid_t group : left.groups) deliver(group, signal);
         if (left.are_hidden && !std::exchange(hidden_reported_, true)) send_report(Report::Kind::hidden, 0);
@@ -240,9 +272,11 @@ class Watch {
         if (group_ == 0) return;
         if (command_ended_) return send(signal);
         if (ends_jobs(signal)) {
-            job_.pin(scan());
+            job_.pin(scan().sessions);
             passed_on_ = signal;
+            is_told_to_end_ = true;
         }
+        if (signal == SIGHUP) sessions_at_hangup_ = scan().sessions;
         deliver(group_, signal);
     }
 
@@ -254,7 +288,10 @@ class Watch {
     /// True if no process that needs the lock is left.
     [[nodiscard]] bool is_over() {
         if (group_ == 0) return channel_ < 0 || exec_failed_ || is_too_late_;
-        return command_ended_ && scan().are_over;
+        if (!command_ended_) return false;
+        const Job::Processes left = scan();
+        const bool is_settled = SteadyClock::now() >= settled_at_ && !filter_.holds_any();
+        return left.are_over && (left.daemons.empty() || is_settled);
     }
 
     void send_report(Report::Kind kind, std::int64_t value) const {
@@ -275,12 +312,15 @@ class Watch {
     bool is_too_late_ = false;
     bool command_ended_ = false;
     int passed_on_ = 0;  // the last terminating signal forwarded to the command
-    bool asked_to_end_ = false;
+    std::optional<std::set<pid_t>> sessions_at_hangup_;  // pinned if the command dies of that signal
+    bool is_told_to_end_ = false;                        // by any means
+    bool asked_to_end_ = false;                          // by the watchdog, which then also kills
     bool protected_ = false;
     bool hidden_reported_ = false;
     TimePoint valid_until_ = (TimePoint::max)();
     TimePoint last_chance_ = (TimePoint::max)();
     TimePoint kill_again_at_ = (TimePoint::min)();
+    TimePoint settled_at_;    // from then on, orphans in other sessions are daemons
     TimePoint last_exit_at_;  // of any child
 };
 

@@ -126,6 +126,14 @@ TEST_F(Leader, ends_its_daemon_in_an_outage_and_leads_again_after_it) {
     EXPECT_GT(term(program, 2).fencing_token, one.fencing_token);
 }
 
+TEST_F(Leader, ends_the_workers_of_a_daemon_that_has_crashed) {
+    ttl = "4s";
+    Program program = candidate("only", "trap '' TERM; sleep 600 & exit 1");
+    const Term one = term(program, 1);
+    await_words(program, "no longer leading boss: the command has ended with 1");
+    EXPECT_NE(::kill(-one.daemon, 0), 0);
+}
+
 TEST_F(Leader, starts_a_failing_daemon_less_and_less_often) {
     Program program = candidate("only", "exit 3");
     await_words(program, "ended with 3; trying again in 2s");
@@ -193,6 +201,13 @@ TEST_F(Leader, is_ready_and_feeds_the_watchdog_of_systemd_while_it_waits) {
     for (int i = 0; i < 2; ++i) systemd.until("WATCHDOG=1");
     server.command({"DEL", "lock:boss"});
     EXPECT_EQ(program.line("for "), "()");  // so the daemon takes the watchdog for its own
+}
+
+TEST_F(Leader, is_ready_while_it_waits_for_the_server) {
+    server.kill();
+    const NotifySocket systemd;
+    const Program program = candidate("only", "true", {"NOTIFY_SOCKET=" + systemd.path()});
+    EXPECT_TRUE(contains(systemd.until("READY=1"), "STATUS=still waiting for boss"));
 }
 
 TEST_F(Leader, leaves_the_socket_of_systemd_to_a_command_without_restart) {

@@ -156,7 +156,7 @@ TEST(Terminal, interrupts_the_wait) {
     server.command({"SET", "lock:k", "somebody"});
     Shell shell{server};
     shell.type("run --wait-timeout 1m -- echo it runs\n");
-    shell.expect("held by");
+    shell.expect("waiting");
     shell.interrupt();
     shell.type("echo code $?\n");
     shell.expect("code 130");
