@@ -101,11 +101,20 @@ class CommandLine {
         const std::string option = take();
         options_.push_back(option.substr(0, option.find('=')));
         own_.push_back(option);
-        const Takes takes = what_follows(option);
-        if (takes == Takes::nothing || rest_.empty() || rest_.front() == "--") return;
-        own_.push_back(take());
-        const bool lacks_unit = takes == Takes::time && !time_from(own_.back());
-        if (lacks_unit && !rest_.empty() && unit_named(rest_.front())) own_.back() += take();
+        const Takes takes = what_follows(options_.back());
+        const bool has_value = option != options_.back();
+        if (takes == Takes::nothing || (!has_value && (rest_.empty() || rest_.front() == "--"))) return;
+        if (!has_value) own_.push_back(take());
+        while (takes == Takes::time &&
+               continues_time(own_.back().substr(has_value ? options_.back().size() + 1 : 0)))
+            own_.back() += ' ' + take();
+    }
+
+    /// True if the next word belongs to `time`, as in "90 s" or "1h 30m". After a time that is complete, the
+    /// word may as well be the key or the command.
+    [[nodiscard]] bool continues_time(const std::string& time) const {
+        if (rest_.empty() || !time_from(time + ' ' + rest_.front())) return false;
+        return !time_from(time) || (has_key_ && std::ranges::count(rest_, "--") > 0);
     }
 
     /// The subcommand may not be known yet. An option takes the same in every subcommand that has it.
@@ -134,10 +143,10 @@ class CommandLine {
 
     void take_arguments() {
         const bool has_command = subcommand_ == "run";
-        for (std::size_t keys = 0; !rest_.empty() && rest_.front() != "--";) {
+        while (!rest_.empty() && rest_.front() != "--") {
             if (next_is_option()) {
                 take_option();
-            } else if (!has_command || ++keys == 1) {
+            } else if (!has_command || !std::exchange(has_key_, true)) {
                 own_.push_back(take());
             } else {
                 break;
@@ -187,6 +196,7 @@ class CommandLine {
     Words own_;
     Words options_;  // the names of the options in own_
     std::string subcommand_;
+    bool has_key_ = false;  // of `kunci run`
 };
 
 /// Returns the servers to use without --redis: the space-separated URLs in KUNCI_REDIS_URL, or else

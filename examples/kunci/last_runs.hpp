@@ -62,9 +62,10 @@ inline void write_last_runs(Record& record, ServerSet& servers, const LastRuns& 
     const std::string where =
         " at " + time_of_day(on_wall_clock(run.began_at)) + " on " + printable(run.holder);
     const std::string next = ", next run from " + time_of_day(on_wall_clock(run.next_at));
-    if (!run.exit_code) return "began" + where + " and has not told its end" + next;
     if (run.exit_code == 0) return "ran" + where + next;
-    return "ran" + where + " and failed with exit code " + std::to_string(*run.exit_code) + next;
+    const std::string retry = next + ", or sooner with --retry-failed";
+    if (!run.exit_code) return "began" + where + " and has not told its end" + retry;
+    return "ran" + where + " and failed with exit code " + std::to_string(*run.exit_code) + retry;
 }
 
 }  // namespace kunci::command

@@ -23,6 +23,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace kunci::command {
@@ -46,7 +47,7 @@ struct LockState {
     std::int64_t fencing_token = 0;  ///< The last one issued, or 0 if unknown.
     std::size_t on_servers = 0;      ///< The number of servers that have `value`.
     std::size_t servers = 0;
-    bool is_stuck = false;  ///< On a quorum, the key never expires. The values may differ.
+    bool is_stuck = false;  ///< Keys that never expire leave no quorum among the servers that answer.
     Record history = {};
     LastRuns last_runs = {};
     std::vector<Error> errors = {};  ///< Of the servers that did not answer.
@@ -70,7 +71,7 @@ struct LockState {
     for (const Copy& copy : copies.found) tenures[copy.value].push_back(copy.left);
     const std::size_t quorum = copies.quorum();
     const auto endless = std::ranges::count(copies.found, (milliseconds::max)(), &Copy::left);
-    lock.is_stuck = static_cast<std::size_t>(endless) >= quorum;
+    lock.is_stuck = endless > 0 && static_cast<std::size_t>(endless) + copies.errors.size() >= quorum;
     for (auto& [value, left] : tenures) {
         if (left.size() <= lock.on_servers) continue;
         lock.value = value;
@@ -144,11 +145,12 @@ struct LockState {
     for (LockState& lock : locks) {
         const auto shorter = without_prefix(lock.key, servers.key_prefix());
         if (!shorter || lock.state == State::unknown) continue;
+        LockState meant = read_lock(servers, *shorter, {});
         if (!lock.is_in_use()) {
-            lock = read_lock(servers, *shorter, {});
-        } else if (is_watched()) {
-            say("a lock is really named " + lock.key + "; if you mean the lock " + *shorter + ", say " +
-                *shorter);
+            lock = std::move(meant);
+        } else if (meant.on_servers > 0) {
+            say("a lock is really named " + lock.key + "; for the lock " + *shorter +
+                ", which is taken, say " + *shorter);
         }
     }
     return locks;

@@ -81,6 +81,16 @@ struct Age {
     return text.str();
 }
 
+/// Estimates the columns that UTF-8 text takes on a terminal. East Asian scripts and emoji take two.
+[[nodiscard]] inline std::size_t width(const std::string& text) {
+    std::size_t columns = 0;
+    for (const char each : text) {
+        const auto byte = static_cast<unsigned char>(each);
+        if (byte < 0x80 || byte >= 0xC0) columns += (byte >= 0xE3 && byte <= 0xED) || byte >= 0xF0 ? 2 : 1;
+    }
+    return columns;
+}
+
 /// Returns a table with one line for each lock.
 [[nodiscard]] inline std::string tabulate(const std::vector<LockState>& locks) {
     using Row = std::array<std::string, 5>;
@@ -93,10 +103,6 @@ struct Age {
                         age ? age->since() : "-", age ? age->text() : "-",
                         lock.never_ends() ? "unlimited" : readable(lock.left)});
     }
-    const auto width = [](const std::string& cell) {  // in characters, not in the bytes of UTF-8
-        return static_cast<std::size_t>(
-            std::ranges::count_if(cell, [](char each) { return (each & 0xC0) != 0x80; }));
-    };
     std::array<std::size_t, 4> widths{};
     for (const Row& row : rows) {
         for (std::size_t i = 0; i < widths.size(); ++i) widths[i] = (std::max)(widths[i], width(row[i]));

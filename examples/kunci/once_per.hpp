@@ -58,21 +58,22 @@ class OncePer {
     }
 
     /// Records that the job begins, or throws `HasHadItsRun`. Retries after server errors until the wait is
-    /// over. Call `take_back` if it throws. REQUIRES: the lock is held.
-    void begin(const std::stop_token& cancel) {
+    /// over. Throws `LeaseLost` if `guard` loses the lock meanwhile. Call `take_back` if it throws.
+    void begin(const LockGuard& guard, TimePoint wait_until, const std::stop_token& cancel) {
         const Duration pause =
             (std::min)(options_.lock.retry_interval.value(), Duration{std::chrono::seconds{1}});
-        while (true) {
+        while (guard.held()) {
             try {
                 return try_to_begin({true, cancel});
             } catch (const Error& error) {
                 const bool may_pass = error.code() == Errc::unreachable ||
                                       error.code() == Errc::maybe_executed ||
                                       error.code() == Errc::server_refused;
-                if (!may_pass || SteadyClock::now() >= wait_until_) throw;
+                if (!may_pass || SteadyClock::now() >= wait_until) throw;
             }
             pause_for(pause, cancel);
         }
+        throw LeaseLost{"kunci: the lock " + options_.key + " was lost before the command could start"};
     }
 
     /// Undoes `begin`, because the job has not run.
@@ -114,15 +115,15 @@ class OncePer {
     }
 
     void require_due(const std::optional<LastRun>& last) const {
-        if (!last || is_due(*last, fired_at_, this_moment())) return;
+        if (!last || last->id == id_ || is_due(*last, fired_at_, this_moment())) return;
         // A run without an exit code is still going on, or has died. Only the lock can tell which.
         if (options_.retry_failed && last->exit_code != 0) return;
         throw HasHadItsRun{options_.key + ' ' + describe(*last) + "; without --once-per it runs now"};
     }
 
     [[noreturn]] void refuse_claimed_slot() const {
-        throw HasHadItsRun{options_.key +
-                           " has had its run under an older kunci; without --once-per it runs now"};
+        throw HasHadItsRun{options_.key + " has had its run under an older kunci, as the key " +
+                           slot_key_.value_or("") + " says; without --once-per it runs now"};
     }
 
     [[nodiscard]] Record read(const Haste& haste) const {
@@ -147,10 +148,8 @@ class OncePer {
     void try_to_begin(const Haste& haste) {
         Record record = read(haste);
         const std::optional<LastRun> last = last_of(last_runs_in(record));
-        if (!last || last->id != id_) {  // otherwise an earlier try has got through
-            require_due(last);
-            before_ = last;
-        }
+        require_due(last);
+        if (!last || last->id != id_) before_ = last;  // otherwise an earlier try has got through
         if (slot_key_) close_slot(*slot_key_, haste);
         const Moment now = this_moment();
         own_ = {period_, id_, options_.servers.client.label, now, next_run(before_, period_, fired_at_, now)};
@@ -190,7 +189,6 @@ class OncePer {
     LockOperations& locks_;
     const milliseconds period_;
     const Moment fired_at_ = this_moment();
-    const TimePoint wait_until_ = saturating_add(SteadyClock::now(), options_.lock.wait_timeout);
     const std::string id_ =
         std::to_string(std::random_device{}()) + '-' + std::to_string(std::random_device{}());
     const std::string lock_key_ = servers_.key_prefix() + options_.key;

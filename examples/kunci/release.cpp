@@ -3,10 +3,13 @@
 #include <kunci/lock_token.hpp>
 
 #include "answers.hpp"
+#include "copies.hpp"
+#include "last_runs.hpp"
 #include "lock_state.hpp"
 #include "lock_text.hpp"
 #include "messages.hpp"
 #include "options.hpp"
+#include "record.hpp"
 #include "server_set.hpp"
 #include "servers.hpp"
 
@@ -43,6 +46,39 @@ struct Ending {
     return {0, "broken; its holder notices at the next refresh, at most a third of the ttl later"};
 }
 
+[[nodiscard]] bool is_confirmed(const BreakOptions& options) {
+    if (options.yes) return true;
+    if (::isatty(STDIN_FILENO) != 1)
+        throw std::invalid_argument("nobody is there to be asked; to break it, add --yes");
+    say("Break it? [y/N]");
+    std::string answer;
+    std::getline(std::cin, answer);
+    return answer == "y" || answer == "Y";
+}
+
+/// Writes an empty record. A deleted one would come back from a server that is down now.
+[[nodiscard]] Ending forget_runs(ServerSet& servers, Record record, const BreakOptions& options) {
+    if (!is_confirmed(options)) return {exit_code::failure, "not broken"};
+    try {
+        write_last_runs(record, servers, {}, {});
+    } catch (const Error& error) {
+        return {exit_code::trouble, "it may be broken or not: " + text_of(error)};
+    }
+    return {0, "broken; the next firing runs the job"};
+}
+
+/// Returns the record of `--once-per` that the key of `lock` holds, or an empty one.
+[[nodiscard]] Record record_in(ServerSet& servers, const LockState& lock) {
+    if (!lock.key.ends_with(last_runs_suffix) || lock.on_servers == 0) return {};
+    return Record{read_copies(servers, {servers.key_prefix() + lock.key}, {true}).front()};
+}
+
+[[nodiscard]] std::string describe_runs(const std::string& key, const Record& record) {
+    std::string text = printable(key) + ": the record of --once-per\n";
+    for (const LastRun& run : last_runs_in(record)) text += "  " + describe(run) + '\n';
+    return text;
+}
+
 [[nodiscard]] Ending try_to_break(const LockState& lock, const BreakOptions& options) {
     if (lock.on_servers == 0 && lock.state == State::free) return {0, "nothing to do"};
     if (lock.on_servers == 0) return {exit_code::trouble, "not broken"};
@@ -50,14 +86,7 @@ struct Ending {
     if (value.empty()) {  // there is no token to compare it with
         return {exit_code::failure, "not broken, since it is no lock; if it has to go, use redis-cli del"};
     }
-    if (!options.yes) {
-        if (::isatty(STDIN_FILENO) != 1)
-            throw std::invalid_argument("nobody is there to be asked; to break it, add --yes");
-        say("Break it? [y/N]");
-        std::string answer;
-        std::getline(std::cin, answer);
-        if (answer != "y" && answer != "Y") return {exit_code::failure, "not broken"};
-    }
+    if (!is_confirmed(options)) return {exit_code::failure, "not broken"};
     return remove({LockKey{options.servers.client.key_prefix, lock.key}.view(), value}, lock.state,
                   options.servers);
 }
@@ -89,8 +118,13 @@ int break_lock(const BreakOptions& options) {
     ServerSet servers{options.servers};
     const LockState lock = look_up(servers, {options.key}).front();
     if (!lock.errors.empty()) say(errors_in({&lock, 1}));
-    if (!options.json || !options.yes) (options.json ? std::cerr : std::cout) << describe(lock) << std::flush;
-    const Ending ending = try_to_break(lock, options);
+    const Record record = record_in(servers, lock);
+    const bool is_record = !record.document().is_null();
+    if (!options.json || !options.yes) {
+        (options.json ? std::cerr : std::cout)
+            << (is_record ? describe_runs(lock.key, record) : describe(lock)) << std::flush;
+    }
+    const Ending ending = is_record ? forget_runs(servers, record, options) : try_to_break(lock, options);
     if (options.json) {
         Json document = json_of(lock);
         document["broken"] = ending.exit_code == 0 && lock.on_servers > 0;

@@ -136,24 +136,28 @@ class Run final : public Observer {
     }
 
     LockGuard acquire(LockOperations& locks, OncePer* once_per, const std::stop_token& cancel) {
+        const TimePoint until = saturating_add(SteadyClock::now(), options_.lock.wait_timeout);
         if (once_per != nullptr) once_per->check(cancel);
         has_complained_ = false;
-        std::optional<LockGuard> guard;
-        try {
-            guard = wait_for_lock(locks, once_per, cancel);
-            if (once_per != nullptr) once_per->begin(cancel);
-            return std::move(*guard);
-        } catch (const LockAcquisitionFailed&) {
-            explain_refusal(cancel);
-            throw;
-        } catch (...) {
-            if (guard) give_back(*guard, locks, once_per);
-            throw;
+        for (TimeSpan wait = options_.lock.wait_timeout;;
+             wait = saturating_until(SteadyClock::now(), until)) {
+            LockGuard guard = wait_for_lock(locks, once_per, wait, cancel);
+            try {
+                if (once_per != nullptr) once_per->begin(guard, until, cancel);
+                return guard;
+            } catch (const LeaseLost&) {
+                give_back(guard, locks, once_per);
+                if (SteadyClock::now() >= until) throw;
+            } catch (...) {
+                give_back(guard, locks, once_per);
+                throw;
+            }
         }
     }
 
     /// A second thread looks each second whether the wait still makes sense.
-    LockGuard wait_for_lock(LockOperations& locks, const OncePer* once_per, const std::stop_token& cancel) {
+    LockGuard wait_for_lock(LockOperations& locks, const OncePer* once_per, TimeSpan wait,
+                            const std::stop_token& cancel) {
         std::stop_source give_up;
         const std::stop_callback on_signal{cancel, [&give_up] { give_up.request_stop(); }};
         std::exception_ptr reason;
@@ -169,11 +173,16 @@ class Run final : public Observer {
             }
         };
         std::jthread lookout;
-        if (options_.lock.wait_timeout.value() > 1s) lookout = std::jthread{keep_watch};
+        if (wait.value() > 1s) lookout = std::jthread{keep_watch};
         LockOptions wanted = options_.lock;
+        wanted.wait_timeout = wait;
         wanted.cancel = give_up.get_token();
         try {
             return locks.lock(options_.key, wanted);
+        } catch (const LockAcquisitionFailed&) {
+            lookout = {};
+            explain_refusal(cancel);
+            throw;
         } catch (const WaitCancelled&) {
             lookout = {};
             if (reason) std::rethrow_exception(reason);
@@ -215,7 +224,8 @@ class Run final : public Observer {
         if (options_.restart) announce("leading " + options_.key);
         supervise(guard);
         if (result_.has_run()) {
-            if (once_per != nullptr) once_per->end(code_of_result());
+            // Not the code that the user has chosen for a loss: that may be 0.
+            if (once_per != nullptr) once_per->end(result_.lost ? exit_code::lost : code_of_result());
             release_lock(guard);
         } else {
             give_back(guard, locks, once_per);

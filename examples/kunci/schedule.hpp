@@ -41,12 +41,18 @@ struct LastRun {
 ///
 /// An early run does not move the schedule, so frequent firings cannot use the leeway again and again. The
 /// schedule gains 1% of a period with each run, so that clock drift never uses the leeway up.
+///
+/// A run that is far too late does not move the schedule either, because it only catches up after an outage.
+/// The next regular firing then runs too, if it is at least half a period away.
 [[nodiscard]] inline Moment next_run(const std::optional<LastRun>& last, milliseconds period, Moment fired_at,
                                      Moment now) {
-    const Moment earliest = fired_at + period - leeway(period);
-    if (!last || lies_in_future(*last, now)) return earliest;
+    const Moment after_leeway = fired_at + period - leeway(period);
+    if (!last || lies_in_future(*last, now)) return after_leeway;
     if (fired_at < last->next_at) return last->next_at;  // a retry
-    return (std::max)(earliest, last->next_at + period - period / 100);
+    const Moment on_schedule = last->next_at + period - period / 100;
+    const milliseconds delay = fired_at - last->next_at;
+    if (delay % period <= 2 * leeway(period)) return (std::max)(on_schedule, after_leeway);
+    return (std::max)(on_schedule + delay / period * period, fired_at + period / 2);
 }
 
 }  // namespace kunci::command

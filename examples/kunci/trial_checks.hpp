@@ -46,6 +46,10 @@ namespace kunci::command {
         if (is_error(reply, "NOPERM")) {
             return {Grade::warn, "cluster", "a node of a cluster; its slots could not be tried"};
         }
+        if (is_error(reply, "CLUSTERDOWN")) {
+            return {Grade::bad, "cluster", "a node of a cluster that is down (" + reply.text() + ')',
+                    "see redis-cli --cluster check, or use a server without cluster mode"};
+        }
         if (!is_error(reply, "MOVED")) continue;
         return {
             Grade::bad, "cluster",

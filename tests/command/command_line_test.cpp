@@ -49,10 +49,14 @@ TEST(CommandLine, takes_options_before_the_subcommand) {
     EXPECT_EQ(kunci_on(server, {"--json", "status", "k"}).document()["locks"][0]["state"], "free");
 }
 
-TEST(CommandLine, takes_keys_that_look_like_options) {
+TEST(CommandLine, takes_keys_that_look_like_options_or_times) {
     const RedisServer server;
     EXPECT_EQ(kunci_on(server, {"run", "-5", "printenv", "KUNCI_KEY"}).out, "-5\n");
     EXPECT_EQ(kunci_on(server, {"status", "--", "--json"}).out, "--json: free\n");
+    EXPECT_EQ(
+        kunci_on(server, {"run", "--ttl=90", "s", "--max-hold", "1h", "30m", "--", "printenv", "KUNCI_KEY"})
+            .out,
+        "30m\n");
 }
 
 TEST(CommandLine, guesses_what_a_typo_means) {
@@ -88,8 +92,9 @@ TEST(CommandLine, gives_help_however_it_is_asked_for) {
 
 TEST(CommandLine, takes_times_as_people_write_them) {
     const RedisServer server;
-    const std::vector<std::pair<Arguments, int>> cases{
-        {{"1h30m"}, 5400}, {{"2min"}, 120}, {{"90 s"}, 90}, {{"90", "s"}, 90}, {{"1w"}, 604'800}};
+    const std::vector<std::pair<Arguments, int>> cases{{{"1h30m"}, 5400},     {{"2min"}, 120},
+                                                       {{"90 s"}, 90},        {{"90", "s"}, 90},
+                                                       {{"1h", "30m"}, 5400}, {{"1w"}, 604'800}};
     for (const auto& [words, seconds] : cases) {
         Arguments options{"--ttl"};
         options.insert(options.end(), words.begin(), words.end());

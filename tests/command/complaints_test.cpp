@@ -53,6 +53,15 @@ TEST_F(Complaint, is_made_each_time_about_a_key_that_never_expires) {
     EXPECT_EQ(of_firing({"--no-fencing"}), line);
 }
 
+TEST_F(Complaint, is_made_about_such_a_key_on_one_of_three_servers_while_another_is_down) {
+    ThreeServers servers;
+    servers[0].command({"SET", "lock:job", std::string(32, 'a')});
+    servers[1].kill();
+    const Result result = kunci_on(servers.urls(), {"run", "job", "true"});
+    EXPECT_EQ(result.exit_code, 75);
+    EXPECT_TRUE(contains(result.err, "has no expiry")) << result.err;
+}
+
 TEST_F(Complaint, is_made_about_a_key_that_is_no_lock) {
     server.command({"SET", "lock:job", "another's secret", "EX", "600"});
     const std::string line = of_firing();

@@ -407,6 +407,12 @@ TEST(Doctor, sends_the_user_from_a_sentinel_to_its_master) {
                  "sentinel");  // Valkey's field
 }
 
+TEST(Doctor, finds_that_a_node_without_slots_serves_no_lock) {
+    const StandIn server{StandIn::Answers{{"INFO", Reply::string("cluster_enabled:1\r\n")},
+                                          {"GET", Reply::error("CLUSTERDOWN Hash slot not served")}}};
+    EXPECT_EQ(diagnose(server.url()).grade("cluster"), "bad");
+}
+
 TEST(Doctor, finds_that_one_node_of_a_cluster_serves_only_some_locks) {
     const Cluster cluster;
     for (const RedisServer* node : {&cluster.first(), &cluster.second()}) {

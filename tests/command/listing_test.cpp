@@ -31,6 +31,7 @@ TEST(Listing, tells_who_holds_which_lock) {
     const RedisServer server;
     EXPECT_EQ(kunci_on(server, {"status"}).out, "no lock is held under \"lock:\"\n");
     server.command({"SET", "lock:ключ", some_token + "/web-3"});
+    server.command({"SET", "lock:鍵", some_token});
     server.command({"RPUSH", "lock:list", "1"});
     server.command({"SET", "session:1", "not under the prefix"});
     const Result result = kunci_on(server, {"status"});
@@ -38,7 +39,8 @@ TEST(Listing, tells_who_holds_which_lock) {
     EXPECT_EQ(result.out,
               "KEY   HOLDER     SINCE  FOR  TIME LEFT\n"
               "list  (foreign)  -      -    unlimited\n"
-              "ключ  web-3      -      -    unlimited\n");
+              "ключ  web-3      -      -    unlimited\n"
+              "鍵    no label   -      -    unlimited\n");
 }
 
 TEST(Listing, tells_since_when_as_exactly_as_that_is_known) {
@@ -160,7 +162,9 @@ TEST(NameWithPrefix, means_a_lock_of_that_very_name_if_one_is_in_use) {
     const RedisServer server;
     server.command({"SET", "lock:job", some_token});
     EXPECT_EQ(kunci_on(server, {"run", "lock:job", "true"}).exit_code, 0);
-    EXPECT_TRUE(kunci_on(server, {"break", "lock:job", "--yes"}).out.starts_with("lock:job: free\n"));
+    const Result result = kunci_on(server, {"break", "lock:job", "--yes"});
+    EXPECT_TRUE(result.out.starts_with("lock:job: free\n")) << result.out;
+    EXPECT_TRUE(contains(result.err, "for the lock job, which is taken, say job")) << result.err;
     EXPECT_EQ(server.cli({"EXISTS", "lock:job"}), "1");
 }
 

@@ -178,6 +178,12 @@ TEST_F(OncePer, counts_a_failed_run_unless_it_is_told_to_retry) {
     EXPECT_EQ(fire(retrying_hourly), 0);  // the retries have not moved the schedule
 }
 
+TEST_F(OncePer, retries_a_run_that_was_ended_whatever_exit_code_the_user_has_chosen_for_that) {
+    const Arguments options{"--once-per", "1h", "--max-hold", "300ms", "--lost-exit-code", "0"};
+    EXPECT_EQ(start(run_arguments("job", options, endless_job)).exit_code(), 0);
+    EXPECT_EQ(fire(retrying_hourly), 0);
+}
+
 TEST_F(OncePer, retries_a_run_whose_machine_has_died_but_not_one_that_goes_on) {
     Program first = start(run_arguments("job", {"--once-per", "1h", "--ttl", "5m"}, endless_job));
     static_cast<void>(first.line("running"));
@@ -319,6 +325,43 @@ TEST_F(OncePer, knows_its_own_record_when_the_answer_to_it_was_lost) {
     url = lossy.url();
     EXPECT_EQ(fire(patient_hourly), 0);
     EXPECT_EQ(fire(hourly), 75);
+}
+
+TEST_F(OncePer, waits_for_the_lock_again_if_it_is_lost_before_the_run_is_recorded) {
+    std::atomic<bool> is_lost = false;
+    const RedisServer* real = nullptr;
+    std::string first_holder;  // only the thread that serves the record uses it
+    const StandIn failing{[&](const std::string& request) -> std::optional<Reply> {
+        if (RespFramer::name_of(request) != "SET" || !contains(request, slot)) return std::nullopt;
+        if (!is_lost.exchange(true)) {
+            first_holder = real->cli({"GET", "lock:job"});
+            real->command({"DEL", "lock:job"});
+        }
+        const Reply holder = real->command({"GET", "lock:job"});
+        if (holder.is(Reply::Kind::string) && holder.text() != first_holder) return std::nullopt;
+        return Reply::error("LOADING Redis is loading the dataset in memory");
+    }};
+    real = &failing.real_server();
+    url = failing.url();
+    EXPECT_EQ(fire({"--once-per", "1h", "--wait-timeout", "1m", "--ttl", "6s"}), 0);
+    EXPECT_EQ(fire(hourly), 75);
+}
+
+TEST_F(OncePer, stays_forgotten_when_a_server_comes_back_with_the_record) {
+    ThreeServers servers;
+    url = servers.urls();
+    EXPECT_EQ(fire(daily), 0);
+    const auto is_everywhere = [&] {
+        return fire(daily) == 75 && servers[2].cli({"EXISTS", "lock:job@last-run"}) == "1";
+    };
+    ASSERT_TRUE(poll_until(is_everywhere, 20s));
+    servers[2].command({"SAVE"});
+    servers[2].kill();
+    const Result result = kunci_on(url, {"break", "job@last-run", "--yes"});
+    EXPECT_TRUE(result.out.starts_with("job@last-run: the record of --once-per\n  ")) << result.out;
+    servers[2].restart();
+    ASSERT_EQ(servers[2].cli({"EXISTS", "lock:job@last-run"}), "1");
+    EXPECT_EQ(fire(daily), 0);
 }
 
 TEST_F(OncePer, remembers_the_run_while_several_servers_lose_their_data_one_by_one) {

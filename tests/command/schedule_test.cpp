@@ -59,6 +59,27 @@ TEST(Schedule, skips_no_round_when_the_clock_of_the_server_is_slow) {
     }
 }
 
+TEST(Schedule, returns_to_the_regular_firings_after_a_run_that_catches_up) {
+    const std::vector<Moment> after_hours{0h, 31h, 48h, 72h};
+    EXPECT_EQ(runs_among(after_hours, 24h), after_hours);
+    const std::vector<Moment> after_days{0h, 55h, 72h, 96h};
+    EXPECT_EQ(runs_among(after_days, 24h), after_days);
+}
+
+TEST(Schedule, runs_a_daily_job_once_a_day_in_any_two_time_zones_of_which_one_drops_out_at_times) {
+    std::mt19937_64 random{44};
+    for (milliseconds apart = 30min; apart < 22h; apart += 30min) {
+        std::vector<Moment> firings;
+        constexpr int days = 400;
+        for (int day = 0; day < days; ++day) {
+            if (day == 0 || random() % 10 != 0) firings.emplace_back(day * 24h);
+            firings.push_back(day * 24h + apart);
+        }
+        const std::vector<Moment> runs = runs_among(firings, 24h);
+        EXPECT_NEAR(static_cast<double>(runs.size()), days, days / 100.0) << readable(apart);
+    }
+}
+
 TEST(Schedule, keeps_its_limits_however_often_the_job_fires) {
     std::mt19937_64 random{44};
     for (const milliseconds period : periods) {
@@ -69,7 +90,7 @@ TEST(Schedule, keeps_its_limits_however_often_the_job_fires) {
             const std::vector<Moment> runs = runs_among(firings, period);
             EXPECT_LE(runs.size(), 306U);  // 1% more, and the ends
             for (std::size_t i = 1; i < runs.size(); ++i) {
-                ASSERT_GE(runs[i] - runs[i - 1], period - leeway(period));
+                ASSERT_GE(runs[i] - runs[i - 1], period / 2);
                 // No firing is skipped once a whole period has passed.
                 ASSERT_LE(runs[i], *std::ranges::lower_bound(
                                        firings, (std::min)(runs[i - 1] + period, firings.back())));
