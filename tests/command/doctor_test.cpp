@@ -4,6 +4,7 @@
 #include "support/child_process.hpp"
 #include "support/cluster.hpp"
 #include "support/redis_server.hpp"
+#include "support/reserved_port.hpp"
 #include "support/resp_framer.hpp"
 
 #include <gtest/gtest.h>
@@ -389,7 +390,8 @@ TEST(Doctor, notices_a_select_that_does_nothing) {
 TEST(Doctor, sends_the_user_from_a_sentinel_to_its_master) {
     const RedisServer master;
     const TemporaryDirectory directory;
-    const std::string port = std::to_string(detail::probably_free_port());
+    const ReservedPort reserved;
+    const std::string port = std::to_string(reserved.number());
     std::ofstream{directory.file("conf")} << "bind 127.0.0.1\nport " << port << "\ndir " << directory.path()
                                           << "\nlogfile log\nunixsocket " << directory.file("socket")
                                           << "\nsentinel monitor main 127.0.0.1 " << master.port() << " 1\n";

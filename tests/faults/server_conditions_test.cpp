@@ -5,6 +5,7 @@
 #include "support/monitor.hpp"
 #include "support/process_facts.hpp"
 #include "support/recording_observer.hpp"
+#include "support/reserved_port.hpp"
 #include "support/server_faults.hpp"
 
 #include <gtest/gtest.h>
@@ -251,8 +252,8 @@ TEST(ServerConditions, cluster_that_has_the_key_elsewhere_is_told_at_once_with_i
 
 // mike-marcacci/node-redlock#23
 TEST(ServerConditions, cluster_that_is_down_is_waited_out) {
-    const RedisServer server{
-        {"--cluster-enabled", "yes", "--cluster-port", std::to_string(detail::probably_free_port())}};
+    const ReservedPort bus;
+    const RedisServer server{{"--cluster-enabled", "yes", "--cluster-port", std::to_string(bus.number())}};
     auto locks = client(server);
     std::error_code error;
     EXPECT_FALSE(locks.lock("k", {.wait_timeout = 1s}, error));

@@ -2,6 +2,7 @@
 
 #include "child_process.hpp"
 #include "redis_server.hpp"
+#include "reserved_port.hpp"
 
 #include <chrono>
 #include <cstdint>
@@ -17,7 +18,8 @@ class Cluster {
     Cluster() {
         first_.command({"CLUSTER", "ADDSLOTSRANGE", "0", "8191"});
         second_.command({"CLUSTER", "ADDSLOTSRANGE", "8192", "16383"});
-        first_.command({"CLUSTER", "MEET", "127.0.0.1", std::to_string(second_.port()), second_bus_});
+        first_.command({"CLUSTER", "MEET", "127.0.0.1", std::to_string(second_.port()),
+                        std::to_string(second_bus_.number())});
         const auto knows_all = [](const RedisServer& server) {
             const std::string info = server.cli({"CLUSTER", "INFO"});
             return info.find("cluster_state:ok") != std::string::npos &&
@@ -36,8 +38,8 @@ class Cluster {
     [[nodiscard]] std::string key_of_second() const { return key_in(8192, 16383); }
 
   private:
-    static std::vector<std::string> arguments(const std::string& bus_port) {
-        return {"--cluster-enabled", "yes", "--cluster-port", bus_port};
+    static std::vector<std::string> arguments(const ReservedPort& bus) {
+        return {"--cluster-enabled", "yes", "--cluster-port", std::to_string(bus.number())};
     }
 
     [[nodiscard]] std::string key_in(std::int64_t least, std::int64_t most) const {
@@ -48,8 +50,8 @@ class Cluster {
         }
     }
 
-    const std::string first_bus_ = std::to_string(detail::probably_free_port());
-    const std::string second_bus_ = std::to_string(detail::probably_free_port());
+    const ReservedPort first_bus_;
+    const ReservedPort second_bus_;
     RedisServer first_{arguments(first_bus_)};
     RedisServer second_{arguments(second_bus_)};
 };

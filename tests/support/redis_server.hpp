@@ -29,11 +29,6 @@ namespace kunci::test {
 
 namespace detail {
 
-/// A port of 127.0.0.1 that nobody used a moment ago.
-[[nodiscard]] inline int probably_free_port() {
-    return ReservedPort{}.number();
-}
-
 /// The program to start: "redis-server", or what the environment's KUNCI_TEST_REDIS_SERVER names.
 [[nodiscard]] inline std::string server_program() {
     const char* chosen = ::getenv("KUNCI_TEST_REDIS_SERVER");
@@ -68,13 +63,10 @@ class RedisServer {
     /// `environment` is added to its environment: {"NAME=value"}.
     explicit RedisServer(std::vector<std::string> extra_args = {}, std::vector<std::string> environment = {})
         : extra_args_{std::move(extra_args)}, environment_{std::move(environment)} {
-        constexpr int attempts = 10;  // another process may take the port before the server does
-        for (int attempt = 1; attempt <= attempts; ++attempt) {
-            port_ = detail::probably_free_port();
-            if (start()) return;
-            // Asked only now: that takes as long as to start the server.
-            has_debug_option_ = detail::knows_enable_debug_command();
-        }
+        if (start()) return;
+        // Asked only now: that takes as long as to start the server.
+        has_debug_option_ = detail::knows_enable_debug_command();
+        if (start()) return;
         throw std::runtime_error("redis-server does not start: " + log());
     }
 
@@ -211,7 +203,8 @@ class RedisServer {
     std::vector<std::string> environment_;
     std::vector<std::string> more_args_;
     TemporaryDirectory directory_;
-    int port_ = 0;
+    const ReservedPort reserved_;  // otherwise another test's server may answer for this one after `kill()`
+    const int port_ = reserved_.number();
     bool has_debug_option_ = true;
     std::unique_ptr<ChildProcess> process_;
 };
