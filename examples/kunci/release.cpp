@@ -98,10 +98,11 @@ int release(const ReleaseOptions& options) {
     const LockToken token{LockKey{prefix, options.key}.view(), options.token};
     try {
         // The key may be the name that redis-cli shows. Trying both is safe: the token fits only one lock.
-        const bool released = with_locks(options.servers, [&](LockOperations& locks) {
-            return locks.release(token) || (without_prefix(options.key, prefix) &&
-                                            locks.release(LockToken{options.key, options.token}));
-        });
+        const bool released =
+            ServerSet{options.servers}.with_locks(options.servers.client, [&](LockOperations& locks) {
+                return locks.release(token) || (without_prefix(options.key, prefix) &&
+                                                locks.release(LockToken{options.key, options.token}));
+            });
         if (options.json) {
             print({{"key", options.key}, {"released", released}});
         } else {

@@ -11,7 +11,6 @@
 #include "options.hpp"
 #include "pauses.hpp"
 #include "server_set.hpp"
-#include "servers.hpp"
 #include "supervisor.hpp"
 
 #include <errno.h>
@@ -64,9 +63,9 @@ class Run final : public Observer {
 
     /// Returns the exit code of the process.
     [[nodiscard]] int work() {
-        ServerOptions servers = options_.servers;
-        servers.client.observer = this;
-        const int code = with_locks(servers, [this](LockOperations& locks) {
+        ClientOptions client = options_.servers.client;
+        client.observer = this;
+        const int code = servers_.with_locks(client, [this](LockOperations& locks) {
             locks.validate(options_.key, options_.lock);
             return options_.restart ? lead(locks) : run_once(locks);
         });

@@ -7,6 +7,7 @@
 #include "durations.hpp"
 #include "options.hpp"
 #include "servers.hpp"
+#include "shared_connection.hpp"
 
 #include <algorithm>
 #include <chrono>
@@ -33,21 +34,32 @@ struct Outcomes {
     Moment received_at = {};
 };
 
-/// Connections to all servers, for the commands that the lock client does not send. Thread-safe.
+/// One connection to each server, for the lock client and for all other commands. Thread-safe.
 class ServerSet {
   public:
     /// Sends nothing. Throws `std::invalid_argument` if a URL or an option is invalid.
     explicit ServerSet(const ServerOptions& options) : options_{options} {
-        for (const std::string& url : options.urls) connections_.push_back(connect(url, options));
+        for (const std::string& url : options.urls) connections_.emplace_back(connect(url, options));
     }
 
     [[nodiscard]] std::size_t size() const { return connections_.size(); }
     [[nodiscard]] std::size_t quorum() const { return size() / 2 + 1; }
     [[nodiscard]] const std::string& key_prefix() const { return options_.client.key_prefix; }
 
+    /// Calls `use` with a `DistributedLock` for one server, or a `Redlock` for several. Returns the result of
+    /// `use`.
+    auto with_locks(const ClientOptions& client, const auto& use) const {
+        if (size() == 1) {
+            DistributedLock locks{connections_.front(), client};
+            return use(static_cast<LockOperations&>(locks));
+        }
+        Redlock<SharedConnection> locks{connections_, client};
+        return use(static_cast<LockOperations&>(locks));
+    }
+
     /// Sends the same commands to all servers at once. Returns one entry for each server.
     [[nodiscard]] std::vector<Outcomes> ask(const std::vector<Command>& commands, const Haste& haste) {
-        HiredisConnection::Calls calls;
+        SharedConnection::Calls calls;
         const std::stop_callback wake{haste.cancel, [&calls] { calls.wake(); }};
         std::vector<Outcomes> outcomes = submit(calls, commands);
         std::vector<std::size_t> open(size(), commands.size());
@@ -70,20 +82,20 @@ class ServerSet {
     /// Returns the fault or the error reply in `outcome`, if any. WRONGTYPE is an answer, not an error.
     [[nodiscard]] std::optional<Error> error_in(std::size_t server, const Outcome& outcome) const {
         if (!outcome.has_reply()) return Error{outcome.fault().code, outcome.fault().message};
-        return error_of(connections_[server], outcome.reply(), "WRONGTYPE");
+        return error_of(connections_[server].get(), outcome.reply(), "WRONGTYPE");
     }
 
-    [[nodiscard]] HiredisConnection& operator[](std::size_t server) { return connections_[server]; }
+    [[nodiscard]] HiredisConnection& operator[](std::size_t server) { return connections_[server].get(); }
 
   private:
     static constexpr std::chrono::milliseconds moment{100};
 
     /// Returns the outcomes that stand if the servers do not answer.
-    std::vector<Outcomes> submit(HiredisConnection::Calls& calls, const std::vector<Command>& commands) {
+    std::vector<Outcomes> submit(SharedConnection::Calls& calls, const std::vector<Command>& commands) {
         const TimePoint deadline = saturating_add(SteadyClock::now(), options_.client.operation_timeout);
         std::vector<Outcomes> outcomes;
         std::size_t tag = 0;
-        for (HiredisConnection& server : connections_) {
+        for (const SharedConnection& server : connections_) {
             for (const Command& command : commands) calls.submit(server, command, deadline, tag++);
             const Fault late =
                 Fault::maybe_executed("redis at " + server.address() + " is slower than the others");
@@ -93,7 +105,7 @@ class ServerSet {
     }
 
     const ServerOptions& options_;
-    std::vector<HiredisConnection> connections_;
+    std::vector<SharedConnection> connections_;
 };
 
 }  // namespace kunci::command

@@ -276,6 +276,19 @@ TEST(Run, says_in_redis_who_holds_the_lock) {
     EXPECT_EQ(label_seen_by({"--label", "web-3"}).first, "web-3");
 }
 
+TEST(Run, connects_once_for_the_lock_and_its_records) {
+    const RedisServer server;
+    const auto connections = [&] {
+        const std::string statistics = server.cli({"INFO", "stats"});
+        const std::string label = "total_connections_received:";
+        return std::stoi(statistics.substr(statistics.find(label) + label.size()));
+    };
+    const int before = connections();
+    const Arguments options{"--once-per", "1h", "--operation-timeout", "10s"};
+    EXPECT_EQ(Program(server, run_arguments("k", options, {"true"})).exit_code(), 0);
+    EXPECT_EQ(connections() - before, 2);  // the other one asks for the statistics
+}
+
 TEST(Run, keeps_the_lock_on_a_quorum) {
     const RedisServer first;
     const RedisServer second;

@@ -1,0 +1,44 @@
+#pragma once
+
+#include <kunci/hiredis.hpp>
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <utility>
+
+namespace kunci::command {
+
+/// A `HiredisConnection` that a lock client uses together with others. A second connection would cost a
+/// second handshake, and with TLS a second parse of all trusted certificates.
+class SharedConnection {
+  public:
+    explicit SharedConnection(HiredisConnection connection)
+        : connection_{std::make_shared<HiredisConnection>(std::move(connection))} {}
+
+    [[nodiscard]] HiredisConnection& get() const { return *connection_; }
+
+    template <typename... Rest>
+    [[nodiscard]] Outcome execute(const Command& command, Deadline deadline, const Rest&... rest) const {
+        return connection_->execute(command, deadline, rest...);
+    }
+    [[nodiscard]] std::string address() const { return connection_->address(); }
+    void reconnect() const { connection_->reconnect(); }
+
+    class Calls : public HiredisConnection::Calls {
+      public:
+        void submit(const SharedConnection& to, const Command& command, Deadline deadline,
+                    std::uint64_t tag) {
+            HiredisConnection::Calls::submit(to.get(), command, deadline, tag);
+        }
+    };
+
+  private:
+    std::shared_ptr<HiredisConnection> connection_;  // a client's background release may outlive the others
+};
+
+static_assert(RecallingConnection<SharedConnection> && CancellableConnection<SharedConnection> &&
+              SubmittingConnection<SharedConnection> && AddressedConnection<SharedConnection> &&
+              ReconnectingConnection<SharedConnection>);
+
+}  // namespace kunci::command
