@@ -30,8 +30,8 @@ class Job {
         /// True if processes are left but cannot be found: /proc does not show them, and they have left the
         /// command's group.
         bool are_hidden = false;
-        /// The sessions of the descendants that do not belong to the job.
-        std::set<pid_t> daemons = {};
+        /// True if there are descendants that do not belong to the job.
+        bool has_daemons = false;
     };
 
     /// Returns the processes that belong to the job now. `command` is the command's process id. `outsider` is
@@ -51,14 +51,18 @@ class Job {
     /// job: otherwise the work under su(1) would count as a daemon once su has died.
     void pin(const std::set<pid_t>& sessions) { sessions_.insert(sessions.begin(), sessions.end()); }
 
+    /// Makes every descendant part of the job from now on, daemons included.
+    void pin_all() { has_all_ = true; }
+
   private:
     void visit(pid_t process, bool parent_belongs, const ProcessTree& tree, Processes& found) const {
         // -1 if the process has just ended. kill(2) would take that value for a different target.
         const pid_t group = ::getpgid(process);
         const pid_t session = ::getsid(process);
-        const bool belongs = parent_belongs || sessions_.contains(session);
+        const bool belongs = has_all_ || parent_belongs || sessions_.contains(session);
         if (belongs) found.are_over = false;
-        if (session > 0) (belongs ? found.sessions : found.daemons).insert(session);
+        if (!belongs) found.has_daemons = true;
+        if (belongs && session > 0) found.sessions.insert(session);
         if (belongs && group > 0 && !ProcessTree::has_ended(process)) found.groups.insert(group);
         for (const pid_t child : tree.children_of(process)) visit(child, belongs, tree, found);
     }
@@ -79,6 +83,7 @@ class Job {
     }
 
     std::set<pid_t> sessions_{::getsid(0)};
+    bool has_all_ = false;
 };
 
 }  // namespace kunci::command

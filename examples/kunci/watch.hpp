@@ -192,17 +192,16 @@ class Watch {
     void take(const SignalFilter::Verdict& verdict) {
         if (!verdict.is_heard) return pass_on(verdict.signal);
         if (!ends_jobs(verdict.signal)) return;
-        // The signal has already made orphans, which cannot be told from daemons. All were told to end.
-        const Job::Processes left = scan();
-        job_.pin(left.sessions);
-        job_.pin(left.daemons);
+        // The signal makes orphans, which cannot be told from daemons. All were told to end. A scan would miss
+        // a process whose parent is just dying.
+        job_.pin_all();
         is_told_to_end_ = true;
     }
 
     [[nodiscard]] Job::Processes scan() {
         Witness& witness = filter_.witness();
         Job::Processes left = job_.scan(group_, witness.process());
-        const bool sees_none = left.are_hidden || (left.are_over && left.daemons.empty());
+        const bool sees_none = left.are_hidden || (left.are_over && !left.has_daemons);
         if (!sees_none || witness.process() == 0) return left;
         witness.end();  // so that the kernel can tell whether there are children that /proc does not show
         return job_.scan(group_);
@@ -290,7 +289,7 @@ class Watch {
         if (!command_ended_) return false;
         const Job::Processes left = scan();
         const bool is_settled = SteadyClock::now() >= settled_at_ && !filter_.holds_any();
-        return left.are_over && (left.daemons.empty() || is_settled);
+        return left.are_over && (!left.has_daemons || is_settled);
     }
 
     void send_report(Report::Kind kind, std::int64_t value) const {
