@@ -70,6 +70,12 @@ inline void check(const HiredisConnection& server, const Reply& reply, std::stri
     return text;
 }
 
+/// Appends `error` to a line of errors, unless it is there already.
+inline void add_error(std::string& line, const Error& error) {
+    const std::string text = text_of(error);
+    if (line.find(text) == std::string::npos) line += (line.empty() ? "" : "; ") + text;
+}
+
 /// The result from one server, or the reason why there is none.
 template <typename Value>
 struct Answer {

@@ -3,11 +3,11 @@
 // The parts of command-line parsing that CLI11 does not cover.
 
 #include "durations.hpp"
+#include "environment.hpp"
 #include "messages.hpp"
 
 #include <algorithm>
 #include <cstddef>
-#include <cstdlib>
 #include <cstring>
 #include <map>
 #include <numeric>
@@ -202,8 +202,7 @@ class CommandLine {
 /// Returns the servers to use without --redis: the space-separated URLs in KUNCI_REDIS_URL, or else
 /// localhost.
 [[nodiscard]] inline std::vector<std::string> urls_of_environment() {
-    const char* given = std::getenv("KUNCI_REDIS_URL");  // NOLINT(concurrency-mt-unsafe): before any thread
-    std::istringstream words{given != nullptr ? given : ""};
+    std::istringstream words{variable("KUNCI_REDIS_URL")};
     std::vector<std::string> urls;
     for (std::string url; words >> url;) urls.push_back(url);
     if (urls.empty()) urls.emplace_back("redis://127.0.0.1");

@@ -61,7 +61,7 @@ namespace kunci::command {
                                                                        const Haste& haste) {
     if (lock.state != State::held || !options.keeps_history()) return std::nullopt;
     const Moment now = this_moment();
-    History history = history_in(lock.history);
+    History history = lock.history;
     const std::optional<History::Holder> known = lock.recorded_holder();
     History::Holder holder =
         known.value_or(History::Holder{scripts::holder_digest(lock.value.value_or("")), now});
@@ -78,7 +78,7 @@ namespace kunci::command {
         const Duration interval = (std::max)({Duration{std::chrono::days{7}}, options.once_per.value(),
                                               options.warn_after.value_or(TimeSpan{}).value()});
         const milliseconds kept_for = 2 * std::chrono::floor<milliseconds>(interval);
-        Record{lock.history}.annotate(servers, json_of(history), kept_for, haste);
+        Record{lock.history_record}.annotate(servers, json_of(history), kept_for, haste);
     } catch (const Error&) {  // NOLINT(bugprone-empty-catch): the next firing tries again
     }
     if (!known) return std::nullopt;

@@ -2,6 +2,7 @@
 
 // Reads keys from all servers.
 
+#include <kunci/engine/protocol/validity.hpp>
 #include <kunci/kunci.hpp>
 
 #include "durations.hpp"
@@ -31,7 +32,7 @@ struct Copies {
     std::vector<Error> errors = {};  ///< One for each server that did not answer.
     std::size_t servers = 0;
 
-    [[nodiscard]] std::size_t quorum() const { return servers / 2 + 1; }
+    [[nodiscard]] std::size_t quorum() const { return protocol::quorum_of(servers); }
     [[nodiscard]] std::size_t answered() const { return servers - errors.size(); }
 
     /// Throws the first server's `Error` unless a quorum has answered.

@@ -41,7 +41,7 @@ class KeyScan {
                 scan(servers_[server]);
                 ++result.servers_read;
             } catch (const Error& error) {
-                result.errors += (result.errors.empty() ? "" : "; ") + text_of(error);
+                add_error(result.errors, error);
             }
         }
         if (shows_progress_) show_progress("");

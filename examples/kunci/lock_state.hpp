@@ -48,7 +48,8 @@ struct LockState {
     std::size_t on_servers = 0;      ///< The number of servers that have `value`.
     std::size_t servers = 0;
     bool is_stuck = false;  ///< Keys that never expire leave no quorum among the servers that answer.
-    Record history = {};
+    Record history_record = {};
+    History history = {};  ///< What `history_record` says.
     LastRuns last_runs = {};
     std::vector<Error> errors = {};  ///< Of the servers that did not answer.
 
@@ -56,11 +57,12 @@ struct LockState {
     [[nodiscard]] bool never_ends() const { return on_servers > 0 && left == (milliseconds::max)(); }
     /// Returns what the history says about the current holder.
     [[nodiscard]] std::optional<History::Holder> recorded_holder() const {
-        return state == State::held ? history_in(history).holder_with(value.value_or("")) : std::nullopt;
+        return state == State::held ? history.holder_with(value.value_or("")) : std::nullopt;
     }
     /// True if there is a sign that a lock of this name is in use.
     [[nodiscard]] bool is_in_use() const {
-        return on_servers > 0 || fencing_token > 0 || !history.document().is_null() || !last_runs.empty();
+        return on_servers > 0 || fencing_token > 0 || !history_record.document().is_null() ||
+               !last_runs.empty();
     }
 };
 
@@ -119,7 +121,8 @@ struct LockState {
         for (std::size_t i = 0; i < some.size(); ++i) {
             LockState& lock = locks.emplace_back(combine(some[i], all[4 * i]));
             lock.fencing_token = last_fencing_token(all[4 * i + 1]);
-            lock.history = Record{all[4 * i + 2]};
+            lock.history_record = Record{all[4 * i + 2]};
+            lock.history = history_in(lock.history_record);
             lock.last_runs = last_runs_in(Record{all[4 * i + 3]});
         }
     }
@@ -160,10 +163,7 @@ struct LockState {
 [[nodiscard]] inline std::string errors_in(std::span<const LockState> locks) {
     std::string line;
     for (const LockState& lock : locks) {
-        for (const Error& error : lock.errors) {
-            if (line.find(text_of(error)) == std::string::npos)
-                line += (line.empty() ? "" : "; ") + text_of(error);
-        }
+        for (const Error& error : lock.errors) add_error(line, error);
     }
     return line;
 }

@@ -70,7 +70,7 @@ struct Age {
     if (lock.state == State::held)
         line("holder", lock.holder().empty() ? "no label" : printable(lock.holder()));
     if (const auto age = age_of(lock)) line("held for", age->text() + ", since " + age->since());
-    if (const auto usual = history_in(lock.history).usual_duration()) line("usually takes", readable(*usual));
+    if (const auto usual = lock.history.usual_duration()) line("usually takes", readable(*usual));
     const std::string endless = "unlimited: nobody else will ever get it; see kunci break";
     if (lock.on_servers > 0) line("time left", lock.never_ends() ? endless : readable(lock.left));
     if (lock.on_servers > 0 && lock.servers > 1) {
@@ -120,7 +120,7 @@ struct Age {
 [[nodiscard]] inline Json json_of(const LockState& lock) {
     const bool ends = lock.on_servers > 0 && !lock.never_ends();
     const auto age = age_of(lock);
-    const auto usual = history_in(lock.history).usual_duration();
+    const auto usual = lock.history.usual_duration();
     Json runs = Json::array();
     for (const LastRun& run : lock.last_runs) {
         runs.push_back({{"period_ms", run.period.count()},

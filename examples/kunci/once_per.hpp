@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/random_bytes.hpp>
 #include <kunci/kunci.hpp>
 
 #include "copies.hpp"
@@ -16,7 +17,6 @@
 #include <algorithm>
 #include <chrono>
 #include <optional>
-#include <random>
 #include <stdexcept>
 #include <stop_token>
 #include <string>
@@ -189,8 +189,7 @@ class OncePer {
     LockOperations& locks_;
     const milliseconds period_;
     const Moment fired_at_ = this_moment();
-    const std::string id_ =
-        std::to_string(std::random_device{}()) + '-' + std::to_string(std::random_device{}());
+    const std::string id_{detail::RandomToken{}.view()};
     const std::string lock_key_ = servers_.key_prefix() + options_.key;
     const std::string record_key_ = lock_key_ + std::string{last_runs_suffix};
     const std::string mark_ = std::string{slot_mark} + id_;

@@ -6,8 +6,7 @@
 //
 // The copy with the largest version counts. Members named *_at are milliseconds since 1970 on the writer's
 // clock, which need not be right. The key's remaining TTL tells how long ago the record was written, and so
-// how long ago each of its times was. Thus only the server's clock measures time, and no two clocks are ever
-// compared.
+// how long ago each of its times was. Thus only the server's clock measures time.
 
 #include <kunci/kunci.hpp>
 
@@ -79,7 +78,7 @@ class Record {
     }
 
     /// Replaces the record with `content`, whose times are on the clock of `this_moment()`. Throws an `Error`
-    /// unless a quorum has stored it. A record that another process wrote after this one was read stays.
+    /// unless a quorum has stored it. A record with a larger version stays.
     ///
     /// The holder of the lock writes. The version follows the clock, so that it also rises after a data loss.
     void write(ServerSet& servers, const Json& content, milliseconds ttl, const Haste& haste) {
@@ -135,16 +134,11 @@ return 1
     void store(ServerSet& servers, const std::string& text, milliseconds ttl, const Haste& haste) const {
         Command command{"EVAL"};
         command.add(store_script).add(1).add_key(key_).add(version_).add(text).add(ttl.count());
-        const std::vector<Outcomes> answers = servers.ask({command}, haste);
-        std::size_t stored = 0;
-        std::optional<Error> error;
-        for (std::size_t server = 0; server < answers.size(); ++server) {
-            const Outcome& outcome = answers[server].of_commands.front();
-            if (outcome.has_reply() && outcome.reply().integer() == 1) ++stored;
-            if (!error) error = servers.error_in(server, outcome);
-        }
-        if (stored >= servers.quorum()) return;
-        throw error.value_or(Error{Errc::server_refused, "another process has just changed " + key_});
+        const Replies replies = servers.ask_quorum(command, haste);
+        const auto stored = std::ranges::count(replies.good, Reply::integer(1));
+        if (static_cast<std::size_t>(stored) >= servers.quorum()) return;
+        if (!replies.errors.empty()) throw Error{replies.errors.front()};
+        throw Error{Errc::server_refused, "another process has just changed " + key_};
     }
 
     std::string key_;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/engine/protocol/validity.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
@@ -34,6 +35,12 @@ struct Outcomes {
     Moment received_at = {};
 };
 
+/// What all servers have made of one command.
+struct Replies {
+    std::vector<Reply> good = {};
+    std::vector<Error> errors = {};
+};
+
 /// One connection to each server, for the lock client and for all other commands. Thread-safe.
 class ServerSet {
   public:
@@ -43,7 +50,7 @@ class ServerSet {
     }
 
     [[nodiscard]] std::size_t size() const { return connections_.size(); }
-    [[nodiscard]] std::size_t quorum() const { return size() / 2 + 1; }
+    [[nodiscard]] std::size_t quorum() const { return protocol::quorum_of(size()); }
     [[nodiscard]] const std::string& key_prefix() const { return options_.client.key_prefix; }
 
     /// Calls `use` with a `DistributedLock` for one server, or a `Redlock` for several. Returns the result of
@@ -77,6 +84,19 @@ class ServerSet {
             if (++answered == quorum() && haste.quorum_suffices) until = SteadyClock::now() + moment;
         }
         return outcomes;
+    }
+
+    /// Sends one command to all servers. Throws the first server's `Error` unless a quorum accepts it.
+    Replies ask_quorum(const Command& command, const Haste& haste) {
+        const std::vector<Outcomes> answers = ask({command}, haste);
+        Replies replies;
+        for (std::size_t server = 0; server < size(); ++server) {
+            const Outcome& outcome = answers[server].of_commands.front();
+            const std::optional<Error> error = error_in(server, outcome);
+            error ? replies.errors.push_back(*error) : replies.good.push_back(outcome.reply());
+        }
+        if (replies.good.size() < quorum()) throw Error{replies.errors.front()};
+        return replies;
     }
 
     /// Returns the fault or the error reply in `outcome`, if any. WRONGTYPE is an answer, not an error.

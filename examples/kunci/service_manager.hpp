@@ -2,6 +2,7 @@
 
 #include <kunci/time.hpp>
 
+#include "environment.hpp"
 #include "signals.hpp"
 
 #include <errno.h>
@@ -79,11 +80,6 @@ class ServiceManager {
     }
 
   private:
-    [[nodiscard]] static std::string variable(const char* name) {
-        const char* value = ::getenv(name);  // NOLINT(concurrency-mt-unsafe): there is one thread
-        return value != nullptr ? value : "";
-    }
-
     /// Binds the socket to an abstract address that the kernel chooses, and returns that.
     [[nodiscard]] std::string listen() const {
         const int on = 1;

@@ -1,8 +1,8 @@
 #pragma once
 
 // kunci 0.1.0 implements --once-per with one key for each time slot, such as lock:job@2026-12-20T13:00:00Z.
-// This file lets it share a crontab line with this version. It runs the job if it can create the key with a
-// token in it. This version honours such a key, and creates one with a mark in it when it runs the job.
+// It runs the job if it can create the key with a token in it. This version honours such a key, and creates
+// one with a mark in it when it runs the job. So the two can share a crontab line.
 
 #include <kunci/kunci.hpp>
 
@@ -70,13 +70,7 @@ inline constexpr std::string_view slot_mark = "see-last-run/";
     constexpr std::chrono::hours longest_clock_error{24};
     Command set{"SET"};
     set.add_key(key).add(mark).add("NX").add("PX").add((length + longest_clock_error).count());
-    const std::vector<Outcomes> answers = servers.ask({set}, haste);
-    Copies written{.servers = servers.size()};
-    for (std::size_t server = 0; server < answers.size(); ++server) {
-        if (const auto error = servers.error_in(server, answers[server].of_commands.front()))
-            written.errors.push_back(*error);
-    }
-    written.require_quorum();
+    servers.ask_quorum(set, haste);
     const Copies slot = read_copies(servers, {key}, haste).front();
     slot.require_quorum();
     return count_marks(slot) >= slot.quorum();

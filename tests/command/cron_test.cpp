@@ -30,12 +30,8 @@ TEST(Cron, hears_signals_while_it_waits_for_the_server) {
     Program program{
         {"run", "job", "--once-per", "1h", "--wait-timeout", "1h", "--retry-interval", "1h", "--", "true"},
         {.url = server.url()}};
-    ASSERT_TRUE(kunci::test::poll_until(
-        [&] {
-            return kunci::test::content_of("/proc/" + std::to_string(program.pid()) + "/task/" +
-                                           std::to_string(program.pid()) + "/children") != "";
-        },
-        10s));
+    ASSERT_TRUE(
+        kunci::test::poll_until([&] { return !kunci::test::children_of(program.pid()).empty(); }, 10s));
     ::kill(program.pid(), SIGTERM);
     EXPECT_EQ(program.exit_code(10s), 128 + SIGTERM);
 }

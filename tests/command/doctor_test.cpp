@@ -1,4 +1,5 @@
 // `kunci doctor`: what it finds on servers that are set up well and badly, and whether its advice helps.
+#include "fixtures.hpp"
 #include "program.hpp"
 #include "stand_in.hpp"
 #include "support/child_process.hpp"
@@ -81,10 +82,6 @@ std::string url_of_worker(const RedisServer& server) {
     return "redis://worker:sesame@127.0.0.1:" + std::to_string(server.port());
 }
 
-bool mentions(const std::string& text, const std::string& part) {
-    return text.find(part) != std::string::npos;
-}
-
 /// What the doctor says of a server that answers INFO so, and all else as a real one. A space parts the fields.
 Diagnosis diagnose_by_info(std::string fields) {
     for (std::size_t at = 0; (at = fields.find(' ')) != std::string::npos;) fields.replace(at, 1, "\r\n");
@@ -134,7 +131,7 @@ TEST(Doctor, finds_out_whether_locks_can_be_evicted) {
     EXPECT_EQ(diagnosis.exit_code, 1);
     EXPECT_EQ(diagnosis.document["fit"], false);
     EXPECT_EQ(diagnosis.grade("eviction"), "bad");
-    EXPECT_PRED2(mentions, diagnosis.advice("eviction"), "parameter group");
+    EXPECT_PRED2(contains, diagnosis.advice("eviction"), "parameter group");
 }
 
 TEST(Doctor, notices_when_locks_do_not_work_though_they_are_allowed) {
@@ -270,7 +267,7 @@ TEST(Doctor, notices_a_clock_that_is_wrong) {
         diagnose_by_time(Reply::array({Reply::string("1000000000"), Reply::string("0")}));
     EXPECT_EQ(diagnosis.exit_code, 0);
     EXPECT_EQ(diagnosis.grade("clock"), "warn");
-    EXPECT_PRED2(mentions, diagnosis.found("clock"), " behind ours");
+    EXPECT_PRED2(contains, diagnosis.found("clock"), " behind ours");
 }
 
 TEST(Doctor, reads_a_time_that_comes_as_integers) {
@@ -292,7 +289,7 @@ TEST(Doctor, goes_on_whatever_the_answer_to_time_is) {
         EXPECT_EQ(diagnosis.grade("locks"), "ok");
     }
     const Reply largest = Reply::integer(std::numeric_limits<std::int64_t>::max());
-    EXPECT_PRED2(mentions, diagnose_by_time(Reply::array({largest, largest})).found("clock"),
+    EXPECT_PRED2(contains, diagnose_by_time(Reply::array({largest, largest})).found("clock"),
                  "ahead of ours");
 }
 
@@ -309,7 +306,7 @@ TEST(Doctor, tries_fencing_tokens_whatever_the_version_is) {
     EXPECT_EQ(kvrocks.grade("locks"), "ok");
 
     const StandIn old{[](const std::string& request) -> std::optional<Reply> {
-        if (!RespFramer::name_of(request).starts_with("EVAL") || !mentions(request, "fence:"))
+        if (!RespFramer::name_of(request).starts_with("EVAL") || !contains(request, "fence:"))
             return std::nullopt;
         return Reply::error(
             "ERR Error running script: Write commands not allowed after non deterministic commands");
@@ -317,7 +314,7 @@ TEST(Doctor, tries_fencing_tokens_whatever_the_version_is) {
     const Diagnosis diagnosis = diagnose(old.url());
     EXPECT_EQ(diagnosis.exit_code, 1);
     EXPECT_EQ(diagnosis.grade("locks"), "bad");
-    EXPECT_PRED2(mentions, diagnosis.advice("locks"), "--no-fencing");
+    EXPECT_PRED2(contains, diagnosis.advice("locks"), "--no-fencing");
 }
 
 TEST(Doctor, only_warns_of_what_the_server_does_not_tell) {
@@ -325,7 +322,7 @@ TEST(Doctor, only_warns_of_what_the_server_does_not_tell) {
     EXPECT_EQ(diagnosis.exit_code, 0);
     for (const char* check : {"version", "role", "eviction", "persistence"}) {
         EXPECT_EQ(diagnosis.grade(check), "warn") << check;
-        EXPECT_PRED2(mentions, diagnosis.found(check), "not known");
+        EXPECT_PRED2(contains, diagnosis.found(check), "not known");
     }
     EXPECT_EQ(diagnose_by_info("maxmemory_policy:volatile-lru").grade("eviction"), "warn");
 }
@@ -337,7 +334,7 @@ TEST(Doctor, names_the_versions_whose_scripts_ignore_min_replicas) {
     for (const char* version : {"5.0.14", "6.0.16", "6.2.0", "6.2.6"}) {
         const Diagnosis diagnosis = with_setting(version);
         EXPECT_EQ(diagnosis.grade("replicas"), "warn") << version;
-        EXPECT_PRED2(mentions, diagnosis.found("replicas"), "6.2.0 to 6.2.6");
+        EXPECT_PRED2(contains, diagnosis.found("replicas"), "6.2.0 to 6.2.6");
     }
     for (const char* version : {"6.0.17", "6.2.7", "6.2.10", "7.0.0"}) {
         EXPECT_EQ(with_setting(version).grade("replicas"), "") << version;
@@ -359,8 +356,8 @@ TEST(Doctor, says_that_kunci_needs_scripts) {
         const Diagnosis diagnosis = diagnose(url);
         EXPECT_EQ(diagnosis.exit_code, 1);
         EXPECT_EQ(diagnosis.grade("commands"), "bad");
-        EXPECT_PRED2(mentions, diagnosis.found("commands"), "missing: EVAL (ERR");
-        EXPECT_PRED2(mentions, diagnosis.advice("commands"), "needs Lua scripts");
+        EXPECT_PRED2(contains, diagnosis.found("commands"), "missing: EVAL (ERR");
+        EXPECT_PRED2(contains, diagnosis.advice("commands"), "needs Lua scripts");
         EXPECT_EQ(diagnosis.grade("rights"), "");
     }
     EXPECT_EQ(renamed.cli({"DBSIZE"}), "0");
@@ -377,13 +374,13 @@ TEST(Doctor, is_content_with_eval_where_evalsha_is_forbidden) {
 TEST(Doctor, notices_a_select_that_does_nothing) {
     const RedisServer server;
     EXPECT_EQ(diagnose("redis://127.0.0.1:" + std::to_string(server.port()) + "/3").grade("database"), "ok");
-    EXPECT_FALSE(mentions(server.cli({"INFO", "keyspace"}), "keys="));
+    EXPECT_FALSE(contains(server.cli({"INFO", "keyspace"}), "keys="));
 
     const StandIn cloud{StandIn::Answers{{"SELECT", Reply::status("OK")}}};
     const Diagnosis diagnosis = diagnose(cloud.url() + "/3");
     EXPECT_EQ(diagnosis.exit_code, 0);
     EXPECT_EQ(diagnosis.grade("database"), "warn");
-    EXPECT_PRED2(mentions, diagnosis.advice("database"), "--key-prefix");
+    EXPECT_PRED2(contains, diagnosis.advice("database"), "--key-prefix");
     EXPECT_EQ(cloud.real_server().cli({"DBSIZE"}), "0");
 }
 
@@ -401,11 +398,11 @@ TEST(Doctor, sends_the_user_from_a_sentinel_to_its_master) {
     const Diagnosis diagnosis = diagnose("redis://127.0.0.1:" + port);
     EXPECT_EQ(diagnosis.exit_code, 1);
     EXPECT_EQ(diagnosis.grade("role"), "bad");
-    EXPECT_PRED2(mentions, diagnosis.advice("role"),
+    EXPECT_PRED2(contains, diagnosis.advice("role"),
                  "127.0.0.1:" + std::to_string(master.port()) + " (main)");
     for (const char* check : {"eviction", "clock", "rights"}) EXPECT_EQ(diagnosis.grade(check), "") << check;
 
-    EXPECT_PRED2(mentions, diagnose_by_info("server_mode:sentinel").found("role"),
+    EXPECT_PRED2(contains, diagnose_by_info("server_mode:sentinel").found("role"),
                  "sentinel");  // Valkey's field
 }
 

@@ -12,7 +12,6 @@
 #include <chrono>
 #include <cstddef>
 #include <optional>
-#include <sstream>
 #include <string>
 #include <vector>
 
@@ -20,14 +19,6 @@ namespace kunci::test {
 namespace {
 
 using namespace std::chrono_literals;
-
-std::vector<pid_t> children_of(pid_t parent) {
-    const std::string id = std::to_string(parent);
-    std::istringstream list{content_of("/proc/" + id + "/task/" + id + "/children")};
-    std::vector<pid_t> children;
-    for (pid_t child = 0; list >> child;) children.push_back(child);
-    return children;
-}
 
 /// `top` comes first, as the main process of a unit does.
 std::vector<pid_t> with_descendants(pid_t top) {

@@ -24,6 +24,14 @@ namespace kunci::test {
     return text.str();
 }
 
+[[nodiscard]] inline std::vector<pid_t> children_of(pid_t parent) {
+    const std::string id = std::to_string(parent);
+    std::istringstream list{content_of("/proc/" + id + "/task/" + id + "/children")};
+    std::vector<pid_t> children;
+    for (pid_t child = 0; list >> child;) children.push_back(child);
+    return children;
+}
+
 using Arguments = std::vector<std::string>;
 
 /// `run KEY OPTION... -- COMMAND...`

@@ -280,14 +280,8 @@ TEST(Supervision, ends_also_what_the_command_has_left_if_the_watchdog_is_killed)
 
 /// The process that `kunci` has beside it.
 pid_t watchdog_of(pid_t kunci) {
-    std::string child;
-    const std::string id = std::to_string(kunci);
-    poll_until(
-        [&] {
-            return !(child = kunci::test::content_of("/proc/" + id + "/task/" + id + "/children")).empty();
-        },
-        10s);
-    return std::stoi(child);
+    poll_until([&] { return !kunci::test::children_of(kunci).empty(); }, 10s);
+    return kunci::test::children_of(kunci).at(0);
 }
 
 TEST(Supervision, does_not_take_what_has_never_run_for_done) {
