@@ -132,10 +132,12 @@ TEST(LossInTimeOnRedis, valid_until_counts_from_before_the_command_less_the_allo
         const TimePoint after = SteadyClock::now();
         EXPECT_GE(guard.valid_until(), before + validity);
         EXPECT_LE(guard.valid_until(), after + validity);
-        // The server keeps the key for longer than we believe in it.
+        // The server keeps the key for longer than we believe in it. The belief is read first: a refresh
+        // may move both ends at any time.
+        const TimePoint believed = guard.valid_until();
         const auto left = std::chrono::milliseconds{
             server.command({"PTTL", "lock:k" + std::to_string(ttl.count())}).integer()};
-        EXPECT_LE(guard.remaining(), std::max(left, 0ms)) << "a key that is gone has -2 ms left";
+        EXPECT_LE(believed - SteadyClock::now(), std::max(left, 0ms)) << "a key that is gone has -2 ms left";
     }
 }
 
