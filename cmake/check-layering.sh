@@ -13,15 +13,17 @@ factory     | detail/factory.hpp engine/definitions.hpp | driver transport seam 
 vocabulary  | version.hpp time.hpp errc.hpp error.hpp detail/* lock_key.hpp lock_token.hpp fencing_token.hpp fencing_gate.hpp observer.hpp lock_options.hpp client_options.hpp |
 connection  | connection/*          | vocabulary
 scripts     | scripts/*             | connection vocabulary
-protocol    | engine/protocol/*     | scripts connection vocabulary
-driver      | engine/driver/* driver/submitting.hpp | protocol scripts transport seam connection clock vocabulary
+node        | engine/protocol/node/*   | scripts connection vocabulary
+quorum      | engine/protocol/quorum/* | node scripts connection vocabulary
+protocol    | engine/protocol/*        | quorum node scripts connection vocabulary
+driver      | engine/driver/* driver/submitting.hpp | protocol quorum node scripts transport seam connection clock vocabulary
 face        | locks.hpp lock_guard.hpp lock_operations.hpp distributed_mutex.hpp | seam clock vocabulary
 lock        | distributed_lock.hpp redlock.hpp fenced_store.hpp | face factory transport connection clock vocabulary
 kunci       | kunci.hpp             | lock face connection clock vocabulary
 adapters    | adapters/* engine/hiredis/* | connection clock vocabulary
 hiredis     | hiredis.hpp           | adapters kunci vocabulary
 src         | src.hpp               | adapters factory vocabulary
-simulation  | testing/simulation.hpp testing/simulation/* | models lock face driver protocol scripts connection clock vocabulary
+simulation  | testing/simulation.hpp testing/simulation/* | models lock face driver protocol node scripts connection clock vocabulary
 models      | testing/*             | scripts connection clock vocabulary
 testing     | testing.hpp           | models scripts connection clock vocabulary
 '
@@ -30,7 +32,7 @@ testing     | testing.hpp           | models scripts connection clock vocabulary
 third_party_layers=' adapters '
 
 # These decide, and others do: no threads, no sockets, no look at a clock.
-pure_layers=' vocabulary connection scripts protocol '
+pure_layers=' vocabulary connection scripts node quorum protocol '
 impure_includes='^(thread|mutex|shared_mutex|condition_variable|semaphore|latch|barrier|future|poll\.h|netdb\.h|pthread\.h|netinet/.*|arpa/.*|sys/(socket|epoll|select|poll|un)\.h)$'
 # time.hpp defines the clock that others may look at.
 clock_definition=kunci/time.hpp

@@ -64,7 +64,6 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/driver/script_probes.hpp
     include/kunci/engine/driver/server_events.hpp
     include/kunci/engine/driver/server_identities.hpp
-    include/kunci/engine/driver/silent_nodes.hpp
     include/kunci/engine/driver/submitting.hpp
     include/kunci/engine/driver/tenure_keeper.hpp
     include/kunci/engine/driver/timer_queue.hpp
@@ -72,36 +71,37 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/driver/waiter.hpp
     include/kunci/engine/driver/waiting_room.hpp
     include/kunci/engine/driver/watched_nodes.hpp
-    include/kunci/engine/protocol/acquire_verbs.hpp
     include/kunci/engine/protocol/acquisition.hpp
     include/kunci/engine/protocol/compact_lease.hpp
-    include/kunci/engine/protocol/earlier_rounds.hpp
-    include/kunci/engine/protocol/exchange.hpp
-    include/kunci/engine/protocol/fencing_vote.hpp
-    include/kunci/engine/protocol/key_record.hpp
     include/kunci/engine/protocol/known_token.hpp
     include/kunci/engine/protocol/lease.hpp
-    include/kunci/engine/protocol/lease_node.hpp
     include/kunci/engine/protocol/lease_record.hpp
-    include/kunci/engine/protocol/lease_states.hpp
-    include/kunci/engine/protocol/lease_terms.hpp
-    include/kunci/engine/protocol/node_health.hpp
-    include/kunci/engine/protocol/refresh_plan.hpp
-    include/kunci/engine/protocol/release_backoff.hpp
-    include/kunci/engine/protocol/release_plan.hpp
+    include/kunci/engine/protocol/node/acquire_verbs.hpp
+    include/kunci/engine/protocol/node/exchange.hpp
+    include/kunci/engine/protocol/node/key_record.hpp
+    include/kunci/engine/protocol/node/lease_node.hpp
+    include/kunci/engine/protocol/node/lease_states.hpp
+    include/kunci/engine/protocol/node/lease_terms.hpp
+    include/kunci/engine/protocol/node/refresh_plan.hpp
+    include/kunci/engine/protocol/node/release_backoff.hpp
+    include/kunci/engine/protocol/node/release_plan.hpp
+    include/kunci/engine/protocol/node/requests.hpp
+    include/kunci/engine/protocol/node/script_errors.hpp
+    include/kunci/engine/protocol/node/script_text.hpp
+    include/kunci/engine/protocol/node/validity.hpp
+    include/kunci/engine/protocol/node/verdict.hpp
+    include/kunci/engine/protocol/quorum/earlier_rounds.hpp
+    include/kunci/engine/protocol/quorum/fencing_vote.hpp
+    include/kunci/engine/protocol/quorum/node_health.hpp
+    include/kunci/engine/protocol/quorum/silent_nodes.hpp
+    include/kunci/engine/protocol/quorum/stragglers.hpp
+    include/kunci/engine/protocol/quorum/votes.hpp
     include/kunci/engine/protocol/remains.hpp
-    include/kunci/engine/protocol/requests.hpp
-    include/kunci/engine/protocol/script_errors.hpp
-    include/kunci/engine/protocol/script_text.hpp
     include/kunci/engine/protocol/send_window.hpp
-    include/kunci/engine/protocol/stragglers.hpp
     include/kunci/engine/protocol/tenure.hpp
     include/kunci/engine/protocol/trouble_throttle.hpp
     include/kunci/engine/protocol/try_constraints.hpp
     include/kunci/engine/protocol/ttl_query.hpp
-    include/kunci/engine/protocol/validity.hpp
-    include/kunci/engine/protocol/verdict.hpp
-    include/kunci/engine/protocol/votes.hpp
     include/kunci/engine/protocol/wait_report.hpp
     include/kunci/engine/protocol/waiting_line.hpp
     include/kunci/errc.hpp

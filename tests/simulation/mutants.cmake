@@ -29,13 +29,13 @@ target_include_directories(kunci_mutants BEFORE PRIVATE "${mutated}")
 target_compile_options(kunci_mutants PRIVATE -Og -w -include "${CMAKE_CURRENT_LIST_DIR}/mutant.hpp")
 kunci_add_test(simulation.finds_nothing_without_a_mutant LABEL search COMMAND kunci_mutants --servers 3 --schedules 100)
 
-add_mutant(quorum_of_half containment engine/protocol/validity.hpp
+add_mutant(quorum_of_half containment engine/protocol/node/validity.hpp
     "nodes / 2 + 1" "(MUTANT ? nodes / 2 : ORIGINAL)" --schedules 10)
-add_mutant(second_vote_of_one_server containment engine/protocol/votes.hpp
+add_mutant(second_vote_of_one_server containment engine/protocol/quorum/votes.hpp
     "other.server == server" "(!MUTANT && ORIGINAL)" --moving-names --schedules 1000)
-add_mutant(late_command_that_nobody_looks_for ghost engine/protocol/release_plan.hpp
+add_mutant(late_command_that_nobody_looks_for ghost engine/protocol/node/release_plan.hpp
     "!node.exchange.is_definite() || node.key.acquire_pending()" "ORIGINAL && !MUTANT" --storm --schedules 300)
-add_mutant(largest_number_as_token fencing engine/protocol/fencing_vote.hpp
+add_mutant(largest_number_as_token fencing engine/protocol/quorum/fencing_vote.hpp
     "if (has_granted(node) && !has_it(node)) node.reopen(now);" "if (MUTANT) return true; ORIGINAL" --schedules 1000)
 
 # The other servers are told of the token, and take it though they do not hold the lock for this tenure.

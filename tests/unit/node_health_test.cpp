@@ -1,4 +1,4 @@
-#include <kunci/engine/protocol/node_health.hpp>
+#include <kunci/engine/protocol/quorum/node_health.hpp>
 
 #include <gtest/gtest.h>
 

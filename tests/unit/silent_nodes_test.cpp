@@ -1,4 +1,4 @@
-#include <kunci/engine/driver/silent_nodes.hpp>
+#include <kunci/engine/protocol/quorum/silent_nodes.hpp>
 
 #include <gtest/gtest.h>
 
@@ -9,7 +9,7 @@ namespace {
 
 using namespace std::chrono_literals;
 using kunci::TimePoint;
-using kunci::driver::SilentNodes;
+using kunci::protocol::SilentNodes;
 
 constexpr TimePoint first_asked{1h};
 

@@ -1,5 +1,5 @@
-#include <kunci/engine/protocol/validity.hpp>
-#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/engine/protocol/node/validity.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
 
 #include <gtest/gtest.h>
 

@@ -5,12 +5,12 @@
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/driver/background_thread.hpp>
 #include <kunci/engine/driver/pump.hpp>
-#include <kunci/engine/driver/silent_nodes.hpp>
 #include <kunci/engine/driver/transport.hpp>
 #include <kunci/engine/protocol/lease.hpp>
-#include <kunci/engine/protocol/requests.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/quorum/silent_nodes.hpp>
 #include <kunci/engine/protocol/send_window.hpp>
-#include <kunci/engine/protocol/verdict.hpp>
 #include <kunci/lock_key.hpp>
 
 #include <algorithm>
@@ -357,7 +357,7 @@ class BackgroundReleaser {
         std::map<std::uint64_t, PendingRelease> in_flight;           // by the id given to the pump
         std::uint64_t last_id = 0;
         std::size_t batch_size = 0;
-        SilentNodes silent;
+        protocol::SilentNodes silent;
         protocol::SendWindow window{operation_timeout / pauses_per_operation_timeout};
         bool echoes = false;  // whether echoes are due in this round
         TimePoint echo_from = (TimePoint::min)();

@@ -1,9 +1,9 @@
 #pragma once
 
 #include <kunci/client_options.hpp>
-#include <kunci/engine/protocol/lease_terms.hpp>
-#include <kunci/engine/protocol/validity.hpp>
-#include <kunci/engine/protocol/votes.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
+#include <kunci/engine/protocol/node/validity.hpp>
+#include <kunci/engine/protocol/quorum/votes.hpp>
 #include <kunci/lock_options.hpp>
 
 #include <algorithm>

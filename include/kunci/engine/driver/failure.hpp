@@ -2,7 +2,7 @@
 
 #include <kunci/detail/printable.hpp>
 #include <kunci/engine/driver/transport.hpp>
-#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/wait_report.hpp>
 #include <kunci/error.hpp>
 

@@ -10,8 +10,8 @@
 #include <kunci/detail/store.hpp>
 #include <kunci/engine/driver/failure.hpp>
 #include <kunci/engine/driver/transport.hpp>
-#include <kunci/engine/protocol/script_errors.hpp>
-#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/engine/protocol/node/script_errors.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/error.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/scripts/fencing_scripts.hpp>

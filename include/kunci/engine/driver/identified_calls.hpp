@@ -7,7 +7,7 @@
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/driver/server_identities.hpp>
 #include <kunci/engine/driver/transport.hpp>
-#include <kunci/engine/protocol/requests.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 

@@ -5,7 +5,7 @@
 #include <kunci/engine/driver/background_thread.hpp>
 #include <kunci/engine/driver/failure.hpp>
 #include <kunci/engine/driver/lock_client.hpp>
-#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/error.hpp>
 #include <kunci/observer.hpp>
 #include <kunci/time.hpp>

@@ -9,7 +9,7 @@
 #include <kunci/engine/driver/server_identities.hpp>
 #include <kunci/engine/driver/submitting.hpp>
 #include <kunci/engine/driver/transport.hpp>
-#include <kunci/engine/protocol/requests.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
 
 #include <cstddef>
 #include <memory>

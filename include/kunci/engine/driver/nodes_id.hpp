@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/engine/driver/transport.hpp>
-#include <kunci/engine/protocol/requests.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
 
 #include <atomic>
 #include <cstdint>

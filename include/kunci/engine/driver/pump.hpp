@@ -6,7 +6,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
 #include <kunci/engine/driver/transport.hpp>
-#include <kunci/engine/protocol/requests.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/time.hpp>
 
 #include <cstddef>

@@ -3,7 +3,7 @@
 #include <kunci/engine/driver/callback_executor.hpp>
 #include <kunci/engine/driver/failure.hpp>
 #include <kunci/engine/driver/lock_client.hpp>
-#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/error.hpp>
 #include <kunci/observer.hpp>
 #include <kunci/time.hpp>

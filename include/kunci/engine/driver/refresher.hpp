@@ -8,7 +8,7 @@
 #include <kunci/engine/driver/pump.hpp>
 #include <kunci/engine/driver/timer_queue.hpp>
 #include <kunci/engine/driver/transport.hpp>
-#include <kunci/engine/protocol/requests.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

@@ -2,8 +2,8 @@
 
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/driver/transport.hpp>
-#include <kunci/engine/protocol/requests.hpp>
-#include <kunci/engine/protocol/validity.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/node/validity.hpp>
 
 #include <atomic>
 #include <cstddef>

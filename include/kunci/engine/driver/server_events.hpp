@@ -6,9 +6,9 @@
 #include <kunci/engine/driver/failure.hpp>
 #include <kunci/engine/driver/notify.hpp>
 #include <kunci/engine/driver/transport.hpp>
-#include <kunci/engine/protocol/node_health.hpp>
-#include <kunci/engine/protocol/requests.hpp>
-#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/quorum/node_health.hpp>
 #include <kunci/observer.hpp>
 #include <kunci/time.hpp>
 

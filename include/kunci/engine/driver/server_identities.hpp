@@ -4,7 +4,7 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
 #include <kunci/connection/server_info.hpp>
-#include <kunci/engine/protocol/requests.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 

@@ -18,9 +18,9 @@
 #include <kunci/engine/driver/refresher.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/lease.hpp>
-#include <kunci/engine/protocol/requests.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/tenure.hpp>
-#include <kunci/engine/protocol/verdict.hpp>
 #include <kunci/error.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_key.hpp>

@@ -12,7 +12,7 @@
 #include <kunci/engine/driver/waiting_room.hpp>
 #include <kunci/engine/protocol/acquisition.hpp>
 #include <kunci/engine/protocol/lease.hpp>
-#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/error.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/observer.hpp>

@@ -6,9 +6,9 @@
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/driver/server_events.hpp>
 #include <kunci/engine/driver/transport.hpp>
-#include <kunci/engine/protocol/requests.hpp>
-#include <kunci/engine/protocol/script_errors.hpp>
-#include <kunci/engine/protocol/script_text.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/node/script_errors.hpp>
+#include <kunci/engine/protocol/node/script_text.hpp>
 #include <kunci/observer.hpp>
 #include <kunci/time.hpp>
 

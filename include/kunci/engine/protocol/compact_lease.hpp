@@ -1,7 +1,7 @@
 #pragma once
 
-#include <kunci/engine/protocol/key_record.hpp>
-#include <kunci/engine/protocol/lease_terms.hpp>
+#include <kunci/engine/protocol/node/key_record.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/time.hpp>
 

@@ -1,9 +1,9 @@
 #pragma once
 
 #include <kunci/detail/traces.hpp>
-#include <kunci/engine/protocol/lease_node.hpp>
-#include <kunci/engine/protocol/lease_terms.hpp>
-#include <kunci/engine/protocol/votes.hpp>
+#include <kunci/engine/protocol/node/lease_node.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
+#include <kunci/engine/protocol/quorum/votes.hpp>
 
 #include <algorithm>
 #include <cstddef>

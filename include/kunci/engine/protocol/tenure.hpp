@@ -4,8 +4,8 @@
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/lease.hpp>
-#include <kunci/engine/protocol/requests.hpp>
-#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

@@ -1,7 +1,7 @@
 #pragma once
 
-#include <kunci/engine/protocol/lease_terms.hpp>
-#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 

@@ -2,9 +2,9 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
-#include <kunci/engine/protocol/requests.hpp>
-#include <kunci/engine/protocol/validity.hpp>
-#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/node/validity.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/time.hpp>
 
 #include <chrono>

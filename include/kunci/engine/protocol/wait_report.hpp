@@ -1,7 +1,7 @@
 #pragma once
 
-#include <kunci/engine/protocol/lease_states.hpp>
-#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/engine/protocol/node/lease_states.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/error.hpp>
 
 #include <algorithm>

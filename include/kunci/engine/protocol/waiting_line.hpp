@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/engine/protocol/acquisition.hpp>
-#include <kunci/engine/protocol/lease_terms.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/try_constraints.hpp>
 #include <kunci/engine/protocol/wait_report.hpp>
 #include <kunci/time.hpp>

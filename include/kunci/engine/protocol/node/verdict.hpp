@@ -4,7 +4,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/server_error.hpp>
 #include <kunci/detail/rare_text.hpp>
-#include <kunci/engine/protocol/script_errors.hpp>
+#include <kunci/engine/protocol/node/script_errors.hpp>
 #include <kunci/error.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/time.hpp>

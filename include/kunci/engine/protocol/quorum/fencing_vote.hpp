@@ -1,12 +1,12 @@
 #pragma once
 
 #include <kunci/connection/command.hpp>
-#include <kunci/engine/protocol/lease_node.hpp>
-#include <kunci/engine/protocol/lease_states.hpp>
-#include <kunci/engine/protocol/lease_terms.hpp>
-#include <kunci/engine/protocol/requests.hpp>
-#include <kunci/engine/protocol/verdict.hpp>
-#include <kunci/engine/protocol/votes.hpp>
+#include <kunci/engine/protocol/node/lease_node.hpp>
+#include <kunci/engine/protocol/node/lease_states.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/quorum/votes.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>

@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/detail/traces.hpp>
-#include <kunci/engine/protocol/validity.hpp>
+#include <kunci/engine/protocol/node/validity.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

@@ -1,7 +1,7 @@
 #pragma once
 
-#include <kunci/engine/protocol/exchange.hpp>
-#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/engine/protocol/node/exchange.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 
 #include <algorithm>

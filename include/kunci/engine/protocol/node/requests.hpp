@@ -2,7 +2,7 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/detail/companion_key.hpp>
-#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/scripts/fencing_scripts.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/time.hpp>

@@ -1,14 +1,14 @@
 #pragma once
 
 #include <kunci/detail/traces.hpp>
-#include <kunci/engine/protocol/requests.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
 #include <array>
 #include <cstddef>
 
-namespace kunci::driver {
+namespace kunci::protocol {
 
 /// Tracks which nodes do not reply. A node is silent if a request got no reply in time, or if many requests
 /// got none for a while. A silent node gets only one request per pause, so it costs little however much there
@@ -21,19 +21,19 @@ class SilentNodes {
     /// `pause` is the time between two requests to a paused node.
     explicit SilentNodes(Duration pause) : pause_{pause} {}
 
-    void note_request(protocol::NodeIndex node, TimePoint now) {
+    void note_request(NodeIndex node, TimePoint now) {
         if (behind_.has(node) && now >= end_of_pause(node)) silent_.add(node);
         nodes_[node].asked_at = now;
         if (++nodes_[node].unanswered == most_without_answer) behind_.add(node);
     }
-    void note_answer(protocol::NodeIndex node, TimePoint now) {
+    void note_answer(NodeIndex node, TimePoint now) {
         nodes_[node].answered_at = now;
         nodes_[node].unanswered = 0;
         behind_.remove(node);
         silent_.remove(node);
     }
     /// Records that the request sent at `asked_at` got no reply. Ignored if the node has replied since then.
-    void note_silence(protocol::NodeIndex node, TimePoint asked_at) {
+    void note_silence(NodeIndex node, TimePoint asked_at) {
         if (asked_at >= nodes_[node].answered_at) silent_.add(node);
     }
 
@@ -43,14 +43,14 @@ class SilentNodes {
     /// Returns the nodes that must get no request now.
     [[nodiscard]] kunci::detail::NodeSet paused(TimePoint now) const {
         kunci::detail::NodeSet paused;
-        for_each_paused(now, [&](protocol::NodeIndex node) { paused.add(node); });
+        for_each_paused(now, [&](NodeIndex node) { paused.add(node); });
         return paused;
     }
 
     /// Returns the earliest time at which a node that is paused at `now` may get a request.
     [[nodiscard]] TimePoint next_request_at(TimePoint now) const {
         TimePoint next = (TimePoint::max)();
-        for_each_paused(now, [&](protocol::NodeIndex node) { next = (std::min)(next, end_of_pause(node)); });
+        for_each_paused(now, [&](NodeIndex node) { next = (std::min)(next, end_of_pause(node)); });
         return next;
     }
 
@@ -64,11 +64,11 @@ class SilentNodes {
     template <typename Visit>
     void for_each_paused(TimePoint now, Visit visit) const {
         if (silent_.empty() && behind_.empty()) return;
-        for (protocol::NodeIndex node = 0; node < nodes_.size(); ++node) {
+        for (NodeIndex node = 0; node < nodes_.size(); ++node) {
             if ((silent_.has(node) || behind_.has(node)) && now < end_of_pause(node)) visit(node);
         }
     }
-    [[nodiscard]] TimePoint end_of_pause(protocol::NodeIndex node) const {
+    [[nodiscard]] TimePoint end_of_pause(NodeIndex node) const {
         return saturating_add(nodes_[node].asked_at, pause_);
     }
 
@@ -78,4 +78,4 @@ class SilentNodes {
     std::array<Node, kunci::detail::NodeSet::capacity> nodes_;
 };
 
-}  // namespace kunci::driver
+}  // namespace kunci::protocol

@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/connection/outcome.hpp>
-#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/error.hpp>
 #include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>

@@ -1,10 +1,10 @@
 #pragma once
 
 #include <kunci/detail/jitter.hpp>
-#include <kunci/engine/protocol/key_record.hpp>
-#include <kunci/engine/protocol/lease_node.hpp>
-#include <kunci/engine/protocol/lease_terms.hpp>
-#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/engine/protocol/node/key_record.hpp>
+#include <kunci/engine/protocol/node/lease_node.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

@@ -1,9 +1,9 @@
 #pragma once
 
 #include <kunci/detail/traces.hpp>
-#include <kunci/engine/protocol/exchange.hpp>
-#include <kunci/engine/protocol/key_record.hpp>
-#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/engine/protocol/node/exchange.hpp>
+#include <kunci/engine/protocol/node/key_record.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
 
 #include <cstddef>
 

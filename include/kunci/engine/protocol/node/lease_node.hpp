@@ -2,10 +2,10 @@
 
 #include <kunci/detail/one_or_many.hpp>
 #include <kunci/detail/traces.hpp>
-#include <kunci/engine/protocol/exchange.hpp>
-#include <kunci/engine/protocol/key_record.hpp>
-#include <kunci/engine/protocol/release_backoff.hpp>
-#include <kunci/engine/protocol/verdict.hpp>
+#include <kunci/engine/protocol/node/exchange.hpp>
+#include <kunci/engine/protocol/node/key_record.hpp>
+#include <kunci/engine/protocol/node/release_backoff.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/error.hpp>
 #include <kunci/time.hpp>
 
