@@ -20,7 +20,7 @@ namespace kunci {
 enum class Errc {
     /// The lock is already held, and `LockOptions::wait_timeout` has passed.
     lock_held = 1,
-    /// The wait was cancelled through `LockOptions::cancel`.
+    /// The wait was cancelled through `LockOptions::cancel`. Equivalent to `std::errc::operation_canceled`.
     cancelled,
     /// The lease expired before the operation ended, or the server replied that the lock is no longer ours.
     lease_lost,
@@ -171,10 +171,15 @@ error_category() noexcept {
             return std::string{detail::message_of(static_cast<Errc>(value))};
         }
         [[nodiscard]] bool equivalent(int value, const std::error_condition& asked) const noexcept override {
+            if (asked == std::errc::operation_canceled) return static_cast<Errc>(value) == Errc::cancelled;
             // Compares names, because a plug-in may still have its own instance of the category.
             if (std::string_view{asked.category().name()} != name()) return false;
             return value == asked.value() ||
                    static_cast<int>(group_of(static_cast<Errc>(value))) == asked.value();
+        }
+        [[nodiscard]] bool equivalent(const std::error_code& code, int asked) const noexcept override {
+            if (code.category() == *this) return code.value() == asked;
+            return static_cast<Errc>(asked) == Errc::cancelled && code == std::errc::operation_canceled;
         }
     };
     return detail::immortal<Category>();

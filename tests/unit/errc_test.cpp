@@ -42,6 +42,15 @@ TEST(Errc, compares_as_itself_and_as_its_group_and_as_nothing_else) {
     }
 }
 
+TEST(Errc, cancelled_and_nothing_else_equals_the_standards_operation_canceled) {
+    for (const auto code : every_errc()) {
+        EXPECT_EQ(make_error_code(code) == std::errc::operation_canceled, code == Errc::cancelled);
+        EXPECT_EQ(std::make_error_code(std::errc::operation_canceled) == code, code == Errc::cancelled);
+        EXPECT_NE(std::make_error_code(std::errc::timed_out), code);
+    }
+    EXPECT_NE(make_error_code(Errc::cancelled), std::errc::no_such_file_or_directory) << "both are number 2";
+}
+
 TEST(Errc, is_in_a_group_unless_it_is_about_the_lock_itself) {
     for (const auto code : every_errc()) {
         const bool in_group = std::ranges::find(groups, group_of(code)) != groups.end();
