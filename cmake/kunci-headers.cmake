@@ -46,9 +46,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/driver/background_releaser.hpp
     include/kunci/engine/driver/background_thread.hpp
     include/kunci/engine/driver/callback_executor.hpp
-    include/kunci/engine/driver/checks.hpp
     include/kunci/engine/driver/condition.hpp
-    include/kunci/engine/driver/failure.hpp
     include/kunci/engine/driver/fenced_client.hpp
     include/kunci/engine/driver/identified_calls.hpp
     include/kunci/engine/driver/lock_client.hpp
@@ -56,11 +54,11 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/driver/loss_notifier.hpp
     include/kunci/engine/driver/loss_timer.hpp
     include/kunci/engine/driver/many_nodes.hpp
-    include/kunci/engine/driver/nodes_id.hpp
     include/kunci/engine/driver/notify.hpp
     include/kunci/engine/driver/pump.hpp
     include/kunci/engine/driver/refresh_events.hpp
     include/kunci/engine/driver/refresher.hpp
+    include/kunci/engine/driver/report.hpp
     include/kunci/engine/driver/script_probes.hpp
     include/kunci/engine/driver/server_events.hpp
     include/kunci/engine/driver/server_identities.hpp
@@ -72,7 +70,9 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/driver/waiting_room.hpp
     include/kunci/engine/driver/watched_nodes.hpp
     include/kunci/engine/protocol/acquisition.hpp
+    include/kunci/engine/protocol/checks.hpp
     include/kunci/engine/protocol/compact_lease.hpp
+    include/kunci/engine/protocol/failure.hpp
     include/kunci/engine/protocol/known_token.hpp
     include/kunci/engine/protocol/lease.hpp
     include/kunci/engine/protocol/lease_record.hpp
@@ -93,6 +93,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/quorum/earlier_rounds.hpp
     include/kunci/engine/protocol/quorum/fencing_vote.hpp
     include/kunci/engine/protocol/quorum/node_health.hpp
+    include/kunci/engine/protocol/quorum/servers.hpp
     include/kunci/engine/protocol/quorum/silent_nodes.hpp
     include/kunci/engine/protocol/quorum/stragglers.hpp
     include/kunci/engine/protocol/quorum/votes.hpp

@@ -14,12 +14,9 @@
 
 namespace kunci {
 
-namespace driver {
-template <typename>
-class LockEngine;
-template <typename>
-class TenureKeeper;
-}  // namespace driver
+namespace detail {
+struct TokenAccess;
+}
 
 /// One tenure of a lock: the lock key, the secret token that proves ownership, and the end of the lease.
 ///
@@ -56,7 +53,7 @@ class LockToken {
     /// Returns the fencing token of this tenure, for the check at the resource. It is empty if
     /// `LockOptions::fencing` was off, or if this token was rebuilt from its strings. To keep it, store its
     /// `FencingToken::value()` with the strings.
-    [[nodiscard]] FencingToken fencing_token() const noexcept { return fencing_token_; }
+    [[nodiscard]] FencingToken fencing_token() const noexcept { return known_.fencing_token; }
 
     /// Compares the keys and the secret tokens, and nothing else.
     friend bool operator==(const LockToken& a, const LockToken& b) noexcept {
@@ -64,16 +61,18 @@ class LockToken {
     }
 
   private:
-    template <typename>
-    friend class driver::LockEngine;
-    template <typename>
-    friend class driver::TenureKeeper;
+    friend detail::TokenAccess;
 
     LockKey key_;
     detail::SmallBytes<40> token_;
     detail::KnownToken known_;
-    FencingToken fencing_token_;
-    bool burnt_ = false;  // a release was attempted, so this token must never hold the lock again
+};
+
+/// \private
+/// The engine's access to what a token knows besides its two strings.
+struct detail::TokenAccess {
+    [[nodiscard]] static KnownToken& known(LockToken& token) noexcept { return token.known_; }
+    [[nodiscard]] static const KnownToken& known(const LockToken& token) noexcept { return token.known_; }
 };
 
 /// Returns the `ClientOptions::label` of a lock's holder. `token` is the value of the lock key in Redis. The

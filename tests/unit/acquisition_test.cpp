@@ -27,7 +27,7 @@ using kunci::protocol::Request;
 using kunci::protocol::RetryPolicy;
 using kunci::protocol::Verb;
 using kunci::test::LeaseScript;
-using Result = Acquisition::Result;
+using Result = kunci::protocol::LeaseTry;
 
 /// A server that answers after `latency`, and a client that is run against it until it is done.
 class Attempt {
@@ -417,7 +417,8 @@ TEST(Acquisition, ends_at_once_when_it_is_cancelled) {
     a.acquisition.on_outcome(0, request->id, LeaseScript::taken(), a.now);
     EXPECT_TRUE(a.acquisition.waiting());
     a.acquisition.cancel();
-    EXPECT_EQ(a.acquisition.result(), Result::cancelled);
+    EXPECT_EQ(a.acquisition.result(), Result::failed);
+    EXPECT_TRUE(a.acquisition.was_cancelled());
     EXPECT_FALSE(a.acquisition.next_request(a.now + 1h).has_value());
 }
 

@@ -8,8 +8,8 @@
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/printable.hpp>
 #include <kunci/detail/store.hpp>
-#include <kunci/engine/driver/failure.hpp>
 #include <kunci/engine/driver/transport.hpp>
+#include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/node/script_errors.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/error.hpp>
@@ -98,7 +98,8 @@ class FencedClient final : public kunci::detail::Store {
                    token_of(newest));
         }
         const protocol::Verdict verdict = verdict_of(outcome);
-        raise(failure_of(request.doing, request.key, verdict, *transport_, verdict.code));
+        protocol::raise(protocol::failure_of(request.doing, request.key, verdict, addresses_of(*transport_),
+                                             verdict.code));
     }
 
     static void check(const Request& request) {

@@ -8,10 +8,7 @@
 #include <kunci/engine/driver/background_releaser.hpp>
 #include <kunci/engine/driver/background_thread.hpp>
 #include <kunci/engine/driver/callback_executor.hpp>
-#include <kunci/engine/driver/checks.hpp>
-#include <kunci/engine/driver/failure.hpp>
 #include <kunci/engine/driver/loss_timer.hpp>
-#include <kunci/engine/driver/nodes_id.hpp>
 #include <kunci/engine/driver/notify.hpp>
 #include <kunci/engine/driver/pump.hpp>
 #include <kunci/engine/driver/refresher.hpp>
@@ -21,8 +18,11 @@
 #include <kunci/engine/driver/waiting_room.hpp>
 #include <kunci/engine/driver/watched_nodes.hpp>
 #include <kunci/engine/protocol/acquisition.hpp>
+#include <kunci/engine/protocol/checks.hpp>
+#include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/quorum/servers.hpp>
 #include <kunci/engine/protocol/ttl_query.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_options.hpp>
@@ -46,6 +46,9 @@ namespace kunci::driver {
 /// Holds what all locks of one client share: the nodes, the clock, the options and the background helpers.
 /// Also provides the blocking operations, which only run the state machines. Thread-safe.
 class LockClient final : WatchedNodes::Listener {
+    using Failure = protocol::Failure;
+    using Result = protocol::Result;
+
   public:
     LockClient(std::shared_ptr<Transport> transport, Clock& clock, ClientOptions options)
         : transport_{std::make_shared<WatchedNodes>(std::move(transport), clock, options.observer)},
@@ -82,7 +85,7 @@ class LockClient final : WatchedNodes::Listener {
     /// Runs an acquisition to its end. Throws `std::invalid_argument` for bad arguments. Notifies the
     /// observer of a failure. After a success, the caller calls `notify_acquired` once the lock has a holder.
     [[nodiscard]] Acquired acquire(std::string_view key, const LockOptions& options, Purpose purpose) {
-        protocol::LeaseTerms terms = terms_of(options_, options);
+        protocol::LeaseTerms terms = protocol::terms_of(options_, options);
         terms.auto_refresh &= !purpose.token;
         terms.nodes = transport_->nodes();
         terms.nodes_id = nodes_id_;
@@ -104,14 +107,14 @@ class LockClient final : WatchedNodes::Listener {
                 options.cancel);
         if (!terms.unprobed.empty()) probes_.note(lease.unprobed());
         if (terms.fencing) time_of_day_.store(lease.time_of_day(), std::memory_order_relaxed);
-        if (acquisition.result() == protocol::Acquisition::Result::granted && misfit.empty()) {
+        if (acquisition.result() == protocol::LeaseTry::granted && misfit.empty()) {
             acquired.attempts = acquisition.attempts();
             if (options_.observer != nullptr) acquired.waited = clock_.now() - started;
             clean_up.dismiss();
             return acquired;
         }
-        acquired.failure = misfit.empty() ? explain(acquisition, lease, purpose.holder_ttl)
-                                          : failure_of_misfit(lease.key().view(), misfit.str());
+        acquired.failure = misfit.empty() ? explain(acquisition, lease.key().view(), purpose.holder_ttl)
+                                          : protocol::failure_of_misfit(lease.key().view(), misfit.str());
         notify_not_acquired(lease, *acquired.failure, started);
         clean_up.finish();
         return acquired;
@@ -138,19 +141,10 @@ class LockClient final : WatchedNodes::Listener {
     /// Returns the result of a release that has run to its end. If the lock may be free now, wakes its oldest
     /// waiter in this process.
     [[nodiscard]] Result conclude_release(const protocol::Lease& lease) {
-        switch (lease.release_state()) {
-            case protocol::Lease::Release::released:
-                waiting_room_.call(lease.key().view());
-                return {.was_ours = true};
-            case protocol::Lease::Release::not_ours:
-                return {};
-            case protocol::Lease::Release::unknown:
-            case protocol::Lease::Release::pending:
-                waiting_room_.call(lease.key().view());
-                break;
-        }
-        return {.failure = failure("release", lease.key().view(), lease.verdict(),
-                                   code_of_release(lease.verdict()))};
+        const protocol::LeaseRelease state = lease.release_state();
+        if (state != protocol::LeaseRelease::not_ours) waiting_room_.call(lease.key().view());
+        if (lease.release_is_certain()) return {.was_ours = state == protocol::LeaseRelease::released};
+        return {.failure = protocol::failure_of_release(lease, addresses_of(*transport_))};
     }
 
     void notify_acquired(std::string_view key, TimePoint valid_until, const Acquired& acquired) const {
@@ -178,7 +172,7 @@ class LockClient final : WatchedNodes::Listener {
     /// Raises the remaining TTL of a tenure that is known by its token. Updates `past`, also on failure.
     [[nodiscard]] Result refresh(const LockToken& token, protocol::KnownToken& past, TimeSpan ttl) {
         if (past.traces.nodes_id != nodes_id_) past = for_these_nodes(past);
-        const protocol::LeaseTerms terms = terms_of(options_, ttl);
+        const protocol::LeaseTerms terms = protocol::terms_of(options_, ttl);
         const TimePoint now = clock_.now();
         protocol::Lease lease = known(token, terms);
         lease.resume(saturating_add(now, options_.operation_timeout), past);
@@ -193,7 +187,8 @@ class LockClient final : WatchedNodes::Listener {
             case protocol::Lease::Try::pending:
                 break;
         }
-        return {.failure = failure("refresh", token.key(), lease.verdict(), lease.verdict().code)};
+        return {.failure = protocol::failure_of("refresh", token.key(), lease.verdict(),
+                                                addresses_of(*transport_), lease.verdict().code)};
     }
 
     /// A scope guard that hands the lease to the background releaser if it may have left a key on a server.
@@ -299,41 +294,14 @@ class LockClient final : WatchedNodes::Listener {
         }
     }
 
-    [[nodiscard]] Failure failure(std::string_view doing, std::string_view key,
-                                  const protocol::Verdict& verdict, Errc code) {
-        return failure_of(doing, key, verdict, *transport_, code);
-    }
-
-    [[nodiscard]] Failure explain(const protocol::Acquisition& acquisition, const protocol::Lease& lease,
-                                  bool ask_holder_ttl) {
-        const auto key = lease.key().view();
-        const auto& verdict = acquisition.report().verdict();
-        Failure why;
-        switch (acquisition.result()) {
-            case protocol::Acquisition::Result::refused: {
-                why = failure("acquire", key, verdict, Errc::lock_held);
-                auto ttl = verdict.holder_ttl;
-                if (!ttl && ask_holder_ttl) ttl = ask_ttl(key);
-                if (ask_holder_ttl && loss_timer().watches(key))
-                    why.what += ": held by this process; locks are not reentrant";
-                if (ttl) {
-                    why.holder_ttl = std::chrono::ceil<std::chrono::milliseconds>(*ttl);
-                    why.what += ": its key lives on for " + std::to_string(why.holder_ttl->count()) + " ms";
-                }
-                break;
-            }
-            case protocol::Acquisition::Result::cancelled:
-                why = failure_of_cancelled_wait(key, acquisition.report(), *transport_);
-                break;
-            case protocol::Acquisition::Result::failed:
-            case protocol::Acquisition::Result::pending:
-            case protocol::Acquisition::Result::granted:
-                why = failure("acquire", key, verdict, verdict.code);
-                break;
+    [[nodiscard]] Failure explain(const protocol::Acquisition& acquisition, std::string_view key,
+                                  bool asks_for_holder) {
+        protocol::Holder holder;
+        if (asks_for_holder && acquisition.result() == protocol::LeaseTry::refused) {
+            if (!acquisition.report().verdict().holder_ttl) holder.ttl = ask_ttl(key);
+            holder.is_this_client = loss_timer().watches(key);
         }
-        if (why.code != Errc::cancelled) why.what += note_on_wait(acquisition.report());
-        why.attempts = acquisition.attempts();
-        return why;
+        return protocol::failure_of_wait(key, acquisition, holder, addresses_of(*transport_));
     }
 
     [[nodiscard]] std::optional<Duration> ask_ttl(std::string_view key) {
@@ -383,7 +351,7 @@ class LockClient final : WatchedNodes::Listener {
     std::shared_ptr<WatchedNodes> transport_;
     Clock& clock_;
     ClientOptions options_;
-    const std::uint64_t nodes_id_ = id_of_nodes(*transport_);
+    const std::uint64_t nodes_id_ = protocol::id_of_nodes(addresses_of(*transport_));
     ScriptProbes probes_{*transport_};
     std::atomic<bool> has_asked_{false};
     // See `LeaseTerms::time_of_day`. Taken from this machine's clock until a server reports its time.

@@ -3,11 +3,12 @@
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
 #include <kunci/detail/engine.hpp>
-#include <kunci/engine/driver/checks.hpp>
-#include <kunci/engine/driver/failure.hpp>
 #include <kunci/engine/driver/lock_client.hpp>
+#include <kunci/engine/driver/report.hpp>
 #include <kunci/engine/driver/tenure_keeper.hpp>
 #include <kunci/engine/driver/transport.hpp>
+#include <kunci/engine/protocol/checks.hpp>
+#include <kunci/engine/protocol/failure.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
 
@@ -24,6 +25,7 @@ namespace kunci::driver {
 template <typename OnDemand>  // see factory.hpp
 class LockEngine final : public kunci::detail::Engine {
     using IfHeld = kunci::detail::IfHeld;
+    using TokenAccess = kunci::detail::TokenAccess;
 
   public:
     LockEngine(std::shared_ptr<Transport> transport, Clock& clock, ClientOptions options)
@@ -47,34 +49,32 @@ class LockEngine final : public kunci::detail::Engine {
     }
 
     bool release(LockToken& token, std::error_code* error) override {
-        token.burnt_ = true;
-        const Result result = client_->release(token, token.known_);
-        const auto& failure = result.failure;
-        if (!failure) token.known_.valid_until = (TimePoint::min)();
-        token.known_.release_in_doubt =
-            failure && (token.known_.release_in_doubt || group_of(failure->code) == Errc::maybe_executed);
+        protocol::KnownToken& known = TokenAccess::known(token);
+        known.is_spent = true;  // first, because the release may throw
+        const protocol::Result result = client_->release(token, known);
+        protocol::learn_from_release(known, result);
         return report(result, error);
     }
 
     bool release(const LockToken& token, std::error_code* error) override {
-        return report(client_->release(token, token.known_), error);
+        return report(client_->release(token, TokenAccess::known(token)), error);
     }
 
     /// Updates `token` with every outcome, including a failure.
     bool refresh(LockToken& token, TimeSpan ttl, std::error_code* error) override {
-        if (token.burnt_) return report(Result{}, error);
-        return report(client_->refresh(token, token.known_, ttl), error);
+        protocol::KnownToken& known = TokenAccess::known(token);
+        return report(known.is_spent ? protocol::Result{} : client_->refresh(token, known, ttl), error);
     }
 
     bool refresh(const LockToken& token, TimeSpan ttl, std::error_code* error) override {
         LockToken copy = token;
-        copy.known_.valid_until = (TimePoint::min)();
+        TokenAccess::known(copy).valid_until = (TimePoint::min)();
         return refresh(copy, ttl, error);
     }
 
     void validate(std::string_view key, const LockOptions& options) const override {
         static_cast<void>(LockKey{key_prefix(), key});
-        static_cast<void>(terms_of(client_->options(), options));
+        static_cast<void>(protocol::terms_of(client_->options(), options));
     }
 
     std::string_view key_prefix() const override { return client_->options().key_prefix; }
@@ -100,9 +100,7 @@ class LockEngine final : public kunci::detail::Engine {
         LockClient::CleanUp clean_up{*client_, lease};  // in case copying a long key throws
         std::optional<LockToken> token{std::in_place, lease.key(), lease.token(), lease.valid_until()};
         clean_up.dismiss();
-        token->fencing_token_ = lease.fencing_token();
-        token->known_.traces = lease.remains().traces();
-        token->known_.taken_until = lease.taken_until();
+        TokenAccess::known(*token) = protocol::known_token_of(lease);
         client_->notify_acquired(token->key(), token->valid_until(), acquired);
         return token;
     }

@@ -3,8 +3,8 @@
 #include <kunci/detail/stop_at_fork.hpp>
 #include <kunci/detail/this_thread.hpp>
 #include <kunci/engine/driver/background_thread.hpp>
-#include <kunci/engine/driver/failure.hpp>
 #include <kunci/engine/driver/lock_client.hpp>
+#include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/error.hpp>
 #include <kunci/observer.hpp>
@@ -50,7 +50,8 @@ class LossNotifier {
     void note(Duration held_for, const protocol::Verdict* last, Transport& transport) noexcept {
         held_for_ = held_for;
         try {
-            if (last != nullptr) cause_ = words_of(*last, transport);  // empty after a success
+            if (last != nullptr)
+                cause_ = protocol::words_of(*last, addresses_of(transport));  // empty after a success
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the event lacks the cause
         }
     }

@@ -4,12 +4,12 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/detail/connections.hpp>
 #include <kunci/detail/per_process.hpp>
-#include <kunci/engine/driver/checks.hpp>
 #include <kunci/engine/driver/identified_calls.hpp>
 #include <kunci/engine/driver/server_identities.hpp>
 #include <kunci/engine/driver/submitting.hpp>
 #include <kunci/engine/driver/transport.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/quorum/servers.hpp>
 
 #include <cstddef>
 #include <memory>
@@ -25,10 +25,9 @@ template <typename OnDemand>  // see factory.hpp
 class ManyNodes final : public Transport {
   public:
     /// Throws `std::invalid_argument` if the servers cannot form a quorum.
-    ManyNodes(std::unique_ptr<Transport> servers, Clock& clock) : Transport{servers->nodes()}, clock_{clock} {
-        for (protocol::NodeIndex node = 0; node < nodes(); ++node)
-            addresses_.push_back(servers->address(node));
-        check_nodes(addresses_);
+    ManyNodes(std::unique_ptr<Transport> servers, Clock& clock)
+        : Transport{servers->nodes()}, clock_{clock}, addresses_{addresses_of(*servers)} {
+        protocol::check_nodes(addresses_);
         servers_ = servers->can_submit() ? std::move(servers) : with_threads(std::move(servers), clock);
     }
 
@@ -83,7 +82,7 @@ class ManyNodes final : public Transport {
 
     const Clock& clock_;
     kunci::detail::PerProcess<ServerIdentities, std::size_t> identities_{nodes()};
-    std::vector<std::string> addresses_;  // empty strings where a connection reports no address
+    const protocol::Addresses addresses_;
     std::unique_ptr<Transport> servers_;
 };
 

@@ -1,8 +1,8 @@
 #pragma once
 
 #include <kunci/engine/driver/callback_executor.hpp>
-#include <kunci/engine/driver/failure.hpp>
 #include <kunci/engine/driver/lock_client.hpp>
+#include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/error.hpp>
 #include <kunci/observer.hpp>
@@ -63,7 +63,7 @@ class RefreshEvents final : public CallbackExecutor::Task {
             event.kind = Event::Kind::refresh_failed;
             const bool not_ours = refresh.verdict.answer == protocol::Verdict::Answer::no;
             event.error = make_error_code(not_ours ? Errc::lease_lost : refresh.verdict.code);
-            words = words_of(refresh.verdict, client_.transport());
+            words = protocol::words_of(refresh.verdict, addresses_of(client_.transport()));
             event.detail = words;
         }
         client_.notify(event);

@@ -3,9 +3,9 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
-#include <kunci/engine/driver/failure.hpp>
 #include <kunci/engine/driver/notify.hpp>
 #include <kunci/engine/driver/transport.hpp>
+#include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/quorum/node_health.hpp>
@@ -45,8 +45,8 @@ class ServerEvents {
             const protocol::Verdict cause = nodes_[index].cause;
             lock.unlock();
             const bool missed = change == protocol::NodeHealth::Change::missed;
-            const std::string words = missed ? words_of_one(cause, transport) : std::string{};
             std::string server = transport.address(index);
+            const std::string words = missed ? protocol::words_of_one(cause, server) : std::string{};
             if (server.empty()) server = "number " + std::to_string(index + 1);
             driver::notify(&observer, {.kind = missed ? Event::Kind::server_missed : Event::Kind::server_back,
                                        .error = missed ? make_error_code(cause.code) : std::error_code{},

@@ -9,14 +9,15 @@
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/driver/background_thread.hpp>
 #include <kunci/engine/driver/callback_executor.hpp>
-#include <kunci/engine/driver/failure.hpp>
 #include <kunci/engine/driver/lock_client.hpp>
 #include <kunci/engine/driver/loss_notifier.hpp>
 #include <kunci/engine/driver/loss_timer.hpp>
 #include <kunci/engine/driver/pump.hpp>
 #include <kunci/engine/driver/refresh_events.hpp>
 #include <kunci/engine/driver/refresher.hpp>
+#include <kunci/engine/driver/report.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
+#include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
@@ -107,12 +108,13 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
     [[nodiscard]] FencingToken fencing_token() const override { return grant().fencing_token; }
     [[nodiscard]] LockToken token() override {
         LockToken token{LockKey::from_complete(key()), grant().name.token(), valid_until()};
-        token.fencing_token_ = fencing_token();
-        token.known_.taken_until = grant().taken_until;
+        protocol::KnownToken& known = kunci::detail::TokenAccess::known(token);
+        known.fencing_token = fencing_token();
+        known.taken_until = grant().taken_until;
         if (home_.is_of_this_process()) {
             const std::lock_guard lock{mutex_};
             tenure_.share_token();
-            token.known_.traces = tenure_.traces();
+            known.traces = tenure_.traces();
         }
         return token;
     }
@@ -122,8 +124,9 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
     ///
     /// In an observer or a stop callback on a background thread, a lost lease is released without waiting.
     [[nodiscard]] bool release(std::error_code* error) override {
-        return report(home_.is_of_this_process() ? release_within(grant().operation_timeout) : Result{},
-                      error);
+        return report(
+            home_.is_of_this_process() ? release_within(grant().operation_timeout) : protocol::Result{},
+            error);
     }
 
     void abandon() noexcept override {
@@ -168,6 +171,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
     }
 
   private:
+    using Result = protocol::Result;
     using Mutex = kunci::detail::SmallMutex;
 
     /// Borrows the lease from the tenure while one thread releases it. Lives on that thread's stack.

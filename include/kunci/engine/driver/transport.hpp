@@ -3,7 +3,9 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/cancellation.hpp>
 #include <kunci/detail/transport.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
 
+#include <cstddef>
 #include <exception>
 #include <new>
 #include <string>
@@ -11,6 +13,12 @@
 namespace kunci::driver {
 
 using kunci::detail::Transport;
+
+[[nodiscard]] inline protocol::Addresses addresses_of(Transport& transport) {
+    protocol::Addresses addresses;
+    for (std::size_t node = 0; node < transport.nodes(); ++node) addresses.push_back(transport.address(node));
+    return addresses;
+}
 
 [[nodiscard]] inline bool is_error(const Outcome& outcome) {
     return outcome.has_reply() && outcome.reply().is(Reply::Kind::error);

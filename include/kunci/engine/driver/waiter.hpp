@@ -5,12 +5,12 @@
 #include <kunci/detail/random_bytes.hpp>
 #include <kunci/detail/rare_text.hpp>
 #include <kunci/engine/driver/background_releaser.hpp>
-#include <kunci/engine/driver/failure.hpp>
 #include <kunci/engine/driver/notify.hpp>
 #include <kunci/engine/driver/pump.hpp>
 #include <kunci/engine/driver/transport.hpp>
 #include <kunci/engine/driver/waiting_room.hpp>
 #include <kunci/engine/protocol/acquisition.hpp>
+#include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/error.hpp>
@@ -73,9 +73,7 @@ class Waiter {
     }
 
   private:
-    [[nodiscard]] bool is_pending() const {
-        return acquisition_.result() == protocol::Acquisition::Result::pending;
-    }
+    [[nodiscard]] bool is_pending() const { return acquisition_.result() == protocol::LeaseTry::pending; }
 
     /// Handles the end of a poll.
     void on_poll_ended(const std::stop_token& cancel) {
@@ -100,7 +98,7 @@ class Waiter {
     void leave_round(const std::stop_token& cancel) {
         pump_.conclude(acquisition_);
         misfit_ = context_.transport.misfit();
-        if (acquisition_.result() == protocol::Acquisition::Result::granted) return;
+        if (acquisition_.result() == protocol::LeaseTry::granted) return;
         if (!misfit_.empty()) acquisition_.cancel();
         if (lease_.remains().may_hold_a_key()) release_round(cancel);
         lease_.renew(kunci::detail::RandomToken{context_.options.label}.view());
@@ -159,7 +157,7 @@ class Waiter {
     void notify_trouble() const {
         if (context_.options.observer == nullptr) return;
         const protocol::Verdict& verdict = acquisition_.report().verdict();
-        const std::string words = words_of(verdict, context_.transport);
+        const std::string words = protocol::words_of(verdict, addresses_of(context_.transport));
         Event trouble = event(Event::Kind::trouble);
         trouble.error = make_error_code(verdict.code);
         trouble.detail = words;

@@ -49,8 +49,6 @@ struct PollResult {
 /// second.
 class Acquisition {
   public:
-    enum class Result { pending, granted, refused, failed, cancelled };
-
     /// REQUIRES: `lease` is idle, and outlives this.
     Acquisition(Lease& lease, RetryPolicy policy, std::uint64_t seed)
         : lease_{&lease},
@@ -59,7 +57,7 @@ class Acquisition {
           jitter_{seed} {}
 
     [[nodiscard]] std::optional<Request> next_request(TimePoint now) {
-        if (result_ != Result::pending) return std::nullopt;
+        if (result_ != LeaseTry::pending) return std::nullopt;
         if (!trying_ && attempts_ > 0 && now >= give_up_at_) {
             give_up();
             return std::nullopt;
@@ -79,7 +77,9 @@ class Acquisition {
     /// Ends the wait now, even if a poll is in flight.
     void cancel() {
         trying_ = false;
-        if (result_ == Result::pending) result_ = Result::cancelled;
+        if (result_ != LeaseTry::pending) return;
+        result_ = LeaseTry::failed;
+        was_cancelled_ = true;
     }
 
     /// Returns true once after a poll has ended.
@@ -88,7 +88,7 @@ class Acquisition {
     /// Whether the first try found the lock taken, and nothing has been sent since. The cause may be a key
     /// that this client has not released yet. The caller can release that key and then call `ask_once_more`.
     [[nodiscard]] bool refused_at_first() const {
-        const bool found_taken = result_ == Result::pending || result_ == Result::refused;
+        const bool found_taken = result_ == LeaseTry::pending || result_ == LeaseTry::refused;
         return tries_ == 1 && !trying_ && report_.refused() && found_taken;
     }
 
@@ -101,7 +101,7 @@ class Acquisition {
     /// REQUIRES: refused_at_first().
     void ask_once_more(TimePoint now) {
         if (now >= give_up_at_) return;
-        result_ = Result::pending;
+        result_ = LeaseTry::pending;
         start_try(now);
     }
 
@@ -120,7 +120,7 @@ class Acquisition {
         const Verdict& verdict = lease_->verdict();
         const bool failed = lease_->try_state() == LeaseTry::failed;
         const auto constraints = failed ? TryConstraints::of(verdict, lease_->terms()) : std::nullopt;
-        if (result_ != Result::granted && verdict.code != Errc::lease_lost) {
+        if (result_ != LeaseTry::granted && verdict.code != Errc::lease_lost) {
             return PollResult{polled_at_, lease_->try_state(), verdict, time_for_poll_, constraints};
         }
         // The lock was granted, perhaps too late to be used. For the other waiters it is taken either way.
@@ -174,11 +174,15 @@ class Acquisition {
     [[nodiscard]] TimePoint wake_at() const { return trying_ ? lease_->wake_at() : poll_at_; }
     /// Whether a poll is in flight.
     [[nodiscard]] bool is_polling() const { return trying_; }
-    [[nodiscard]] Result result() const { return result_; }
+    /// The result of the whole wait. A cancelled wait has failed.
+    [[nodiscard]] LeaseTry result() const { return result_; }
+    [[nodiscard]] bool was_cancelled() const { return was_cancelled_; }
     [[nodiscard]] const RetryPolicy& retry_policy() const { return policy_; }
     [[nodiscard]] const LeaseTerms& terms() const { return lease_->terms(); }
     /// Whether the lock was found taken, and the wait continues.
-    [[nodiscard]] bool waiting() const { return result_ == Result::pending && !trying_ && report_.refused(); }
+    [[nodiscard]] bool waiting() const {
+        return result_ == LeaseTry::pending && !trying_ && report_.refused();
+    }
     /// Returns true once after a failed poll that does not end the wait and is worth reporting (see
     /// `TroubleThrottle`). `report()` has the cause.
     [[nodiscard]] bool take_trouble() { return std::exchange(in_trouble_, false); }
@@ -214,24 +218,24 @@ class Acquisition {
     }
 
     void note_end(TimePoint now) {
-        if (!trying_ || lease_->try_state() == Lease::Try::pending) return;
+        if (!trying_ || lease_->try_state() == LeaseTry::pending) return;
         trying_ = false;
         has_ended_ = true;
         judge(now);
     }
 
     void judge(TimePoint now) {
-        const Lease::Try state = lease_->try_state();
-        if (state == Lease::Try::failed && lease_->verdict().code == Errc::cancelled) return cancel();
+        const LeaseTry state = lease_->try_state();
+        if (state == LeaseTry::failed && lease_->verdict().code == Errc::cancelled) return cancel();
         const bool cut_off = was_cut_off(state, now);
         has_poll_result_ = !cut_off;
         polled_at_ = now;
         const bool answered = now < try_deadline_;
         time_for_poll_ = (answered ? 2 * (now - try_began_) : Duration::zero()) + margin_of_last_try;
         may_own_it_ =
-            state == Lease::Try::failed && lease_->terms().nodes == 1 && lease_->remains().may_hold_a_key();
-        if (state == Lease::Try::granted) {
-            result_ = Result::granted;
+            state == LeaseTry::failed && lease_->terms().nodes == 1 && lease_->remains().may_hold_a_key();
+        if (state == LeaseTry::granted) {
+            result_ = LeaseTry::granted;
             return;
         }
         report_.note(state, lease_->verdict(), cut_off);
@@ -244,14 +248,14 @@ class Acquisition {
         }
         in_trouble_ = !report_.refused() && trouble_throttle_.is_news(report_.verdict().code, now);
         // If there was no reply, the timeout has served as the pause.
-        schedule_poll(answered ? next_poll(now, state == Lease::Try::failed) : now);
+        schedule_poll(answered ? next_poll(now, state == LeaseTry::failed) : now);
     }
 
     /// Whether the wait ended before this try got a reply.
-    [[nodiscard]] bool was_cut_off(Lease::Try state, TimePoint now) const {
+    [[nodiscard]] bool was_cut_off(LeaseTry state, TimePoint now) const {
         const Errc group = group_of(lease_->verdict().code);
         const bool silent = group == Errc::unreachable || group == Errc::maybe_executed;
-        return ends_with_wait_ && now >= try_deadline_ && state == Lease::Try::failed && silent;
+        return ends_with_wait_ && now >= try_deadline_ && state == LeaseTry::failed && silent;
     }
 
     // Returns when to retry after a split vote, in which several clients tried at once and each got some of
@@ -264,7 +268,7 @@ class Acquisition {
         return saturating_add(now, jitter_.up_to(spread));
     }
 
-    void give_up() { result_ = report_.refused() ? Result::refused : Result::failed; }
+    void give_up() { result_ = report_.refused() ? LeaseTry::refused : LeaseTry::failed; }
 
     [[nodiscard]] bool failed_permanently() const {
         return !report_.refused() && report_.verdict().permanent;
@@ -313,7 +317,8 @@ class Acquisition {
     WaitReport report_;
     TroubleThrottle trouble_throttle_;
     bool in_trouble_ = false;
-    Result result_ = Result::pending;
+    bool was_cancelled_ = false;
+    LeaseTry result_ = LeaseTry::pending;
 };
 
 }  // namespace kunci::protocol

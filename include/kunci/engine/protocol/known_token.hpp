@@ -1,16 +1,37 @@
 #pragma once
 
 #include <kunci/detail/traces.hpp>
+#include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/lease_record.hpp>
+#include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
 
 namespace kunci::protocol {
 
+using kunci::detail::KnownToken;
+
+/// What the token of a held lease knows.
+[[nodiscard]] inline KnownToken known_token_of(const LeaseRecord& lease) {
+    return {.valid_until = lease.valid_until(),
+            .taken_until = lease.taken_until(),
+            .traces = lease.remains().traces(),
+            .fencing_token = lease.fencing_token()};
+}
+
+/// Updates `token` with the result of its release. After a failure it keeps `valid_until`, because the
+/// release is worth retrying until then.
+inline void learn_from_release(KnownToken& token, const Result& result) {
+    const auto& failure = result.failure;
+    if (!failure) token.valid_until = (TimePoint::min)();
+    token.release_in_doubt =
+        failure && (token.release_in_doubt || group_of(failure->code) == Errc::maybe_executed);
+}
+
 /// Updates `token` with the results of a refresh, even if the refresh failed as a whole. If any node refused,
 /// the old `valid_until` is no longer trusted: it may have relied on that node.
-inline void learn_from_refresh(kunci::detail::KnownToken& token, const LeaseRecord& lease, TimePoint now) {
+inline void learn_from_refresh(KnownToken& token, const LeaseRecord& lease, TimePoint now) {
     const Duration ttl_before = token.traces.ttl;
     token.traces = lease.remains().traces();
     token.traces.ttl = (std::max)(token.traces.ttl, ttl_before);

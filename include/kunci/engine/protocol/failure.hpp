@@ -1,7 +1,8 @@
 #pragma once
 
 #include <kunci/detail/printable.hpp>
-#include <kunci/engine/driver/transport.hpp>
+#include <kunci/engine/protocol/acquisition.hpp>
+#include <kunci/engine/protocol/lease_record.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/wait_report.hpp>
 #include <kunci/error.hpp>
@@ -14,7 +15,7 @@
 #include <system_error>
 #include <utility>
 
-namespace kunci::driver {
+namespace kunci::protocol {
 
 /// Describes why an operation failed. It later becomes an exception or an error code, as the caller chose.
 struct Failure {
@@ -34,12 +35,12 @@ struct Result {
 };
 
 /// Returns the outcome at each node. Empty if there is only one node.
-[[nodiscard]] inline Error::Nodes outcomes_of(const protocol::Verdict& common, Transport& transport) {
+[[nodiscard]] inline Error::Nodes outcomes_of(const Verdict& common, const Addresses& addresses) {
     Error::Nodes outcomes;
     if (common.nodes == nullptr) return outcomes;
-    for (const protocol::Verdict& each : *common.nodes) {
-        const bool agreed = each.answer == protocol::Verdict::Answer::yes;
-        outcomes.push_back({.address = transport.address(each.node),
+    for (const Verdict& each : *common.nodes) {
+        const bool agreed = each.answer == Verdict::Answer::yes;
+        outcomes.push_back({.address = addresses[each.node],
                             .error = agreed ? std::error_code{} : make_error_code(each.code),
                             .detail = each.detail.str()});
     }
@@ -48,41 +49,40 @@ struct Result {
 
 /// Describes one node's verdict. Adds the node's address, unless the text comes from a fault, which already
 /// contains it.
-[[nodiscard]] inline std::string words_of_one(const protocol::Verdict& said, Transport& transport) {
+[[nodiscard]] inline std::string words_of_one(const Verdict& said, const std::string& address) {
     if (!said.in_reply && !said.detail.empty()) return said.detail.str();
     const std::string words = said.detail.empty() ? make_error_code(said.code).message() : said.detail.str();
-    const std::string address = transport.address(said.node);
     return address.empty() ? words : "redis at " + address + ": " + words;
 }
 
 /// Describes a verdict. With several nodes, lists those that did not agree. Returns an empty string if the
 /// verdict only says that another client holds the lock.
-[[nodiscard]] inline std::string words_of(const protocol::Verdict& verdict, Transport& transport) {
+[[nodiscard]] inline std::string words_of(const Verdict& verdict, const Addresses& addresses) {
     if (verdict.nodes == nullptr) {
-        return verdict.detail.empty() ? std::string{} : words_of_one(verdict, transport);
+        return verdict.detail.empty() ? std::string{} : words_of_one(verdict, addresses[verdict.node]);
     }
     std::string words;
     std::size_t agreed = 0;
-    bool worth_saying = verdict.answer != protocol::Verdict::Answer::no;
-    for (const protocol::Verdict& each : *verdict.nodes) {
-        if (each.answer == protocol::Verdict::Answer::yes) {
+    bool worth_saying = verdict.answer != Verdict::Answer::no;
+    for (const Verdict& each : *verdict.nodes) {
+        if (each.answer == Verdict::Answer::yes) {
             ++agreed;
             continue;
         }
         worth_saying |= !each.is_definite() || !each.detail.empty();
-        words += "; " + words_of_one(each, transport);
+        words += "; " + words_of_one(each, addresses[each.node]);
     }
     if (!worth_saying) return {};
     return std::to_string(agreed) + " of " + std::to_string(verdict.nodes->size()) + " nodes agreed" + words;
 }
 
 /// `doing` is "acquire", "release" or "refresh".
-[[nodiscard]] inline Failure failure_of(std::string_view doing, std::string_view key,
-                                        const protocol::Verdict& verdict, Transport& transport, Errc code) {
+[[nodiscard]] inline Failure failure_of(std::string_view doing, std::string_view key, const Verdict& verdict,
+                                        const Addresses& addresses, Errc code) {
     Failure failure{.code = code,
-                    .detail = words_of(verdict, transport),
+                    .detail = words_of(verdict, addresses),
                     .code_word = verdict.code_word.str(),
-                    .nodes = outcomes_of(verdict, transport)};
+                    .nodes = outcomes_of(verdict, addresses)};
     failure.what = "kunci: cannot " + std::string{doing} + ' ' + kunci::detail::printable(key);
     if (!failure.detail.empty()) failure.what += ": " + failure.detail;
     return failure;
@@ -95,16 +95,16 @@ struct Result {
             .detail = misfit};
 }
 
-/// Returns the error code for a release that has ended without a certain result.
-[[nodiscard]] inline Errc code_of_release(const protocol::Verdict& verdict) {
+/// The failure of a release that has ended without a certain result.
+[[nodiscard]] inline Failure failure_of_release(const LeaseRecord& lease, const Addresses& addresses) {
+    const Verdict& verdict = lease.verdict();
     // The other nodes' votes may be missing although this one answered.
-    const bool answered =
-        verdict.answer == protocol::Verdict::Answer::yes || verdict.answer == protocol::Verdict::Answer::no;
-    return answered ? Errc::maybe_executed : verdict.code;
+    const Errc code = verdict.is_definite() ? Errc::maybe_executed : verdict.code;
+    return failure_of("release", lease.key().view(), verdict, addresses, code);
 }
 
 /// Returns a suffix for the message of a failed wait. It says how certain the reported cause is.
-[[nodiscard]] inline std::string note_on_wait(const protocol::WaitReport& report) {
+[[nodiscard]] inline std::string note_on_wait(const WaitReport& report) {
     std::string note;
     if (!report.refused() && report.times() > 1) {
         note = "heard " + std::to_string(report.times()) + " times in a row";
@@ -116,23 +116,58 @@ struct Result {
 }
 
 /// The failure of a wait that the caller cancelled.
-[[nodiscard]] inline Failure failure_of_cancelled_wait(std::string_view key,
-                                                       const protocol::WaitReport& report,
-                                                       Transport& transport) {
+[[nodiscard]] inline Failure failure_of_cancelled_wait(std::string_view key, const WaitReport& report,
+                                                       const Addresses& addresses) {
     Failure failure{.code = Errc::cancelled,
                     .what = "kunci: gave up waiting for " + kunci::detail::printable(key)};
     if (report.times() == 0) return failure;
-    failure.nodes = outcomes_of(report.verdict(), transport);
+    failure.nodes = outcomes_of(report.verdict(), addresses);
     if (report.refused()) {
         failure.what += ", which somebody else holds";
     } else {
-        failure.detail = words_of(report.verdict(), transport);
+        failure.detail = words_of(report.verdict(), addresses);
         if (failure.detail.empty()) failure.detail = make_error_code(report.verdict().code).message();
         failure.what += ", which could not be asked for: " + failure.detail + note_on_wait(report);
     }
     return failure;
 }
 
+/// What is known about the client that holds a lock, besides what its refusal said.
+struct Holder {
+    std::optional<Duration> ttl = std::nullopt;  ///< The remaining TTL of its key.
+    bool is_this_client = false;
+};
+
+/// The failure of a wait that found the lock taken.
+[[nodiscard]] inline Failure failure_of_refusal(std::string_view key, const Verdict& verdict,
+                                                const Holder& holder, const Addresses& addresses) {
+    Failure failure = failure_of("acquire", key, verdict, addresses, Errc::lock_held);
+    if (holder.is_this_client) failure.what += ": held by this process; locks are not reentrant";
+    if (const auto ttl = verdict.holder_ttl ? verdict.holder_ttl : holder.ttl) {
+        failure.holder_ttl = std::chrono::ceil<std::chrono::milliseconds>(*ttl);
+        failure.what += ": its key lives on for " + std::to_string(failure.holder_ttl->count()) + " ms";
+    }
+    return failure;
+}
+
+/// The failure of an acquisition that has ended without the lock.
+[[nodiscard]] inline Failure failure_of_wait(std::string_view key, const Acquisition& acquisition,
+                                             const Holder& holder, const Addresses& addresses) {
+    const WaitReport& report = acquisition.report();
+    Failure failure;
+    if (acquisition.was_cancelled()) {
+        failure = failure_of_cancelled_wait(key, report, addresses);
+    } else if (acquisition.result() == LeaseTry::refused) {
+        failure = failure_of_refusal(key, report.verdict(), holder, addresses);
+    } else {
+        failure = failure_of("acquire", key, report.verdict(), addresses, report.verdict().code);
+    }
+    if (failure.code != Errc::cancelled) failure.what += note_on_wait(report);
+    failure.attempts = acquisition.attempts();
+    return failure;
+}
+
+/// Throws the exception for the group of `failure`.
 [[noreturn]] inline void raise(const Failure& failure) {
     switch (group_of(failure.code)) {
         case Errc::lock_held:
@@ -151,19 +186,4 @@ struct Result {
     throw ConnectionError{failure.code, failure.what, failure.nodes};
 }
 
-/// Writes `failure` to `error`, or throws it if `error` is null. Returns true if `failure` is null.
-[[nodiscard]] inline bool report(const Failure* failure, std::error_code* error) {
-    if (error != nullptr) {
-        *error = failure != nullptr ? make_error_code(failure->code) : std::error_code{};
-    } else if (failure != nullptr) {
-        raise(*failure);
-    }
-    return failure == nullptr;
-}
-
-/// Returns whether the lock was ours. Reports a failure as the overload above does.
-[[nodiscard]] inline bool report(const Result& result, std::error_code* error) {
-    return report(result.failure ? &*result.failure : nullptr, error) && result.was_ours;
-}
-
-}  // namespace kunci::driver
+}  // namespace kunci::protocol

@@ -3,17 +3,14 @@
 #include <kunci/client_options.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/validity.hpp>
-#include <kunci/engine/protocol/quorum/votes.hpp>
 #include <kunci/lock_options.hpp>
 
 #include <algorithm>
 #include <chrono>
-#include <cstddef>
 #include <stdexcept>
 #include <string>
-#include <vector>
 
-namespace kunci::driver {
+namespace kunci::protocol {
 
 /// The longest TTL allowed. It is far below what would overflow the server's clock or ours.
 inline constexpr Duration longest_ttl = std::chrono::hours{24} * 365 * 100;
@@ -22,9 +19,9 @@ inline constexpr Duration longest_ttl = std::chrono::hours{24} * 365 * 100;
 /// leaves some.
 [[noreturn]] inline void refuse_short_ttl(Duration ttl, double drift_factor) {
     constexpr Duration step = std::chrono::milliseconds{1};
-    const double estimate = static_cast<double>(protocol::granularity / step) / (1 - drift_factor);
+    const double estimate = static_cast<double>(granularity / step) / (1 - drift_factor);
     auto least = static_cast<Duration::rep>((std::min)(estimate, static_cast<double>(longest_ttl / step)));
-    if (protocol::validity(least * step, drift_factor) <= Duration::zero()) ++least;
+    if (validity(least * step, drift_factor) <= Duration::zero()) ++least;
     const bool is_whole = ttl % step == Duration::zero();
     throw std::invalid_argument(
         "kunci: a ttl of " +
@@ -39,7 +36,7 @@ inline constexpr Duration longest_ttl = std::chrono::hours{24} * 365 * 100;
     if (given <= Duration::zero()) refuse_short_ttl(given, drift_factor);
     if (given > longest_ttl) throw std::invalid_argument("kunci: ttl must not be longer than 100 years");
     const Duration whole = std::chrono::ceil<std::chrono::milliseconds>(given);
-    if (protocol::validity(whole, drift_factor) <= Duration::zero()) refuse_short_ttl(given, drift_factor);
+    if (validity(whole, drift_factor) <= Duration::zero()) refuse_short_ttl(given, drift_factor);
     return whole;
 }
 
@@ -56,34 +53,15 @@ inline void check(const LockOptions& options) {
     }
 }
 
-/// Throws `std::invalid_argument` unless the nodes can form a useful quorum. `addresses` has one entry for
-/// each node, which is empty if the address is unknown.
-inline void check_nodes(const std::vector<std::string>& addresses) {
-    const std::size_t nodes = addresses.size();
-    if (nodes < 3 || nodes % 2 == 0 || nodes > protocol::most_nodes) {
-        throw std::invalid_argument("kunci: a Redlock needs an odd number of servers from 3 to " +
-                                    std::to_string(protocol::most_nodes) + ", not " + std::to_string(nodes) +
-                                    (nodes % 2 == 0 && nodes > 2
-                                         ? ": one more than an odd number tolerates no further failure"
-                                         : ""));
-    }
-    for (auto each = addresses.begin(); each != addresses.end(); ++each) {
-        if (!each->empty() && std::find(addresses.begin(), each, *each) != each) {
-            throw std::invalid_argument("kunci: the server " + *each +
-                                        " is given twice to a Redlock: it would have two votes");
-        }
-    }
-}
-
-[[nodiscard]] inline protocol::LeaseTerms terms_of(const ClientOptions& client, TimeSpan ttl) {
+[[nodiscard]] inline LeaseTerms terms_of(const ClientOptions& client, TimeSpan ttl) {
     return {.ttl = checked_ttl(ttl, client.drift_factor),
             .drift_factor = client.drift_factor,
             .operation_timeout = client.operation_timeout};
 }
 
-[[nodiscard]] inline protocol::LeaseTerms terms_of(const ClientOptions& client, const LockOptions& options) {
+[[nodiscard]] inline LeaseTerms terms_of(const ClientOptions& client, const LockOptions& options) {
     check(options);
-    protocol::LeaseTerms terms = terms_of(client, options.ttl);
+    LeaseTerms terms = terms_of(client, options.ttl);
     terms.auto_refresh = options.auto_refresh;
     terms.fencing = options.fencing;
     terms.hold_at_least = options.hold_at_least;
@@ -91,4 +69,4 @@ inline void check_nodes(const std::vector<std::string>& addresses) {
     return terms;
 }
 
-}  // namespace kunci::driver
+}  // namespace kunci::protocol

@@ -1,0 +1,49 @@
+#pragma once
+
+#include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/quorum/votes.hpp>
+
+#include <algorithm>
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <stdexcept>
+#include <string>
+
+// What the addresses of a Redlock's servers say, before any of them is contacted.
+
+namespace kunci::protocol {
+
+/// Throws `std::invalid_argument` unless the servers can form a useful quorum.
+inline void check_nodes(const Addresses& addresses) {
+    const std::size_t nodes = addresses.size();
+    if (nodes < 3 || nodes % 2 == 0 || nodes > most_nodes) {
+        throw std::invalid_argument("kunci: a Redlock needs an odd number of servers from 3 to " +
+                                    std::to_string(most_nodes) + ", not " + std::to_string(nodes) +
+                                    (nodes % 2 == 0 && nodes > 2
+                                         ? ": one more than an odd number tolerates no further failure"
+                                         : ""));
+    }
+    for (auto each = addresses.begin(); each != addresses.end(); ++each) {
+        if (!each->empty() && std::find(addresses.begin(), each, *each) != each) {
+            throw std::invalid_argument("kunci: the server " + *each +
+                                        " is given twice to a Redlock: it would have two votes");
+        }
+    }
+}
+
+/// Returns the `Traces::nodes_id` of a client. Clients with the same addresses in the same order get the same
+/// id. If an address is unknown, the id is unique. With one node the id is 0.
+[[nodiscard]] inline std::uint64_t id_of_nodes(const Addresses& addresses) {
+    static std::atomic<std::uint64_t> last_unique{0};
+    if (addresses.size() == 1) return 0;
+    std::string all;
+    for (const std::string& address : addresses) {
+        if (address.empty()) return last_unique += 2;  // even, so it differs from every hash
+        all += address + '\n';
+    }
+    return std::hash<std::string>{}(all) | 1U;  // never 0
+}
+
+}  // namespace kunci::protocol
