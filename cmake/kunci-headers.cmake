@@ -78,6 +78,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/lease_record.hpp
     include/kunci/engine/protocol/node/acquire_verbs.hpp
     include/kunci/engine/protocol/node/exchange.hpp
+    include/kunci/engine/protocol/node/fencing_claim.hpp
     include/kunci/engine/protocol/node/key_record.hpp
     include/kunci/engine/protocol/node/lease_node.hpp
     include/kunci/engine/protocol/node/lease_states.hpp
@@ -90,14 +91,17 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/node/script_text.hpp
     include/kunci/engine/protocol/node/validity.hpp
     include/kunci/engine/protocol/node/verdict.hpp
+    include/kunci/engine/protocol/node/vote.hpp
     include/kunci/engine/protocol/quorum/earlier_rounds.hpp
     include/kunci/engine/protocol/quorum/fencing_vote.hpp
+    include/kunci/engine/protocol/quorum/healing.hpp
     include/kunci/engine/protocol/quorum/node_health.hpp
+    include/kunci/engine/protocol/quorum/quorum_vote.hpp
     include/kunci/engine/protocol/quorum/servers.hpp
     include/kunci/engine/protocol/quorum/silent_nodes.hpp
+    include/kunci/engine/protocol/quorum/split_votes.hpp
     include/kunci/engine/protocol/quorum/stragglers.hpp
     include/kunci/engine/protocol/quorum/votes.hpp
-    include/kunci/engine/protocol/remains.hpp
     include/kunci/engine/protocol/send_window.hpp
     include/kunci/engine/protocol/tenure.hpp
     include/kunci/engine/protocol/trouble_throttle.hpp

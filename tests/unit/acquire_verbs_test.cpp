@@ -78,7 +78,7 @@ TEST(AcquireVerbs, probe_without_an_answer_leaves_nothing_to_release) {
     LeaseScript s{{.unprobed = detail::NodeSet::all()}};
     EXPECT_EQ(try_with(s, LeaseScript::maybe_executed()), Verb::probe);
     EXPECT_EQ(s.lease.try_state(), LeaseTry::failed);
-    EXPECT_FALSE(s.lease.remains().may_hold_a_key());
+    EXPECT_FALSE(s.lease.may_hold_a_key());
     EXPECT_TRUE(s.lease.unprobed().has(0));
 }
 

@@ -188,7 +188,7 @@ TEST(Acquisition, tells_the_trouble_though_the_last_try_was_cut_off_by_the_end_o
     EXPECT_EQ(report.verdict().code, Errc::loading);
     EXPECT_EQ(report.times(), a.asked.size() - 1);
     EXPECT_TRUE(report.last_was_cut_off());
-    EXPECT_TRUE(a.lease.remains().may_hold_a_key()) << "what the last try may have left must be cleaned up";
+    EXPECT_TRUE(a.lease.may_hold_a_key()) << "what the last try may have left must be cleaned up";
 }
 
 TEST(Acquisition, tells_that_the_server_hangs_when_a_try_had_its_whole_time) {
@@ -258,7 +258,7 @@ TEST(Acquisition, ends_in_time_when_the_server_hangs) {
     EXPECT_EQ(a.run(hangs), Result::failed);
     EXPECT_EQ(a.elapsed(), 400ms);
     EXPECT_EQ(a.asked.size(), 2U);
-    EXPECT_TRUE(a.lease.remains().may_hold_a_key());
+    EXPECT_TRUE(a.lease.may_hold_a_key());
 }
 
 TEST(Acquisition, recalls_only_the_request_that_nothing_follows) {

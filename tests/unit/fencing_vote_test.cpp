@@ -86,7 +86,7 @@ TEST(FencingOnOneNode, number_that_no_server_gives_is_no_grant) {
         s.lease.begin(s.now + 1s, true);
         s.answer(s.request(), granted(number));
         EXPECT_EQ(s.lease.try_state(), Try::failed) << number;
-        EXPECT_TRUE(s.lease.remains().may_hold_a_key());
+        EXPECT_TRUE(s.lease.may_hold_a_key());
     }
 }
 
@@ -98,7 +98,7 @@ TEST(FencingOnOneNode, bad_counter_is_told_at_once_and_leaves_nothing_to_clean_u
     EXPECT_EQ(s.lease.verdict().code, kunci::Errc::misconfigured);
     EXPECT_TRUE(s.lease.verdict().permanent);
     EXPECT_EQ(s.lease.verdict().detail, "the fencing counter is no number");
-    EXPECT_FALSE(s.lease.remains().may_hold_a_key());
+    EXPECT_FALSE(s.lease.may_hold_a_key());
 }
 
 /// Begins a try, in which the first nodes grant the lock with these numbers. Returns what all were asked.
@@ -125,12 +125,12 @@ TEST(FencingOnFiveNodes, token_knows_of_a_second_claim_that_has_no_answer) {
 
     LeaseScript later{{.nodes = 5, .ttl = 10s}};
     later.lease.release_known(later.now, later.now + 1s,
-                              {.valid_until = later.now + 9s, .traces = s.lease.remains().traces()});
+                              {.valid_until = later.now + 9s, .traces = s.lease.traces()});
     for (const Request& each : later.requests()) {
         later.answer(each, LeaseScript::integer(each.node < 4 ? 1 : 0));
     }
     EXPECT_EQ(later.lease.release_state(), kunci::protocol::LeaseRelease::released);
-    EXPECT_TRUE(later.lease.remains().traces().in_doubt.has(again[0].node));
+    EXPECT_TRUE(later.lease.traces().in_doubt.has(again[0].node));
 }
 
 TEST(FencingOnFiveNodes, all_are_proposed_the_same_time_of_day) {

@@ -60,7 +60,7 @@ TEST(LeaseOnFiveNodes, is_refused_as_soon_as_no_quorum_is_left) {
     s.answer(requests[3], LeaseScript::taken());
     s.wait_for_stragglers();
     EXPECT_EQ(s.lease.try_state(), Try::refused);
-    EXPECT_TRUE(s.lease.remains().may_hold_a_key());
+    EXPECT_TRUE(s.lease.may_hold_a_key());
 }
 
 TEST(LeaseOnFiveNodes, fails_rather_than_being_refused_when_too_many_could_not_be_asked) {
@@ -283,7 +283,7 @@ TEST(LeaseOnFiveNodes, does_not_wait_to_release_where_it_never_was) {
     LeaseScript s{five_nodes};
     const auto requests = begin_with_grants(s, 3);
     s.answer(requests[3], LeaseScript::unreachable());
-    const auto traces = s.lease.remains().traces();
+    const auto traces = s.lease.traces();
     LeaseScript later{five_nodes};
     later.lease.release_known(later.now, later.now + 1s, {.valid_until = later.now + 9s, .traces = traces});
     for (const Request& each : later.requests()) {
@@ -366,7 +366,7 @@ TEST(LeaseOnFiveNodes, begins_a_new_round_with_a_new_token) {
     for (const std::size_t i : {2U, 3U, 4U}) s.answer(requests[i], LeaseScript::taken());
     ASSERT_EQ(s.lease.try_state(), Try::refused);
     s.lease.renew("another");
-    EXPECT_FALSE(s.lease.remains().may_hold_a_key());
+    EXPECT_FALSE(s.lease.may_hold_a_key());
     s.lease.begin(s.now + 1s, true);
     for (const Request& each : s.requests()) {
         EXPECT_EQ(each.verb, Verb::claim);
@@ -378,7 +378,7 @@ TEST(LeaseOnFiveNodes, remembers_where_its_key_may_be) {
     LeaseScript s{five_nodes};
     const auto requests = begin_with_grants(s, 3);
     s.answer(requests[3], LeaseScript::taken());
-    const auto traces = s.lease.remains().traces();
+    const auto traces = s.lease.traces();
     EXPECT_TRUE(traces.in_doubt.has(4));
     EXPECT_FALSE(traces.in_doubt.has(0));
     EXPECT_TRUE(traces.absent.has(3));
@@ -401,7 +401,7 @@ TEST(LeaseOnFiveNodes, remembers_where_it_was_asked_for_twice) {
 
     LeaseScript later{five_nodes};
     later.lease.release_known(later.now, later.now + 1s,
-                              {.valid_until = later.now + 9s, .traces = s.lease.remains().traces()});
+                              {.valid_until = later.now + 9s, .traces = s.lease.traces()});
     for (const Request& each : later.requests()) later.answer(each, LeaseScript::integer(1));
     EXPECT_EQ(later.lease.release_state(), Lease::Release::released);
     EXPECT_TRUE(later.lease.leaves_remains());
@@ -415,7 +415,7 @@ TEST(LeaseOnFiveNodes, leaves_nothing_behind_if_only_refreshes_had_no_answer) {
 
     LeaseScript later{five_nodes};
     later.lease.release_known(later.now, later.now + 1s,
-                              {.valid_until = later.now + 9s, .traces = s.lease.remains().traces()});
+                              {.valid_until = later.now + 9s, .traces = s.lease.traces()});
     for (const Request& each : later.requests()) later.answer(each, LeaseScript::integer(1));
     EXPECT_FALSE(later.lease.leaves_remains()) << "there is nothing any more that they could prolong";
 }
@@ -427,14 +427,14 @@ TEST(LeaseOnFiveNodes, may_lock_others_out_if_it_may_be_on_three) {
     s.answer(requests[0], LeaseScript::ok());
     for (const std::size_t taken : {2U, 3U, 4U}) s.answer(requests[taken], LeaseScript::taken());
     s.lease.forget_requests();  // one has no answer
-    EXPECT_TRUE(s.lease.remains().may_hold_a_key());
-    EXPECT_FALSE(s.lease.remains().may_lock_others_out());
+    EXPECT_TRUE(s.lease.may_hold_a_key());
+    EXPECT_FALSE(s.lease.may_lock_others_out());
 
     LeaseScript silent{five_nodes};
     silent.lease.begin(silent.now + 1s, true);
     ASSERT_EQ(silent.requests().size(), 5U);
     silent.lease.forget_requests();
-    EXPECT_TRUE(silent.lease.remains().may_lock_others_out());
+    EXPECT_TRUE(silent.lease.may_lock_others_out());
 }
 
 TEST(LeaseOnFiveNodes, tells_a_split_vote_from_a_holder) {

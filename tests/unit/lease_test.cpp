@@ -62,7 +62,7 @@ TEST(Lease, is_not_held_when_the_answer_comes_after_the_lease_would_have_ended) 
     EXPECT_NE(s.lease.phase(), Phase::held);
     EXPECT_EQ(s.lease.try_state(), Try::failed);
     EXPECT_EQ(s.lease.verdict().code, Errc::lease_lost);
-    EXPECT_TRUE(s.lease.remains().may_hold_a_key());
+    EXPECT_TRUE(s.lease.may_hold_a_key());
 }
 
 TEST(Lease, that_was_refused_leaves_nothing_to_clean_up) {
@@ -70,7 +70,7 @@ TEST(Lease, that_was_refused_leaves_nothing_to_clean_up) {
     s.lease.begin(s.now + 1s, true);
     s.answer(s.request(), LeaseScript::taken());
     EXPECT_EQ(s.lease.try_state(), Try::refused);
-    EXPECT_FALSE(s.lease.remains().may_hold_a_key());
+    EXPECT_FALSE(s.lease.may_hold_a_key());
 }
 
 TEST(Lease, asks_again_by_the_script_that_knows_its_own_token) {
@@ -108,7 +108,7 @@ TEST(Lease, repeats_an_unknown_outcome_only_once_and_never_after_the_deadline) {
     s.answer(s.request(), LeaseScript::maybe_executed());
     s.answer(s.request(), LeaseScript::maybe_executed());
     EXPECT_EQ(s.lease.try_state(), Try::failed);
-    EXPECT_TRUE(s.lease.remains().may_hold_a_key());
+    EXPECT_TRUE(s.lease.may_hold_a_key());
 
     LeaseScript late{ten_seconds};
     late.lease.begin(late.now + 1s, true);
@@ -125,7 +125,7 @@ TEST(Lease, that_was_certainly_not_asked_for_leaves_nothing_to_clean_up) {
     s.answer(s.request(), LeaseScript::unreachable());
     EXPECT_EQ(s.lease.try_state(), Try::failed);
     EXPECT_EQ(s.lease.verdict().code, Errc::unreachable);
-    EXPECT_FALSE(s.lease.remains().may_hold_a_key());
+    EXPECT_FALSE(s.lease.may_hold_a_key());
 }
 
 TEST(Lease, keeps_the_doubt_of_an_earlier_attempt) {
@@ -135,7 +135,7 @@ TEST(Lease, keeps_the_doubt_of_an_earlier_attempt) {
     s.answer(s.request(), LeaseScript::claim_refused(500));
     EXPECT_EQ(s.lease.try_state(), Try::refused);
     // The SET without an answer may still be on its way to the server.
-    EXPECT_TRUE(s.lease.remains().may_hold_a_key());
+    EXPECT_TRUE(s.lease.may_hold_a_key());
 }
 
 TEST(Lease, bounds_each_command_by_the_operation_timeout_and_the_try) {
@@ -691,10 +691,10 @@ TEST(Lease, goes_on_asking_soon_after_an_outage_has_ended) {
 
 TEST(Lease, has_nothing_to_echo_when_the_claim_found_the_key_of_the_lost_attempt) {
     LeaseScript s = in_doubt();
-    EXPECT_TRUE(s.lease.remains().may_revive());
+    EXPECT_TRUE(s.lease.may_revive());
     s.answer(s.request(), Outcome{Reply::array({Reply::integer(1), Reply::integer(9800)})});
     EXPECT_EQ(s.lease.phase(), Phase::held);
-    EXPECT_FALSE(s.lease.remains().may_revive()) << "it was executed, once";
+    EXPECT_FALSE(s.lease.may_revive()) << "it was executed, once";
     EXPECT_EQ(release_until_over(s, LeaseScript::integer(1)).size(), 1U);
 }
 
@@ -702,11 +702,11 @@ TEST(Lease, is_echoed_when_the_claim_took_a_free_key_and_the_first_attempt_is_st
     LeaseScript s = in_doubt();
     s.answer(s.request(), LeaseScript::claimed());
     EXPECT_EQ(s.lease.phase(), Phase::held);
-    EXPECT_TRUE(s.lease.remains().may_revive());
+    EXPECT_TRUE(s.lease.may_revive());
     s.lease.release(s.now, s.now + 1s, false);
     s.answer(s.request(), LeaseScript::integer(1));
     EXPECT_EQ(s.lease.release_state(), Release::released);
-    EXPECT_TRUE(s.lease.remains().may_revive())
+    EXPECT_TRUE(s.lease.may_revive())
         << "the key that the claim made is gone, which says nothing of the other";
     EXPECT_GT(release_until_over(s, LeaseScript::integer(0)).size(), 40U);
 }
@@ -715,7 +715,7 @@ TEST(Lease, has_nothing_to_echo_when_the_release_has_met_what_the_lost_attempt_m
     LeaseScript s = in_doubt();
     s.answer(s.request(), LeaseScript::unreachable());
     EXPECT_EQ(release_until_over(s, LeaseScript::integer(1)).size(), 1U);
-    EXPECT_FALSE(s.lease.remains().may_revive());
+    EXPECT_FALSE(s.lease.may_revive());
 }
 
 TEST(Lease, counts_each_attempt_without_an_answer) {
@@ -725,7 +725,7 @@ TEST(Lease, counts_each_attempt_without_an_answer) {
     s.answer(claim, LeaseScript::maybe_executed());
     s.lease.begin(s.now + 1s, false);
     s.answer(s.request(), Outcome{Reply::array({Reply::integer(1), Reply::integer(9800)})});
-    EXPECT_TRUE(s.lease.remains().may_revive()) << "two were out, and one has made the key";
+    EXPECT_TRUE(s.lease.may_revive()) << "two were out, and one has made the key";
 }
 
 TEST(Lease, that_was_granted_too_late_leaves_a_key_and_nothing_to_echo) {
@@ -735,8 +735,8 @@ TEST(Lease, that_was_granted_too_late_leaves_a_key_and_nothing_to_echo) {
     s.now += 100ms;
     s.answer(set, LeaseScript::ok());
     EXPECT_EQ(s.lease.try_state(), Try::failed);
-    EXPECT_TRUE(s.lease.remains().may_hold_a_key());
-    EXPECT_FALSE(s.lease.remains().may_revive());
+    EXPECT_TRUE(s.lease.may_hold_a_key());
+    EXPECT_FALSE(s.lease.may_revive());
 }
 
 TEST(Lease, may_be_prolonged_by_a_refresh_without_an_answer_until_the_key_is_gone) {
@@ -752,10 +752,10 @@ TEST(Lease, may_be_prolonged_by_a_refresh_without_an_answer_until_the_key_is_gon
         s.now = s.lease.valid_until();
         s.lease.on_time(s.now);
         ASSERT_EQ(s.lease.phase(), Phase::lost);
-        EXPECT_TRUE(s.lease.remains().may_revive());
+        EXPECT_TRUE(s.lease.may_revive());
         s.lease.forget_requests();
         EXPECT_EQ(release_until_over(s, LeaseScript::integer(0)).size(), 1U) << "it creates nothing";
-        EXPECT_FALSE(s.lease.remains().may_revive());
+        EXPECT_FALSE(s.lease.may_revive());
     }
 }
 
@@ -769,7 +769,7 @@ TEST(Lease, that_is_not_ours_any_more_cannot_be_prolonged) {
     s.now = s.lease.wake_at();
     s.answer(s.request(), LeaseScript::integer(-2));
     ASSERT_EQ(s.lease.phase(), Phase::lost);
-    EXPECT_FALSE(s.lease.remains().may_revive());
+    EXPECT_FALSE(s.lease.may_revive());
 }
 
 TEST(Lease, of_a_known_token_is_released_without_having_been_acquired_here) {

@@ -191,7 +191,7 @@ TEST_F(TenureTest, leaves_to_the_background_what_may_yet_prolong_a_lost_lease) {
     now_ = tenure_.valid_until();
     EXPECT_FALSE(tenure_.held(now_));
     EXPECT_TRUE(tenure_.has_remains());
-    EXPECT_TRUE(tenure_.take_remains().remains().may_revive());
+    EXPECT_TRUE(tenure_.take_remains().may_revive());
     EXPECT_FALSE(tenure_.has_remains()) << "once";
 }
 
@@ -214,7 +214,7 @@ TEST_F(TenureTest, leaves_to_the_background_what_was_abandoned_without_a_certain
     tenure_.abandon(now_);
     EXPECT_TRUE(tenure_.is_finished());
     EXPECT_TRUE(tenure_.has_remains());
-    EXPECT_TRUE(tenure_.take_remains().remains().may_hold_a_key());
+    EXPECT_TRUE(tenure_.take_remains().may_hold_a_key());
     EXPECT_FALSE(tenure_.has_remains());
 }
 

@@ -93,7 +93,7 @@ class BackgroundReleaser {
         for (auto each = state_->unfinished.lower_bound({std::string{key.view()}, {}});
              each != state_->unfinished.end() && each->first.first == key.view(); ++each) {
             const protocol::Lease& lease = each->second.lease;
-            if (lease.remains().may_lock_others_out()) found.push_back(lease);
+            if (lease.may_lock_others_out()) found.push_back(lease);
         }
         return found;
     }
@@ -294,7 +294,7 @@ class BackgroundReleaser {
             for (auto each = leases.end(); each != leases.begin();) {  // the oldest first
                 --each;
                 const bool may_be_dropped =
-                    leases.size() > most_for_silent_nodes && each->remains().are_only_on(silent.all());
+                    leases.size() > most_for_silent_nodes && each->remains_only_on(silent.all());
                 if (each->phase() != protocol::Lease::Phase::over && !may_be_dropped) continue;
                 forget(*each);
                 dropped.insert(&*each);
@@ -315,8 +315,8 @@ class BackgroundReleaser {
         [[nodiscard]] bool is_duplicate(const protocol::Lease& lease, TimePoint now) const {
             const auto found = unfinished.find(name_of(lease));
             if (found == unfinished.end() || now - found->second.at >= operation_timeout) return false;
-            const kunci::detail::Traces known = found->second.lease.remains().traces();
-            const kunci::detail::Traces given = lease.remains().traces();
+            const kunci::detail::Traces known = found->second.lease.traces();
+            const kunci::detail::Traces given = lease.traces();
             return known.absent == given.absent && known.in_doubt == given.in_doubt &&
                    known.asked_again == given.asked_again;
         }
@@ -337,7 +337,7 @@ class BackgroundReleaser {
         [[nodiscard]] TimePoint ends_at() const {
             const TimePoint last = stop_by.load();
             const auto may_lock_others_out = [](const protocol::Lease& lease) {
-                return lease.remains().may_lock_others_out();
+                return lease.may_lock_others_out();
             };
             if (!stopping() || std::ranges::any_of(leases, may_lock_others_out)) return last;
             return (std::min)(last, last - operation_timeout + last_try_of_minorities);

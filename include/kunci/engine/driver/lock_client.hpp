@@ -129,6 +129,9 @@ class LockClient final : WatchedNodes::Listener {
                                               .operation_timeout = options_.operation_timeout});
         const TimePoint now = clock_.now();
         lease.release_known(now, saturating_add(now, options_.operation_timeout), past);
+        // A lost lease may still have keys on a few of its nodes. They must not block other clients.
+        if (transport_->nodes() > 1 && past.knows_validity() && now >= past.valid_until)
+            lease.give_up_least_hold();
         CleanUp clean_up{*this, lease};
         Pump{*transport_, clock_}.run(lease);
         clean_up.dismiss();
@@ -206,7 +209,7 @@ class LockClient final : WatchedNodes::Listener {
             if (lease == nullptr) return;
             lease->forget_requests();
             if (lease->phase() != protocol::Lease::Phase::releasing) lease->give_up_least_hold();
-            if (lease->remains().may_hold_a_key()) client_.give_to_releaser(std::move(*lease));
+            if (lease->may_hold_a_key()) client_.give_to_releaser(std::move(*lease));
         }
 
         /// Disarms the guard: there is nothing to clean up, or the caller takes care of it.

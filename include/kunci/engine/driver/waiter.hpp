@@ -100,7 +100,7 @@ class Waiter {
         misfit_ = context_.transport.misfit();
         if (acquisition_.result() == protocol::LeaseTry::granted) return;
         if (!misfit_.empty()) acquisition_.cancel();
-        if (lease_.remains().may_hold_a_key()) release_round(cancel);
+        if (lease_.may_hold_a_key()) release_round(cancel);
         lease_.renew(kunci::detail::RandomToken{context_.options.label}.view());
     }
 

@@ -3,6 +3,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/detail/jitter.hpp>
 #include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/quorum/split_votes.hpp>
 #include <kunci/engine/protocol/trouble_throttle.hpp>
 #include <kunci/engine/protocol/try_constraints.hpp>
 #include <kunci/engine/protocol/wait_report.hpp>
@@ -199,8 +200,6 @@ class Acquisition {
     static constexpr Duration longest_pause_after_failure = std::chrono::seconds{1};
     // The next try is expected to take twice as long as the last one, plus this margin.
     static constexpr Duration margin_of_last_try = std::chrono::milliseconds{1};
-    // More split votes in a row than this are not chance: another client holds some of the nodes.
-    static constexpr int most_split_votes = 16;
 
     void start_try(TimePoint now) {
         const Deadline by_timeout = saturating_add(now, lease_->terms().try_timeout());
@@ -232,16 +231,16 @@ class Acquisition {
         polled_at_ = now;
         const bool answered = now < try_deadline_;
         time_for_poll_ = (answered ? 2 * (now - try_began_) : Duration::zero()) + margin_of_last_try;
-        may_own_it_ =
-            state == LeaseTry::failed && lease_->terms().nodes == 1 && lease_->remains().may_hold_a_key();
+        may_own_it_ = state == LeaseTry::failed && !lease_->tries_in_rounds() && lease_->may_hold_a_key();
         if (state == LeaseTry::granted) {
             result_ = LeaseTry::granted;
             return;
         }
         report_.note(state, lease_->verdict(), cut_off);
         set_was_refused_ = lease_->set_was_refused();
-        split_votes_ = lease_->vote_was_split() ? split_votes_ + 1 : 0;
-        if (split_votes_ > 0 && split_votes_ <= most_split_votes) return schedule_poll(after_split_vote(now));
+        if (const auto pause =
+                split_votes_.note(lease_->vote_was_split(), time_for_poll_, policy_.retry_interval, jitter_))
+            return schedule_poll(saturating_add(now, *pause));
         if (once() || failed_permanently() || now >= give_up_at_) {
             give_up();
             return;
@@ -256,16 +255,6 @@ class Acquisition {
         const Errc group = group_of(lease_->verdict().code);
         const bool silent = group == Errc::unreachable || group == Errc::maybe_executed;
         return ends_with_wait_ && now >= try_deadline_ && state == LeaseTry::failed && silent;
-    }
-
-    // Returns when to retry after a split vote, in which several clients tried at once and each got some of
-    // the nodes. The first client to retry gets all nodes. With one server, one of several simultaneous
-    // clients always gets the lock. A Redlock must give the same result, so even a single try is retried.
-    [[nodiscard]] TimePoint after_split_vote(TimePoint now) {
-        // The first time, the cause may be a holder. The replies to the retry will show that.
-        if (split_votes_ == 1) return now;
-        const Duration spread = (std::min)(policy_.retry_interval, time_for_poll_ * (1 << split_votes_));
-        return saturating_add(now, jitter_.up_to(spread));
     }
 
     void give_up() { result_ = report_.refused() ? LeaseTry::refused : LeaseTry::failed; }
@@ -311,7 +300,7 @@ class Acquisition {
     TimePoint polled_at_;
     bool has_ended_ = false;
     bool has_poll_result_ = false;
-    int split_votes_ = 0;       // in a row
+    SplitVotes split_votes_;
     std::size_t tries_ = 0;     // this waiter's own polls
     std::size_t attempts_ = 0;  // also counts the polls of other waiters
     WaitReport report_;

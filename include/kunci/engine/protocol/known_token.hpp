@@ -16,7 +16,7 @@ using kunci::detail::KnownToken;
 [[nodiscard]] inline KnownToken known_token_of(const LeaseRecord& lease) {
     return {.valid_until = lease.valid_until(),
             .taken_until = lease.taken_until(),
-            .traces = lease.remains().traces(),
+            .traces = lease.traces(),
             .fencing_token = lease.fencing_token()};
 }
 
@@ -33,7 +33,7 @@ inline void learn_from_release(KnownToken& token, const Result& result) {
 /// the old `valid_until` is no longer trusted: it may have relied on that node.
 inline void learn_from_refresh(KnownToken& token, const LeaseRecord& lease, TimePoint now) {
     const Duration ttl_before = token.traces.ttl;
-    token.traces = lease.remains().traces();
+    token.traces = lease.traces();
     token.traces.ttl = (std::max)(token.traces.ttl, ttl_before);
     const bool is_over = lease.try_state() == LeaseTry::refused;
     if (is_over && !token.knows_validity()) {

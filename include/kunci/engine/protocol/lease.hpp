@@ -11,8 +11,7 @@
 #include <kunci/engine/protocol/node/release_plan.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
-#include <kunci/engine/protocol/quorum/stragglers.hpp>
-#include <kunci/engine/protocol/quorum/votes.hpp>
+#include <kunci/engine/protocol/node/vote.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/time.hpp>
@@ -20,8 +19,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <memory>
-#include <new>
 #include <optional>
 #include <string_view>
 #include <utility>
@@ -30,8 +27,8 @@ namespace kunci::protocol {
 
 using kunci::detail::KnownToken;
 
-/// One tenure of a lock on N nodes, from the first command to the last. N = 1 is the plain lock. A state
-/// machine: it uses no clock, thread or socket. Not thread-safe.
+/// One tenure of a lock, from the first command to the last. A state machine: it uses no clock, thread or
+/// socket. Not thread-safe.
 ///
 /// The driver sends each request that `next_request(now)` returns, and passes each outcome to `on_outcome`.
 /// It calls `next_request` again no later than `wake_at()`. All time points come from one monotonic clock.
@@ -42,13 +39,8 @@ using kunci::detail::KnownToken;
 /// - It is cleared when the node replies that the key is not ours, and before any release is sent.
 /// - A fault or an error proves nothing, and leaves it unchanged.
 ///
-/// `valid_until()` is the quorum-th largest of these times. If two clients had valid leases at one instant,
-/// each would have its token on a quorum. Two quorums share a node, and a node holds only one token, so that
-/// cannot happen.
-///
-/// While a quorum holds the lease, the key is created again on a node that lacks it ("healing"). That keeps
-/// the number of votes from shrinking, and does not extend the lease by itself. A lease on one node has no
-/// quorum without its key, so its key is never created again.
+/// With one server, that time is `valid_until()`. A node holds only one token, so two clients never have
+/// valid leases at one instant. A Redlock differs only in its `Vote`.
 class Lease : public LeaseRecord {
   public:
     Lease(LockKey&& key, std::string_view token, const LeaseTerms& terms, std::uint64_t seed)
@@ -67,13 +59,12 @@ class Lease : public LeaseRecord {
     void begin(TimePoint deadline, bool last) { start_try(Phase::acquiring, deadline, last); }
 
     /// Call after a try that was not granted. The next try uses `token`. It prefers a claim to SET, because
-    /// the reply to a claim identifies the holder.
+    /// the reply to a claim identifies the holder. REQUIRES: tries_in_rounds().
     void renew(std::string_view token) {
-        earlier_rounds_.add(token_.view());
+        quorum_->end_round(token_.view());
         token_ = kunci::detail::SmallBytes<40>{token};
         nodes_ = LeaseNodes{nodes_.size()};
         phase_ = Phase::idle;
-        common_verdict_.reset();
     }
 
     /// Starts to refresh a token that was acquired elsewhere. If the token's `valid_until` is known, the
@@ -92,7 +83,6 @@ class Lease : public LeaseRecord {
     void release(TimePoint now, TimePoint deadline, bool persistent) {
         const bool again = phase_ == Phase::releasing || phase_ == Phase::over;
         if (!again) {
-            was_granted_ = phase_ != Phase::acquiring;
             release_.begin(now, valid_until());
             for (LeaseNode& node : nodes_) node.had_it_last = node.key.certain_until() > now;
         }
@@ -107,9 +97,7 @@ class Lease : public LeaseRecord {
         } else {
             release_.begin(now, std::nullopt);
         }
-        // A lost lease may still have keys on a few of its nodes. They must not block other clients.
-        const bool was_lost = nodes_.size() > 1 && token.knows_validity() && now >= token.valid_until;
-        if (!was_lost) release_.keep_taken_until(token.taken_until);
+        release_.keep_taken_until(token.taken_until);
         start_release(now, deadline, false, false);
     }
 
@@ -146,7 +134,7 @@ class Lease : public LeaseRecord {
         if (phase_ == Phase::held && now >= refreshes_.until()) {  // the caller is late
             for (auto& node : nodes_) node.due.reset();
         }
-        const TimePoint due_until = phase_ == Phase::held ? refreshes_.due_until(now) : now;
+        const TimePoint due_until = phase_ == Phase::held ? vote().refreshes_due_until(now) : now;
         for (std::size_t i = 0; i < nodes_.size(); ++i) {
             if (!busy.has(i) && nodes_[i].is_due(due_until)) return make_request(i, now);
         }
@@ -173,12 +161,11 @@ class Lease : public LeaseRecord {
         return apply(node, outcome.origin(), now) ? &node.exchange.verdict() : nullptr;
     }
 
-    /// Applies what follows from time alone. An expired lease becomes lost. A decided vote stops waiting for
-    /// the other nodes. A persistent release past its deadline is given up, and the TTL removes the key. A
-    /// `resume` ends when its token expires.
+    /// Applies what follows from time alone. An expired lease becomes lost. A persistent release past its
+    /// deadline is given up, and the TTL removes the key. A `resume` ends when its token expires.
     void on_time(TimePoint now) {
         if (phase_ == Phase::held && now >= valid_until()) lose();
-        if (now >= stragglers_.wake_at()) {
+        if (now >= vote().wake_at()) {
             // A release may begin while a try is pending. Replies to the release are not votes.
             phase_ == Phase::releasing ? settle_release(now) : settle_try(now);
         }
@@ -204,22 +191,20 @@ class Lease : public LeaseRecord {
     }
 
     void start_try(Phase phase, TimePoint deadline, bool last) {
-        phase_ = phase;
+        vote().begin(std::exchange(phase_, phase));
         try_state_ = Try::pending;
         try_deadline_ = deadline;
         last_ = last;
         fencing_.begin();
-        stragglers_.forget();
         for (auto& node : nodes_) node.reopen((TimePoint::min)());
     }
 
     /// `again`: continues an earlier release, only on the nodes that still need it.
     void start_release(TimePoint now, TimePoint deadline, bool persistent, bool again) {
-        phase_ = Phase::releasing;
+        vote().begin(std::exchange(phase_, Phase::releasing));
         release_state_ = Release::pending;
         release_.set_end(deadline, persistent);
         if (persistent) terms_.operation_timeout = background_timeout(terms_.operation_timeout);
-        stragglers_.forget();
         for (auto& node : nodes_) {
             if (!again || !node.is_clean()) ReleasePlan::start(node, now);
         }
@@ -240,11 +225,10 @@ class Lease : public LeaseRecord {
                                        request_deadline(now),
                                        last_ && phase_ == Phase::acquiring && verb != Verb::probe};
         if (verb == Verb::release) node.key.give_up_certainty();
-        if (phase_ == Phase::held && nodes_.size() > 1) refreshes_.refresh_together(terms_, now);
         if (verb != Verb::probe) node.key.note_sent();
         node.due.reset();
         node.exchange.begin(++last_id_, verb, now, request->deadline);
-        stragglers_.note_request(now);
+        vote().note_request(phase_, now);
         return request;
     }
 
@@ -260,87 +244,47 @@ class Lease : public LeaseRecord {
     }
 
     /// Applies the node's verdict. Returns false if there is nothing to report, because the request is
-    /// repeated at once. With several nodes, also if the node was failing already, or the lease is idle, lost
-    /// or over.
+    /// repeated at once, or because the vote says so.
     bool apply(LeaseNode& node, std::uint64_t origin, TimePoint now) {
         if (node.exchange.is_acquire()) {
-            earlier_rounds_.recognise_holder(node.exchange);
             fencing_.learn_time(node.exchange.verdict(), now);
             node.key.note_acquire(node.exchange.verdict());
         }
         if (node.exchange.verb() == Verb::refresh) node.key.note_refresh(node.exchange.verdict());
         if (node.exchange.verb() == Verb::release) release_.note_answer(node);
-        if (nodes_.size() > 1) refuse_second_vote(node, nodes_, origin, now);
+        vote().check_reply(node, nodes_, origin, now);
         if (phase_ != Phase::lost && node.worth_repeating(now)) {
             node.progress = LeaseNode::Progress::repeated;
             node.due = now;
             return false;
         }
-        switch (phase_) {
-            case Phase::acquiring:
-            case Phase::resuming:
-                node.progress = LeaseNode::Progress::answered;
-                if (try_state_ != Try::pending) note_late_answer(node);
-                if (node.exchange.said(Verdict::Answer::yes)) node.extend(terms_.validity());
-                settle_try(now);
-                break;
-            case Phase::held:
-                return apply_while_held(node, now);
-            case Phase::releasing:
-                node.progress = LeaseNode::Progress::answered;
-                release_.plan_next(node, now, terms_.operation_timeout);
-                settle_release(now);
-                break;
-            case Phase::idle:
-            case Phase::lost:
-            case Phase::over:
-                return nodes_.size() == 1;
+        if (phase_ == Phase::acquiring || phase_ == Phase::resuming) {
+            apply_to_try(node, now);
+            return true;
         }
-        return true;
+        if (phase_ == Phase::releasing) {
+            apply_to_release(node, now);
+            return true;
+        }
+        if (phase_ == Phase::held) apply_while_held(node, now);
+        return vote().follow_up(node, nodes_, phase_, refreshes_, terms_, now);
+    }
+
+    void apply_to_try(LeaseNode& node, TimePoint now) {
+        node.progress = LeaseNode::Progress::answered;
+        if (try_state_ != Try::pending) note_late_answer(node);
+        if (node.exchange.said(Verdict::Answer::yes)) node.extend(terms_.validity());
+        settle_try(now);
     }
 
     void settle_try(TimePoint now) {
         if (try_state_ != Try::pending) return;
-        Try state = count_votes(nodes_, terms_.quorum());
-        // A quorum has granted the lock but must still agree on the number. Stop the timer for stragglers.
-        if (terms_.fencing && !fencing_.settle(nodes_, terms_.quorum(), state, now))
-            return stragglers_.forget();
-        const bool contended = nodes_.size() > 1 && phase_ == Phase::acquiring &&
-                               (state == Try::pending || state == Try::failed) &&
-                               is_contended(nodes_, terms_.quorum());
-        if (contended) state = Try::refused;
-        if (state == Try::pending) return;
-        if (nodes_.size() > 1) {
-            if (waits_for_stragglers(worth_of_stragglers(state, contended), now)) return;
-            stragglers_.note_end(contended);
-        }
+        const Try state = vote().result_of_try(nodes_, phase_, fencing_, now);
         if (state == Try::granted) {
             hold(now);
-        } else {
+        } else if (state != Try::pending) {
             end_try(state);
         }
-    }
-
-    /// Why to wait for the remaining nodes. `state`: the result of the vote. `contended`: the nodes that have
-    /// replied disagree, so no quorum has decided.
-    [[nodiscard]] Stragglers::Worth worth_of_stragglers(Try state, bool contended) const {
-        if (contended) return Stragglers::Worth::votes;
-        if (state == Try::failed) return Stragglers::Worth::reasons;
-        if (terms_.first_contact) return Stragglers::Worth::identities;
-        // A node that has granted the lock may have a second claim in flight, for the fencing token. Without
-        // the reply to that claim, the release would have to be repeated many times.
-        const auto is_asked_again = [](const LeaseNode& node) {
-            return !node.answered() && node.key.is(KeyRecord::KeyState::ours);
-        };
-        if (count_nodes(nodes_, is_asked_again) > 0) return Stragglers::Worth::cleaning_up;
-        // Under contention, each refusal that is not awaited costs extra commands to clean up.
-        const bool others_ask = state == Try::refused || !earlier_rounds_.is_empty();
-        return others_ask ? Stragglers::Worth::cleaning_up : Stragglers::Worth::nothing;
-    }
-
-    /// Whether an operation that is decided still waits for the remaining nodes.
-    [[nodiscard]] bool waits_for_stragglers(Stragglers::Worth worth, TimePoint now) {
-        return !std::ranges::all_of(nodes_, &LeaseNode::answered) && !stragglers_.are_late(worth, now);
     }
 
     void hold(TimePoint now) {
@@ -376,72 +320,38 @@ class Lease : public LeaseRecord {
 
     void end_try(Try result) {
         try_state_ = result;
-        terms_.first_contact = false;  // only the first try waits to identify the servers
-        stragglers_.forget();
         for (auto& node : nodes_) node.due.reset();
-        if (result != Try::granted) sum_up();
+        if (result != Try::granted) vote().sum_up(nodes_);
         if (phase_ == Phase::resuming && result == Try::refused) phase_ = Phase::lost;
     }
 
-    /// Applies a reply while the lease is held. It answers a refresh, or an acquire that the quorum did not
-    /// wait for. Returns whether to report it.
-    bool apply_while_held(LeaseNode& node, TimePoint now) {
-        const bool prolonged = node.exchange.said(Verdict::Answer::yes);
-        if (prolonged) {
+    void apply_while_held(LeaseNode& node, TimePoint now) {
+        if (node.exchange.said(Verdict::Answer::yes)) {
             node.progress = LeaseNode::Progress::open;
             node.extend(terms_.validity());
         }
         refreshes_.plan_next(node, terms_, now);
-        const bool known_trouble = std::exchange(node.in_trouble, !prolonged) && !prolonged;
-        if (now >= valid_until()) {
-            lose();
-        } else if (nodes_.size() > 1) {
-            refreshes_.ask_the_others_before_healing(node, nodes_, valid_until() - terms_.validity(), terms_,
-                                                     now);
-        }
-        return nodes_.size() == 1 || !known_trouble;
+        if (now >= valid_until()) lose();
     }
 
     void lose() {
         phase_ = Phase::lost;
         for (auto& node : nodes_) node.due.reset();
-        sum_up();
+        vote().sum_up(nodes_);
+    }
+
+    void apply_to_release(LeaseNode& node, TimePoint now) {
+        node.progress = LeaseNode::Progress::answered;
+        release_.plan_next(node, now, terms_.operation_timeout);
+        settle_release(now);
     }
 
     void settle_release(TimePoint now) {
         if (phase_ != Phase::releasing) return;
-        Release result = Release::unknown;
-        if (std::ranges::all_of(nodes_, &LeaseNode::answered)) {
-            result = result_of_release(nodes_, terms_.quorum());
-        } else {
-            if (release_.is_persistent() || nodes_.size() == 1) return;
-            result = early_result_of_release();
-            // The keys that a failed round leaves behind would block the next round.
-            const auto worth = was_granted_ ? Stragglers::Worth::cleaning_up : Stragglers::Worth::votes;
-            if (result == Release::unknown) return stragglers_.wait_for_all();
-            if (waits_for_stragglers(worth, now)) return;
-        }
+        release_state_ = vote().result_of_release(nodes_, release_.is_persistent(), now);
+        if (release_state_ == Release::pending) return;
         phase_ = Phase::over;
-        release_state_ = result;
-        stragglers_.forget();
-        sum_up();
-    }
-
-    [[nodiscard]] Release early_result_of_release() const {
-        if (was_granted_) return result_of_release(nodes_, terms_.quorum());
-        // The lock was never granted. It only matters that its keys no longer block a quorum.
-        const bool out_of_the_way = count_nodes(nodes_, &LeaseNode::answered) >= terms_.quorum();
-        return out_of_the_way ? Release::not_ours : Release::unknown;
-    }
-
-    /// Combines the verdicts of the nodes. With one node, that node's verdict is used as it is.
-    void sum_up() noexcept {
-        common_verdict_.reset();
-        if (nodes_.size() == 1) return;
-        try {
-            common_verdict_ = std::make_shared<const Verdict>(common_verdict(nodes_, terms_.quorum()));
-        } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): the first node's verdict is used
-        }
+        vote().sum_up(nodes_);
     }
 };
 

@@ -5,6 +5,7 @@
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/node/acquire_verbs.hpp>
+#include <kunci/engine/protocol/node/fencing_claim.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
@@ -13,11 +14,9 @@
 #include <kunci/engine/protocol/node/release_plan.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
-#include <kunci/engine/protocol/quorum/earlier_rounds.hpp>
-#include <kunci/engine/protocol/quorum/fencing_vote.hpp>
-#include <kunci/engine/protocol/quorum/stragglers.hpp>
+#include <kunci/engine/protocol/node/vote.hpp>
+#include <kunci/engine/protocol/quorum/quorum_vote.hpp>
 #include <kunci/engine/protocol/quorum/votes.hpp>
-#include <kunci/engine/protocol/remains.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
@@ -27,7 +26,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
-#include <memory>
 #include <optional>
 #include <string_view>
 #include <utility>
@@ -45,36 +43,19 @@ class LeaseRecord {
     [[nodiscard]] Try try_state() const { return try_state_; }
     [[nodiscard]] Release release_state() const { return release_state_; }
 
-    /// Until this time a quorum of nodes certainly holds our token, so the lock is ours.
-    [[nodiscard]] TimePoint valid_until() const { return certain_until(nodes_, terms_.quorum()); }
-
-    [[nodiscard]] Remains remains() const { return {nodes_, terms_}; }
+    /// Until this time the lock is certainly ours.
+    [[nodiscard]] TimePoint valid_until() const { return vote().valid_until(nodes_); }
 
     /// Whether the release has a definite result.
     [[nodiscard]] bool release_is_certain() const {
         return release_state_ == Release::released || release_state_ == Release::not_ours;
     }
-    /// Whether a finished release leaves work for the background. Either a command may still create or extend
-    /// the key, or nodes that the result did not depend on may still have the key.
-    [[nodiscard]] bool leaves_remains() const {
-        return remains().may_revive() || (release_is_certain() && remains().may_hold_a_key());
-    }
 
-    /// Whether releasing this lease may free the lock for other waiters. False for a failed round on several
-    /// nodes: its keys blocked other clients only for a moment.
-    [[nodiscard]] bool may_free_the_lock() const { return nodes_.size() == 1 || was_granted_; }
-
+    /// Whether a failed try is followed by `Lease::renew`, so that each try has its own token.
+    [[nodiscard]] bool tries_in_rounds() const { return quorum_.has_value(); }
     /// Whether the last try was refused although no client got the lock.
     [[nodiscard]] bool vote_was_split() const {
-        return try_state_ == Try::refused && nodes_.size() > 1 &&
-               protocol::vote_was_split(nodes_, terms_.quorum());
-    }
-
-    /// Whether every node has answered the release, so that only echoes remain. An echo is a release that is
-    /// repeated in case an acquire is executed late.
-    [[nodiscard]] bool only_echoes() const {
-        return std::ranges::all_of(
-            nodes_, [](const LeaseNode& node) { return node.answered() || node.pace.echoing(); });
+        return quorum_ && try_state_ == Try::refused && protocol::vote_was_split(nodes_, terms_.quorum());
     }
 
     /// Whether any node refused the last operation, even if a quorum agreed.
@@ -94,9 +75,7 @@ class LeaseRecord {
     [[nodiscard]] kunci::detail::NodeSet unprobed() const { return verbs_.unprobed(); }
 
     /// Why the last operation did not succeed.
-    [[nodiscard]] const Verdict& verdict() const {
-        return common_verdict_ ? *common_verdict_ : nodes_.front().exchange.verdict();
-    }
+    [[nodiscard]] const Verdict& verdict() const { return vote().verdict(nodes_); }
 
     /// Until when the lock stays taken after an early release (`hold_at_least`). `TimePoint::min()` if a
     /// release frees it at once.
@@ -119,7 +98,7 @@ class LeaseRecord {
 
     /// The latest time to call `next_request` if no other event occurs. `busy`: as for `next_request`.
     [[nodiscard]] TimePoint wake_at(kunci::detail::NodeSet busy = {}) const {
-        TimePoint wake = phase_ == Phase::held ? valid_until() : stragglers_.wake_at();
+        TimePoint wake = phase_ == Phase::held ? valid_until() : vote().wake_at();
         for (std::size_t i = 0; i < nodes_.size(); ++i) {
             const LeaseNode& node = nodes_[i];
             if (node.due && !node.exchange.in_flight() && !busy.has(i)) wake = (std::min)(wake, *node.due);
@@ -136,6 +115,47 @@ class LeaseRecord {
     /// Whether any request is in flight.
     [[nodiscard]] bool has_requests() const {
         return std::ranges::any_of(nodes_, [](const LeaseNode& node) { return node.exchange.in_flight(); });
+    }
+
+    // ---- what the tenure may have left on its nodes ----------------------------------------------------
+
+    /// Whether a key with our token may exist on some node, now or later.
+    [[nodiscard]] bool may_hold_a_key() const {
+        return std::ranges::any_of(nodes_, [](const LeaseNode& node) { return node.key.may_exist(); });
+    }
+    /// Whether an unanswered command may still create or extend the key.
+    [[nodiscard]] bool may_revive() const { return std::ranges::any_of(nodes_, &LeaseNode::may_revive); }
+    [[nodiscard]] bool may_lock_others_out() const { return vote().may_lock_others_out(nodes_); }
+    [[nodiscard]] bool may_free_the_lock() const { return vote().may_free_the_lock(); }
+
+    /// Whether a finished release leaves work for the background. Either a command may still create or extend
+    /// the key, or nodes that the result did not depend on may still have the key.
+    [[nodiscard]] bool leaves_remains() const {
+        return may_revive() || (release_is_certain() && may_hold_a_key());
+    }
+
+    /// Whether everything left is on `nodes`, and cannot lock other clients out.
+    [[nodiscard]] bool remains_only_on(kunci::detail::NodeSet nodes) const {
+        for (std::size_t i = 0; i < nodes_.size(); ++i) {
+            if (!nodes.has(i) && !nodes_[i].is_clean() && nodes_[i].key.touched()) return false;
+        }
+        return !may_lock_others_out();
+    }
+
+    /// Whether every node has answered the release, so that only echoes remain. An echo is a release that is
+    /// repeated in case an acquire is executed late.
+    [[nodiscard]] bool only_echoes() const {
+        return std::ranges::all_of(
+            nodes_, [](const LeaseNode& node) { return node.answered() || node.pace.echoing(); });
+    }
+
+    /// The `KeyRecord`s of all nodes, packed for a `LockToken`. A request in flight counts as unanswered.
+    [[nodiscard]] kunci::detail::Traces traces() const {
+        kunci::detail::Traces traces{.nodes_id = terms_.nodes_id, .ttl = terms_.ttl};
+        for (std::size_t i = 0; i < nodes_.size(); ++i)
+            nodes_[i].key_without_answer().leave_traces(traces, i);
+        vote().add_certainty(traces, nodes_);
+        return traces;
     }
 
     // ---- compact form --------------------------------------------------------------------------------
@@ -155,13 +175,15 @@ class LeaseRecord {
     /// needs more state than that.
     [[nodiscard]] std::optional<CompactLease> compact() const {
         const LeaseNode& node = nodes_.front();
-        if (phase_ != Phase::held || nodes_.size() > 1 || !node.is_compact()) return std::nullopt;
+        if (phase_ != Phase::held || quorum_ || !node.is_compact()) return std::nullopt;
         return CompactLease{node.key, node.due.value_or((TimePoint::max)())};
     }
 
   protected:
     LeaseRecord(LockKey&& key, std::string_view token, const LeaseTerms& terms, std::uint64_t seed)
-        : key_{std::move(key)}, token_{token}, terms_{terms}, refreshes_{seed}, nodes_(terms.nodes) {}
+        : key_{std::move(key)}, token_{token}, terms_{terms}, refreshes_{seed}, nodes_(terms.nodes) {
+        if (terms.nodes > 1) quorum_.emplace(terms);
+    }
 
     LeaseRecord(const Grant& grant, const CompactLease& compact)
         : LeaseRecord{LockKey::from_complete(grant.name.key()), grant.name.token(), grant.terms(),
@@ -176,6 +198,9 @@ class LeaseRecord {
         try_state_ = Try::granted;
     }
 
+    [[nodiscard]] Vote& vote() { return quorum_ ? *quorum_ : one_server_; }
+    [[nodiscard]] const Vote& vote() const { return quorum_ ? *quorum_ : one_server_; }
+
     // ---- building requests ---------------------------------------------------------------------------
 
     [[nodiscard]] Command make_command(Verb verb, const LeaseNode& node, TimePoint now) const {
@@ -183,8 +208,9 @@ class LeaseRecord {
         const LockCommands commands{key_.view(), token_.view()};
         switch (verb) {
             case Verb::claim:
-                return terms_.fencing ? fencing_.claim(commands, form, terms_)
-                                      : commands.claim(form, terms_.ttl);
+                return terms_.fencing
+                           ? fencing_.command(commands, form, terms_.ttl, vote().fencing_tolerance())
+                           : commands.claim(form, terms_.ttl);
             case Verb::refresh:
                 return commands.refresh(form, terms_.ttl, expected_end(node));
             case Verb::release:
@@ -210,9 +236,9 @@ class LeaseRecord {
         if (phase_ == Phase::resuming) return Verb::refresh;
         const KeyRecord& key = nodes_[index].key;
         const bool is_held = phase_ == Phase::held;
-        if (is_held && (nodes_.size() == 1 || key.is(KeyRecord::KeyState::ours))) return Verb::refresh;
+        if (is_held && key.is(KeyRecord::KeyState::ours)) return Verb::refresh;
         if (terms_.fencing) return Verb::claim;
-        const Verb verb = verbs_.next(index, key, !is_held && !key.touched() && earlier_rounds_.is_empty());
+        const Verb verb = verbs_.next(index, key, !is_held && !key.touched() && vote().has_first_token());
         return is_held && verb == Verb::probe ? Verb::claim : verb;
     }
 
@@ -236,11 +262,13 @@ class LeaseRecord {
     LockKey key_;
     kunci::detail::SmallBytes<40> token_;
     LeaseTerms terms_;
-    FencingVote fencing_{terms_.time_of_day};
+    FencingClaim fencing_{terms_.time_of_day};
     AcquireVerbs verbs_{terms_.unprobed};
     RefreshPlan refreshes_;
     ReleasePlan release_;
     LeaseNodes nodes_;
+    Vote one_server_;
+    std::optional<QuorumVote> quorum_;  // replaces one_server_ if there are several nodes
 
     Phase phase_ = Phase::idle;
     Try try_state_ = Try::pending;
@@ -250,12 +278,6 @@ class LeaseRecord {
     std::optional<Duration> usual_time_of_day_;  // see Lease::mend_clock_steps
     TimePoint resume_until_ = (TimePoint::max)();
     std::uint64_t last_id_ = 0;
-
-    // Used only with several nodes.
-    EarlierRounds earlier_rounds_;
-    bool was_granted_ = true;  // false if the release began while acquiring
-    Stragglers stragglers_{terms_.ttl};
-    std::shared_ptr<const Verdict> common_verdict_;
 };
 
 }  // namespace kunci::protocol

@@ -55,15 +55,13 @@ class Tenure {
     }
 
     /// Like `Lease::on_outcome`. Also returns null for a refresh that succeeds after the tenure is over,
-    /// because it extends nothing. With several nodes, returns null for every outcome once the tenure is
-    /// over.
+    /// because it extends nothing.
     const Verdict* on_outcome(NodeIndex node, std::uint64_t id, const Outcome& outcome, TimePoint now) {
         on_time(now);
         if (!lease_) return nullptr;  // no request was in flight
         const Verdict* verdict = lease_->on_outcome(node, id, outcome, now);
         on_time(now);
-        const bool in_vain = !is_held() && verdict != nullptr &&
-                             (verdict->answer == Verdict::Answer::yes || lease_->terms().nodes > 1);
+        const bool in_vain = !is_held() && verdict != nullptr && verdict->answer == Verdict::Answer::yes;
         return in_vain ? nullptr : verdict;
     }
 
@@ -203,9 +201,9 @@ class Tenure {
     /// Only `give_up_least_hold` changes the grant, so it may be read while another thread makes other calls.
     [[nodiscard]] const Grant& grant() const noexcept { return grant_; }
 
-    /// See `Remains::traces`.
+    /// See `LeaseRecord::traces`.
     [[nodiscard]] kunci::detail::Traces traces() const {
-        if (lease_) return lease_->remains().traces();
+        if (lease_) return lease_->traces();
         kunci::detail::Traces traces{.ttl = grant_.ttl};
         compact_.key.leave_traces(traces, 0);
         return traces;

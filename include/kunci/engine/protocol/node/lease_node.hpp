@@ -1,7 +1,6 @@
 #pragma once
 
 #include <kunci/detail/one_or_many.hpp>
-#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/node/exchange.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/release_backoff.hpp>
@@ -9,7 +8,6 @@
 #include <kunci/error.hpp>
 #include <kunci/time.hpp>
 
-#include <cstddef>
 #include <cstdint>
 #include <optional>
 
@@ -29,12 +27,11 @@ struct LeaseNode {
     Progress progress = Progress::open;
     std::optional<TimePoint> due;  ///< When to send the next request.
     ReleaseBackoff pace;
-    std::uint64_t server = 0;  ///< `Outcome::origin()` of the last yes that counted; 0 if unknown.
-    // While the lease is held:
+    bool had_it_last = false;  ///< The node certainly held our token when the release began.
+    // Set only by a `QuorumVote`:
     bool in_trouble = false;             ///< The last refresh on this node failed.
+    std::uint64_t server = 0;            ///< `Outcome::origin()` of the last yes that counted; 0 if unknown.
     std::optional<TimePoint> missed_at;  ///< The key was found missing, and the cause is not known yet.
-    // When the release began:
-    bool had_it_last = false;  ///< The node certainly held our token.
 
     [[nodiscard]] bool is_due(TimePoint now) const { return due && *due <= now && !exchange.in_flight(); }
     [[nodiscard]] bool answered() const { return progress == Progress::answered; }
@@ -59,14 +56,6 @@ struct LeaseNode {
         if (exchange.in_flight()) known.note_unanswered(exchange.verb());
         return known;
     }
-    /// Adds this node's state to `traces`. A request in flight counts as unanswered.
-    void leave_traces(kunci::detail::Traces& traces, std::size_t position) const {
-        if (exchange.in_flight()) {
-            key_without_answer().leave_traces(traces, position);
-        } else {
-            key.leave_traces(traces, position);
-        }
-    }
     /// Treats the request in flight as unanswered from now on.
     void forget_request() {
         key = key_without_answer();
@@ -75,8 +64,11 @@ struct LeaseNode {
 
     /// Whether `key` and `due` are all the state that must be kept.
     [[nodiscard]] bool is_compact() const {
-        return !exchange.in_flight() && exchange.said(Verdict::Answer::yes) && !in_trouble && !missed_at;
+        return !exchange.in_flight() && exchange.said(Verdict::Answer::yes);
     }
+
+    /// Whether a release found no key of ours here, or was not needed. REQUIRES: answered().
+    [[nodiscard]] bool lacked_the_key() const { return !key.touched() || exchange.said(Verdict::Answer::no); }
 
     /// Whether nothing is left to release on this node.
     [[nodiscard]] bool is_clean() const {

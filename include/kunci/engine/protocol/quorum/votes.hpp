@@ -36,7 +36,6 @@ template <typename Predicate>
 /// Until when a quorum of nodes certainly holds our token: the quorum-th largest of the nodes' times.
 [[nodiscard]] inline TimePoint certain_until(const LeaseNodes& nodes, std::size_t quorum) {
     const auto until = [](const LeaseNode& node) { return node.key.certain_until(); };
-    if (nodes.size() == 1) return until(nodes.front());
     assert(nodes.size() <= most_nodes);
     std::array<TimePoint, most_nodes> instants;
     const auto end = std::ranges::transform(nodes, instants.begin(), until).out;
@@ -98,11 +97,10 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
 /// The result of a release, given the replies so far. `unknown` if they do not decide it, or not yet. A
 /// silent node that certainly had our token counts as still having it. Its key blocks no other client once a
 /// quorum is free.
-[[nodiscard]] inline LeaseRelease result_of_release(const LeaseNodes& nodes, std::size_t quorum) {
+[[nodiscard]] inline LeaseRelease count_releases(const LeaseNodes& nodes, std::size_t quorum) {
     const auto released = [](const LeaseNode& node) { return node.key.is(KeyRecord::KeyState::released); };
     const auto absent = [&](const LeaseNode& node) {
-        return !released(node) && node.answered() &&
-               (!node.key.touched() || node.exchange.said(Verdict::Answer::no));
+        return !released(node) && node.answered() && node.lacked_the_key();
     };
     const auto silent = [&](const LeaseNode& node) {
         return node.had_it_last && !released(node) && !absent(node);

@@ -1,0 +1,200 @@
+#pragma once
+
+#include <kunci/detail/traces.hpp>
+#include <kunci/engine/protocol/node/fencing_claim.hpp>
+#include <kunci/engine/protocol/node/key_record.hpp>
+#include <kunci/engine/protocol/node/lease_node.hpp>
+#include <kunci/engine/protocol/node/lease_states.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
+#include <kunci/engine/protocol/node/refresh_plan.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/node/vote.hpp>
+#include <kunci/engine/protocol/quorum/earlier_rounds.hpp>
+#include <kunci/engine/protocol/quorum/fencing_vote.hpp>
+#include <kunci/engine/protocol/quorum/healing.hpp>
+#include <kunci/engine/protocol/quorum/stragglers.hpp>
+#include <kunci/engine/protocol/quorum/votes.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <new>
+#include <string_view>
+#include <utility>
+
+namespace kunci::protocol {
+
+/// The `Vote` of a Redlock: a result needs a quorum of the nodes.
+///
+/// The lease is valid until the quorum-th largest of the times until which each node certainly holds our
+/// token. If two clients had valid leases at one instant, each would have its token on a quorum. Two quorums
+/// share a node, and a node holds only one token, so that cannot happen.
+class QuorumVote final : public Vote {
+  public:
+    explicit QuorumVote(const LeaseTerms& terms)
+        : quorum_{terms.quorum()},
+          validity_{terms.validity()},
+          batch_window_{refresh_batch_window(terms)},
+          stragglers_{terms.ttl},
+          fencing_{terms.fencing},
+          first_contact_{terms.first_contact} {}
+
+    /// Call when a failed round is over, and the next one gets another token.
+    void end_round(std::string_view token) {
+        earlier_rounds_.add(token);
+        common_verdict_.reset();
+    }
+
+    [[nodiscard]] TimePoint valid_until(const LeaseNodes& nodes) const override {
+        return certain_until(nodes, quorum_);
+    }
+
+    [[nodiscard]] LeaseTry result_of_try(LeaseNodes& nodes, LeasePhase phase, FencingClaim& fencing,
+                                         TimePoint now) override {
+        LeaseTry state = count_votes(nodes, quorum_);
+        if (fencing_ && !agree_on_number(fencing, nodes, quorum_, state, now)) {
+            stragglers_.forget();  // the second round needs its own time
+            return LeaseTry::pending;
+        }
+        const bool contended = phase == LeasePhase::acquiring &&
+                               (state == LeaseTry::pending || state == LeaseTry::failed) &&
+                               is_contended(nodes, quorum_);
+        if (contended) state = LeaseTry::refused;
+        if (state == LeaseTry::pending) return state;
+        if (waits_for_stragglers(nodes, worth_of_stragglers(nodes, state, contended), now))
+            return LeaseTry::pending;
+        stragglers_.note_end(contended);
+        stragglers_.forget();
+        first_contact_ = false;  // only the first try waits to identify the servers
+        return state;
+    }
+
+    [[nodiscard]] LeaseRelease result_of_release(const LeaseNodes& nodes, bool persistent,
+                                                 TimePoint now) override {
+        if (std::ranges::all_of(nodes, &LeaseNode::answered)) return count_releases(nodes, quorum_);
+        if (persistent) return LeaseRelease::pending;
+        const LeaseRelease result = early_result_of_release(nodes);
+        if (result == LeaseRelease::unknown) {
+            stragglers_.wait_for_all();
+            return LeaseRelease::pending;
+        }
+        // The keys that a failed round leaves behind would block the next round.
+        const auto worth = was_granted_ ? Stragglers::Worth::cleaning_up : Stragglers::Worth::votes;
+        return waits_for_stragglers(nodes, worth, now) ? LeaseRelease::pending : result;
+    }
+
+    [[nodiscard]] const Verdict& verdict(const LeaseNodes& nodes) const override {
+        return common_verdict_ ? *common_verdict_ : Vote::verdict(nodes);
+    }
+
+    [[nodiscard]] bool may_lock_others_out(const LeaseNodes& nodes) const override {
+        const auto may_have_it = [](const LeaseNode& node) { return node.key.may_exist(); };
+        return count_nodes(nodes, may_have_it) > nodes.size() - quorum_;
+    }
+
+    /// False for a failed round: its keys blocked other clients only for a moment.
+    [[nodiscard]] bool may_free_the_lock() const override { return was_granted_; }
+
+    void begin(LeasePhase before) override {
+        const bool goes_on_releasing = before == LeasePhase::releasing || before == LeasePhase::over;
+        if (!goes_on_releasing) was_granted_ = before != LeasePhase::acquiring;
+        stragglers_.forget();
+    }
+
+    void note_request(LeasePhase phase, TimePoint now) override {
+        if (phase == LeasePhase::held)
+            batch_until_ = (std::max)(batch_until_, saturating_add(now, batch_window_));
+        stragglers_.note_request(now);
+    }
+
+    void check_reply(LeaseNode& node, const LeaseNodes& nodes, std::uint64_t origin, TimePoint now) override {
+        if (node.exchange.is_acquire()) earlier_rounds_.recognise_holder(node.exchange);
+        refuse_second_vote(node, nodes, origin, now);
+    }
+
+    /// A reply is not worth reporting if its node was failing already, or if the lease is not held.
+    [[nodiscard]] bool follow_up(LeaseNode& node, LeaseNodes& nodes, LeasePhase phase, RefreshPlan& refreshes,
+                                 const LeaseTerms& terms, TimePoint now) override {
+        if (phase != LeasePhase::held) return false;
+        const bool failed = !node.exchange.said(Verdict::Answer::yes);
+        const bool known_trouble = std::exchange(node.in_trouble, failed) && failed;
+        ask_the_others_before_healing(node, nodes, refreshes, terms, now);
+        return !known_trouble;
+    }
+
+    void sum_up(const LeaseNodes& nodes) noexcept override {
+        stragglers_.forget();
+        common_verdict_.reset();
+        try {
+            common_verdict_ = std::make_shared<const Verdict>(common_verdict(nodes, quorum_));
+        } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): the first node's verdict is used
+        }
+    }
+
+    [[nodiscard]] TimePoint wake_at() const override { return stragglers_.wake_at(); }
+    [[nodiscard]] TimePoint refreshes_due_until(TimePoint now) const override {
+        return (std::max)(now, batch_until_);
+    }
+    [[nodiscard]] bool has_first_token() const override { return earlier_rounds_.is_empty(); }
+
+    /// `Traces` has one `certain_until` for all nodes. Nodes that were asked at about the same time share the
+    /// earliest of their times. A node with a much earlier time does not count as certain.
+    void add_certainty(kunci::detail::Traces& traces, const LeaseNodes& nodes) const override {
+        traces.certain_until = valid_until(nodes);
+        const TimePoint earliest = saturating_add(traces.certain_until, -validity_ / 16);
+        for (std::size_t i = 0; i < nodes.size(); ++i) {
+            const TimePoint until = nodes[i].key.certain_until();
+            if (until == (TimePoint::min)() || until < earliest) continue;
+            traces.certain.add(i);
+            traces.certain_until = (std::min)(traces.certain_until, until);
+        }
+    }
+
+    [[nodiscard]] Duration fencing_tolerance() const override { return fencing_tolerance_of_quorum; }
+
+  private:
+    /// Why to wait for the remaining nodes. `state`: the result of the vote. `contended`: the nodes that have
+    /// replied disagree, so no quorum has decided.
+    [[nodiscard]] Stragglers::Worth worth_of_stragglers(const LeaseNodes& nodes, LeaseTry state,
+                                                        bool contended) const {
+        if (contended) return Stragglers::Worth::votes;
+        if (state == LeaseTry::failed) return Stragglers::Worth::reasons;
+        if (first_contact_) return Stragglers::Worth::identities;
+        // A node that has granted the lock may have a second claim in flight, for the fencing token. Without
+        // the reply to that claim, the release would have to be repeated many times.
+        const auto is_asked_again = [](const LeaseNode& node) {
+            return !node.answered() && node.key.is(KeyRecord::KeyState::ours);
+        };
+        if (count_nodes(nodes, is_asked_again) > 0) return Stragglers::Worth::cleaning_up;
+        // Under contention, each refusal that is not awaited costs extra commands to clean up.
+        const bool others_ask = state == LeaseTry::refused || !earlier_rounds_.is_empty();
+        return others_ask ? Stragglers::Worth::cleaning_up : Stragglers::Worth::nothing;
+    }
+
+    /// Whether an operation that is decided still waits for the remaining nodes.
+    [[nodiscard]] bool waits_for_stragglers(const LeaseNodes& nodes, Stragglers::Worth worth, TimePoint now) {
+        return !std::ranges::all_of(nodes, &LeaseNode::answered) && !stragglers_.are_late(worth, now);
+    }
+
+    [[nodiscard]] LeaseRelease early_result_of_release(const LeaseNodes& nodes) const {
+        if (was_granted_) return count_releases(nodes, quorum_);
+        // The lock was never granted. It only matters that its keys no longer block a quorum.
+        const bool out_of_the_way = count_nodes(nodes, &LeaseNode::answered) >= quorum_;
+        return out_of_the_way ? LeaseRelease::not_ours : LeaseRelease::unknown;
+    }
+
+    std::size_t quorum_;
+    Duration validity_;
+    Duration batch_window_;
+    TimePoint batch_until_ = (TimePoint::min)();
+    EarlierRounds earlier_rounds_;
+    Stragglers stragglers_;
+    std::shared_ptr<const Verdict> common_verdict_;
+    bool fencing_;
+    bool first_contact_;
+    bool was_granted_ = true;  // false if the release began while acquiring
+};
+
+}  // namespace kunci::protocol
