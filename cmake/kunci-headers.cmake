@@ -102,8 +102,10 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/quorum/split_votes.hpp
     include/kunci/engine/protocol/quorum/stragglers.hpp
     include/kunci/engine/protocol/quorum/votes.hpp
+    include/kunci/engine/protocol/refresh_queue.hpp
     include/kunci/engine/protocol/send_window.hpp
     include/kunci/engine/protocol/tenure.hpp
+    include/kunci/engine/protocol/timers.hpp
     include/kunci/engine/protocol/trouble_throttle.hpp
     include/kunci/engine/protocol/try_constraints.hpp
     include/kunci/engine/protocol/ttl_query.hpp

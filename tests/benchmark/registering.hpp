@@ -42,8 +42,9 @@ class Registering {
     }
 
   private:
-    class Resting final : public driver::Refresher::Refreshable {
-        std::optional<protocol::Request> next_refresh(TimePoint /*now*/, detail::NodeSet /*busy*/) override {
+    class Resting final : public protocol::Refreshable {
+        std::optional<protocol::Request> next_refresh(TimePoint /*now*/, detail::NodeSet /*busy*/,
+                                                      std::uint64_t /*id*/) override {
             return std::nullopt;
         }
         void on_outcome(protocol::NodeIndex /*node*/, std::uint64_t /*id*/, const Outcome& /*outcome*/,

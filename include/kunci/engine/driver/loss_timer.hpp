@@ -3,10 +3,10 @@
 #include <kunci/clock.hpp>
 #include <kunci/engine/driver/background_thread.hpp>
 #include <kunci/engine/driver/timer_queue.hpp>
+#include <kunci/engine/protocol/timers.hpp>
 #include <kunci/time.hpp>
 
 #include <atomic>
-#include <chrono>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -26,7 +26,7 @@ namespace kunci::driver {
 class LossTimer {
   public:
     /// An object with an expiry time that may move.
-    class Watched : public TimerQueue<Watched>::Entry {
+    class Watched : public protocol::Timers<Watched>::Entry {
       public:
         Watched() = default;
         Watched(const Watched&) = delete;
@@ -66,8 +66,7 @@ class LossTimer {
         if (state_->timers.bring_forward(watched)) wake();
     }
 
-    /// Polls all leases soon, at 25 000 a second. The rate is limited because a poll may trigger a refresh,
-    /// and refreshes that are due must not queue behind many others.
+    /// Polls all leases soon. See `protocol::Timers::spread_from`.
     void poll_all_soon() {
         state_->wants_all = true;
         wake();
@@ -113,7 +112,7 @@ class LossTimer {
 
         void poll_due() {
             const TimePoint now = clock.now();
-            if (wants_all.exchange(false)) timers.spread_from(now, 250, std::chrono::milliseconds{10});
+            if (wants_all.exchange(false)) timers.spread_from(now);
             while (!stopping) {
                 std::shared_ptr<Watched> due = timers.begin_poll(now);
                 if (!due) return;

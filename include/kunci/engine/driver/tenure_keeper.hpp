@@ -53,7 +53,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
                            public kunci::detail::HeldLock,
                            public CallbackExecutor::Task,
                            public LossTimer::Watched,
-                           public Refresher::Refreshable {
+                           public protocol::Refreshable {
   public:
     /// REQUIRES: `lease` is held. If the constructor throws, `lease` is unchanged.
     TenureKeeper(std::shared_ptr<LockClient> client, protocol::Lease&& lease)
@@ -399,25 +399,19 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         return extras != nullptr && extras->own_refresher ? *extras->own_refresher : client_->refresher();
     }
 
-    std::optional<protocol::Request> next_refresh(TimePoint now, kunci::detail::NodeSet busy) override {
+    std::optional<protocol::Request> next_refresh(TimePoint now, kunci::detail::NodeSet busy,
+                                                  std::uint64_t id) override {
         const std::lock_guard lock{mutex_};
-        return tenure_.next_request(now, busy, client_->time_of_day());
+        return tenure_.next_request(now, busy, id, client_->time_of_day());
     }
 
     std::optional<TimePoint> next_refresh_at(TimePoint now, kunci::detail::NodeSet busy) noexcept override {
         {
             const std::lock_guard lock{mutex_};
-            if (tenure_.is_held()) return busy.empty() ? tenure_.wake_at() : wake_beside(busy, now);
+            if (const auto next = tenure_.next_refresh_at(now, busy)) return next;
         }
         client_->loss_timer().poll_now(*this);
         return std::nullopt;
-    }
-
-    /// Returns the next poll time while some nodes are busy. A refresh that is due at a busy node is retried
-    /// after an interval, because nothing signals when the node is free again.
-    [[nodiscard]] TimePoint wake_beside(kunci::detail::NodeSet busy, TimePoint now) const {
-        const TimePoint again = saturating_add(now, grant().terms().refresh_retry_interval());
-        return (std::min)(tenure_.wake_at(busy), (std::max)(tenure_.wake_at(), again));
     }
 
     void on_outcome(protocol::NodeIndex node, std::uint64_t id, const Outcome& outcome,

@@ -125,10 +125,12 @@ class Lease : public LeaseRecord {
     // ---- interface for the driver --------------------------------------------------------------------
 
     /// Returns the next request to send, if one is due. Call it until it returns nothing, and again after
-    /// every event. `busy`: nodes that must not get a request now.
+    /// every event. `busy`: nodes that must not get a request now. `id`: the request's id, for a caller that
+    /// drives many leases. It must differ from that of every request whose outcome may still come.
     /// REQUIRES: `now` was read before this call, and the request is sent after it. The lease counts from
     /// `now`.
-    [[nodiscard]] std::optional<Request> next_request(TimePoint now, kunci::detail::NodeSet busy = {}) {
+    [[nodiscard]] std::optional<Request> next_request(TimePoint now, kunci::detail::NodeSet busy = {},
+                                                      std::optional<std::uint64_t> id = std::nullopt) {
         on_time(now);
         if (phase_ == Phase::lost || phase_ == Phase::over) return std::nullopt;
         if (phase_ == Phase::held && now >= refreshes_.until()) {  // the caller is late
@@ -136,7 +138,8 @@ class Lease : public LeaseRecord {
         }
         const TimePoint due_until = phase_ == Phase::held ? vote().refreshes_due_until(now) : now;
         for (std::size_t i = 0; i < nodes_.size(); ++i) {
-            if (!busy.has(i) && nodes_[i].is_due(due_until)) return make_request(i, now);
+            if (!busy.has(i) && nodes_[i].is_due(due_until))
+                return make_request(i, id.value_or(last_id_ + 1), now);
         }
         return std::nullopt;
     }
@@ -211,7 +214,7 @@ class Lease : public LeaseRecord {
         settle_release(now);
     }
 
-    [[nodiscard]] std::optional<Request> make_request(NodeIndex index, TimePoint now) {
+    [[nodiscard]] std::optional<Request> make_request(NodeIndex index, std::uint64_t id, TimePoint now) {
         LeaseNode& node = nodes_[index];
         const Verb verb = next_verb(index);
         if (terms_.fencing) fencing_.propose(now);
@@ -219,7 +222,7 @@ class Lease : public LeaseRecord {
         const auto make = [&] { return make_command(verb, node, now); };
         std::optional<Request> request{std::in_place,
                                        index,
-                                       last_id_ + 1,
+                                       id,
                                        verb,
                                        make,
                                        request_deadline(now),
@@ -227,7 +230,8 @@ class Lease : public LeaseRecord {
         if (verb == Verb::release) node.key.give_up_certainty();
         if (verb != Verb::probe) node.key.note_sent();
         node.due.reset();
-        node.exchange.begin(++last_id_, verb, now, request->deadline);
+        last_id_ = id;
+        node.exchange.begin(id, verb, now, request->deadline);
         vote().note_request(phase_, now);
         return request;
     }

@@ -44,6 +44,7 @@ class Tenure {
     /// Like `Lease::next_request`, but returns requests only while the tenure is held. `time_of_day`: see
     /// `Lease::mend_clock_steps`.
     [[nodiscard]] std::optional<Request> next_request(TimePoint now, kunci::detail::NodeSet busy = {},
+                                                      std::optional<std::uint64_t> id = std::nullopt,
                                                       std::optional<Duration> time_of_day = std::nullopt) {
         if (!held(now)) return std::nullopt;
         if (!lease_ && now >= grant_.refresh_until)
@@ -51,7 +52,7 @@ class Tenure {
         if (!lease_ && (busy.has(0) || now < compact_.refresh_at)) return std::nullopt;
         Lease& lease = expanded();
         lease.mend_clock_steps(token_is_shared_ ? std::nullopt : time_of_day);
-        return lease.next_request(now, busy);
+        return lease.next_request(now, busy, id);
     }
 
     /// Like `Lease::on_outcome`. Also returns null for a refresh that succeeds after the tenure is over,
@@ -69,6 +70,15 @@ class Tenure {
         if (lease_) return lease_->wake_at(busy);
         const TimePoint end = compact_.key.certain_until();
         return busy.has(0) ? end : (std::min)(end, compact_.refresh_at);
+    }
+
+    /// When to call `next_request` again. Empty if the tenure is over. A refresh that is due at a busy node is
+    /// retried after an interval, because nothing signals when the node is free again.
+    [[nodiscard]] std::optional<TimePoint> next_refresh_at(TimePoint now, kunci::detail::NodeSet busy) const {
+        if (!is_held()) return std::nullopt;
+        if (busy.empty()) return wake_at();
+        const TimePoint again = saturating_add(now, grant_.terms().refresh_retry_interval());
+        return (std::min)(wake_at(busy), (std::max)(wake_at(), again));
     }
 
     /// Like `Lease::refresh_if_older`. For a server that may have changed at `since`.

@@ -1,0 +1,152 @@
+#pragma once
+
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <utility>
+#include <vector>
+
+namespace kunci::protocol {
+
+/// Items in the order of the time at which a poller must poll them. Decides when the poller must be woken. It
+/// uses no clock or thread, and allocates only when it grows beyond its largest size so far. Not thread-safe.
+///
+/// `Item` derives from `Timers<Item>::Entry`. An item is in at most one `Timers<Item>` at a time.
+template <typename Item>
+class Timers {
+    using Index = std::uint32_t;  // small, because there is one entry for each held lock
+    static constexpr Index no_index = static_cast<Index>(-1);
+
+  public:
+    class Entry {
+        friend Timers;
+        Index index_ = no_index;  // position in the heap
+    };
+
+    [[nodiscard]] bool empty() const { return heap_.empty(); }
+
+    /// Schedules `item` for `at`. Returns whether the caller must wake the poller.
+    [[nodiscard]] bool add(std::shared_ptr<Item> item, TimePoint at) {
+        heap_.push_back({at, std::move(item)});
+        sift(heap_.size() - 1);
+        if (at >= sleeps_until_) return false;
+        sleeps_until_ = alarm_ = at;
+        return true;
+    }
+
+    /// Removes `item` and returns its owner. Returns null if it is not there.
+    [[nodiscard]] std::shared_ptr<Item> remove(const Item& item) {
+        const std::size_t index = index_of(item);
+        if (index == no_index) return nullptr;
+        std::swap(heap_[index], heap_.back());
+        std::shared_ptr<Item> removed = std::move(heap_.back().item);
+        heap_.pop_back();
+        index_of(*removed) = no_index;
+        if (index < heap_.size()) sift(index);
+        return removed;
+    }
+
+    /// Makes `item` due at once. If it is being polled, it will be polled again. Does nothing if it is not
+    /// there. Returns whether the caller must wake the poller.
+    [[nodiscard]] bool bring_forward(const Item& item) {
+        if (index_of(item) == no_index) return false;
+        move(index_of(item), (TimePoint::min)());
+        return sleeps_until_ != (TimePoint::min)();
+    }
+    void bring_all_forward() {
+        for (Due& each : heap_) each.at = (TimePoint::min)();
+    }
+
+    /// Makes all items due soon, 25 000 a second. The rate is limited because a poll may trigger a refresh,
+    /// and refreshes that are due must not queue behind many others.
+    void spread_from(TimePoint now) {
+        constexpr std::size_t batch = 250;
+        constexpr Duration pause = std::chrono::milliseconds{10};
+        // The limit grows with the index, so no parent in the heap becomes later than its children.
+        for (std::size_t index = 0; index < heap_.size(); ++index) {
+            heap_[index].at =
+                (std::min)(heap_[index].at, now + pause * static_cast<Duration::rep>(index / batch));
+        }
+    }
+
+    /// Whether `matches(item)` is true for any item.
+    template <typename Predicate>
+    [[nodiscard]] bool has_any(Predicate matches) const {
+        return std::ranges::any_of(heap_, [&](const Due& each) { return matches(*each.item); });
+    }
+
+    /// Begins a poll of the earliest item and returns the item. Returns null if no item is due at `now`.
+    [[nodiscard]] std::shared_ptr<Item> begin_poll(TimePoint now) {
+        sleeps_until_ = (TimePoint::min)();
+        if (empty() || heap_.front().at > now) return nullptr;
+        std::shared_ptr<Item> item = heap_.front().item;
+        move(0, (TimePoint::max)());
+        return item;
+    }
+
+    /// Ends a poll. Reschedules `item` for `next`, unless it was removed or brought forward meanwhile. If
+    /// `next` is empty, removes `item` and returns its owner.
+    std::shared_ptr<Item> end_poll(const Item& item, std::optional<TimePoint> next) {
+        if (!next) return remove(item);
+        const std::size_t index = index_of(item);
+        if (index != no_index && heap_[index].at != (TimePoint::min)()) move(index, *next);
+        return nullptr;
+    }
+
+    /// Returns until when the poller may sleep. The alarm of a removed item stays set. So short-lived items
+    /// cause one needless wake-up in all, not one each.
+    [[nodiscard]] TimePoint begin_sleep(TimePoint now) {
+        const TimePoint due = empty() ? (TimePoint::max)() : heap_.front().at;
+        alarm_ = alarm_ > now ? (std::min)(alarm_, due) : due;
+        sleeps_until_ = alarm_;
+        return alarm_;
+    }
+
+  private:
+    struct Due {
+        TimePoint at;
+        std::shared_ptr<Item> item;
+    };
+
+    [[nodiscard]] static Index& index_of(Item& item) { return static_cast<Entry&>(item).index_; }
+    [[nodiscard]] static Index index_of(const Item& item) { return static_cast<const Entry&>(item).index_; }
+
+    void move(std::size_t index, TimePoint at) {
+        heap_[index].at = at;
+        sift(index);
+    }
+
+    /// Moves the element at `index` up or down to its place in the heap.
+    void sift(std::size_t index) {
+        while (index != 0 && heap_[index].at < heap_[(index - 1) / 2].at) {
+            exchange(index, (index - 1) / 2);
+            index = (index - 1) / 2;
+        }
+        while (true) {
+            std::size_t first = index;
+            for (std::size_t child = 2 * index + 1; child <= 2 * index + 2 && child < heap_.size(); ++child) {
+                if (heap_[child].at < heap_[first].at) first = child;
+            }
+            if (first == index) break;
+            exchange(index, first);
+            index = first;
+        }
+        index_of(*heap_[index].item) = static_cast<Index>(index);
+    }
+
+    void exchange(std::size_t index, std::size_t other) {
+        std::swap(heap_[index], heap_[other]);
+        index_of(*heap_[index].item) = static_cast<Index>(index);
+    }
+
+    std::vector<Due> heap_;                        // a binary heap, earliest first
+    TimePoint sleeps_until_ = (TimePoint::min)();  // min: the poller is awake and will see what is due
+    TimePoint alarm_ = (TimePoint::min)();         // when the poller wakes, or woke, if left alone
+};
+
+}  // namespace kunci::protocol
