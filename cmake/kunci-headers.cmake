@@ -72,6 +72,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/acquisition.hpp
     include/kunci/engine/protocol/checks.hpp
     include/kunci/engine/protocol/compact_lease.hpp
+    include/kunci/engine/protocol/echo_pace.hpp
     include/kunci/engine/protocol/failure.hpp
     include/kunci/engine/protocol/known_token.hpp
     include/kunci/engine/protocol/lease.hpp
@@ -92,6 +93,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/node/validity.hpp
     include/kunci/engine/protocol/node/verdict.hpp
     include/kunci/engine/protocol/node/vote.hpp
+    include/kunci/engine/protocol/owed_releases.hpp
     include/kunci/engine/protocol/quorum/earlier_rounds.hpp
     include/kunci/engine/protocol/quorum/fencing_vote.hpp
     include/kunci/engine/protocol/quorum/healing.hpp
@@ -103,6 +105,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/quorum/stragglers.hpp
     include/kunci/engine/protocol/quorum/votes.hpp
     include/kunci/engine/protocol/refresh_queue.hpp
+    include/kunci/engine/protocol/release_queue.hpp
     include/kunci/engine/protocol/send_window.hpp
     include/kunci/engine/protocol/tenure.hpp
     include/kunci/engine/protocol/timers.hpp

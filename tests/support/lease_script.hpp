@@ -73,6 +73,11 @@ class LeaseScript {
     protocol::Lease lease;
 };
 
+/// Whether an unanswered command may still create or extend the key.
+inline bool may_revive(const protocol::Lease& lease) {
+    return !lease.traces().in_doubt.empty();
+}
+
 /// A command as one line, for comparison.
 inline std::string line_of(const Command& command) {
     std::string line;

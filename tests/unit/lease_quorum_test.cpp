@@ -269,14 +269,14 @@ TEST(LeaseOnFiveNodes, is_released_when_three_have_said_so_and_leaves_the_rest_t
     for (const std::size_t i : {0U, 1U, 2U}) s.answer(releases[i], LeaseScript::integer(1));
     s.wait_for_stragglers();
     EXPECT_EQ(s.lease.release_state(), Lease::Release::released);
-    EXPECT_TRUE(s.lease.leaves_remains());
+    EXPECT_TRUE(s.lease.owes_a_release(kunci::protocol::HolderIs::there));
     s.lease.forget_requests();
     s.lease.release(s.now, s.now + 10s, true);
     const auto rest = s.requests();
     ASSERT_EQ(rest.size(), 2U) << "only those that have not said so";
     for (const Request& each : rest) s.answer(each, LeaseScript::integer(1));
     EXPECT_EQ(s.lease.phase(), Phase::over);
-    EXPECT_FALSE(s.lease.leaves_remains());
+    EXPECT_FALSE(s.lease.owes_a_release(kunci::protocol::HolderIs::there));
 }
 
 TEST(LeaseOnFiveNodes, does_not_wait_to_release_where_it_never_was) {
@@ -404,7 +404,7 @@ TEST(LeaseOnFiveNodes, remembers_where_it_was_asked_for_twice) {
                               {.valid_until = later.now + 9s, .traces = s.lease.traces()});
     for (const Request& each : later.requests()) later.answer(each, LeaseScript::integer(1));
     EXPECT_EQ(later.lease.release_state(), Lease::Release::released);
-    EXPECT_TRUE(later.lease.leaves_remains());
+    EXPECT_TRUE(later.lease.owes_a_release(kunci::protocol::HolderIs::there));
 }
 
 TEST(LeaseOnFiveNodes, leaves_nothing_behind_if_only_refreshes_had_no_answer) {
@@ -417,7 +417,8 @@ TEST(LeaseOnFiveNodes, leaves_nothing_behind_if_only_refreshes_had_no_answer) {
     later.lease.release_known(later.now, later.now + 1s,
                               {.valid_until = later.now + 9s, .traces = s.lease.traces()});
     for (const Request& each : later.requests()) later.answer(each, LeaseScript::integer(1));
-    EXPECT_FALSE(later.lease.leaves_remains()) << "there is nothing any more that they could prolong";
+    EXPECT_FALSE(later.lease.owes_a_release(kunci::protocol::HolderIs::there))
+        << "there is nothing any more that they could prolong";
 }
 
 TEST(LeaseOnFiveNodes, may_lock_others_out_if_it_may_be_on_three) {

@@ -691,10 +691,10 @@ TEST(Lease, goes_on_asking_soon_after_an_outage_has_ended) {
 
 TEST(Lease, has_nothing_to_echo_when_the_claim_found_the_key_of_the_lost_attempt) {
     LeaseScript s = in_doubt();
-    EXPECT_TRUE(s.lease.may_revive());
+    EXPECT_TRUE(kunci::test::may_revive(s.lease));
     s.answer(s.request(), Outcome{Reply::array({Reply::integer(1), Reply::integer(9800)})});
     EXPECT_EQ(s.lease.phase(), Phase::held);
-    EXPECT_FALSE(s.lease.may_revive()) << "it was executed, once";
+    EXPECT_FALSE(kunci::test::may_revive(s.lease)) << "it was executed, once";
     EXPECT_EQ(release_until_over(s, LeaseScript::integer(1)).size(), 1U);
 }
 
@@ -702,11 +702,11 @@ TEST(Lease, is_echoed_when_the_claim_took_a_free_key_and_the_first_attempt_is_st
     LeaseScript s = in_doubt();
     s.answer(s.request(), LeaseScript::claimed());
     EXPECT_EQ(s.lease.phase(), Phase::held);
-    EXPECT_TRUE(s.lease.may_revive());
+    EXPECT_TRUE(kunci::test::may_revive(s.lease));
     s.lease.release(s.now, s.now + 1s, false);
     s.answer(s.request(), LeaseScript::integer(1));
     EXPECT_EQ(s.lease.release_state(), Release::released);
-    EXPECT_TRUE(s.lease.may_revive())
+    EXPECT_TRUE(kunci::test::may_revive(s.lease))
         << "the key that the claim made is gone, which says nothing of the other";
     EXPECT_GT(release_until_over(s, LeaseScript::integer(0)).size(), 40U);
 }
@@ -715,7 +715,7 @@ TEST(Lease, has_nothing_to_echo_when_the_release_has_met_what_the_lost_attempt_m
     LeaseScript s = in_doubt();
     s.answer(s.request(), LeaseScript::unreachable());
     EXPECT_EQ(release_until_over(s, LeaseScript::integer(1)).size(), 1U);
-    EXPECT_FALSE(s.lease.may_revive());
+    EXPECT_FALSE(kunci::test::may_revive(s.lease));
 }
 
 TEST(Lease, counts_each_attempt_without_an_answer) {
@@ -725,7 +725,7 @@ TEST(Lease, counts_each_attempt_without_an_answer) {
     s.answer(claim, LeaseScript::maybe_executed());
     s.lease.begin(s.now + 1s, false);
     s.answer(s.request(), Outcome{Reply::array({Reply::integer(1), Reply::integer(9800)})});
-    EXPECT_TRUE(s.lease.may_revive()) << "two were out, and one has made the key";
+    EXPECT_TRUE(kunci::test::may_revive(s.lease)) << "two were out, and one has made the key";
 }
 
 TEST(Lease, that_was_granted_too_late_leaves_a_key_and_nothing_to_echo) {
@@ -736,7 +736,7 @@ TEST(Lease, that_was_granted_too_late_leaves_a_key_and_nothing_to_echo) {
     s.answer(set, LeaseScript::ok());
     EXPECT_EQ(s.lease.try_state(), Try::failed);
     EXPECT_TRUE(s.lease.may_hold_a_key());
-    EXPECT_FALSE(s.lease.may_revive());
+    EXPECT_FALSE(kunci::test::may_revive(s.lease));
 }
 
 TEST(Lease, may_be_prolonged_by_a_refresh_without_an_answer_until_the_key_is_gone) {
@@ -752,10 +752,10 @@ TEST(Lease, may_be_prolonged_by_a_refresh_without_an_answer_until_the_key_is_gon
         s.now = s.lease.valid_until();
         s.lease.on_time(s.now);
         ASSERT_EQ(s.lease.phase(), Phase::lost);
-        EXPECT_TRUE(s.lease.may_revive());
+        EXPECT_TRUE(kunci::test::may_revive(s.lease));
         s.lease.forget_requests();
         EXPECT_EQ(release_until_over(s, LeaseScript::integer(0)).size(), 1U) << "it creates nothing";
-        EXPECT_FALSE(s.lease.may_revive());
+        EXPECT_FALSE(kunci::test::may_revive(s.lease));
     }
 }
 
@@ -769,7 +769,7 @@ TEST(Lease, that_is_not_ours_any_more_cannot_be_prolonged) {
     s.now = s.lease.wake_at();
     s.answer(s.request(), LeaseScript::integer(-2));
     ASSERT_EQ(s.lease.phase(), Phase::lost);
-    EXPECT_FALSE(s.lease.may_revive());
+    EXPECT_FALSE(kunci::test::may_revive(s.lease));
 }
 
 TEST(Lease, of_a_known_token_is_released_without_having_been_acquired_here) {

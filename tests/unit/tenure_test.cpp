@@ -191,7 +191,7 @@ TEST_F(TenureTest, leaves_to_the_background_what_may_yet_prolong_a_lost_lease) {
     now_ = tenure_.valid_until();
     EXPECT_FALSE(tenure_.held(now_));
     EXPECT_TRUE(tenure_.has_remains());
-    EXPECT_TRUE(tenure_.take_remains().may_revive());
+    EXPECT_TRUE(kunci::test::may_revive(tenure_.take_remains()));
     EXPECT_FALSE(tenure_.has_remains()) << "once";
 }
 

@@ -96,7 +96,7 @@ class LockClient final : WatchedNodes::Listener {
         const kunci::detail::RandomToken token{options_.label};
         Acquired acquired{LockKey{options_.key_prefix, key}, token.view(), terms, seed_of(token, 0)};
         protocol::Lease& lease = acquired.lease;
-        CleanUp clean_up{*this, lease};
+        CleanUp clean_up{*this, lease, protocol::HolderIs::unaware};
         const TimePoint started = clock_.now();
         protocol::Acquisition acquisition{
             lease,
@@ -116,7 +116,8 @@ class LockClient final : WatchedNodes::Listener {
         acquired.failure = misfit.empty() ? explain(acquisition, lease.key().view(), purpose.holder_ttl)
                                           : protocol::failure_of_misfit(lease.key().view(), misfit.str());
         notify_not_acquired(lease, *acquired.failure, started);
-        clean_up.finish();
+        clean_up.dismiss();
+        give_back(lease, protocol::HolderIs::unaware);
         return acquired;
     }
 
@@ -132,12 +133,12 @@ class LockClient final : WatchedNodes::Listener {
         // A lost lease may still have keys on a few of its nodes. They must not block other clients.
         if (transport_->nodes() > 1 && past.knows_validity() && now >= past.valid_until)
             lease.give_up_least_hold();
-        CleanUp clean_up{*this, lease};
+        CleanUp clean_up{*this, lease, protocol::HolderIs::gone};
         Pump{*transport_, clock_}.run(lease);
         clean_up.dismiss();
         Result result = conclude_release(lease);
         notify_released(lease.key().view(), result, Duration::zero());
-        if (lease.leaves_remains()) releaser().take(std::move(lease));
+        give_back(lease, protocol::HolderIs::there);
         return result;
     }
 
@@ -194,30 +195,33 @@ class LockClient final : WatchedNodes::Listener {
                                                 addresses_of(*transport_), lease.verdict().code)};
     }
 
-    /// A scope guard that hands the lease to the background releaser if it may have left a key on a server.
-    /// It covers failures, exceptions and thread cancellation. A lease that was not being released never had
-    /// a holder, so its `hold_at_least` is ignored.
+    /// Leaves to the background what `lease` still owes, if anything. Every lease ends this way; see
+    /// `protocol::OwedReleases`. The lease is unusable afterwards.
+    void give_back(protocol::Lease& lease, protocol::HolderIs holder) noexcept {
+        try {
+            if (lease.owes_a_release(holder)) releaser().take(std::move(lease), holder);
+        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the key will expire
+        }
+    }
+
+    /// Calls `give_back` at the end of a scope, also after an exception or a thread cancellation.
     class CleanUp {
       public:
-        CleanUp(LockClient& client, protocol::Lease& lease) : client_{client}, lease_{&lease} {}
+        CleanUp(LockClient& client, protocol::Lease& lease, protocol::HolderIs holder)
+            : client_{client}, lease_{&lease}, holder_{holder} {}
         CleanUp(const CleanUp&) = delete;
         CleanUp& operator=(const CleanUp&) = delete;
-        ~CleanUp() { finish(); }
-
-        void finish() noexcept {
-            protocol::Lease* lease = std::exchange(lease_, nullptr);
-            if (lease == nullptr) return;
-            lease->forget_requests();
-            if (lease->phase() != protocol::Lease::Phase::releasing) lease->give_up_least_hold();
-            if (lease->may_hold_a_key()) client_.give_to_releaser(std::move(*lease));
+        ~CleanUp() {
+            if (lease_ != nullptr) client_.give_back(*lease_, holder_);
         }
 
-        /// Disarms the guard: there is nothing to clean up, or the caller takes care of it.
+        /// Disarms the guard: the caller takes care of the lease.
         void dismiss() { lease_ = nullptr; }
 
       private:
         LockClient& client_;
         protocol::Lease* lease_;
+        protocol::HolderIs holder_;
     };
 
     /// Passes pending server events and then `event` to the observer. Ignores the observer's exceptions.
@@ -288,13 +292,6 @@ class LockClient final : WatchedNodes::Listener {
     /// Polls all guards, which brings their refreshes forward. The loss timer knows every guard.
     void on_new_server() noexcept override {
         if (Helpers* helpers = helpers_.find()) helpers->loss_timer.poll_all_soon();
-    }
-
-    void give_to_releaser(protocol::Lease lease) noexcept {
-        try {
-            releaser().take(std::move(lease));
-        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the key will expire
-        }
     }
 
     [[nodiscard]] Failure explain(const protocol::Acquisition& acquisition, std::string_view key,

@@ -97,7 +97,8 @@ class LockEngine final : public kunci::detail::Engine {
     /// Never returns an empty optional. The token is built in place, because moving a token copies its bytes.
     [[nodiscard]] std::optional<LockToken> token_of(LockClient::Acquired& acquired) const {
         protocol::Lease& lease = acquired.lease;
-        LockClient::CleanUp clean_up{*client_, lease};  // in case copying a long key throws
+        LockClient::CleanUp clean_up{*client_, lease,
+                                     protocol::HolderIs::unaware};  // in case copying a long key throws
         std::optional<LockToken> token{std::in_place, lease.key(), lease.token(), lease.valid_until()};
         clean_up.dismiss();
         TokenAccess::known(*token) = protocol::known_token_of(lease);

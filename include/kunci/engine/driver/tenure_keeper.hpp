@@ -361,7 +361,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
             if (!tenure_.has_remains()) return;
             protocol::Lease remains = tenure_.take_remains();
             lock.unlock();
-            client_->releaser().take(std::move(remains));
+            client_->give_back(remains, protocol::HolderIs::gone);
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the key will expire
         }
     }
@@ -457,7 +457,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
 template <typename OnDemand>
 [[nodiscard]] std::shared_ptr<TenureKeeper<OnDemand>> keep(const std::shared_ptr<LockClient>& client,
                                                            protocol::Lease&& lease, bool own_refresher) {
-    LockClient::CleanUp clean_up{*client, lease};
+    LockClient::CleanUp clean_up{*client, lease, protocol::HolderIs::unaware};
     auto keeper = std::make_shared<TenureKeeper<OnDemand>>(client, std::move(lease));
     clean_up.dismiss();
     try {

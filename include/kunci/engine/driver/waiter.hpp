@@ -100,7 +100,7 @@ class Waiter {
         misfit_ = context_.transport.misfit();
         if (acquisition_.result() == protocol::LeaseTry::granted) return;
         if (!misfit_.empty()) acquisition_.cancel();
-        if (lease_.may_hold_a_key()) release_round(cancel);
+        if (lease_.owes_a_release(protocol::HolderIs::unaware)) release_round(cancel);
         lease_.renew(kunci::detail::RandomToken{context_.options.label}.view());
     }
 
@@ -114,7 +114,7 @@ class Waiter {
             const TimePoint now = context_.clock.now();
             round.release(now, saturating_add(now, context_.options.operation_timeout), false);
             Pump{context_.transport, context_.clock, &wakeup_}.run(round, &cancel);
-            if (round.release_is_certain() && !round.leaves_remains()) return;
+            if (!round.owes_a_release(protocol::HolderIs::unaware)) return;
         }
         context_.releaser.take(std::move(round));
     }

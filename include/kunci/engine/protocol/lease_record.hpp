@@ -123,15 +123,18 @@ class LeaseRecord {
     [[nodiscard]] bool may_hold_a_key() const {
         return std::ranges::any_of(nodes_, [](const LeaseNode& node) { return node.key.may_exist(); });
     }
-    /// Whether an unanswered command may still create or extend the key.
-    [[nodiscard]] bool may_revive() const { return std::ranges::any_of(nodes_, &LeaseNode::may_revive); }
     [[nodiscard]] bool may_lock_others_out() const { return vote().may_lock_others_out(nodes_); }
     [[nodiscard]] bool may_free_the_lock() const { return vote().may_free_the_lock(); }
 
-    /// Whether a finished release leaves work for the background. Either a command may still create or extend
-    /// the key, or nodes that the result did not depend on may still have the key.
-    [[nodiscard]] bool leaves_remains() const {
-        return may_revive() || (release_is_certain() && may_hold_a_key());
+    /// Whether the lease leaves work for the background. A release with an uncertain result is repeated: by
+    /// the holder if it is there, otherwise in the background. After a certain result, the keys on the nodes
+    /// that it did not depend on are owed.
+    [[nodiscard]] bool owes_a_release(HolderIs holder) const {
+        if (holder != HolderIs::there && release_state_ == Release::unknown) return true;
+        const bool holder_will_release = holder == HolderIs::there && !release_is_certain();
+        return std::ranges::any_of(nodes_, [&](const LeaseNode& node) {
+            return node.key_without_answer().is_owed_a_release(holder_will_release);
+        });
     }
 
     /// Whether everything left is on `nodes`, and cannot lock other clients out.

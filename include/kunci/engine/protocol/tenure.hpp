@@ -138,7 +138,7 @@ class Tenure {
     void end_release(Lease&& lease) noexcept {
         is_releasing_ = false;
         release_is_certain_ = lease.release_is_certain();
-        cleaned_up_ |= release_is_certain_ && !lease.leaves_remains();
+        cleaned_up_ |= release_is_certain_ && !lease.owes_a_release(HolderIs::there);
         if (cleaned_up_) return;
         try {
             lease_ = std::make_unique<Lease>(std::move(lease));
@@ -168,17 +168,15 @@ class Tenure {
         return true;
     }
 
-    /// Whether something must be released in the background. That is so if the tenure was abandoned without a
-    /// definite release result. It is also so if the tenure is over but may have left a key, or a command
-    /// that can create or extend one (`Lease::leaves_remains`).
+    /// Whether something must be released in the background. See `Lease::owes_a_release`.
     [[nodiscard]] bool has_remains() const {
         if (cleaned_up_ || is_held() || is_releasing_) return false;
         // A holder that ended in time releases the lease itself. A background release could get there first,
         // and the holder's release would then report "not ours".
         const bool was_released = lease_ && lease_->phase() == LeasePhase::over;
         if (state_ == State::ended && !abandoned_ && !was_released) return false;
-        if (abandoned_ && !release_is_certain_) return true;
-        return lease_ ? lease_->leaves_remains() : compact_.key.may_revive();
+        if (!lease_) return compact_.key.is_owed_a_release(!abandoned_);
+        return lease_->owes_a_release(abandoned_ ? HolderIs::gone : HolderIs::there);
     }
 
     /// Returns the lease to release in the background. Afterwards `has_remains()` is false.

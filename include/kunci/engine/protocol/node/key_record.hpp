@@ -119,6 +119,12 @@ class KeyRecord {
     /// Whether the key may exist with our token, now or later.
     [[nodiscard]] bool may_exist() const { return is(KeyState::ours) || acquire_pending(); }
 
+    /// Whether the background must release the key. It must watch for a late command in any case. A key that
+    /// may exist is left to the holder if `holder_will_release`.
+    [[nodiscard]] bool is_owed_a_release(bool holder_will_release) const {
+        return may_revive() || (may_exist() && !holder_will_release);
+    }
+
   private:
     // Call when a reply shows that the key held our token. If that was not known, an unanswered acquire
     // created the key. A command is executed at most once, so that acquire is no longer pending.

@@ -75,9 +75,6 @@ struct LeaseNode {
         return answered() && exchange.is_definite() && !key.may_exist() && !key.may_revive();
     }
 
-    /// Whether a command that is unanswered or in flight may still create or extend the key.
-    [[nodiscard]] bool may_revive() const { return key_without_answer().may_revive(); }
-
     /// Raises the time until which the key is certainly ours. The server starts the TTL after we sent the
     /// request, so counting from before we sent it is safe.
     /// REQUIRES: the last acquire or refresh succeeded.

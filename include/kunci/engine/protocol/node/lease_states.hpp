@@ -19,4 +19,11 @@ enum class LeaseTry { pending, granted, refused, failed };
 /// The state of a release. `not_ours`: the lease had ended before the release.
 enum class LeaseRelease { pending, released, not_ours, unknown };
 
+/// Where the holder of a lease is, when the lease is given back. See `OwedReleases`.
+enum class HolderIs {
+    there,    ///< It can still release the lease, and repeat a release that fails.
+    gone,     ///< It will not release the lease.
+    unaware,  ///< It never got the lease, so `hold_at_least` does not apply.
+};
+
 }  // namespace kunci::protocol

@@ -1,0 +1,243 @@
+#pragma once
+
+#include <kunci/connection/outcome.hpp>
+#include <kunci/detail/traces.hpp>
+#include <kunci/engine/protocol/echo_pace.hpp>
+#include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/quorum/silent_nodes.hpp>
+#include <kunci/engine/protocol/send_window.hpp>
+#include <kunci/lock_key.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <iterator>
+#include <list>
+#include <map>
+#include <optional>
+#include <set>
+#include <utility>
+
+namespace kunci::protocol {
+
+/// Sends the releases of `OwedReleases`. It drives all leases as one state machine, so that a node that does
+/// not reply delays no other node. It is driven like a `Lease`, and uses no clock, thread or socket. Not
+/// thread-safe.
+///
+/// It goes through the leases in passes. A `SendWindow` limits the requests to a single server. With several
+/// servers, `SilentNodes` pauses each one that does not reply.
+class ReleaseQueue {
+  public:
+    /// The most requests sent in one batch, so that a new lease need not wait behind all the others.
+    static constexpr std::size_t max_batch = 512;
+    /// Above this many leases, those that remain only on silent nodes are dropped. They lock no client out,
+    /// and a node can hang for a long time.
+    static constexpr std::size_t most_for_silent_nodes = 1000;
+    /// How long the last round takes if no lease can lock other clients out.
+    static constexpr Duration last_try_of_minorities = std::chrono::milliseconds{50};
+
+    ReleaseQueue(std::size_t nodes, Duration operation_timeout)
+        : is_one_server_{nodes == 1},
+          operation_timeout_{operation_timeout},
+          silent_{(std::min)(short_time(), max_pause_of_silent_node)} {}
+    ReleaseQueue(const ReleaseQueue&) = delete;
+    ReleaseQueue& operator=(const ReleaseQueue&) = delete;
+
+    /// Takes in the leases of `OwedReleases::take_new`, and allows another `max_batch` requests. Returns
+    /// false if there is no work left.
+    [[nodiscard]] bool begin_batch(std::list<Lease> added, TimePoint now) noexcept {
+        if (added.empty() && (leases_.empty() || last_round_ == Round::done)) return false;
+        if (is_stopping() && last_round_ == Round::not_yet) begin_last_round(now);
+        insert(added);
+        batch_size_ = 0;
+        return true;
+    }
+
+    /// Gives every lease one more try, from the next batch on. All tries end one operation timeout after
+    /// `at`, or `last_try_of_minorities` after it if no lease can lock other clients out.
+    void stop(TimePoint at) { stop_by_ = saturating_add(at, operation_timeout_); }
+
+    /// Call when there is nothing to send and no request in flight. Returns when to begin the next batch;
+    /// empty: at once.
+    [[nodiscard]] std::optional<TimePoint> rest(TimePoint now) {
+        if (is_stopping()) last_round_ = Round::done;
+        if (is_stopping() || leases_.empty()) return std::nullopt;
+        return wake_at(now);
+    }
+
+    /// Returns the leases that have left the queue since the last call.
+    [[nodiscard]] std::list<Lease> take_finished() noexcept { return std::exchange(finished_, {}); }
+
+    /// Drops all leases, so that their keys expire.
+    void clear() noexcept {
+        in_flight_.clear();
+        leases_.clear();
+        next_ = leases_.begin();
+    }
+
+    // ---- requests and outcomes -------------------------------------------------------------------------
+
+    [[nodiscard]] std::optional<Request> next_request(TimePoint now) {
+        if (next_ == leases_.begin()) echoes_are_due_ = is_stopping() || now >= echoes_.pauses_until();
+        if (now >= ends_at()) next_ = leases_.end();
+        const kunci::detail::NodeSet busy = paused(now);
+        for (; next_ != leases_.end(); ++next_) {
+            if (batch_size_ == max_batch || is_window_full()) return std::nullopt;
+            const bool is_echo = next_->only_echoes();
+            if (is_echo && !echoes_are_due_) continue;
+            auto request = next_->next_request(now, busy, last_id_ + 1);
+            if (!request) continue;
+            in_flight_.emplace(++last_id_, Release{&*next_, now, is_echo});
+            silent_.note_request(request->node, now);
+            ++batch_size_;
+            return request;
+        }
+        drop_finished();
+        next_ = leases_.begin();
+        return std::nullopt;
+    }
+
+    /// Returns the key of a lock that may have become free, or null. It is valid until the next call.
+    [[nodiscard]] const LockKey* on_outcome(NodeIndex node, std::uint64_t id, const Outcome& outcome,
+                                            TimePoint now) {
+        if (outcome.has_reply()) silent_.note_answer(node, now);
+        const auto found = in_flight_.find(id);
+        if (found == in_flight_.end()) return nullptr;
+        const Release sent = found->second;
+        note_pace(node, sent, outcome.has_reply(), now);
+        in_flight_.erase(found);
+        Lease& lease = *sent.lease;
+        const bool had_answer = lease.only_echoes();
+        const Verdict* verdict = lease.on_outcome(node, id, outcome, now);
+        // The lock may be free even if the first reply found no key: an earlier command that got no reply may
+        // have released it.
+        const bool released = verdict != nullptr && verdict->answer == Verdict::Answer::yes;
+        const bool has_answer = !had_answer && lease.only_echoes();
+        const bool may_be_free = (released || has_answer) && lease.may_free_the_lock() && !is_stopping();
+        return may_be_free ? &lease.key() : nullptr;
+    }
+
+    [[nodiscard]] TimePoint wake_at(TimePoint now) const {
+        if (is_window_full()) return ends_at();                   // wait for an outcome first
+        if (next_ != leases_.begin()) return (TimePoint::min)();  // the pass has more leases to send
+        TimePoint wake = ends_at();
+        const kunci::detail::NodeSet busy = paused(now);
+        const TimePoint end_of_pause = silent_.next_request_at(now);
+        for (const Lease& lease : leases_) {
+            TimePoint due = lease.wake_at(busy);
+            if (end_of_pause < due) due = (std::max)(end_of_pause, lease.wake_at());
+            wake = (std::min)(wake, lease.only_echoes() ? (std::max)(due, echoes_.pauses_until()) : due);
+        }
+        return wake;
+    }
+
+    [[nodiscard]] bool awaits_outcomes(TimePoint now) const { return !leases_.empty() && now < ends_at(); }
+
+    void forget_requests() {
+        for (Lease& lease : leases_) lease.forget_requests();
+        in_flight_.clear();
+    }
+
+  private:
+    static constexpr Duration max_pause_of_silent_node = std::chrono::milliseconds{100};
+
+    /// A request in flight.
+    struct Release {
+        Lease* lease;
+        TimePoint sent_at;
+        bool is_echo;
+    };
+
+    enum class Round { not_yet, started, done };
+
+    /// The limit of a pause, and of the delay that callers suffer. Even sixteen of them take only one timeout.
+    [[nodiscard]] Duration short_time() const { return operation_timeout_ / 16; }
+
+    [[nodiscard]] bool is_stopping() const { return stop_by_ != (TimePoint::max)(); }
+
+    void begin_last_round(TimePoint now) {
+        for (Lease& lease : leases_) {
+            const TimePoint end = saturating_add(now, lease.terms().destructor_timeout());
+            lease.release(now, (std::min)(stop_by_, end), false);
+        }
+        last_round_ = Round::started;
+        next_ = leases_.begin();
+    }
+
+    /// With one server leases keep their order. With several, new leases go first, because the requests of
+    /// the older ones were all sent at once.
+    void insert(std::list<Lease>& added) noexcept {
+        if (added.empty()) return;
+        const auto first_new = added.begin();
+        const auto place = is_one_server_ ? leases_.end() : next_;
+        leases_.splice(place, added);
+        if (next_ == place) next_ = first_new;
+    }
+
+    /// Returns the nodes that get no request now. A single server is never paused, because it delays no
+    /// other. No node is paused in the last round, which is every lease's last chance.
+    [[nodiscard]] kunci::detail::NodeSet paused(TimePoint now) const {
+        if (is_one_server_ || is_stopping()) return {};
+        return silent_.paused(now);
+    }
+
+    /// The last round ignores the window, because its time is short.
+    [[nodiscard]] bool is_window_full() const {
+        return is_one_server_ && !is_stopping() && in_flight_.size() >= window_.size();
+    }
+
+    /// REQUIRES: `sent` is still in `in_flight_`.
+    void note_pace(NodeIndex node, const Release& sent, bool has_reply, TimePoint now) {
+        if (has_reply) {
+            window_.note_answer(now - sent.sent_at, in_flight_.size());
+        } else {
+            silent_.note_silence(node, sent.sent_at);
+            window_.note_silence();
+        }
+        if (sent.is_echo) echoes_.note_echo(sent.sent_at, now);
+    }
+
+    void drop_finished() {
+        std::set<const Lease*> dropped;
+        for (auto behind = leases_.end(); behind != leases_.begin();) {  // the oldest first
+            const auto each = std::prev(behind);
+            const bool may_be_dropped =
+                leases_.size() > most_for_silent_nodes && each->remains_only_on(silent_.all());
+            if (each->phase() == LeasePhase::over || may_be_dropped) {
+                dropped.insert(&*each);
+                finished_.splice(finished_.end(), leases_, each);
+            } else {
+                behind = each;
+            }
+        }
+        if (dropped.empty()) return;
+        std::erase_if(in_flight_, [&](const auto& item) { return dropped.contains(item.second.lease); });
+    }
+
+    /// When to stop, even if work is left.
+    [[nodiscard]] TimePoint ends_at() const {
+        if (!is_stopping() || std::ranges::any_of(leases_, &Lease::may_lock_others_out)) return stop_by_;
+        return (std::min)(stop_by_, stop_by_ - operation_timeout_ + last_try_of_minorities);
+    }
+
+    const bool is_one_server_;
+    const Duration operation_timeout_;
+    std::list<Lease> leases_;
+    std::list<Lease>::iterator next_ = leases_.begin();  // the next lease of this pass
+    std::list<Lease> finished_;
+    std::map<std::uint64_t, Release> in_flight_;  // by request id
+    std::uint64_t last_id_ = 0;
+    std::size_t batch_size_ = 0;
+    SilentNodes silent_;
+    SendWindow window_{short_time()};
+    EchoPace echoes_{short_time()};
+    bool echoes_are_due_ = false;  // in this pass
+    TimePoint stop_by_ = (TimePoint::max)();
+    Round last_round_ = Round::not_yet;
+};
+
+}  // namespace kunci::protocol
