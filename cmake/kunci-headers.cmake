@@ -43,6 +43,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/distributed_mutex.hpp
     include/kunci/driver/submitting.hpp
     include/kunci/engine/definitions.hpp
+    include/kunci/engine/driver/acquire_call.hpp
     include/kunci/engine/driver/background_releaser.hpp
     include/kunci/engine/driver/background_thread.hpp
     include/kunci/engine/driver/callback_executor.hpp
@@ -59,7 +60,6 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/driver/refresh_events.hpp
     include/kunci/engine/driver/refresher.hpp
     include/kunci/engine/driver/report.hpp
-    include/kunci/engine/driver/script_probes.hpp
     include/kunci/engine/driver/server_events.hpp
     include/kunci/engine/driver/server_identities.hpp
     include/kunci/engine/driver/submitting.hpp
@@ -70,7 +70,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/driver/waiting_room.hpp
     include/kunci/engine/driver/watched_nodes.hpp
     include/kunci/engine/protocol/acquisition.hpp
-    include/kunci/engine/protocol/checks.hpp
+    include/kunci/engine/protocol/client_state.hpp
     include/kunci/engine/protocol/compact_lease.hpp
     include/kunci/engine/protocol/echo_pace.hpp
     include/kunci/engine/protocol/failure.hpp
@@ -112,6 +112,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/trouble_throttle.hpp
     include/kunci/engine/protocol/try_constraints.hpp
     include/kunci/engine/protocol/ttl_query.hpp
+    include/kunci/engine/protocol/wait.hpp
     include/kunci/engine/protocol/wait_report.hpp
     include/kunci/engine/protocol/waiting_line.hpp
     include/kunci/errc.hpp

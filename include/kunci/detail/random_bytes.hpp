@@ -51,6 +51,13 @@ class RandomToken {
     /// Returns the whole token: the digits, then any label.
     [[nodiscard]] std::string_view view() const noexcept { return text_.view(); }
 
+    /// Returns one of two seeds, so that every tenure has different jitter. `which` is 0 or 1.
+    [[nodiscard]] std::uint64_t seed(std::size_t which) const noexcept {
+        std::uint64_t seed = 0;
+        std::memcpy(&seed, view().data() + which * sizeof seed, sizeof seed);
+        return seed;
+    }
+
   private:
     static constexpr std::uint64_t each_byte = 0x0101010101010101U;
     static constexpr std::uint64_t low_half_of_bytes = 0x0F * each_byte;

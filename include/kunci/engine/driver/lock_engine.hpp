@@ -3,12 +3,13 @@
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
 #include <kunci/detail/engine.hpp>
+#include <kunci/engine/driver/acquire_call.hpp>
 #include <kunci/engine/driver/lock_client.hpp>
 #include <kunci/engine/driver/report.hpp>
 #include <kunci/engine/driver/tenure_keeper.hpp>
 #include <kunci/engine/driver/transport.hpp>
-#include <kunci/engine/protocol/checks.hpp>
 #include <kunci/engine/protocol/failure.hpp>
+#include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
 
@@ -33,37 +34,40 @@ class LockEngine final : public kunci::detail::Engine {
 
     std::shared_ptr<kunci::detail::HeldLock> lock(std::string_view key, const LockOptions& options,
                                                   IfHeld if_held, std::error_code* error) override {
-        auto acquired = client_->acquire(key, options, {.holder_ttl = throws_refusal(if_held, error)});
-        if (!is_granted(acquired, if_held, error)) return nullptr;
-        auto keeper = keep<OnDemand>(client_, std::move(acquired.lease), options.own_refresher);
-        if (client_->options().observer != nullptr) notify_acquired(*keeper, acquired);
+        AcquireCall call{*client_, key, options, {.holder_ttl = throws_refusal(if_held, error)}};
+        if (!is_granted(call.run(), if_held, error)) return nullptr;
+        auto keeper = std::make_shared<TenureKeeper<OnDemand>>(client_, std::move(call.lease()));
+        call.note_taken_over();
+        keeper->start(options.own_refresher);
+        // The lock is already being refreshed, so the observer may be slow.
+        call.notify_acquired(keeper->key(), [&] { return keeper->valid_until(); });
         return keeper;
     }
 
     std::optional<LockToken> acquire(std::string_view key, const LockOptions& options, IfHeld if_held,
                                      std::error_code* error) override {
-        auto acquired =
-            client_->acquire(key, options, {.token = true, .holder_ttl = throws_refusal(if_held, error)});
-        if (!is_granted(acquired, if_held, error)) return std::nullopt;
-        return token_of(acquired);
+        AcquireCall call{
+            *client_, key, options, {.token = true, .holder_ttl = throws_refusal(if_held, error)}};
+        if (!is_granted(call.run(), if_held, error)) return std::nullopt;
+        return token_of(call);
     }
 
     bool release(LockToken& token, std::error_code* error) override {
         protocol::KnownToken& known = TokenAccess::known(token);
         known.is_spent = true;  // first, because the release may throw
-        const protocol::Result result = client_->release(token, known);
+        const protocol::Result result = client_->release(token);
         protocol::learn_from_release(known, result);
         return report(result, error);
     }
 
     bool release(const LockToken& token, std::error_code* error) override {
-        return report(client_->release(token, TokenAccess::known(token)), error);
+        return report(client_->release(token), error);
     }
 
     /// Updates `token` with every outcome, including a failure.
     bool refresh(LockToken& token, TimeSpan ttl, std::error_code* error) override {
-        protocol::KnownToken& known = TokenAccess::known(token);
-        return report(known.is_spent ? protocol::Result{} : client_->refresh(token, known, ttl), error);
+        return report(TokenAccess::known(token).is_spent ? protocol::Result{} : client_->refresh(token, ttl),
+                      error);
     }
 
     bool refresh(const LockToken& token, TimeSpan ttl, std::error_code* error) override {
@@ -74,7 +78,7 @@ class LockEngine final : public kunci::detail::Engine {
 
     void validate(std::string_view key, const LockOptions& options) const override {
         static_cast<void>(LockKey{key_prefix(), key});
-        static_cast<void>(protocol::terms_of(client_->options(), options));
+        static_cast<void>(client_->state().terms_of(options));
     }
 
     std::string_view key_prefix() const override { return client_->options().key_prefix; }
@@ -87,30 +91,20 @@ class LockEngine final : public kunci::detail::Engine {
         return if_held == IfHeld::fail && error == nullptr;
     }
 
-    [[nodiscard]] static bool is_granted(const LockClient::Acquired& acquired, IfHeld if_held,
+    [[nodiscard]] static bool is_granted(const std::optional<protocol::Failure>& failure, IfHeld if_held,
                                          std::error_code* error) {
-        const auto& failure = acquired.failure;
         const bool is_error = failure && (failure->code != Errc::lock_held || if_held == IfHeld::fail);
         return report(is_error ? &*failure : nullptr, error) && !failure;
     }
 
     /// Never returns an empty optional. The token is built in place, because moving a token copies its bytes.
-    [[nodiscard]] std::optional<LockToken> token_of(LockClient::Acquired& acquired) const {
-        protocol::Lease& lease = acquired.lease;
-        LockClient::CleanUp clean_up{*client_, lease,
-                                     protocol::HolderIs::unaware};  // in case copying a long key throws
+    [[nodiscard]] static std::optional<LockToken> token_of(AcquireCall& call) {
+        const protocol::Lease& lease = call.lease();
         std::optional<LockToken> token{std::in_place, lease.key(), lease.token(), lease.valid_until()};
-        clean_up.dismiss();
+        call.note_taken_over();
         TokenAccess::known(*token) = protocol::known_token_of(lease);
-        client_->notify_acquired(token->key(), token->valid_until(), acquired);
+        call.notify_acquired(token->key(), [&] { return token->valid_until(); });
         return token;
-    }
-
-    /// The lock is already being refreshed, so the observer may be slow. Must not throw, because no guard
-    /// owns the lock yet.
-    void notify_acquired(const TenureKeeper<OnDemand>& keeper,
-                         const LockClient::Acquired& acquired) const noexcept {
-        client_->notify_acquired(keeper.key(), keeper.valid_until(), acquired);
     }
 
     std::shared_ptr<LockClient> client_;

@@ -71,8 +71,8 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
     }
 
     /// Registers the tenure with the loss timer and with a refresher, either its own or the shared one.
-    /// Throws `std::system_error` if a thread cannot be started.
-    void start(bool own_refresher) {
+    /// If memory or threads run out, releases the lock and rethrows.
+    void start(bool own_refresher) try {
         const TimePoint refresh_at = tenure_.wake_at();  // no other thread knows this object yet
         const bool refreshes = grant().auto_refresh();
         // On a connection that cannot submit, a shared refresher would make each lock wait for all others.
@@ -80,6 +80,9 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         if (refreshes && alone) extras().own_refresher = client_->make_refresher();
         client_->loss_timer().watch(this->shared_from_this(), held_until_.load());
         if (refreshes) refresher().keep(this->shared_from_this(), refresh_at);
+    } catch (const std::exception&) {
+        withdraw();
+        throw;
     }
 
     [[nodiscard]] std::string_view key() const { return grant().name.key(); }
@@ -402,7 +405,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
     std::optional<protocol::Request> next_refresh(TimePoint now, kunci::detail::NodeSet busy,
                                                   std::uint64_t id) override {
         const std::lock_guard lock{mutex_};
-        return tenure_.next_request(now, busy, id, client_->time_of_day());
+        return tenure_.next_request(now, busy, id, client_->state().time_of_day());
     }
 
     std::optional<TimePoint> next_refresh_at(TimePoint now, kunci::detail::NodeSet busy) noexcept override {
@@ -451,22 +454,5 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
     std::atomic<bool> is_done_{false};   // released, and no thread works on the tenure
     std::atomic<TimePoint> held_until_;  // written with mutex_ held; min: the tenure is over
 };
-
-/// Creates and starts the keeper for a new guard. If memory or threads run out, releases the lock and
-/// rethrows. REQUIRES: `lease` is held.
-template <typename OnDemand>
-[[nodiscard]] std::shared_ptr<TenureKeeper<OnDemand>> keep(const std::shared_ptr<LockClient>& client,
-                                                           protocol::Lease&& lease, bool own_refresher) {
-    LockClient::CleanUp clean_up{*client, lease, protocol::HolderIs::unaware};
-    auto keeper = std::make_shared<TenureKeeper<OnDemand>>(client, std::move(lease));
-    clean_up.dismiss();
-    try {
-        keeper->start(own_refresher);
-    } catch (const std::exception&) {
-        keeper->withdraw();
-        throw;
-    }
-    return keeper;
-}
 
 }  // namespace kunci::driver

@@ -103,6 +103,11 @@ struct Result {
     return failure_of("release", lease.key().view(), verdict, addresses, code);
 }
 
+/// The failure of a refresh that was neither granted nor refused.
+[[nodiscard]] inline Failure failure_of_refresh(const LeaseRecord& lease, const Addresses& addresses) {
+    return failure_of("refresh", lease.key().view(), lease.verdict(), addresses, lease.verdict().code);
+}
+
 /// Returns a suffix for the message of a failed wait. It says how certain the reported cause is.
 [[nodiscard]] inline std::string note_on_wait(const WaitReport& report) {
     std::string note;

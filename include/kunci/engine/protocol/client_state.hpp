@@ -1,0 +1,175 @@
+#pragma once
+
+#include <kunci/client_options.hpp>
+#include <kunci/detail/traces.hpp>
+#include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
+#include <kunci/engine/protocol/node/validity.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/quorum/servers.hpp>
+#include <kunci/lock_key.hpp>
+#include <kunci/lock_options.hpp>
+#include <kunci/lock_token.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <atomic>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <stdexcept>
+#include <string>
+
+// How an operation begins: the caller's options are checked, and become the terms of a lease.
+
+namespace kunci::protocol {
+
+/// The longest TTL allowed. It is far below what would overflow the server's clock or ours.
+inline constexpr Duration longest_ttl = std::chrono::hours{24} * 365 * 100;
+
+/// Throws `std::invalid_argument` for a `ttl` that leaves no validity. The message names the shortest TTL that
+/// leaves some.
+[[noreturn]] inline void refuse_short_ttl(Duration ttl, double drift_factor) {
+    constexpr Duration step = std::chrono::milliseconds{1};
+    const double estimate = static_cast<double>(granularity / step) / (1 - drift_factor);
+    auto least = static_cast<Duration::rep>((std::min)(estimate, static_cast<double>(longest_ttl / step)));
+    if (validity(least * step, drift_factor) <= Duration::zero()) ++least;
+    const bool is_whole = ttl % step == Duration::zero();
+    throw std::invalid_argument(
+        "kunci: a ttl of " +
+        (is_whole ? std::to_string(ttl / step) + " ms" : std::to_string(ttl.count()) + " ns") +
+        " is too short: it must be at least " + std::to_string(least) + " ms, to allow for clock drift");
+}
+
+/// Returns `ttl` rounded up to whole milliseconds, as the server takes it. Throws `std::invalid_argument` if
+/// it is out of range or leaves no validity.
+[[nodiscard]] inline Duration checked_ttl(TimeSpan ttl, double drift_factor) {
+    const Duration given = ttl.value();
+    if (given <= Duration::zero()) refuse_short_ttl(given, drift_factor);
+    if (given > longest_ttl) throw std::invalid_argument("kunci: ttl must not be longer than 100 years");
+    const Duration whole = std::chrono::ceil<std::chrono::milliseconds>(given);
+    if (validity(whole, drift_factor) <= Duration::zero()) refuse_short_ttl(given, drift_factor);
+    return whole;
+}
+
+/// Throws `std::invalid_argument` if an option is invalid. The message names the option.
+inline void check(const LockOptions& options) {
+    if (options.retry_interval <= TimeSpan{}) {
+        throw std::invalid_argument("kunci: retry_interval must be positive");
+    }
+    if (options.hold_at_least < TimeSpan{} || options.hold_at_least.value() > longest_ttl) {
+        throw std::invalid_argument("kunci: hold_at_least must be from 0 to 100 years");
+    }
+    if (options.max_hold && *options.max_hold <= TimeSpan{}) {
+        throw std::invalid_argument("kunci: max_hold must be positive");
+    }
+}
+
+/// What a client has learnt about its nodes. Each of its leases starts from this. It uses no clock, thread or
+/// socket. Thread-safe.
+class ClientState {
+  public:
+    /// `time_of_day`: see `LeaseTerms`. It is this machine's, and serves until a server reports its own.
+    ClientState(const ClientOptions& options, const Addresses& addresses, Duration time_of_day)
+        : drift_factor_{options.drift_factor},
+          operation_timeout_{options.operation_timeout},
+          nodes_{addresses.size()},
+          nodes_id_{id_of_nodes(addresses)},
+          unprobed_{nodes_to_probe(addresses)},
+          time_of_day_{time_of_day} {}
+
+    /// The terms of an acquire. Throws `std::invalid_argument` if an option is invalid.
+    [[nodiscard]] LeaseTerms terms_of(const LockOptions& options) const {
+        check(options);
+        LeaseTerms terms = terms_for(checked_ttl(options.ttl, drift_factor_));
+        terms.auto_refresh = options.auto_refresh;
+        terms.fencing = options.fencing;
+        terms.hold_at_least = options.hold_at_least;
+        if (options.max_hold) terms.max_hold = options.max_hold->value();
+        terms.time_of_day = time_of_day();
+        terms.unprobed = unprobed_.load(std::memory_order_relaxed);
+        return terms;
+    }
+
+    /// Returns `LeaseTerms::first_contact` for an acquire that begins now. `has_twins`: two nodes were found
+    /// to be one server.
+    [[nodiscard]] bool take_first_contact(bool has_twins) { return !has_asked_.exchange(true) || has_twins; }
+
+    /// Call when an acquire has ended.
+    void learn_from(const Lease& lease) {
+        if (!lease.terms().unprobed.empty()) note_unprobed(lease.unprobed());
+        if (lease.terms().fencing) time_of_day_.store(lease.time_of_day(), std::memory_order_relaxed);
+    }
+
+    [[nodiscard]] Duration time_of_day() const { return time_of_day_.load(std::memory_order_relaxed); }
+
+    /// Returns a lease that has begun to release `token`.
+    [[nodiscard]] Lease start_release(const LockToken& token, TimePoint now) const {
+        const KnownToken known = for_these_nodes(token);
+        const bool knows_ttl = known.traces.ttl > Duration::zero();
+        Lease lease = lease_of(token, knows_ttl ? known.traces.ttl : most_of_unknown_ttl);
+        lease.release_known(now, saturating_add(now, operation_timeout_), known);
+        // A lost Redlock may still have keys on a few of its nodes. They must not block other clients.
+        if (nodes_ > 1 && known.knows_validity() && now >= known.valid_until) lease.give_up_least_hold();
+        return lease;
+    }
+
+    /// Returns a lease that has begun to refresh `token`. Throws `std::invalid_argument` for an invalid `ttl`.
+    [[nodiscard]] Lease start_refresh(const LockToken& token, TimeSpan ttl, TimePoint now) const {
+        Lease lease = lease_of(token, checked_ttl(ttl, drift_factor_));
+        lease.resume(saturating_add(now, operation_timeout_), for_these_nodes(token));
+        return lease;
+    }
+
+  private:
+    /// How long a release is retried if the TTL is unknown. A token rebuilt from its strings does not say how
+    /// long its key may live on an unreachable server.
+    static constexpr Duration most_of_unknown_ttl = std::chrono::hours{24};
+
+    /// Only connections with an address must show that they run scripts. Others may lead to a test's model
+    /// server, which counts commands.
+    [[nodiscard]] static kunci::detail::NodeSet nodes_to_probe(const Addresses& addresses) {
+        kunci::detail::NodeSet addressed;
+        for (std::size_t node = 0; node < addresses.size(); ++node) {
+            if (!addresses[node].empty()) addressed.add(node);
+        }
+        return addressed;
+    }
+
+    /// Records the nodes that an acquire has `left` unprobed. Probing ends once a quorum has passed. No
+    /// acquire waits for the probe of a slow node, so that node would otherwise never be asked for a lock.
+    void note_unprobed(kunci::detail::NodeSet left) {
+        if (nodes_ - left.size() >= quorum_of(nodes_)) left = {};
+        if (left.size() < unprobed_.load(std::memory_order_relaxed).size())
+            unprobed_.store(left, std::memory_order_relaxed);
+    }
+
+    [[nodiscard]] LeaseTerms terms_for(Duration ttl) const {
+        return {.nodes = nodes_,
+                .nodes_id = nodes_id_,
+                .ttl = ttl,
+                .drift_factor = drift_factor_,
+                .operation_timeout = operation_timeout_,
+                .auto_refresh = false};
+    }
+
+    [[nodiscard]] Lease lease_of(const LockToken& token, Duration ttl) const {
+        return {LockKey::from_complete(token.key()), token.token(), terms_for(ttl), 0};
+    }
+
+    [[nodiscard]] KnownToken for_these_nodes(const LockToken& token) const {
+        KnownToken known = kunci::detail::TokenAccess::known(token);
+        known.traces = known.traces.for_nodes(nodes_id_);
+        return known;
+    }
+
+    const double drift_factor_;
+    const Duration operation_timeout_;
+    const std::size_t nodes_;
+    const std::uint64_t nodes_id_;
+    std::atomic<kunci::detail::NodeSet> unprobed_;
+    std::atomic<bool> has_asked_{false};
+    std::atomic<Duration> time_of_day_;
+};
+
+}  // namespace kunci::protocol

@@ -1,0 +1,173 @@
+#pragma once
+
+#include <kunci/detail/random_bytes.hpp>
+#include <kunci/detail/rare_text.hpp>
+#include <kunci/engine/protocol/acquisition.hpp>
+#include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/node/lease_states.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kunci::protocol {
+
+/// Decides what a waiter does between the polls of its `Acquisition`: when it joins the line of other waiters,
+/// and what it gives back before it polls again. It uses no clock, thread or socket. Not thread-safe.
+///
+/// The driver calls `begin`, and then drives the acquisition. After each poll it calls `end_poll`. While that
+/// or `end_release` returns a lease, it drives that lease to its end and calls `end_release`.
+class Wait {
+  public:
+    /// What a waiter needs from its client. No function may block.
+    class Client {
+      public:
+        /// See `OwedReleases::blocking`.
+        [[nodiscard]] virtual std::vector<Lease> unfinished_releases() = 0;
+        /// Leaves to the background what a failed round still owes.
+        virtual void give_back(Lease& round) = 0;
+
+        /// Joins the `WaitingLine` of the lock, if it has other waiters.
+        virtual void join_line_behind_others() = 0;
+        [[nodiscard]] virtual bool is_in_line() const = 0;
+        /// Passes `poll` to the line, and joins the line first if necessary.
+        virtual void share(const PollResult& poll) = 0;
+        /// See `WaitingLine::call`.
+        virtual void call_first_in_line() = 0;
+
+        /// Why the nodes cannot form a quorum, or "".
+        [[nodiscard]] virtual std::string misfit() = 0;
+        [[nodiscard]] virtual kunci::detail::RandomToken new_token() = 0;
+
+      protected:
+        ~Client() = default;
+    };
+
+    /// `lease` is the lease that `acquisition` drives. All arguments must outlive this.
+    Wait(Client& client, Acquisition& acquisition, Lease& lease)
+        : client_{client}, acquisition_{acquisition}, lease_{lease} {}
+
+    /// Call before the first poll.
+    void begin() {
+        // Read before the first try: a lease that is released by the time of a refusal may have caused it.
+        unfinished_ = client_.unfinished_releases();
+        // A waiter that those leases might lock out must send a try of its own to find out.
+        if (unfinished_.empty() && acquisition_.can_wait_for_others()) client_.join_line_behind_others();
+    }
+
+    /// Call when a poll has ended, and its remaining requests are forgotten. Returns a lease whose release
+    /// the driver must run now, or null.
+    [[nodiscard]] Lease* end_poll(TimePoint now) {
+        // A waiter stays out of the line if its first try succeeded or if it does not wait.
+        if (client_.is_in_line() || (goes_on() && !acquisition_.once())) {
+            if (const auto poll = acquisition_.take_poll_result()) client_.share(*poll);
+        }
+        if (acquisition_.refused_at_first()) note_unfinished();  // before this round joins those leases
+        if (lease_.tries_in_rounds() && leave_round(now)) return &*round_;
+        return release_unfinished(now);
+    }
+
+    /// Call when the release of the returned lease has ended or was cancelled. Returns the next, or null.
+    [[nodiscard]] Lease* end_release(TimePoint now) {
+        if (round_) {
+            end_round();
+            return release_unfinished(now);
+        }
+        may_be_free_ |= unfinished_[next_unfinished_++].release_is_certain();
+        return release_next_unfinished(now);
+    }
+
+    [[nodiscard]] bool goes_on() const { return acquisition_.result() == LeaseTry::pending; }
+
+    /// Returns true once, when the waiter has found the lock taken and is about to sleep for the first time.
+    [[nodiscard]] bool take_start_of_waiting() {
+        return acquisition_.waiting() && !acquisition_.once() && !std::exchange(has_waited_, true);
+    }
+
+    /// Why the nodes cannot form a quorum, if that ended the wait. Then even a grant does not count.
+    [[nodiscard]] const kunci::detail::RareText& misfit() const { return misfit_; }
+
+  private:
+    // ---- this client's own unfinished releases ---------------------------------------------------------
+
+    /// Adds the leases that were given back since the wait began.
+    void note_unfinished() {
+        for (Lease& added : client_.unfinished_releases()) {
+            const bool known = std::ranges::any_of(
+                unfinished_, [&](const Lease& each) { return each.token() == added.token(); });
+            if (!known) unfinished_.push_back(std::move(added));
+        }
+    }
+
+    /// After a first refusal, releases those leases now. So the client does not lock itself out until the
+    /// background gets to them. Takes at most one operation timeout in total, and ends with the wait.
+    [[nodiscard]] Lease* release_unfinished(TimePoint now) {
+        if (!acquisition_.refused_at_first()) return nullptr;
+        release_by_ = (std::min)(acquisition_.ends_at(), end_of_operation(now));
+        next_unfinished_ = 0;
+        may_be_free_ = false;
+        return release_next_unfinished(now);
+    }
+
+    [[nodiscard]] Lease* release_next_unfinished(TimePoint now) {
+        if (next_unfinished_ < unfinished_.size() && now < release_by_) {
+            Lease& lease = unfinished_[next_unfinished_];
+            lease.forget_requests();
+            lease.release(now, release_by_, false);
+            return &lease;
+        }
+        if (!may_be_free_) return nullptr;
+        client_.call_first_in_line();
+        if (!client_.is_in_line()) acquisition_.ask_once_more(now);  // a waiter in the line awaits its turn
+        return nullptr;
+    }
+
+    [[nodiscard]] TimePoint end_of_operation(TimePoint now) const {
+        return saturating_add(now, lease_.terms().operation_timeout);
+    }
+
+    // ---- the rounds of a Redlock -----------------------------------------------------------------------
+
+    /// Gives back the keys that a failed round got, so that they block no client's next round. Returns true
+    /// if the driver must release `round_` now.
+    ///
+    /// That is so if the next round follows at once. Its commands then follow the releases on the same
+    /// connections. On a busy machine the background could be too late, and the round would find the old
+    /// keys. A quorum has just replied, so the release takes one round trip.
+    [[nodiscard]] bool leave_round(TimePoint now) {
+        misfit_ = client_.misfit();
+        if (acquisition_.result() == LeaseTry::granted) return false;
+        if (!misfit_.empty()) acquisition_.cancel();
+        if (lease_.owes_a_release(HolderIs::unaware)) round_ = lease_;
+        if (round_ && goes_on() && lease_.vote_was_split()) {
+            round_->release(now, end_of_operation(now), false);
+            return true;
+        }
+        end_round();
+        return false;
+    }
+
+    /// The next round gets a new token, because a released token must never be used again.
+    void end_round() {
+        if (round_) client_.give_back(*round_);
+        round_.reset();
+        lease_.renew(client_.new_token().view());
+    }
+
+    Client& client_;
+    Acquisition& acquisition_;
+    Lease& lease_;
+    std::vector<Lease> unfinished_;
+    std::size_t next_unfinished_ = 0;
+    Deadline release_by_;
+    bool may_be_free_ = false;  // a server has confirmed the release of an unfinished lease
+    bool has_waited_ = false;
+    kunci::detail::RareText misfit_;
+    std::optional<Lease> round_;  // a copy of the lease, while its failed round is given back
+};
+
+}  // namespace kunci::protocol
