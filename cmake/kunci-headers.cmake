@@ -61,7 +61,6 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/driver/refresher.hpp
     include/kunci/engine/driver/report.hpp
     include/kunci/engine/driver/server_events.hpp
-    include/kunci/engine/driver/server_identities.hpp
     include/kunci/engine/driver/submitting.hpp
     include/kunci/engine/driver/tenure_keeper.hpp
     include/kunci/engine/driver/timer_queue.hpp
@@ -74,6 +73,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/compact_lease.hpp
     include/kunci/engine/protocol/echo_pace.hpp
     include/kunci/engine/protocol/failure.hpp
+    include/kunci/engine/protocol/fenced_call.hpp
     include/kunci/engine/protocol/known_token.hpp
     include/kunci/engine/protocol/lease.hpp
     include/kunci/engine/protocol/lease_record.hpp
@@ -90,6 +90,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/node/requests.hpp
     include/kunci/engine/protocol/node/script_errors.hpp
     include/kunci/engine/protocol/node/script_text.hpp
+    include/kunci/engine/protocol/node/server_facts.hpp
     include/kunci/engine/protocol/node/validity.hpp
     include/kunci/engine/protocol/node/verdict.hpp
     include/kunci/engine/protocol/node/vote.hpp
@@ -99,6 +100,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/quorum/healing.hpp
     include/kunci/engine/protocol/quorum/node_health.hpp
     include/kunci/engine/protocol/quorum/quorum_vote.hpp
+    include/kunci/engine/protocol/quorum/server_identities.hpp
     include/kunci/engine/protocol/quorum/servers.hpp
     include/kunci/engine/protocol/quorum/silent_nodes.hpp
     include/kunci/engine/protocol/quorum/split_votes.hpp

@@ -2,6 +2,7 @@
 
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
+#include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/connections.hpp>
 #include <kunci/detail/factory.hpp>
 #include <kunci/fencing_token.hpp>
@@ -71,13 +72,13 @@ class FencedStore {
 
     /// Returns the key of the mark of `key`. This is `fenced:{KEY}`, unless `key` contains a closing brace.
     [[nodiscard]] static std::string mark_of(std::string_view key) {
-        return std::string{detail::Store::mark_of(key).view()};
+        return std::string{detail::fenced_mark(key).view()};
     }
 
     /// Returns the key that holds the value if `key` is a lock key. This is `fenced-value:{KEY}`, unless
     /// `key` contains a closing brace.
     [[nodiscard]] static std::string spare_key_of(std::string_view key) {
-        return std::string{detail::Store::spare_key_of(key).view()};
+        return std::string{detail::fenced_spare_key(key).view()};
     }
 
   private:

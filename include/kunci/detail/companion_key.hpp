@@ -81,4 +81,14 @@ using CompanionKey = SmallBytes<96>;
     return companion_key("fence:", lock_key);
 }
 
+/// See `FencedStore::mark_of`.
+[[nodiscard]] inline CompanionKey fenced_mark(std::string_view key) {
+    return companion_key("fenced:", key);
+}
+
+/// See `FencedStore::spare_key_of`.
+[[nodiscard]] inline CompanionKey fenced_spare_key(std::string_view key) {
+    return companion_key("fenced-value:", key);
+}
+
 }  // namespace kunci::detail

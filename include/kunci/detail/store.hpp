@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/detail/companion_key.hpp>
 #include <kunci/fencing_token.hpp>
 
 #include <optional>
@@ -19,11 +18,6 @@ class Store {
 
     [[nodiscard]] virtual std::optional<std::string> get(std::string_view key, FencingToken token) = 0;
     virtual void set(std::string_view key, std::string_view value, FencingToken token) = 0;
-
-    [[nodiscard]] static CompanionKey mark_of(std::string_view key) { return companion_key("fenced:", key); }
-    [[nodiscard]] static CompanionKey spare_key_of(std::string_view key) {
-        return companion_key("fenced-value:", key);
-    }
 };
 
 }  // namespace kunci::detail

@@ -5,22 +5,33 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/traces.hpp>
-#include <kunci/engine/driver/server_identities.hpp>
 #include <kunci/engine/driver/transport.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/quorum/server_identities.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
 #include <array>
+#include <cstddef>
 #include <cstdint>
 #include <list>
 #include <memory>
+#include <mutex>
 #include <new>
 #include <optional>
 #include <utility>
 
 namespace kunci::driver {
+
+/// The identities of a Redlock's servers, shared by the threads of one process.
+struct SharedIdentities {
+    explicit SharedIdentities(std::size_t nodes) : identities{nodes} {}
+    void leave_to_parent() noexcept {}
+
+    std::mutex mutex;
+    protocol::ServerIdentities identities;  // guarded by mutex
+};
 
 /// The commands that one thread has in flight to several nodes. Sets the origin of each reply to the identity
 /// of its server. The first replies of a new session are held back until the server has identified itself.
@@ -28,14 +39,23 @@ namespace kunci::driver {
 class IdentifiedCalls final : public Transport::Calls {
   public:
     /// All arguments must outlive this object. REQUIRES: `nodes.can_submit()`.
-    IdentifiedCalls(Transport& nodes, ServerIdentities& identities, const Clock& clock)
-        : nodes_{nodes}, identities_{identities}, clock_{clock} {}
+    IdentifiedCalls(Transport& nodes, SharedIdentities& shared, const Clock& clock)
+        : nodes_{nodes}, shared_{shared}, clock_{clock} {}
 
     void submit(protocol::NodeIndex node, const Command& command, Deadline deadline,
                 std::uint64_t tag) override {
         deadlines_[node] = deadline;
-        if (identities_.has_twins()) reconnect_twins();
-        if (identities_.should_ask(node)) ask(node);
+        std::unique_lock lock{shared_.mutex};
+        protocol::ServerIdentities& identities = shared_.identities;
+        const auto twins =
+            identities.has_twins() ? identities.take_twins_to_reconnect(clock_.now()) : std::nullopt;
+        const bool should_ask = identities.should_ask(node);
+        lock.unlock();
+        if (twins) {
+            nodes_.reconnect(twins->first);
+            nodes_.reconnect(twins->second);
+        }
+        if (should_ask) ask(node);
         calls_->submit(node, command, deadline, tag);
     }
 
@@ -54,11 +74,9 @@ class IdentifiedCalls final : public Transport::Calls {
     /// The request id of this class's own `INFO server` commands. All other ids start at 1.
     static constexpr std::uint64_t identity_request_id = 0;
 
-    void reconnect_twins() {
-        const auto twins = identities_.take_twins_to_reconnect(clock_.now());
-        if (!twins) return;
-        nodes_.reconnect(twins->first);
-        nodes_.reconnect(twins->second);
+    [[nodiscard]] bool identify(Completion& completion) {
+        const std::lock_guard lock{shared_.mutex};
+        return shared_.identities.identify(node_of(completion.tag), completion.outcome);
     }
 
     void ask(protocol::NodeIndex node) {
@@ -74,10 +92,11 @@ class IdentifiedCalls final : public Transport::Calls {
         const protocol::NodeIndex node = node_of(completion.tag);
         if (id_of(completion.tag) == identity_request_id) {
             asking_.remove(node);
-            identities_.learn(node, completion.outcome, clock_.now());
+            const std::lock_guard lock{shared_.mutex};
+            shared_.identities.learn(node, completion.outcome, clock_.now());
             return true;
         }
-        if (identities_.identify(node, completion.outcome)) return false;
+        if (identify(completion)) return false;
         try {
             ask(node);
             held_.push_back(completion);
@@ -94,7 +113,7 @@ class IdentifiedCalls final : public Transport::Calls {
         const auto found = std::ranges::find_if(
             held_, [this](const Completion& each) { return !asking_.has(node_of(each.tag)); });
         if (found == held_.end()) return std::nullopt;
-        if (!identities_.identify(node_of(found->tag), found->outcome)) {
+        if (!identify(*found)) {
             found->outcome = Fault{.code = Errc::no_answer};
         }
         std::optional<Completion> taken{std::move(*found)};
@@ -103,7 +122,7 @@ class IdentifiedCalls final : public Transport::Calls {
     }
 
     Transport& nodes_;
-    ServerIdentities& identities_;
+    SharedIdentities& shared_;
     const Clock& clock_;
     kunci::detail::NodeSet asking_;
     std::array<Deadline, kunci::detail::NodeSet::capacity> deadlines_;  // of the last command to each node

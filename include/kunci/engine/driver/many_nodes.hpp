@@ -5,7 +5,6 @@
 #include <kunci/detail/connections.hpp>
 #include <kunci/detail/per_process.hpp>
 #include <kunci/engine/driver/identified_calls.hpp>
-#include <kunci/engine/driver/server_identities.hpp>
 #include <kunci/engine/driver/submitting.hpp>
 #include <kunci/engine/driver/transport.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
@@ -13,6 +12,7 @@
 
 #include <cstddef>
 #include <memory>
+#include <mutex>
 #include <stop_token>
 #include <string>
 #include <utility>
@@ -45,14 +45,9 @@ class ManyNodes final : public Transport {
     void reconnect(protocol::NodeIndex node) override { servers_->reconnect(node); }
 
     [[nodiscard]] std::string misfit() override {
-        const auto twins = identities_.get().twins();
-        if (!twins) return {};
-        const auto name = [this](protocol::NodeIndex node) {
-            return "number " + std::to_string(node + 1) +
-                   (addresses_[node].empty() ? "" : " (" + addresses_[node] + ')');
-        };
-        return "the servers " + name(twins->first) + " and " + name(twins->second) +
-               " of this Redlock are one and the same: it would have two votes";
+        SharedIdentities& shared = identities_.get();
+        const std::lock_guard lock{shared.mutex};
+        return shared.identities.misfit(addresses_);
     }
 
   private:
@@ -81,7 +76,7 @@ class ManyNodes final : public Transport {
     }
 
     const Clock& clock_;
-    kunci::detail::PerProcess<ServerIdentities, std::size_t> identities_{nodes()};
+    kunci::detail::PerProcess<SharedIdentities, std::size_t> identities_{nodes()};
     const protocol::Addresses addresses_;
     std::unique_ptr<Transport> servers_;
 };

@@ -20,10 +20,6 @@ using kunci::detail::Transport;
     return addresses;
 }
 
-[[nodiscard]] inline bool is_error(const Outcome& outcome) {
-    return outcome.has_reply() && outcome.reply().is(Reply::Kind::error);
-}
-
 /// Returns `execute()`, a call to a connection. An exception proves nothing about the command, so it becomes
 /// an unknown outcome.
 template <typename Execute>

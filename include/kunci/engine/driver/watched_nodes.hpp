@@ -7,8 +7,8 @@
 #include <kunci/engine/driver/server_events.hpp>
 #include <kunci/engine/driver/transport.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
-#include <kunci/engine/protocol/node/script_errors.hpp>
 #include <kunci/engine/protocol/node/script_text.hpp>
+#include <kunci/engine/protocol/node/server_facts.hpp>
 #include <kunci/observer.hpp>
 #include <kunci/time.hpp>
 
@@ -24,13 +24,8 @@
 
 namespace kunci::driver {
 
-/// Wraps the nodes of a client and inspects every outcome for what it shows about the server:
-///
-/// - A new origin: the node may now be another server, which lacks our locks.
-/// - A refused EVALSHA: from then on, scripts are sent to that node as text.
-/// - Failures of one of several servers, which the quorum hides from callers: the observer is notified.
-///
-/// Thread-safe.
+/// Wraps the nodes of a client, and passes every outcome to their `protocol::ServerFacts`. A quorum hides the
+/// failures of single servers from callers, so `ServerEvents` gets the outcomes, too. Thread-safe.
 class WatchedNodes final : public Transport {
   public:
     class Listener {
@@ -82,11 +77,6 @@ class WatchedNodes final : public Transport {
   private:
     using Events = kunci::detail::PerProcess<ServerEvents>;
 
-    struct Node {
-        std::atomic<std::uint64_t> origin{0};
-        std::atomic<bool> needs_text{false};
-    };
-
     class WatchedCalls final : public Calls {
       public:
         explicit WatchedCalls(WatchedNodes& nodes) : nodes_{nodes}, calls_{nodes.inner_->open_calls()} {}
@@ -110,7 +100,7 @@ class WatchedNodes final : public Transport {
     };
 
     [[nodiscard]] bool needs_text(protocol::NodeIndex node) const noexcept {
-        return known_[node].needs_text.load(std::memory_order_relaxed);
+        return known_[node].needs_text();
     }
 
     [[nodiscard, gnu::noinline]] Outcome execute_by_text(protocol::NodeIndex node, const Command& command,
@@ -120,37 +110,19 @@ class WatchedNodes final : public Transport {
     }
 
     void note(protocol::NodeIndex node, const Outcome& outcome) noexcept {
-        const bool is_usual =
-            outcome.origin() == known_[node].origin.load(std::memory_order_relaxed) && !is_error(outcome);
-        if (!is_usual || events_) note_closely(node, outcome);
+        if (known_[node].note(outcome)) note_new_server();
+        if (events_) note_event(node, outcome);
     }
 
-    [[gnu::noinline]] void note_closely(protocol::NodeIndex node, const Outcome& outcome) noexcept {
-        if (is_error(outcome)) {
-            note_error(known_[node], outcome.reply().text());
-        } else if (outcome.origin() != 0) {
-            note_origin(known_[node], outcome.origin());
-        }
+    [[gnu::noinline]] void note_event(protocol::NodeIndex node, const Outcome& outcome) noexcept {
         try {
-            if (events_) events_->get().note(node, outcome, clock_.now());
+            events_->get().note(node, outcome, clock_.now());
         } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch)
                                            // Out of memory: the next outcome will show the same.
         }
     }
 
-    /// If EVAL is refused too, the ACL may have changed. EVALSHA then gets another try.
-    static void note_error(Node& node, const std::string& error) noexcept {
-        if (protocol::refuses_evalsha(error)) {
-            node.needs_text = true;
-        } else if (error.starts_with("NOPERM ")) {
-            node.needs_text = false;
-        }
-    }
-
-    void note_origin(Node& node, std::uint64_t origin) noexcept {
-        const std::uint64_t before = node.origin.exchange(origin);
-        if (before == 0 || before == origin) return;
-        node.needs_text = false;
+    [[gnu::noinline]] void note_new_server() noexcept {
         new_server_at_ = clock_.now();
         if (Listener* listener = listener_) listener->on_new_server();
     }
@@ -161,7 +133,7 @@ class WatchedNodes final : public Transport {
     std::unique_ptr<Events> events_;  // null with one server, or without an observer
     std::atomic<Listener*> listener_{nullptr};
     std::atomic<TimePoint> new_server_at_{(TimePoint::min)()};
-    std::array<Node, kunci::detail::NodeSet::capacity> known_;
+    std::array<protocol::ServerFacts, kunci::detail::NodeSet::capacity> known_;
 };
 
 }  // namespace kunci::driver

@@ -77,6 +77,10 @@ struct Verdict {
 
 namespace detail {
 
+[[nodiscard]] inline bool is_error(const Outcome& outcome) {
+    return outcome.has_reply() && outcome.reply().is(Reply::Kind::error);
+}
+
 /// Whether a retry cannot succeed unless a setting is changed.
 [[nodiscard]] constexpr bool is_permanent(Errc code) noexcept {
     return group_of(code) == Errc::not_permitted || group_of(code) == Errc::misconfigured;

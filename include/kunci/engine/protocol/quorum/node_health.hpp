@@ -1,11 +1,17 @@
 #pragma once
 
+#include <kunci/connection/outcome.hpp>
+#include <kunci/connection/reply.hpp>
+#include <kunci/connection/server_error.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
 #include <chrono>
 #include <cstddef>
 #include <optional>
+#include <string>
+#include <utility>
 
 namespace kunci::protocol {
 
@@ -21,6 +27,15 @@ class NodeHealth {
     static constexpr Duration slight_failures_last = std::chrono::seconds{1};
 
     enum class Change { missed, back };
+
+    /// Records the outcome of any command. May throw `std::bad_alloc`.
+    void note(const Outcome& outcome, TimePoint now) {
+        std::optional<Verdict> failure = failure_in(outcome);
+        if (!failure) return note_answer(shows_a_write(outcome.reply()));
+        if (note_failure(failure->code, failure->in_reply, now)) cause_ = *std::move(failure);
+    }
+    /// The outcome that made the server count as missed.
+    [[nodiscard]] const Verdict& cause() const { return cause_; }
 
     /// Records a successful reply. `wrote`: the server has changed a key. A server that has rejected commands
     /// recovers only by a write, because a replica answers reads too.
@@ -52,6 +67,22 @@ class NodeHealth {
     }
 
   private:
+    [[nodiscard]] static std::optional<Verdict> failure_in(const Outcome& outcome) {
+        if (!outcome.has_reply()) return detail::interpret_fault(outcome.fault());
+        if (!detail::is_error(outcome)) return std::nullopt;
+        Verdict verdict = detail::interpret_error(std::string{without_arguments(outcome.reply().text())});
+        if (verdict.is_definite() || verdict.answer == Verdict::Answer::no_script) return std::nullopt;
+        verdict.in_reply = true;
+        return verdict;
+    }
+
+    /// Whether `reply` confirms a SET, a claim, a refresh or a release.
+    [[nodiscard]] static bool shows_a_write(const Reply& reply) {
+        const Reply& first = reply.elements().empty() ? reply : reply.elements().front();
+        return first.is(Reply::Kind::status) || (first.is(Reply::Kind::integer) && first.integer() > 0);
+    }
+
+    Verdict cause_;
     std::size_t failures_ = 0;  // in a row
     TimePoint failing_since_;
     TimePoint quiet_until_ = (TimePoint::min)();

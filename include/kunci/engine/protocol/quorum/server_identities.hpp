@@ -5,46 +5,42 @@
 #include <kunci/connection/server_error.hpp>
 #include <kunci/connection/server_info.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
 #include <array>
-#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <mutex>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
-namespace kunci::driver {
+namespace kunci::protocol {
 
 /// Tracks which server is behind each node, regardless of its address. The identity is learnt again for each
-/// session, because a host name may move to another server. Thread-safe.
+/// session, because a host name may move to another server. It uses no clock, thread or socket. Not
+/// thread-safe.
 class ServerIdentities {
   public:
     /// Two nodes that lead to the same server.
-    using Twins = std::pair<protocol::NodeIndex, protocol::NodeIndex>;
+    using Twins = std::pair<NodeIndex, NodeIndex>;
 
     explicit ServerIdentities(std::size_t nodes) : nodes_(nodes) {}
 
-    void leave_to_parent() noexcept {}
-
     /// Whether `INFO server` should be sent before the next command to this node.
-    [[nodiscard]] bool should_ask(protocol::NodeIndex node) const noexcept {
-        return !nodes_[node].known || any_twins_;
-    }
+    [[nodiscard]] bool should_ask(NodeIndex node) const noexcept { return !nodes_[node].known || any_twins_; }
 
     /// Records the outcome of `INFO server`. A server that reports no `run_id`, or denies the command to this
     /// user, counts as distinct from all others.
-    void learn(protocol::NodeIndex node, const Outcome& info, TimePoint now) {
+    void learn(NodeIndex node, const Outcome& info, TimePoint now) {
         if (!info.has_reply() || is_temporary_error(info.reply())) return;
         const std::string_view run_id = info_field(info.reply().text(), "run_id").value_or("");
-        const std::lock_guard lock{mutex_};
         nodes_[node].remember(
             {info.origin(), run_id.empty() ? 0 : std::hash<std::string_view>{}(run_id) | 1U});
         nodes_[node].learnt_at = now;
@@ -57,8 +53,7 @@ class ServerIdentities {
 
     /// Sets the origin of a reply to the identity of its server, which is the same through every node.
     /// Returns false if the server must be asked for its identity first.
-    [[nodiscard]] bool identify(protocol::NodeIndex index, Outcome& outcome) {
-        const std::lock_guard lock{mutex_};
+    [[nodiscard]] bool identify(NodeIndex index, Outcome& outcome) {
         Node& node = nodes_[index];
         if (!outcome.has_reply()) {
             // If the connection reports no origins, a fault is the only sign of a new session.
@@ -74,17 +69,22 @@ class ServerIdentities {
         return is_known || outcome.reply().is(Reply::Kind::error);  // an error is not a vote
     }
 
-    [[nodiscard]] std::optional<Twins> twins() const {
-        if (!any_twins_) return std::nullopt;
-        const std::lock_guard lock{mutex_};
-        return find_twins();
+    /// Why the nodes cannot form a quorum, or "".
+    [[nodiscard]] std::string misfit(const Addresses& addresses) const {
+        const std::optional<Twins> twins = any_twins_ ? find_twins() : std::nullopt;
+        if (!twins) return {};
+        const auto name = [&](NodeIndex node) {
+            return "number " + std::to_string(node + 1) +
+                   (addresses[node].empty() ? "" : " (" + addresses[node] + ')');
+        };
+        return "the servers " + name(twins->first) + " and " + name(twins->second) +
+               " of this Redlock are one and the same: it would have two votes";
     }
     [[nodiscard]] bool has_twins() const noexcept { return any_twins_; }
 
     /// Returns twins that should reconnect, and forgets their identities. Their host names may have been
     /// corrected, which only a new session shows. They count as twins again if the new sessions confirm it.
     [[nodiscard]] std::optional<Twins> take_twins_to_reconnect(TimePoint now) {
-        const std::lock_guard lock{mutex_};
         if (now < saturating_add(twins_since_, fresh_for)) return std::nullopt;
         const std::optional<Twins> twins = find_twins();
         if (twins) nodes_[twins->first].known = nodes_[twins->second].known = false;
@@ -111,9 +111,9 @@ class ServerIdentities {
         }
         [[nodiscard]] std::uint64_t server() const { return known ? sessions.front().server : 0; }
 
-        std::atomic<bool> known{false};  // written with mutex_ held
-        TimePoint learnt_at;             // guarded by mutex_
-        // Newest first. Older sessions may still deliver replies. Guarded by mutex_.
+        bool known = false;
+        TimePoint learnt_at;
+        // Newest first. Older sessions may still deliver replies.
         std::array<Session, 8> sessions;
     };
 
@@ -125,7 +125,7 @@ class ServerIdentities {
     }
 
     /// Forgets the identities of twins if one of them is stale: that node may lead to another server by now.
-    /// Both are then asked again before a lock is refused. REQUIRES: `mutex_` is held.
+    /// Both are then asked again before a lock is refused.
     void doubt_old_twins(TimePoint now) {
         const std::optional<Twins> twins = find_twins();
         if (!twins) return;
@@ -135,11 +135,10 @@ class ServerIdentities {
             first.known = second.known = false;
     }
 
-    /// REQUIRES: `mutex_` is held.
     [[nodiscard]] std::optional<Twins> find_twins() const {
-        for (protocol::NodeIndex second = 1; second < nodes_.size(); ++second) {
+        for (NodeIndex second = 1; second < nodes_.size(); ++second) {
             const std::uint64_t server = nodes_[second].server();
-            for (protocol::NodeIndex first = 0; first < second && server != 0; ++first) {
+            for (NodeIndex first = 0; first < second && server != 0; ++first) {
                 if (nodes_[first].server() == server) return Twins{first, second};
             }
         }
@@ -147,9 +146,8 @@ class ServerIdentities {
     }
 
     std::vector<Node> nodes_;
-    std::atomic<bool> any_twins_{false};  // written with mutex_ held
-    mutable std::mutex mutex_;
-    TimePoint twins_since_;  // guarded by mutex_
+    bool any_twins_ = false;
+    TimePoint twins_since_;
 };
 
-}  // namespace kunci::driver
+}  // namespace kunci::protocol
