@@ -61,6 +61,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/driver/refresher.hpp
     include/kunci/engine/driver/report.hpp
     include/kunci/engine/driver/server_events.hpp
+    include/kunci/engine/driver/shared_tenure.hpp
     include/kunci/engine/driver/submitting.hpp
     include/kunci/engine/driver/tenure_keeper.hpp
     include/kunci/engine/driver/timer_queue.hpp
@@ -72,6 +73,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/client_state.hpp
     include/kunci/engine/protocol/compact_lease.hpp
     include/kunci/engine/protocol/echo_pace.hpp
+    include/kunci/engine/protocol/ending.hpp
     include/kunci/engine/protocol/failure.hpp
     include/kunci/engine/protocol/fenced_call.hpp
     include/kunci/engine/protocol/known_token.hpp

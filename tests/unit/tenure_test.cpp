@@ -128,7 +128,7 @@ TEST_F(TenureTest, that_was_lost_leaves_nothing_taken_for_its_least_hold) {
     refresh_under_way();
     now_ = tenure_.valid_until();
     ASSERT_FALSE(tenure_.held(now_));
-    auto remains = tenure_.take_remains();
+    auto remains = tenure_.take_remains().value();
     remains.forget_requests();
     remains.release(now_, now_ + 1s, true);
     EXPECT_TRUE(line_of(remains.next_request(now_).value().command).ends_with(" lock:k token"));
@@ -191,7 +191,7 @@ TEST_F(TenureTest, leaves_to_the_background_what_may_yet_prolong_a_lost_lease) {
     now_ = tenure_.valid_until();
     EXPECT_FALSE(tenure_.held(now_));
     EXPECT_TRUE(tenure_.has_remains());
-    EXPECT_TRUE(kunci::test::may_revive(tenure_.take_remains()));
+    EXPECT_TRUE(kunci::test::may_revive(tenure_.take_remains().value()));
     EXPECT_FALSE(tenure_.has_remains()) << "once";
 }
 
@@ -214,7 +214,7 @@ TEST_F(TenureTest, leaves_to_the_background_what_was_abandoned_without_a_certain
     tenure_.abandon(now_);
     EXPECT_TRUE(tenure_.is_finished());
     EXPECT_TRUE(tenure_.has_remains());
-    EXPECT_TRUE(tenure_.take_remains().may_hold_a_key());
+    EXPECT_TRUE(tenure_.take_remains().value().may_hold_a_key());
     EXPECT_FALSE(tenure_.has_remains());
 }
 

@@ -22,6 +22,7 @@
 #include <kunci/lock_token.hpp>
 
 #include <memory>
+#include <optional>
 #include <string_view>
 #include <utility>
 
@@ -52,7 +53,7 @@ class LockClient final : WatchedNodes::Listener {
         Pump{*transport_, clock_}.run(lease);
         clean_up.dismiss();
         Result result = conclude_release(lease);
-        notify_released(token.key(), result, Duration::zero());
+        notify_released(token.key(), result, std::nullopt);
         give_back(lease, protocol::HolderIs::there);
         return result;
     }
@@ -66,9 +67,12 @@ class LockClient final : WatchedNodes::Listener {
         return {.failure = protocol::failure_of_release(lease, addresses_of(*transport_))};
     }
 
-    void notify_released(std::string_view key, const Result& result, Duration held_for) const {
+    /// `acquired_at`: empty if it is unknown.
+    void notify_released(std::string_view key, const Result& result,
+                         std::optional<TimePoint> acquired_at) const {
         if (options_.observer == nullptr) return;
-        Event event{.kind = Event::Kind::released, .key = key, .held_for = held_for};
+        Event event{.kind = Event::Kind::released, .key = key};
+        if (acquired_at) event.held_for = clock_.now() - *acquired_at;
         if (const auto& failure = result.failure) {
             event.kind = Event::Kind::release_failed;
             event.error = make_error_code(failure->code);

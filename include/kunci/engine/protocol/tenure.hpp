@@ -92,6 +92,20 @@ class Tenure {
         return true;
     }
 
+    /// What the loss timer finds.
+    struct Watch {
+        bool is_held;
+        bool refresh_is_late;    ///< The refresher may have overslept, as after a suspension.
+        bool refresh_is_sooner;  ///< The next refresh was moved forward.
+        TimePoint again_at;      ///< When the lease expires, unless it is refreshed.
+    };
+    /// Notices a loss. `new_server_at`: see `refresh_if_older`.
+    [[nodiscard]] Watch watch(TimePoint now, TimePoint new_server_at) noexcept {
+        const bool is_held = held(now);
+        const bool is_late = wake_at() <= now;
+        return {is_held, is_late, refresh_if_older(new_server_at, now), valid_until()};
+    }
+
     /// Frees the full `Lease` if the compact form is enough. Call it when the verdict on a refresh is no
     /// longer needed.
     void compact() noexcept {
@@ -179,11 +193,11 @@ class Tenure {
         return lease_->owes_a_release(abandoned_ ? HolderIs::gone : HolderIs::there);
     }
 
-    /// Returns the lease to release in the background. Afterwards `has_remains()` is false.
-    /// REQUIRES: has_remains().
-    [[nodiscard]] Lease take_remains() {
-        Lease remains = expanded();
-        if (was_lost()) remains.give_up_least_hold();
+    /// Returns the lease to release in the background, if `has_remains()`. That is false afterwards.
+    [[nodiscard]] std::optional<Lease> take_remains() {
+        if (!has_remains()) return std::nullopt;
+        std::optional<Lease> remains{expanded()};
+        if (was_lost()) remains->give_up_least_hold();
         cleaned_up_ = true;
         return remains;
     }
@@ -199,6 +213,11 @@ class Tenure {
 
     /// Until when the lock is, or was, certainly ours.
     [[nodiscard]] TimePoint valid_until() const noexcept { return is_held() ? certain_until() : over_since_; }
+
+    /// Like `valid_until()` while the tenure is held. Afterwards `TimePoint::min()`.
+    [[nodiscard]] TimePoint held_until() const noexcept {
+        return is_held() ? certain_until() : (TimePoint::min)();
+    }
 
     /// Whether the holder has nothing left to release.
     [[nodiscard]] bool is_finished() const noexcept { return abandoned_ || release_is_certain_; }
