@@ -110,7 +110,9 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/quorum/votes.hpp
     include/kunci/engine/protocol/refresh_queue.hpp
     include/kunci/engine/protocol/release_queue.hpp
+    include/kunci/engine/protocol/retry_policy.hpp
     include/kunci/engine/protocol/send_window.hpp
+    include/kunci/engine/protocol/shortcuts.hpp
     include/kunci/engine/protocol/tenure.hpp
     include/kunci/engine/protocol/timers.hpp
     include/kunci/engine/protocol/trouble_throttle.hpp

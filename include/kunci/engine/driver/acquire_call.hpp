@@ -1,16 +1,22 @@
 #pragma once
 
+#include <kunci/connection/outcome.hpp>
 #include <kunci/detail/random_bytes.hpp>
 #include <kunci/engine/driver/lock_client.hpp>
 #include <kunci/engine/driver/pump.hpp>
 #include <kunci/engine/driver/transport.hpp>
 #include <kunci/engine/driver/waiter.hpp>
+#include <kunci/engine/driver/waiting_room.hpp>
 #include <kunci/engine/protocol/acquisition.hpp>
 #include <kunci/engine/protocol/failure.hpp>
+#include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/retry_policy.hpp>
+#include <kunci/engine/protocol/shortcuts.hpp>
 #include <kunci/engine/protocol/ttl_query.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_options.hpp>
+#include <kunci/lock_token.hpp>
 #include <kunci/observer.hpp>
 #include <kunci/time.hpp>
 
@@ -37,38 +43,46 @@ class AcquireCall {
 
     /// Throws `std::invalid_argument` for bad arguments. `client` and `options` must outlive the call.
     AcquireCall(LockClient& client, std::string_view key, const LockOptions& options, Purpose purpose)
-        : client_{client}, options_{options}, purpose_{purpose} {
-        protocol::LeaseTerms terms = client.state().terms_of(options);
-        terms.auto_refresh &= !purpose.token;
-        terms.first_contact = client.state().take_first_contact(!client.transport().misfit().empty());
-        const kunci::detail::RandomToken token{client.options().label};
-        lease_.emplace(LockKey{client.options().key_prefix, key}, token.view(), terms, token.seed(0));
-        acquisition_.emplace(*lease_,
-                             protocol::RetryPolicy{client.clock().now(),
-                                                   (std::max)(options.wait_timeout.value(), Duration::zero()),
-                                                   options.retry_interval},
-                             token.seed(1));
+        : client_{client},
+          options_{options},
+          purpose_{purpose},
+          terms_{client.state().terms_of(options)},
+          token_{client.options().label},
+          key_{client.options().key_prefix, key},
+          policy_{client.clock().now(), (std::max)(options.wait_timeout.value(), Duration::zero()),
+                  options.retry_interval},
+          visit_{client.waiting_room()} {
+        terms_.auto_refresh &= !purpose.token;
     }
     AcquireCall(const AcquireCall&) = delete;
     AcquireCall& operator=(const AcquireCall&) = delete;
     ~AcquireCall() {
-        if (!is_taken_over_) client_.give_back(*lease_, protocol::HolderIs::unaware);
+        if (!is_taken_over_) give_back();
     }
 
-    /// Runs the acquire to its end. Returns its failure, after it has notified the observer of that.
-    [[nodiscard]] std::optional<protocol::Failure> run() {
-        const auto misfit = Waiter{client_, *acquisition_, *lease_}.run(options_.cancel);
-        client_.state().learn_from(*lease_);
-        if (acquisition_->result() == protocol::LeaseTry::granted && misfit.empty()) return std::nullopt;
-        const std::string_view key = lease_->key().view();
-        protocol::Failure failure =
-            misfit.empty() ? explain(key) : protocol::failure_of_misfit(key, misfit.str());
-        notify_not_acquired(key, failure);
-        return failure;
+    /// Runs the acquire to its end. Returns whether the lock is granted. If not, it has notified the observer.
+    [[nodiscard]] bool run() { return take_shortcut() || wait(); }
+
+    /// REQUIRES: `run` has returned false.
+    [[nodiscard]] const protocol::Failure& failure() const { return machines_->failure; }
+
+    // The following functions require that `run` has returned true.
+
+    /// Returns `make(source)`, where `source` is an argument for the constructor of a `protocol::Tenure`.
+    template <typename Make>
+    [[nodiscard]] auto make_tenure(Make make) {
+        return machines_ ? make(std::move(machines_->lease)) : make(shortcut_->compact_lease(token_.seed(0)));
     }
 
-    /// The held lease. REQUIRES: `run` has succeeded.
-    [[nodiscard]] protocol::Lease& lease() { return *lease_; }
+    /// Never returns an empty optional. The token is built in place, because moving a token copies its bytes.
+    [[nodiscard]] std::optional<LockToken> make_token() const {
+        const std::string_view secret = machines_ ? machines_->lease.token() : token_.view();
+        std::optional<LockToken> token{std::in_place, key_, secret, TimePoint{}};
+        kunci::detail::TokenAccess::known(*token) =
+            machines_ ? protocol::known_token_of(machines_->lease) : shortcut_->known_token();
+        return token;
+    }
+
     /// Call when a holder has taken over the lock.
     void note_taken_over() noexcept { is_taken_over_ = true; }
 
@@ -79,19 +93,73 @@ class AcquireCall {
         const TimePoint now = client_.clock().now();
         client_.notify({.kind = Event::Kind::acquired,
                         .key = key,
-                        .attempts = acquisition_->attempts(),
-                        .waited = now - acquisition_->retry_policy().started,
+                        .attempts = machines_ ? machines_->acquisition.attempts() : 1,
+                        .waited = now - policy_.started,
                         .validity_left = saturating_until(now, valid_until())});
     }
 
   private:
-    [[nodiscard]] protocol::Failure explain(std::string_view key) {
+    /// What an acquire needs unless its shortcut succeeds.
+    struct Machines {
+        explicit Machines(const AcquireCall& call)
+            : lease{LockKey{call.key_}, call.token_.view(), call.terms_, call.token_.seed(0)},
+              acquisition{lease, call.policy_, call.token_.seed(1)} {}
+
+        protocol::Lease lease;
+        protocol::Acquisition acquisition;
+        protocol::Failure failure;
+    };
+
+    /// Returns true if the lock is granted. The shortcut is not taken if `protocol::Wait::begin` may have
+    /// something to do.
+    [[nodiscard]] bool take_shortcut() {
+        if (!protocol::PlainAcquire::fits(terms_) || options_.cancel.stop_requested()) return false;
+        if (client_.waiting_room().has_lines() || client_.releaser().has_unfinished()) return false;
+        protocol::PlainAcquire& plain = shortcut_.emplace(key_.view(), token_.view(), terms_, policy_);
+        const Outcome outcome = execute(client_.transport(), 0, plain.command(), plain.deadline(),
+                                        plain.may_be_recalled() ? &plain : nullptr, &options_.cancel);
+        const TimePoint now = client_.clock().now();
+        if (plain.is_granted_by(outcome, now)) [[likely]]
+            return true;
+        catch_up(&outcome, now);
+        return false;
+    }
+
+    [[gnu::noinline]] void catch_up(const Outcome* outcome, TimePoint now) {
+        protocol::catch_up(machines_.emplace(*this).acquisition, policy_.started, outcome, now);
+    }
+
+    [[nodiscard, gnu::noinline]] bool wait() {
+        if (!machines_) {
+            terms_.first_contact = client_.state().take_first_contact(!client_.transport().misfit().empty());
+            machines_.emplace(*this);
+        }
+        auto& [lease, acquisition, failure] = *machines_;
+        const auto misfit = Waiter{client_, visit_, acquisition, lease}.run(options_.cancel);
+        client_.state().learn_from(lease);
+        if (acquisition.result() == protocol::LeaseTry::granted && misfit.empty()) return true;
+        failure =
+            misfit.empty() ? explain(acquisition) : protocol::failure_of_misfit(key_.view(), misfit.str());
+        notify_not_acquired();
+        return false;
+    }
+
+    [[gnu::noinline]] void give_back() noexcept {
+        try {
+            if (shortcut_ && !machines_) catch_up(nullptr, policy_.started);
+            if (machines_) client_.give_back(machines_->lease, protocol::HolderIs::unaware);
+        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the key will expire
+        }
+    }
+
+    [[nodiscard]] protocol::Failure explain(const protocol::Acquisition& acquisition) {
+        const std::string_view key = key_.view();
         protocol::Holder holder;
-        if (purpose_.holder_ttl && acquisition_->result() == protocol::LeaseTry::refused) {
-            if (!acquisition_->report().verdict().holder_ttl) holder.ttl = ask_ttl(key);
+        if (purpose_.holder_ttl && acquisition.result() == protocol::LeaseTry::refused) {
+            if (!acquisition.report().verdict().holder_ttl) holder.ttl = ask_ttl(key);
             holder.is_this_client = client_.loss_timer().watches(key);
         }
-        return protocol::failure_of_wait(key, *acquisition_, holder, addresses_of(client_.transport()));
+        return protocol::failure_of_wait(key, acquisition, holder, addresses_of(client_.transport()));
     }
 
     [[nodiscard]] std::optional<Duration> ask_ttl(std::string_view key) {
@@ -105,12 +173,13 @@ class AcquireCall {
         return query.answer();
     }
 
-    void notify_not_acquired(std::string_view key, const protocol::Failure& failure) const {
+    void notify_not_acquired() const {
         if (client_.options().observer == nullptr) return;
+        const protocol::Failure& failure = machines_->failure;
         client_.notify({.kind = failure.code == Errc::lock_held ? Event::Kind::refused : Event::Kind::failed,
-                        .key = key,
+                        .key = key_.view(),
                         .attempts = failure.attempts,
-                        .waited = client_.clock().now() - acquisition_->retry_policy().started,
+                        .waited = client_.clock().now() - policy_.started,
                         .error = make_error_code(failure.code),
                         .detail = failure.detail});
     }
@@ -118,8 +187,13 @@ class AcquireCall {
     LockClient& client_;
     const LockOptions& options_;
     const Purpose purpose_;
-    std::optional<protocol::Lease> lease_;
-    std::optional<protocol::Acquisition> acquisition_;
+    protocol::LeaseTerms terms_;
+    const kunci::detail::RandomToken token_;
+    const LockKey key_;
+    const protocol::RetryPolicy policy_;
+    const WaitingRoom::Visit visit_;
+    std::optional<protocol::PlainAcquire> shortcut_;  // set once its command may be sent
+    std::optional<Machines> machines_;
     bool is_taken_over_ = false;
 };
 

@@ -18,6 +18,7 @@
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/shortcuts.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_token.hpp>
 
@@ -48,19 +49,52 @@ class LockClient final : WatchedNodes::Listener {
 
     /// Releases a tenure that is known only by its token.
     [[nodiscard]] Result release(const LockToken& token) {
-        protocol::Lease lease = state_.start_release(token, clock_.now());
-        CleanUp clean_up{*this, lease, protocol::HolderIs::gone};
-        Pump{*transport_, clock_}.run(lease);
-        clean_up.dismiss();
-        Result result = conclude_release(lease);
-        notify_released(token.key(), result, std::nullopt);
-        give_back(lease, protocol::HolderIs::there);
-        return result;
+        const TimePoint now = clock_.now();
+        std::optional<protocol::Lease> lease;
+        const auto begin = [&]() -> protocol::Lease& {
+            return lease.emplace(state_.start_release(token, now));
+        };
+        try {
+            const Deadline deadline = saturating_add(now, options_.operation_timeout);
+            Result result = state_.has_plain_release(token, now)
+                                ? release({token.key(), token.token(), now, deadline}, begin)
+                                : release(begin());
+            notify_released(token.key(), result, std::nullopt);
+            if (lease) give_back(*lease, protocol::HolderIs::there);
+            return result;
+        } catch (...) {
+            if (lease) give_back(*lease, protocol::HolderIs::gone);
+            throw;
+        }
     }
 
-    /// Returns the result of a release that has run to its end. If the lock may be free now, wakes its oldest
-    /// waiter in this process.
-    [[nodiscard]] Result conclude_release(const protocol::Lease& lease) {
+    /// Sends `plain`. Unless that releases the lock, goes on with `begin()`: a lease that has begun its release
+    /// at `plain.sent_at`. That lease also learns of the command if the thread is cancelled.
+    template <typename Begin>
+    [[nodiscard]] Result release(const protocol::PlainRelease& plain, Begin begin) {
+        const Outcome outcome = [&] {
+            const Command command = plain.command();
+            try {
+                return outcome_of(
+                    [&] { return transport_->execute(0, command, plain.deadline, nullptr, nullptr); });
+            } catch (...) {
+                protocol::catch_up(begin(), plain.sent_at, nullptr, plain.sent_at);
+                throw;
+            }
+        }();
+        if (protocol::PlainRelease::is_released_by(outcome)) [[likely]] {
+            waiting_room_.call(plain.key);
+            return {.was_ours = true};
+        }
+        protocol::Lease& lease = begin();
+        protocol::catch_up(lease, plain.sent_at, &outcome, clock_.now());
+        return release(lease);
+    }
+
+    /// Runs a release that has begun to its end. If the lock may be free then, wakes its oldest waiter in this
+    /// process.
+    [[nodiscard, gnu::noinline]] Result release(protocol::Lease& lease) {
+        Pump{*transport_, clock_}.run(lease);
         const protocol::LeaseRelease state = lease.release_state();
         if (state != protocol::LeaseRelease::not_ours) waiting_room_.call(lease.key().view());
         if (lease.release_is_certain()) return {.was_ours = state == protocol::LeaseRelease::released};
@@ -101,26 +135,6 @@ class LockClient final : WatchedNodes::Listener {
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the key will expire
         }
     }
-
-    /// Calls `give_back` at the end of a scope, also after an exception or a thread cancellation.
-    class CleanUp {
-      public:
-        CleanUp(LockClient& client, protocol::Lease& lease, protocol::HolderIs holder)
-            : client_{client}, lease_{&lease}, holder_{holder} {}
-        CleanUp(const CleanUp&) = delete;
-        CleanUp& operator=(const CleanUp&) = delete;
-        ~CleanUp() {
-            if (lease_ != nullptr) client_.give_back(*lease_, holder_);
-        }
-
-        /// Disarms the guard: the caller takes care of the lease.
-        void dismiss() { lease_ = nullptr; }
-
-      private:
-        LockClient& client_;
-        protocol::Lease* lease_;
-        protocol::HolderIs holder_;
-    };
 
     /// Passes pending server events and then `event` to the observer. Ignores the observer's exceptions.
     /// REQUIRES: no mutex is held.

@@ -35,8 +35,10 @@ class LockEngine final : public kunci::detail::Engine {
     std::shared_ptr<kunci::detail::HeldLock> lock(std::string_view key, const LockOptions& options,
                                                   IfHeld if_held, std::error_code* error) override {
         AcquireCall call{*client_, key, options, {.holder_ttl = throws_refusal(if_held, error)}};
-        if (!is_granted(call.run(), if_held, error)) return nullptr;
-        auto keeper = std::make_shared<TenureKeeper<OnDemand>>(client_, std::move(call.lease()));
+        if (!run(call, if_held, error)) return nullptr;
+        auto keeper = call.make_tenure([this](auto&& source) {
+            return std::make_shared<TenureKeeper<OnDemand>>(client_, std::forward<decltype(source)>(source));
+        });
         call.note_taken_over();
         keeper->start(options.own_refresher);
         // The lock is already being refreshed, so the observer may be slow.
@@ -48,7 +50,7 @@ class LockEngine final : public kunci::detail::Engine {
                                      std::error_code* error) override {
         AcquireCall call{
             *client_, key, options, {.token = true, .holder_ttl = throws_refusal(if_held, error)}};
-        if (!is_granted(call.run(), if_held, error)) return std::nullopt;
+        if (!run(call, if_held, error)) return std::nullopt;
         return token_of(call);
     }
 
@@ -91,18 +93,17 @@ class LockEngine final : public kunci::detail::Engine {
         return if_held == IfHeld::fail && error == nullptr;
     }
 
-    [[nodiscard]] static bool is_granted(const std::optional<protocol::Failure>& failure, IfHeld if_held,
-                                         std::error_code* error) {
-        const bool is_error = failure && (failure->code != Errc::lock_held || if_held == IfHeld::fail);
-        return report(is_error ? &*failure : nullptr, error) && !failure;
+    /// Returns whether the lock is granted. Reports a failure, unless it is a refusal that the caller expects.
+    [[nodiscard]] static bool run(AcquireCall& call, IfHeld if_held, std::error_code* error) {
+        const protocol::Failure* failure = call.run() ? nullptr : &call.failure();
+        const bool is_expected =
+            failure != nullptr && failure->code == Errc::lock_held && if_held != IfHeld::fail;
+        return report(is_expected ? nullptr : failure, error) && !is_expected;
     }
 
-    /// Never returns an empty optional. The token is built in place, because moving a token copies its bytes.
     [[nodiscard]] static std::optional<LockToken> token_of(AcquireCall& call) {
-        const protocol::Lease& lease = call.lease();
-        std::optional<LockToken> token{std::in_place, lease.key(), lease.token(), lease.valid_until()};
+        std::optional<LockToken> token = call.make_token();
         call.note_taken_over();
-        TokenAccess::known(*token) = protocol::known_token_of(lease);
         call.notify_acquired(token->key(), [&] { return token->valid_until(); });
         return token;
     }

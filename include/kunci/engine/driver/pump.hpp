@@ -4,7 +4,6 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
-#include <kunci/connection/recall.hpp>
 #include <kunci/engine/driver/transport.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/time.hpp>
@@ -18,8 +17,8 @@
 
 namespace kunci::driver {
 
-/// Sends the requests of one state machine to the nodes and delivers the outcomes to it. This is the only
-/// place where the state machines meet the network. For use by one thread.
+/// Sends the requests of one state machine to the nodes and delivers the outcomes to it. For use by one
+/// thread.
 ///
 /// With one node, requests are executed one at a time, except in `step_together`. With several nodes, they
 /// are sent concurrently.
@@ -94,16 +93,14 @@ class Pump {
     template <typename Machine>
     [[nodiscard]] Outcome execute(const protocol::Request& request, const Machine& machine,
                                   const std::stop_token* stop) {
-        return outcome_of([&] {
-            if constexpr (requires { machine.recall_command(); }) {
-                if (request.recall) {
-                    const auto make = [&machine] { return machine.recall_command(); };
-                    const Recall recall{make};
-                    return transport_.execute(request.node, request.command, request.deadline, &recall, stop);
-                }
-            }
-            return transport_.execute(request.node, request.command, request.deadline, nullptr, stop);
-        });
+        if constexpr (requires { machine.recall_command(); }) {
+            return driver::execute(transport_, request.node, request.command, request.deadline,
+                                   request.recall ? &machine : nullptr, stop);
+        } else {
+            return outcome_of([&] {
+                return transport_.execute(request.node, request.command, request.deadline, nullptr, stop);
+            });
+        }
     }
 
     template <typename Machine>

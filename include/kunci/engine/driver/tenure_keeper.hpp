@@ -12,7 +12,6 @@
 #include <kunci/engine/driver/lock_client.hpp>
 #include <kunci/engine/driver/loss_notifier.hpp>
 #include <kunci/engine/driver/loss_timer.hpp>
-#include <kunci/engine/driver/pump.hpp>
 #include <kunci/engine/driver/refresh_events.hpp>
 #include <kunci/engine/driver/refresher.hpp>
 #include <kunci/engine/driver/report.hpp>
@@ -20,7 +19,6 @@
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/ending.hpp>
 #include <kunci/engine/protocol/failure.hpp>
-#include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/refresh_queue.hpp>
@@ -57,9 +55,12 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
     using Result = protocol::Result;
 
   public:
-    /// REQUIRES: `lease` is held. If the constructor throws, `lease` is unchanged.
-    TenureKeeper(std::shared_ptr<LockClient> client, protocol::Lease&& lease)
-        : client_{std::move(client)}, acquired_at_{client_->clock().now()}, tenure_{std::move(lease)} {}
+    /// `source`: the argument of a `protocol::Tenure`. If the constructor throws, `source` is unchanged.
+    template <typename Source>
+    TenureKeeper(std::shared_ptr<LockClient> client, Source&& source)
+        : client_{std::move(client)},
+          acquired_at_{client_->clock().now()},
+          tenure_{std::forward<Source>(source)} {}
 
     /// Registers the tenure with the loss timer and with a refresher, either its own or the shared one. If
     /// memory or threads run out, releases the lock and rethrows.
@@ -209,7 +210,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         std::optional<Result> result{std::in_place};
         for (const EndStep step : ending->steps()) {
             if (step == EndStep::release) {
-                *result = release_lease(time);
+                *result = tenure_.release(*client_, time);
             } else {
                 take(step);
             }
@@ -223,25 +224,6 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         const auto tenure = tenure_.lock();
         if (tenure->is_finished()) return std::nullopt;
         return protocol::Ending{!tenure->end(client_->clock().now()), on_background_thread};
-    }
-
-    /// Borrows the lease from the tenure while one thread releases it. Lives on that thread's stack.
-    struct Releasing {
-        explicit Releasing(SharedTenure& t) : tenure{t}, lease{t.lock()->begin_release()} {}
-        Releasing(const Releasing&) = delete;
-        Releasing& operator=(const Releasing&) = delete;
-        ~Releasing() { tenure.lock()->end_release(std::move(lease)); }
-
-        SharedTenure& tenure;
-        protocol::Lease lease;
-    };
-
-    [[nodiscard]] Result release_lease(Duration time) {
-        Releasing releasing{tenure_};
-        const TimePoint now = client_->clock().now();
-        releasing.lease.release(now, saturating_add(now, time), false);
-        Pump{client_->transport(), client_->clock()}.run(releasing.lease);
-        return client_->conclude_release(releasing.lease);
     }
 
     /// Takes any step but the release. A background thread waits for no other one, which may be waiting for

@@ -1,13 +1,17 @@
 #pragma once
 
+#include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/connection/recall.hpp>
 #include <kunci/detail/cancellation.hpp>
 #include <kunci/detail/transport.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/time.hpp>
 
 #include <cstddef>
 #include <exception>
 #include <new>
+#include <stop_token>
 #include <string>
 
 namespace kunci::driver {
@@ -37,6 +41,17 @@ template <typename Execute>
     } catch (...) {
         return Fault{};
     }
+}
+
+/// Executes `command` on `node`. If `source` is not null, it builds the command's recall. `stop` may be null.
+template <typename Source>
+[[nodiscard]] Outcome execute(Transport& transport, std::size_t node, const Command& command,
+                              Deadline deadline, const Source* source, const std::stop_token* stop) {
+    const auto make = [source] { return source->recall_command(); };
+    const Recall recall{make};
+    return outcome_of([&] {
+        return transport.execute(node, command, deadline, source != nullptr ? &recall : nullptr, stop);
+    });
 }
 
 }  // namespace kunci::driver

@@ -26,17 +26,19 @@ namespace kunci::driver {
 class Waiter final : protocol::Wait::Client {
   public:
     /// `lease` is the lease that `acquisition` drives. All arguments must outlive the waiter.
-    Waiter(LockClient& client, protocol::Acquisition& acquisition, protocol::Lease& lease)
+    Waiter(LockClient& client, const WaitingRoom::Visit& visit, protocol::Acquisition& acquisition,
+           protocol::Lease& lease)
         : client_{client},
           acquisition_{acquisition},
           lease_{lease},
           wait_{*this, acquisition, lease},
-          seat_{client.waiting_room(), lease.key().view(), acquisition, wakeup_} {}
+          seat_{visit, lease.key().view(), acquisition, wakeup_} {}
 
     /// Returns `protocol::Wait::misfit()`.
     [[nodiscard]] kunci::detail::RareText run(const std::stop_token& cancel) {
         const std::stop_callback wake_on_cancel{cancel, [this] { wakeup_.signal(); }};
-        wait_.begin();
+        if (acquisition_.attempts() == 0) wait_.begin();  // otherwise a shortcut has sent the first request
+        if (acquisition_.take_end_of_poll()) end_poll(cancel);
         while (wait_.goes_on()) {
             // A poll starts only when the line allows it. The other waiters rely on it, so they must know.
             const bool due = acquisition_.is_polling() || seat_.brief(acquisition_);

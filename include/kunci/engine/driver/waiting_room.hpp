@@ -30,25 +30,42 @@ class WaitingRoom {
     };
 
   public:
+    /// Marks the time that a thread spends in an acquire, from before its first try.
+    class Visit {
+      public:
+        explicit Visit(WaitingRoom& room) : room_{room} {
+            ++room_.present_;
+            releases_before_ = room_.releases_;
+        }
+        Visit(const Visit&) = delete;
+        Visit& operator=(const Visit&) = delete;
+        ~Visit() { --room_.present_; }
+
+        [[nodiscard]] WaitingRoom& room() const { return room_; }
+        /// Whether this client may have released a lock since the visit began.
+        [[nodiscard]] bool has_seen_a_release() const { return room_.releases_ != releases_before_; }
+
+      private:
+        WaitingRoom& room_;
+        std::uint64_t releases_before_ = 0;
+    };
+
     /// A waiter's place in a line. A new seat is not taken: the waiter is in no line yet. The destructor
     /// leaves the line, however the wait ends. For use by the waiter's thread only.
     class Seat final : private protocol::WaitingLine::Place {
       public:
         /// `wakeup` is signalled when the waiter has something to do. All arguments must outlive the seat.
-        Seat(WaitingRoom& room, std::string_view key, const protocol::Acquisition& acquisition,
+        Seat(const Visit& visit, std::string_view key, const protocol::Acquisition& acquisition,
              Wakeup& wakeup)
             : Place{acquisition.retry_policy().retry_interval, acquisition.terms()},
-              room_{room},
+              visit_{visit},
+              room_{visit.room()},
               key_{key},
-              wakeup_{wakeup} {
-            ++room_.present_;
-            releases_before_ = room_.releases_;
-        }
+              wakeup_{wakeup} {}
         Seat(const Seat&) = delete;
         Seat& operator=(const Seat&) = delete;
         ~Seat() {
             if (taken()) leave();
-            --room_.present_;
         }
 
         /// Whether the waiter is in a line. False in a child that was forked during the wait, because the
@@ -57,7 +74,7 @@ class WaitingRoom {
 
         /// Joins the line if other threads already wait for this lock. Otherwise the waiter must try first.
         void take_behind_others(protocol::Acquisition& acquisition) {
-            if (room_.size_ == 0) return;
+            if (!room_.has_lines()) return;
             Lines& lines = room_.lines_.get();
             const std::lock_guard lock{lines.mutex};
             const auto line = lines.of_key.find(key_);
@@ -76,7 +93,7 @@ class WaitingRoom {
                 room_.size_ = lines.of_key.size();
                 // A release right after the poll found no waiter to wake. It may have been a release of
                 // another lock, which costs one needless poll.
-                if (is_first && room_.releases_ != releases_before_) line_->call(poll.at);
+                if (is_first && visit_.has_seen_a_release()) line_->call(poll.at);
             }
             line_->note(*this, poll);
         }
@@ -113,22 +130,25 @@ class WaitingRoom {
             room_.size_ = lines_->of_key.size();
         }
 
+        const Visit& visit_;
         WaitingRoom& room_;
         const std::string_view key_;
         Wakeup& wakeup_;
-        std::uint64_t releases_before_ = 0;
         Lines* lines_ = nullptr;  // null: not taken
         protocol::WaitingLine* line_ = nullptr;
     };
 
     explicit WaitingRoom(const Clock& clock) : clock_{clock} {}
 
+    /// Whether any thread waits in a line, for whatever lock.
+    [[nodiscard]] bool has_lines() const { return size_ != 0; }
+
     /// Wakes the oldest waiter for this lock, which may have just been released. Costs one atomic load if no
     /// thread is acquiring any lock of this client.
     void call(std::string_view key) {
         if (present_ == 0) return;
         ++releases_;
-        if (size_ == 0) return;
+        if (!has_lines()) return;
         Lines* lines = lines_.find();
         if (lines == nullptr) return;  // a forked child in which no thread has waited yet
         const std::lock_guard lock{lines->mutex};
@@ -139,9 +159,9 @@ class WaitingRoom {
   private:
     const Clock& clock_;
     // In a forked child these may still count the parent's waiters. That costs at most a needless poll.
-    std::atomic<std::size_t> present_{0};     // seats, taken or not
+    std::atomic<std::size_t> present_{0};     // visits
     std::atomic<std::size_t> size_{0};        // lines; written with their mutex held
-    std::atomic<std::uint64_t> releases_{0};  // counted only while a seat exists
+    std::atomic<std::uint64_t> releases_{0};  // counted only during a visit
     kunci::detail::PerProcess<Lines> lines_;
 };
 

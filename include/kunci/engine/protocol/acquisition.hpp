@@ -4,6 +4,7 @@
 #include <kunci/detail/jitter.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/quorum/split_votes.hpp>
+#include <kunci/engine/protocol/retry_policy.hpp>
 #include <kunci/engine/protocol/trouble_throttle.hpp>
 #include <kunci/engine/protocol/try_constraints.hpp>
 #include <kunci/engine/protocol/wait_report.hpp>
@@ -18,15 +19,6 @@
 #include <utility>
 
 namespace kunci::protocol {
-
-/// How long and how often to try to acquire a lock.
-struct RetryPolicy {
-    TimePoint started;
-    /// 0: try once.
-    Duration wait_timeout{0};
-    /// The longest pause between two tries.
-    Duration retry_interval = std::chrono::milliseconds{50};
-};
 
 /// The result of one poll of a lock, for the other waiters of that lock.
 struct PollResult {
@@ -52,10 +44,7 @@ class Acquisition {
   public:
     /// REQUIRES: `lease` is idle, and outlives this.
     Acquisition(Lease& lease, RetryPolicy policy, std::uint64_t seed)
-        : lease_{&lease},
-          policy_{policy},
-          give_up_at_{once() ? (TimePoint::max)() : saturating_add(policy.started, policy.wait_timeout)},
-          jitter_{seed} {}
+        : lease_{&lease}, policy_{policy}, give_up_at_{policy.ends_at()}, jitter_{seed} {}
 
     [[nodiscard]] std::optional<Request> next_request(TimePoint now) {
         if (result_ != LeaseTry::pending) return std::nullopt;
@@ -96,7 +85,7 @@ class Acquisition {
     /// When the wait ends. `TimePoint::max()` if `once()`: then only the timeout of each try applies.
     [[nodiscard]] TimePoint ends_at() const { return give_up_at_; }
     /// Whether the caller wants a single try, without waiting.
-    [[nodiscard]] bool once() const { return policy_.wait_timeout == Duration::zero(); }
+    [[nodiscard]] bool once() const { return policy_.once(); }
 
     /// Starts another try at once, unless the wait has ended. If `once()`, this allows one more try.
     /// REQUIRES: refused_at_first().
@@ -111,7 +100,7 @@ class Acquisition {
     /// Whether the wait is long enough to wait for another waiter's poll, and then still to poll if none
     /// came.
     [[nodiscard]] bool can_wait_for_others() const {
-        return (policy_.wait_timeout - shortest_first_try) / 2 >= policy_.retry_interval;
+        return (policy_.wait_timeout - RetryPolicy::shortest_first_try) / 2 >= policy_.retry_interval;
     }
 
     /// Returns the result of this waiter's last poll, once. Empty while a poll is in flight. Also empty if
@@ -193,8 +182,6 @@ class Acquisition {
     [[nodiscard]] const WaitReport& report() const { return report_; }
 
   private:
-    // The first try gets at least this long. Otherwise a wait shorter than a round trip would learn nothing.
-    static constexpr Duration shortest_first_try = std::chrono::milliseconds{100};
     static constexpr Duration longest_first_pause = std::chrono::milliseconds{50};
     // A failed poll does not show when the lock becomes free.
     static constexpr Duration longest_pause_after_failure = std::chrono::seconds{1};
@@ -202,18 +189,15 @@ class Acquisition {
     static constexpr Duration margin_of_last_try = std::chrono::milliseconds{1};
 
     void start_try(TimePoint now) {
-        const Deadline by_timeout = saturating_add(now, lease_->terms().try_timeout());
-        const Deadline by_wait =
-            attempts_ == 0 ? (std::max)(give_up_at_, saturating_add(now, shortest_first_try)) : give_up_at_;
-        const bool last = once() || by_wait <= by_timeout;
-        lease_->begin((std::min)(by_timeout, by_wait), last);
+        const TryLimit limit = policy_.limit_of_try(now, lease_->terms().try_timeout(), attempts_ == 0);
+        lease_->begin(limit.deadline, limit.is_last);
         trying_ = true;
         has_poll_result_ = false;
         try_began_ = now;
         ++tries_;
         ++attempts_;
-        try_deadline_ = (std::min)(by_timeout, by_wait);
-        ends_with_wait_ = by_wait < by_timeout;
+        try_deadline_ = limit.deadline;
+        ends_with_wait_ = limit.ends_with_wait;
     }
 
     void note_end(TimePoint now) {
@@ -265,7 +249,7 @@ class Acquisition {
 
     /// The latest time to wake. A waiter without any poll result must poll then, even if it relies on others.
     [[nodiscard]] TimePoint last_chance() const {
-        return attempts_ > 0 ? give_up_at_ : saturating_add(give_up_at_, -shortest_first_try);
+        return attempts_ > 0 ? give_up_at_ : saturating_add(give_up_at_, -RetryPolicy::shortest_first_try);
     }
 
     /// Returns when to poll next. The last poll ended at `last`. It either `failed` or found what `report_`

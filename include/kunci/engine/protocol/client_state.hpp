@@ -7,6 +7,7 @@
 #include <kunci/engine/protocol/node/validity.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
+#include <kunci/engine/protocol/shortcuts.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
@@ -102,6 +103,12 @@ class ClientState {
     }
 
     [[nodiscard]] Duration time_of_day() const { return time_of_day_.load(std::memory_order_relaxed); }
+
+    /// Whether the release of `token` may begin with a `PlainRelease`.
+    [[nodiscard]] bool has_plain_release(const LockToken& token, TimePoint now) const {
+        const KnownToken& known = kunci::detail::TokenAccess::known(token);
+        return nodes_ == 1 && PlainRelease::fits(known.traces, known.taken_until, now);
+    }
 
     /// Returns a lease that has begun to release `token`.
     [[nodiscard]] Lease start_release(const LockToken& token, TimePoint now) const {

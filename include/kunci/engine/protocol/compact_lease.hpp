@@ -2,6 +2,7 @@
 
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
+#include <kunci/engine/protocol/node/refresh_plan.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/time.hpp>
 
@@ -45,6 +46,18 @@ struct Grant {
     TimePoint refresh_until;  ///< No refresh is sent from then on. `TimePoint::min()`: no auto-refresh.
     TimePoint taken_until;    ///< See `LeaseRecord::taken_until()`.
     FencingToken fencing_token;
+
+    /// `refreshes`: the plan of the lease, which has begun.
+    [[nodiscard]] static Grant of(std::string_view key, std::string_view token, const LeaseTerms& terms,
+                                  const RefreshPlan& refreshes, TimePoint taken_until, FencingToken fencing) {
+        return {.name = {key, token},
+                .ttl = terms.ttl,
+                .drift_factor = terms.drift_factor,
+                .operation_timeout = terms.operation_timeout,
+                .refresh_until = terms.auto_refresh ? refreshes.until() : (TimePoint::min)(),
+                .taken_until = taken_until,
+                .fencing_token = fencing};
+    }
 
     [[nodiscard]] bool auto_refresh() const { return refresh_until != (TimePoint::min)(); }
 

@@ -296,9 +296,7 @@ class Lease : public LeaseRecord {
         phase_ = Phase::held;
         end_try(Try::granted);
         refreshes_.begin(terms_, now);
-        if (terms_.hold_at_least > Duration::zero()) {
-            release_.keep_taken_until(saturating_add(now, terms_.hold_at_least));
-        }
+        release_.keep_taken_until(terms_.taken_until(now));
         for (auto& node : nodes_) refreshes_.plan_next(node, terms_, now);
     }
 

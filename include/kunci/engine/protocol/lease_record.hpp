@@ -90,11 +90,8 @@ class LeaseRecord {
     [[nodiscard]] std::string_view token() const { return token_.view(); }
     [[nodiscard]] const LeaseTerms& terms() const { return terms_; }
 
-    /// The token-checked delete of this tenure, for a request with `Request::recall`. It carries the text of
-    /// the script, because no caller is left to retry after NOSCRIPT.
-    [[nodiscard]] Command recall_command() const {
-        return LockCommands{key_.view(), token_.view()}.release(scripts::Form::text, std::nullopt);
-    }
+    /// The token-checked delete of this tenure, for a request with `Request::recall`.
+    [[nodiscard]] Command recall_command() const { return LockCommands{key_.view(), token_.view()}.recall(); }
 
     /// The latest time to call `next_request` if no other event occurs. `busy`: as for `next_request`.
     [[nodiscard]] TimePoint wake_at(kunci::detail::NodeSet busy = {}) const {
@@ -165,13 +162,7 @@ class LeaseRecord {
 
     /// REQUIRES: the lease is held.
     [[nodiscard]] Grant grant() const {
-        return {.name = {key_.view(), token_.view()},
-                .ttl = terms_.ttl,
-                .drift_factor = terms_.drift_factor,
-                .operation_timeout = terms_.operation_timeout,
-                .refresh_until = terms_.auto_refresh ? refreshes_.until() : (TimePoint::min)(),
-                .taken_until = taken_until(),
-                .fencing_token = fencing_token()};
+        return Grant::of(key_.view(), token_.view(), terms_, refreshes_, taken_until(), fencing_token());
     }
 
     /// Returns the state that, together with `grant()`, is enough until the next refresh. Empty if the lease

@@ -6,6 +6,7 @@
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/shortcuts.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -38,6 +39,10 @@ class Tenure {
             lease_ = std::make_unique<Lease>(std::move(lease));
         }
     }
+
+    /// See `PlainAcquire::compact_lease`.
+    explicit Tenure(std::pair<Grant, CompactLease>&& lease) noexcept
+        : grant_{std::move(lease.first)}, compact_{lease.second} {}
 
     // ---- interface for the driver --------------------------------------------------------------------
 
@@ -147,6 +152,18 @@ class Tenure {
         lease_ = nullptr;
         is_releasing_ = true;
         return lease;
+    }
+
+    /// Returns true if the holder may send a `PlainRelease` now. It must then call `end_plain_release`, unless
+    /// it goes on with `begin_release`. REQUIRES: `end` was called.
+    [[nodiscard]] bool begin_plain_release(TimePoint now) {
+        is_releasing_ = !lease_ && PlainRelease::fits(traces(), grant_.taken_until, now);
+        return is_releasing_;
+    }
+
+    void end_plain_release(bool released) noexcept {
+        is_releasing_ = false;
+        if (released) release_is_certain_ = cleaned_up_ = true;
     }
 
     void end_release(Lease&& lease) noexcept {

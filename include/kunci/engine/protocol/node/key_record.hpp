@@ -25,6 +25,14 @@ class KeyRecord {
         released,   ///< This tenure has certainly released the key.
     };
 
+    /// The record after a first acquire that has succeeded.
+    [[nodiscard]] static KeyRecord granted_until(TimePoint until) {
+        KeyRecord record;
+        record.state_ = KeyState::ours;
+        record.certain_until_ = until;
+        return record;
+    }
+
     [[nodiscard]] bool is(KeyState state) const { return state_ == state; }
     [[nodiscard]] bool touched() const { return !is(KeyState::untouched); }
 

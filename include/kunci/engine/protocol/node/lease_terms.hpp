@@ -58,6 +58,10 @@ struct LeaseTerms {
     [[nodiscard]] Duration refresh_timeout() const {
         return (std::min)(background_timeout(operation_timeout), ttl / 6);
     }
+    /// Until when a lock that is granted `now` stays taken. `TimePoint::min()` if a release frees it at once.
+    [[nodiscard]] TimePoint taken_until(TimePoint now) const {
+        return hold_at_least > Duration::zero() ? saturating_add(now, hold_at_least) : (TimePoint::min)();
+    }
     /// The longest that a destructor waits for the release. After that, the release continues in the
     /// background.
     [[nodiscard]] Duration destructor_timeout() const {

@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <optional>
 
 namespace kunci::protocol {
 
@@ -30,10 +31,18 @@ class RefreshPlan {
 
     /// Schedules the node's next refresh, based on its last outcome.
     void plan_next(LeaseNode& node, const LeaseTerms& terms, TimePoint now) {
-        node.due.reset();
-        if (!terms.auto_refresh) return;
-        const TimePoint due = after(terms, node, now);
-        if (due < until_) node.due = due;
+        const Exchange& last = node.exchange;
+        node.due = last.said(Verdict::Answer::yes) ? after_success(terms, last.sent_at())
+                                                   : after_failure(terms, node, now);
+    }
+
+    /// When the next refresh is due, after the request that was sent at `sent_at` has succeeded. Empty: never.
+    [[nodiscard]] std::optional<TimePoint> after_success(const LeaseTerms& terms, TimePoint sent_at) {
+        if (!terms.auto_refresh) return std::nullopt;
+        const Duration interval = terms.refresh_interval();
+        const TimePoint due = saturating_add(sent_at, interval) - jitter_.up_to(interval / 10);
+        const Duration tick = std::max<Duration>(interval / ticks_per_interval, Duration{1});
+        return if_allowed(due - due.time_since_epoch() % tick);
     }
 
   private:
@@ -41,19 +50,19 @@ class RefreshPlan {
     // several are then due at once and are sent together.
     static constexpr int ticks_per_interval = 1000;
 
-    [[nodiscard]] TimePoint after(const LeaseTerms& terms, const LeaseNode& node, TimePoint now) {
+    [[nodiscard]] std::optional<TimePoint> if_allowed(TimePoint due) const {
+        return due < until_ ? std::optional{due} : std::nullopt;
+    }
+
+    [[nodiscard]] std::optional<TimePoint> after_failure(const LeaseTerms& terms, const LeaseNode& node,
+                                                         TimePoint now) const {
+        if (!terms.auto_refresh) return std::nullopt;
         const Exchange& last = node.exchange;
-        if (last.said(Verdict::Answer::yes)) {
-            const Duration interval = terms.refresh_interval();
-            const TimePoint due = saturating_add(last.sent_at(), interval) - jitter_.up_to(interval / 10);
-            return due -
-                   due.time_since_epoch() % std::max<Duration>(interval / ticks_per_interval, Duration{1});
-        }
         // Not urgent: the key is not certain on this node, and the node has failed before.
         const bool urgent = node.key.certain_until() > now || !node.in_trouble;
         const bool soon = urgent && !last.verdict().permanent;
         const Duration gap = soon ? terms.refresh_retry_interval() : terms.ttl / 6;
-        return (std::max)(saturating_add(last.sent_at(), gap), saturating_add(now, gap / 2));
+        return if_allowed((std::max)(saturating_add(last.sent_at(), gap), saturating_add(now, gap / 2)));
     }
 
     kunci::detail::Jitter jitter_;

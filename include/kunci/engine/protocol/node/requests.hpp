@@ -93,6 +93,10 @@ class LockCommands {
         return command;
     }
 
+    /// The release for `Request::recall`. It carries the text of the script, because no caller is left to retry
+    /// after NOSCRIPT.
+    [[nodiscard]] Command recall() const { return release(scripts::Form::text, std::nullopt); }
+
     /// A release with a token that no lock has, so it is harmless however late it arrives. It carries the
     /// text of the script, so it takes one round trip.
     [[nodiscard, gnu::cold]] Command probe() const {

@@ -1,0 +1,120 @@
+#pragma once
+
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/connection/reply.hpp>
+#include <kunci/detail/traces.hpp>
+#include <kunci/engine/protocol/compact_lease.hpp>
+#include <kunci/engine/protocol/node/key_record.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
+#include <kunci/engine/protocol/node/refresh_plan.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/retry_policy.hpp>
+#include <kunci/scripts/script.hpp>
+#include <kunci/time.hpp>
+
+#include <cstdint>
+#include <optional>
+#include <string_view>
+#include <utility>
+
+// Most locks have a plain life: one server, SET replies OK, and the release replies 1. These two classes
+// cover that without a `Lease`. It saves time, because a process finds its code cold after each system call.
+//
+// A shortcut sends the command that the lease would send first, and recognises only the plain reply. After
+// any other outcome the driver builds the lease and calls `catch_up`. So every other decision is the lease's.
+// tests/unit/shortcuts_test.cpp checks that both ways agree.
+
+namespace kunci::protocol {
+
+/// The first try of an acquire.
+class PlainAcquire {
+  public:
+    /// Whether a lease with these terms begins with SET, on its only node.
+    [[nodiscard]] static bool fits(const LeaseTerms& terms) {
+        return terms.nodes == 1 && !terms.fencing && terms.unprobed.empty();
+    }
+
+    /// The command must be sent after `policy.started`. All arguments must outlive this. REQUIRES: fits(terms).
+    PlainAcquire(std::string_view key, std::string_view token, const LeaseTerms& terms,
+                 const RetryPolicy& policy)
+        : key_{key},
+          token_{token},
+          terms_{terms},
+          sent_at_{policy.started},
+          limit_{policy.limit_of_try(sent_at_, terms.try_timeout(), true)},
+          valid_until_{saturating_add(sent_at_, terms.validity())} {}
+
+    [[nodiscard]] Command command() const { return LockCommands{key_, token_}.set(terms_.ttl); }
+    [[nodiscard]] Deadline deadline() const { return limit_.deadline; }
+    /// See `Request::recall`.
+    [[nodiscard]] bool may_be_recalled() const { return limit_.is_last; }
+    [[nodiscard]] Command recall_command() const { return LockCommands{key_, token_}.recall(); }
+
+    /// Returns true if `outcome` grants the lock, and the lease has not run out by `now`.
+    [[nodiscard]] bool is_granted_by(const Outcome& outcome, TimePoint now) {
+        granted_at_ = now;
+        return outcome.has_reply() && outcome.reply().is(Reply::Kind::status) &&
+               std::string_view{outcome.reply().text()} == "OK" && now < valid_until_;
+    }
+
+    /// What a `LockToken` knows. REQUIRES: the lock is granted.
+    [[nodiscard]] kunci::detail::KnownToken known_token() const {
+        return {.valid_until = valid_until_,
+                .taken_until = terms_.taken_until(granted_at_),
+                .traces = {.ttl = terms_.ttl}};
+    }
+
+    /// What a `Tenure` starts from. `seed`: as for a `Lease`. REQUIRES: the lock is granted.
+    [[nodiscard]] std::pair<Grant, CompactLease> compact_lease(std::uint64_t seed) const {
+        RefreshPlan refreshes{seed};
+        refreshes.begin(terms_, granted_at_);
+        const std::optional<TimePoint> refresh_at = refreshes.after_success(terms_, sent_at_);
+        return {
+            Grant::of(key_, token_, terms_, refreshes, terms_.taken_until(granted_at_), {}),
+            CompactLease{KeyRecord::granted_until(valid_until_), refresh_at.value_or((TimePoint::max)())}};
+    }
+
+  private:
+    std::string_view key_;
+    std::string_view token_;
+    const LeaseTerms& terms_;
+    TimePoint sent_at_;
+    TryLimit limit_;
+    TimePoint valid_until_;
+    TimePoint granted_at_;
+};
+
+/// The first attempt of a release.
+struct PlainRelease {
+    /// Whether a release at `now` deletes the key at once, and then nothing is left to watch for.
+    /// REQUIRES: the lock has one node.
+    [[nodiscard]] static bool fits(const kunci::detail::Traces& traces, TimePoint taken_until,
+                                   TimePoint now) {
+        return traces.absent.empty() && traces.in_doubt.empty() && traces.asked_again.empty() &&
+               now >= taken_until;
+    }
+
+    [[nodiscard]] Command command() const {
+        return LockCommands{key, token}.release(scripts::Form::digest, std::nullopt);
+    }
+    [[nodiscard]] static bool is_released_by(const Outcome& outcome) {
+        return outcome.has_reply() && outcome.reply().is(Reply::Kind::integer) &&
+               outcome.reply().integer() == 1;
+    }
+
+    std::string_view key;
+    std::string_view token;
+    TimePoint sent_at;  ///< The command must be sent after this.
+    Deadline deadline;
+};
+
+/// Tells a machine that has just begun that a shortcut has sent its first request after `sent_at`. `outcome`:
+/// what came of it at `now`. If that is null, the request stays in flight.
+template <typename Machine>
+void catch_up(Machine& machine, TimePoint sent_at, const Outcome* outcome, TimePoint now) {
+    const std::optional<Request> request = machine.next_request(sent_at);
+    if (request && outcome != nullptr) machine.on_outcome(request->node, request->id, *outcome, now);
+}
+
+}  // namespace kunci::protocol
