@@ -59,7 +59,6 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/driver/pump.hpp
     include/kunci/engine/driver/refresh_events.hpp
     include/kunci/engine/driver/refresher.hpp
-    include/kunci/engine/driver/report.hpp
     include/kunci/engine/driver/server_events.hpp
     include/kunci/engine/driver/shared_tenure.hpp
     include/kunci/engine/driver/submitting.hpp
@@ -93,7 +92,6 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/node/script_errors.hpp
     include/kunci/engine/protocol/node/script_text.hpp
     include/kunci/engine/protocol/node/server_facts.hpp
-    include/kunci/engine/protocol/node/validity.hpp
     include/kunci/engine/protocol/node/verdict.hpp
     include/kunci/engine/protocol/node/vote.hpp
     include/kunci/engine/protocol/owed_releases.hpp
@@ -110,7 +108,6 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/quorum/votes.hpp
     include/kunci/engine/protocol/refresh_queue.hpp
     include/kunci/engine/protocol/release_queue.hpp
-    include/kunci/engine/protocol/retry_policy.hpp
     include/kunci/engine/protocol/send_window.hpp
     include/kunci/engine/protocol/shortcuts.hpp
     include/kunci/engine/protocol/tenure.hpp

@@ -2,7 +2,7 @@
 
 // Reads keys from all servers.
 
-#include <kunci/engine/protocol/node/validity.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/kunci.hpp>
 
 #include "durations.hpp"

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/engine/protocol/node/validity.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 

@@ -53,7 +53,7 @@ class LockToken {
     /// Returns the fencing token of this tenure, for the check at the resource. It is empty if
     /// `LockOptions::fencing` was off, or if this token was rebuilt from its strings. To keep it, store its
     /// `FencingToken::value()` with the strings.
-    [[nodiscard]] FencingToken fencing_token() const noexcept { return known_.fencing_token; }
+    [[nodiscard]] FencingToken fencing_token() const noexcept { return FencingToken{known_.fencing_token}; }
 
     /// Compares the keys and the secret tokens, and nothing else.
     friend bool operator==(const LockToken& a, const LockToken& b) noexcept {

@@ -1,6 +1,6 @@
 // Goes through every schedule in which a few clients can acquire one lock on three servers, and proves that the fencing tokens
 // rise in the order in which they hold it. See --help.
-#include <kunci/engine/protocol/node/validity.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
 
 #include "fencing_parts.hpp"
 

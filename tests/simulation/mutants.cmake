@@ -29,7 +29,7 @@ target_include_directories(kunci_mutants BEFORE PRIVATE "${mutated}")
 target_compile_options(kunci_mutants PRIVATE -Og -w -include "${CMAKE_CURRENT_LIST_DIR}/mutant.hpp")
 kunci_add_test(simulation.finds_nothing_without_a_mutant LABEL search COMMAND kunci_mutants --servers 3 --schedules 100)
 
-add_mutant(quorum_of_half containment engine/protocol/node/validity.hpp
+add_mutant(quorum_of_half containment engine/protocol/node/lease_terms.hpp
     "nodes / 2 + 1" "(MUTANT ? nodes / 2 : ORIGINAL)" --schedules 10)
 add_mutant(second_vote_of_one_server containment engine/protocol/quorum/votes.hpp
     "other.server == server" "(!MUTANT && ORIGINAL)" --moving-names --schedules 1000)

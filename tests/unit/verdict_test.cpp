@@ -1,4 +1,4 @@
-#include <kunci/engine/protocol/node/validity.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 
 #include <gtest/gtest.h>

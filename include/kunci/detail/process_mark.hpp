@@ -30,10 +30,17 @@ class ProcessMark {
     };
 
     [[nodiscard]] static std::uint32_t current() {
+        const Number* const page = known_page.load(std::memory_order_acquire);
+        const std::uint32_t number = page != nullptr ? page->load(std::memory_order_acquire) : 0;
+        return number != 0 ? number : find_current();
+    }
+
+    /// For the first check of a process.
+    [[nodiscard, gnu::cold]] static std::uint32_t find_current() {
         Number* const page = immortal<Page>().number;
         if (page == nullptr) return static_cast<std::uint32_t>(::getpid());  // a kernel before 4.14
-        const std::uint32_t number = page->load(std::memory_order_acquire);
-        return number != 0 ? number : enter_process(*page);
+        known_page.store(page, std::memory_order_release);
+        return enter_process(*page);
     }
 
     /// Maps a page that is zeroed in a forked child. Returns null if the kernel does not support that. The
@@ -57,6 +64,8 @@ class ProcessMark {
         const std::uint32_t next = last.fetch_add(1) + 1;
         return page.compare_exchange_strong(seen, next) ? next : seen;
     }
+
+    static inline constinit std::atomic<const Number*> known_page{nullptr};
 
     std::uint32_t number_;
 };

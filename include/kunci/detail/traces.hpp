@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/fencing_token.hpp>
 #include <kunci/time.hpp>
 
 #include <bit>
@@ -66,11 +65,17 @@ struct KnownToken {
     TimePoint valid_until = (TimePoint::min)();  ///< `TimePoint::min()` if unknown.
     TimePoint taken_until = (TimePoint::min)();  ///< The end of `hold_at_least`.
     Traces traces = {};
-    FencingToken fencing_token = {};
-    bool release_in_doubt = false;  ///< An earlier release got no reply.
-    bool is_spent = false;          ///< A release was attempted, so the token must never hold the lock again.
+    std::uint64_t fencing_token = 0;  ///< Its `FencingToken::value()`.
+    bool release_in_doubt = false;    ///< An earlier release got no reply.
+    bool is_spent = false;  ///< A release was attempted, so the token must never hold the lock again.
 
     [[nodiscard]] bool knows_validity() const noexcept { return valid_until != (TimePoint::min)(); }
+
+    /// Records a release with a certain result.
+    void note_released() noexcept {
+        valid_until = (TimePoint::min)();
+        release_in_doubt = false;
+    }
 };
 
 }  // namespace kunci::detail

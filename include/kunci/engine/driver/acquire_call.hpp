@@ -11,7 +11,7 @@
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/protocol/lease.hpp>
-#include <kunci/engine/protocol/retry_policy.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>
 #include <kunci/engine/protocol/ttl_query.hpp>
 #include <kunci/lock_key.hpp>

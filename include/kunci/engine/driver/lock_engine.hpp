@@ -5,7 +5,6 @@
 #include <kunci/detail/engine.hpp>
 #include <kunci/engine/driver/acquire_call.hpp>
 #include <kunci/engine/driver/lock_client.hpp>
-#include <kunci/engine/driver/report.hpp>
 #include <kunci/engine/driver/tenure_keeper.hpp>
 #include <kunci/engine/driver/transport.hpp>
 #include <kunci/engine/protocol/failure.hpp>
@@ -58,7 +57,11 @@ class LockEngine final : public kunci::detail::Engine {
         protocol::KnownToken& known = TokenAccess::known(token);
         known.is_spent = true;  // first, because the release may throw
         const protocol::Result result = client_->release(token);
-        protocol::learn_from_release(known, result);
+        if (result.failure) {
+            protocol::learn_from_failed_release(known, result.failure->code);
+        } else {
+            known.note_released();
+        }
         return report(result, error);
     }
 

@@ -14,7 +14,6 @@
 #include <kunci/engine/driver/loss_timer.hpp>
 #include <kunci/engine/driver/refresh_events.hpp>
 #include <kunci/engine/driver/refresher.hpp>
-#include <kunci/engine/driver/report.hpp>
 #include <kunci/engine/driver/shared_tenure.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/ending.hpp>
@@ -98,7 +97,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
     [[nodiscard]] LockToken token() override {
         LockToken token{LockKey::from_complete(key()), grant().name.token(), valid_until()};
         protocol::KnownToken& known = kunci::detail::TokenAccess::known(token);
-        known.fencing_token = fencing_token();
+        known.fencing_token = fencing_token().value();
         known.taken_until = grant().taken_until;
         if (home_.is_of_this_process()) {
             const auto tenure = tenure_.lock();

@@ -3,8 +3,8 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/detail/jitter.hpp>
 #include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/quorum/split_votes.hpp>
-#include <kunci/engine/protocol/retry_policy.hpp>
 #include <kunci/engine/protocol/trouble_throttle.hpp>
 #include <kunci/engine/protocol/try_constraints.hpp>
 #include <kunci/engine/protocol/wait_report.hpp>

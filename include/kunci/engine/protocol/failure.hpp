@@ -191,4 +191,19 @@ struct Holder {
     throw ConnectionError{failure.code, failure.what, failure.nodes};
 }
 
+/// Writes `failure` to `error`, or throws it if `error` is null. Returns true if `failure` is null.
+[[nodiscard]] inline bool report(const Failure* failure, std::error_code* error) {
+    if (error != nullptr) {
+        *error = failure != nullptr ? make_error_code(failure->code) : std::error_code{};
+    } else if (failure != nullptr) {
+        raise(*failure);
+    }
+    return failure == nullptr;
+}
+
+/// Returns whether the lock was ours. Reports a failure as the overload above does.
+[[nodiscard]] inline bool report(const Result& result, std::error_code* error) {
+    return report(result.failure ? &*result.failure : nullptr, error) && result.was_ours;
+}
+
 }  // namespace kunci::protocol

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <kunci/detail/traces.hpp>
-#include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/lease_record.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
@@ -17,16 +16,13 @@ using kunci::detail::KnownToken;
     return {.valid_until = lease.valid_until(),
             .taken_until = lease.taken_until(),
             .traces = lease.traces(),
-            .fencing_token = lease.fencing_token()};
+            .fencing_token = lease.fencing_token().value()};
 }
 
-/// Updates `token` with the result of its release. After a failure it keeps `valid_until`, because the
-/// release is worth retrying until then.
-inline void learn_from_release(KnownToken& token, const Result& result) {
-    const auto& failure = result.failure;
-    if (!failure) token.valid_until = (TimePoint::min)();
-    token.release_in_doubt =
-        failure && (token.release_in_doubt || group_of(failure->code) == Errc::maybe_executed);
+/// Updates `token` after its release has failed. It keeps `valid_until`, because the release is worth retrying
+/// until then.
+inline void learn_from_failed_release(KnownToken& token, Errc code) {
+    token.release_in_doubt |= group_of(code) == Errc::maybe_executed;
 }
 
 /// Updates `token` with the results of a refresh, even if the refresh failed as a whole. If any node refused,

@@ -9,7 +9,6 @@
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/refresh_plan.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
-#include <kunci/engine/protocol/retry_policy.hpp>
 #include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
 

@@ -2,8 +2,8 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
-#include <kunci/engine/protocol/node/validity.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/time.hpp>
 

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/engine/protocol/node/validity.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/fencing_gate.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_guard.hpp>

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <kunci/detail/traces.hpp>
-#include <kunci/engine/protocol/node/validity.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -10,7 +9,30 @@
 #include <cstdint>
 #include <optional>
 
+// The parameters of a lease and of the wait for it, and the times that follow from them.
+
 namespace kunci::protocol {
+
+/// What is subtracted from the TTL besides drift. 1 ms is for the server's clock, which counts whole
+/// milliseconds. 1 ms is for servers that expire a key at its last millisecond instead of after it.
+inline constexpr Duration granularity = std::chrono::milliseconds{2};
+
+/// How long the client may rely on a lock with this `ttl`: `ttl - ceil(drift_factor * ttl) - 2 ms`. The time
+/// counts from before the request was sent. It ends before the key expires, provided that the rates of the
+/// client's and the server's clock differ by at most `drift_factor`. Zero or less means that the TTL is too
+/// short to use.
+[[nodiscard]] inline Duration validity(Duration ttl, double drift_factor) {
+    const double exact = static_cast<double>(ttl.count()) * drift_factor;
+    auto drift = static_cast<Duration::rep>(exact);
+    if (static_cast<double>(drift) < exact) ++drift;
+    return ttl - Duration{drift} - granularity;
+}
+
+/// How many nodes must agree. Any two quorums share a node. `nodes` is the number of configured nodes,
+/// reachable or not.
+[[nodiscard]] constexpr std::size_t quorum_of(std::size_t nodes) {
+    return nodes / 2 + 1;
+}
 
 /// The timeout for a reply that the user has not asked for: in the background and in destructors. It is
 /// capped because `operation_timeout` may be long or unlimited.
@@ -70,6 +92,40 @@ struct LeaseTerms {
     }
     [[nodiscard]] Duration refresh_retry_interval() const {
         return std::max<Duration>(ttl / 20, std::chrono::milliseconds{1});
+    }
+};
+
+/// When one try to acquire a lock ends at the latest.
+struct TryLimit {
+    Deadline deadline;
+    bool is_last;         ///< No other try follows if the deadline passes.
+    bool ends_with_wait;  ///< The end of the wait has shortened the try.
+};
+
+/// How long and how often to try to acquire a lock.
+struct RetryPolicy {
+    /// The first try gets at least this long. Otherwise a wait shorter than a round trip would learn nothing.
+    static constexpr Duration shortest_first_try = std::chrono::milliseconds{100};
+
+    TimePoint started;
+    /// 0: try once.
+    Duration wait_timeout{0};
+    /// The longest pause between two tries.
+    Duration retry_interval = std::chrono::milliseconds{50};
+
+    [[nodiscard]] bool once() const { return wait_timeout == Duration::zero(); }
+
+    /// When the wait ends. `TimePoint::max()` if `once()`: then only the timeout of each try applies.
+    [[nodiscard]] TimePoint ends_at() const {
+        return once() ? (TimePoint::max)() : saturating_add(started, wait_timeout);
+    }
+
+    /// The limit of a try that starts `now`. `timeout`: see `LeaseTerms::try_timeout`.
+    [[nodiscard]] TryLimit limit_of_try(TimePoint now, Duration timeout, bool is_first) const {
+        const Deadline by_timeout = saturating_add(now, timeout);
+        const Deadline by_wait =
+            is_first ? (std::max)(ends_at(), saturating_add(now, shortest_first_try)) : ends_at();
+        return {(std::min)(by_timeout, by_wait), once() || by_wait <= by_timeout, by_wait < by_timeout};
     }
 };
 
