@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # check-layering.sh FOLDER: checks the includes of every header below FOLDER/kunci against the one-way rule
-# of dependency. Prints each offence as file:line and fails if there was one.
+# of dependency, and that each header is short and keeps to the job of its layer. Prints each offence as file:line and fails if there was one.
 set -euo pipefail
 cd "$1"
 
@@ -36,6 +36,11 @@ pure_layers=' vocabulary connection scripts node quorum protocol '
 impure_includes='^(thread|mutex|shared_mutex|condition_variable|semaphore|latch|barrier|future|poll\.h|netdb\.h|pthread\.h|netinet/.*|arpa/.*|sys/(socket|epoll|select|poll|un)\.h)$'
 # time.hpp defines the clock that others may look at.
 clock_definition=kunci/time.hpp
+
+# The driver decides nothing, so it has no time and no count of its own.
+tuning='std::chrono::|constexpr +(Duration|std::size_t|int|double|auto) '
+
+most_lines=400
 
 standard_or_system='^([a-z0-9_]+|(sys|netinet|arpa|linux)/[a-z0-9_]+\.h|(cxxabi|dlfcn|errno|fcntl|limits|netdb|poll|pthread|sched|setjmp|signal|stdlib|string|strings|time|ucontext|unistd)\.h|sanitizer/[a-z_]+\.h)$'
 
@@ -96,6 +101,14 @@ for header in $headers; do
             offend "$header:$line: include headers as <...>"
         fi
     done < <(grep -nE '^[[:space:]]*#[[:space:]]*include' "$header" || true)
+    if [ "$(wc -l <"$header")" -gt "$most_lines" ]; then
+        offend "$header: has more than $most_lines lines; split it"
+    fi
+    if [[ $own_layer == driver ]]; then
+        while IFS=: read -r line text; do
+            offend "$header:$line: a constant that tunes behaviour belongs into engine/protocol/"
+        done < <(grep -nE "$tuning" "$header" || true)
+    fi
     if [[ $pure_layers == *" $own_layer "* && $header != "$clock_definition" ]]; then
         while IFS=: read -r line text; do
             offend "$header:$line: looks at a clock, which the layer '$own_layer' must not"
