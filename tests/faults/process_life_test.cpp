@@ -17,6 +17,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <array>
 #include <atomic>
 #include <chrono>
 #include <filesystem>
@@ -289,6 +290,46 @@ TEST(ProcessLife, thread_that_is_cancelled_in_a_command_unwinds_and_leaves_nothi
     server.resume();
     EXPECT_TRUE(gone(server, "lock:k", 10s));
     EXPECT_TRUE(locks.try_lock("k"));
+}
+
+/// Cancels a thread while `release` waits for a server that stands still.
+void cancel_in_release(const std::function<void()>& release) {
+    std::atomic<pid_t> asking = 0;
+    cancel_when([&] { return asking != 0 && sleeps(asking); },
+                [&] {
+                    asking = ::gettid();
+                    release();
+                });
+}
+
+TEST(ProcessLife, thread_that_is_cancelled_in_a_release_leaves_that_to_the_background) {
+    RedisServer server;
+    auto locks = client(server, {.operation_timeout = 10s});
+    auto token = locks.acquire("k", {.ttl = 60s});
+    server.command(
+        {"SCRIPT", "FLUSH"});  // so the first attempt fails, and only the background can release it
+    server.pause();
+    cancel_in_release([&] { static_cast<void>(locks.release(token)); });
+    server.resume();
+    EXPECT_TRUE(gone(server, "lock:k", 10s));
+}
+
+TEST(ProcessLife, thread_that_is_cancelled_while_it_releases_a_redlock_in_a_catch_block_unwinds) {
+    std::array<RedisServer, 3> servers;
+    std::vector<HiredisConnection> connections;
+    for (const RedisServer& each : servers) connections.emplace_back(each.url());
+    Redlock locks{std::move(connections), {.operation_timeout = 10s}};
+    auto token = locks.acquire("k", {.ttl = 60s, .wait_timeout = 10s});
+    for (RedisServer& each : servers) each.pause();
+    cancel_in_release([&] {
+        try {
+            throw std::runtime_error("the work has failed");
+        } catch (const std::runtime_error&) {
+            static_cast<void>(locks.release(token));
+        }
+    });
+    for (RedisServer& each : servers) each.resume();
+    for (const RedisServer& each : servers) EXPECT_TRUE(gone(each, "lock:k", 10s));
 }
 
 /// After a time that is too short to sleep for.

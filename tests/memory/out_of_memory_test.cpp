@@ -11,6 +11,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <exception>
 #include <new>
 #include <optional>
 #include <stop_token>
@@ -74,36 +75,40 @@ TEST(OutOfMemory, for_a_moment_while_the_answer_to_a_refresh_is_read_costs_no_lo
     }
 }
 
-/// Fails one allocation right behind the answer to the first SET.
+/// Fails one allocation right behind the answer to the first SET. `loses_it`: that answer is lost.
 class ShortOfMemory {
   public:
-    ShortOfMemory(kunci::testing::InMemoryConnection inner, int allocation)
-        : inner_{std::move(inner)}, allocation_{allocation} {}
+    ShortOfMemory(kunci::testing::InMemoryConnection inner, int allocation, bool loses_it)
+        : inner_{std::move(inner)}, allocation_{allocation}, loses_it_{loses_it} {}
 
     Outcome execute(const Command& command, Deadline deadline) {
         Outcome outcome = inner_.execute(command, deadline);
-        if (command.name() == "SET") failing_allocation = std::exchange(allocation_, 0);
+        if (command.name() != "SET") return outcome;
+        if (std::exchange(loses_it_, false)) outcome = kunci::Fault{};
+        failing_allocation = std::exchange(allocation_, 0);
         return outcome;
     }
 
   private:
     kunci::testing::InMemoryConnection inner_;
     int allocation_;
+    bool loses_it_;
 };
 
 /// `take(locks)` has the lock `key` while its result lives. Returns how many times there was no memory for that.
-int failures_without_a_key_left(const std::string& key, const auto& take) {
+int failures_without_a_key_left(const std::string& key, const auto& take, bool loses_answer = false) {
     int failed = 0;
     for (int allocation = 1; allocation <= 12; ++allocation) {
         kunci::testing::ManualClock clock;
         kunci::testing::InMemoryServer server{clock};
-        kunci::DistributedLock locks{ShortOfMemory{server.connect(), allocation}, clock};
+        kunci::DistributedLock locks{ShortOfMemory{server.connect(), allocation, loses_answer}, clock};
         try {
             const auto held = take(locks);
             failing_allocation = 0;
-        } catch (const std::bad_alloc&) {
+        } catch (const std::exception&) {  // bad_alloc, or an Error if it has hit the connection
             ++failed;
-            while (server.command({"EXISTS", "lock:" + key}).integer() == 1) std::this_thread::yield();
+            const auto is_gone = [&] { return server.command({"EXISTS", "lock:" + key}).integer() == 0; };
+            EXPECT_TRUE(kunci::test::poll_until(is_gone, 20s)) << "allocation " << allocation << " failed";
         }
     }
     return failed;
@@ -118,6 +123,12 @@ TEST(OutOfMemory, when_the_token_of_a_long_key_is_made_leaves_no_key_behind) {
     const std::string key(200, 'k');
     const auto acquire = [&](auto& locks) { return locks.acquire(key); };
     EXPECT_GE(failures_without_a_key_left(key, acquire), 1);
+}
+
+TEST(OutOfMemory, when_the_answer_to_the_first_try_is_lost_leaves_no_key_behind) {
+    const std::string key(900, 'k');  // its commands take memory, too
+    const auto acquire = [&](auto& locks) { return locks.acquire(key); };
+    EXPECT_GE(failures_without_a_key_left(key, acquire, true), 2);
 }
 
 /// Commands for two servers.

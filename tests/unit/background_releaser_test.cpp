@@ -22,6 +22,7 @@ using namespace std::chrono_literals;
 using kunci::TimePoint;
 using kunci::detail::SingleNode;
 using kunci::driver::BackgroundReleaser;
+using kunci::protocol::HolderIs;
 using kunci::protocol::Lease;
 using kunci::test::sleeps;
 
@@ -60,8 +61,8 @@ class BackgroundReleaserTest : public testing::Test {
 
 TEST_F(BackgroundReleaserTest, releases_what_it_is_given) {
     BackgroundReleaser releaser{transport_, clock_, 1s};
-    releaser.take(acquired("one"));
-    releaser.take(acquired("two"));
+    releaser.take(acquired("one"), HolderIs::gone);
+    releaser.take(acquired("two"), HolderIs::gone);
     while (exists("one") || exists("two")) std::this_thread::yield();
 }
 
@@ -69,7 +70,7 @@ TEST_F(BackgroundReleaserTest, starts_again_after_it_had_nothing_to_do) {
     BackgroundReleaser releaser{transport_, clock_, 1s};
     for (int i = 0; i < 20; ++i) {
         const std::string key = std::to_string(i);
-        releaser.take(acquired(key));
+        releaser.take(acquired(key), HolderIs::gone);
         while (exists(key)) std::this_thread::yield();
     }
 }
@@ -78,7 +79,7 @@ TEST_F(BackgroundReleaserTest, keeps_trying_and_then_leaves_it_to_the_ttl) {
     BackgroundReleaser releaser{transport_, clock_, 1s};
     faults_.cut_link();
     const TimePoint start = clock_.now();
-    releaser.take(acquired("k"));
+    releaser.take(acquired("k"), HolderIs::gone);
     for (; clock_.now() < start + 10s; clock_.advance(1s)) ASSERT_TRUE(clock_.await_sleepers(1));
     ASSERT_TRUE(exists("k"));
     faults_.mend_link();
@@ -90,7 +91,7 @@ TEST_F(BackgroundReleaserTest, keeps_trying_and_then_leaves_it_to_the_ttl) {
     EXPECT_LT(clock_.now(), start + 25s) << "it must be the release that ended it, not the TTL";
 
     faults_.cut_link();
-    releaser.take(acquired("other"));
+    releaser.take(acquired("other"), HolderIs::gone);
     while (clock_.await_sleepers(1, 50ms)) clock_.advance(1s);
     EXPECT_LE(clock_.now(), start + 45s) << "it must not go on for ever";
 }
@@ -98,8 +99,8 @@ TEST_F(BackgroundReleaserTest, keeps_trying_and_then_leaves_it_to_the_ttl) {
 TEST_F(BackgroundReleaserTest, gives_everything_one_try_when_it_is_destroyed) {
     {
         BackgroundReleaser releaser{transport_, clock_, 1s};
-        releaser.take(acquired("one"));
-        releaser.take(acquired("two"));
+        releaser.take(acquired("one"), HolderIs::gone);
+        releaser.take(acquired("two"), HolderIs::gone);
     }
     EXPECT_FALSE(exists("one"));
     EXPECT_FALSE(exists("two"));
@@ -108,12 +109,12 @@ TEST_F(BackgroundReleaserTest, gives_everything_one_try_when_it_is_destroyed) {
 TEST_F(BackgroundReleaserTest, is_destroyed_at_once_though_the_server_is_away) {
     faults_.cut_link();
     BackgroundReleaser releaser{transport_, clock_, 1s};
-    releaser.take(acquired("k"));
+    releaser.take(acquired("k"), HolderIs::gone);
 }
 
 TEST_F(BackgroundReleaserTest, gives_what_it_looks_after_one_more_try_when_it_is_destroyed) {
     std::optional<BackgroundReleaser> releaser{std::in_place, transport_, clock_, 1s};
-    releaser->take(in_doubt("k"));
+    releaser->take(in_doubt("k"), HolderIs::gone);
     ASSERT_TRUE(clock_.await_sleepers(1));
     server_.command({"SET", "k", "token", "PX", "30000"});  // the attempt that was in doubt
     releaser.reset();
@@ -123,8 +124,8 @@ TEST_F(BackgroundReleaserTest, gives_what_it_looks_after_one_more_try_when_it_is
 TEST_F(BackgroundReleaserTest, tries_the_others_though_one_has_failed_when_it_is_destroyed) {
     std::optional<BackgroundReleaser> releaser{std::in_place, transport_, clock_, 1s};
     faults_.cut_link();
-    releaser->take(acquired("one"));
-    releaser->take(acquired("two"));
+    releaser->take(acquired("one"), HolderIs::gone);
+    releaser->take(acquired("two"), HolderIs::gone);
     ASSERT_TRUE(clock_.await_sleepers(1));
     faults_.mend_link();
     faults_.disconnect({.times = 1});
@@ -136,8 +137,8 @@ TEST_F(BackgroundReleaserTest, names_what_is_unfinished_until_it_is_finished) {
     BackgroundReleaser releaser{transport_, clock_, 1s};
     const kunci::LockKey key{"", "k"};
     EXPECT_TRUE(releaser.unfinished(key).empty());
-    releaser.take(in_doubt("k"));
-    releaser.take(in_doubt("other"));
+    releaser.take(in_doubt("k"), HolderIs::gone);
+    releaser.take(in_doubt("other"), HolderIs::gone);
     const auto unfinished = releaser.unfinished(key);
     ASSERT_EQ(unfinished.size(), 1U);
     EXPECT_EQ(unfinished[0].key().view(), "k");
@@ -157,7 +158,7 @@ TEST_F(BackgroundReleaserTest, looks_after_a_tenure_once_however_often_it_is_han
     const auto before = server_.command_count();
     {
         BackgroundReleaser releaser{transport_, clock_, 1s};
-        for (int i = 0; i < 100; ++i) releaser.take(in_doubt("k"));
+        for (int i = 0; i < 100; ++i) releaser.take(in_doubt("k"), HolderIs::gone);
     }
     EXPECT_LE(server_.command_count() - before, 2U) << "its first try, and its last";
 }
@@ -168,7 +169,7 @@ TEST_F(BackgroundReleaserTest, leaves_most_of_the_time_of_the_connection_to_othe
     BackgroundReleaser releaser{std::make_shared<SingleNode<Faulty>>(Faulty{server_.connect(), slow}), clock_,
                                 1s};
     constexpr int tenures = 200;
-    for (int i = 0; i < tenures; ++i) releaser.take(in_doubt(std::to_string(i)));
+    for (int i = 0; i < tenures; ++i) releaser.take(in_doubt(std::to_string(i)), HolderIs::gone);
     while (server_.command_count() < tenures) std::this_thread::yield();  // each has had its first try
     slow.delay(10ms, {.times = 1'000'000});
     ASSERT_TRUE(clock_.await_sleepers(1));
@@ -209,7 +210,7 @@ TEST_F(BackgroundReleaserTest, takes_one_timeout_for_all_of_them_when_it_is_dest
     const TimePoint start = clock_.now();
     {
         BackgroundReleaser releaser{transport, clock_, 1s};
-        for (auto& lease : leases) releaser.take(std::move(lease));
+        for (auto& lease : leases) releaser.take(std::move(lease), HolderIs::gone);
         destroying = true;
     }
     EXPECT_LE(clock_.now(), start + 2s);  // what was under way, and one second at the most for all the others
@@ -219,7 +220,7 @@ TEST_F(BackgroundReleaserTest, leaves_the_next_owner_alone) {
     BackgroundReleaser releaser{transport_, clock_, 1s};
     Lease lease = acquired("k");
     server_.command({"SET", "k", "next owner"});
-    releaser.take(std::move(lease));
+    releaser.take(std::move(lease), HolderIs::gone);
     while (server_.command_count() < 2) std::this_thread::yield();  // EVALSHA, then EVAL
     EXPECT_EQ(server_.command({"GET", "k"}).text(), "next owner");
 }

@@ -46,6 +46,47 @@ void pass_to_refresh(ModelBench& bench, kunci::Duration ttl, Event::Kind expecte
     ASSERT_TRUE(bench.observer.await(expected, before + 1));
 }
 
+/// A connection that counts the calls of `address()`. Such a call may block while a command hangs.
+class CountsAddressCalls {
+  public:
+    CountsAddressCalls(kunci::testing::InMemoryConnection inner, std::atomic<int>& calls,
+                       const std::atomic<bool>& hangs)
+        : inner_{std::move(inner)}, calls_{&calls}, hangs_{&hangs} {}
+
+    kunci::Outcome execute(const kunci::Command& command, kunci::Deadline deadline) {
+        if (*hangs_) return kunci::Fault::maybe_executed("no answer before the deadline");
+        return inner_.execute(command, deadline);
+    }
+    [[nodiscard]] std::string address() const {
+        ++*calls_;
+        return "somewhere:6379/0";
+    }
+
+  private:
+    kunci::testing::InMemoryConnection inner_;
+    std::atomic<int>* calls_;
+    const std::atomic<bool>* hangs_;
+};
+
+TEST(LockGuard, reports_a_loss_after_timeouts_without_calling_into_the_connection) {
+    kunci::testing::ManualClock clock;
+    kunci::testing::InMemoryServer server{clock};
+    std::atomic<int> calls = 0;
+    std::atomic<bool> hangs = false;
+    kunci::DistributedLock locks{CountsAddressCalls{server.connect(), calls, hangs}, clock};
+    const auto guard = locks.lock("k", {.ttl = 3s});
+    const std::stop_token lost = guard.stop_token();
+    calls = 0;
+    EXPECT_FALSE(locks.try_lock("k"));
+    hangs = true;
+    while (!lost.stop_requested()) {
+        // Only when the loss timer and the refresher sleep, so that refreshes fail before the loss.
+        if (clock.sleepers() >= 2) clock.advance(100ms);
+        std::this_thread::yield();
+    }
+    EXPECT_EQ(calls, 0);
+}
+
 // ---- keeping ----
 
 TEST(LockGuard, keeps_the_lock_far_beyond_its_ttl) {

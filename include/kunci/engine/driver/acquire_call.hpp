@@ -21,7 +21,6 @@
 #include <kunci/time.hpp>
 
 #include <algorithm>
-#include <cstddef>
 #include <exception>
 #include <optional>
 #include <string_view>
@@ -60,7 +59,7 @@ class AcquireCall {
         if (!is_taken_over_) give_back();
     }
 
-    /// Runs the acquire to its end. Returns whether the lock is granted. If not, it has notified the observer.
+    /// Runs the acquire to its end. Returns whether the lock is granted. Notifies the observer of a failure.
     [[nodiscard]] bool run() { return take_shortcut() || wait(); }
 
     /// REQUIRES: `run` has returned false.
@@ -127,6 +126,7 @@ class AcquireCall {
 
     [[gnu::noinline]] void catch_up(const Outcome* outcome, TimePoint now) {
         protocol::catch_up(machines_.emplace(*this).acquisition, policy_.started, outcome, now);
+        has_caught_up_ = true;
     }
 
     [[nodiscard, gnu::noinline]] bool wait() {
@@ -146,7 +146,7 @@ class AcquireCall {
 
     [[gnu::noinline]] void give_back() noexcept {
         try {
-            if (shortcut_ && !machines_) catch_up(nullptr, policy_.started);
+            if (shortcut_ && !has_caught_up_) catch_up(nullptr, policy_.started);
             if (machines_) client_.give_back(machines_->lease, protocol::HolderIs::unaware);
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the key will expire
         }
@@ -154,12 +154,12 @@ class AcquireCall {
 
     [[nodiscard]] protocol::Failure explain(const protocol::Acquisition& acquisition) {
         const std::string_view key = key_.view();
-        protocol::Holder holder;
+        protocol::HolderFacts holder;
         if (purpose_.holder_ttl && acquisition.result() == protocol::LeaseTry::refused) {
             if (!acquisition.report().verdict().holder_ttl) holder.ttl = ask_ttl(key);
             holder.is_this_client = client_.loss_timer().watches(key);
         }
-        return protocol::failure_of_wait(key, acquisition, holder, addresses_of(client_.transport()));
+        return protocol::failure_of_wait(key, acquisition, holder, address_in(client_.transport()));
     }
 
     [[nodiscard]] std::optional<Duration> ask_ttl(std::string_view key) {
@@ -194,6 +194,7 @@ class AcquireCall {
     const WaitingRoom::Visit visit_;
     std::optional<protocol::PlainAcquire> shortcut_;  // set once its command may be sent
     std::optional<Machines> machines_;
+    bool has_caught_up_ = false;  // the machines know of the shortcut's command
     bool is_taken_over_ = false;
 };
 

@@ -48,7 +48,7 @@ class BackgroundReleaser {
     void leave_to_parent() noexcept { state_->transport = nullptr; }
 
     /// See `protocol::OwedReleases::add`. If no thread can be started, the key is left to expire.
-    void take(protocol::Lease&& lease, protocol::HolderIs holder = protocol::HolderIs::gone) noexcept {
+    void take(protocol::Lease&& lease, protocol::HolderIs holder) noexcept {
         try {
             const std::lock_guard lock{state_->mutex};
             if (!state_->owed.add(std::move(lease), holder, state_->clock.now())) return;

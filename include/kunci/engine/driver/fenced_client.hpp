@@ -52,7 +52,7 @@ class FencedClient final : public kunci::detail::Store {
             call.on_outcome(std::move(outcome), clock_.now() < deadline);
         }
         if (call.has_reply()) answered_at_.store(clock_.now(), std::memory_order_relaxed);
-        if (!call.has_succeeded()) call.fail(addresses_of(*transport_));
+        if (!call.has_succeeded()) call.fail(address_in(*transport_));
         return call;
     }
 

@@ -34,6 +34,28 @@ namespace kunci::driver {
 class LockClient final : WatchedNodes::Listener {
     using Result = protocol::Result;
 
+    /// Calls a function at the end of a scope, unless it is dismissed. `catch (...)` cannot replace it: the
+    /// process aborts if a thread that is handling an exception catches its own cancellation.
+    template <typename Call>
+    class Fallback {
+      public:
+        explicit Fallback(Call call) : call_{call} {}
+        Fallback(const Fallback&) = delete;
+        Fallback& operator=(const Fallback&) = delete;
+        ~Fallback() {
+            try {
+                if (is_armed_) call_();
+            } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the key will expire
+            }
+        }
+
+        void dismiss() { is_armed_ = false; }
+
+      private:
+        Call call_;
+        bool is_armed_ = true;
+    };
+
   public:
     LockClient(std::shared_ptr<Transport> transport, Clock& clock, ClientOptions options)
         : transport_{std::make_shared<WatchedNodes>(std::move(transport), clock, options.observer)},
@@ -54,51 +76,46 @@ class LockClient final : WatchedNodes::Listener {
         const auto begin = [&]() -> protocol::Lease& {
             return lease.emplace(state_.start_release(token, now));
         };
-        try {
-            const Deadline deadline = saturating_add(now, options_.operation_timeout);
-            Result result = state_.has_plain_release(token, now)
-                                ? release({token.key(), token.token(), now, deadline}, begin)
-                                : release(begin());
-            notify_released(token.key(), result, std::nullopt);
-            if (lease) give_back(*lease, protocol::HolderIs::there);
-            return result;
-        } catch (...) {
+        Fallback interrupted{[&] {
             if (lease) give_back(*lease, protocol::HolderIs::gone);
-            throw;
-        }
+        }};
+        const Deadline deadline = saturating_add(now, options_.operation_timeout);
+        Result result = state_.has_plain_release(token, now)
+                            ? run_plain_release({token.key(), token.token(), now, deadline}, begin)
+                            : run_release(begin());
+        interrupted.dismiss();
+        notify_released(token.key(), result, std::nullopt);
+        if (lease) give_back(*lease, protocol::HolderIs::there);
+        return result;
     }
 
-    /// Sends `plain`. Unless that releases the lock, goes on with `begin()`: a lease that has begun its release
-    /// at `plain.sent_at`. That lease also learns of the command if the thread is cancelled.
+    /// Sends `plain`. Unless that releases the lock, goes on with `begin()`: a new lease that has begun its
+    /// release at `plain.sent_at`. After an exception, such a lease counts the command as unanswered.
     template <typename Begin>
-    [[nodiscard]] Result release(const protocol::PlainRelease& plain, Begin begin) {
-        const Outcome outcome = [&] {
-            const Command command = plain.command();
-            try {
-                return outcome_of(
-                    [&] { return transport_->execute(0, command, plain.deadline, nullptr, nullptr); });
-            } catch (...) {
-                protocol::catch_up(begin(), plain.sent_at, nullptr, plain.sent_at);
-                throw;
-            }
-        }();
+    [[nodiscard]] Result run_plain_release(const protocol::PlainRelease& plain, Begin begin) {
+        Fallback unanswered{[&] { protocol::catch_up(begin(), plain.sent_at, nullptr, plain.sent_at); }};
+        const Command command = plain.command();
+        const Outcome outcome =
+            outcome_of([&] { return transport_->execute(0, command, plain.deadline, nullptr, nullptr); });
         if (protocol::PlainRelease::is_released_by(outcome)) [[likely]] {
+            unanswered.dismiss();
             waiting_room_.call(plain.key);
             return {.was_ours = true};
         }
         protocol::Lease& lease = begin();
         protocol::catch_up(lease, plain.sent_at, &outcome, clock_.now());
-        return release(lease);
+        unanswered.dismiss();
+        return run_release(lease);
     }
 
     /// Runs a release that has begun to its end. If the lock may be free then, wakes its oldest waiter in this
     /// process.
-    [[nodiscard, gnu::noinline]] Result release(protocol::Lease& lease) {
+    [[nodiscard, gnu::noinline]] Result run_release(protocol::Lease& lease) {
         Pump{*transport_, clock_}.run(lease);
         const protocol::LeaseRelease state = lease.release_state();
         if (state != protocol::LeaseRelease::not_ours) waiting_room_.call(lease.key().view());
         if (lease.release_is_certain()) return {.was_ours = state == protocol::LeaseRelease::released};
-        return {.failure = protocol::failure_of_release(lease, addresses_of(*transport_))};
+        return {.failure = protocol::failure_of_release(lease, address_in(*transport_))};
     }
 
     /// `acquired_at`: empty if it is unknown.
@@ -124,10 +141,10 @@ class LockClient final : WatchedNodes::Listener {
         protocol::learn_from_refresh(kunci::detail::TokenAccess::known(token), lease, clock_.now());
         if (lease.try_state() == protocol::LeaseTry::granted) return {.was_ours = true};
         if (lease.try_state() == protocol::LeaseTry::refused) return {};
-        return {.failure = protocol::failure_of_refresh(lease, addresses_of(*transport_))};
+        return {.failure = protocol::failure_of_refresh(lease, address_in(*transport_))};
     }
 
-    /// Leaves to the background what `lease` still owes, if anything. Every lease ends this way; see
+    /// Leaves to the background what `lease` still owes, if anything. This is the one way into
     /// `protocol::OwedReleases`. The lease is unusable afterwards.
     void give_back(protocol::Lease& lease, protocol::HolderIs holder) noexcept {
         try {

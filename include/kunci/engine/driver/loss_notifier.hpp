@@ -51,7 +51,7 @@ class LossNotifier {
         held_for_ = held_for;
         try {
             if (last != nullptr)
-                cause_ = protocol::words_of(*last, addresses_of(transport));  // empty after a success
+                cause_ = protocol::words_of(*last, address_in(transport));  // empty after a success
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the event lacks the cause
         }
     }

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <kunci/clock.hpp>
-#include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/engine/driver/transport.hpp>

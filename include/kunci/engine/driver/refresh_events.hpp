@@ -63,7 +63,7 @@ class RefreshEvents final : public CallbackExecutor::Task {
             event.kind = Event::Kind::refresh_failed;
             const bool not_ours = refresh.verdict.answer == protocol::Verdict::Answer::no;
             event.error = make_error_code(not_ours ? Errc::lease_lost : refresh.verdict.code);
-            words = protocol::words_of(refresh.verdict, addresses_of(client_.transport()));
+            words = protocol::words_of(refresh.verdict, address_in(client_.transport()));
             event.detail = words;
         }
         client_.notify(event);

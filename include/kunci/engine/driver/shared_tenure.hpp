@@ -59,9 +59,9 @@ class SharedTenure {
             lease.release(now, deadline, false);
             return lease;
         };
-        if (!lock()->begin_plain_release(now)) return client.release(begin());
+        if (!lock()->begin_plain_release(now)) return client.run_release(begin());
         protocol::Result result =
-            client.release({grant().name.key(), grant().name.token(), now, deadline}, begin);
+            client.run_plain_release({grant().name.key(), grant().name.token(), now, deadline}, begin);
         releasing.has_released = result.was_ours;
         return result;
     }

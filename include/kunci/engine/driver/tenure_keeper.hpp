@@ -33,6 +33,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <span>
 #include <stop_token>
 #include <string_view>
 #include <system_error>
@@ -121,7 +122,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; left to the releaser or the TTL
         }
         if (tenure_.is_done()) return;
-        for (const EndStep step : protocol::Ending::last_steps) take(step);
+        static_cast<void>(follow(protocol::Ending::last_steps, Duration::zero()));
     }
 
     void withdraw() noexcept override {
@@ -206,14 +207,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         if (!one_at_a_time) return std::nullopt;
         const std::optional<protocol::Ending> ending = end();
         if (!ending) return std::nullopt;
-        std::optional<Result> result{std::in_place};
-        for (const EndStep step : ending->steps()) {
-            if (step == EndStep::release) {
-                *result = tenure_.release(*client_, time);
-            } else {
-                take(step);
-            }
-        }
+        std::optional<Result> result{follow(ending->steps(), time)};
         if (ending->is_final() && !result->failure) tenure_.mark_done();
         return result;
     }
@@ -225,28 +219,44 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         return protocol::Ending{!tenure->end(client_->clock().now()), on_background_thread};
     }
 
-    /// Takes any step but the release. A background thread waits for no other one, which may be waiting for
-    /// it: the callbacks of two locks may each destroy the other's guard.
-    void take(EndStep step) {
-        LossTimer& timer = client_->loss_timer();
-        switch (step) {
-            case EndStep::report_loss:
-                return report_loss();
-            case EndStep::stop_refreshes:
-                return stop_refreshes();
-            case EndStep::stop_timer:
-                return on_background_thread ? timer.cancel(*this) : timer.cancel_and_wait(*this);
-            case EndStep::release:
-                return;
-            case EndStep::stop_refresh_events:
-                return stop_refresh_events();
-            case EndStep::abandon:
-                return tenure_.lock()->abandon(client_->clock().now());
-            case EndStep::give_back:
-                return give_back();
-            case EndStep::finish_loss_report:
-                return finish_loss_report();
+    /// Returns the result of the step `release`, which takes at most `time`. A background thread waits for no
+    /// other one, which may be waiting for it: the callbacks of two locks may each destroy the other's guard.
+    [[nodiscard]] Result follow(std::span<const EndStep> steps, Duration time) {
+        Result result;
+        for (const EndStep step : steps) {
+            switch (step) {
+                case EndStep::report_loss:
+                    report_loss();
+                    break;
+                case EndStep::stop_refreshes:
+                    stop_refreshes();
+                    break;
+                case EndStep::stop_timer:
+                    stop_timer();
+                    break;
+                case EndStep::release:
+                    result = tenure_.release(*client_, time);
+                    break;
+                case EndStep::stop_refresh_events:
+                    stop_refresh_events();
+                    break;
+                case EndStep::abandon:
+                    tenure_.lock()->abandon(client_->clock().now());
+                    break;
+                case EndStep::give_back:
+                    give_back();
+                    break;
+                case EndStep::finish_loss_report:
+                    finish_loss_report();
+                    break;
+            }
         }
+        return result;
+    }
+
+    void stop_timer() {
+        LossTimer& timer = client_->loss_timer();
+        on_background_thread ? timer.cancel(*this) : timer.cancel_and_wait(*this);
     }
 
     void stop_refreshes() {

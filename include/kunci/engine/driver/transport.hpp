@@ -5,7 +5,8 @@
 #include <kunci/connection/recall.hpp>
 #include <kunci/detail/cancellation.hpp>
 #include <kunci/detail/transport.hpp>
-#include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/failure.hpp>
+#include <kunci/engine/protocol/quorum/servers.hpp>
 #include <kunci/time.hpp>
 
 #include <cstddef>
@@ -22,6 +23,11 @@ using kunci::detail::Transport;
     protocol::Addresses addresses;
     for (std::size_t node = 0; node < transport.nodes(); ++node) addresses.push_back(transport.address(node));
     return addresses;
+}
+
+/// REQUIRES: `transport` outlives the result.
+[[nodiscard]] inline protocol::AddressOf address_in(Transport& transport) {
+    return [&transport](std::size_t node) { return transport.address(node); };
 }
 
 /// Returns `execute()`, a call to a connection. An exception proves nothing about the command, so it becomes

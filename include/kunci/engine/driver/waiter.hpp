@@ -77,7 +77,7 @@ class Waiter final : protocol::Wait::Client {
     void notify_trouble() const {
         if (client_.options().observer == nullptr) return;
         const protocol::Verdict& verdict = acquisition_.report().verdict();
-        const std::string words = protocol::words_of(verdict, addresses_of(client_.transport()));
+        const std::string words = protocol::words_of(verdict, address_in(client_.transport()));
         Event trouble = event(Event::Kind::trouble);
         trouble.error = make_error_code(verdict.code);
         trouble.detail = words;

@@ -4,7 +4,6 @@
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
-#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>
 #include <kunci/lock_key.hpp>

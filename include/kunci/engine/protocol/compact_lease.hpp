@@ -6,7 +6,6 @@
 #include <kunci/fencing_token.hpp>
 #include <kunci/time.hpp>
 
-#include <cstddef>
 #include <cstdint>
 #include <cstring>
 #include <memory>

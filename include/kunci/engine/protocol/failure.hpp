@@ -9,13 +9,17 @@
 
 #include <chrono>
 #include <cstddef>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <system_error>
-#include <utility>
 
 namespace kunci::protocol {
+
+/// Returns the address of a node, or "". It may call the application's connection, and block. So it is called
+/// only if a message needs the address.
+using AddressOf = std::function<std::string(std::size_t node)>;
 
 /// Describes why an operation failed. It later becomes an exception or an error code, as the caller chose.
 struct Failure {
@@ -35,12 +39,12 @@ struct Result {
 };
 
 /// Returns the outcome at each node. Empty if there is only one node.
-[[nodiscard]] inline Error::Nodes outcomes_of(const Verdict& common, const Addresses& addresses) {
+[[nodiscard]] inline Error::Nodes outcomes_of(const Verdict& common, const AddressOf& address_of) {
     Error::Nodes outcomes;
     if (common.nodes == nullptr) return outcomes;
     for (const Verdict& each : *common.nodes) {
         const bool agreed = each.answer == Verdict::Answer::yes;
-        outcomes.push_back({.address = addresses[each.node],
+        outcomes.push_back({.address = address_of(each.node),
                             .error = agreed ? std::error_code{} : make_error_code(each.code),
                             .detail = each.detail.str()});
     }
@@ -49,17 +53,18 @@ struct Result {
 
 /// Describes one node's verdict. Adds the node's address, unless the text comes from a fault, which already
 /// contains it.
-[[nodiscard]] inline std::string words_of_one(const Verdict& said, const std::string& address) {
+[[nodiscard]] inline std::string words_of_one(const Verdict& said, const AddressOf& address_of) {
     if (!said.in_reply && !said.detail.empty()) return said.detail.str();
     const std::string words = said.detail.empty() ? make_error_code(said.code).message() : said.detail.str();
+    const std::string address = address_of(said.node);
     return address.empty() ? words : "redis at " + address + ": " + words;
 }
 
 /// Describes a verdict. With several nodes, lists those that did not agree. Returns an empty string if the
 /// verdict only says that another client holds the lock.
-[[nodiscard]] inline std::string words_of(const Verdict& verdict, const Addresses& addresses) {
+[[nodiscard]] inline std::string words_of(const Verdict& verdict, const AddressOf& address_of) {
     if (verdict.nodes == nullptr) {
-        return verdict.detail.empty() ? std::string{} : words_of_one(verdict, addresses[verdict.node]);
+        return verdict.detail.empty() ? std::string{} : words_of_one(verdict, address_of);
     }
     std::string words;
     std::size_t agreed = 0;
@@ -70,7 +75,7 @@ struct Result {
             continue;
         }
         worth_saying |= !each.is_definite() || !each.detail.empty();
-        words += "; " + words_of_one(each, addresses[each.node]);
+        words += "; " + words_of_one(each, address_of);
     }
     if (!worth_saying) return {};
     return std::to_string(agreed) + " of " + std::to_string(verdict.nodes->size()) + " nodes agreed" + words;
@@ -78,11 +83,11 @@ struct Result {
 
 /// `doing` is "acquire", "release" or "refresh".
 [[nodiscard]] inline Failure failure_of(std::string_view doing, std::string_view key, const Verdict& verdict,
-                                        const Addresses& addresses, Errc code) {
+                                        const AddressOf& address_of, Errc code) {
     Failure failure{.code = code,
-                    .detail = words_of(verdict, addresses),
+                    .detail = words_of(verdict, address_of),
                     .code_word = verdict.code_word.str(),
-                    .nodes = outcomes_of(verdict, addresses)};
+                    .nodes = outcomes_of(verdict, address_of)};
     failure.what = "kunci: cannot " + std::string{doing} + ' ' + kunci::detail::printable(key);
     if (!failure.detail.empty()) failure.what += ": " + failure.detail;
     return failure;
@@ -96,16 +101,16 @@ struct Result {
 }
 
 /// The failure of a release that has ended without a certain result.
-[[nodiscard]] inline Failure failure_of_release(const LeaseRecord& lease, const Addresses& addresses) {
+[[nodiscard]] inline Failure failure_of_release(const LeaseRecord& lease, const AddressOf& address_of) {
     const Verdict& verdict = lease.verdict();
     // The other nodes' votes may be missing although this one answered.
     const Errc code = verdict.is_definite() ? Errc::maybe_executed : verdict.code;
-    return failure_of("release", lease.key().view(), verdict, addresses, code);
+    return failure_of("release", lease.key().view(), verdict, address_of, code);
 }
 
 /// The failure of a refresh that was neither granted nor refused.
-[[nodiscard]] inline Failure failure_of_refresh(const LeaseRecord& lease, const Addresses& addresses) {
-    return failure_of("refresh", lease.key().view(), lease.verdict(), addresses, lease.verdict().code);
+[[nodiscard]] inline Failure failure_of_refresh(const LeaseRecord& lease, const AddressOf& address_of) {
+    return failure_of("refresh", lease.key().view(), lease.verdict(), address_of, lease.verdict().code);
 }
 
 /// Returns a suffix for the message of a failed wait. It says how certain the reported cause is.
@@ -122,15 +127,15 @@ struct Result {
 
 /// The failure of a wait that the caller cancelled.
 [[nodiscard]] inline Failure failure_of_cancelled_wait(std::string_view key, const WaitReport& report,
-                                                       const Addresses& addresses) {
+                                                       const AddressOf& address_of) {
     Failure failure{.code = Errc::cancelled,
                     .what = "kunci: gave up waiting for " + kunci::detail::printable(key)};
     if (report.times() == 0) return failure;
-    failure.nodes = outcomes_of(report.verdict(), addresses);
+    failure.nodes = outcomes_of(report.verdict(), address_of);
     if (report.refused()) {
         failure.what += ", which somebody else holds";
     } else {
-        failure.detail = words_of(report.verdict(), addresses);
+        failure.detail = words_of(report.verdict(), address_of);
         if (failure.detail.empty()) failure.detail = make_error_code(report.verdict().code).message();
         failure.what += ", which could not be asked for: " + failure.detail + note_on_wait(report);
     }
@@ -138,15 +143,15 @@ struct Result {
 }
 
 /// What is known about the client that holds a lock, besides what its refusal said.
-struct Holder {
+struct HolderFacts {
     std::optional<Duration> ttl = std::nullopt;  ///< The remaining TTL of its key.
     bool is_this_client = false;
 };
 
 /// The failure of a wait that found the lock taken.
 [[nodiscard]] inline Failure failure_of_refusal(std::string_view key, const Verdict& verdict,
-                                                const Holder& holder, const Addresses& addresses) {
-    Failure failure = failure_of("acquire", key, verdict, addresses, Errc::lock_held);
+                                                const HolderFacts& holder, const AddressOf& address_of) {
+    Failure failure = failure_of("acquire", key, verdict, address_of, Errc::lock_held);
     if (holder.is_this_client) failure.what += ": held by this process; locks are not reentrant";
     if (const auto ttl = verdict.holder_ttl ? verdict.holder_ttl : holder.ttl) {
         failure.holder_ttl = std::chrono::ceil<std::chrono::milliseconds>(*ttl);
@@ -157,15 +162,15 @@ struct Holder {
 
 /// The failure of an acquisition that has ended without the lock.
 [[nodiscard]] inline Failure failure_of_wait(std::string_view key, const Acquisition& acquisition,
-                                             const Holder& holder, const Addresses& addresses) {
+                                             const HolderFacts& holder, const AddressOf& address_of) {
     const WaitReport& report = acquisition.report();
     Failure failure;
     if (acquisition.was_cancelled()) {
-        failure = failure_of_cancelled_wait(key, report, addresses);
+        failure = failure_of_cancelled_wait(key, report, address_of);
     } else if (acquisition.result() == LeaseTry::refused) {
-        failure = failure_of_refusal(key, report.verdict(), holder, addresses);
+        failure = failure_of_refusal(key, report.verdict(), holder, address_of);
     } else {
-        failure = failure_of("acquire", key, report.verdict(), addresses, report.verdict().code);
+        failure = failure_of("acquire", key, report.verdict(), address_of, report.verdict().code);
     }
     if (failure.code != Errc::cancelled) failure.what += note_on_wait(report);
     failure.attempts = acquisition.attempts();

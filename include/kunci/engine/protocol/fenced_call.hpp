@@ -92,7 +92,7 @@ class FencedCall {
     }
 
     /// Throws the exception of a call that has not succeeded.
-    [[noreturn]] void fail(const Addresses& addresses) const {
+    [[noreturn]] void fail(const AddressOf& address_of) const {
         if (reply_starts_with(0)) {
             const std::string& digits = outcome_->reply().elements()[1].text();
             std::uint64_t newest = 0;
@@ -101,7 +101,7 @@ class FencedCall {
                    FencingToken{newest});
         }
         const Verdict verdict = verdict_of(*outcome_);
-        raise(failure_of(doing(), key_, verdict, addresses, verdict.code));
+        raise(failure_of(doing(), key_, verdict, address_of, verdict.code));
     }
 
   private:

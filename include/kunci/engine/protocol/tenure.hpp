@@ -27,8 +27,8 @@ namespace kunci::protocol {
 /// - notifying the holder of a loss, once (`take_loss`);
 /// - releasing in the background what no caller waits for, once (`take_remains`).
 ///
-/// Between two refreshes, a lease on one node is kept in compact form. `next_request` and `take_remains` may
-/// have to allocate the full `Lease` again. Without memory they throw `std::bad_alloc`, and can be retried.
+/// Between two refreshes, a lease on one node is kept in compact form. `next_request`, `begin_release` and
+/// `take_remains` may have to allocate for the full `Lease`. Without memory they throw `std::bad_alloc`, and can be retried.
 class Tenure {
   public:
     /// REQUIRES: `lease` is held. If this throws, `lease` is unchanged.

@@ -60,7 +60,7 @@ struct LeaseTerms {
     /// several nodes agree on a fencing token in one round trip. Nothing else depends on it.
     Duration time_of_day{0};
     /// True if the nodes have never been contacted, or if two of them were found to be one server. Then the
-    /// first try waits briefly for all replies, which identify the servers.
+    /// first try waits briefly for all replies, which identify the servers. One server ignores it.
     bool first_contact = false;
     /// The nodes that have to show that they run scripts before they are asked for the lock.
     kunci::detail::NodeSet unprobed = {};

@@ -22,9 +22,6 @@
 
 namespace kunci::protocol {
 
-/// The address of each node, for messages. An address is empty if the connection provides none.
-using Addresses = std::vector<std::string>;
-
 /// What a lease asks of one node.
 enum class Verb {
     set,      ///< Plain `SET NX`: takes the key if it is free.

@@ -5,7 +5,7 @@
 #include <kunci/connection/server_error.hpp>
 #include <kunci/connection/server_info.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
-#include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/quorum/servers.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 

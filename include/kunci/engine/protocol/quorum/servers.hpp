@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/quorum/votes.hpp>
 
 #include <algorithm>
@@ -10,10 +9,14 @@
 #include <functional>
 #include <stdexcept>
 #include <string>
+#include <vector>
 
 // What the addresses of a Redlock's servers say, before any of them is contacted.
 
 namespace kunci::protocol {
+
+/// The address of each node. An address is empty if the connection provides none.
+using Addresses = std::vector<std::string>;
 
 /// Throws `std::invalid_argument` unless the servers can form a useful quorum.
 inline void check_nodes(const Addresses& addresses) {
