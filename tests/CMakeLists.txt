@@ -21,6 +21,7 @@ set(unit_tests
     scripts_test.cpp
     send_window_test.cpp
     server_info_test.cpp
+    shortcuts_test.cpp
     silent_nodes_test.cpp
     small_bytes_test.cpp
     tenure_test.cpp
