@@ -16,7 +16,10 @@ set(unit_tests
     lock_key_test.cpp
     lock_token_test.cpp
     node_health_test.cpp
+    owed_releases_test.cpp
     redis_url_test.cpp
+    refresh_queue_test.cpp
+    release_queue_test.cpp
     reply_parser_test.cpp
     scripts_test.cpp
     send_window_test.cpp
@@ -26,6 +29,7 @@ set(unit_tests
     small_bytes_test.cpp
     tenure_test.cpp
     time_test.cpp
+    timers_test.cpp
     verdict_test.cpp
     wait_report_test.cpp
     waiting_line_test.cpp)
