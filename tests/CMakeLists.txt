@@ -6,8 +6,10 @@ set(unit_tests
     acquire_verbs_test.cpp
     acquisition_test.cpp
     campaign_checker_test.cpp
+    client_state_test.cpp
     clock_test.cpp
     command_test.cpp
+    ending_test.cpp
     errc_test.cpp
     fenced_store_test.cpp
     fencing_vote_test.cpp
@@ -32,6 +34,7 @@ set(unit_tests
     timers_test.cpp
     verdict_test.cpp
     wait_report_test.cpp
+    wait_test.cpp
     waiting_line_test.cpp)
 
 # Those that start threads.
