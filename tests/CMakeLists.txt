@@ -11,6 +11,8 @@ set(unit_tests
     command_test.cpp
     ending_test.cpp
     errc_test.cpp
+    failure_test.cpp
+    fenced_call_test.cpp
     fenced_store_test.cpp
     fencing_vote_test.cpp
     lease_quorum_test.cpp
@@ -25,6 +27,8 @@ set(unit_tests
     reply_parser_test.cpp
     scripts_test.cpp
     send_window_test.cpp
+    server_facts_test.cpp
+    server_identities_test.cpp
     server_info_test.cpp
     shortcuts_test.cpp
     silent_nodes_test.cpp
