@@ -44,7 +44,8 @@ struct Ending {
     [[nodiscard]] constexpr bool is_final() const { return !was_lost && !in_callback; }
 
     /// The steps of a guard's destructor, unless a final ending has released the lease. Its release may have
-    /// failed, thrown, or been left to another thread. So these steps rely on no earlier one.
+    /// failed, thrown, or been left to another thread. So these steps rely on no earlier one. No refresh
+    /// starts after `abandon`, and one that is in flight counts as unanswered.
     static constexpr std::array last_steps{EndStep::abandon,        EndStep::give_back,
                                            EndStep::stop_refreshes, EndStep::stop_refresh_events,
                                            EndStep::stop_timer,     EndStep::finish_loss_report};

@@ -40,6 +40,7 @@ class ReleaseQueue {
     /// How long the last round takes if no lease can lock other clients out.
     static constexpr Duration last_try_of_minorities = std::chrono::milliseconds{50};
 
+    /// REQUIRES: `operation_timeout` is limited, as by `background_timeout`.
     ReleaseQueue(std::size_t nodes, Duration operation_timeout)
         : is_one_server_{nodes == 1},
           operation_timeout_{operation_timeout},
@@ -203,7 +204,7 @@ class ReleaseQueue {
 
     void drop_finished() {
         std::set<const Lease*> dropped;
-        for (auto behind = leases_.end(); behind != leases_.begin();) {  // the oldest first
+        for (auto behind = leases_.end(); behind != leases_.begin();) {  // the oldest batch first
             const auto each = std::prev(behind);
             const bool may_be_dropped =
                 leases_.size() > most_for_silent_nodes && each->remains_only_on(silent_.all());
