@@ -53,15 +53,17 @@ Supervisor::Result Supervisor::run_command(const LockGuard& guard) {
     result_ = {};
     const std::stop_callback wake_at_loss{guard.stop_token(), [this] { bell_.ring(); }};
     if (options_.lock.max_hold) end_ = saturating_add(SteadyClock::now(), *options_.lock.max_hold);
-    const auto extend = [&] {
-        watchdog_.extend((std::min)(guard.valid_until(), saturating_add(end_, grace_)));
-    };
-    extend();
+    const auto end_of_lease = [&] { return (std::min)(guard.valid_until(), saturating_add(end_, grace_)); };
+    watchdog_.extend(end_of_lease());
     // With --restart, Ctrl-C has to reach kunci. The command gets the terminal only when it reads from it.
     watchdog_.start(guard.fencing_token(),
                     !options_.restart && terminal_.is_of(::getpgrp()) && has_only_terminals());
     for (is_running_ = true; is_running_ && !watchdog_.has_ended();) {
-        if (await(until_leftovers_are_reported())) extend();
+        if (await(until_leftovers_are_reported())) {
+            // A lease that the server has denied ends at that moment. It would leave the command no time to exit.
+            const TimePoint end = end_of_lease();
+            if (guard.held()) watchdog_.extend(end);
+        }
         if (guard.stop_token().stop_requested()) watchdog_.lose();
     }
     if (is_running_ && watchdog_.was_killed()) replace_watchdog();

@@ -93,6 +93,16 @@ TEST(Supervision, ends_every_process_of_the_command) {
     EXPECT_EQ(asked->exit_code(), 128 + SIGTERM);
 }
 
+TEST(Supervision, gives_the_command_a_second_to_end_when_the_lock_is_taken_away) {
+    const RedisServer server;
+    Program program{server, script("trap '' TERM; echo ready; sleep 60", {"--ttl", "3s", "--grace", "1s"})};
+    static_cast<void>(program.line("ready"));
+    const auto before = std::chrono::steady_clock::now();
+    server.command({"DEL", "lock:k"});  // the next refresh finds that out, in less than a second
+    EXPECT_EQ(program.exit_code(), 74) << program.err();
+    EXPECT_GE(std::chrono::steady_clock::now() - before, 1s);
+}
+
 // timeout(1) makes a process group for itself, a shell with job control one for each job, and su(1) a session.
 const std::vector<std::string> groups_of_their_own{
     "timeout 60 sh -c 'PIDS'; true", "set -m; sh -c 'PIDS' & wait", "setsid --wait sh -c 'PIDS'; true"};
