@@ -39,7 +39,7 @@ before it. A token may cost 1.05 times as much as by hand, a guard 1.08 times.
 The same over TLS, where by hand means with OpenSSL alone: a token may cost 1.1 times as much.
 
 Then what repeats on any machine: the instructions that a cycle executes in user space, counted by callgrind if there is
-valgrind (at most 8150 with a token), and its allocations on the heap after the first cycle (none with a token).
+valgrind (at most 5500 with a token), and its allocations on the heap after the first cycle (none with a token).
 
 Last, how long it takes to have a lock kept alive by the refresher and to end that (at most 0.2 us).
 
@@ -168,7 +168,7 @@ void measure_counts(const std::string& url, bool quick, Judge& judge) {
     }
     std::cout << std::setprecision(0);
     print_counts(
-        "instructions in user space", [&](auto way) { return counting.instructions(way); }, 8150, judge);
+        "instructions in user space", [&](auto way) { return counting.instructions(way); }, 5500, judge);
 }
 
 void measure_registering(bool quick, Judge& judge) {
