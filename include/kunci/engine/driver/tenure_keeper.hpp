@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/clock.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/cancellation.hpp>
 #include <kunci/detail/engine.hpp>

@@ -11,7 +11,6 @@
 #include <kunci/engine/protocol/node/release_plan.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
-#include <kunci/engine/protocol/node/vote.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/time.hpp>
