@@ -87,11 +87,11 @@ class AcquireCall {
 
     /// Call when the lock has a holder. `valid_until()` is called only if there is an observer.
     template <typename ValidUntil>
-    void notify_acquired(std::string_view key, ValidUntil valid_until) const noexcept {
+    void notify_acquired(ValidUntil valid_until) const noexcept {
         if (client_.options().observer == nullptr) return;
         const TimePoint now = client_.clock().now();
         client_.notify({.kind = Event::Kind::acquired,
-                        .key = key,
+                        .key = key_.view(),
                         .attempts = machines_ ? machines_->acquisition.attempts() : 1,
                         .waited = now - policy_.started,
                         .validity_left = saturating_until(now, valid_until())});

@@ -2,7 +2,6 @@
 
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
-#include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/store.hpp>
 #include <kunci/engine/driver/transport.hpp>
@@ -46,9 +45,7 @@ class FencedClient final : public kunci::detail::Store {
         protocol::FencedCall call{key, value, token,
                                   saturating_until(answered_at_.load(std::memory_order_relaxed), started)};
         while (!call.is_over()) {
-            const Command command = call.command();
-            Outcome outcome =
-                outcome_of([&] { return transport_->execute(0, command, deadline, nullptr, nullptr); });
+            Outcome outcome = execute(*transport_, 0, call.command(), deadline);
             call.on_outcome(std::move(outcome), clock_.now() < deadline);
         }
         if (call.has_reply()) answered_at_.store(clock_.now(), std::memory_order_relaxed);

@@ -94,9 +94,7 @@ class LockClient final : WatchedNodes::Listener {
     template <typename Begin>
     [[nodiscard]] Result run_plain_release(const protocol::PlainRelease& plain, Begin begin) {
         Fallback unanswered{[&] { protocol::catch_up(begin(), plain.sent_at, nullptr, plain.sent_at); }};
-        const Command command = plain.command();
-        const Outcome outcome =
-            outcome_of([&] { return transport_->execute(0, command, plain.deadline, nullptr, nullptr); });
+        const Outcome outcome = execute(*transport_, 0, plain.command(), plain.deadline);
         if (protocol::PlainRelease::is_released_by(outcome)) [[likely]] {
             unanswered.dismiss();
             waiting_room_.call(plain.key);

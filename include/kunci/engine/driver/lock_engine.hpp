@@ -41,7 +41,7 @@ class LockEngine final : public kunci::detail::Engine {
         call.note_taken_over();
         keeper->start(options.own_refresher);
         // The lock is already being refreshed, so the observer may be slow.
-        call.notify_acquired(keeper->key(), [&] { return keeper->valid_until(); });
+        call.notify_acquired([&] { return keeper->valid_until(); });
         return keeper;
     }
 
@@ -107,7 +107,7 @@ class LockEngine final : public kunci::detail::Engine {
     [[nodiscard]] static std::optional<LockToken> token_of(AcquireCall& call) {
         std::optional<LockToken> token = call.make_token();
         call.note_taken_over();
-        call.notify_acquired(token->key(), [&] { return token->valid_until(); });
+        call.notify_acquired([&] { return token->valid_until(); });
         return token;
     }
 

@@ -96,9 +96,7 @@ class Pump {
             return driver::execute(transport_, request.node, request.command, request.deadline,
                                    request.recall ? &machine : nullptr, stop);
         } else {
-            return outcome_of([&] {
-                return transport_.execute(request.node, request.command, request.deadline, nullptr, stop);
-            });
+            return driver::execute(transport_, request.node, request.command, request.deadline, stop);
         }
     }
 

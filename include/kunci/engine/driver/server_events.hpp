@@ -11,7 +11,6 @@
 #include <kunci/time.hpp>
 
 #include <array>
-#include <cstddef>
 #include <mutex>
 #include <string>
 
@@ -40,7 +39,7 @@ class ServerEvents {
             const bool missed = change == protocol::NodeHealth::Change::missed;
             std::string server = transport.address(index);
             const std::string words =
-                missed ? protocol::words_of_one(cause, [&](std::size_t) { return server; }) : std::string{};
+                missed ? protocol::words_of_one(cause, address_in(transport)) : std::string{};
             if (server.empty()) server = "number " + std::to_string(index + 1);
             driver::notify(&observer, {.kind = missed ? Event::Kind::server_missed : Event::Kind::server_back,
                                        .error = missed ? make_error_code(cause.code) : std::error_code{},

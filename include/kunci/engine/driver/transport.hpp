@@ -49,7 +49,13 @@ template <typename Execute>
     }
 }
 
-/// Executes `command` on `node`. If `source` is not null, it builds the command's recall. `stop` may be null.
+/// Executes `command` on `node`. `stop` may be null.
+[[nodiscard]] inline Outcome execute(Transport& transport, std::size_t node, const Command& command,
+                                     Deadline deadline, const std::stop_token* stop = nullptr) {
+    return outcome_of([&] { return transport.execute(node, command, deadline, nullptr, stop); });
+}
+
+/// As above. If `source` is not null, it builds the command's recall.
 template <typename Source>
 [[nodiscard]] Outcome execute(Transport& transport, std::size_t node, const Command& command,
                               Deadline deadline, const Source* source, const std::stop_token* stop) {

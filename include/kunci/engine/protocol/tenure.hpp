@@ -28,7 +28,8 @@ namespace kunci::protocol {
 /// - releasing in the background what no caller waits for, once (`take_remains`).
 ///
 /// Between two refreshes, a lease on one node is kept in compact form. `next_request`, `begin_release` and
-/// `take_remains` may have to allocate for the full `Lease`. Without memory they throw `std::bad_alloc`, and can be retried.
+/// `take_remains` may have to allocate for the full `Lease`. Without memory they throw `std::bad_alloc`, and
+/// can be retried.
 class Tenure {
   public:
     /// REQUIRES: `lease` is held. If this throws, `lease` is unchanged.
