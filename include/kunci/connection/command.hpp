@@ -7,8 +7,10 @@
 #include <charconv>
 #include <concepts>
 #include <cstddef>
+#include <cstdint>
 #include <cstring>
 #include <string_view>
+#include <utility>
 
 namespace kunci {
 
@@ -39,21 +41,27 @@ class Command {
 
     /// Appends one argument. REQUIRES: `size()` is less than `capacity`.
     Command& add(std::string_view argument) {
-        const std::size_t size = argument.size();
-        const std::size_t digits = digits_of(size);
-        char* at = write_size(wire_.extend(size + digits + 5), size, digits);
-        if (size != 0) std::memcpy(at, argument.data(), size);
-        at[size] = '\r';
-        at[size + 1] = '\n';
-        count_up(1);
+        copy(argument, make_room(argument.size()));
+        return *this;
+    }
+
+    /// \private
+    /// Appends one argument that consists of three parts.
+    Command& add_joined(std::string_view first, std::string_view second, std::string_view third) {
+        copy(third, copy(second, copy(first, make_room(first.size() + second.size() + third.size()))));
         return *this;
     }
 
     /// Appends an integer in decimal.
     Command& add(std::integral auto number) {
-        std::array<char, 24> digits;  // NOLINT: to_chars sets what is read
-        const auto end = std::to_chars(digits.data(), digits.data() + digits.size(), number).ptr;
-        return add(std::string_view{digits.data(), static_cast<std::size_t>(end - digits.data())});
+        const bool is_negative = std::cmp_less(+number, 0);
+        const auto bits = static_cast<std::uint64_t>(number);
+        const std::uint64_t size = is_negative ? 0 - bits : bits;
+        const std::size_t digits = digits_of(size);
+        char* at = make_room(digits + (is_negative ? 1 : 0));
+        if (is_negative) *at++ = '-';
+        write_digits(at, size, digits);
+        return *this;
     }
 
     /// Appends `count` arguments that are already in wire format, such as the constant `"$2\r\nNX\r\n"`.
@@ -141,6 +149,22 @@ class Command {
 
     Command() { std::memcpy(wire_.extend(header_size), " *0\r\n", header_size); }
 
+    /// Appends an argument of `size` bytes, which the caller must write to the result.
+    [[nodiscard]] char* make_room(std::size_t size) {
+        const std::size_t digits = digits_of(size);
+        char* at = write_size(wire_.extend(size + digits + 5), size, digits);
+        at[size] = '\r';
+        at[size + 1] = '\n';
+        count_up(1);
+        return at;
+    }
+
+    /// Returns the end of the copy.
+    static char* copy(std::string_view bytes, char* to) {
+        if (!bytes.empty()) std::memcpy(to, bytes.data(), bytes.size());
+        return to + bytes.size();
+    }
+
     void count_up(std::size_t by) {
         count_ += by;
         assert(count_ <= capacity);
@@ -154,23 +178,27 @@ class Command {
         }
     }
 
-    [[nodiscard]] static constexpr std::size_t digits_of(std::size_t number) {
+    [[nodiscard]] static constexpr std::size_t digits_of(std::uint64_t number) {
         if (number < 10) return 1;
         std::size_t digits = 2;
         for (; number >= 100; number /= 10) ++digits;
         return digits;
     }
 
+    static void write_digits(char* at, std::uint64_t number, std::size_t digits) {
+        if (digits == 2) {  // the common case, without a loop
+            at[1] = static_cast<char>('0' + number % 10);
+            number /= 10;
+        } else if (digits > 2) {
+            for (std::size_t i = digits; i-- > 1; number /= 10) at[i] = static_cast<char>('0' + number % 10);
+        }
+        at[0] = static_cast<char>('0' + number);
+    }
+
     // Writes the length line that precedes an argument. Returns the end of that line.
     static char* write_size(char* at, std::size_t size, std::size_t digits) {
         *at++ = '$';
-        if (digits == 2) {  // the common case, without a loop
-            at[1] = static_cast<char>('0' + size % 10);
-            size /= 10;
-        } else if (digits > 2) {
-            for (std::size_t i = digits; i-- > 1; size /= 10) at[i] = static_cast<char>('0' + size % 10);
-        }
-        at[0] = static_cast<char>('0' + size);
+        write_digits(at, size, digits);
         at[digits] = '\r';
         at[digits + 1] = '\n';
         return at + digits + 2;

@@ -146,7 +146,9 @@ struct ReaderCallbacks {
     while (end < longest && bytes[end] != '\r') ++end;  // faster than memchr for three bytes
     if (end == longest || end < 2 || end + 1 >= bytes.size() || bytes[end + 1] != '\n') return false;
     const std::string_view text{bytes.data() + 1, end - 1};
-    if (bytes[0] == ':') {
+    if (bytes[0] == ':' && text.size() == 1 && text[0] >= '0' && text[0] <= '9') {  // what a release returns
+        replies.push_back(Reply::integer(text[0] - '0'));
+    } else if (bytes[0] == ':') {
         std::int64_t number = 0;
         const auto [stop, error] = std::from_chars(text.data(), text.data() + text.size(), number);
         if (error != std::errc{} || stop != text.data() + text.size()) return false;
