@@ -134,6 +134,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/redlock.hpp
     include/kunci/scripts/fencing_scripts.hpp
     include/kunci/scripts/lock_scripts.hpp
+    include/kunci/scripts/queue_scripts.hpp
     include/kunci/scripts/script.hpp
     include/kunci/scripts/sha1.hpp
     include/kunci/src.hpp
@@ -148,6 +149,8 @@ set(KUNCI_CORE_HEADERS
     include/kunci/testing/keyspace.hpp
     include/kunci/testing/manual_clock.hpp
     include/kunci/testing/model_redis.hpp
+    include/kunci/testing/queue_commands.hpp
+    include/kunci/testing/queue_script_twins.hpp
     include/kunci/testing/script_commands.hpp
     include/kunci/testing/script_twins.hpp
     include/kunci/testing/script_world.hpp

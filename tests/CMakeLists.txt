@@ -67,7 +67,8 @@ set(threaded_unit_tests
 set(conformance_tests
     connection_conformance_test.cpp
     lock_conformance_test.cpp
-    model_equals_redis_test.cpp)
+    model_equals_redis_test.cpp
+    queue_scripts_test.cpp)
 
 set(integration_tests
     connection_age_test.cpp

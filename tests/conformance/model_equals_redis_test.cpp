@@ -471,11 +471,11 @@ TEST(ModelRedis, is_compared_in_every_situation_that_matters_to_a_lock) {
              std::string{"EVALSHA fenced_claim: ERR kunci: the next fencing token of this lock would be "
                          "beyond 2^53 - 1"},
              std::string{"EVALSHA fenced_claim: ERR user_script:2: attempt to compare nil with number"},
-             std::string{"EVALSHA fenced_claim: ERR user_script:10: attempt to perform arithmetic on field "
+             std::string{"EVALSHA fenced_claim: ERR user_script:11: attempt to perform arithmetic on field "
                          "'?' (a string value)"},
-             std::string{"EVALSHA fenced_claim: ERR user_script:10: bad argument #2 to 'min' (number "
+             std::string{"EVALSHA fenced_claim: ERR user_script:11: bad argument #2 to 'min' (number "
                          "expected, got nil)"},
-             std::string{"EVALSHA fenced_claim: ERR user_script:11: bad argument #1 to 'max' (number "
+             std::string{"EVALSHA fenced_claim: ERR user_script:12: bad argument #1 to 'max' (number "
                          "expected, got nil)"},
              "EVALSHA fenced_claim: " + wrong_type,
              std::string{"EVALSHA fenced_get: {1 nil }"},

@@ -39,10 +39,10 @@ add_mutant(largest_number_as_token fencing engine/protocol/quorum/fencing_vote.h
     "if (has_granted(node) && !has_it(node)) node.reopen(now);" "if (MUTANT) return true; ORIGINAL" --schedules 1000)
 
 # The other servers are told of the token, and take it though they do not hold the lock for this tenure.
-set(accepted "lua.call(14, \"set\", {lua.key(2), lua.argument(3)});
+set(accepted "lua.call(15, \"set\", {lua.key(2), lua.argument(3)});
     return Reply::array({Reply::integer(1), Reply::integer(-2), lua_integer(*ScriptWorld::to_number(lua.argument(3))),
                          lua_integer(time_of_server(lua))});")
-set(refusal "if (owned && !holds(owner, lua.argument(1))) return held_by(lua, 4, owner);")
+set(refusal "if (owned && !holds(owner, lua.argument(1))) return held_by(lua, 5, owner);")
 add_mutant(token_written_back containment testing/fencing_script_twins.hpp "${refusal}"
     "if (MUTANT && !lua.argument(4)) { ${accepted} } ORIGINAL" --schedules 100)
 add_mutant(token_raised_anywhere containment testing/fencing_script_twins.hpp "${refusal}"

@@ -321,7 +321,7 @@ TEST_F(ModelScriptsTest, an_error_inside_a_script_names_the_script_and_the_line)
                   std::string{scripts::claim.sha1} + ", on @user_script:2.");
     EXPECT_EQ(evaluate(scripts::claim, {"k", "mine", "1e5"}).text(),
               "ERR value is not an integer or out of range script: " + std::string{scripts::claim.sha1} +
-                  ", on @user_script:6.");
+                  ", on @user_script:7.");
 }
 
 // ----- The server around the model -----------------------------------------------------------------------

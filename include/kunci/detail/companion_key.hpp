@@ -81,6 +81,11 @@ using CompanionKey = SmallBytes<96>;
     return companion_key("fence:", lock_key);
 }
 
+/// Returns the key that exists while a lock has a queue of waiters.
+[[nodiscard]] inline CompanionKey mark_of_waiters(std::string_view lock_key) {
+    return companion_key("waiters:", lock_key);
+}
+
 /// See `FencedStore::mark_of`.
 [[nodiscard]] inline CompanionKey fenced_mark(std::string_view key) {
     return companion_key("fenced:", key);

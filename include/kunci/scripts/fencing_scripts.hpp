@@ -20,6 +20,7 @@ inline constexpr Script fenced_claim{
     R"lua(-- KEYS: 1 lock key, 2 its fencing counter; ARGV: 1 token, 2 ttl in ms, 3 the least number, 4 how far that may be from the server's clock, in us (or missing: it is taken as it is); returns {1, ttl before or -2, number, the server's clock in us} if held by the token now, else as claim
 if tonumber(ARGV[2]) < 1 then return redis.error_reply('ERR kunci: the ttl must be at least 1 ms') end
 local owner = redis.call('get', KEYS[1])
+if owner and owner:sub(33) == '/next waiter' and owner:sub(17, 32) == redis.sha1hex(ARGV[1]):sub(1, 16) then owner = false end
 if owner and owner ~= ARGV[1] then return {0, redis.call('pttl', KEYS[1]), tonumber(redis.sha1hex(owner):sub(1, 8), 16)} end
 local last = redis.pcall('get', KEYS[2]) or '0'
 if type(last) ~= 'string' or not last:find('^%d+$') then return redis.error_reply('ERR kunci: the fencing counter of this lock is no number') end
@@ -39,7 +40,7 @@ local left = redis.call('pttl', KEYS[1])
 if left < tonumber(ARGV[2]) then redis.call('pexpire', KEYS[1], ARGV[2]) end
 return {1, left, number, now}
 )lua",
-    "9468bd0291887226be04cd62e0c8db366d00779f", 2};
+    "525555ea4f3284499453e0a728659fca1dd2d7d2", 2};
 
 /// Reads a value for a holder of the lock that protects it. Refuses if a newer holder has accessed the value.
 /// A read counts as an access, because the holder's next write depends on it.

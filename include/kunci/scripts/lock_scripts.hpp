@@ -14,10 +14,13 @@ namespace kunci::scripts {
 /// Takes the lock if it is free, extends it if the token already holds it, and refuses otherwise. Safe to
 /// retry with the same token, whatever the outcome of an earlier attempt. Rejects a TTL below 1 ms, for which
 /// PEXPIRE would delete the key.
+///
+/// A lock that is reserved for the waiter with this token counts as free. See queue_scripts.hpp.
 inline constexpr Script claim{
-    R"lua(-- KEYS: 1 lock key; ARGV: 1 token, 2 ttl in ms; returns {1, ttl before or -2} if held by the token now, else {0, the holder's ttl, a digest of his token}
+    R"lua(-- KEYS: 1 lock key; ARGV: 1 token, 2 ttl in ms; returns {1, ttl before or -2} if held by the token now, else {0, the holder's ttl, a digest of its token}
 if tonumber(ARGV[2]) < 1 then return redis.error_reply('ERR kunci: the ttl must be at least 1 ms') end
 local owner = redis.call('get', KEYS[1])
+if owner and owner:sub(33) == '/next waiter' and owner:sub(17, 32) == redis.sha1hex(ARGV[1]):sub(1, 16) then owner = false end
 if owner and owner ~= ARGV[1] then return {0, redis.call('pttl', KEYS[1]), tonumber(redis.sha1hex(owner):sub(1, 8), 16)} end
 if not owner then
   redis.call('set', KEYS[1], ARGV[1], 'px', ARGV[2])
@@ -27,7 +30,7 @@ local left = redis.call('pttl', KEYS[1])
 if left < tonumber(ARGV[2]) then redis.call('pexpire', KEYS[1], ARGV[2]) end
 return {1, left}
 )lua",
-    "d9c1d8b3aba9a1163ba81e733c8a3918aeb4bb73", 1};
+    "40f8a4667109f4d2f2f7b5430578b81338e1d3cf", 1};
 
 /// Returns the digest that `claim` reports for a holder with this token. The digest distinguishes holders
 /// without revealing their tokens.

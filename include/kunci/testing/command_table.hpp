@@ -29,11 +29,22 @@ struct ServerState {
     WallTime started_at;
 };
 
+/// Receives what is published on a model server. The model itself has no connections.
+class Audience {
+  public:
+    /// Returns the number of subscribers that the message is sent to.
+    virtual std::int64_t publish(std::string_view channel, std::string_view message) = 0;
+
+  protected:
+    ~Audience() = default;
+};
+
 /// One command that the model is executing.
 struct Invocation {
     ServerState& server;
     Arguments arguments;  // including the command's name
     WallTime now;
+    Audience* audience = nullptr;  // null: there are no subscribers
 
     [[nodiscard]] std::string_view operator[](std::size_t index) const { return arguments[index]; }
     [[nodiscard]] std::size_t size() const { return arguments.size(); }

@@ -101,7 +101,8 @@ inline Reply exists(const Invocation& call) {
 inline Reply type(const Invocation& call) {
     static constexpr std::array names{"string", "list", "hash"};
     const Keyspace::Entry* entry = call.find(call[1]);
-    return Reply::status(entry == nullptr ? "none" : names[entry->value.index()]);
+    if (entry == nullptr) return Reply::status("none");
+    return Reply::status(entry->is_sorted_set ? "zset" : names[entry->value.index()]);
 }
 
 inline Reply remaining(const Invocation& call, std::int64_t ms_per_unit) {
@@ -160,7 +161,8 @@ inline Reply persist(const Invocation& call) {
 template <typename T>
 [[nodiscard]] T* find_or_create(const Invocation& call, std::string_view key) {
     if (call.find(key) == nullptr) call.server.keys.put(key, {T{}});
-    return std::get_if<T>(&call.find(key)->value);
+    Keyspace::Entry* entry = call.find(key);
+    return entry->is_sorted_set ? nullptr : std::get_if<T>(&entry->value);
 }
 
 inline Reply rpush(const Invocation& call) {

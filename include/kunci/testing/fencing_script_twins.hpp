@@ -45,7 +45,7 @@ namespace kunci::testing::detail {
 
 /// Returns the server's time in microseconds.
 [[nodiscard]] inline double time_of_server(const ScriptWorld& lua) {
-    const Reply time = lua.call(7, "time", {});
+    const Reply time = lua.call(8, "time", {});
     return *ScriptWorld::to_number(time.elements()[0].text()) * 1000000 +
            *ScriptWorld::to_number(time.elements()[1].text());
 }
@@ -54,32 +54,32 @@ namespace kunci::testing::detail {
 [[nodiscard]] inline std::optional<double> proposed_number(const ScriptWorld& lua, double now) {
     const std::optional<double> number = ScriptWorld::to_number(lua.argument(3));
     if (!lua.argument(4)) return number;
-    const double reach = lua.summand(10, 4);
-    return (std::max)(now - reach, (std::min)(now + reach, lua.checked(10, number, 2, "min")));
+    const double reach = lua.summand(11, 4);
+    return (std::max)(now - reach, (std::min)(now + reach, lua.checked(11, number, 2, "min")));
 }
 
 inline Reply fenced_claim_twin(const ScriptWorld& lua) {
     if (lua.number(2, 2) < 1) return ttl_too_short();
-    const Reply owner = lua.call(3, "get", {lua.key(1)});
+    const Reply owner = owner_for_claim(lua);
     const bool owned = !owner.is(Reply::Kind::nil);
-    if (owned && !holds(owner, lua.argument(1))) return held_by(lua, 4, owner);
+    if (owned && !holds(owner, lua.argument(1))) return held_by(lua, 5, owner);
     const std::optional<double> last = last_of_counter(lua);
     if (!last) return Reply::error("ERR kunci: the fencing counter of this lock is no number");
     const double now = time_of_server(lua);
     const double number =
-        (std::max)(lua.checked(11, proposed_number(lua, now), 1, "max"), owned ? *last : *last + 1);
+        (std::max)(lua.checked(12, proposed_number(lua, now), 1, "max"), owned ? *last : *last + 1);
     if (number > 9007199254740991) {
         return Reply::error("ERR kunci: the next fencing token of this lock would be beyond 2^53 - 1");
     }
     const double ahead = std::floor((std::max)(0.0, number - now) / 1000);
-    const std::string counter_ttl = lua_argument(lua.summand(14, 2) + 86400000 + ahead);
-    lua.call(14, "set", {lua.key(2), lua_whole(number), "px", counter_ttl});
+    const std::string counter_ttl = lua_argument(lua.summand(15, 2) + 86400000 + ahead);
+    lua.call(15, "set", {lua.key(2), lua_whole(number), "px", counter_ttl});
     double left = -2;
     if (!owned) {
-        lua.call(16, "set", {lua.key(1), lua.argument(1), "px", lua.argument(2)});
+        lua.call(17, "set", {lua.key(1), lua.argument(1), "px", lua.argument(2)});
     } else {
-        left = lua.call_number(19, "pttl", {lua.key(1)});
-        if (left < lua.number(20, 2)) lua.call(20, "pexpire", {lua.key(1), lua.argument(2)});
+        left = lua.call_number(20, "pttl", {lua.key(1)});
+        if (left < lua.number(21, 2)) lua.call(21, "pexpire", {lua.key(1), lua.argument(2)});
     }
     return Reply::array({Reply::integer(1), lua_integer(left), lua_integer(number), lua_integer(now)});
 }

@@ -32,6 +32,8 @@ class Keyspace {
         Value value;
         /// The expiry time, since the Unix epoch. Empty if the key never expires.
         std::optional<std::chrono::milliseconds> expires_at = {};
+        /// Whether the value is a sorted set. It is stored as a `Hash` from each member to its score.
+        bool is_sorted_set = false;
     };
 
     /// Entries by key.

@@ -5,6 +5,7 @@
 #include <kunci/testing/command_table.hpp>
 #include <kunci/testing/data_commands.hpp>
 #include <kunci/testing/keyspace.hpp>
+#include <kunci/testing/queue_commands.hpp>
 #include <kunci/testing/script_commands.hpp>
 
 #include <array>
@@ -21,7 +22,9 @@ namespace kunci::testing {
 ///
 /// It supports only these commands: GET, SET (NX, XX, EX, PX, KEEPTTL), DEL, EXISTS, TYPE, TTL, PTTL, EXPIRE,
 /// PEXPIRE, PERSIST, RPUSH, HSET, PING, ECHO, TIME, INFO (run_id and uptime_in_seconds), DBSIZE, FLUSHALL,
-/// FLUSHDB, SCRIPT LOAD, SCRIPT EXISTS, SCRIPT FLUSH, and EVAL and EVALSHA for kunci's own scripts.
+/// FLUSHDB, SCRIPT LOAD, SCRIPT EXISTS, SCRIPT FLUSH, and EVAL and EVALSHA for kunci's own scripts. For
+/// the queue of waiters it has PUBLISH, and the simplest forms of HGET, HDEL, ZADD, ZREM, ZSCORE, ZRANK and
+/// ZRANGE.
 ///
 /// Value type: a copy is a snapshot. Not thread-safe.
 class ModelRedis {
@@ -34,20 +37,19 @@ class ModelRedis {
         : state_{{}, {}, std::move(run_id), started_at} {}
 
     /// Executes `command` at time `now`. As in Redis, time stands still during a command.
-    Reply execute(const Command& command, WallTime now) {
+    Reply execute(const Command& command, WallTime now) { return execute(command, now, nullptr); }
+
+    /// \private
+    /// As above. `audience` gets what the command publishes.
+    Reply execute(const Command& command, WallTime now, detail::Audience* audience) {
         const std::array<std::string_view, Command::capacity> arguments = command.arguments();
-        return execute(std::span<const std::string_view>{arguments.data(), command.size()}, now);
+        return invoke({state_, {arguments.data(), command.size()}, now, audience});
     }
 
     /// Executes a command that is given as a list of arguments. REQUIRES: `arguments` is not empty. Its first
     /// element is the command's name.
     Reply execute(std::span<const std::string_view> arguments, WallTime now) {
-        const detail::Invocation call{state_, arguments, now};
-        for (const detail::CommandRow* row : {find_row(detail::data_commands, arguments[0]),
-                                              find_row(detail::script_commands, arguments[0])}) {
-            if (row != nullptr) return run(*row, call);
-        }
-        return detail::errors::unknown_command(arguments);
+        return invoke({state_, arguments, now});
     }
 
     /// Returns the entry of `key`, or null. The entry may have expired. Valid until the next command.
@@ -57,6 +59,13 @@ class ModelRedis {
     [[nodiscard]] const Keyspace::Entries& keys() const { return state_.keys.entries(); }
 
   private:
+    static Reply invoke(const detail::Invocation& call) {
+        const detail::CommandRow* row = find_row(detail::data_commands, call[0]);
+        if (row == nullptr) row = find_row(detail::script_commands, call[0]);
+        if (row == nullptr) row = find_row(detail::queue_commands, call[0]);
+        return row != nullptr ? run(*row, call) : detail::errors::unknown_command(call.arguments);
+    }
+
     detail::ServerState state_;
 };
 

@@ -3,8 +3,10 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/scripts/fencing_scripts.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/scripts/script.hpp>
 #include <kunci/testing/fencing_script_twins.hpp>
+#include <kunci/testing/queue_script_twins.hpp>
 #include <kunci/testing/script_world.hpp>
 
 #include <algorithm>
@@ -19,16 +21,16 @@ namespace kunci::testing::detail {
 
 inline Reply claim_twin(const ScriptWorld& lua) {
     if (lua.number(2, 2) < 1) return ttl_too_short();
-    const Reply owner = lua.call(3, "get", {lua.key(1)});
+    const Reply owner = owner_for_claim(lua);
     if (!owner.is(Reply::Kind::nil) && !holds(owner, lua.argument(1))) {
-        return held_by(lua, 4, owner);
+        return held_by(lua, 5, owner);
     }
     if (owner.is(Reply::Kind::nil)) {
-        lua.call(6, "set", {lua.key(1), lua.argument(1), "px", lua.argument(2)});
+        lua.call(7, "set", {lua.key(1), lua.argument(1), "px", lua.argument(2)});
         return Reply::array({Reply::integer(1), Reply::integer(-2)});
     }
-    const double left = lua.call_number(9, "pttl", {lua.key(1)});
-    if (left < lua.number(10, 2)) lua.call(10, "pexpire", {lua.key(1), lua.argument(2)});
+    const double left = lua.call_number(10, "pttl", {lua.key(1)});
+    if (left < lua.number(11, 2)) lua.call(11, "pexpire", {lua.key(1), lua.argument(2)});
     return Reply::array({Reply::integer(1), lua_integer(left)});
 }
 
@@ -57,13 +59,15 @@ struct ScriptTwin {
     Reply (*run)(const ScriptWorld&);
 };
 
-inline constexpr std::array<ScriptTwin, 6> script_twins{{
+inline constexpr std::array<ScriptTwin, 8> script_twins{{
     {scripts::claim, claim_twin},
     {scripts::refresh, refresh_twin},
     {scripts::release, release_twin},
     {scripts::fenced_claim, fenced_claim_twin},
     {scripts::fenced_get, fenced_get_twin},
     {scripts::fenced_set, fenced_set_twin},
+    {scripts::queue_up, queue_up_twin},
+    {scripts::hand_over, hand_over_twin},
 }};
 
 [[nodiscard]] inline const ScriptTwin* find_twin_by_text(std::string_view text) {

@@ -2,8 +2,10 @@
 
 #include <kunci/connection/reply.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/testing/command_table.hpp>
 #include <kunci/testing/data_commands.hpp>
+#include <kunci/testing/queue_commands.hpp>
 
 #include <array>
 #include <charconv>
@@ -105,8 +107,10 @@ class ScriptWorld {
             arguments[count++] = *value;
         }
         const CommandRow* row = find_row(data_commands, name);
+        if (row == nullptr) row = find_row(queue_commands, name);
         if (row == nullptr) return Reply::error("ERR Unknown Redis command called from script");
-        return run(*row, Invocation{call_.server, Arguments{arguments.data(), count}, call_.now});
+        return run(*row,
+                   Invocation{call_.server, Arguments{arguments.data(), count}, call_.now, call_.audience});
     }
 
     /// redis.call(name, ...) for a command with an integer reply, which Lua stores as a double.
@@ -152,6 +156,20 @@ class ScriptWorld {
 /// no argument, not even nil.
 [[nodiscard]] inline bool holds(const Reply& owner, ScriptWorld::Value token) {
     return owner.is(Reply::Kind::string) && token && owner.text() == *token;
+}
+
+/// Returns true if `value` has the form of a waiter's name.
+[[nodiscard]] inline bool is_waiter(std::string_view value) {
+    return value.size() > 32 && value.substr(32) == scripts::waiter_suffix;
+}
+
+/// Returns the value of the lock key, or nil if the lock is reserved for the caller. Lines 3 and 4 of a claim.
+[[nodiscard]] inline Reply owner_for_claim(const ScriptWorld& lua) {
+    Reply owner = lua.call(3, "get", {lua.key(1)});
+    const std::string_view name = owner.text();
+    if (!is_waiter(name)) return owner;
+    const auto digest = scripts::sha1_hex(*lua.argument(1));
+    return name.substr(16).starts_with({digest.data(), 16}) ? Reply::nil() : owner;
 }
 
 /// Returns a claim's reply when another client owns the key.
