@@ -202,12 +202,14 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/hiredis/renewal.hpp
     include/kunci/engine/hiredis/reply_parser.hpp
     include/kunci/engine/hiredis/resolver.hpp
+    include/kunci/engine/hiredis/server.hpp
     include/kunci/engine/hiredis/session.hpp
     include/kunci/engine/hiredis/sessions.hpp
     include/kunci/engine/hiredis/slot.hpp
     include/kunci/engine/hiredis/socket.hpp
     include/kunci/engine/hiredis/socket_mark.hpp
     include/kunci/engine/hiredis/stream.hpp
+    include/kunci/engine/hiredis/subscription.hpp
     include/kunci/engine/hiredis/target.hpp
     include/kunci/engine/hiredis/tls_files.hpp
     include/kunci/engine/hiredis/tls_mode.hpp

@@ -82,6 +82,7 @@ set(integration_tests
     redis_lock_test.cpp
     refusal_words_test.cpp
     released_options_test.cpp
+    subscription_test.cpp
     tls_test.cpp)
 
 set(faults_tests

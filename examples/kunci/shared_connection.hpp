@@ -33,12 +33,17 @@ class SharedConnection {
         }
     };
 
+    class Subscription : public HiredisConnection::Subscription {
+      public:
+        explicit Subscription(const SharedConnection& to) : HiredisConnection::Subscription{to.get()} {}
+    };
+
   private:
     std::shared_ptr<HiredisConnection> connection_;  // a client's background release may outlive the others
 };
 
 static_assert(RecallingConnection<SharedConnection> && CancellableConnection<SharedConnection> &&
               SubmittingConnection<SharedConnection> && AddressedConnection<SharedConnection> &&
-              ReconnectingConnection<SharedConnection>);
+              ReconnectingConnection<SharedConnection> && SubscribingConnection<SharedConnection>);
 
 }  // namespace kunci::command

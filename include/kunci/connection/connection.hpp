@@ -10,6 +10,7 @@
 #include <optional>
 #include <stop_token>
 #include <string>
+#include <string_view>
 
 namespace kunci {
 
@@ -47,6 +48,7 @@ namespace kunci {
 /// | `SubmittingConnection`   | many commands in flight from one thread       |
 /// | `AddressedConnection`    | the server's address in messages              |
 /// | `ReconnectingConnection` | switching to a new connection on request      |
+/// | `SubscribingConnection`  | waiting in a fair queue, instead of polling   |
 template <typename C>
 concept Connection = std::movable<C> && requires(C& c, const Command& command, Deadline deadline) {
     { c.execute(command, deadline) } -> std::same_as<Outcome>;
@@ -159,6 +161,35 @@ concept AddressedConnection = Connection<C> && requires(C& c) {
 template <typename C>
 concept ReconnectingConnection = Connection<C> && requires(C& c) {
     c.reconnect();
+};
+
+/// A `Connection` that can receive messages. Waiters then queue on the server, and a release hands the lock
+/// to the first of them. Over any other connection they poll. See `ClientOptions::hand_off`.
+///
+/// The type has a nested class `Subscription`, which is a second connection to the same server:
+///
+///     explicit Subscription(C& connection);
+///     bool subscribe(std::string_view channel, Deadline deadline);
+///     std::optional<Outcome> next(Deadline until);
+///     void close() noexcept;
+///
+/// Its functions must follow these rules:
+/// - `subscribe()` connects and sends SUBSCRIBE. It returns true if the server has confirmed that by
+///   `deadline`. It is called once.
+/// - `next()` returns the next message as a string reply, or a fault if the subscription has ended. It
+///   returns `std::nullopt` if neither has happened by `until`. It never subscribes again by itself.
+/// - `close()` makes the current call and all later calls fail within 50 ms.
+/// - The destructor ends the subscription. `connection` outlives it.
+///
+/// `close()` is thread-safe. The other functions are called from one background thread. A lost message delays
+/// a waiter, and a false one costs a command. Neither affects who holds a lock.
+template <typename C>
+concept SubscribingConnection = Connection<C> && std::constructible_from<typename C::Subscription, C&> &&
+    requires(typename C::Subscription& subscription, std::string_view channel, Deadline deadline) {
+    { subscription.subscribe(channel, deadline) } -> std::same_as<bool>;
+    { subscription.next(deadline) } -> std::same_as<std::optional<Outcome>>;
+    { subscription.close() }
+    noexcept;
 };
 
 }  // namespace kunci

@@ -9,6 +9,7 @@
 #include <optional>
 #include <stop_token>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -45,6 +46,16 @@ class Connections : public Transport {
         }
     }
 
+    [[nodiscard]] bool can_subscribe() const noexcept final { return SubscribingConnection<C>; }
+
+    [[nodiscard]] std::unique_ptr<Subscription> open_subscription([[maybe_unused]] NodeIndex node) final {
+        if constexpr (SubscribingConnection<C>) {
+            return std::unique_ptr<Subscription>{new OpenSubscription<C>{connections_[node]}};
+        } else {
+            return nullptr;
+        }
+    }
+
     std::string address([[maybe_unused]] NodeIndex node) final {
         if constexpr (AddressedConnection<C>) return connections_[node].address();
         return {};
@@ -72,6 +83,23 @@ class Connections : public Transport {
       private:
         S* connections_;
         typename S::Calls calls_;
+    };
+
+    template <SubscribingConnection S>
+    class OpenSubscription final : public Subscription {
+      public:
+        explicit OpenSubscription(S& connection) : subscription_{connection} {}
+
+        [[nodiscard]] bool subscribe(std::string_view channel, Deadline deadline) override {
+            return subscription_.subscribe(channel, deadline);
+        }
+        [[nodiscard]] std::optional<Outcome> next(Deadline until) override {
+            return subscription_.next(until);
+        }
+        void close() noexcept override { subscription_.close(); }
+
+      private:
+        typename S::Subscription subscription_;
     };
 
     Container connections_;

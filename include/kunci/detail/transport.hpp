@@ -9,6 +9,7 @@
 #include <optional>
 #include <stop_token>
 #include <string>
+#include <string_view>
 
 namespace kunci::detail {
 
@@ -40,6 +41,15 @@ class Transport {
         static constexpr unsigned node_bits = 8;
     };
 
+    /// See `Subscription` in the SubscribingConnection requirements.
+    class Subscription {
+      public:
+        virtual ~Subscription() = default;
+        [[nodiscard]] virtual bool subscribe(std::string_view channel, Deadline deadline) = 0;
+        [[nodiscard]] virtual std::optional<Outcome> next(Deadline until) = 0;
+        virtual void close() noexcept = 0;
+    };
+
     explicit Transport(std::size_t nodes) : nodes_{nodes} {}
     Transport(const Transport&) = delete;
     Transport& operator=(const Transport&) = delete;
@@ -56,6 +66,12 @@ class Transport {
     [[nodiscard]] virtual bool can_submit() const noexcept = 0;
     /// Returns a `Calls` for use by one thread. The transport must outlive it. REQUIRES: can_submit().
     [[nodiscard]] virtual std::unique_ptr<Calls> open_calls() = 0;
+
+    [[nodiscard]] virtual bool can_subscribe() const noexcept { return false; }
+    /// The transport must outlive the result. REQUIRES: can_subscribe().
+    [[nodiscard]] virtual std::unique_ptr<Subscription> open_subscription(NodeIndex /*node*/) {
+        return nullptr;
+    }
 
     /// Returns the node's address, for messages. Empty if its connection provides none.
     [[nodiscard]] virtual std::string address(NodeIndex node) = 0;

@@ -20,7 +20,7 @@ namespace kunci {
 
 /// A connection to one Redis server, which uses hiredis to parse replies. It meets the requirements of
 /// `Connection`, `RecallingConnection`, `CancellableConnection`, `SubmittingConnection`,
-/// `AddressedConnection` and `ReconnectingConnection`.
+/// `AddressedConnection`, `ReconnectingConnection` and `SubscribingConnection`.
 ///
 /// Every `execute()` keeps its deadline, whatever the name server, the network and the server do.
 ///
@@ -107,6 +107,30 @@ class HiredisConnection {
         std::unique_ptr<State> state_;
     };
 
+    /// A second connection to the same server, which receives the messages of one channel. It logs in like the
+    /// first. `SubscribingConnection` has the full contract. A forked child must not use or destroy its
+    /// parent's subscription.
+    class Subscription {
+      public:
+        /// Does not connect yet. `connection` must outlive this.
+        KUNCI_INLINE explicit Subscription(HiredisConnection& connection);
+        Subscription(const Subscription&) = delete;
+        Subscription& operator=(const Subscription&) = delete;
+        KUNCI_INLINE ~Subscription();
+
+        /// Connects, and returns true if the server has confirmed the subscription by `deadline`.
+        [[nodiscard]] KUNCI_INLINE bool subscribe(std::string_view channel, Deadline deadline);
+        /// Returns the next message as a string reply, or a fault if the subscription has ended. Returns
+        /// `std::nullopt` if neither has happened by `until`.
+        [[nodiscard]] KUNCI_INLINE std::optional<Outcome> next(Deadline until);
+        /// Makes the current call and all later calls fail. Thread-safe.
+        KUNCI_INLINE void close() noexcept;
+
+      private:
+        struct State;
+        std::unique_ptr<State> state_;
+    };
+
     /// Returns `host:port/db`, or the path of the Unix socket, for messages. It never contains a password.
     [[nodiscard]] KUNCI_INLINE std::string address() const;
 
@@ -124,6 +148,7 @@ static_assert(RecallingConnection<HiredisConnection>);
 static_assert(CancellableConnection<HiredisConnection>);
 static_assert(SubmittingConnection<HiredisConnection>);
 static_assert(ReconnectingConnection<HiredisConnection>);
+static_assert(SubscribingConnection<HiredisConnection>);
 
 template <Connection C>
 class DistributedLock;  // in distributed_lock.hpp, which hiredis.hpp includes

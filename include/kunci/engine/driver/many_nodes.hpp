@@ -26,19 +26,27 @@ class ManyNodes final : public Transport {
   public:
     /// Throws `std::invalid_argument` if the servers cannot form a quorum.
     ManyNodes(std::unique_ptr<Transport> servers, Clock& clock)
-        : Transport{servers->nodes()}, clock_{clock}, addresses_{addresses_of(*servers)} {
+        : Transport{servers->nodes()},
+          clock_{clock},
+          servers_{std::move(servers)},
+          addresses_{addresses_of(*servers_)} {
         protocol::check_nodes(addresses_);
-        servers_ = servers->can_submit() ? std::move(servers) : with_threads(std::move(servers), clock);
+        submitting_ = servers_->can_submit() ? servers_ : with_threads(servers_, clock);
     }
 
     Outcome execute(protocol::NodeIndex node, const Command& command, Deadline deadline,
-                    const Recall* /*recall*/, const std::stop_token* /*stop*/) override {
-        return servers_->execute(node, command, deadline, nullptr, nullptr);
+                    const Recall* /*recall*/, const std::stop_token* stop) override {
+        return servers_->execute(node, command, deadline, nullptr, stop);
     }
 
     [[nodiscard]] bool can_submit() const noexcept override { return true; }
     [[nodiscard]] std::unique_ptr<Transport::Calls> open_calls() override {
-        return std::make_unique<IdentifiedCalls>(*servers_, identities_.get(), clock_);
+        return std::make_unique<IdentifiedCalls>(*submitting_, identities_.get(), clock_);
+    }
+
+    [[nodiscard]] bool can_subscribe() const noexcept override { return servers_->can_subscribe(); }
+    [[nodiscard]] std::unique_ptr<Subscription> open_subscription(protocol::NodeIndex node) override {
+        return servers_->open_subscription(node);
     }
 
     std::string address(protocol::NodeIndex node) override { return addresses_[node]; }
@@ -67,18 +75,19 @@ class ManyNodes final : public Transport {
     };
 
     /// Wraps connections that cannot submit. Each gets a thread while it has commands to send.
-    [[nodiscard]] static std::unique_ptr<Transport> with_threads(const std::shared_ptr<Transport>& servers,
+    [[nodiscard]] static std::shared_ptr<Transport> with_threads(const std::shared_ptr<Transport>& servers,
                                                                  Clock& clock) {
         std::vector<Submitting<Node>> each;
         for (protocol::NodeIndex node = 0; node < servers->nodes(); ++node)
             each.emplace_back(Node{servers, node}, clock);
-        return std::make_unique<kunci::detail::Connections<Submitting<Node>>>(std::move(each));
+        return std::make_shared<kunci::detail::Connections<Submitting<Node>>>(std::move(each));
     }
 
     const Clock& clock_;
     kunci::detail::PerProcess<SharedIdentities, std::size_t> identities_{nodes()};
+    const std::shared_ptr<Transport> servers_;
     const protocol::Addresses addresses_;
-    std::unique_ptr<Transport> servers_;
+    std::shared_ptr<Transport> submitting_;  // the same servers, with threads if they need them to submit
 };
 
 }  // namespace kunci::driver

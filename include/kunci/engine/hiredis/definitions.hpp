@@ -3,7 +3,8 @@
 #include <kunci/adapters/hiredis/connection.hpp>
 #include <kunci/detail/per_process.hpp>
 #include <kunci/engine/hiredis/calls.hpp>
-#include <kunci/engine/hiredis/client.hpp>
+#include <kunci/engine/hiredis/server.hpp>
+#include <kunci/engine/hiredis/subscription.hpp>
 #include <kunci/engine/hiredis/target.hpp>
 
 #include <cstdint>
@@ -15,7 +16,7 @@
 
 namespace kunci {
 
-struct HiredisConnection::State : detail::PerProcess<hiredis_detail::Client, hiredis_detail::Target> {
+struct HiredisConnection::State : detail::PerProcess<hiredis_detail::Server, hiredis_detail::Target> {
     using PerProcess::PerProcess;
 };
 
@@ -26,25 +27,25 @@ KUNCI_INLINE HiredisConnection& HiredisConnection::operator=(HiredisConnection&&
 KUNCI_INLINE HiredisConnection::~HiredisConnection() = default;
 
 KUNCI_INLINE Outcome HiredisConnection::execute(const Command& command, Deadline deadline) {
-    return state_->get().execute(command, deadline, nullptr);
+    return state_->get().client.execute(command, deadline, nullptr);
 }
 
 KUNCI_INLINE Outcome HiredisConnection::execute(const Command& command, Deadline deadline,
                                                 const Recall& recall) {
-    return state_->get().execute(command, deadline, &recall);
+    return state_->get().client.execute(command, deadline, &recall);
 }
 
 KUNCI_INLINE Outcome HiredisConnection::execute(const Command& command, Deadline deadline,
                                                 const Recall* recall, const std::stop_token& stop) {
-    return state_->get().execute(command, {deadline, &stop}, recall);
+    return state_->get().client.execute(command, {deadline, &stop}, recall);
 }
 
 KUNCI_INLINE std::string HiredisConnection::address() const {
-    return state_->get().address();
+    return state_->get().client.address();
 }
 
 KUNCI_INLINE void HiredisConnection::reconnect() {
-    state_->get().reconnect();
+    state_->get().client.reconnect();
 }
 
 struct HiredisConnection::Calls::State : detail::PerProcess<hiredis_detail::Calls> {};
@@ -54,7 +55,7 @@ KUNCI_INLINE HiredisConnection::Calls::~Calls() = default;
 
 KUNCI_INLINE void HiredisConnection::Calls::submit(HiredisConnection& connection, const Command& command,
                                                    Deadline deadline, std::uint64_t tag) {
-    state_->get().submit(connection.state_->get(), command, deadline, tag);
+    state_->get().submit(connection.state_->get().client, command, deadline, tag);
 }
 
 KUNCI_INLINE std::optional<Completion> HiredisConnection::Calls::next(Deadline until) {
@@ -67,6 +68,26 @@ KUNCI_INLINE void HiredisConnection::Calls::withdraw(std::optional<std::uint64_t
 
 KUNCI_INLINE void HiredisConnection::Calls::wake() noexcept {
     if (hiredis_detail::Calls* calls = state_->find()) calls->wake();
+}
+
+struct HiredisConnection::Subscription::State : hiredis_detail::Subscription {
+    explicit State(hiredis_detail::Server& server) : Subscription{server.target, server.subscribed} {}
+};
+
+KUNCI_INLINE HiredisConnection::Subscription::Subscription(HiredisConnection& connection)
+    : state_{std::make_unique<State>(connection.state_->get())} {}
+KUNCI_INLINE HiredisConnection::Subscription::~Subscription() = default;
+
+KUNCI_INLINE bool HiredisConnection::Subscription::subscribe(std::string_view channel, Deadline deadline) {
+    return state_->subscribe(channel, deadline);
+}
+
+KUNCI_INLINE std::optional<Outcome> HiredisConnection::Subscription::next(Deadline until) {
+    return state_->next(until);
+}
+
+KUNCI_INLINE void HiredisConnection::Subscription::close() noexcept {
+    state_->close();
 }
 
 }  // namespace kunci

@@ -2,6 +2,7 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/testing/keyspace.hpp>
 #include <kunci/testing/simulation/network.hpp>
 #include <kunci/testing/simulation/rules.hpp>
@@ -46,8 +47,12 @@ class Ghosts final : public Network::Observer {
     void on_sent(const Network::Link& link, const Command& command) override {
         if (!command.is_urgent()) return;
         const auto arguments = command.arguments();
-        if (arguments[1] != scripts::release.sha1 && arguments[1] != scripts::release.text) return;
-        const std::string_view token = arguments[4];
+        const auto is = [&](const scripts::Script& each) {
+            return arguments[1] == each.sha1 || arguments[1] == each.text;
+        };
+        if (!is(scripts::release) && !is(scripts::hand_over)) return;
+        const std::string_view token = arguments[is(scripts::release) ? 4 : 5];
+        if (token.ends_with(scripts::waiter_suffix)) return;  // a reservation is short-lived anyway
         if (released_.find(token) != released_.end()) return;
         // A client that was paused until just now may have started this release long ago.
         const Duration paused_until = link.machine->paused_until;

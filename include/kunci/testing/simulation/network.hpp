@@ -19,6 +19,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -68,6 +69,21 @@ class Network {
         std::uint64_t session = link->session;
     };
     using Sent = std::shared_ptr<Message>;
+
+    /// A client's subscription to one channel of the server that its link leads to.
+    struct Subscriber {
+        Link* link;
+        std::string channel;
+        Inbox* inbox;  // gets each message as a reply, and a fault at the end; null if the client has gone
+        SimulatedServer* server = link->server;
+        std::size_t stops = server->stops();
+        bool is_cut_off = false;  // neither side knows that its messages are lost
+        Duration last_arrival{0};
+
+        [[nodiscard]] bool is_known_to_server() const { return inbox != nullptr && stops == server->stops(); }
+        /// Whether the server has stopped in a way that the client notices.
+        [[nodiscard]] bool is_reset() const { return stops != server->stops() && refuses_when_down(*link); }
+    };
 
     Network(Timeline& timeline, Chance& chance, const World& world, Trace& trace)
         : timeline_{timeline}, chance_{chance}, world_{world}, trace_{trace} {}
@@ -120,7 +136,58 @@ class Network {
         timeline_.plan(arrival, [this, behind] { arrive(behind); });
     }
 
+    /// The subscription ends when the caller sets its `inbox` to null.
+    [[nodiscard]] std::shared_ptr<Subscriber> subscribe(Link& link, std::string_view channel, Inbox& inbox) {
+        std::erase_if(subscribers_, [](const auto& each) { return !each->is_known_to_server(); });
+        return subscribers_.emplace_back(
+            std::make_shared<Subscriber>(Subscriber{&link, std::string{channel}, &inbox}));
+    }
+
   private:
+    /// The subscribers of one server.
+    class AudienceOf final : public Audience {
+      public:
+        AudienceOf(Network& network, const SimulatedServer& server) : network_{network}, server_{server} {}
+
+        std::int64_t publish(std::string_view channel, std::string_view text) override {
+            std::int64_t receivers = 0;
+            for (const auto& each : network_.subscribers_) {
+                if (each->server != &server_ || each->channel != channel || !each->is_known_to_server())
+                    continue;
+                network_.push(each, text);
+                ++receivers;
+            }
+            return receivers;
+        }
+
+      private:
+        Network& network_;
+        const SimulatedServer& server_;
+    };
+
+    /// Sends a message to a subscriber. It has the faults of a command, and counts as one on its link. After a
+    /// lost message, the subscription stays silent.
+    void push(const std::shared_ptr<Subscriber>& to, std::string_view text) {
+        const Message message{Command{text}, 0, to->link, nullptr, to->link->commands++};
+        const Likelihoods& likely = world_.likelihoods;
+        to->is_cut_off |= befalls(Mishap::Kind::lost_reply, message, likely.lost_reply);
+        const bool breaks = befalls(Mishap::Kind::broken_link, message, likely.broken_link);
+        const bool is_late = befalls(Mishap::Kind::late_request, message, likely.late_request);
+        const Duration delay = is_late ? lateness(message, Mishap::Kind::late_request) : latency(message, 0);
+        to->last_arrival = (std::max)(timeline_.now() + delay, to->last_arrival);
+        const Outcome outcome = breaks ? Outcome{Fault::maybe_executed("simulated: connection reset")}
+                                       : Outcome{Reply::string(std::string{text})};
+        timeline_.plan(to->last_arrival, [this, to, outcome] {
+            if (to->inbox == nullptr || to->is_cut_off || timeline_.now() < to->link->cut_until) return;
+            trace_.note([&](auto& out) {
+                out << "client " << to->link->client << "  hears from server " << to->link->server_number
+                    << ": "
+                    << (outcome.has_reply() ? in_words(outcome.reply()) : "the end of its subscription");
+            });
+            to->inbox->take({0, outcome});
+        });
+    }
+
     [[nodiscard]] static Mishap mishap(Mishap::Kind kind, const Message& message) {
         return {kind, message.link->client, message.link->server_number, message.number};
     }
@@ -183,8 +250,9 @@ class Network {
         if (timeline_.now() < link.cut_until) return;
         const bool in_trouble =
             befalls(Mishap::Kind::server_error, *message, world_.likelihoods.server_error);
+        AudienceOf audience{*this, *message->server};
         Reply reply = in_trouble ? Reply::error("LOADING Redis is loading the dataset in memory")
-                                 : message->server->execute(message->command);
+                                 : message->server->execute(message->command, &audience);
         trace_.note([&](auto& out) {
             out << "server " << link.server_number << "  has done for client " << link.client << ": "
                 << in_words(message->command) << " -> " << in_words(reply);
@@ -217,6 +285,7 @@ class Network {
     const World& world_;
     Trace& trace_;
     Observer* observer_ = nullptr;
+    std::vector<std::shared_ptr<Subscriber>> subscribers_;
     bool is_calm_ = false;
 };
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/clock.hpp>
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
@@ -12,18 +13,21 @@
 #include <algorithm>
 #include <cstdint>
 #include <deque>
+#include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
 namespace kunci::testing {
 
 /// The connection from a simulated client to one simulated server. Meets the RecallingConnection,
-/// SubmittingConnection and AddressedConnection requirements. Use it only from threads of that simulation.
+/// SubmittingConnection, AddressedConnection and SubscribingConnection requirements. Use it only from threads of that simulation.
 class SimulatedConnection {
   public:
     class Calls;
+    class Subscription;
 
     /// Used by `SimulatedClient`, which creates one connection for each server.
     SimulatedConnection(detail::Network& network, detail::Network::Link& link, detail::Threads& threads,
@@ -144,7 +148,64 @@ inline Outcome SimulatedConnection::execute(const Command& command, Deadline dea
     return std::move(end->outcome);
 }
 
+/// A subscription over the simulated network. See SubscribingConnection.
+class SimulatedConnection::Subscription final : detail::Network::Inbox {
+  public:
+    /// `connection` must outlive the subscription.
+    explicit Subscription(SimulatedConnection& connection) : connection_{connection} {}
+    Subscription(const Subscription&) = delete;
+    Subscription& operator=(const Subscription&) = delete;
+    ~Subscription() { close(); }
+
+    /// Returns true if the subscription stands by `deadline`. It takes one round trip, which can fail like a
+    /// command.
+    [[nodiscard]] bool subscribe(std::string_view channel, Deadline deadline) {
+        calls_.submit(connection_, Command{"PING"}, deadline, 0);
+        std::optional<Completion> end;
+        while (!end && !is_closed_) end = calls_.next(deadline);
+        if (is_closed_ || !end->outcome.has_reply() || end->outcome.reply().is(Reply::Kind::error))
+            return false;
+        subscriber_ = connection_.network_->subscribe(*connection_.link_, channel, *this);
+        return true;
+    }
+
+    /// Returns the next message, or a fault if the subscription has ended. Returns `std::nullopt` at `until`.
+    [[nodiscard]] std::optional<Outcome> next(Deadline until) {
+        while (arrived_.empty()) {
+            if (is_closed_ || subscriber_->is_reset()) return Fault::maybe_executed("simulated: closed");
+            if (connection_.clock_->now() >= until) return std::nullopt;
+            connection_.clock_->sleep_until(wakeup_, until);
+        }
+        std::optional<Outcome> first{std::move(arrived_.front())};
+        arrived_.pop_front();
+        return first;
+    }
+
+    /// Makes the current call and all later calls fail.
+    void close() noexcept {
+        is_closed_ = true;
+        if (subscriber_) subscriber_->inbox = nullptr;
+        arrived_.clear();
+        calls_.wake();
+        wakeup_.signal();
+    }
+
+  private:
+    void take(Completion completion) override {
+        if (!completion.outcome.has_reply()) return close();
+        arrived_.push_back(std::move(completion.outcome));
+        wakeup_.signal();
+    }
+
+    SimulatedConnection& connection_;
+    Calls calls_;
+    Wakeup wakeup_;
+    std::shared_ptr<detail::Network::Subscriber> subscriber_;
+    std::deque<Outcome> arrived_;
+    bool is_closed_ = false;
+};
+
 static_assert(RecallingConnection<SimulatedConnection> && SubmittingConnection<SimulatedConnection> &&
-              AddressedConnection<SimulatedConnection>);
+              AddressedConnection<SimulatedConnection> && SubscribingConnection<SimulatedConnection>);
 
 }  // namespace kunci::testing

@@ -30,7 +30,12 @@ class SimulatedServer {
     }
 
     /// Stops the server. It receives no more commands from clients. Its data stays unchanged.
-    void stop() { is_up_ = false; }
+    void stop() {
+        is_up_ = false;
+        ++stops_;
+    }
+    /// Returns how often the server has stopped. Each stop ends its subscriptions.
+    [[nodiscard]] std::size_t stops() const { return stops_; }
     /// Starts the server again. It loses its data unless `with_data` is true.
     void start(bool with_data) {
         if (!with_data) start_anew();
@@ -53,9 +58,9 @@ class SimulatedServer {
         return redis_.execute({arguments.begin(), arguments.size()}, time_of_day());
     }
     /// Executes `command` at the server's time of day. The simulated network calls this.
-    Reply execute(const Command& command) {
+    Reply execute(const Command& command, detail::Audience* audience = nullptr) {
         ++changes_;
-        return redis_.execute(command, time_of_day());
+        return redis_.execute(command, time_of_day(), audience);
     }
     /// Returns the number of operations that may have changed the server. The passing of time is not counted.
     [[nodiscard]] std::uint64_t changes() const { return changes_; }
@@ -103,6 +108,7 @@ class SimulatedServer {
     Duration period_;
     Duration ahead_;
     std::size_t runs_ = 0;
+    std::size_t stops_ = 0;
     std::uint64_t changes_ = 0;
     bool is_up_ = true;
     ModelRedis redis_;

@@ -282,7 +282,8 @@ class Simulation {
     void check_leftovers() {
         if (threads_.alive() > 0) rules_.breaks("end", "a guard has outlived the threads of its client");
         for (const SimulatedServer& server : servers_) {
-            const std::string_view key = server.find_lasting(world_.client.key_prefix);
+            std::string_view key = server.find_lasting(world_.client.key_prefix);
+            if (key.empty()) key = server.find_lasting("waiters");
             if (!key.empty())
                 rules_.breaks("left_behind", std::string{key} + " lives on for ever though nobody has it");
         }

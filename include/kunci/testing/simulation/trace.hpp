@@ -4,6 +4,7 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/scripts/fencing_scripts.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/scripts/script.hpp>
 #include <kunci/testing/simulation/timeline.hpp>
 
@@ -46,10 +47,12 @@ class Trace {
         const scripts::Script& script;
         std::string_view name;
     };
-    static constexpr std::array<Name, 4> names{{{scripts::claim, "claim"},
+    static constexpr std::array<Name, 6> names{{{scripts::claim, "claim"},
                                                 {scripts::refresh, "refresh"},
                                                 {scripts::release, "release"},
-                                                {scripts::fenced_claim, "fenced_claim"}}};
+                                                {scripts::fenced_claim, "fenced_claim"},
+                                                {scripts::queue_up, "queue_up"},
+                                                {scripts::hand_over, "hand_over"}}};
     for (const Name& each : names) {
         if (argument == each.script.sha1 || argument == each.script.text) return std::string{each.name};
     }
