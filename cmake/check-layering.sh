@@ -15,8 +15,9 @@ connection  | connection/*          | vocabulary
 scripts     | scripts/*             | connection vocabulary
 node        | engine/protocol/node/*   | scripts connection vocabulary
 quorum      | engine/protocol/quorum/* | node scripts connection vocabulary
-protocol    | engine/protocol/*        | quorum node scripts connection vocabulary
-driver      | engine/driver/* driver/submitting.hpp | protocol quorum node scripts transport seam connection clock vocabulary
+queue       | engine/protocol/queue/*  | quorum node scripts connection vocabulary
+protocol    | engine/protocol/*        | queue quorum node scripts connection vocabulary
+driver      | engine/driver/* driver/submitting.hpp | protocol queue quorum node scripts transport seam connection clock vocabulary
 face        | locks.hpp lock_guard.hpp lock_operations.hpp distributed_mutex.hpp | seam clock vocabulary
 lock        | distributed_lock.hpp redlock.hpp fenced_store.hpp | face factory transport connection clock vocabulary
 kunci       | kunci.hpp             | lock face connection clock vocabulary
@@ -32,7 +33,7 @@ testing     | testing.hpp           | models scripts connection clock vocabulary
 third_party_layers=' adapters '
 
 # These decide, and others do: no threads, no sockets, no look at a clock.
-pure_layers=' vocabulary connection scripts node quorum protocol '
+pure_layers=' vocabulary connection scripts node quorum queue protocol '
 impure_includes='^(thread|mutex|shared_mutex|condition_variable|semaphore|latch|barrier|future|poll\.h|netdb\.h|pthread\.h|netinet/.*|arpa/.*|sys/(socket|epoll|select|poll|un)\.h)$'
 # time.hpp defines the clock that others may look at.
 clock_definition=kunci/time.hpp

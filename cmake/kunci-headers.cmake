@@ -95,6 +95,10 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/node/verdict.hpp
     include/kunci/engine/protocol/node/vote.hpp
     include/kunci/engine/protocol/owed_releases.hpp
+    include/kunci/engine/protocol/queue/channel.hpp
+    include/kunci/engine/protocol/queue/queue_news.hpp
+    include/kunci/engine/protocol/queue/recent_hand_overs.hpp
+    include/kunci/engine/protocol/queue/subscription_plan.hpp
     include/kunci/engine/protocol/quorum/earlier_rounds.hpp
     include/kunci/engine/protocol/quorum/fencing_vote.hpp
     include/kunci/engine/protocol/quorum/healing.hpp

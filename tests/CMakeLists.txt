@@ -6,6 +6,7 @@ set(unit_tests
     acquire_verbs_test.cpp
     acquisition_test.cpp
     campaign_checker_test.cpp
+    channel_test.cpp
     client_state_test.cpp
     clock_test.cpp
     command_test.cpp
@@ -21,6 +22,7 @@ set(unit_tests
     lock_token_test.cpp
     node_health_test.cpp
     owed_releases_test.cpp
+    recent_hand_overs_test.cpp
     redis_url_test.cpp
     refresh_queue_test.cpp
     release_queue_test.cpp
@@ -33,6 +35,7 @@ set(unit_tests
     shortcuts_test.cpp
     silent_nodes_test.cpp
     small_bytes_test.cpp
+    subscription_plan_test.cpp
     tenure_test.cpp
     time_test.cpp
     timers_test.cpp

@@ -1,0 +1,67 @@
+#pragma once
+
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/detail/small_bytes.hpp>
+#include <kunci/scripts/queue_scripts.hpp>
+#include <kunci/scripts/sha1.hpp>
+
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <string_view>
+
+namespace kunci::protocol {
+
+/// What a waiter is called in the queue, and the value of a lock key that is reserved for it. It reveals no
+/// token.
+using WaiterName = kunci::detail::SmallBytes<48>;
+
+/// A message from the queue of a lock to one waiter. It refers to the text that it was read from.
+struct QueueMessage {
+    /// True: the lock is reserved for the waiter. False: the waiter is first in the queue now.
+    bool is_turn;
+    std::string_view name;
+    std::string_view key;
+};
+
+/// The channel of one client, and the names of its waiters. queue_scripts.hpp has the formats. Value type.
+class Channel {
+  public:
+    /// REQUIRES: `random_digits` begins with 16 random hexadecimal digits.
+    explicit Channel(std::string_view random_digits) : id_{random_digits.substr(0, digits)} {}
+
+    [[nodiscard]] std::string name() const { return std::string{scripts::channel_prefix}.append(id_.view()); }
+
+    /// A command that tests whether a message reaches this channel. `read` ignores that message.
+    [[nodiscard]] Command check() const { return Command{"PUBLISH"}.add(name()).add("check"); }
+    [[nodiscard]] static bool is_heard(const Outcome& of_check) {
+        return of_check.has_reply() && of_check.reply().integer() > 0;
+    }
+
+    [[nodiscard]] WaiterName name_of_waiter(std::string_view token) const {
+        WaiterName name{id_.view()};
+        name.append({scripts::sha1_hex(token).data(), digits});
+        name.append(scripts::waiter_suffix);
+        return name;
+    }
+
+    /// Returns nothing unless `text` is a message to a waiter of this client.
+    [[nodiscard]] std::optional<QueueMessage> read(std::string_view text) const {
+        const bool is_turn = text.starts_with("turn ");
+        if (!is_turn && !text.starts_with("first ")) return std::nullopt;
+        text.remove_prefix(text.find(' ') + 1);
+        constexpr std::size_t size = 2 * digits + scripts::waiter_suffix.size();
+        if (text.size() < size + 2 || text[size] != ' ') return std::nullopt;
+        const std::string_view name = text.substr(0, size);
+        if (!name.starts_with(id_.view()) || !name.ends_with(scripts::waiter_suffix)) return std::nullopt;
+        return QueueMessage{is_turn, name, text.substr(size + 1)};
+    }
+
+  private:
+    static constexpr std::size_t digits = 16;
+
+    kunci::detail::SmallBytes<digits> id_;
+};
+
+}  // namespace kunci::protocol

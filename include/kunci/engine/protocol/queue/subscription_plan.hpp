@@ -1,0 +1,193 @@
+#pragma once
+
+#include <kunci/detail/jitter.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/queue/queue_news.hpp>
+#include <kunci/engine/protocol/quorum/servers.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <vector>
+
+namespace kunci::protocol {
+
+/// Decides when a client subscribes and on which node, and whether its waiters use the queue. It uses no
+/// clock, thread or socket. Not thread-safe.
+///
+/// The waiters use the queue from the first subscription that works, until something fails. Then they poll
+/// the lock as if there were no queue. A subscription that the server has closed is no failure yet: the
+/// waiters keep their places while it is made again.
+///
+/// A Redlock has its queue on one node. That is the working node with the lowest address, so that all clients
+/// choose the same. Clients that choose differently still exclude each other.
+class SubscriptionPlan {
+  public:
+    enum class Step {
+        subscribe,  ///< Subscribe on `node()`, and call `note_subscribed`.
+        check,      ///< Publish on the client's own channel, and call `note_checked`.
+        listen,     ///< Wait for a message until `wake_at()`. Call `note_message` or `note_closed`.
+        close,      ///< Drop the subscription.
+        pause,      ///< Sleep until `wake_at()`.
+        end,        ///< No thread has waited for a while. `next` need not be called until one does.
+    };
+
+    SubscriptionPlan(const Addresses& addresses, std::uint64_t seed) : jitter_{seed} {
+        for (NodeIndex node = 0; node < addresses.size(); ++node) {
+            const auto is_later = [&](NodeIndex other) { return addresses[node] < addresses[other]; };
+            nodes_.insert(std::ranges::find_if(nodes_, is_later), node);
+        }
+    }
+
+    // ---- for the waiters -------------------------------------------------------------------------------
+
+    void add_waiter() { ++waiters_; }
+    void remove_waiter(TimePoint now) {
+        --waiters_;
+        waited_at_ = now;
+    }
+
+    /// See `QueueNews`.
+    [[nodiscard]] std::optional<NodeIndex> queue_node() const {
+        return is_usable_ ? std::optional{node()} : std::nullopt;
+    }
+    [[nodiscard]] std::uint64_t session() const { return session_; }
+
+    /// Returns true if the subscription must be dropped now.
+    [[nodiscard]] bool note(const QueueTrouble& trouble, TimePoint now) {
+        if (trouble.session != session_ || !is_usable_) return false;
+        if (!trouble.unheard_since) {
+            fail(now);
+            return true;
+        }
+        // The message may still be on its way. If it does not come, the link is dead without a sign.
+        if (state_ == State::listening && (std::max)(opened_at_, heard_at_) <= *trouble.unheard_since)
+            hear_by_ = (std::min)(hear_by_, saturating_add(now, longest_message_delay));
+        return false;
+    }
+
+    // ---- for the thread that subscribes ----------------------------------------------------------------
+
+    /// `at`: when the commands last went over a new connection. After a failover, the subscription is still on
+    /// the old master, where the new one does not count it. The nodes of a Redlock do not fail over.
+    void note_new_server(TimePoint at) {
+        if (nodes_.size() == 1 && state_ == State::listening && at > opened_at_) stop_using();
+    }
+
+    [[nodiscard]] Step next(TimePoint now) {
+        const bool is_idle = waiters_ == 0 && now >= saturating_add(waited_at_, linger);
+        if (state_ == State::listening && now >= hear_by_) replace(now);
+        if (state_ == State::listening && position_ != 0 && now - opened_at_ >= longest_stay) start_over();
+        if (state_ == State::closing || (is_idle && state_ != State::closed)) {
+            state_ = State::closed;
+            return Step::close;
+        }
+        if (is_idle) {
+            start_over();
+            return Step::end;
+        }
+        if (state_ != State::closed) return state_ == State::listening ? Step::listen : Step::check;
+        if (now < retry_at_) return Step::pause;
+        state_ = State::opening;
+        return Step::subscribe;
+    }
+
+    [[nodiscard]] NodeIndex node() const { return nodes_[position_]; }
+    [[nodiscard]] TimePoint wake_at(TimePoint now) const {
+        return (std::min)(saturating_add(now, longest_sleep), state_ == State::closed ? retry_at_ : hear_by_);
+    }
+
+    void note_subscribed(bool succeeded, TimePoint now) {
+        // A node that is in use has passed the check before.
+        if (!succeeded || is_usable_) note_checked(succeeded, now);
+    }
+
+    /// The check shows that the user may publish, and that both connections lead to one server.
+    void note_checked(bool succeeded, TimePoint now) {
+        if (state_ != State::opening) return;  // a waiter has reported a failure meanwhile
+        if (!succeeded) return fail(now);
+        state_ = State::listening;
+        is_usable_ = true;
+        opened_at_ = now;
+        hear_by_ = (TimePoint::max)();
+        ++session_;
+    }
+
+    void note_message(TimePoint now) {
+        heard_at_ = now;
+        hear_by_ = (TimePoint::max)();
+    }
+
+    /// Call when the subscription has ended by itself.
+    void note_closed(TimePoint now) {
+        if (state_ != State::listening) return;
+        back_off(now, longest_pause_after_close);
+        state_ = State::closing;
+    }
+
+  private:
+    enum class State { closed, opening, listening, closing };
+
+    // How long the subscription stays open after the last wait.
+    static constexpr Duration linger = std::chrono::seconds{5};
+    static constexpr Duration longest_sleep = std::chrono::seconds{1};
+    static constexpr Duration longest_message_delay = std::chrono::seconds{1};
+    // After this time on a later node, the first one gets another chance.
+    static constexpr Duration longest_stay = std::chrono::seconds{10};
+    static constexpr Duration shortest_pause = std::chrono::milliseconds{100};
+    static constexpr Duration longest_pause_after_close = std::chrono::seconds{2};
+    static constexpr Duration longest_pause_after_failure = std::chrono::seconds{10};
+    // A subscription that has lasted this long resets the backoff.
+    static constexpr Duration sound_after = std::chrono::seconds{4};
+
+    void fail(TimePoint now) {
+        if (++position_ == nodes_.size()) {
+            back_off(now, longest_pause_after_failure);
+            position_ = 0;
+        }
+        stop_using();
+    }
+
+    /// The node is not to blame for a dead link, so the next subscription goes to the same one.
+    void replace(TimePoint now) {
+        back_off(now, longest_pause_after_failure);
+        stop_using();
+    }
+
+    void start_over() {
+        position_ = 0;
+        stop_using();
+    }
+
+    void stop_using() {
+        is_usable_ = false;
+        if (state_ != State::closed) state_ = State::closing;
+    }
+
+    /// The first retry comes at once.
+    void back_off(TimePoint now, Duration longest) {
+        if (state_ == State::listening && now - opened_at_ >= sound_after) pause_ = Duration::zero();
+        pause_ = (std::min)(pause_, longest);
+        retry_at_ = saturating_add(now, pause_ - jitter_.up_to(pause_ / 2));
+        pause_ = (std::max)(2 * pause_, shortest_pause);
+    }
+
+    std::vector<NodeIndex> nodes_;  // by address
+    std::size_t position_ = 0;      // in nodes_
+    kunci::detail::Jitter jitter_;
+    State state_ = State::closed;
+    bool is_usable_ = false;
+    std::uint64_t session_ = 0;
+    std::size_t waiters_ = 0;
+    TimePoint waited_at_ = (TimePoint::min)();
+    TimePoint opened_at_;
+    TimePoint heard_at_ = (TimePoint::min)();
+    TimePoint hear_by_ = (TimePoint::max)();
+    TimePoint retry_at_ = (TimePoint::min)();
+    Duration pause_{0};
+};
+
+}  // namespace kunci::protocol
