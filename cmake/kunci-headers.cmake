@@ -62,6 +62,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/driver/server_events.hpp
     include/kunci/engine/driver/shared_tenure.hpp
     include/kunci/engine/driver/submitting.hpp
+    include/kunci/engine/driver/subscriber.hpp
     include/kunci/engine/driver/tenure_keeper.hpp
     include/kunci/engine/driver/timer_queue.hpp
     include/kunci/engine/driver/transport.hpp
@@ -95,7 +96,9 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/node/verdict.hpp
     include/kunci/engine/protocol/node/vote.hpp
     include/kunci/engine/protocol/owed_releases.hpp
+    include/kunci/engine/protocol/poll.hpp
     include/kunci/engine/protocol/queue/channel.hpp
+    include/kunci/engine/protocol/queue/queue_entry.hpp
     include/kunci/engine/protocol/queue/queue_news.hpp
     include/kunci/engine/protocol/queue/recent_hand_overs.hpp
     include/kunci/engine/protocol/queue/subscription_plan.hpp

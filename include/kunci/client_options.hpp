@@ -41,6 +41,13 @@ struct ClientOptions {
 
     /// Receives the events of this client's locks, unless null. It must outlive the client and its guards.
     Observer* observer = nullptr;
+
+    /// Whether waiters queue on the server, and a release hands the lock to the first of them. That needs a
+    /// `SubscribingConnection`, such as `HiredisConnection`, and a second connection while threads wait.
+    ///
+    /// If false, waiters poll. A client that polls gets no turn while others are in the queue, so give all
+    /// clients of a lock the same value.
+    bool hand_off = true;
 };
 
 /// Throws `std::invalid_argument` if an option is invalid. The message names the option.

@@ -38,12 +38,15 @@ struct LockOptions {
     /// the pause is at most 1 s. Each pause is shortened at random by up to half, so that waiters do not poll
     /// in step.
     ///
-    /// Threads that wait for one lock through the same client form a queue:
+    /// With `ClientOptions::hand_off`, a release wakes the first waiter at once, and polls only find a holder
+    /// that has died or does not hand over. Waiters that are not first poll less often, down to once a second.
+    ///
+    /// Threads that wait for one lock through the same client form a line:
     /// - The oldest waiter polls, and shares the result with the others.
     /// - A waiter also polls if its interval is shorter than that of all waiters ahead of it.
     /// - If a poll hangs, the next waiter polls.
     /// - When this client releases the lock, the oldest waiter polls at once.
-    /// - A new waiter joins the end of the queue if its `wait_timeout` is at least twice this interval plus
+    /// - A new waiter joins the end of the line if its `wait_timeout` is at least twice this interval plus
     ///   100 ms. With a shorter timeout, it first makes an attempt of its own.
     TimeSpan retry_interval = std::chrono::milliseconds{50};
 

@@ -120,7 +120,8 @@ void print(const Settings& settings, const FaultClass& faults, const History& hi
     } else {
         std::cout << faults.name << ": " << history.tenures.size() << " acquired, " << log.refused
                   << " refused, " << log.failed << " failed, " << log.cancelled << " cancelled; " << injected
-                  << " faults, " << losses << " losses told; " << violations << " violations\n";
+                  << " faults, " << losses << " losses told, " << history.server.reservations
+                  << " hand-offs; " << violations << " violations\n";
     }
 }
 
@@ -197,6 +198,9 @@ bool run(const Settings& settings, const FaultClass& faults, const std::string& 
     auto violations = check(history, loss_delay.count());
     if (history.tenures.size() < 20) {
         violations.push_back({"campaign", "hardly a lock was acquired, so nothing is proved"});
+    }
+    if (faults.name == "waiters" && history.server.reservations < history.tenures.size() / 4) {
+        violations.push_back({"campaign", "hardly a lock was handed to a waiter, so nothing is proved"});
     }
     judge_second_rounds(settings, faults, history, violations);
     if (settings.last_release) {

@@ -4,6 +4,10 @@
 #include <kunci/kunci.hpp>
 #include <kunci/scripts/fencing_scripts.hpp>
 
+#ifndef KUNCI_TEST_LAST_RELEASE
+#include <kunci/scripts/queue_scripts.hpp>
+#endif
+
 #include "log.hpp"
 
 #include <algorithm>
@@ -74,8 +78,17 @@ class RecordingConnection {
         std::map<std::uint64_t, CommandLog*> entries_;  // by tag
     };
 
+#ifndef KUNCI_TEST_LAST_RELEASE
+    class Subscription : public HiredisConnection::Subscription {
+      public:
+        explicit Subscription(RecordingConnection& to) : HiredisConnection::Subscription{to.connection_} {}
+    };
+#endif
+
   private:
-    [[nodiscard]] static std::int64_t now() { return SteadyClock::now().time_since_epoch().count(); }
+    [[nodiscard]] static std::int64_t now() {
+        return SteadyClock::now().time_since_epoch().count();
+    }
 
     [[nodiscard]] static Asked asked_by(const Command& command) {
         if (command.name() == "SET") return Asked::set;
@@ -83,6 +96,11 @@ class RecordingConnection {
         const auto is = [&](const scripts::Script& script) {
             return command[1] == script.sha1 || command[1] == script.text;
         };
+#ifndef KUNCI_TEST_LAST_RELEASE
+        // With the name of a waiter it only leaves the queue.
+        if (is(scripts::hand_over))
+            return command[5].ends_with(scripts::waiter_suffix) ? Asked::other : Asked::release;
+#endif
         return is(scripts::claim) || is(scripts::fenced_claim) ? Asked::claim
                : is(scripts::refresh)                          ? Asked::refresh
                : is(scripts::release)                          ? Asked::release

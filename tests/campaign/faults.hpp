@@ -311,6 +311,8 @@ inline constexpr std::array fault_classes{
     FaultClass{"everything", "all of these", true, every_kind},
     FaultClass{"threads", "links and stalls, for 64 threads of one process on one connection, with 12 locks",
                true, links_and_stalls, Scale{.processes = 1, .threads = 64, .locks = 12}},
+    FaultClass{"waiters", "all of these, for 12 processes of two threads that wait for one lock", true,
+               every_kind, Scale{.processes = 12, .threads = 2, .locks = 1}},
     FaultClass{"data-loss", "links, and servers restarted without their data, which first have no vote", true,
                links_and_data_losses, Scale{.min_uptime = std::chrono::seconds{1}}},
 };

@@ -61,7 +61,11 @@ struct Sent {
     /// Whether the answer to a claim tells that the token holds the lock now.
     [[nodiscard]] bool was_granted() const { return asked == Asked::claim && answer.starts_with("{1, "); }
     [[nodiscard]] bool is_release_in_vain() const {
-        return asked == Asked::release && (result != Result::reply || (answer != "0" && answer != "1"));
+        return asked == Asked::release && (result != Result::reply || (answer != "0" && !has_released()));
+    }
+    /// Whether the answer to a release tells that it has ended the tenure. 2 is a hand-over.
+    [[nodiscard]] bool has_released() const {
+        return asked == Asked::release && (answer == "1" || answer == "2");
     }
     /// Whether it may have been executed without the client's knowing.
     [[nodiscard]] bool is_in_doubt() const { return result == Result::unknown || result == Result::none; }
@@ -85,9 +89,11 @@ struct ServerTenure {
 struct ServerRecord {
     std::vector<ServerTenure> tenures = {};
     std::vector<std::string> oddities = {};  ///< Writes that no lock does.
+    std::size_t reservations = 0;            ///< How often a lock was reserved for a waiter.
 
     /// Adds what another server has written, or the same one in another life.
     void add(ServerRecord record, int server) {
+        reservations += record.reservations;
         for (ServerTenure& each : record.tenures) each.server = server;
         std::ranges::move(record.tenures, std::back_inserter(tenures));
         std::ranges::move(record.oddities, std::back_inserter(oddities));

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <kunci/scripts/queue_scripts.hpp>
+
 #include "history.hpp"
 #include "support/resp_framer.hpp"
 
@@ -10,6 +12,7 @@
 #include <fstream>
 #include <map>
 #include <optional>
+#include <set>
 #include <sstream>
 #include <string>
 #include <string_view>
@@ -42,7 +45,7 @@ namespace kunci::campaign {
 class RecordReader {
   public:
     void apply(const std::vector<std::string>& write) {
-        if (write.size() > 1 && is_fencing_counter(write[1])) return;
+        if (write.size() > 1 && (is_fencing_counter(write[1]) || write[1].starts_with("waiters"))) return;
         const std::string name = upper(write.at(0));
         if (name == "SET") return set(write);
         if (name == "PEXPIREAT") return expire(write);
@@ -65,9 +68,18 @@ class RecordReader {
     void set(const std::vector<std::string>& write) {
         if (write.size() != 5 || upper(write[3]) != "PXAT") return odd("a lock without expiry", write);
         if (auto* current = find(write[1])) current->end = End::overwritten;
+        reserved_.erase(write[1]);
+        if (write[2].ends_with(scripts::waiter_suffix)) return reserve(write[1]);
         current_[write[1]] = record_.tenures.size();
         const auto expiry = std::atoll(write[4].c_str());
         record_.tenures.push_back({write[1], write[2], expiry, End::not_yet, expiry});
+    }
+
+    // A reservation is no tenure: the next holder overwrites it.
+    void reserve(const std::string& key) {
+        current_.erase(key);
+        reserved_.insert(key);
+        ++record_.reservations;
     }
 
     void expire(const std::vector<std::string>& write) {
@@ -80,6 +92,7 @@ class RecordReader {
     }
 
     void end(const std::vector<std::string>& write, End how) {
+        if (reserved_.erase(write.at(1)) == 1) return;
         auto* current = find(write.at(1));
         if (current == nullptr) return odd("an end of what is not there", write);
         current->end = how;
@@ -99,6 +112,7 @@ class RecordReader {
 
     ServerRecord record_;
     std::map<std::string, std::size_t> current_;  // by key
+    std::set<std::string> reserved_;
 };
 
 /// The words of one request of RESP.

@@ -33,7 +33,7 @@ struct TokenHistory {
     /// Whether its own client has deleted it from a server, or may have.
     [[nodiscard]] bool was_released_by_its_client() const {
         return std::ranges::any_of(commands, [](const Sent* each) {
-            return each->asked == Asked::release && (each->answer == "1" || each->is_in_doubt());
+            return each->has_released() || (each->asked == Asked::release && each->is_in_doubt());
         });
     }
 

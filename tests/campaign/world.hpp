@@ -149,7 +149,8 @@ class World {
         for (std::size_t i = 0; i < servers_.size(); ++i) {
             test::RedisServer& server = *servers_[i];
             const auto empty = [&server] { return keys_on(server).empty(); };
-            if (!test::poll_until(empty, scale_.ttl + std::chrono::seconds{2})) {
+            // The queue remembers a killed waiter for 3 s.
+            if (!test::poll_until(empty, scale_.ttl + std::chrono::seconds{4})) {
                 history.keys_left.push_back(keys_on(server));
             }
             server.kill();

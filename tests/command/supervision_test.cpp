@@ -154,11 +154,7 @@ TEST(Supervision, hears_signals_while_it_waits) {
     server.command({"SET", "lock:k", "somebody"});
     for (const int signal : {SIGTERM, SIGINT, SIGHUP}) {
         Program program{server, {"run", "k", "--wait-timeout", "1m", "--", "echo", "it runs"}};
-        ASSERT_TRUE(poll_until(
-            [&] {
-                return server.cli({"INFO", "clients"}).find("connected_clients:2") != std::string::npos;
-            },
-            60s));
+        ASSERT_TRUE(poll_until([&] { return !server.cli({"PUBSUB", "CHANNELS"}).empty(); }, 60s));
         ::kill(program.pid(), signal);
         EXPECT_LT(kunci::test::time_of([&] { EXPECT_EQ(program.exit_code(), 128 + signal); }), 100ms + slack);
         EXPECT_EQ(program.out(), "");

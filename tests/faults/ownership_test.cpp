@@ -270,7 +270,7 @@ TEST(Ownership, cancelled_wait_ends_at_once_and_leaves_nothing) {
                  WaitCancelled);
     EXPECT_LT(std::chrono::steady_clock::now() - cancelled.load(), slack);
     EXPECT_EQ(value_of(server), "stranger");
-    EXPECT_EQ(to_text(server.command({"PUBSUB", "CHANNELS"})), "");
+    EXPECT_TRUE(poll_until([&] { return server.cli({"KEYS", "*"}) == "lock:k"; }, 2s + slack));
     server.command({"DEL", "lock:k"});
     EXPECT_TRUE(client(server).try_lock("k"));
 }

@@ -128,14 +128,15 @@ TEST(Waiting, does_not_march_in_step) {
         for (const auto time : times) most = std::max(most, ++buckets[time / 1000]);
         return static_cast<double>(most) / static_cast<double>(times.size());
     };
-    const auto calm = times_of_commands(server, "EVALSHA", [] { let_pass(600ms); });
-    ASSERT_GT(calm.size(), 80U);
+    // In the queue, most of them poll every 0.5 to 1 s.
+    const auto calm = times_of_commands(server, "EVALSHA", [] { let_pass(1500ms); });
+    ASSERT_GT(calm.size(), 60U);
     EXPECT_LT(largest_share(calm), 0.3);
     server.kill();
     server.restart();
     take(server);
-    const auto after = times_of_commands(server, "EVALSHA", [] { let_pass(600ms); });
-    ASSERT_GT(after.size(), 80U);
+    const auto after = times_of_commands(server, "EVALSHA", [] { let_pass(1500ms); });
+    ASSERT_GT(after.size(), 60U);
     EXPECT_LT(largest_share(after), 0.3);
 }
 
@@ -153,13 +154,17 @@ TEST(Waiting, leaves_no_key_no_channel_no_descriptor_and_no_memory_for_any_name)
             ASSERT_TRUE(holder.release(token));
         }
     };
+    const auto is_quiet = [&] {
+        return server.command({"DBSIZE"}).integer() == 0 &&
+               server.command({"PUBSUB", "CHANNELS"}).elements().empty();
+    };
     contend(0, 200);  // whatever is allocated once
     const auto descriptors = open_descriptors();
     const auto memory = allocated_bytes();
     contend(200, 1200);
-    EXPECT_EQ(server.cli({"DBSIZE"}), "0");
-    EXPECT_EQ(to_text(server.command({"PUBSUB", "CHANNELS"})), "");
-    EXPECT_EQ(open_descriptors(), descriptors);
+    EXPECT_LE(server.command({"PUBSUB", "CHANNELS"}).elements().size(), 1U) << "one for all names";
+    EXPECT_TRUE(poll_until(is_quiet, 15s)) << "the subscription ends 5 s after the last wait";
+    EXPECT_LE(open_descriptors(), descriptors);
     EXPECT_LT(allocated_bytes(), memory + 32'000) << "a name leaves something behind";
 }
 

@@ -2,6 +2,7 @@
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/scripts/queue_scripts.hpp>
 
 #include "support/actor.hpp"
 #include "support/child_process.hpp"
@@ -51,7 +52,8 @@ TEST(LockOnRedis, sends_exactly_one_set_and_one_evalsha) {
     }
     const std::vector<std::vector<std::string>> expected{
         {"SET", "lock:daily-notif", secret, "NX", "EX", "60"},
-        {"EVALSHA", std::string{scripts::release.sha1}, "1", "lock:daily-notif", secret}};
+        {"EVALSHA", std::string{scripts::hand_over.sha1}, "2", "lock:daily-notif",
+         "waiters:{lock:daily-notif}", secret}};
     EXPECT_EQ(monitor.stop(), expected);
 }
 
@@ -69,7 +71,8 @@ TEST(LockOnRedis, loads_no_script_beforehand_and_says_each_text_once) {
 
 TEST(LockOnRedis, agrees_with_the_server_about_the_digest_of_every_script) {
     const RedisServer server;
-    for (const auto& script : {scripts::claim, scripts::refresh, scripts::release}) {
+    for (const auto& script :
+         {scripts::claim, scripts::refresh, scripts::release, scripts::queue_up, scripts::hand_over}) {
         EXPECT_EQ(server.command({"SCRIPT", "LOAD", script.text}).text(), script.sha1);
     }
 }
@@ -95,13 +98,16 @@ TEST(LockOnRedis, sends_nothing_of_a_tenure_after_its_release) {
     std::set<std::string> released;
     std::size_t sets = 0;
     for (const auto& command : seen) {
+        if (command[0] == "SUBSCRIBE" || command[0] == "PUBLISH")
+            continue;  // a late refresh has made it wait
         const bool set = command[0] == "SET";
-        const auto& token = set ? command[2] : command[4];
+        const auto& token = set ? command[2] : command[command[2] == "1" ? 4 : 5];  // behind the keys
         const bool release =
-            !set && (command[1] == scripts::release.sha1 || command[1] == scripts::release.text);
+            !set && (command[1] == scripts::hand_over.sha1 || command[1] == scripts::hand_over.text);
         ASSERT_TRUE(release || !released.contains(token)) << "a command after the release";
         sets += command[0] == "SET" ? 1U : 0U;
-        if (release && !token.starts_with("probe:")) released.insert(token);
+        if (release && !token.starts_with("probe:") && !token.ends_with(scripts::waiter_suffix))
+            released.insert(token);
     }
     EXPECT_EQ(sets, static_cast<std::size_t>(cycles));
     EXPECT_EQ(released.size(), static_cast<std::size_t>(cycles));

@@ -164,6 +164,21 @@ TEST_F(Features, the_further_rights_in_the_readme_are_enough) {
     EXPECT_NE(server.cli({"INFO", "keyspace"}).find("db1:keys=1"), std::string::npos);
 }
 
+TEST_F(Features, the_rights_for_the_hand_off_in_the_readme_are_enough) {
+    const std::string url = account(server, rights_for_locks + ' ' + rights_for_hand_off);
+    server.command({"ACL", "SETUSER", "worker", channels_for_hand_off});
+    Locks holder = client(url);
+    Locks waiter = client(url);
+    const LockToken token = holder.acquire("k", {.ttl = 10min});
+    auto waiting = std::async(std::launch::async, [&] {
+        return waiter.try_lock("k", {.wait_timeout = 20s, .retry_interval = 1min}).has_value();
+    });
+    EXPECT_TRUE(poll_until([&] { return server.cli({"EXISTS", "waiters:{lock:k}"}) == "1"; }, 20s));
+    EXPECT_TRUE(holder.release(token));
+    EXPECT_TRUE(waiting.get()) << "its next poll is too late, so a message must wake it";
+    EXPECT_TRUE(server.command({"ACL", "LOG"}).elements().empty());
+}
+
 TEST_F(Features, a_lock_outlives_script_flush) {
     for (const bool fencing : {false, true, true}) {
         forget_scripts(server);

@@ -523,7 +523,7 @@ TEST(Acquisition, may_own_the_lock_from_an_outcome_in_doubt_to_the_next_definite
             a.now += latency;
             a.acquisition.on_outcome(0, request->id, outcome, a.now);
         }
-        return a.acquisition.may_own_it();
+        return a.acquisition.must_poll_itself();
     };
     EXPECT_FALSE(look(LeaseScript::taken()));
     EXPECT_FALSE(look(LeaseScript::unreachable()));

@@ -34,6 +34,9 @@ struct Rig final : Wait::Client {
         in_line = true;
     }
     void call_first_in_line() override { ++calls; }
+    QueueNews queue_news(std::string_view) override { return {}; }
+    void report(const QueueTrouble&) override {}
+    void leave_queue(const QueueEntry::Trace&) noexcept override {}
     std::string misfit() override { return why_misfit; }
     kunci::detail::RandomToken new_token() override { return kunci::detail::RandomToken{}; }
 

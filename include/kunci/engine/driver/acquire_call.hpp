@@ -60,7 +60,11 @@ class AcquireCall {
     }
 
     /// Runs the acquire to its end. Returns whether the lock is granted. Notifies the observer of a failure.
-    [[nodiscard]] bool run() { return take_shortcut() || wait(); }
+    [[nodiscard]] bool run() {
+        const bool has_waiters =
+            !policy_.once() && client_.state().take_hand_over(key_.view(), policy_.started);
+        return (!has_waiters && take_shortcut()) || wait(has_waiters);
+    }
 
     /// REQUIRES: `run` has returned false.
     [[nodiscard]] const protocol::Failure& failure() const { return machines_->failure; }
@@ -129,12 +133,13 @@ class AcquireCall {
         has_caught_up_ = true;
     }
 
-    [[nodiscard, gnu::noinline]] bool wait() {
+    [[nodiscard, gnu::noinline]] bool wait(bool has_waiters) {
         if (!machines_) {
             terms_.first_contact = client_.state().take_first_contact(!client_.transport().misfit().empty());
             machines_.emplace(*this);
         }
         auto& [lease, acquisition, failure] = *machines_;
+        if (has_waiters) acquisition.expect_other_waiters();
         const auto misfit = Waiter{client_, visit_, acquisition, lease}.run(options_.cancel);
         client_.state().learn_from(lease);
         if (acquisition.result() == protocol::LeaseTry::granted && misfit.empty()) return true;

@@ -11,6 +11,7 @@
 #include <kunci/engine/driver/notify.hpp>
 #include <kunci/engine/driver/pump.hpp>
 #include <kunci/engine/driver/refresher.hpp>
+#include <kunci/engine/driver/subscriber.hpp>
 #include <kunci/engine/driver/transport.hpp>
 #include <kunci/engine/driver/waiting_room.hpp>
 #include <kunci/engine/driver/watched_nodes.hpp>
@@ -23,6 +24,7 @@
 #include <kunci/lock_token.hpp>
 
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string_view>
 #include <utility>
@@ -80,9 +82,10 @@ class LockClient final : WatchedNodes::Listener {
             if (lease) give_back(*lease, protocol::HolderIs::gone);
         }};
         const Deadline deadline = saturating_add(now, options_.operation_timeout);
-        Result result = state_.has_plain_release(token, now)
-                            ? run_plain_release({token.key(), token.token(), now, deadline}, begin)
-                            : run_release(begin());
+        Result result =
+            state_.has_plain_release(token, now)
+                ? run_plain_release({token.key(), token.token(), now, deadline, state_.hand_off()}, begin)
+                : run_release(begin());
         interrupted.dismiss();
         notify_released(token.key(), result, std::nullopt);
         if (lease) give_back(*lease, protocol::HolderIs::there);
@@ -111,7 +114,9 @@ class LockClient final : WatchedNodes::Listener {
     [[nodiscard, gnu::noinline]] Result run_release(protocol::Lease& lease) {
         Pump{*transport_, clock_}.run(lease);
         const protocol::LeaseRelease state = lease.release_state();
-        if (state != protocol::LeaseRelease::not_ours) waiting_room_.call(lease.key().view());
+        state_.learn_from_release(lease, clock_.now());
+        if (state != protocol::LeaseRelease::not_ours)
+            waiting_room_.call(lease.key().view(), lease.has_handed_over());
         if (lease.release_is_certain()) return {.was_ours = state == protocol::LeaseRelease::released};
         return {.failure = protocol::failure_of_release(lease, address_in(*transport_))};
     }
@@ -148,6 +153,15 @@ class LockClient final : WatchedNodes::Listener {
         try {
             if (lease.owes_a_release(holder)) releaser().take(std::move(lease), holder);
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the key will expire
+        }
+    }
+
+    /// Takes a waiter out of the queue on `node`, in the background.
+    void leave_queue(std::string_view key, std::string_view name, protocol::NodeIndex node) noexcept {
+        try {
+            protocol::Lease lease = state_.start_leaving(key, name, node, clock_.now());
+            give_back(lease, protocol::HolderIs::gone);
+        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the server will drop the waiter
         }
     }
 
@@ -189,6 +203,18 @@ class LockClient final : WatchedNodes::Listener {
     [[nodiscard]] CallbackExecutor& loss_executor() { return helpers_.get().loss_executor; }
     [[nodiscard]] CallbackExecutor& refresh_executor() { return helpers_.get().refresh_executor; }
     [[nodiscard]] BackgroundReleaser& releaser() { return helpers_.get().releaser; }
+    /// Made for the first waiter that needs it.
+    [[nodiscard]] Subscriber& subscriber() {
+        Helpers& helpers = helpers_.get();
+        const std::lock_guard lock{helpers.subscriber_mutex};
+        if (helpers.subscriber) return *helpers.subscriber;
+        const auto pass_on = [this, &helpers](const protocol::QueueMessage& stray, protocol::NodeIndex node) {
+            helpers.releaser.take(state_.start_leaving(stray.key, stray.name, node, clock_.now()),
+                                  protocol::HolderIs::gone);
+        };
+        return helpers.subscriber.emplace(*transport_, clock_,
+                                          protocol::background_timeout(options_.operation_timeout), pass_on);
+    }
 
   private:
     // The parts that own threads. A forked child does not inherit threads, so it makes its own.
@@ -215,10 +241,13 @@ class LockClient final : WatchedNodes::Listener {
         LossTimer loss_timer;
         Refresher refresher;
         BackgroundReleaser releaser;
+        std::mutex subscriber_mutex;
+        std::optional<Subscriber> subscriber;  // declared after the releaser, which it uses
     };
 
     /// Polls all guards, which brings their refreshes forward. The loss timer knows every guard.
     void on_new_server() noexcept override {
+        state_.note_new_server();
         if (Helpers* helpers = helpers_.find()) helpers->loss_timer.poll_all_soon();
     }
 
@@ -226,7 +255,8 @@ class LockClient final : WatchedNodes::Listener {
     Clock& clock_;
     ClientOptions options_;
     protocol::ClientState state_{options_, addresses_of(*transport_),
-                                 clock_.time_of_day() - clock_.now().time_since_epoch()};
+                                 clock_.time_of_day() - clock_.now().time_since_epoch(),
+                                 transport_->unwatched().can_subscribe()};
     WaitingRoom waiting_room_{clock_};  // declared before the helpers, which use it
     kunci::detail::PerProcess<Helpers, LockClient&> helpers_;
 };

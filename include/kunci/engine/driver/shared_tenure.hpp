@@ -60,8 +60,8 @@ class SharedTenure {
             return lease;
         };
         if (!lock()->begin_plain_release(now)) return client.run_release(begin());
-        protocol::Result result =
-            client.run_plain_release({grant().name.key(), grant().name.token(), now, deadline}, begin);
+        protocol::Result result = client.run_plain_release(
+            {grant().name.key(), grant().name.token(), now, deadline, grant().hand_off}, begin);
         releasing.has_released = result.was_ours;
         return result;
     }

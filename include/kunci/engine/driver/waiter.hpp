@@ -6,6 +6,7 @@
 #include <kunci/engine/driver/lock_client.hpp>
 #include <kunci/engine/driver/notify.hpp>
 #include <kunci/engine/driver/pump.hpp>
+#include <kunci/engine/driver/subscriber.hpp>
 #include <kunci/engine/driver/transport.hpp>
 #include <kunci/engine/driver/waiting_room.hpp>
 #include <kunci/engine/protocol/acquisition.hpp>
@@ -18,6 +19,7 @@
 
 #include <stop_token>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace kunci::driver {
@@ -33,6 +35,9 @@ class Waiter final : protocol::Wait::Client {
           lease_{lease},
           wait_{*this, acquisition, lease},
           seat_{visit, lease.key().view(), acquisition, wakeup_} {}
+    Waiter(const Waiter&) = delete;
+    Waiter& operator=(const Waiter&) = delete;
+    ~Waiter() { wait_.end(); }
 
     /// Returns `protocol::Wait::misfit()`.
     [[nodiscard]] kunci::detail::RareText run(const std::stop_token& cancel) {
@@ -40,8 +45,7 @@ class Waiter final : protocol::Wait::Client {
         if (acquisition_.attempts() == 0) wait_.begin();  // otherwise a shortcut has sent the first request
         if (acquisition_.take_end_of_poll()) end_poll(cancel);
         while (wait_.goes_on()) {
-            // A poll starts only when the line allows it. The other waiters rely on it, so they must know.
-            const bool due = acquisition_.is_polling() || seat_.brief(acquisition_);
+            const bool due = acquisition_.is_polling() || may_start_poll();
             if (cancel.stop_requested()) {
                 acquisition_.cancel();
                 break;
@@ -58,6 +62,12 @@ class Waiter final : protocol::Wait::Client {
     }
 
   private:
+    /// A poll starts only when the line allows it. The other waiters rely on it, so they must know.
+    [[nodiscard]] bool may_start_poll() {
+        wait_.hear_from_queue(client_.clock().now());
+        return seat_.brief(acquisition_);
+    }
+
     void end_poll(const std::stop_token& cancel) {
         pump_.conclude(acquisition_);
         Clock& clock = client_.clock();
@@ -101,6 +111,13 @@ class Waiter final : protocol::Wait::Client {
     bool is_in_line() const override { return seat_.taken(); }
     void share(const protocol::PollResult& poll) override { seat_.share(poll); }
     void call_first_in_line() override { client_.waiting_room().call(lease_.key().view()); }
+    protocol::QueueNews queue_news(std::string_view token) override {
+        return mailbox_.take_news(client_.subscriber(), token);
+    }
+    void report(const protocol::QueueTrouble& trouble) override { mailbox_.report(trouble); }
+    void leave_queue(const protocol::QueueEntry::Trace& trace) noexcept override {
+        client_.leave_queue(lease_.key().view(), trace.name.view(), trace.node);
+    }
     std::string misfit() override { return client_.transport().misfit(); }
     kunci::detail::RandomToken new_token() override {
         return kunci::detail::RandomToken{client_.options().label};
@@ -112,6 +129,7 @@ class Waiter final : protocol::Wait::Client {
     protocol::Wait wait_;
     Wakeup wakeup_;
     Pump pump_{client_.transport(), client_.clock(), &wakeup_};
+    Subscriber::Mailbox mailbox_{wakeup_};
     WaitingRoom::Seat seat_;
 };
 

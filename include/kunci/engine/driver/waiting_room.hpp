@@ -144,8 +144,8 @@ class WaitingRoom {
     [[nodiscard]] bool has_lines() const { return size_ != 0; }
 
     /// Wakes the oldest waiter for this lock, which may have just been released. Costs one atomic load if no
-    /// thread is acquiring any lock of this client.
-    void call(std::string_view key) {
+    /// thread is acquiring any lock of this client. `handed_over`: see `WaitingLine::call`.
+    void call(std::string_view key, bool handed_over = false) {
         if (present_ == 0) return;
         ++releases_;
         if (!has_lines()) return;
@@ -153,7 +153,7 @@ class WaitingRoom {
         if (lines == nullptr) return;  // a forked child in which no thread has waited yet
         const std::lock_guard lock{lines->mutex};
         const auto line = lines->of_key.find(key);
-        if (line != lines->of_key.end()) line->second.call(clock_.now());
+        if (line != lines->of_key.end()) line->second.call(clock_.now(), handed_over);
     }
 
   private:

@@ -49,6 +49,9 @@ class WatchedNodes final : public Transport {
     /// Returns when a new origin was last seen. A reply to a command sent earlier may be from the old server.
     [[nodiscard]] TimePoint new_server_at() const noexcept { return new_server_at_; }
 
+    /// The nodes themselves, for commands whose failure says nothing about the locks.
+    [[nodiscard]] Transport& unwatched() const noexcept { return *inner_; }
+
     /// Notifies the observer of servers that are missed or back.
     void notify_server_events() noexcept {
         try {

@@ -4,6 +4,9 @@
 #include <kunci/detail/jitter.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
+#include <kunci/engine/protocol/poll.hpp>
+#include <kunci/engine/protocol/queue/queue_entry.hpp>
+#include <kunci/engine/protocol/queue/queue_news.hpp>
 #include <kunci/engine/protocol/quorum/split_votes.hpp>
 #include <kunci/engine/protocol/trouble_throttle.hpp>
 #include <kunci/engine/protocol/try_constraints.hpp>
@@ -28,6 +31,7 @@ struct PollResult {
     Duration time_for_next{0};  ///< Estimated duration of the next poll, based on this one.
     /// Set if the options of the polling waiter may have caused the failure.
     std::optional<TryConstraints> constraints = std::nullopt;
+    std::int64_t ticket = 0;  ///< The waiter's `QueueEntry::ticket()` after the poll.
 };
 
 /// Tries to acquire a lock until it is granted, a permanent error occurs, or the wait ends. A state machine
@@ -36,37 +40,45 @@ struct PollResult {
 /// A temporary failure of the server or the network is retried, just like a lock that is taken. A permanent
 /// failure ends the wait at once.
 ///
-/// A waiter either polls the lock, or uses the poll results of other waiters for the same lock
-/// (`WaitingLine`). A poll is one try of the `Lease`. The pause between two polls is `retry_interval`,
+/// A waiter either polls the lock (`Poll`), or uses the poll results of other waiters for the same lock
+/// (`WaitingLine`). The pause between two polls is `retry_interval`,
 /// shortened by jitter. It ends early when the holder's key expires. After a failed poll it is at most one
 /// second.
+///
+/// Once the lock was found taken, the waiter joins the server's queue if it can (`QueueEntry`). It then polls at
+/// once when its turn comes, and less often while others are ahead.
 class Acquisition {
   public:
     /// REQUIRES: `lease` is idle, and outlives this.
     Acquisition(Lease& lease, RetryPolicy policy, std::uint64_t seed)
-        : lease_{&lease}, policy_{policy}, give_up_at_{policy.ends_at()}, jitter_{seed} {}
+        : lease_{&lease},
+          policy_{policy},
+          give_up_at_{policy.ends_at()},
+          jitter_{seed},
+          poll_{lease, policy} {}
 
     [[nodiscard]] std::optional<Request> next_request(TimePoint now) {
         if (result_ != LeaseTry::pending) return std::nullopt;
-        if (!trying_ && attempts_ > 0 && now >= give_up_at_) {
+        if (!is_polling() && attempts_ > 0 && now >= give_up_at_) {
             give_up();
             return std::nullopt;
         }
-        if (!trying_ && now >= poll_at_) start_try(now);
-        if (!trying_) return std::nullopt;
-        std::optional<Request> request = lease_->next_request(now);
-        if (!request) note_end(now);
+        if (!is_polling() && now >= poll_at_) start_poll(now);
+        if (!is_polling()) return std::nullopt;
+        std::optional<Request> request = poll_.next_request(now);
+        if (!is_polling()) judge(now);
         return request;
     }
 
     void on_outcome(NodeIndex node, std::uint64_t id, const Outcome& outcome, TimePoint now) {
-        lease_->on_outcome(node, id, outcome, now);
-        note_end(now);
+        const bool was_polling = is_polling();
+        poll_.on_outcome(node, id, outcome, now);
+        if (was_polling && !is_polling()) judge(now);
     }
 
     /// Ends the wait now, even if a poll is in flight.
     void cancel() {
-        trying_ = false;
+        poll_.cancel();
         if (result_ != LeaseTry::pending) return;
         result_ = LeaseTry::failed;
         was_cancelled_ = true;
@@ -79,7 +91,7 @@ class Acquisition {
     /// that this client has not released yet. The caller can release that key and then call `ask_once_more`.
     [[nodiscard]] bool refused_at_first() const {
         const bool found_taken = result_ == LeaseTry::pending || result_ == LeaseTry::refused;
-        return tries_ == 1 && !trying_ && report_.refused() && found_taken;
+        return tries_ == 1 && !is_polling() && report_.refused() && found_taken;
     }
 
     /// When the wait ends. `TimePoint::max()` if `once()`: then only the timeout of each try applies.
@@ -92,7 +104,54 @@ class Acquisition {
     void ask_once_more(TimePoint now) {
         if (now >= give_up_at_) return;
         result_ = LeaseTry::pending;
-        start_try(now);
+        start_poll(now);
+    }
+
+    // ---- waiting in the server's queue; call these only between two polls -----------------------------
+
+    /// Makes the first poll ask the queue. Call it if other clients are known to wait.
+    void expect_other_waiters() {
+        expects_others_ = true;
+        poll_.queue().join_soon();
+    }
+
+    /// Whether the waiter needs `hear_from_queue`, and so a subscription.
+    [[nodiscard]] bool wants_queue() const {
+        const bool may_queue = terms().hand_off && !lease_->hand_over_is_forbidden() && !once() &&
+                               LockCommands::has_queue(lease_->key().view());
+        return may_queue && (report_.refused() || expects_others_);
+    }
+
+    void hear_from_queue(QueueNews news, TimePoint now) {
+        if (poll_.queue().hear(std::move(news))) schedule_poll((std::min)(poll_at_, soon(now)));
+        // Without the queue, a round would take the nodes that are not reserved. So wait for the subscription.
+        if (expects_others_ && poll_at_ == (TimePoint::min)() && lease_->tries_in_rounds())
+            schedule_poll(soon(now));
+        if (poll_.queue().is_due()) schedule_poll(now);
+    }
+
+    /// See `QueueEntry::set_lead`.
+    void set_lead(bool leads, std::int64_t ticket, TimePoint now) {
+        poll_.queue().set_lead(leads, ticket);
+        if (poll_.queue().is_due()) schedule_poll(now);
+    }
+
+    /// Call when the waiter is asked to poll at once, because this client has released the lock. Returns false
+    /// if it need not: the release has `handed_over`, and the queue will send a message.
+    [[nodiscard]] bool note_call(bool handed_over) {
+        if (poll_.queue().is_queued()) return !handed_over;
+        expects_free_lock_ = !handed_over;
+        return true;
+    }
+
+    [[nodiscard]] QueueEntry& queue_entry() { return poll_.queue(); }
+    /// Whether the next round of a Redlock keeps the token of the last one, and so the waiter's name. Such a
+    /// round must not be given back.
+    [[nodiscard]] bool keeps_token() const {
+        if (poll_.asked_only_queue()) return true;
+        if (result_ != LeaseTry::pending || !poll_.queue().is_queued()) return false;
+        return poll_.queue().pause_in_turn(policy_.retry_interval) ||
+               !lease_->owes_a_release(HolderIs::unaware);
     }
 
     // ---- waiting together with other waiters; call these only between two polls ----------------------
@@ -107,11 +166,12 @@ class Acquisition {
     /// the end of the wait cut the poll off: that says nothing to waiters with more time.
     [[nodiscard]] std::optional<PollResult> take_poll_result() {
         if (!std::exchange(has_poll_result_, false)) return std::nullopt;
-        const Verdict& verdict = lease_->verdict();
-        const bool failed = lease_->try_state() == LeaseTry::failed;
+        const Verdict& verdict = poll_.verdict();
+        const bool failed = poll_.state() == LeaseTry::failed;
         const auto constraints = failed ? TryConstraints::of(verdict, lease_->terms()) : std::nullopt;
         if (result_ != LeaseTry::granted && verdict.code != Errc::lease_lost) {
-            return PollResult{polled_at_, lease_->try_state(), verdict, time_for_poll_, constraints};
+            return PollResult{polled_at_,     poll_.state(), verdict,
+                              time_for_poll_, constraints,   poll_.queue().ticket()};
         }
         // The lock was granted, perhaps too late to be used. For the other waiters it is taken either way.
         return PollResult{.at = polled_at_,
@@ -129,10 +189,10 @@ class Acquisition {
         if (polls > 0 && failed_permanently()) give_up();
     }
 
-    /// Whether this waiter may own the key: a try has ended without a definite reply, and none has come
-    /// since. Other waiters cannot find that out, because that key would refuse them. Always false with
-    /// several nodes.
-    [[nodiscard]] bool may_own_it() const { return may_own_it_; }
+    /// Whether no other waiter can poll for this one. Either it has an entry in the server's queue, or it may
+    /// own the key: a try on one node has ended without a definite reply, and none has come since. That key
+    /// would refuse the other waiters.
+    [[nodiscard]] bool must_poll_itself() const { return may_own_it_ || poll_.queue().is_queued(); }
 
     /// Lets other waiters poll for this one, which wakes at `until` to check that they still do. If it has no
     /// poll result shortly before the end of the wait, it polls itself.
@@ -141,7 +201,10 @@ class Acquisition {
     /// Makes this waiter poll from now on. It continues the schedule of the waiters ahead of it, whose last
     /// poll was at `last_poll`.
     void take_over_polling(TimePoint last_poll, TimePoint now) {
-        schedule_poll((std::max)(now, next_poll(last_poll, !report_.refused())));
+        TimePoint at = next_poll(last_poll, !report_.refused());
+        // It joins the queue soon, but not at once. This client may hold the lock, and release it in a moment.
+        if (report_.refused() && poll_.queue().can_poll()) at = (std::min)(at, soon(last_poll));
+        schedule_poll(poll_.queue().is_due() ? now : (std::max)(now, at));
     }
 
     /// Schedules the next poll for `at`, unless the reply would come after the end of the wait. Such a poll
@@ -158,12 +221,12 @@ class Acquisition {
 
     // ---- state ---------------------------------------------------------------------------------------
 
-    [[nodiscard]] bool awaits_outcomes() const { return trying_; }
+    [[nodiscard]] bool awaits_outcomes() const { return is_polling(); }
     void forget_requests() { lease_->forget_requests(); }
     [[nodiscard]] Command recall_command() const { return lease_->recall_command(); }
-    [[nodiscard]] TimePoint wake_at() const { return trying_ ? lease_->wake_at() : poll_at_; }
+    [[nodiscard]] TimePoint wake_at() const { return is_polling() ? poll_.wake_at() : poll_at_; }
     /// Whether a poll is in flight.
-    [[nodiscard]] bool is_polling() const { return trying_; }
+    [[nodiscard]] bool is_polling() const { return poll_.is_running(); }
     /// The result of the whole wait. A cancelled wait has failed.
     [[nodiscard]] LeaseTry result() const { return result_; }
     [[nodiscard]] bool was_cancelled() const { return was_cancelled_; }
@@ -171,7 +234,7 @@ class Acquisition {
     [[nodiscard]] const LeaseTerms& terms() const { return lease_->terms(); }
     /// Whether the lock was found taken, and the wait continues.
     [[nodiscard]] bool waiting() const {
-        return result_ == LeaseTry::pending && !trying_ && report_.refused();
+        return result_ == LeaseTry::pending && !is_polling() && report_.refused();
     }
     /// Returns true once after a failed poll that does not end the wait and is worth reporting (see
     /// `TroubleThrottle`). `report()` has the cause.
@@ -188,57 +251,46 @@ class Acquisition {
     // The next try is expected to take twice as long as the last one, plus this margin.
     static constexpr Duration margin_of_last_try = std::chrono::milliseconds{1};
 
-    void start_try(TimePoint now) {
-        const TryLimit limit = policy_.limit_of_try(now, lease_->terms().try_timeout(), attempts_ == 0);
-        lease_->begin(limit.deadline, limit.is_last);
-        trying_ = true;
+    void start_poll(TimePoint now) {
+        const bool was_taken = report_.refused() || (expects_others_ && tries_ == 0);
+        const bool may_be_free = std::exchange(expects_free_lock_, false) || may_own_it_;
+        poll_.start(now, attempts_ == 0, was_taken && !may_be_free, time_for_poll_);
         has_poll_result_ = false;
-        try_began_ = now;
         ++tries_;
         ++attempts_;
-        try_deadline_ = limit.deadline;
-        ends_with_wait_ = limit.ends_with_wait;
     }
 
-    void note_end(TimePoint now) {
-        if (!trying_ || lease_->try_state() == LeaseTry::pending) return;
-        trying_ = false;
-        has_ended_ = true;
-        judge(now);
-    }
-
+    /// Call when a poll has ended.
     void judge(TimePoint now) {
-        const LeaseTry state = lease_->try_state();
-        if (state == LeaseTry::failed && lease_->verdict().code == Errc::cancelled) return cancel();
-        const bool cut_off = was_cut_off(state, now);
+        has_ended_ = true;
+        const LeaseTry state = poll_.state();
+        if (state == LeaseTry::failed && poll_.verdict().code == Errc::cancelled) return cancel();
+        const bool cut_off = poll_.was_cut_off(now);
         has_poll_result_ = !cut_off;
         polled_at_ = now;
-        const bool answered = now < try_deadline_;
-        time_for_poll_ = (answered ? 2 * (now - try_began_) : Duration::zero()) + margin_of_last_try;
+        time_for_poll_ = 2 * poll_.time_taken(now).value_or(Duration::zero()) + margin_of_last_try;
         may_own_it_ = state == LeaseTry::failed && !lease_->tries_in_rounds() && lease_->may_hold_a_key();
         if (state == LeaseTry::granted) {
             result_ = LeaseTry::granted;
             return;
         }
-        report_.note(state, lease_->verdict(), cut_off);
-        set_was_refused_ = lease_->set_was_refused();
-        if (const auto pause =
-                split_votes_.note(lease_->vote_was_split(), time_for_poll_, policy_.retry_interval, jitter_))
-            return schedule_poll(saturating_add(now, *pause));
-        if (once() || failed_permanently() || now >= give_up_at_) {
-            give_up();
-            return;
-        }
-        in_trouble_ = !report_.refused() && trouble_throttle_.is_news(report_.verdict().code, now);
-        // If there was no reply, the timeout has served as the pause.
-        schedule_poll(answered ? next_poll(now, state == LeaseTry::failed) : now);
+        report_.note(state, poll_.verdict(), cut_off);
+        go_on_after(state, now);
     }
 
-    /// Whether the wait ended before this try got a reply.
-    [[nodiscard]] bool was_cut_off(LeaseTry state, TimePoint now) const {
-        const Errc group = group_of(lease_->verdict().code);
-        const bool silent = group == Errc::unreachable || group == Errc::maybe_executed;
-        return ends_with_wait_ && now >= try_deadline_ && state == LeaseTry::failed && silent;
+    /// Plans the next poll, or gives up.
+    void go_on_after(LeaseTry state, TimePoint now) {
+        const bool has_tried = !poll_.asked_only_queue();
+        ttl_is_unknown_ = has_tried && (tries_ <= 1 || lease_->set_was_refused());
+        std::optional<Duration> pause = poll_.queue().pause_in_turn(policy_.retry_interval);
+        if (!pause && has_tried)
+            pause =
+                split_votes_.note(lease_->vote_was_split(), time_for_poll_, policy_.retry_interval, jitter_);
+        if (pause) return schedule_poll(saturating_add(now, *pause));
+        if (once() || failed_permanently() || now >= give_up_at_) return give_up();
+        in_trouble_ = !report_.refused() && trouble_throttle_.is_news(report_.verdict().code, now);
+        // If there was no reply, the timeout has served as the pause.
+        schedule_poll(poll_.time_taken(now) ? next_poll(now, state == LeaseTry::failed) : now);
     }
 
     void give_up() { result_ = report_.refused() ? LeaseTry::refused : LeaseTry::failed; }
@@ -256,34 +308,37 @@ class Acquisition {
     /// says.
     [[nodiscard]] TimePoint next_poll(TimePoint last, bool failed) {
         const auto& holder_ttl = report_.verdict().holder_ttl;
-        // A refused plain SET does not return the TTL of the holder's key, so poll again soon.
-        const bool ttl_unknown = (tries_ <= 1 || set_was_refused_) && !holder_ttl;
-        const Duration longest = failed        ? longest_pause_after_failure
-                                 : ttl_unknown ? longest_first_pause
-                                               : (Duration::max)();
-        const Duration interval = (std::min)(policy_.retry_interval, longest);
-        const TimePoint at = saturating_add(last, interval - jitter_.up_to(interval / 2));
-        if (failed || !holder_ttl) return at;
+        if (failed) return after(last, (std::min)(policy_.retry_interval, longest_pause_after_failure));
+        if (!holder_ttl && ttl_is_unknown_) return soon(last);
+        const TimePoint at = after(last, poll_.queue().pause(policy_.retry_interval));
+        if (!holder_ttl) return at;
         // Redis expires a key only after its last millisecond, so add one.
-        return (std::min)(at,
-                          saturating_add(saturating_add(last, *holder_ttl), std::chrono::milliseconds{1}));
+        const Duration margin = std::chrono::milliseconds{1} + poll_.queue().head_start_of_others();
+        return (std::min)(at, saturating_add(saturating_add(last, *holder_ttl), margin));
+    }
+
+    /// When to poll if the TTL of the holder's key is unknown.
+    [[nodiscard]] TimePoint soon(TimePoint last) {
+        return after(last, (std::min)(policy_.retry_interval, longest_first_pause));
+    }
+    [[nodiscard]] TimePoint after(TimePoint last, Duration longest) {
+        return saturating_add(last, longest - jitter_.up_to(longest / 2));
     }
 
     Lease* lease_;
     RetryPolicy policy_;
     TimePoint give_up_at_;
     kunci::detail::Jitter jitter_;
-    TimePoint try_began_;
-    TimePoint try_deadline_;
-    bool trying_ = false;
-    bool ends_with_wait_ = false;  // the deadline of the try is that of the wait
+    Poll poll_;
     bool may_own_it_ = false;
-    bool set_was_refused_ = false;                 // in the last try
+    bool ttl_is_unknown_ = true;  // a refused SET does not return the TTL of the holder's key
     Duration time_for_poll_ = margin_of_last_try;  // estimate for the next poll, based on the last
     TimePoint poll_at_ = (TimePoint::min)();
     TimePoint polled_at_;
     bool has_ended_ = false;
     bool has_poll_result_ = false;
+    bool expects_others_ = false;
+    bool expects_free_lock_ = false;  // the next poll is a try
     SplitVotes split_votes_;
     std::size_t tries_ = 0;     // this waiter's own polls
     std::size_t attempts_ = 0;  // also counts the polls of other waiters

@@ -4,6 +4,7 @@
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
+#include <kunci/engine/protocol/queue/recent_hand_overs.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>
 #include <kunci/lock_key.hpp>
@@ -18,6 +19,7 @@
 #include <cstdint>
 #include <stdexcept>
 #include <string>
+#include <string_view>
 
 // How an operation begins: the caller's options are checked, and become the terms of a lease.
 
@@ -69,11 +71,14 @@ inline void check(const LockOptions& options) {
 class ClientState {
   public:
     /// `time_of_day`: see `LeaseTerms`. It is this machine's, and serves until a server reports its own.
-    ClientState(const ClientOptions& options, const Addresses& addresses, Duration time_of_day)
+    /// `can_subscribe`: the connections are `SubscribingConnection`s.
+    ClientState(const ClientOptions& options, const Addresses& addresses, Duration time_of_day,
+                bool can_subscribe = false)
         : drift_factor_{options.drift_factor},
           operation_timeout_{options.operation_timeout},
           nodes_{addresses.size()},
           nodes_id_{id_of_nodes(addresses)},
+          wants_hand_off_{options.hand_off && can_subscribe},
           unprobed_{nodes_to_probe(addresses)},
           time_of_day_{time_of_day} {}
 
@@ -98,6 +103,22 @@ class ClientState {
     void learn_from(const Lease& lease) {
         if (!lease.terms().unprobed.empty()) note_unprobed(lease.unprobed());
         if (lease.terms().fencing) time_of_day_.store(lease.time_of_day(), std::memory_order_relaxed);
+        note_rights(lease);
+    }
+
+    /// Call when a release has ended.
+    void learn_from_release(const Lease& lease, TimePoint now) {
+        if (lease.has_handed_over()) hand_overs_.note(lease.key().view(), now);
+        note_rights(lease);
+    }
+    /// Call when a node may be another server. That one may allow what the last one has forbidden.
+    void note_new_server() noexcept { hand_off_.store(wants_hand_off_, std::memory_order_relaxed); }
+
+    /// See `LeaseTerms::hand_off`.
+    [[nodiscard]] bool hand_off() const { return hand_off_.load(std::memory_order_relaxed); }
+    /// Whether a wait for `key` that begins `now` should expect other waiters. See `RecentHandOvers`.
+    [[nodiscard]] bool take_hand_over(std::string_view key, TimePoint now) {
+        return hand_overs_.take(key, now);
     }
 
     [[nodiscard]] Duration time_of_day() const { return time_of_day_.load(std::memory_order_relaxed); }
@@ -119,6 +140,19 @@ class ClientState {
         return lease;
     }
 
+    /// Returns a lease that has begun to take a waiter out of the queue on `node`. For the server, that is a
+    /// release with the waiter's name for a token.
+    [[nodiscard]] Lease start_leaving(std::string_view key, std::string_view name, NodeIndex node,
+                                      TimePoint now) const {
+        LeaseTerms terms = terms_for(longest_leaving);
+        terms.hand_off = true;
+        Lease lease{LockKey::from_complete(key), name, terms, 0};
+        KnownToken known{.traces = {.absent = kunci::detail::NodeSet::all()}};
+        known.traces.absent.remove(node);
+        lease.release_known(now, saturating_add(now, operation_timeout_), known);
+        return lease;
+    }
+
     /// Returns a lease that has begun to refresh `token`. Throws `std::invalid_argument` for an invalid `ttl`.
     [[nodiscard]] Lease start_refresh(const LockToken& token, TimeSpan ttl, TimePoint now) const {
         Lease lease = lease_of(token, checked_ttl(ttl, drift_factor_));
@@ -130,6 +164,8 @@ class ClientState {
     /// How long a release is retried if the TTL is unknown. A token rebuilt from its strings does not say how
     /// long its key may live on an unreachable server.
     static constexpr Duration most_of_unknown_ttl = std::chrono::hours{24};
+    /// How long a waiter tries to leave the queue. The server drops most waiters by then.
+    static constexpr Duration longest_leaving = std::chrono::seconds{3};
 
     /// Only connections with an address must show that they run scripts. Others may lead to a test's model
     /// server, which counts commands.
@@ -149,13 +185,19 @@ class ClientState {
             unprobed_.store(left, std::memory_order_relaxed);
     }
 
+    /// A client whose releases may not hand over stays out of the queue, too.
+    void note_rights(const Lease& lease) {
+        if (lease.hand_over_is_forbidden()) hand_off_.store(false, std::memory_order_relaxed);
+    }
+
     [[nodiscard]] LeaseTerms terms_for(Duration ttl) const {
         return {.nodes = nodes_,
                 .nodes_id = nodes_id_,
                 .ttl = ttl,
                 .drift_factor = drift_factor_,
                 .operation_timeout = operation_timeout_,
-                .auto_refresh = false};
+                .auto_refresh = false,
+                .hand_off = hand_off()};
     }
 
     [[nodiscard]] Lease lease_of(const LockToken& token, Duration ttl) const {
@@ -172,6 +214,9 @@ class ClientState {
     const Duration operation_timeout_;
     const std::size_t nodes_;
     const std::uint64_t nodes_id_;
+    const bool wants_hand_off_;
+    std::atomic<bool> hand_off_{wants_hand_off_};
+    RecentHandOvers hand_overs_;
     std::atomic<kunci::detail::NodeSet> unprobed_;
     std::atomic<bool> has_asked_{false};
     std::atomic<Duration> time_of_day_;

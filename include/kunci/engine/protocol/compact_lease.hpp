@@ -22,7 +22,7 @@ class LeaseName {
     LeaseName(std::string_view key, std::string_view token)
         : bytes_{new char[key.size() + token.size()]},
           key_size_{static_cast<std::uint32_t>(key.size())},
-          token_size_{static_cast<std::uint32_t>(token.size())} {
+          token_size_{static_cast<std::uint16_t>(token.size())} {
         std::memcpy(bytes_.get(), key.data(), key.size());
         std::memcpy(bytes_.get() + key.size(), token.data(), token.size());
     }
@@ -32,13 +32,14 @@ class LeaseName {
 
   private:
     std::unique_ptr<char[]> bytes_;
-    std::uint32_t key_size_;  // at most max_key_length
-    std::uint32_t token_size_;
+    std::uint32_t key_size_;    // at most max_key_length
+    std::uint16_t token_size_;  // 32 digits and a label
 };
 
 /// The part of a lease's state that stays constant while the lease is held.
 struct Grant {
-    LeaseName name;
+    [[no_unique_address]] LeaseName name;
+    bool hand_off;  // fits into the padding of the name
     Duration ttl;
     double drift_factor;
     Duration operation_timeout;
@@ -50,6 +51,7 @@ struct Grant {
     [[nodiscard]] static Grant of(std::string_view key, std::string_view token, const LeaseTerms& terms,
                                   const RefreshPlan& refreshes, TimePoint taken_until, FencingToken fencing) {
         return {.name = {key, token},
+                .hand_off = terms.hand_off,
                 .ttl = terms.ttl,
                 .drift_factor = terms.drift_factor,
                 .operation_timeout = terms.operation_timeout,
@@ -65,7 +67,8 @@ struct Grant {
         return {.ttl = ttl,
                 .drift_factor = drift_factor,
                 .operation_timeout = operation_timeout,
-                .auto_refresh = auto_refresh()};
+                .auto_refresh = auto_refresh(),
+                .hand_off = hand_off};
     }
 };
 

@@ -57,6 +57,9 @@ class Lease : public LeaseRecord {
     /// REQUIRES: the lease is idle, or it is acquiring and the previous try has ended.
     void begin(TimePoint deadline, bool last) { start_try(Phase::acquiring, deadline, last); }
 
+    /// Call before a try if the lock may be reserved for this lease. See `QueueEntry`.
+    void note_reservation() { verbs_.note_reservation(); }
+
     /// Call after a try that was not granted. The next try uses `token`. It prefers a claim to SET, because
     /// the reply to a claim identifies the holder. REQUIRES: tries_in_rounds().
     void renew(std::string_view token) {
@@ -157,6 +160,7 @@ class Lease : public LeaseRecord {
         }
         node.exchange.came_from(index);
         node.note_doubt();
+        if (hands_over(node) && ReleasePlan::falls_back(node, now)) return nullptr;
         const bool is_probe = node.exchange.verb() == Verb::probe;
         if (is_probe || !node.exchange.said(Verdict::Answer::yes)) verbs_.note(index, node.exchange);
         if (is_probe && go_on_after_probe(node, now)) return nullptr;

@@ -20,6 +20,7 @@
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -51,7 +52,28 @@ class LeaseRecord {
         return release_state_ == Release::released || release_state_ == Release::not_ours;
     }
 
-    /// Whether a failed try is followed by `Lease::renew`, so that each try has its own token.
+    /// Whether the release has reserved the lock for a waiter.
+    [[nodiscard]] bool has_handed_over() const {
+        return std::ranges::any_of(nodes_,
+                                   [](const LeaseNode& node) { return node.exchange.verdict().handed_over; });
+    }
+    /// Whether a node has refused a release that hands over, and then accepted a plain one.
+    [[nodiscard]] bool hand_over_is_forbidden() const {
+        return std::ranges::any_of(nodes_, [](const LeaseNode& node) {
+            return node.refuses_hand_over && node.exchange.is_definite();
+        });
+    }
+
+    /// The nodes that have refused the last try.
+    [[nodiscard]] kunci::detail::NodeSet refusing_nodes() const {
+        kunci::detail::NodeSet found;
+        for (std::size_t i = 0; i < nodes_.size(); ++i) {
+            if (nodes_[i].answered() && nodes_[i].exchange.said(Verdict::Answer::no)) found.add(i);
+        }
+        return found;
+    }
+
+    /// Whether the keys of a failed try are given back. `Lease::renew` then gives the next try a new token.
     [[nodiscard]] bool tries_in_rounds() const { return quorum_.has_value(); }
     /// Whether the last try was refused although no client got the lock.
     [[nodiscard]] bool vote_was_split() const {
@@ -121,7 +143,10 @@ class LeaseRecord {
         return std::ranges::any_of(nodes_, [](const LeaseNode& node) { return node.key.may_exist(); });
     }
     [[nodiscard]] bool may_lock_others_out() const { return vote().may_lock_others_out(nodes_); }
-    [[nodiscard]] bool may_free_the_lock() const { return vote().may_free_the_lock(); }
+    /// False if it only takes a waiter out of the queue. The queue itself tells the next waiter.
+    [[nodiscard]] bool may_free_the_lock() const {
+        return vote().may_free_the_lock() && !token().ends_with(scripts::waiter_suffix);
+    }
 
     /// Whether the lease leaves work for the background. A release with an uncertain result is repeated: by
     /// the holder if it is there, otherwise in the background. After a certain result, the keys on the nodes
@@ -162,7 +187,10 @@ class LeaseRecord {
 
     /// REQUIRES: the lease is held.
     [[nodiscard]] Grant grant() const {
-        return Grant::of(key_.view(), token_.view(), terms_, refreshes_, taken_until(), fencing_token());
+        Grant grant =
+            Grant::of(key_.view(), token_.view(), terms_, refreshes_, taken_until(), fencing_token());
+        grant.hand_off = hands_over(nodes_.front());
+        return grant;
     }
 
     /// Returns the state that, together with `grant()`, is enough until the next refresh. Empty if the lease
@@ -208,13 +236,18 @@ class LeaseRecord {
             case Verb::refresh:
                 return commands.refresh(form, terms_.ttl, expected_end(node));
             case Verb::release:
-                return commands.release(form, release_.keep_for(now));
+                if (const auto keep_for = release_.keep_for(now)) return commands.release(form, keep_for);
+                return hands_over(node) ? commands.hand_over(form) : commands.release(form, std::nullopt);
             case Verb::probe:
-                return commands.probe();
+                return commands.probe(hands_over(node));
             case Verb::set:
                 break;
         }
         return commands.set(terms_.ttl);
+    }
+
+    [[nodiscard]] bool hands_over(const LeaseNode& node) const {
+        return terms_.hand_off && !node.refuses_hand_over;
     }
 
     /// When the key on this node should expire, as a time since 1970. A refresh may shorten the key only if

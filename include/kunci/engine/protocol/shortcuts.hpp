@@ -95,7 +95,9 @@ struct PlainRelease {
     }
 
     [[nodiscard]] Command command() const {
-        return LockCommands{key, token}.release(scripts::Form::digest, std::nullopt);
+        const LockCommands commands{key, token};
+        return hand_off ? commands.hand_over(scripts::Form::digest)
+                        : commands.release(scripts::Form::digest, std::nullopt);
     }
     [[nodiscard]] static bool is_released_by(const Outcome& outcome) {
         return outcome.has_reply() && outcome.reply().is(Reply::Kind::integer) &&
@@ -106,6 +108,7 @@ struct PlainRelease {
     std::string_view token;
     TimePoint sent_at;  ///< The command must be sent after this.
     Deadline deadline;
+    bool hand_off = false;  ///< As in the terms of the lease.
 };
 
 /// Tells a machine that has just begun that a shortcut has sent its first request after `sent_at`. `outcome`:

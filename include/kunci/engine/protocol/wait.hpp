@@ -5,12 +5,15 @@
 #include <kunci/engine/protocol/acquisition.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
+#include <kunci/engine/protocol/queue/queue_entry.hpp>
+#include <kunci/engine/protocol/queue/queue_news.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
 #include <cstddef>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -20,7 +23,8 @@ namespace kunci::protocol {
 /// and what it gives back before it polls again. It uses no clock, thread or socket. Not thread-safe.
 ///
 /// The driver calls `begin`, and then drives the acquisition. After each poll it calls `end_poll`. While that
-/// or `end_release` returns a lease, it drives that lease to its end and calls `end_release`.
+/// or `end_release` returns a lease, it drives that lease to its end and calls `end_release`. Between two polls
+/// it calls `hear_from_queue` each time it wakes. It calls `end` however the wait ends.
 class Wait {
   public:
     /// What a waiter needs from its client. No function may block.
@@ -38,6 +42,12 @@ class Wait {
         virtual void share(const PollResult& poll) = 0;
         /// See `WaitingLine::call`.
         virtual void call_first_in_line() = 0;
+
+        /// Returns the news for the waiter with this token. The first call starts the subscription.
+        [[nodiscard]] virtual QueueNews queue_news(std::string_view token) = 0;
+        virtual void report(const QueueTrouble& trouble) = 0;
+        /// Leaves to the background the removal of an entry or a reservation.
+        virtual void leave_queue(const QueueEntry::Trace& trace) noexcept = 0;
 
         /// Why the nodes cannot form a quorum, or "".
         [[nodiscard]] virtual std::string misfit() = 0;
@@ -59,9 +69,20 @@ class Wait {
         if (unfinished_.empty() && acquisition_.can_wait_for_others()) client_.join_line_behind_others();
     }
 
+    void hear_from_queue(TimePoint now) {
+        is_listening_ = is_listening_ || acquisition_.wants_queue();
+        if (is_listening_) acquisition_.hear_from_queue(client_.queue_news(lease_.token()), now);
+    }
+
+    /// Gives up the waiter's place in the server's queue.
+    void end() noexcept {
+        if (const auto trace = acquisition_.queue_entry().leave()) client_.leave_queue(*trace);
+    }
+
     /// Call when a poll has ended, and its remaining requests are forgotten. Returns a lease whose release
     /// the driver must run now, or null.
     [[nodiscard]] Lease* end_poll(TimePoint now) {
+        if (const auto trouble = acquisition_.queue_entry().take_trouble()) client_.report(*trouble);
         // A waiter stays out of the line if its first try succeeded or if it does not wait.
         if (client_.is_in_line() || (goes_on() && !acquisition_.once())) {
             if (const auto poll = acquisition_.take_poll_result()) client_.share(*poll);
@@ -132,8 +153,8 @@ class Wait {
 
     // ---- the rounds of a Redlock -----------------------------------------------------------------------
 
-    /// Gives back the keys that a failed round got, so that they block no client's next round. Returns true
-    /// if the driver must release `round_` now.
+    /// Gives back the keys that a failed round got, so that they block no client's next round. The exception is
+    /// `Acquisition::keeps_token`. Returns true if the driver must release `round_` now.
     ///
     /// That is so if the next round follows at once. Its commands then follow the releases on the same
     /// connections. On a busy machine the background could be too late, and the round would find the old
@@ -142,6 +163,7 @@ class Wait {
         misfit_ = client_.misfit();
         if (acquisition_.result() == LeaseTry::granted) return false;
         if (!misfit_.empty()) acquisition_.cancel();
+        if (acquisition_.keeps_token()) return false;
         if (lease_.owes_a_release(HolderIs::unaware)) round_ = lease_;
         if (round_ && goes_on() && lease_.vote_was_split()) {
             round_->release(now, end_of_operation(now), false);
@@ -155,6 +177,7 @@ class Wait {
     void end_round() {
         if (round_) client_.give_back(*round_);
         round_.reset();
+        end();  // the name of a waiter comes from its token
         lease_.renew(client_.new_token().view());
     }
 
@@ -166,6 +189,7 @@ class Wait {
     Deadline release_by_;
     bool may_be_free_ = false;  // a server has confirmed the release of an unfinished lease
     bool has_waited_ = false;
+    bool is_listening_ = false;
     kunci::detail::RareText misfit_;
     std::optional<Lease> round_;  // a copy of the lease, while its failed round is given back
 };

@@ -10,6 +10,7 @@
 #include <array>
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <utility>
 
@@ -20,12 +21,14 @@ namespace kunci::protocol {
 ///
 /// The oldest waiter polls for all. A later waiter polls only in these cases:
 /// - No waiter ahead of it polls at least as often as it wants to.
-/// - It may own the key (`Acquisition::may_own_it`).
+/// - No other waiter can poll for it (`Acquisition::must_poll_itself`).
 /// - Its wait is about to end, and it has no poll result yet.
 /// - The waiter that it relied on has no time left for a poll, or that waiter's poll is overdue.
 ///
 /// A waiter that takes over continues the previous schedule. So the number of polls does not depend on the
 /// number of waiters.
+///
+/// Only the oldest waiter joins the server's queue. So a process has one turn, however many of its threads wait.
 ///
 /// A failure that one waiter's options may have caused is shared only with waiters that have the same
 /// `TryConstraints`. The other waiters do not rely on the polls of those.
@@ -101,7 +104,7 @@ class WaitingLine {
         (place.before_ != nullptr ? place.before_->behind_ : first_) = place.behind_;
         (place.behind_ != nullptr ? place.behind_->before_ : last_) = place.before_;
         wake_behind(place);
-        if (place.poll_requested_ || place.serves_request_) call(now);
+        if (place.poll_requested_ || place.serves_request_) call(first_, now);
     }
 
     /// Records the result of a waiter's own poll.
@@ -113,6 +116,7 @@ class WaitingLine {
         }
         note_constraints(place, result);
         time_for_poll_ = result.time_for_next;
+        if (&place == first_) ticket_ = result.ticket;
         ++polls_;
         ++place.polls_seen_;
         place.serves_request_ = false;
@@ -121,8 +125,12 @@ class WaitingLine {
         if (!has_live_waiters()) wake_all();
     }
 
-    /// Asks the oldest waiter to poll at once, because the lock may just have been released.
-    void call(TimePoint now) { call(first_, now); }
+    /// Asks the oldest waiter to poll at once, because the lock may just have been released. `handed_over`:
+    /// that release has reserved the lock for a waiter.
+    void call(TimePoint now, bool handed_over = false) {
+        is_handed_over_ = handed_over;
+        call(first_, now);
+    }
 
     /// Gives a waiter the new poll results of the others, and decides when it polls itself. Call it each time
     /// the waiter wakes.
@@ -131,8 +139,10 @@ class WaitingLine {
         if (new_polls > 0 && report_concerns(place.terms_))
             acquisition.hear(report_, new_polls, time_for_poll_);
         const Others others = others_for(place, now);
-        const bool requested = std::exchange(place.poll_requested_, false);
-        if (!requested && !acquisition.may_own_it() && others.poll_until > now) {
+        acquisition.set_lead(&place == first_, ticket_, now);
+        const bool requested =
+            std::exchange(place.poll_requested_, false) && acquisition.note_call(is_handed_over_);
+        if (!requested && !acquisition.must_poll_itself() && others.poll_until > now) {
             acquisition.leave_polling_to_others(others.poll_until);
             return set_reliable_until(place, (TimePoint::max)());
         }
@@ -239,6 +249,8 @@ class WaitingLine {
     std::array<std::optional<TryConstraints>, 2> constraints_;  // without fencing, and with it
     Duration time_for_poll_{0};
     std::size_t polls_ = 0;
+    std::int64_t ticket_ = 0;      // the place of the line in the server's queue
+    bool is_handed_over_ = false;  // see call()
 };
 
 }  // namespace kunci::protocol

@@ -27,8 +27,11 @@ class AcquireVerbs {
     [[nodiscard]] Verb next(std::size_t node, const KeyRecord& key, bool first) const {
         if (key.may_exist()) return Verb::claim;
         if (unprobed_.has(node)) return Verb::probe;
-        return first || refusing_.has(node) ? Verb::set : Verb::claim;
+        return (first && !is_reserved_) || refusing_.has(node) ? Verb::set : Verb::claim;
     }
+
+    /// Call when the lock may be reserved for this waiter. SET would be refused then.
+    void note_reservation() { is_reserved_ = true; }
 
     /// Records an outcome other than a grant.
     void note(std::size_t node, const Exchange& exchange) {
@@ -46,6 +49,7 @@ class AcquireVerbs {
   private:
     kunci::detail::NodeSet unprobed_;
     kunci::detail::NodeSet refusing_;
+    bool is_reserved_ = false;
 };
 
 }  // namespace kunci::protocol

@@ -27,7 +27,8 @@ struct LeaseNode {
     Progress progress = Progress::open;
     std::optional<TimePoint> due;  ///< When to send the next request.
     ReleaseBackoff pace;
-    bool had_it_last = false;  ///< The node certainly held our token when the release began.
+    bool had_it_last = false;        ///< The node certainly held our token when the release began.
+    bool refuses_hand_over = false;  ///< Its release must not touch the queue of waiters.
     // Set only by a `QuorumVote`:
     bool in_trouble = false;             ///< The last refresh on this node failed.
     std::uint64_t server = 0;            ///< `Outcome::origin()` of the last yes that counted; 0 if unknown.

@@ -64,6 +64,8 @@ struct LeaseTerms {
     bool first_contact = false;
     /// The nodes that have to show that they run scripts before they are asked for the lock.
     kunci::detail::NodeSet unprobed = {};
+    /// Whether the client takes part in the queue of waiters: it waits there, and its release hands over.
+    bool hand_off = false;
 
     /// The longest that one try to acquire may take. With several nodes, waiting for a quorum that does not
     /// come must not use up much of the lease.

@@ -60,6 +60,18 @@ class ReleasePlan {
         node.progress = LeaseNode::Progress::answered;
     }
 
+    /// Call after an outcome on a node whose releases hand over. Returns true if a release or a probe is repeated
+    /// at once, in its plain form. The user may lack the right to the queue's keys, and must still be able to lock.
+    [[nodiscard]] static bool falls_back(LeaseNode& node, TimePoint now) {
+        const Verdict& said = node.exchange.verdict();
+        const bool may_hand_over =
+            node.exchange.verb() == Verb::release || node.exchange.verb() == Verb::probe;
+        if (!may_hand_over || !said.in_reply || !said.permanent) return false;
+        node.refuses_hand_over = true;
+        node.due = now;
+        return true;
+    }
+
     void note_answer(LeaseNode& node) const {
         if (node.exchange.said(Verdict::Answer::yes)) node.key.note_released();
         if (node.exchange.said(Verdict::Answer::no) && node.key.note_absent()) explain_absence(node);

@@ -5,6 +5,7 @@
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/scripts/fencing_scripts.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/time.hpp>
 
 #include <chrono>
@@ -93,24 +94,61 @@ class LockCommands {
         return command;
     }
 
+    /// Whether the lock can have a queue of waiters. The name of its mark repeats the key, and so does each
+    /// message.
+    [[nodiscard]] static bool has_queue(std::string_view key) { return key.size() <= longest_key_with_queue; }
+
+    /// A release that reserves the lock for the first waiter, if the lock can have a queue.
+    [[nodiscard]] Command hand_over(scripts::Form form) const {
+        if (!has_queue(key_)) return release(form, std::nullopt);
+        Command command = call_with_queue(scripts::hand_over, form);
+        command.make_urgent();
+        return command;
+    }
+
+    /// Here the token is the name of a waiter. `alive_for`: how long the waiter counts without another poll.
+    [[nodiscard]] Command queue_up(scripts::Form form, std::int64_t ticket, Duration alive_for,
+                                   Duration reservation) const {
+        Command command = call_with_queue(scripts::queue_up, form);
+        command.add(ticket).add(in_ms(alive_for)).add(in_ms(reservation));
+        return command;
+    }
+
     /// The release for `Request::recall`. It carries the text of the script, because no caller is left to retry
     /// after NOSCRIPT.
     [[nodiscard]] Command recall() const { return release(scripts::Form::text, std::nullopt); }
 
     /// A release with a token that no lock has, so it is harmless however late it arrives. It carries the
     /// text of the script, so it takes one round trip.
-    [[nodiscard, gnu::cold]] Command probe() const {
-        Command command = scripts::call(scripts::release, scripts::Form::text);
-        command.add_key(key_).add("probe:" + std::string{token_});
-        return command;
+    [[nodiscard, gnu::cold]] Command probe(bool hands_over) const {
+        const std::string token = "probe:" + std::string{token_};
+        const LockCommands of_nobody{key_, token};
+        return hands_over && has_queue(key_)
+                   ? of_nobody.call_with_queue(scripts::hand_over, scripts::Form::text)
+                   : of_nobody.call(scripts::release, scripts::Form::text);
     }
 
   private:
+    static constexpr std::size_t longest_key_with_queue = 4096;
+
     [[nodiscard]] static std::int64_t in_ms(Duration time) { return time / std::chrono::milliseconds{1}; }
 
     [[nodiscard]] Command call(const scripts::Script& script, scripts::Form form) const {
         Command command = scripts::call(script, form);
         command.add_key(key_).add(token_);
+        return command;
+    }
+
+    [[nodiscard]] Command call_with_queue(const scripts::Script& script, scripts::Form form) const {
+        Command command = scripts::call(script, form);
+        command.add_key(key_);
+        // Most keys need no more than braces. Writing those in place saves 5 % of a lone lock's instructions.
+        if (key_.find('}') == std::string_view::npos) [[likely]] {
+            command.add_joined("waiters:{", key_, "}");
+        } else {
+            command.add(kunci::detail::mark_of_waiters(key_).view());
+        }
+        command.add(token_);
         return command;
     }
 

@@ -3,6 +3,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/scripts/fencing_scripts.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/scripts/queue_scripts.hpp>
 
 #include <cstddef>
 
@@ -13,8 +14,8 @@ namespace kunci::protocol {
 [[nodiscard]] inline Command with_script_text(const Command& command) {
     if (command.name() != "EVALSHA") return command;
     const auto arguments = command.arguments();
-    for (const scripts::Script* script :
-         {&scripts::claim, &scripts::refresh, &scripts::release, &scripts::fenced_claim}) {
+    for (const scripts::Script* script : {&scripts::claim, &scripts::refresh, &scripts::release,
+                                          &scripts::fenced_claim, &scripts::queue_up, &scripts::hand_over}) {
         if (arguments[1] != script->sha1) continue;
         Command by_text = scripts::call(*script, scripts::Form::text);
         by_text.add_key(arguments[3]);

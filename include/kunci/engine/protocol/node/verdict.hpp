@@ -61,6 +61,8 @@ struct Verdict {
     std::optional<Duration> time_of_day = std::nullopt;
     /// With `yes` to a claim: the key was ours already.
     bool was_ours = false;
+    /// With `yes` to a release: the lock is now reserved for a waiter.
+    bool handed_over = false;
     /// The index of the node that this verdict is about, from 0.
     std::size_t node = 0;
     /// True if the verdict comes from a server reply. Then `detail` does not name the server's address.
@@ -70,6 +72,13 @@ struct Verdict {
 
     [[nodiscard]] bool is_definite() const { return answer == Answer::yes || answer == Answer::no; }
 };
+
+/// Converts the reply of PTTL. Empty if the key has no expiry, or is gone.
+[[nodiscard]] inline std::optional<Duration> holder_ttl_of(std::int64_t ms) {
+    constexpr std::int64_t most = (Duration::max)() / std::chrono::milliseconds{1};
+    if (ms < 0) return std::nullopt;
+    return std::chrono::milliseconds{(std::min)(ms, most)};
+}
 
 namespace detail {
 
@@ -138,11 +147,9 @@ namespace detail {
         verdict.time_of_day = std::chrono::microseconds{parts[3].integer()};
         return verdict;
     }
-    Verdict verdict{.answer = Verdict::Answer::no, .code = Errc::lock_held};
-    constexpr std::int64_t most = (Duration::max)() / std::chrono::milliseconds{1};
-    if (const auto ms = parts[1].integer(); ms >= 0) {
-        verdict.holder_ttl = std::chrono::milliseconds{(std::min)(ms, most)};
-    }
+    Verdict verdict{.answer = Verdict::Answer::no,
+                    .code = Errc::lock_held,
+                    .holder_ttl = holder_ttl_of(parts[1].integer())};
     if (parts.size() > 2) verdict.holder = parts[2].integer();
     return verdict;
 }
@@ -171,8 +178,9 @@ namespace detail {
                         "lost in a restart or failover"};
         case Verb::release:
         case Verb::probe:
-            if (reply.is(Reply::Kind::integer)) return yes_if(reply.integer() == 1);
-            break;
+            if (!reply.is(Reply::Kind::integer)) break;
+            if (reply.integer() == 2) return {.answer = Verdict::Answer::yes, .handed_over = true};
+            return yes_if(reply.integer() == 1);
     }
     return unexpected_reply();
 }

@@ -13,7 +13,7 @@
 
 namespace kunci::protocol {
 
-/// Remembers the failed rounds of an acquire on several nodes. Each round has its own token. Its keys are
+/// Remembers the failed rounds of an acquire on several nodes. Each has had its own token. Its keys are
 /// released in the background, so the next round may still find one. Such a key does not mean that another
 /// client holds the lock.
 class EarlierRounds {

@@ -1,0 +1,259 @@
+#pragma once
+
+#include <kunci/clock.hpp>
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/detail/random_bytes.hpp>
+#include <kunci/detail/small_bytes.hpp>
+#include <kunci/engine/driver/background_thread.hpp>
+#include <kunci/engine/driver/transport.hpp>
+#include <kunci/engine/driver/watched_nodes.hpp>
+#include <kunci/engine/protocol/queue/channel.hpp>
+#include <kunci/engine/protocol/queue/queue_news.hpp>
+#include <kunci/engine/protocol/queue/subscription_plan.hpp>
+#include <kunci/time.hpp>
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <stop_token>
+#include <string_view>
+#include <system_error>
+#include <utility>
+
+namespace kunci::driver {
+
+/// Keeps the one subscription of a client, and passes its messages to the waiters. It runs a
+/// `protocol::SubscriptionPlan` on a thread that exists only while threads wait, and a little longer.
+/// Thread-safe.
+class Subscriber {
+  public:
+    /// Called with a message from `node` for a waiter that has gone.
+    using OnStray = std::function<void(const protocol::QueueMessage&, protocol::NodeIndex node)>;
+
+    /// Receives the messages for one waiter. For use by the waiter's thread only.
+    class Mailbox {
+      public:
+        /// `wakeup` is signalled when there is news. It must outlive the mailbox.
+        explicit Mailbox(Wakeup& wakeup) : wakeup_{wakeup} {}
+        Mailbox(const Mailbox&) = delete;
+        Mailbox& operator=(const Mailbox&) = delete;
+        ~Mailbox() { close(); }
+
+        /// From this call on, the messages for the waiter with `token` come here.
+        [[nodiscard]] protocol::QueueNews take_news(Subscriber& subscriber, std::string_view token) {
+            if (&subscriber != subscriber_ || token != token_.view()) open(subscriber, token);
+            const std::lock_guard lock{subscriber.mutex_};
+            return {subscriber.plan_.queue_node(), subscriber.plan_.session(), name_,
+                    std::exchange(is_turn_, false), std::exchange(is_first_, false)};
+        }
+
+        void report(const protocol::QueueTrouble& trouble) {
+            if (is_open()) subscriber_->note(trouble);
+        }
+
+      private:
+        friend Subscriber;
+
+        /// False in a child that was forked during the wait, because the subscriber belongs to the parent.
+        [[nodiscard]] bool is_open() const {
+            return subscriber_ != nullptr && subscriber_->thread_.is_of_this_process();
+        }
+
+        void open(Subscriber& subscriber, std::string_view token) {
+            close();
+            token_ = kunci::detail::SmallBytes<40>{token};
+            name_ = subscriber.channel_.name_of_waiter(token);
+            is_turn_ = is_first_ = false;
+            subscriber.add(*this);
+            subscriber_ = &subscriber;
+        }
+
+        void close() noexcept {
+            if (is_open()) subscriber_->remove(*this);
+            subscriber_ = nullptr;
+        }
+
+        Wakeup& wakeup_;
+        Subscriber* subscriber_ = nullptr;
+        kunci::detail::SmallBytes<40> token_;
+        protocol::WaiterName name_;
+        bool is_turn_ = false;  // guarded by the subscriber's mutex, as is is_first_
+        bool is_first_ = false;
+    };
+
+    /// `timeout`: for one command. `nodes` and `clock` must outlive this.
+    Subscriber(WatchedNodes& nodes, Clock& clock, Duration timeout, OnStray on_stray)
+        : Subscriber{nodes, clock, timeout, std::move(on_stray), kunci::detail::RandomToken{}} {}
+    Subscriber(const Subscriber&) = delete;
+    Subscriber& operator=(const Subscriber&) = delete;
+    /// REQUIRES: no mailbox is open.
+    ~Subscriber() {
+        stop_.request_stop();
+        {
+            const std::lock_guard lock{mutex_};
+            interrupt();
+        }
+        thread_.join_unless_self();
+    }
+
+  private:
+    using Step = protocol::SubscriptionPlan::Step;
+    using Lock = std::unique_lock<std::mutex>;
+
+    Subscriber(WatchedNodes& nodes, Clock& clock, Duration timeout, OnStray on_stray,
+               const kunci::detail::RandomToken& random)
+        : nodes_{nodes},
+          transport_{nodes.unwatched()},
+          clock_{clock},
+          timeout_{timeout},
+          on_stray_{std::move(on_stray)},
+          channel_{random.view()},
+          plan_{addresses_of(nodes), random.seed(1)} {}
+
+    // ---- called by the waiters -------------------------------------------------------------------------
+
+    void add(Mailbox& mailbox) {
+        const std::lock_guard lock{mutex_};
+        try {
+            if (!is_running_) thread_.start([this] { run(); });
+            is_running_ = true;
+        } catch (const std::system_error&) {  // NOLINT(bugprone-empty-catch): the waiter polls
+        }
+        mailboxes_.emplace(mailbox.name_.view(), &mailbox);
+        plan_.add_waiter();
+    }
+
+    void remove(const Mailbox& mailbox) noexcept {
+        const std::lock_guard lock{mutex_};
+        mailboxes_.erase(mailbox.name_.view());
+        plan_.remove_waiter(clock_.now());
+    }
+
+    void note(const protocol::QueueTrouble& trouble) {
+        const std::lock_guard lock{mutex_};
+        if (plan_.note(trouble, clock_.now())) interrupt();
+    }
+
+    /// REQUIRES: `mutex_` is held.
+    void interrupt() {
+        if (subscription_) subscription_->close();
+        wakeup_.signal();
+    }
+
+    // ---- the thread; each function is called with the mutex held, and drops it while it blocks ----------
+
+    void run() noexcept {
+        Lock lock{mutex_};
+        while (!stop_.stop_requested()) {
+            plan_.note_new_server(nodes_.new_server_at());
+            const Step step = plan_.next(clock_.now());
+            announce_change();
+            if (step == Step::end) break;
+            take(step, lock);
+        }
+        is_running_ = false;
+    }
+
+    void take(Step step, Lock& lock) noexcept {
+        const protocol::NodeIndex node = plan_.node();
+        const TimePoint until = plan_.wake_at(clock_.now());
+        if (step == Step::subscribe) {
+            const bool succeeded = subscribe(node, lock);
+            plan_.note_subscribed(succeeded, clock_.now());
+        } else if (step == Step::check) {
+            const bool succeeded = without(lock, [&] { return is_heard(node); });
+            plan_.note_checked(succeeded, clock_.now());
+        } else if (step == Step::listen) {
+            listen(node, until, lock);
+        } else {
+            std::unique_ptr<Transport::Subscription> dropped = std::move(subscription_);
+            lock.unlock();
+            dropped.reset();
+            if (step == Step::pause) clock_.sleep_until(wakeup_, until);
+            lock.lock();
+        }
+    }
+
+    /// Returns `succeed()`, which runs without the mutex. An exception counts as a failure.
+    template <typename Succeed>
+    [[nodiscard]] static bool without(Lock& lock, Succeed succeed) noexcept {
+        bool succeeded = false;
+        lock.unlock();
+        try {
+            succeeded = succeed();
+        } catch (...) {  // NOLINT(bugprone-empty-catch): the plan tries again later
+        }
+        lock.lock();
+        return succeeded;
+    }
+
+    [[nodiscard]] bool subscribe(protocol::NodeIndex node, Lock& lock) {
+        std::unique_ptr<Transport::Subscription> opened;
+        if (!without(lock, [&] { return (opened = transport_.open_subscription(node)) != nullptr; }))
+            return false;
+        subscription_ = std::move(opened);
+        return !stop_.stop_requested() &&
+               without(lock, [&] { return subscription_->subscribe(channel_.name(), deadline()); });
+    }
+
+    [[nodiscard]] bool is_heard(protocol::NodeIndex node) {
+        const std::stop_token stop = stop_.get_token();
+        return protocol::Channel::is_heard(execute(transport_, node, channel_.check(), deadline(), &stop));
+    }
+
+    void listen(protocol::NodeIndex node, TimePoint until, Lock& lock) {
+        const bool is_open = without(lock, [&] {
+            const std::optional<Outcome> outcome = subscription_->next(until);
+            if (!outcome || !outcome->has_reply()) return !outcome;
+            const auto message = channel_.read(outcome->reply().text());
+            if (message && !deliver(*message)) on_stray_(*message, node);
+            return true;
+        });
+        if (!is_open) plan_.note_closed(clock_.now());
+    }
+
+    /// Returns false if the waiter has gone. REQUIRES: `mutex_` is not held.
+    [[nodiscard]] bool deliver(const protocol::QueueMessage& message) {
+        const std::lock_guard lock{mutex_};
+        plan_.note_message(clock_.now());
+        const auto found = mailboxes_.find(message.name);
+        if (found == mailboxes_.end()) return false;
+        Mailbox& mailbox = *found->second;
+        (message.is_turn ? mailbox.is_turn_ : mailbox.is_first_) = true;
+        mailbox.wakeup_.signal();
+        return true;
+    }
+
+    /// Wakes all waiters if the queue has become usable or unusable, or the subscription is new.
+    void announce_change() {
+        const std::uint64_t session = plan_.queue_node() ? plan_.session() : 0;
+        if (std::exchange(announced_, session) == session) return;
+        for (const auto& [name, mailbox] : mailboxes_) mailbox->wakeup_.signal();
+    }
+
+    [[nodiscard]] Deadline deadline() const { return saturating_add(clock_.now(), timeout_); }
+
+    const WatchedNodes& nodes_;
+    Transport& transport_;
+    Clock& clock_;
+    const Duration timeout_;
+    const OnStray on_stray_;
+    const protocol::Channel channel_;
+    std::stop_source stop_;
+    Wakeup wakeup_;
+
+    std::mutex mutex_;  // guards all that follows
+    protocol::SubscriptionPlan plan_;
+    std::map<std::string_view, Mailbox*> mailboxes_;  // by name
+    // Only the thread sets it, so the thread may read it without the mutex.
+    std::unique_ptr<Transport::Subscription> subscription_;
+    std::uint64_t announced_ = 0;
+    bool is_running_ = false;
+    BackgroundThread thread_;
+};
+
+}  // namespace kunci::driver

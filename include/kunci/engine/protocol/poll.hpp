@@ -1,0 +1,138 @@
+#pragma once
+
+#include <kunci/connection/outcome.hpp>
+#include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/node/lease_states.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/queue/queue_entry.hpp>
+#include <kunci/errc.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+
+namespace kunci::protocol {
+
+/// The polls of one `Acquisition`, one at a time. A poll is a try of the `Lease`, or a request to the server's
+/// queue, or that request and then a try. It uses no clock, thread or socket. Not thread-safe.
+class Poll {
+  public:
+    /// REQUIRES: `lease` is idle, and outlives this.
+    Poll(Lease& lease, RetryPolicy policy) : lease_{&lease}, policy_{policy} {}
+
+    /// `is_first`: no poll result is known yet. `is_taken`: the lock is thought to be taken, so the poll asks the
+    /// queue if it can. `estimate`: how long a poll takes.
+    void start(TimePoint now, bool is_first, bool is_taken, Duration estimate) {
+        const LeaseTerms& terms = lease_->terms();
+        limits_ = policy_;
+        if (is_first && !policy_.once())  // for both steps together
+            limits_.wait_timeout =
+                (std::max)(policy_.wait_timeout, now - policy_.started + RetryPolicy::shortest_first_try);
+        is_running_ = true;
+        if (!is_taken || !queue_.takes_next_poll(terms.nodes, lease_->may_hold_a_key()))
+            return start_try(now);
+        // The first poll of a Redlock must leave time for a try, in case the queue's node hangs.
+        const Duration part =
+            is_first && terms.nodes > 1 ? saturating_until(now, limits_.ends_at()) / 2 : (Duration::max)();
+        start_step(now, (std::min)(QueueEntry::poll_timeout(terms), part));
+        // The entry ends before the wait does, so that the lock is not reserved for a waiter that has gone.
+        queue_.begin_poll(policy_.retry_interval, saturating_until(now, policy_.ends_at()) - estimate);
+        asks_queue_ = true;
+    }
+
+    /// REQUIRES: is_running().
+    [[nodiscard]] std::optional<Request> next_request(TimePoint now) {
+        if (asks_queue_)
+            return queue_.next_request(lease_->key().view(), lease_->terms().ttl, now, limit_.deadline);
+        std::optional<Request> request = lease_->next_request(now);
+        if (!request) note_end_of_try();
+        return request;
+    }
+
+    void on_outcome(NodeIndex node, std::uint64_t id, const Outcome& outcome, TimePoint now) {
+        if (asks_queue_) return on_outcome_of_queue(outcome, now);
+        lease_->on_outcome(node, id, outcome, now);
+        note_end_of_try();
+    }
+
+    /// Ends the poll without a result.
+    void cancel() { is_running_ = false; }
+
+    [[nodiscard]] bool is_running() const { return is_running_; }
+    /// REQUIRES: is_running().
+    [[nodiscard]] TimePoint wake_at() const { return asks_queue_ ? (TimePoint::max)() : lease_->wake_at(); }
+
+    [[nodiscard]] QueueEntry& queue() { return queue_; }
+    [[nodiscard]] const QueueEntry& queue() const { return queue_; }
+
+    // ---- the last poll, once it has ended --------------------------------------------------------------
+
+    /// Whether it had no try.
+    [[nodiscard]] bool asked_only_queue() const { return asks_queue_; }
+    [[nodiscard]] const Verdict& verdict() const {
+        return asks_queue_ ? queue_.verdict() : lease_->verdict();
+    }
+    [[nodiscard]] LeaseTry state() const {
+        if (!asks_queue_) return lease_->try_state();
+        return queue_.verdict().is_definite() ? LeaseTry::refused : LeaseTry::failed;
+    }
+
+    /// How long its last step took, if it ended at `now`. Empty if that step has timed out.
+    [[nodiscard]] std::optional<Duration> time_taken(TimePoint now) const {
+        return now < limit_.deadline ? std::optional{now - began_} : std::nullopt;
+    }
+
+    /// Whether the wait ended before it got a reply.
+    [[nodiscard]] bool was_cut_off(TimePoint now) const {
+        const Errc group = group_of(verdict().code);
+        const bool silent = group == Errc::unreachable || group == Errc::maybe_executed;
+        return limit_.ends_with_wait && now >= limit_.deadline && state() == LeaseTry::failed && silent;
+    }
+
+  private:
+    void start_try(TimePoint now) {
+        start_step(now, lease_->terms().try_timeout());
+        if (queue_.begin_try()) lease_->note_reservation();
+        lease_->begin(limit_.deadline, limit_.is_last);
+        asks_queue_ = false;
+    }
+
+    void start_step(TimePoint now, Duration timeout) {
+        limit_ = limits_.limit_of_try(now, timeout, false);
+        began_ = now;
+    }
+
+    void note_end_of_try() {
+        if (!is_running_ || lease_->try_state() == LeaseTry::pending) return;
+        is_running_ = false;
+        queue_.end_try(lease_->try_state(), lease_->terms().nodes, lease_->refusing_nodes());
+    }
+
+    /// A turn goes on with a try. So does a failure of the queue, because only a try shows what is wrong with
+    /// the lock. The exception is a timeout, if no time or no other node is left.
+    void on_outcome_of_queue(const Outcome& outcome, TimePoint now) {
+        const QueueEntry::Answer answer = queue_.on_outcome(outcome);
+        if (!is_running_ || answer == QueueEntry::Answer::again) return;
+        const bool has_timed_out = !outcome.has_reply() && now >= limit_.deadline;
+        // A poll that the end of the wait has cut off says nothing about the queue.
+        if (has_timed_out && limit_.ends_with_wait) static_cast<void>(queue_.take_trouble());
+        const bool is_hopeless = has_timed_out && (lease_->terms().nodes == 1 || limit_.ends_with_wait);
+        is_running_ =
+            answer != QueueEntry::Answer::queued && !is_hopeless && verdict().code != Errc::cancelled;
+        if (is_running_) start_try(now);
+    }
+
+    Lease* lease_;
+    RetryPolicy policy_;
+    RetryPolicy limits_;  // the policy, with the extra time of a first poll
+    QueueEntry queue_;
+    TryLimit limit_{};  // of the current step, or else of the last one
+    TimePoint began_;
+    bool is_running_ = false;
+    bool asks_queue_ = false;
+};
+
+}  // namespace kunci::protocol
