@@ -22,6 +22,7 @@ set(unit_tests
     lock_token_test.cpp
     node_health_test.cpp
     owed_releases_test.cpp
+    queue_entry_test.cpp
     recent_hand_overs_test.cpp
     redis_url_test.cpp
     refresh_queue_test.cpp

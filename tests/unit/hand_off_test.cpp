@@ -1,0 +1,548 @@
+// The machines together: a wait in the server's queue, and the release that hands over.
+#include <kunci/engine/protocol/client_state.hpp>
+#include <kunci/engine/protocol/shortcuts.hpp>
+#include <kunci/engine/protocol/wait.hpp>
+#include <kunci/engine/protocol/waiting_line.hpp>
+
+#include "support/lease_script.hpp"
+#include "support/queue_replies.hpp"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace kunci::protocol::hand_off_test {
+
+using namespace std::chrono_literals;
+using test::LeaseScript;
+using test::queued;
+using test::reserved;
+using Words = std::vector<std::string>;
+
+constexpr TimePoint origin{1h};
+
+/// The name of the command, or of its script.
+std::string name_of(const Command& command) {
+    if (command.name() == "SET") return "SET";
+    const auto is = [&](const scripts::Script& script) {
+        return command[1] == script.sha1 || command[1] == script.text;
+    };
+    if (is(scripts::queue_up)) return "queue_up";
+    if (is(scripts::hand_over)) return "hand_over";
+    if (is(scripts::release)) return "release";
+    return is(scripts::claim) ? "claim" : "other";
+}
+
+/// What the waiters of one client share.
+struct Process {
+    TimePoint now = origin;
+    WaitingLine line;
+};
+
+/// A waiter without a thread. Its client has subscribed on node 0, and records what the waiter asks of it.
+struct Waiter final : Wait::Client, WaitingLine::Place {
+    explicit Waiter(Process& of, const LeaseTerms& terms = one_node, Duration wait_timeout = 1h)
+        : Place{50ms, terms},
+          process{of},
+          lease{LockKey{"lock:", "k"}, "token", terms, 1},
+          acquisition{lease, {of.now, wait_timeout, 50ms}, 2},
+          wait{*this, acquisition, lease} {}
+
+    static constexpr LeaseTerms one_node{.hand_off = true};
+    static constexpr LeaseTerms three_nodes{.nodes = 3, .hand_off = true};
+
+    std::vector<Lease> unfinished_releases() override { return {}; }
+    void give_back(Lease&) override { ++given_back; }
+    void join_line_behind_others() override {
+        if (process.line.empty()) return;
+        join();
+        process.line.welcome(acquisition, process.now);
+    }
+    [[nodiscard]] bool is_in_line() const override { return in_line; }
+    void share(const PollResult& result) override {
+        join();
+        process.line.note(*this, result);
+    }
+    void call_first_in_line() override {}
+    QueueNews queue_news(std::string_view token) override {
+        has_subscribed = true;
+        return {node, 1, WaiterName{token}, std::exchange(is_turn, false), std::exchange(is_first, false)};
+    }
+    void report(const QueueTrouble&) override {
+        ++troubles;
+        node.reset();
+    }
+    void leave_queue(const QueueEntry::Trace& trace) noexcept override { left = trace; }
+    std::string misfit() override { return {}; }
+    kunci::detail::RandomToken new_token() override { return kunci::detail::RandomToken{}; }
+    void wake() noexcept override {}
+
+    void join() {
+        if (!std::exchange(in_line, true)) process.line.join(*this);
+    }
+    void leave() {
+        process.line.leave(*this, process.now);
+        wait.end();
+    }
+
+    /// Does what a thread does when it wakes. Returns how long it would sleep.
+    Duration pause() {
+        wait.hear_from_queue(process.now);
+        if (in_line) process.line.brief(*this, acquisition, process.now);
+        return (std::max)(acquisition.wake_at(), process.now) - process.now;
+    }
+
+    /// Sleeps, and polls. Each request gets the next of the `replies`, after `took`. Returns their names.
+    Words poll(const std::vector<Outcome>& replies, Duration took = 0s) {
+        process.now += pause();
+        Words names;
+        std::size_t answered = 0;
+        sent.clear();
+        for (;; ++answered) {
+            while (auto next = acquisition.next_request(process.now)) sent.push_back(*std::move(next));
+            if (answered == sent.size()) break;
+            process.now += took;
+            acquisition.on_outcome(sent[answered].node, sent[answered].id, replies.at(answered), process.now);
+            names.push_back(name_of(sent[answered].command));
+            if (!acquisition.is_polling() && answered + 1 == sent.size()) break;
+        }
+        EXPECT_TRUE(acquisition.take_end_of_poll());
+        EXPECT_EQ(wait.end_poll(process.now), nullptr);
+        return names;
+    }
+
+    /// Finds the lock taken, and joins the queue.
+    void queue_up(const Outcome& reply) {
+        EXPECT_EQ(poll({3, LeaseScript::taken()}).at(0), "SET");
+        EXPECT_EQ(pause(), 0s);
+        EXPECT_EQ(poll({reply}), Words{"queue_up"});
+    }
+
+    /// The ticket in the last poll.
+    [[nodiscard]] std::string_view ticket_sent() const { return sent.at(0).command[6]; }
+
+    Process& process;
+    Lease lease;
+    Acquisition acquisition;
+    Wait wait;
+    std::optional<NodeIndex> node = 0;
+    std::vector<Request> sent;  // in the last poll
+    std::optional<QueueEntry::Trace> left;
+    int troubles = 0;
+    int given_back = 0;
+    bool is_turn = false;
+    bool is_first = false;
+    bool in_line = false;
+    bool has_subscribed = false;
+};
+
+class HandOffTest : public ::testing::Test {
+  protected:
+    Process process_;
+    Waiter waiter_{process_};
+};
+
+// ---- one waiter ------------------------------------------------------------------------------------------
+
+TEST_F(HandOffTest, subscribes_only_after_a_refusal_and_only_if_it_waits_with_hand_off) {
+    const auto subscribes = [](const LeaseTerms& terms, Duration wait_timeout, const Outcome& reply) {
+        Process process;
+        Waiter waiter{process, terms, wait_timeout};
+        waiter.poll({reply});
+        waiter.pause();
+        return waiter.has_subscribed;
+    };
+    EXPECT_TRUE(subscribes(Waiter::one_node, 1h, LeaseScript::taken()));
+    EXPECT_FALSE(subscribes(Waiter::one_node, 1h, LeaseScript::ok()));
+    EXPECT_FALSE(subscribes(Waiter::one_node, 1h, LeaseScript::unreachable()));
+    EXPECT_FALSE(subscribes(Waiter::one_node, 0s, LeaseScript::taken()));
+    EXPECT_FALSE(subscribes({}, 1h, LeaseScript::taken()));
+}
+
+TEST_F(HandOffTest, claims_at_once_in_its_turn_and_counts_the_lease_from_that_claim) {
+    waiter_.queue_up(queued(5));
+    EXPECT_GE(waiter_.pause(), 500ms);
+    process_.now += 300ms;
+    const TimePoint told_at = process_.now;
+    waiter_.is_turn = true;
+    EXPECT_EQ(waiter_.poll({LeaseScript::claimed()}, 1ms), Words{"claim"});
+    EXPECT_EQ(waiter_.acquisition.result(), LeaseTry::granted);
+    EXPECT_EQ(waiter_.lease.valid_until(), told_at + waiter_.lease.terms().validity());
+    waiter_.leave();
+    EXPECT_FALSE(waiter_.left);
+}
+
+TEST_F(HandOffTest, claims_within_the_poll_that_finds_its_turn) {
+    waiter_.queue_up(queued(0));
+    EXPECT_EQ(waiter_.poll({reserved(), LeaseScript::claimed()}), (Words{"queue_up", "claim"}));
+    EXPECT_EQ(waiter_.acquisition.result(), LeaseTry::granted);
+}
+
+TEST_F(HandOffTest, returns_to_its_place_at_once_after_a_turn_that_has_run_out) {
+    waiter_.queue_up(queued(0, 1234));
+    waiter_.is_turn = true;
+    waiter_.poll({LeaseScript::claim_refused(9000)});
+    EXPECT_EQ(waiter_.pause(), 0s);
+    EXPECT_EQ(waiter_.poll({queued(0)}), Words{"queue_up"});
+    EXPECT_EQ(waiter_.ticket_sent(), "1234");
+}
+
+TEST_F(HandOffTest, learns_when_the_lock_expires_soon_after_it_has_become_the_first) {
+    waiter_.queue_up(queued(5));
+    waiter_.is_first = true;
+    EXPECT_LE(waiter_.pause(), 50ms);
+    waiter_.poll({queued(0, 77, 7)});
+    EXPECT_EQ(waiter_.pause(), 8ms);
+}
+
+TEST_F(HandOffTest, starts_in_the_queue_if_it_expects_others_and_never_sends_set_to_its_reservation) {
+    waiter_.acquisition.expect_other_waiters();
+    EXPECT_EQ(waiter_.poll({reserved(), LeaseScript::claimed()}), (Words{"queue_up", "claim"}));
+
+    Process other;
+    Waiter unsubscribed{other};
+    unsubscribed.node.reset();
+    unsubscribed.acquisition.expect_other_waiters();
+    EXPECT_EQ(unsubscribed.poll({LeaseScript::ok()}), Words{"SET"});
+}
+
+TEST_F(HandOffTest, goes_on_with_tries_when_the_queue_fails_even_for_good) {
+    waiter_.queue_up(queued(5));
+    EXPECT_EQ(waiter_.poll({LeaseScript::error("NOPERM no"), LeaseScript::claim_refused(9000)}),
+              (Words{"queue_up", "claim"}));
+    EXPECT_EQ(waiter_.troubles, 1);
+    EXPECT_TRUE(waiter_.acquisition.waiting());
+    EXPECT_TRUE(waiter_.pause() >= 25ms && waiter_.pause() <= 50ms);
+    EXPECT_EQ(waiter_.poll({LeaseScript::claimed()}), Words{"claim"});
+    waiter_.leave();
+    EXPECT_TRUE(waiter_.left);
+}
+
+TEST_F(HandOffTest, polls_soon_when_its_client_has_lost_the_queue) {
+    waiter_.queue_up(queued(5));
+    waiter_.node.reset();
+    EXPECT_LE(waiter_.pause(), 50ms);
+    EXPECT_EQ(waiter_.poll({LeaseScript::claimed()}), Words{"claim"});
+}
+
+TEST_F(HandOffTest, does_not_wait_twice_in_one_poll_for_a_silent_server) {
+    waiter_.queue_up(queued(0));
+    EXPECT_EQ(waiter_.poll({LeaseScript::maybe_executed()}, 1s), Words{"queue_up"});
+    EXPECT_TRUE(waiter_.wait.goes_on());
+}
+
+TEST_F(HandOffTest, leaves_the_queue_when_it_is_cancelled_with_a_poll_in_flight) {
+    waiter_.poll({LeaseScript::taken()});
+    waiter_.pause();
+    const Request request = waiter_.acquisition.next_request(origin).value();
+    waiter_.acquisition.cancel();
+    waiter_.acquisition.on_outcome(request.node, request.id, reserved(), origin);
+    EXPECT_FALSE(waiter_.acquisition.next_request(origin));
+    waiter_.leave();
+    EXPECT_EQ(waiter_.left.value().name.view(), request.command[5]);
+}
+
+TEST_F(HandOffTest, passes_on_a_turn_that_comes_too_late_for_a_claim) {
+    Waiter hasty{process_, Waiter::one_node, 200ms};
+    hasty.queue_up(queued(5));
+    // The entry ends one poll before the wait does.
+    EXPECT_EQ(hasty.sent.at(0).command[7], "199");
+    process_.now += 199500us;
+    hasty.is_turn = true;
+    process_.now += hasty.pause();
+    EXPECT_FALSE(hasty.acquisition.next_request(process_.now));
+    EXPECT_EQ(hasty.acquisition.result(), LeaseTry::refused);
+    hasty.leave();
+    EXPECT_TRUE(hasty.left);
+}
+
+// ---- the line of a process -------------------------------------------------------------------------------
+
+TEST_F(HandOffTest, the_next_in_line_inherits_the_ticket_of_a_waiter_that_gives_up) {
+    waiter_.queue_up(queued(5, 1234));
+    Waiter next{process_};
+    next.wait.begin();
+    EXPECT_GT(next.pause(), waiter_.pause());
+    waiter_.leave();
+    EXPECT_EQ(next.poll({queued(5)}), Words{"queue_up"});
+    EXPECT_EQ(next.ticket_sent(), "1234");
+}
+
+TEST_F(HandOffTest, the_line_goes_to_the_end_of_the_queue_after_its_turn) {
+    waiter_.queue_up(queued(0, 1234));
+    Waiter next{process_};
+    next.wait.begin();
+    waiter_.is_turn = true;
+    waiter_.poll({LeaseScript::claimed()});
+    waiter_.leave();
+    EXPECT_EQ(next.poll({queued(5)}), Words{"queue_up"});
+    EXPECT_EQ(next.ticket_sent(), "0");
+}
+
+TEST_F(HandOffTest, a_later_waiter_stays_out_of_the_queue_even_if_the_first_is_overdue) {
+    waiter_.queue_up(queued(0));
+    Waiter next{process_};
+    next.wait.begin();
+    next.pause();
+    process_.now += 10s;
+    EXPECT_EQ(next.poll({LeaseScript::taken()}), Words{"SET"});
+    EXPECT_GT(next.pause(), 0s);
+}
+
+TEST_F(HandOffTest, a_release_of_its_own_client_wakes_a_queued_waiter_only_if_it_has_not_handed_over) {
+    waiter_.queue_up(queued(5));
+    process_.line.call(process_.now, true);
+    EXPECT_GE(waiter_.pause(), 500ms);
+    process_.line.call(process_.now, false);
+    EXPECT_EQ(waiter_.pause(), 0s);
+}
+
+TEST_F(HandOffTest, a_waiter_outside_the_queue_joins_it_after_a_hand_over_and_else_tries_the_lock) {
+    for (const bool handed_over : {false, true}) {
+        Process process;
+        Waiter first{process};
+        Waiter next{process};
+        first.poll({LeaseScript::taken()});
+        next.wait.begin();
+        first.leave();
+        process.line.call(process.now, handed_over);
+        EXPECT_EQ(next.pause(), 0s);
+        EXPECT_EQ(next.poll({handed_over ? queued(1) : LeaseScript::ok()}),
+                  Words{handed_over ? "queue_up" : "SET"});
+    }
+}
+
+TEST_F(HandOffTest, a_waiter_whose_set_may_still_arrive_tries_the_lock_between_its_polls_of_the_queue) {
+    Waiter waiter{process_};
+    waiter.poll({LeaseScript::maybe_executed()}, 1s);
+    EXPECT_EQ(waiter.poll({LeaseScript::claim_refused(9000)}), Words{"claim"});
+    EXPECT_EQ(waiter.poll({queued(3)}), Words{"queue_up"});
+    EXPECT_EQ(waiter.poll({LeaseScript::claimed()}), Words{"claim"});
+    EXPECT_EQ(waiter.acquisition.result(), LeaseTry::granted);
+}
+
+TEST_F(HandOffTest, a_poll_that_the_end_of_the_wait_cuts_off_leaves_the_subscription_alone) {
+    Waiter waiter{process_, Waiter::one_node, 500ms};
+    waiter.queue_up(queued(0));
+    EXPECT_EQ(waiter.poll({LeaseScript::maybe_executed()}, 500ms), Words{"queue_up"});
+    EXPECT_EQ(waiter.acquisition.result(), LeaseTry::refused);
+    EXPECT_EQ(waiter.troubles, 0);
+}
+
+// ---- the rounds of a Redlock -----------------------------------------------------------------------------
+
+TEST_F(HandOffTest, a_redlock_polls_one_node_under_one_name_and_claims_all_in_its_turn) {
+    Waiter waiter{process_, Waiter::three_nodes};
+    waiter.node = 1;
+    waiter.queue_up(queued(1));
+    const std::string name{waiter.sent.at(0).command[5]};
+    EXPECT_EQ(waiter.poll({queued(0)}), Words{"queue_up"});
+    EXPECT_EQ(waiter.sent.at(0).node, 1U);
+    EXPECT_EQ(waiter.sent.at(0).command[5], name);
+    waiter.is_turn = true;
+    EXPECT_EQ(waiter.poll({3, LeaseScript::claimed()}), Words(3, "claim"));
+    EXPECT_EQ(waiter.acquisition.result(), LeaseTry::granted);
+    EXPECT_EQ(waiter.lease.token(), name);
+    EXPECT_FALSE(waiter.left);
+}
+
+const std::vector<Outcome> only_queue_node{LeaseScript::claimed(), LeaseScript::claim_refused(9000),
+                                           LeaseScript::claim_refused(9000)};
+
+TEST_F(HandOffTest, a_redlock_keeps_its_turn_while_the_release_may_be_on_its_way_to_the_other_nodes) {
+    Waiter waiter{process_, Waiter::three_nodes};
+    waiter.queue_up(queued(0));
+    const std::string name{waiter.sent.at(0).command[5]};
+    waiter.given_back = 0;
+    waiter.is_turn = true;
+    for (const Duration pause : {1ms, 2ms, 4ms}) {
+        waiter.poll(only_queue_node);
+        EXPECT_EQ(waiter.pause(), pause);
+    }
+    EXPECT_EQ(waiter.poll({3, LeaseScript::claimed()}), Words(3, "claim"));
+    EXPECT_EQ(waiter.acquisition.result(), LeaseTry::granted);
+    EXPECT_EQ(waiter.lease.token(), name);
+    EXPECT_EQ(waiter.given_back, 0);
+    waiter.wait.end();
+    EXPECT_FALSE(waiter.left);
+}
+
+TEST_F(HandOffTest, a_redlock_that_has_missed_its_turn_returns_to_the_queue_at_once) {
+    Waiter waiter{process_, Waiter::three_nodes};
+    waiter.queue_up(queued(0));
+    waiter.is_turn = true;
+    waiter.poll({3, LeaseScript::claim_refused(9000)});
+    EXPECT_EQ(waiter.pause(), 0s);
+    EXPECT_EQ(waiter.poll({queued(0)}), Words{"queue_up"});
+}
+
+TEST_F(HandOffTest, a_redlock_gives_back_a_failed_turn_and_returns_later_with_a_new_name_and_its_ticket) {
+    Waiter waiter{process_, Waiter::three_nodes};
+    waiter.queue_up(queued(0, 1234));
+    const std::string name{waiter.sent.at(0).command[5]};
+    waiter.given_back = 0;
+    waiter.is_turn = true;
+    for (int round = 0; round < 10; ++round) waiter.poll(only_queue_node);
+    EXPECT_EQ(waiter.given_back, 1);
+    EXPECT_GE(waiter.pause(), 25ms);
+    EXPECT_EQ(waiter.poll({queued(0)}), Words{"queue_up"});
+    EXPECT_NE(waiter.sent.at(0).command[5], name);
+    EXPECT_EQ(waiter.ticket_sent(), "1234");
+
+    waiter.is_turn = true;
+    waiter.poll(only_queue_node);
+    EXPECT_EQ(waiter.given_back, 2) << "a wait keeps its turn only once";
+}
+
+TEST_F(HandOffTest, the_first_waiter_of_a_redlock_tries_all_nodes_and_keeps_its_entry) {
+    Waiter waiter{process_, Waiter::three_nodes};
+    waiter.queue_up(queued(0));
+    const std::string name{waiter.sent.at(0).command[5]};
+    EXPECT_EQ(waiter.poll({3, LeaseScript::claim_refused(9000)}), Words(3, "claim"));
+    EXPECT_EQ(waiter.poll({queued(0)}), Words{"queue_up"});
+    EXPECT_EQ(waiter.sent.at(0).command[5], name);
+    EXPECT_FALSE(waiter.left);
+
+    waiter.poll({LeaseScript::claim_refused(9000), LeaseScript::claimed(), LeaseScript::claimed()});
+    EXPECT_EQ(waiter.acquisition.result(), LeaseTry::granted);
+    waiter.wait.end();
+    EXPECT_EQ(waiter.left.value().name.view(), name);
+}
+
+TEST_F(HandOffTest, a_waiter_of_a_redlock_that_has_just_become_first_asks_only_the_queue) {
+    Waiter waiter{process_, Waiter::three_nodes};
+    waiter.queue_up(queued(1));
+    waiter.is_first = true;
+    EXPECT_EQ(waiter.poll({queued(0)}), Words{"queue_up"});
+    EXPECT_EQ(waiter.poll({3, LeaseScript::claim_refused(9000)}), Words(3, "claim"));
+}
+
+TEST_F(HandOffTest, a_redlock_tries_all_nodes_when_that_of_the_queue_is_silent) {
+    Waiter waiter{process_, Waiter::three_nodes};
+    waiter.queue_up(queued(1));
+    const std::string name{waiter.sent.at(0).command[5]};
+    const Outcome refusal = LeaseScript::claim_refused(9000);
+    EXPECT_EQ(waiter.poll({LeaseScript::maybe_executed(), refusal, refusal, refusal}, 250ms),
+              (Words{"queue_up", "claim", "claim", "claim"}));
+    EXPECT_EQ(waiter.troubles, 1);
+    EXPECT_EQ(waiter.left.value().name.view(), name);
+}
+
+// ---- the release -----------------------------------------------------------------------------------------
+
+TEST(HandOverCommandTest, names_the_mark_like_any_companion_of_the_key) {
+    for (const std::string_view key : {"lock:a", "lock:{a", "lock:{a}b", "lock:a}b", "{}"}) {
+        const Command command = LockCommands{key, "token"}.hand_over(scripts::Form::digest);
+        EXPECT_EQ(command.size(), 6U);
+        EXPECT_EQ(command[4], kunci::detail::mark_of_waiters(key).view());
+    }
+}
+
+/// A client with hand-off, and a lease of it that is being released.
+struct Releasing : LeaseScript {
+    explicit Releasing(const LockOptions& options = {}) {
+        LeaseTerms terms = client.terms_of(options);
+        terms.unprobed = {};
+        lease = Lease{LockKey{"lock:", "k"}, "token", terms, 1};
+        acquire();
+        lease.release(now, now + 1s, false);
+    }
+
+    /// Answers each request with the next of the `replies`. Returns their names.
+    Words run(const std::vector<Outcome>& replies) {
+        Words names;
+        while (const auto next = lease.next_request(now)) {
+            answer(*next, replies.at(names.size()));
+            names.push_back(name_of(next->command));
+        }
+        client.learn_from_release(lease, now);
+        return names;
+    }
+
+    ClientState client{{}, {"a"}, 100h, true};
+};
+
+TEST(HandOverTest, needs_the_option_and_a_connection_that_can_subscribe) {
+    EXPECT_TRUE((ClientState{{}, {"a"}, 100h, true}.terms_of({}).hand_off));
+    EXPECT_FALSE((ClientState{{}, {"a"}, 100h, false}.terms_of({}).hand_off));
+    EXPECT_FALSE((ClientState{{.hand_off = false}, {"a"}, 100h, true}.terms_of({}).hand_off));
+}
+
+TEST(HandOverTest, counts_as_a_release_and_makes_the_next_wait_expect_others) {
+    for (const int reply : {1, 2}) {
+        Releasing rig;
+        EXPECT_EQ(rig.run({LeaseScript::integer(reply)}), Words{"hand_over"});
+        EXPECT_EQ(rig.lease.release_state(), LeaseRelease::released);
+        EXPECT_EQ(rig.client.take_hand_over("lock:k", rig.now), reply == 2);
+    }
+}
+
+TEST(HandOverTest, falls_back_to_the_plain_release_and_stays_with_it_until_the_server_is_new) {
+    Releasing rig;
+    EXPECT_EQ(rig.run({LeaseScript::error("NOPERM no"), LeaseScript::integer(1)}),
+              (Words{"hand_over", "release"}));
+    EXPECT_EQ(rig.lease.release_state(), LeaseRelease::released);
+    EXPECT_FALSE(rig.client.terms_of({}).hand_off);
+    rig.client.note_new_server();
+    EXPECT_TRUE(rig.client.terms_of({}).hand_off);
+}
+
+TEST(HandOverTest, is_not_blamed_if_the_plain_release_is_refused_too) {
+    Releasing rig;
+    EXPECT_EQ(rig.run({2, LeaseScript::error("NOPERM no")}), (Words{"hand_over", "release"}));
+    EXPECT_FALSE(rig.lease.release_is_certain());
+    EXPECT_TRUE(rig.client.hand_off());
+}
+
+TEST(HandOverTest, does_not_fall_back_for_a_passing_failure_or_a_missing_script) {
+    for (const Outcome& outcome :
+         {LeaseScript::error("LOADING data"), LeaseScript::unreachable(), LeaseScript::no_script()}) {
+        Releasing rig;
+        const Words names = rig.run({outcome, LeaseScript::integer(1)});
+        EXPECT_EQ(std::ranges::count(names, "release"), 0);
+        EXPECT_TRUE(rig.client.hand_off());
+    }
+}
+
+TEST(HandOverTest, is_left_out_while_the_lock_must_stay_taken) {
+    EXPECT_EQ(Releasing{{.hold_at_least = 5s}}.run({LeaseScript::integer(1)}), Words{"release"});
+}
+
+TEST(HandOverTest, is_the_same_command_by_the_shortcut_and_by_the_lease) {
+    for (const bool hand_off : {false, true}) {
+        for (const std::size_t size : {1U, 4096U, 4097U}) {
+            const std::string key(size, 'k');
+            Lease lease{LockKey::from_complete(key), "token", {.hand_off = hand_off}, 1};
+            lease.release_known(origin, origin + 1s, {});
+            const Command by_lease = lease.next_request(origin).value().command;
+            const Command by_shortcut = PlainRelease{key, "token", origin, origin + 1s, hand_off}.command();
+            EXPECT_EQ(by_shortcut.wire(), by_lease.wire());
+            EXPECT_TRUE(by_shortcut.is_urgent() && by_lease.is_urgent());
+            EXPECT_EQ(name_of(by_lease), hand_off && size <= 4096 ? "hand_over" : "release");
+        }
+    }
+    // Only the lease tells the client of a hand-over.
+    EXPECT_FALSE(PlainRelease::is_released_by(LeaseScript::integer(2)));
+}
+
+TEST(HandOverTest, takes_a_waiter_out_of_the_queue_on_one_node_even_after_hand_off_was_turned_off) {
+    const ClientState client{{.hand_off = false}, {"a", "b", "c"}, 100h, true};
+    Lease lease = client.start_leaving("lock:k", "name", 1, origin);
+    const Request request = lease.next_request(origin).value();
+    EXPECT_EQ(request.node, 1U);
+    EXPECT_EQ(test::line_of(request.command),
+              "EVALSHA " + std::string{scripts::hand_over.sha1} + " 2 lock:k waiters:{lock:k} name");
+    EXPECT_FALSE(lease.next_request(origin));
+    EXPECT_TRUE(lease.owes_a_release(HolderIs::gone));
+    lease.on_outcome(request.node, request.id, LeaseScript::integer(0), origin);
+    EXPECT_FALSE(lease.owes_a_release(HolderIs::gone));
+}
+
+}  // namespace kunci::protocol::hand_off_test
