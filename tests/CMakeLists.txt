@@ -135,6 +135,7 @@ set(memory_tests
     out_of_memory_test.cpp)
 
 set(simulation_tests
+    hand_off_stories_test.cpp
     lock_stories_test.cpp
     simulated_stories_test.cpp
     simulation_test.cpp)
