@@ -16,6 +16,7 @@ set(unit_tests
     fenced_call_test.cpp
     fenced_store_test.cpp
     fencing_vote_test.cpp
+    hand_off_test.cpp
     lease_quorum_test.cpp
     lease_test.cpp
     lock_key_test.cpp
@@ -97,6 +98,9 @@ set(faults_tests
     fencing_test.cpp
     forks_test.cpp
     ghosts_test.cpp
+    hand_off_faults_test.cpp
+    hand_off_redlock_test.cpp
+    hand_off_test.cpp
     loss_in_time_test.cpp
     new_server_test.cpp
     ownership_test.cpp
