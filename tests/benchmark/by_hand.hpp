@@ -38,7 +38,6 @@ class ByHand {
             throw std::runtime_error("the lock was not ours");
     }
 
-  private:
     struct Free {
         void operator()(redisContext* context) const { ::redisFree(context); }
         void operator()(redisReply* reply) const { ::freeReplyObject(reply); }
@@ -60,6 +59,14 @@ class ByHand {
         return reply;
     }
 
+    /// Returns the next message of a subscription.
+    std::unique_ptr<redisReply, Free> receive() {
+        void* reply = nullptr;
+        if (::redisGetReply(context_.get(), &reply) != REDIS_OK) throw std::runtime_error(context_->errstr);
+        return std::unique_ptr<redisReply, Free>{static_cast<redisReply*>(reply)};
+    }
+
+  private:
     std::unique_ptr<redisContext, Free> context_;
 };
 

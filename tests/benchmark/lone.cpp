@@ -1,4 +1,5 @@
 // What a lock costs one thread that nobody disturbs. See --help.
+#include "beside.hpp"
 #include "counting.hpp"
 #include "judge.hpp"
 #include "one_core.hpp"
@@ -19,7 +20,6 @@
 #include <iostream>
 #include <list>
 #include <optional>
-#include <stdexcept>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -89,14 +89,9 @@ class Stranger {
 class Strangers {
   public:
     Strangers(const Arguments& arguments, const std::string& url) {
-        for (auto each = arguments.begin(); each != arguments.end(); ++each) {
-            if (*each != "--beside") throw std::invalid_argument("unknown argument: " + std::string{*each});
-            if (++each == arguments.end() || each->find('=') == std::string_view::npos)
-                throw std::invalid_argument("--beside wants NAME=COMMAND");
-            const auto end_of_name = each->find('=');
-            Stranger& added = strangers_.emplace_back(std::string{each->substr(end_of_name + 1)}, url);
-            clients_.push_back(
-                {each->substr(0, end_of_name), [&added](int cycles) { return added.run(cycles); }});
+        for (const Beside& each : parse_beside(arguments)) {
+            Stranger& added = strangers_.emplace_back(std::string{each.command}, url);
+            clients_.push_back({each.name, [&added](int cycles) { return added.run(cycles); }});
         }
     }
 

@@ -182,6 +182,11 @@ class ChildProcess {
         return line;
     }
 
+    /// Whether a whole line has been received already. poll() on `native_handle()` does not report that one.
+    [[nodiscard]] bool has_line() const { return output_.find('\n') != std::string::npos; }
+    /// Where its output arrives, for waiting on several children at once. REQUIRES: piped.
+    [[nodiscard]] int native_handle() const noexcept { return channel_; }
+
     /// Returns when it really stands still, or has ended.
     void pause() {
         if (paused_ || !running()) return;

@@ -1,0 +1,79 @@
+// The least that a hand-off can cost, as a contender of kunci_benchmark_handoff: see take_turns.hpp. It runs
+// kunci's scripts with hiredis on one thread. It has no timer and no guard, and survives no fault.
+//
+// usage: kunci_contender_by_hand claim|message KEY URL
+//
+// With `message`, it counts as the owner as soon as it hears of its turn. That is no lock: it shows how much of
+// the time a lock could save without the claim.
+#include <kunci/detail/companion_key.hpp>
+#include <kunci/detail/random_bytes.hpp>
+#include <kunci/engine/protocol/queue/channel.hpp>
+#include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/scripts/queue_scripts.hpp>
+
+#include "by_hand.hpp"
+#include "take_turns.hpp"
+
+#include <cstdlib>
+#include <exception>
+#include <iostream>
+#include <stdexcept>
+#include <string>
+#include <string_view>
+
+namespace kunci::benchmark {
+namespace {
+
+class QueueByHand {
+  public:
+    /// Hands the lock over when it ends.
+    struct Turn {
+        ~Turn() {
+            queue.commands_.ask("EVALSHA", scripts::hand_over.sha1, "2", queue.key_, queue.mark_, owner);
+        }
+
+        QueueByHand& queue;
+        std::string owner;
+    };
+
+    QueueByHand(const std::string& url, const std::string& name, bool claims)
+        : commands_{url}, messages_{url}, key_{"lock:" + name}, claims_{claims} {
+        for (const auto& script : {scripts::queue_up, scripts::hand_over, scripts::claim})
+            commands_.ask("SCRIPT", "LOAD", script.text);
+        messages_.ask("SUBSCRIBE", channel_.name());
+    }
+
+    [[nodiscard]] Turn take_turn() {
+        const detail::RandomToken token;
+        const protocol::WaiterName name = channel_.name_of_waiter(token.view());
+        const auto queued = commands_.ask("EVALSHA", scripts::queue_up.sha1, "2", key_, mark_, name.view(),
+                                          "0", "60000", "1000");
+        for (bool is_turn = queued->element[0]->integer == 1; !is_turn;)
+            is_turn = std::string_view{messages_.receive()->element[2]->str}.starts_with("turn");
+        if (claims_) commands_.ask("EVALSHA", scripts::claim.sha1, "1", key_, token.view(), "30000");
+        return {*this, std::string{claims_ ? token.view() : name.view()}};
+    }
+
+  private:
+    ByHand commands_;
+    ByHand messages_;
+    const std::string key_;
+    const std::string mark_{detail::mark_of_waiters(key_).view()};
+    const protocol::Channel channel_{detail::RandomToken{}.view()};
+    const bool claims_;
+};
+
+}  // namespace
+}  // namespace kunci::benchmark
+
+int main(int argc, char** argv) {
+    try {
+        if (argc != 4) throw std::invalid_argument("usage: kunci_contender_by_hand claim|message KEY URL");
+        kunci::benchmark::QueueByHand queue{argv[3], argv[2], std::string_view{argv[1]} == "claim"};
+        kunci::benchmark::take_turns([&] { return queue.take_turn(); });
+        return EXIT_SUCCESS;
+    } catch (const std::exception& e) {
+        std::cerr << "kunci_contender_by_hand: " << e.what() << '\n';
+        return EXIT_FAILURE;
+    }
+}
