@@ -31,8 +31,9 @@ kunci_add_test(simulation.finds_nothing_without_a_mutant LABEL search COMMAND ku
 
 add_mutant(quorum_of_half containment engine/protocol/node/lease_terms.hpp
     "nodes / 2 + 1" "(MUTANT ? nodes / 2 : ORIGINAL)" --schedules 10)
+# Two holders also break the rule of fencing tokens. From this seed on, containment is the first rule to break.
 add_mutant(second_vote_of_one_server containment engine/protocol/quorum/votes.hpp
-    "other.server == server" "(!MUTANT && ORIGINAL)" --moving-names --schedules 1000)
+    "other.server == server" "(!MUTANT && ORIGINAL)" --moving-names --seed 1001 --schedules 1000)
 add_mutant(late_command_that_nobody_looks_for ghost engine/protocol/node/release_plan.hpp
     "!node.exchange.is_definite() || node.key.acquire_pending()" "ORIGINAL && !MUTANT" --storm --schedules 300)
 add_mutant(largest_number_as_token fencing engine/protocol/quorum/fencing_vote.hpp
