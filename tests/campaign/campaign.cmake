@@ -32,7 +32,11 @@ if(KUNCI_HAS_TLS)
 endif()
 # Shorter, since `tests/run --long` takes its time for all of them.
 foreach(class IN LISTS quorum_classes)
-    add_campaign(${class}-on-five-servers --class ${class} --servers 5 --seconds 5)
+    set(seconds 5)
+    if(class STREQUAL "waiters")  # it has one lock, and a busy machine must still get enough tenures of it
+        set(seconds 15)
+    endif()
+    add_campaign(${class}-on-five-servers --class ${class} --servers 5 --seconds ${seconds})
     # Six at once on two processors: hardly a command was answered in its 150 ms.
     set_tests_properties(campaign.${class}-on-five-servers PROPERTIES RESOURCE_LOCK crowd)
 endforeach()
