@@ -45,7 +45,10 @@ class RecordingConnection {
         if (entry != nullptr) entry->recalled = recall != nullptr;
         return end(entry, connection_.execute(command, deadline, recall, stop));
     }
-    [[nodiscard]] std::string address() const { return connection_.address(); }
+    /// The server's number comes first. Each process has relays of its own, but all must find one queue.
+    [[nodiscard]] std::string address() const {
+        return std::to_string(server_) + " at " + connection_.address();
+    }
 
     /// The commands that one thread has under way at once.
     class Calls {

@@ -106,8 +106,20 @@ struct SecondRounds {
     std::size_t taken = 0;     ///< Those of them that took another round.
 };
 
-/// Whether its client had to ask a server again that had granted the lock already, before it had its fencing token. Nothing else
-/// makes it do that: what it asks again has refused the lock, or has not been heard, and what was granted to a try that came to
+/// Whether a server was asked again after it had refused the token. A waiter does that in its turn, on all servers.
+[[nodiscard]] inline bool tried_again(const TokenHistory& of_token) {
+    return std::ranges::any_of(of_token.commands, [&](const Sent* again) {
+        const auto had_refused = [again](const Sent* each) {
+            return each->server == again->server && each->answer.starts_with("{0, ") &&
+                   each->ended <= again->begun;
+        };
+        return again->asked == Asked::claim && again->begun <= of_token.held->entered &&
+               std::ranges::any_of(of_token.commands, had_refused);
+    });
+}
+
+/// Whether its client had to ask a server again that had granted the lock already, before it had its fencing token. Only `tried_again`
+/// makes it do that, too: what it asks again has refused the lock, or has not been heard, and what was granted to a try that came to
 /// nothing had another token. Whether the second answer has come does not count, since the first ones of others may do.
 [[nodiscard]] inline bool took_second_round(const TokenHistory& of_token) {
     const auto in_time = [&](const Sent* each) { return each->begun <= of_token.held->entered; };
@@ -125,7 +137,7 @@ struct SecondRounds {
     for (const auto& [token, of_token] : tokens) {
         if (of_token.held == nullptr || !of_token.held->fenced) continue;
         ++rounds.acquires;
-        if (took_second_round(of_token)) ++rounds.taken;
+        if (took_second_round(of_token) && !tried_again(of_token)) ++rounds.taken;
     }
     return rounds;
 }
