@@ -267,9 +267,10 @@ TEST_F(HandOffTest, passes_on_a_turn_that_comes_too_late_for_a_claim) {
 
 TEST_F(HandOffTest, the_next_in_line_inherits_the_ticket_of_a_waiter_that_gives_up) {
     waiter_.queue_up(queued(5, 1234));
+    const Duration of_first = waiter_.pause();  // the line learns from this call when the first polls
     Waiter next{process_};
     next.wait.begin();
-    EXPECT_GT(next.pause(), waiter_.pause());
+    EXPECT_GT(next.pause(), of_first);
     waiter_.leave();
     EXPECT_EQ(next.poll({queued(5)}), Words{"queue_up"});
     EXPECT_EQ(next.ticket_sent(), "1234");
