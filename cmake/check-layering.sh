@@ -9,7 +9,7 @@ layers='
 clock       | clock.hpp detail/cancellation.hpp detail/lock_rounds.hpp detail/start_thread.hpp detail/stop_at_fork.hpp | vocabulary
 seam        | detail/engine.hpp detail/store.hpp | clock vocabulary
 transport   | detail/transport.hpp detail/connections.hpp | connection clock vocabulary
-factory     | detail/factory.hpp engine/definitions.hpp | driver transport seam clock vocabulary
+factory     | detail/factory.hpp engine/definitions.hpp | driver common transport seam clock vocabulary
 vocabulary  | version.hpp time.hpp errc.hpp error.hpp detail/* lock_key.hpp lock_token.hpp fencing_token.hpp fencing_gate.hpp observer.hpp lock_options.hpp client_options.hpp |
 connection  | connection/*          | vocabulary
 scripts     | scripts/*             | connection vocabulary
@@ -17,7 +17,8 @@ node        | engine/protocol/node/*   | scripts connection vocabulary
 quorum      | engine/protocol/quorum/* | node scripts connection vocabulary
 queue       | engine/protocol/queue/*  | quorum node scripts connection vocabulary
 protocol    | engine/protocol/*        | queue quorum node scripts connection vocabulary
-driver      | engine/driver/* driver/submitting.hpp | protocol queue quorum node scripts transport seam connection clock vocabulary
+common      | engine/common/*          | protocol queue quorum node scripts transport connection clock vocabulary
+driver      | engine/driver/* driver/submitting.hpp | common protocol queue quorum node scripts transport seam connection clock vocabulary
 face        | locks.hpp lock_guard.hpp lock_operations.hpp distributed_mutex.hpp | seam clock vocabulary
 lock        | distributed_lock.hpp redlock.hpp fenced_store.hpp | face factory transport connection clock vocabulary
 kunci       | kunci.hpp             | lock face connection clock vocabulary
@@ -38,7 +39,8 @@ impure_includes='^(thread|mutex|shared_mutex|condition_variable|semaphore|latch|
 # time.hpp defines the clock that others may look at.
 clock_definition=kunci/time.hpp
 
-# The driver decides nothing, so it has no time and no count of its own.
+# These decide nothing, so they have no time and no count of their own.
+untuned_layers=' common driver '
 tuning='std::chrono::|constexpr +(Duration|std::size_t|int|double|auto) '
 
 most_lines=400
@@ -105,7 +107,7 @@ for header in $headers; do
     if [ "$(wc -l <"$header")" -gt "$most_lines" ]; then
         offend "$header: has more than $most_lines lines; split it"
     fi
-    if [[ $own_layer == driver ]]; then
+    if [[ $untuned_layers == *" $own_layer "* ]]; then
         while IFS=: read -r line text; do
             offend "$header:$line: a constant that tunes behaviour belongs into engine/protocol/"
         done < <(grep -nE "$tuning" "$header" || true)

@@ -42,6 +42,13 @@ set(KUNCI_CORE_HEADERS
     include/kunci/distributed_lock.hpp
     include/kunci/distributed_mutex.hpp
     include/kunci/driver/submitting.hpp
+    include/kunci/engine/common/addresses.hpp
+    include/kunci/engine/common/identified_calls.hpp
+    include/kunci/engine/common/many_nodes.hpp
+    include/kunci/engine/common/notify.hpp
+    include/kunci/engine/common/server_events.hpp
+    include/kunci/engine/common/waiting_room.hpp
+    include/kunci/engine/common/watched_nodes.hpp
     include/kunci/engine/definitions.hpp
     include/kunci/engine/driver/acquire_call.hpp
     include/kunci/engine/driver/background_releaser.hpp
@@ -49,31 +56,27 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/driver/callback_executor.hpp
     include/kunci/engine/driver/condition.hpp
     include/kunci/engine/driver/fenced_client.hpp
-    include/kunci/engine/driver/identified_calls.hpp
     include/kunci/engine/driver/lock_client.hpp
     include/kunci/engine/driver/lock_engine.hpp
     include/kunci/engine/driver/loss_notifier.hpp
     include/kunci/engine/driver/loss_timer.hpp
-    include/kunci/engine/driver/many_nodes.hpp
-    include/kunci/engine/driver/notify.hpp
     include/kunci/engine/driver/pump.hpp
     include/kunci/engine/driver/refresh_events.hpp
     include/kunci/engine/driver/refresher.hpp
-    include/kunci/engine/driver/server_events.hpp
     include/kunci/engine/driver/shared_tenure.hpp
     include/kunci/engine/driver/submitting.hpp
     include/kunci/engine/driver/subscriber.hpp
     include/kunci/engine/driver/tenure_keeper.hpp
+    include/kunci/engine/driver/threaded_nodes.hpp
     include/kunci/engine/driver/timer_queue.hpp
     include/kunci/engine/driver/transport.hpp
     include/kunci/engine/driver/waiter.hpp
-    include/kunci/engine/driver/waiting_room.hpp
-    include/kunci/engine/driver/watched_nodes.hpp
     include/kunci/engine/protocol/acquisition.hpp
     include/kunci/engine/protocol/client_state.hpp
     include/kunci/engine/protocol/compact_lease.hpp
     include/kunci/engine/protocol/echo_pace.hpp
     include/kunci/engine/protocol/ending.hpp
+    include/kunci/engine/protocol/events.hpp
     include/kunci/engine/protocol/failure.hpp
     include/kunci/engine/protocol/fenced_call.hpp
     include/kunci/engine/protocol/known_token.hpp

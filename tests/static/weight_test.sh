@@ -23,7 +23,7 @@ is_light() { # NAME
     echo "$1: $bytes bytes of code"
     [ "$bytes" -lt 64000 ] || fail "$1 has 64 KB of code or more"
     nm -C "$1.o" >symbols
-    if grep -E 'kunci::(driver|protocol|scripts|hiredis_detail)::' symbols; then fail "$1 has code of the engine"; fi
+    if grep -E 'kunci::(async|common|driver|protocol|scripts|hiredis_detail)::' symbols; then fail "$1 has code of the engine"; fi
 }
 
 sees_none_of() { # NAME PATTERN

@@ -1,9 +1,10 @@
 #pragma once
 
 #include <kunci/detail/factory.hpp>
+#include <kunci/engine/common/many_nodes.hpp>
 #include <kunci/engine/driver/fenced_client.hpp>
 #include <kunci/engine/driver/lock_engine.hpp>
-#include <kunci/engine/driver/many_nodes.hpp>
+#include <kunci/engine/driver/threaded_nodes.hpp>
 
 #include <memory>
 #include <utility>
@@ -20,7 +21,9 @@ std::shared_ptr<Engine> make_engine(std::unique_ptr<Transport> transport, Clock&
 
 template <typename OnDemand>
 std::unique_ptr<Transport> make_quorum(std::unique_ptr<Transport> servers, Clock& clock) {
-    return std::make_unique<driver::ManyNodes<OnDemand>>(std::move(servers), clock);
+    const std::shared_ptr<Transport> shared{std::move(servers)};
+    return std::make_unique<common::ManyNodes<OnDemand>>(
+        shared, driver::with_threads_if_needed<OnDemand>(shared, clock), clock);
 }
 
 template <typename OnDemand>

@@ -12,8 +12,9 @@ class FencedClient<void>;
 template <>
 class LockEngine<void>;
 template <>
-class ManyNodes<void>;
-template <>
 class TenureKeeper<void>;
 
 }  // namespace kunci::driver
+
+template <>
+class kunci::common::ManyNodes<void>;

@@ -2,12 +2,13 @@
 
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/random_bytes.hpp>
+#include <kunci/engine/common/waiting_room.hpp>
 #include <kunci/engine/driver/lock_client.hpp>
 #include <kunci/engine/driver/pump.hpp>
 #include <kunci/engine/driver/transport.hpp>
 #include <kunci/engine/driver/waiter.hpp>
-#include <kunci/engine/driver/waiting_room.hpp>
 #include <kunci/engine/protocol/acquisition.hpp>
+#include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/protocol/lease.hpp>
@@ -180,13 +181,8 @@ class AcquireCall {
 
     void notify_not_acquired() const {
         if (client_.options().observer == nullptr) return;
-        const protocol::Failure& failure = machines_->failure;
-        client_.notify({.kind = failure.code == Errc::lock_held ? Event::Kind::refused : Event::Kind::failed,
-                        .key = key_.view(),
-                        .attempts = failure.attempts,
-                        .waited = client_.clock().now() - policy_.started,
-                        .error = make_error_code(failure.code),
-                        .detail = failure.detail});
+        const Duration waited = client_.clock().now() - policy_.started;
+        client_.notify(protocol::event_of_failed_acquire(key_.view(), machines_->failure, waited));
     }
 
     LockClient& client_;
@@ -196,7 +192,7 @@ class AcquireCall {
     const kunci::detail::RandomToken token_;
     const LockKey key_;
     const protocol::RetryPolicy policy_;
-    const WaitingRoom::Visit visit_;
+    const common::WaitingRoom::Visit visit_;
     std::optional<protocol::PlainAcquire> shortcut_;  // set once its command may be sent
     std::optional<Machines> machines_;
     bool has_caught_up_ = false;  // the machines know of the shortcut's command

@@ -4,18 +4,19 @@
 #include <kunci/clock.hpp>
 #include <kunci/detail/cancellation.hpp>
 #include <kunci/detail/per_process.hpp>
+#include <kunci/engine/common/notify.hpp>
+#include <kunci/engine/common/waiting_room.hpp>
+#include <kunci/engine/common/watched_nodes.hpp>
 #include <kunci/engine/driver/background_releaser.hpp>
 #include <kunci/engine/driver/background_thread.hpp>
 #include <kunci/engine/driver/callback_executor.hpp>
 #include <kunci/engine/driver/loss_timer.hpp>
-#include <kunci/engine/driver/notify.hpp>
 #include <kunci/engine/driver/pump.hpp>
 #include <kunci/engine/driver/refresher.hpp>
 #include <kunci/engine/driver/subscriber.hpp>
 #include <kunci/engine/driver/transport.hpp>
-#include <kunci/engine/driver/waiting_room.hpp>
-#include <kunci/engine/driver/watched_nodes.hpp>
 #include <kunci/engine/protocol/client_state.hpp>
+#include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/protocol/lease.hpp>
@@ -33,7 +34,7 @@ namespace kunci::driver {
 
 /// Holds what all locks of one client share: the nodes, the clock, the options and the background helpers.
 /// Also releases and refreshes tokens, by running the state machines. Thread-safe.
-class LockClient final : WatchedNodes::Listener {
+class LockClient final : common::WatchedNodes::Listener {
     using Result = protocol::Result;
 
     /// Calls a function at the end of a scope, unless it is dismissed. `catch (...)` cannot replace it: the
@@ -60,7 +61,7 @@ class LockClient final : WatchedNodes::Listener {
 
   public:
     LockClient(std::shared_ptr<Transport> transport, Clock& clock, ClientOptions options)
-        : transport_{std::make_shared<WatchedNodes>(std::move(transport), clock, options.observer)},
+        : transport_{std::make_shared<common::WatchedNodes>(std::move(transport), clock, options.observer)},
           clock_{clock},
           options_{std::move(options)},
           helpers_{*this} {
@@ -113,28 +114,17 @@ class LockClient final : WatchedNodes::Listener {
     /// process.
     [[nodiscard, gnu::noinline]] Result run_release(protocol::Lease& lease) {
         Pump{*transport_, clock_}.run(lease);
-        const protocol::LeaseRelease state = lease.release_state();
         state_.learn_from_release(lease, clock_.now());
-        if (state != protocol::LeaseRelease::not_ours)
-            waiting_room_.call(lease.key().view(), lease.has_handed_over());
-        if (lease.release_is_certain()) return {.was_ours = state == protocol::LeaseRelease::released};
-        return {.failure = protocol::failure_of_release(lease, address_in(*transport_))};
+        waiting_room_.call_after_release(lease);
+        return protocol::result_of_release(lease, address_in(*transport_));
     }
 
     /// `acquired_at`: empty if it is unknown.
     void notify_released(std::string_view key, const Result& result,
                          std::optional<TimePoint> acquired_at) const {
         if (options_.observer == nullptr) return;
-        Event event{.kind = Event::Kind::released, .key = key};
-        if (acquired_at) event.held_for = clock_.now() - *acquired_at;
-        if (const auto& failure = result.failure) {
-            event.kind = Event::Kind::release_failed;
-            event.error = make_error_code(failure->code);
-            event.detail = failure->detail;
-        } else if (!result.was_ours) {
-            event.error = make_error_code(Errc::lease_lost);
-        }
-        notify(event);
+        notify(
+            protocol::event_of_release(key, result, acquired_at ? clock_.now() - *acquired_at : Duration{}));
     }
 
     /// Raises the remaining TTL of a tenure that is known by its token. Updates `token`, also on failure.
@@ -142,9 +132,7 @@ class LockClient final : WatchedNodes::Listener {
         protocol::Lease lease = state_.start_refresh(token, ttl, clock_.now());
         Pump{*transport_, clock_}.run(lease);
         protocol::learn_from_refresh(kunci::detail::TokenAccess::known(token), lease, clock_.now());
-        if (lease.try_state() == protocol::LeaseTry::granted) return {.was_ours = true};
-        if (lease.try_state() == protocol::LeaseTry::refused) return {};
-        return {.failure = protocol::failure_of_refresh(lease, address_in(*transport_))};
+        return protocol::result_of_refresh(lease, address_in(*transport_));
     }
 
     /// Leaves to the background what `lease` still owes, if anything. This is the one way into
@@ -169,7 +157,7 @@ class LockClient final : WatchedNodes::Listener {
     /// REQUIRES: no mutex is held.
     void notify(const Event& event) const noexcept {
         transport_->notify_server_events();
-        driver::notify(options_.observer, event);
+        common::notify(options_.observer, event);
     }
 
     /// Waits for the callbacks that are running. The client's owner calls this before it drops the client.
@@ -189,9 +177,9 @@ class LockClient final : WatchedNodes::Listener {
         helpers->refresh_executor.await_all();
     }
 
-    [[nodiscard]] WatchedNodes& transport() { return *transport_; }
+    [[nodiscard]] common::WatchedNodes& transport() { return *transport_; }
     [[nodiscard]] protocol::ClientState& state() { return state_; }
-    [[nodiscard]] WaitingRoom& waiting_room() { return waiting_room_; }
+    [[nodiscard]] common::WaitingRoom& waiting_room() { return waiting_room_; }
     [[nodiscard]] Clock& clock() { return clock_; }
     [[nodiscard]] const ClientOptions& options() const { return options_; }
     [[nodiscard]] LossTimer& loss_timer() { return helpers_.get().loss_timer; }
@@ -251,13 +239,13 @@ class LockClient final : WatchedNodes::Listener {
         if (Helpers* helpers = helpers_.find()) helpers->loss_timer.poll_all_soon();
     }
 
-    std::shared_ptr<WatchedNodes> transport_;
+    std::shared_ptr<common::WatchedNodes> transport_;
     Clock& clock_;
     ClientOptions options_;
     protocol::ClientState state_{options_, addresses_of(*transport_),
                                  clock_.time_of_day() - clock_.now().time_since_epoch(),
                                  transport_->unwatched().can_subscribe()};
-    WaitingRoom waiting_room_{clock_};  // declared before the helpers, which use it
+    common::WaitingRoom waiting_room_{clock_};  // declared before the helpers, which use it
     kunci::detail::PerProcess<Helpers, LockClient&> helpers_;
 };
 

@@ -4,10 +4,9 @@
 #include <kunci/detail/this_thread.hpp>
 #include <kunci/engine/driver/background_thread.hpp>
 #include <kunci/engine/driver/lock_client.hpp>
+#include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
-#include <kunci/error.hpp>
-#include <kunci/observer.hpp>
 #include <kunci/time.hpp>
 
 #include <atomic>
@@ -74,11 +73,7 @@ class LossNotifier {
   private:
     void notify_observer(const LockClient& client, std::string_view key) noexcept {
         if (std::exchange(observer_notified_, true)) return;
-        client.notify({.kind = Event::Kind::lost,
-                       .key = key,
-                       .held_for = held_for_,
-                       .error = make_error_code(Errc::lease_lost),
-                       .detail = cause_});
+        client.notify(protocol::event_of_loss(key, cause_, held_for_));
     }
 
     std::stop_source lost_;

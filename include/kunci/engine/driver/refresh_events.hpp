@@ -2,10 +2,9 @@
 
 #include <kunci/engine/driver/callback_executor.hpp>
 #include <kunci/engine/driver/lock_client.hpp>
+#include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
-#include <kunci/error.hpp>
-#include <kunci/observer.hpp>
 #include <kunci/time.hpp>
 
 #include <mutex>
@@ -54,19 +53,11 @@ class RefreshEvents final : public CallbackExecutor::Task {
     }
 
     void notify(const Refresh& refresh) const {
-        std::string words;
-        Event event{.kind = Event::Kind::refreshed,
-                    .key = key_,
-                    .held_for = refresh.held_for,
-                    .validity_left = refresh.validity_left};
-        if (refresh.verdict.answer != protocol::Verdict::Answer::yes) {
-            event.kind = Event::Kind::refresh_failed;
-            const bool not_ours = refresh.verdict.answer == protocol::Verdict::Answer::no;
-            event.error = make_error_code(not_ours ? Errc::lease_lost : refresh.verdict.code);
-            words = protocol::words_of(refresh.verdict, address_in(client_.transport()));
-            event.detail = words;
-        }
-        client_.notify(event);
+        const bool has_failed = refresh.verdict.answer != protocol::Verdict::Answer::yes;
+        const std::string words =
+            has_failed ? protocol::words_of(refresh.verdict, address_in(client_.transport())) : "";
+        client_.notify(protocol::event_of_refresh(key_, refresh.verdict, words, refresh.held_for,
+                                                  refresh.validity_left));
     }
 
     LockClient& client_;

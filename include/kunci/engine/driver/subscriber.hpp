@@ -5,9 +5,9 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/random_bytes.hpp>
 #include <kunci/detail/small_bytes.hpp>
+#include <kunci/engine/common/watched_nodes.hpp>
 #include <kunci/engine/driver/background_thread.hpp>
 #include <kunci/engine/driver/transport.hpp>
-#include <kunci/engine/driver/watched_nodes.hpp>
 #include <kunci/engine/protocol/queue/channel.hpp>
 #include <kunci/engine/protocol/queue/queue_news.hpp>
 #include <kunci/engine/protocol/queue/subscription_plan.hpp>
@@ -86,7 +86,7 @@ class Subscriber {
     };
 
     /// `timeout`: for one command. `nodes` and `clock` must outlive this.
-    Subscriber(WatchedNodes& nodes, Clock& clock, Duration timeout, OnStray on_stray)
+    Subscriber(common::WatchedNodes& nodes, Clock& clock, Duration timeout, OnStray on_stray)
         : Subscriber{nodes, clock, timeout, std::move(on_stray), kunci::detail::RandomToken{}} {}
     Subscriber(const Subscriber&) = delete;
     Subscriber& operator=(const Subscriber&) = delete;
@@ -104,7 +104,7 @@ class Subscriber {
     using Step = protocol::SubscriptionPlan::Step;
     using Lock = std::unique_lock<std::mutex>;
 
-    Subscriber(WatchedNodes& nodes, Clock& clock, Duration timeout, OnStray on_stray,
+    Subscriber(common::WatchedNodes& nodes, Clock& clock, Duration timeout, OnStray on_stray,
                const kunci::detail::RandomToken& random)
         : nodes_{nodes},
           transport_{nodes.unwatched()},
@@ -237,7 +237,7 @@ class Subscriber {
 
     [[nodiscard]] Deadline deadline() const { return saturating_add(clock_.now(), timeout_); }
 
-    const WatchedNodes& nodes_;
+    const common::WatchedNodes& nodes_;
     Transport& transport_;
     Clock& clock_;
     const Duration timeout_;

@@ -16,15 +16,14 @@
 #include <kunci/engine/driver/shared_tenure.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/ending.hpp>
+#include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/refresh_queue.hpp>
-#include <kunci/error.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_token.hpp>
-#include <kunci/observer.hpp>
 #include <kunci/time.hpp>
 
 #include <cstdint>
@@ -174,10 +173,8 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
     [[nodiscard]] bool notice_fork() {
         if (home_.is_of_this_process()) return false;
         if (!tenure_.end_in_child()) return true;
-        client_->notify({.kind = Event::Kind::lost,
-                         .key = key(),
-                         .error = make_error_code(Errc::lease_lost),
-                         .detail = "this process was forked, and the lock stays its parent's"});
+        client_->notify(
+            protocol::event_of_loss(key(), "this process was forked, and the lock stays its parent's", {}));
         return true;
     }
 

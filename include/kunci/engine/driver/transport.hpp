@@ -5,8 +5,7 @@
 #include <kunci/connection/recall.hpp>
 #include <kunci/detail/cancellation.hpp>
 #include <kunci/detail/transport.hpp>
-#include <kunci/engine/protocol/failure.hpp>
-#include <kunci/engine/protocol/quorum/servers.hpp>
+#include <kunci/engine/common/addresses.hpp>
 #include <kunci/time.hpp>
 
 #include <cstddef>
@@ -17,18 +16,9 @@
 
 namespace kunci::driver {
 
+using common::address_in;
+using common::addresses_of;
 using kunci::detail::Transport;
-
-[[nodiscard]] inline protocol::Addresses addresses_of(Transport& transport) {
-    protocol::Addresses addresses;
-    for (std::size_t node = 0; node < transport.nodes(); ++node) addresses.push_back(transport.address(node));
-    return addresses;
-}
-
-/// REQUIRES: `transport` outlives the result.
-[[nodiscard]] inline protocol::AddressOf address_in(Transport& transport) {
-    return [&transport](std::size_t node) { return transport.address(node); };
-}
 
 /// Returns `execute()`, a call to a connection. An exception proves nothing about the command, so it becomes
 /// an unknown outcome.

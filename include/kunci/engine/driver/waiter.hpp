@@ -3,18 +3,17 @@
 #include <kunci/clock.hpp>
 #include <kunci/detail/random_bytes.hpp>
 #include <kunci/detail/rare_text.hpp>
+#include <kunci/engine/common/notify.hpp>
+#include <kunci/engine/common/waiting_room.hpp>
 #include <kunci/engine/driver/lock_client.hpp>
-#include <kunci/engine/driver/notify.hpp>
 #include <kunci/engine/driver/pump.hpp>
 #include <kunci/engine/driver/subscriber.hpp>
 #include <kunci/engine/driver/transport.hpp>
-#include <kunci/engine/driver/waiting_room.hpp>
 #include <kunci/engine/protocol/acquisition.hpp>
+#include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/lease.hpp>
-#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/wait.hpp>
-#include <kunci/error.hpp>
 #include <kunci/observer.hpp>
 
 #include <stop_token>
@@ -28,7 +27,7 @@ namespace kunci::driver {
 class Waiter final : protocol::Wait::Client {
   public:
     /// `lease` is the lease that `acquisition` drives. All arguments must outlive the waiter.
-    Waiter(LockClient& client, const WaitingRoom::Visit& visit, protocol::Acquisition& acquisition,
+    Waiter(LockClient& client, const common::WaitingRoom::Visit& visit, protocol::Acquisition& acquisition,
            protocol::Lease& lease)
         : client_{client},
           acquisition_{acquisition},
@@ -79,26 +78,20 @@ class Waiter final : protocol::Wait::Client {
 
     void sleep() {
         // Does not sleep after the event: the observer may have been slow, or may have forked.
-        if (wait_.take_start_of_waiting())
-            return notify(client_.options().observer, event(Event::Kind::waiting));
-        client_.clock().sleep_until(wakeup_, acquisition_.wake_at());
+        if (!wait_.take_start_of_waiting())
+            return client_.clock().sleep_until(wakeup_, acquisition_.wake_at());
+        common::notify(client_.options().observer,
+                       protocol::event_of_wait(Event::Kind::waiting, lease_.key().view(), acquisition_,
+                                               client_.clock().now()));
     }
 
     void notify_trouble() const {
         if (client_.options().observer == nullptr) return;
-        const protocol::Verdict& verdict = acquisition_.report().verdict();
-        const std::string words = protocol::words_of(verdict, address_in(client_.transport()));
-        Event trouble = event(Event::Kind::trouble);
-        trouble.error = make_error_code(verdict.code);
-        trouble.detail = words;
-        notify(client_.options().observer, trouble);
-    }
-
-    [[nodiscard]] Event event(Event::Kind kind) const {
-        return {.kind = kind,
-                .key = lease_.key().view(),
-                .attempts = acquisition_.attempts(),
-                .waited = client_.clock().now() - acquisition_.retry_policy().started};
+        const std::string words =
+            protocol::words_of(acquisition_.report().verdict(), address_in(client_.transport()));
+        common::notify(
+            client_.options().observer,
+            protocol::event_of_trouble(lease_.key().view(), acquisition_, words, client_.clock().now()));
     }
 
     // ---- what the wait needs ---------------------------------------------------------------------------
@@ -130,7 +123,7 @@ class Waiter final : protocol::Wait::Client {
     Wakeup wakeup_;
     Pump pump_{client_.transport(), client_.clock(), &wakeup_};
     Subscriber::Mailbox mailbox_{wakeup_};
-    WaitingRoom::Seat seat_;
+    common::WaitingRoom::Seat<Wakeup> seat_;
 };
 
 }  // namespace kunci::driver

@@ -113,6 +113,19 @@ struct Result {
     return failure_of("refresh", lease.key().view(), lease.verdict(), address_of, lease.verdict().code);
 }
 
+/// The result of a release that has ended.
+[[nodiscard]] inline Result result_of_release(const LeaseRecord& lease, const AddressOf& address_of) {
+    if (lease.release_is_certain()) return {.was_ours = lease.release_state() == LeaseRelease::released};
+    return {.failure = failure_of_release(lease, address_of)};
+}
+
+/// The result of a token's refresh that has ended.
+[[nodiscard]] inline Result result_of_refresh(const LeaseRecord& lease, const AddressOf& address_of) {
+    if (lease.try_state() == LeaseTry::granted) return {.was_ours = true};
+    if (lease.try_state() == LeaseTry::refused) return {};
+    return {.failure = failure_of_refresh(lease, address_of)};
+}
+
 /// Returns a suffix for the message of a failed wait. It says how certain the reported cause is.
 [[nodiscard]] inline std::string note_on_wait(const WaitReport& report) {
     std::string note;

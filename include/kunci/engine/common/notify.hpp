@@ -3,7 +3,7 @@
 #include <kunci/detail/cancellation.hpp>
 #include <kunci/observer.hpp>
 
-namespace kunci::driver {
+namespace kunci::common {
 
 /// Calls the observer, if there is one, and ignores its exceptions. REQUIRES: no mutex is held.
 inline void notify(Observer* observer, const Event& event) noexcept {
@@ -15,4 +15,4 @@ inline void notify(Observer* observer, const Event& event) noexcept {
     }
 }
 
-}  // namespace kunci::driver
+}  // namespace kunci::common

@@ -4,8 +4,8 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/detail/per_process.hpp>
 #include <kunci/detail/traces.hpp>
-#include <kunci/engine/driver/server_events.hpp>
-#include <kunci/engine/driver/transport.hpp>
+#include <kunci/engine/common/addresses.hpp>
+#include <kunci/engine/common/server_events.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/script_text.hpp>
 #include <kunci/engine/protocol/node/server_facts.hpp>
@@ -22,7 +22,7 @@
 #include <string>
 #include <utility>
 
-namespace kunci::driver {
+namespace kunci::common {
 
 /// Wraps the nodes of a client, and passes every outcome to their `protocol::ServerFacts`. A quorum hides the
 /// failures of single servers from callers, so `ServerEvents` gets the outcomes, too. Thread-safe.
@@ -139,4 +139,4 @@ class WatchedNodes final : public Transport {
     std::array<protocol::ServerFacts, kunci::detail::NodeSet::capacity> known_;
 };
 
-}  // namespace kunci::driver
+}  // namespace kunci::common

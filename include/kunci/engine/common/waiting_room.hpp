@@ -3,6 +3,7 @@
 #include <kunci/clock.hpp>
 #include <kunci/detail/per_process.hpp>
 #include <kunci/engine/protocol/acquisition.hpp>
+#include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/waiting_line.hpp>
 #include <kunci/time.hpp>
 
@@ -15,10 +16,10 @@
 #include <string>
 #include <string_view>
 
-namespace kunci::driver {
+namespace kunci::common {
 
-/// Holds the threads of this process that wait for the locks of one client, in one line for each lock key. It
-/// only synchronises and wakes the threads. `protocol::WaitingLine` decides which waiter polls the lock, and
+/// Holds the waiters of this process for the locks of one client, in one line for each lock key. It only
+/// synchronises and wakes them. `protocol::WaitingLine` decides which waiter polls the lock, and
 /// when. A forked child has its own lines. Thread-safe.
 class WaitingRoom {
     struct Lines {
@@ -30,7 +31,7 @@ class WaitingRoom {
     };
 
   public:
-    /// Marks the time that a thread spends in an acquire, from before its first try.
+    /// Marks the time that a caller spends in an acquire, from before its first try.
     class Visit {
       public:
         explicit Visit(WaitingRoom& room) : room_{room} {
@@ -52,11 +53,12 @@ class WaitingRoom {
 
     /// A waiter's place in a line. A new seat is not taken: the waiter is in no line yet. The destructor
     /// leaves the line, however the wait ends. For use by the waiter's thread only.
+    template <typename Waker>
     class Seat final : private protocol::WaitingLine::Place {
       public:
-        /// `wakeup` is signalled when the waiter has something to do. All arguments must outlive the seat.
+        /// `wakeup.signal()` is called when the waiter has something to do. All arguments must outlive the seat.
         Seat(const Visit& visit, std::string_view key, const protocol::Acquisition& acquisition,
-             Wakeup& wakeup)
+             Waker& wakeup)
             : Place{acquisition.retry_policy().retry_interval, acquisition.terms()},
               visit_{visit},
               room_{visit.room()},
@@ -72,7 +74,7 @@ class WaitingRoom {
         /// lines belong to the parent.
         [[nodiscard]] bool taken() const { return lines_ != nullptr && lines_ == room_.lines_.find(); }
 
-        /// Joins the line if other threads already wait for this lock. Otherwise the waiter must try first.
+        /// Joins the line if others already wait for this lock. Otherwise the waiter must try first.
         void take_behind_others(protocol::Acquisition& acquisition) {
             if (!room_.has_lines()) return;
             Lines& lines = room_.lines_.get();
@@ -133,14 +135,14 @@ class WaitingRoom {
         const Visit& visit_;
         WaitingRoom& room_;
         const std::string_view key_;
-        Wakeup& wakeup_;
+        Waker& wakeup_;
         Lines* lines_ = nullptr;  // null: not taken
         protocol::WaitingLine* line_ = nullptr;
     };
 
     explicit WaitingRoom(const Clock& clock) : clock_{clock} {}
 
-    /// Whether any thread waits in a line, for whatever lock.
+    /// Whether anybody waits in a line, for whatever lock.
     [[nodiscard]] bool has_lines() const { return size_ != 0; }
 
     /// Wakes the oldest waiter for this lock, which may have just been released. Costs one atomic load if no
@@ -156,6 +158,12 @@ class WaitingRoom {
         if (line != lines->of_key.end()) line->second.call(clock_.now(), handed_over);
     }
 
+    /// Calls the oldest waiter, if the release that `lease` has ended may have freed the lock.
+    void call_after_release(const protocol::Lease& lease) {
+        if (lease.release_state() != protocol::LeaseRelease::not_ours)
+            call(lease.key().view(), lease.has_handed_over());
+    }
+
   private:
     const Clock& clock_;
     // In a forked child these may still count the parent's waiters. That costs at most a needless poll.
@@ -165,4 +173,4 @@ class WaitingRoom {
     kunci::detail::PerProcess<Lines> lines_;
 };
 
-}  // namespace kunci::driver
+}  // namespace kunci::common

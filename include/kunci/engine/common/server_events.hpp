@@ -1,8 +1,8 @@
 #pragma once
 
 #include <kunci/connection/outcome.hpp>
-#include <kunci/engine/driver/notify.hpp>
-#include <kunci/engine/driver/transport.hpp>
+#include <kunci/engine/common/addresses.hpp>
+#include <kunci/engine/common/notify.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
@@ -14,7 +14,7 @@
 #include <mutex>
 #include <string>
 
-namespace kunci::driver {
+namespace kunci::common {
 
 /// Records which servers of a Redlock are missed or back, until a thread that may call the observer calls
 /// `notify`. Thread-safe.
@@ -41,7 +41,7 @@ class ServerEvents {
             const std::string words =
                 missed ? protocol::words_of_one(cause, address_in(transport)) : std::string{};
             if (server.empty()) server = "number " + std::to_string(index + 1);
-            driver::notify(&observer, {.kind = missed ? Event::Kind::server_missed : Event::Kind::server_back,
+            common::notify(&observer, {.kind = missed ? Event::Kind::server_missed : Event::Kind::server_back,
                                        .error = missed ? make_error_code(cause.code) : std::error_code{},
                                        .detail = words,
                                        .server = server});
@@ -53,4 +53,4 @@ class ServerEvents {
     std::array<protocol::NodeHealth, kunci::detail::NodeSet::capacity> nodes_;  // guarded by mutex_
 };
 
-}  // namespace kunci::driver
+}  // namespace kunci::common

@@ -5,7 +5,7 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/traces.hpp>
-#include <kunci/engine/driver/transport.hpp>
+#include <kunci/engine/common/addresses.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/quorum/server_identities.hpp>
 #include <kunci/errc.hpp>
@@ -22,7 +22,7 @@
 #include <optional>
 #include <utility>
 
-namespace kunci::driver {
+namespace kunci::common {
 
 /// The identities of a Redlock's servers, shared by the threads of one process.
 struct SharedIdentities {
@@ -130,4 +130,4 @@ class IdentifiedCalls final : public Transport::Calls {
     std::unique_ptr<Transport::Calls> calls_ = nodes_.open_calls();
 };
 
-}  // namespace kunci::driver
+}  // namespace kunci::common

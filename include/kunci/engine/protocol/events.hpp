@@ -1,0 +1,77 @@
+#pragma once
+
+#include <kunci/engine/protocol/acquisition.hpp>
+#include <kunci/engine/protocol/failure.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/errc.hpp>
+#include <kunci/observer.hpp>
+#include <kunci/time.hpp>
+
+#include <string_view>
+
+// What the observer is told. An event refers to the strings that it was made from.
+
+namespace kunci::protocol {
+
+/// An event of the kind `waiting` or `trouble`, without its cause.
+[[nodiscard]] inline Event event_of_wait(Event::Kind kind, std::string_view key,
+                                         const Acquisition& acquisition, TimePoint now) {
+    return {.kind = kind,
+            .key = key,
+            .attempts = acquisition.attempts(),
+            .waited = now - acquisition.retry_policy().started};
+}
+
+/// `words` describe the verdict of the last poll.
+[[nodiscard]] inline Event event_of_trouble(std::string_view key, const Acquisition& acquisition,
+                                            std::string_view words, TimePoint now) {
+    Event event = event_of_wait(Event::Kind::trouble, key, acquisition, now);
+    event.error = make_error_code(acquisition.report().verdict().code);
+    event.detail = words;
+    return event;
+}
+
+[[nodiscard]] inline Event event_of_failed_acquire(std::string_view key, const Failure& failure,
+                                                   Duration waited) {
+    return {.kind = failure.code == Errc::lock_held ? Event::Kind::refused : Event::Kind::failed,
+            .key = key,
+            .attempts = failure.attempts,
+            .waited = waited,
+            .error = make_error_code(failure.code),
+            .detail = failure.detail};
+}
+
+/// `words` describe `verdict`.
+[[nodiscard]] inline Event event_of_refresh(std::string_view key, const Verdict& verdict,
+                                            std::string_view words, Duration held_for,
+                                            Duration validity_left) {
+    Event event{
+        .kind = Event::Kind::refreshed, .key = key, .held_for = held_for, .validity_left = validity_left};
+    if (verdict.answer == Verdict::Answer::yes) return event;
+    event.kind = Event::Kind::refresh_failed;
+    event.error = make_error_code(verdict.answer == Verdict::Answer::no ? Errc::lease_lost : verdict.code);
+    event.detail = words;
+    return event;
+}
+
+[[nodiscard]] inline Event event_of_loss(std::string_view key, std::string_view cause, Duration held_for) {
+    return {.kind = Event::Kind::lost,
+            .key = key,
+            .held_for = held_for,
+            .error = make_error_code(Errc::lease_lost),
+            .detail = cause};
+}
+
+[[nodiscard]] inline Event event_of_release(std::string_view key, const Result& result, Duration held_for) {
+    Event event{.kind = Event::Kind::released, .key = key, .held_for = held_for};
+    if (const auto& failure = result.failure) {
+        event.kind = Event::Kind::release_failed;
+        event.error = make_error_code(failure->code);
+        event.detail = failure->detail;
+    } else if (!result.was_ours) {
+        event.error = make_error_code(Errc::lease_lost);
+    }
+    return event;
+}
+
+}  // namespace kunci::protocol
