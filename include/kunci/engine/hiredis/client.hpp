@@ -142,7 +142,7 @@ class Client {
             return true;
         }
         if (channel->proven || channel->reading) return false;
-        if (!dispatcher_.queue.is_empty() && channel->can_send()) {
+        if ((!dispatcher_.queue.is_empty() || channel->has_unsent()) && channel->can_send()) {
             dispatcher_.send(*channel, helper.now(), lock);
         } else if (channel->awaited() != 0) {
             read(*channel, helper, lock);
