@@ -52,6 +52,31 @@ using Deadline = TimePoint;
 /// The conversion saturates instead of overflowing: `std::chrono::hours::max()` becomes `max()`. Fractions of
 /// a nanosecond are rounded up.
 class TimeSpan {
+    // These come first, or clang 14 cannot use them in a constant expression.
+    static constexpr Duration from_floating(long double ns) {
+        if (ns != ns) throw std::invalid_argument("kunci: a duration is not a number");
+        if (ns >= static_cast<long double>((std::numeric_limits<Duration::rep>::max)()))
+            return (Duration::max)();
+        if (ns <= static_cast<long double>((std::numeric_limits<Duration::rep>::min)()))
+            return (Duration::min)();
+        const auto whole = static_cast<Duration::rep>(ns);
+        return Duration{static_cast<long double>(whole) < ns ? whole + 1 : whole};
+    }
+
+    template <typename Rep, typename Period>
+    static constexpr Duration saturate(std::chrono::duration<Rep, Period> d) {
+        using Factor = std::ratio_divide<Period, std::nano>;
+        if constexpr (std::floating_point<Rep>) {
+            return from_floating(static_cast<long double>(d.count()) * Factor::num / Factor::den);
+        } else {
+            constexpr auto most = static_cast<long double>((std::numeric_limits<Duration::rep>::max)());
+            const long double estimate = static_cast<long double>(d.count()) * Factor::num / Factor::den;
+            if (estimate >= most) return (Duration::max)();
+            if (estimate <= -most) return (Duration::min)();
+            return std::chrono::ceil<Duration>(d);
+        }
+    }
+
   public:
     constexpr TimeSpan() = default;
 
@@ -80,30 +105,6 @@ class TimeSpan {
         unavailable("a time needs a unit: write 30s or 500ms (using namespace std::chrono_literals)")))
     TimeSpan(Number);  // NOLINT: implicit, to be chosen
 #endif
-
-    template <typename Rep, typename Period>
-    static constexpr Duration saturate(std::chrono::duration<Rep, Period> d) {
-        using Factor = std::ratio_divide<Period, std::nano>;
-        if constexpr (std::floating_point<Rep>) {
-            return from_floating(static_cast<long double>(d.count()) * Factor::num / Factor::den);
-        } else {
-            constexpr auto most = static_cast<long double>((std::numeric_limits<Duration::rep>::max)());
-            const long double estimate = static_cast<long double>(d.count()) * Factor::num / Factor::den;
-            if (estimate >= most) return (Duration::max)();
-            if (estimate <= -most) return (Duration::min)();
-            return std::chrono::ceil<Duration>(d);
-        }
-    }
-
-    static constexpr Duration from_floating(long double ns) {
-        if (ns != ns) throw std::invalid_argument("kunci: a duration is not a number");
-        if (ns >= static_cast<long double>((std::numeric_limits<Duration::rep>::max)()))
-            return (Duration::max)();
-        if (ns <= static_cast<long double>((std::numeric_limits<Duration::rep>::min)()))
-            return (Duration::min)();
-        const auto whole = static_cast<Duration::rep>(ns);
-        return Duration{static_cast<long double>(whole) < ns ? whole + 1 : whole};
-    }
 
     Duration value_{0};
 };
