@@ -100,7 +100,7 @@ class Refresher {
                         clock.sleep_until(wakeup, timers.begin_sleep(clock.now()));
                     pump.deliver_ready(*this);
                 } catch (...) {
-                    wakeup.wait_for(Queue::pause_after_failure);
+                    wakeup.wait_for(protocol::pause_after_exception);
                 }
             }
         }

@@ -6,7 +6,6 @@
 #include <kunci/engine/protocol/timers.hpp>
 #include <kunci/time.hpp>
 
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -47,8 +46,6 @@ class RefreshQueue {
     /// The most refreshes in flight to one node. Each has a deadline: if all that are due after an outage
     /// were sent at once, the last ones would miss it.
     static constexpr std::size_t max_in_flight = 512;
-    /// The pause after an exception. Memory has run out then, perhaps only briefly.
-    static constexpr Duration pause_after_failure = std::chrono::milliseconds{10};
 
     /// `schedule` must outlive this.
     RefreshQueue(Schedule& schedule, std::size_t nodes) : schedule_{schedule}, count_of_node_(nodes) {}
@@ -116,7 +113,7 @@ class RefreshQueue {
     };
 
     [[nodiscard]] std::optional<Request> poll(std::shared_ptr<Refreshable> due, TimePoint now) {
-        Poll poll{schedule_, std::move(due), saturating_add(now, pause_after_failure)};
+        Poll poll{schedule_, std::move(due), saturating_add(now, pause_after_exception)};
         // Allocate first: nothing may throw once the request exists. An unused entry serves the next request.
         Refresh& refresh = in_flight_[next_id_];
         auto request = poll.lease->next_refresh(now, busy_, next_id_);

@@ -13,6 +13,9 @@
 
 namespace kunci::protocol {
 
+/// The pause of a background job after an exception. Memory has run out then, perhaps only briefly.
+inline constexpr Duration pause_after_exception = std::chrono::milliseconds{10};
+
 /// Items in the order of the time at which a poller must poll them. Decides when the poller must be woken. It
 /// uses no clock or thread, and allocates only when it grows beyond its largest size so far. Not thread-safe.
 ///
@@ -32,6 +35,8 @@ class Timers {
 
     /// Schedules `item` for `at`. Returns whether the caller must wake the poller.
     [[nodiscard]] bool add(std::shared_ptr<Item> item, TimePoint at) {
+        // It grows slowly, because spare room counts towards the memory of each lock.
+        if (heap_.size() == heap_.capacity()) heap_.reserve(heap_.size() + heap_.size() / 8 + 8);
         heap_.push_back({at, std::move(item)});
         sift(heap_.size() - 1);
         if (at >= sleeps_until_) return false;
@@ -123,28 +128,33 @@ class Timers {
 
     /// Moves the element at `index` up or down to its place in the heap.
     void sift(std::size_t index) {
-        while (index != 0 && heap_[index].at < heap_[(index - 1) / 2].at) {
-            exchange(index, (index - 1) / 2);
-            index = (index - 1) / 2;
+        Due moved = std::move(heap_[index]);
+        while (index != 0 && moved.at < heap_[(index - 1) / children].at) {
+            put(index, std::move(heap_[(index - 1) / children]));
+            index = (index - 1) / children;
         }
-        while (true) {
-            std::size_t first = index;
-            for (std::size_t child = 2 * index + 1; child <= 2 * index + 2 && child < heap_.size(); ++child) {
+        while (children * index + 1 < heap_.size()) {
+            std::size_t first = children * index + 1;
+            const std::size_t end = (std::min)(first + children, heap_.size());
+            for (std::size_t child = first + 1; child < end; ++child) {
                 if (heap_[child].at < heap_[first].at) first = child;
             }
-            if (first == index) break;
-            exchange(index, first);
+            if (heap_[first].at >= moved.at) break;
+            put(index, std::move(heap_[first]));
             index = first;
         }
-        index_of(*heap_[index].item) = static_cast<Index>(index);
+        put(index, std::move(moved));
     }
 
-    void exchange(std::size_t index, std::size_t other) {
-        std::swap(heap_[index], heap_[other]);
-        index_of(*heap_[index].item) = static_cast<Index>(index);
+    void put(std::size_t index, Due&& due) {
+        index_of(*due.item) = static_cast<Index>(index);
+        heap_[index] = std::move(due);
     }
 
-    std::vector<Due> heap_;                        // a binary heap, earliest first
+    /// Of each element. Few levels are fast, because each level costs a cache miss in a large heap.
+    static constexpr std::size_t children = 4;
+
+    std::vector<Due> heap_;                        // a heap, earliest first
     TimePoint sleeps_until_ = (TimePoint::min)();  // min: the poller is awake and will see what is due
     TimePoint alarm_ = (TimePoint::min)();         // when the poller wakes, or woke, if left alone
 };
