@@ -72,6 +72,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/driver/transport.hpp
     include/kunci/engine/driver/waiter.hpp
     include/kunci/engine/protocol/acquisition.hpp
+    include/kunci/engine/protocol/admission.hpp
     include/kunci/engine/protocol/client_state.hpp
     include/kunci/engine/protocol/compact_lease.hpp
     include/kunci/engine/protocol/echo_pace.hpp
@@ -120,6 +121,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/release_queue.hpp
     include/kunci/engine/protocol/send_window.hpp
     include/kunci/engine/protocol/shortcuts.hpp
+    include/kunci/engine/protocol/stall.hpp
     include/kunci/engine/protocol/tenure.hpp
     include/kunci/engine/protocol/timers.hpp
     include/kunci/engine/protocol/trouble_throttle.hpp

@@ -5,6 +5,7 @@
 set(unit_tests
     acquire_verbs_test.cpp
     acquisition_test.cpp
+    admission_test.cpp
     campaign_checker_test.cpp
     channel_test.cpp
     client_state_test.cpp

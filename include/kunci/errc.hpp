@@ -20,7 +20,8 @@ namespace kunci {
 enum class Errc {
     /// The lock is already held, and `LockOptions::wait_timeout` has passed.
     lock_held = 1,
-    /// The wait was cancelled through `LockOptions::cancel`. Equivalent to `std::errc::operation_canceled`.
+    /// The operation was cancelled. Equivalent to `std::errc::operation_canceled`, and to Asio's
+    /// `operation_aborted`.
     cancelled,
     /// The lease expired before the operation ended, or the server replied that the lock is no longer ours.
     lease_lost,
@@ -179,7 +180,11 @@ error_category() noexcept {
         }
         [[nodiscard]] bool equivalent(const std::error_code& code, int asked) const noexcept override {
             if (code.category() == *this) return code.value() == asked;
-            return static_cast<Errc>(asked) == Errc::cancelled && code == std::errc::operation_canceled;
+            if (static_cast<Errc>(asked) != Errc::cancelled) return false;
+            // Standalone Asio maps none of its codes to a `std::errc`.
+            const bool is_of_asio = std::string_view{code.category().name()} == "asio.system";
+            return is_of_asio ? code.value() == static_cast<int>(std::errc::operation_canceled)
+                              : code == std::errc::operation_canceled;
         }
     };
     return detail::immortal<Category>();

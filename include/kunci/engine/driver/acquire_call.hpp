@@ -18,10 +18,10 @@
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
-#include <kunci/observer.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
+#include <cstddef>
 #include <exception>
 #include <optional>
 #include <string_view>
@@ -95,11 +95,9 @@ class AcquireCall {
     void notify_acquired(ValidUntil valid_until) const noexcept {
         if (client_.options().observer == nullptr) return;
         const TimePoint now = client_.clock().now();
-        client_.notify({.kind = Event::Kind::acquired,
-                        .key = key_.view(),
-                        .attempts = machines_ ? machines_->acquisition.attempts() : 1,
-                        .waited = now - policy_.started,
-                        .validity_left = saturating_until(now, valid_until())});
+        const std::size_t attempts = machines_ ? machines_->acquisition.attempts() : 1;
+        client_.notify(
+            protocol::event_of_acquire(key_.view(), attempts, policy_.started, valid_until(), now));
     }
 
   private:

@@ -57,11 +57,7 @@ class LockEngine final : public kunci::detail::Engine {
         protocol::KnownToken& known = TokenAccess::known(token);
         known.is_spent = true;  // first, because the release may throw
         const protocol::Result result = client_->release(token);
-        if (result.failure) {
-            protocol::learn_from_failed_release(known, result.failure->code);
-        } else {
-            known.note_released();
-        }
+        protocol::learn_from_release(known, result);
         return report(result, error);
     }
 

@@ -53,9 +53,8 @@ class RefreshEvents final : public CallbackExecutor::Task {
     }
 
     void notify(const Refresh& refresh) const {
-        const bool has_failed = refresh.verdict.answer != protocol::Verdict::Answer::yes;
         const std::string words =
-            has_failed ? protocol::words_of(refresh.verdict, address_in(client_.transport())) : "";
+            protocol::words_of_refresh(refresh.verdict, address_in(client_.transport()));
         client_.notify(protocol::event_of_refresh(key_, refresh.verdict, words, refresh.held_for,
                                                   refresh.validity_left));
     }

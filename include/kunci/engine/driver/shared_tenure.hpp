@@ -28,6 +28,7 @@ class SharedTenure {
         ~Locked() { publish(); }
 
         protocol::Tenure* operator->() const { return &shared_.tenure_; }
+        protocol::Tenure& operator*() const { return shared_.tenure_; }
         /// Updates `held_until()`.
         void publish() const {
             shared_.held_until_.store(shared_.tenure_.held_until(), std::memory_order_release);

@@ -13,7 +13,6 @@
 #include <kunci/engine/protocol/queue/subscription_plan.hpp>
 #include <kunci/time.hpp>
 
-#include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
@@ -228,10 +227,8 @@ class Subscriber {
         return true;
     }
 
-    /// Wakes all waiters if the queue has become usable or unusable, or the subscription is new.
     void announce_change() {
-        const std::uint64_t session = plan_.queue_node() ? plan_.session() : 0;
-        if (std::exchange(announced_, session) == session) return;
+        if (!plan_.take_change()) return;
         for (const auto& [name, mailbox] : mailboxes_) mailbox->wakeup_.signal();
     }
 
@@ -251,7 +248,6 @@ class Subscriber {
     std::map<std::string_view, Mailbox*> mailboxes_;  // by name
     // Only the thread sets it, so the thread may read it without the mutex.
     std::unique_ptr<Transport::Subscription> subscription_;
-    std::uint64_t announced_ = 0;
     bool is_running_ = false;
     BackgroundThread thread_;
 };

@@ -18,11 +18,11 @@
 #include <kunci/engine/protocol/ending.hpp>
 #include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
+#include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/refresh_queue.hpp>
 #include <kunci/fencing_token.hpp>
-#include <kunci/lock_key.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
 
@@ -94,16 +94,8 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
     }
     [[nodiscard]] FencingToken fencing_token() const override { return grant().fencing_token; }
     [[nodiscard]] LockToken token() override {
-        LockToken token{LockKey::from_complete(key()), grant().name.token(), valid_until()};
-        protocol::KnownToken& known = kunci::detail::TokenAccess::known(token);
-        known.fencing_token = fencing_token().value();
-        known.taken_until = grant().taken_until;
-        if (home_.is_of_this_process()) {
-            const auto tenure = tenure_.lock();
-            tenure->share_token();
-            known.traces = tenure->traces();
-        }
-        return token;
+        return home_.is_of_this_process() ? protocol::share_token_of(*tenure_.lock())
+                                          : protocol::token_of(grant(), (TimePoint::min)());
     }
 
     [[nodiscard]] bool release(std::error_code* error) override {

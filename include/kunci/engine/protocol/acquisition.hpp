@@ -86,6 +86,8 @@ class Acquisition {
 
     /// Returns true once after a poll has ended.
     [[nodiscard]] bool take_end_of_poll() { return std::exchange(has_ended_, false); }
+    /// Whether `take_end_of_poll` would return true.
+    [[nodiscard]] bool has_ended_poll() const { return has_ended_; }
 
     /// Whether the first try found the lock taken, and nothing has been sent since. The cause may be a key
     /// that this client has not released yet. The caller can release that key and then call `ask_once_more`.

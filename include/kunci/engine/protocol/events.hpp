@@ -7,6 +7,7 @@
 #include <kunci/observer.hpp>
 #include <kunci/time.hpp>
 
+#include <cstddef>
 #include <string_view>
 
 // What the observer is told. An event refers to the strings that it was made from.
@@ -29,6 +30,23 @@ namespace kunci::protocol {
     event.error = make_error_code(acquisition.report().verdict().code);
     event.detail = words;
     return event;
+}
+
+/// `words` describe a `Stall` that endangers the lease of `key`.
+[[nodiscard]] inline Event event_of_stall(std::string_view key, std::string_view words) {
+    return {.kind = Event::Kind::trouble,
+            .key = key,
+            .error = make_error_code(Errc::not_sent_in_time),
+            .detail = words};
+}
+
+[[nodiscard]] inline Event event_of_acquire(std::string_view key, std::size_t attempts, TimePoint started,
+                                            TimePoint valid_until, TimePoint now) {
+    return {.kind = Event::Kind::acquired,
+            .key = key,
+            .attempts = attempts,
+            .waited = now - started,
+            .validity_left = saturating_until(now, valid_until)};
 }
 
 [[nodiscard]] inline Event event_of_failed_acquire(std::string_view key, const Failure& failure,

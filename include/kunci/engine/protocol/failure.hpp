@@ -9,6 +9,7 @@
 
 #include <chrono>
 #include <cstddef>
+#include <exception>
 #include <functional>
 #include <optional>
 #include <string>
@@ -81,6 +82,17 @@ struct Result {
     return std::to_string(agreed) + " of " + std::to_string(verdict.nodes->size()) + " nodes agreed" + words;
 }
 
+/// Describes the verdict on a refresh. Empty after a success.
+[[nodiscard]] inline std::string words_of_refresh(const Verdict& verdict, const AddressOf& address_of) {
+    return verdict.answer == Verdict::Answer::yes ? std::string{} : words_of(verdict, address_of);
+}
+
+/// The message of a `LeaseLost` for work that has outlasted its lock. `cause` may be empty.
+[[nodiscard]] inline std::string words_of_loss(std::string_view key, const std::string& cause) {
+    return "kunci: lost " + kunci::detail::printable(key) + " before the work was done" +
+           (cause.empty() ? "" : ": " + cause);
+}
+
 /// `doing` is "acquire", "release" or "refresh".
 [[nodiscard]] inline Failure failure_of(std::string_view doing, std::string_view key, const Verdict& verdict,
                                         const AddressOf& address_of, Errc code) {
@@ -98,6 +110,14 @@ struct Result {
     return {.code = Errc::misconfigured,
             .what = "kunci: cannot acquire " + kunci::detail::printable(key) + ": " + misfit,
             .detail = misfit};
+}
+
+/// The failure of an acquire whose wait has ended before `Admission` let it begin.
+[[nodiscard]] inline Failure failure_of_backlog(std::string_view key) {
+    const std::string detail = "the wait ended behind the other operations of this client";
+    return {.code = Errc::not_sent_in_time,
+            .what = "kunci: cannot acquire " + kunci::detail::printable(key) + ": " + detail,
+            .detail = detail};
 }
 
 /// The failure of a release that has ended without a certain result.
@@ -207,6 +227,14 @@ struct HolderFacts {
             break;
     }
     throw ConnectionError{failure.code, failure.what, failure.nodes};
+}
+
+[[nodiscard]] inline std::exception_ptr exception_of(const Failure& failure) noexcept {
+    try {
+        raise(failure);
+    } catch (...) {
+        return std::current_exception();
+    }
 }
 
 /// Writes `failure` to `error`, or throws it if `error` is null. Returns true if `failure` is null.

@@ -1,8 +1,12 @@
 #pragma once
 
 #include <kunci/detail/traces.hpp>
+#include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/lease_record.hpp>
+#include <kunci/engine/protocol/tenure.hpp>
 #include <kunci/errc.hpp>
+#include <kunci/lock_key.hpp>
+#include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -19,10 +23,28 @@ using kunci::detail::KnownToken;
             .fencing_token = lease.fencing_token().value()};
 }
 
-/// Updates `token` after its release has failed. It keeps `valid_until`, because the release is worth retrying
-/// until then.
-inline void learn_from_failed_release(KnownToken& token, Errc code) {
-    token.release_in_doubt |= group_of(code) == Errc::maybe_executed;
+/// The token of a guard. It leaves out what may change while the lease is held.
+[[nodiscard]] inline LockToken token_of(const Grant& grant, TimePoint valid_until) {
+    LockToken token{LockKey::from_complete(grant.name.key()), grant.name.token(), valid_until};
+    KnownToken& known = kunci::detail::TokenAccess::known(token);
+    known.fencing_token = grant.fencing_token.value();
+    known.taken_until = grant.taken_until;
+    return token;
+}
+
+/// Returns the token of a guard to its holder. See `Tenure::share_token`.
+[[nodiscard]] inline LockToken share_token_of(Tenure& tenure) {
+    LockToken token = token_of(tenure.grant(), tenure.valid_until());
+    tenure.share_token();
+    kunci::detail::TokenAccess::known(token).traces = tenure.traces();
+    return token;
+}
+
+/// Updates `token` after its release. After a failure it keeps `valid_until`, because the release is worth
+/// retrying until then.
+inline void learn_from_release(KnownToken& token, const Result& result) {
+    if (!result.failure) return token.note_released();
+    token.release_in_doubt |= group_of(result.failure->code) == Errc::maybe_executed;
 }
 
 /// Updates `token` with the results of a refresh, even if the refresh failed as a whole. If any node refused,

@@ -48,6 +48,8 @@ class OwedReleases {
     /// Returns the leases that were added since the last call, for the queue.
     [[nodiscard]] std::list<Lease> take_new() noexcept { return std::exchange(new_, {}); }
 
+    [[nodiscard]] bool has_new() const { return !new_.empty(); }
+
     /// Call when the queue is done with `lease`.
     void finish(const Lease& lease) { unfinished_.erase(name_of(lease)); }
     /// Call when the queue has dropped all its leases.

@@ -73,6 +73,13 @@ class ReleaseQueue {
     /// Returns the leases that have left the queue since the last call.
     [[nodiscard]] std::list<Lease> take_finished() noexcept { return std::exchange(finished_, {}); }
 
+    /// Whether the work is worth keeping a process alive. Echoes are not, nor are keys that lock nobody out.
+    [[nodiscard]] bool is_urgent() const {
+        return is_stopping() || std::ranges::any_of(leases_, [](const Lease& each) {
+                   return !each.only_echoes() && each.may_lock_others_out();
+               });
+    }
+
     /// Drops all leases, so that their keys expire.
     void clear() noexcept {
         in_flight_.clear();

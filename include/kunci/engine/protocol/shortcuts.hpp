@@ -37,14 +37,19 @@ class PlainAcquire {
     /// The command must be sent after `policy.started`. All arguments must outlive this. REQUIRES: fits(terms).
     PlainAcquire(std::string_view key, std::string_view token, const LeaseTerms& terms,
                  const RetryPolicy& policy)
+        : PlainAcquire{key, token, terms, policy, policy.started} {}
+    /// For a command that is sent after `sent_at`, which is later.
+    PlainAcquire(std::string_view key, std::string_view token, const LeaseTerms& terms,
+                 const RetryPolicy& policy, TimePoint sent_at)
         : key_{key},
           token_{token},
           terms_{terms},
-          sent_at_{policy.started},
+          sent_at_{sent_at},
           limit_{policy.limit_of_try(sent_at_, terms.try_timeout(), true)},
           valid_until_{saturating_add(sent_at_, terms.validity())} {}
 
     [[nodiscard]] Command command() const { return LockCommands{key_, token_}.set(terms_.ttl); }
+    [[nodiscard]] TimePoint sent_at() const { return sent_at_; }
     [[nodiscard]] Deadline deadline() const { return limit_.deadline; }
     /// See `Request::recall`.
     [[nodiscard]] bool may_be_recalled() const { return limit_.is_last; }

@@ -10,6 +10,7 @@
 #include <kunci/time.hpp>
 
 #include <algorithm>
+#include <chrono>
 #include <cstddef>
 #include <optional>
 #include <string>
@@ -100,6 +101,14 @@ class Wait {
         }
         may_be_free_ |= unfinished_[next_unfinished_++].release_is_certain();
         return release_next_unfinished(now);
+    }
+
+    /// Until when a cancelled waiter that need not block awaits the outcomes in flight. They tell what it must
+    /// release, and so save the echoes. A Redlock waits briefly, because its keys on the other nodes wait too.
+    [[nodiscard]] static TimePoint last_outcomes_by(TimePoint cancelled_at, const LeaseTerms& terms) {
+        constexpr Duration for_slow_nodes = std::chrono::milliseconds{50};
+        return saturating_add(cancelled_at,
+                              terms.nodes > 1 ? for_slow_nodes : background_timeout(terms.operation_timeout));
     }
 
     [[nodiscard]] bool goes_on() const { return acquisition_.result() == LeaseTry::pending; }

@@ -11,6 +11,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <utility>
 #include <vector>
 
 namespace kunci::protocol {
@@ -93,6 +94,13 @@ class SubscriptionPlan {
         if (now < retry_at_) return Step::pause;
         state_ = State::opening;
         return Step::subscribe;
+    }
+
+    /// Returns true once after the queue has become usable or unusable, or the subscription is new. All waiters
+    /// must be woken then.
+    [[nodiscard]] bool take_change() {
+        const std::uint64_t session = is_usable_ ? session_ : 0;
+        return std::exchange(announced_, session) != session;
     }
 
     [[nodiscard]] NodeIndex node() const { return nodes_[position_]; }
@@ -181,6 +189,7 @@ class SubscriptionPlan {
     State state_ = State::closed;
     bool is_usable_ = false;
     std::uint64_t session_ = 0;
+    std::uint64_t announced_ = 0;  // see take_change()
     std::size_t waiters_ = 0;
     TimePoint waited_at_ = (TimePoint::min)();
     TimePoint opened_at_;
