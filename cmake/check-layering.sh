@@ -8,9 +8,10 @@ cd "$1"
 layers='
 clock       | clock.hpp detail/cancellation.hpp detail/lock_rounds.hpp detail/start_thread.hpp detail/stop_at_fork.hpp | vocabulary
 seam        | detail/engine.hpp detail/store.hpp | clock vocabulary
-transport   | detail/transport.hpp detail/connections.hpp | connection clock vocabulary
+transport   | detail/transport.hpp detail/connections.hpp detail/async_engine.hpp | connection clock vocabulary
+loop_factory | detail/async_factory.hpp engine/async/definitions.hpp | async common transport clock vocabulary
 factory     | detail/factory.hpp engine/definitions.hpp | driver common transport seam clock vocabulary
-vocabulary  | version.hpp time.hpp errc.hpp error.hpp detail/* lock_key.hpp lock_token.hpp fencing_token.hpp fencing_gate.hpp observer.hpp lock_options.hpp client_options.hpp |
+vocabulary  | version.hpp time.hpp errc.hpp error.hpp detail/* lock_key.hpp lock_token.hpp fencing_token.hpp fencing_gate.hpp observer.hpp lock_options.hpp async_lock_options.hpp client_options.hpp |
 connection  | connection/*          | vocabulary
 scripts     | scripts/*             | connection vocabulary
 node        | engine/protocol/node/*   | scripts connection vocabulary
@@ -19,28 +20,33 @@ queue       | engine/protocol/queue/*  | quorum node scripts connection vocabula
 protocol    | engine/protocol/*        | queue quorum node scripts connection vocabulary
 common      | engine/common/*          | protocol queue quorum node scripts transport connection clock vocabulary
 driver      | engine/driver/* driver/submitting.hpp | common protocol queue quorum node scripts transport seam connection clock vocabulary
+async       | engine/async/*        | common protocol queue quorum node transport connection clock vocabulary
 face        | locks.hpp lock_guard.hpp lock_operations.hpp distributed_mutex.hpp | seam clock vocabulary
 lock        | distributed_lock.hpp redlock.hpp fenced_store.hpp | face factory transport connection clock vocabulary
 kunci       | kunci.hpp             | lock face connection clock vocabulary
+net         | adapters/asio/net.hpp adapters/boost_asio/net.hpp |
+asio        | adapters/asio/* engine/asio/* | loop_factory transport connection clock vocabulary
+boost_redis | adapters/boost_redis/* | connection vocabulary
+loops       | asio.hpp boost_asio.hpp boost_redis.hpp | asio net boost_redis kunci vocabulary
 adapters    | adapters/* engine/hiredis/* | connection clock vocabulary
 hiredis     | hiredis.hpp           | adapters kunci vocabulary
-src         | src.hpp               | adapters factory vocabulary
-simulation  | testing/simulation.hpp testing/simulation/* | models lock face driver protocol node scripts connection clock vocabulary
+src         | src.hpp               | adapters factory loop_factory vocabulary
+simulation  | testing/simulation.hpp testing/simulation/* | models lock face loop_factory transport seam driver protocol node scripts connection clock vocabulary
 models      | testing/*             | scripts connection clock vocabulary
 testing     | testing.hpp           | models scripts connection clock vocabulary
 '
 
 # Only these include headers of third parties.
-third_party_layers=' adapters '
+third_party_layers=' adapters net boost_redis '
 
 # These decide, and others do: no threads, no sockets, no look at a clock.
-pure_layers=' vocabulary connection scripts node quorum queue protocol '
+pure_layers=' vocabulary connection scripts node quorum queue protocol async '
 impure_includes='^(thread|mutex|shared_mutex|condition_variable|semaphore|latch|barrier|future|poll\.h|netdb\.h|pthread\.h|netinet/.*|arpa/.*|sys/(socket|epoll|select|poll|un)\.h)$'
 # time.hpp defines the clock that others may look at.
 clock_definition=kunci/time.hpp
 
 # These decide nothing, so they have no time and no count of their own.
-untuned_layers=' common driver '
+untuned_layers=' common driver async '
 tuning='std::chrono::|constexpr +(Duration|std::size_t|int|double|auto) '
 
 most_lines=400

@@ -1,0 +1,170 @@
+#pragma once
+
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/connection.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/fencing_token.hpp>
+#include <kunci/lock_options.hpp>
+#include <kunci/lock_token.hpp>
+#include <kunci/time.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <exception>
+#include <functional>
+#include <list>
+#include <memory>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <vector>
+
+// The interface between an event loop and the engine that runs locks on it. No function blocks, and none is
+// thread-safe unless it says so.
+
+namespace kunci::detail {
+
+/// The servers of a lock client, as an event loop offers them to the engine.
+class AsyncNodes {
+  public:
+    AsyncNodes() = default;
+    AsyncNodes(const AsyncNodes&) = delete;
+    AsyncNodes& operator=(const AsyncNodes&) = delete;
+    virtual ~AsyncNodes() = default;
+
+    [[nodiscard]] virtual std::size_t size() const = 0;
+    /// Empty if the connection provides none.
+    [[nodiscard]] virtual std::string address(std::size_t node) = 0;
+    virtual void reconnect(std::size_t node) = 0;
+
+    /// Starts a command, which gets exactly one outcome. The event loop calls `AsyncEngine::run` when that
+    /// has arrived.
+    virtual void send(std::size_t node, const Command& command, Deadline deadline, std::uint64_t tag) = 0;
+    /// Cancels the command if it is unsent. Its outcome is then ready at once.
+    virtual void withdraw(std::size_t node, std::uint64_t tag) = 0;
+    [[nodiscard]] virtual std::optional<Completion> next_outcome() = 0;
+
+    /// The client has one subscription at a time. `PollableConnection` describes the three functions.
+    [[nodiscard]] virtual bool can_subscribe() const = 0;
+    virtual void subscribe(std::size_t node, std::string_view channel, Deadline deadline) = 0;
+    virtual void unsubscribe() noexcept = 0;
+    [[nodiscard]] virtual std::optional<Outcome> next_message() = 0;
+};
+
+/// The tenure of a guard. `LockGuard` describes the functions.
+class AsyncTenure {
+  public:
+    AsyncTenure() = default;
+    AsyncTenure(const AsyncTenure&) = delete;
+    AsyncTenure& operator=(const AsyncTenure&) = delete;
+
+    [[nodiscard]] virtual Duration remaining() = 0;
+    [[nodiscard]] virtual TimePoint valid_until() = 0;
+    [[nodiscard]] virtual std::stop_token stop_token() = 0;
+    [[nodiscard]] virtual FencingToken fencing_token() const = 0;
+    [[nodiscard]] virtual LockToken token() = 0;
+
+    /// Whether the lease ended before the holder ended it.
+    [[nodiscard]] virtual bool was_lost() = 0;
+    /// Returns a `LeaseLost` that says what is known of the cause.
+    [[nodiscard]] virtual std::exception_ptr explain_loss() = 0;
+
+  protected:
+    ~AsyncTenure() = default;
+};
+
+/// An operation as its caller sees it. The engine fills in the result, and returns it among the `Deliveries`.
+class AsyncCall {
+  public:
+    /// The engine's side of the operation.
+    class Running {
+      public:
+        /// Ends the call at once, with `Errc::cancelled`. The engine still cleans up, and finishes a release.
+        virtual void cancel() noexcept = 0;
+
+      protected:
+        ~Running() = default;
+    };
+
+    /// `throws`: the caller wants a failure as an exception, which says more than the code.
+    explicit AsyncCall(bool throws) : wants_exception{throws} {}
+    AsyncCall(const AsyncCall&) = delete;
+    AsyncCall& operator=(const AsyncCall&) = delete;
+    virtual ~AsyncCall() = default;
+
+    /// Passes the result on. `at_once`: the caller's code may run inside this function.
+    virtual void complete(bool at_once) = 0;
+
+    const bool wants_exception;
+    Running* running = nullptr;  ///< Null before the operation has begun, and once it has a result.
+
+    std::error_code error;
+    std::exception_ptr exception;         ///< Set with `error`, if it is wanted. Not set for a cancellation.
+    bool was_ours = false;                ///< Of a release or a refresh.
+    std::shared_ptr<AsyncTenure> tenure;  ///< Whoever takes it must pass it to `AsyncEngine::abandon`.
+    std::optional<LockToken> token;       ///< Acquired, or updated by a release or a refresh.
+};
+
+/// What the engine has for the application. The engine never runs the application's code itself.
+struct Deliveries {
+    /// Observers and stop callbacks, to be called first. They do not throw. The engine must outlive them.
+    std::vector<std::function<void()>> callbacks;
+    std::list<std::shared_ptr<AsyncCall>> calls;
+};
+
+/// What an acquire is for.
+struct AcquirePurpose {
+    bool token = false;        ///< The caller gets a token instead of a tenure.
+    bool may_be_held = false;  ///< A lock that is held is no failure.
+};
+
+/// All locks of one client, without a thread. The event loop calls `run` after each call that starts or
+/// cancels something, after each outcome and message, and at the time that `run` has returned.
+class AsyncEngine {
+  public:
+    using Call = std::shared_ptr<AsyncCall>;
+
+    AsyncEngine() = default;
+    AsyncEngine(const AsyncEngine&) = delete;
+    AsyncEngine& operator=(const AsyncEngine&) = delete;
+    virtual ~AsyncEngine() = default;
+
+    /// Both throw `std::invalid_argument` if an argument is invalid. Thread-safe.
+    virtual void validate(std::string_view key, const LockOptions& options) const = 0;
+    virtual void validate(TimeSpan ttl) const = 0;
+
+    /// Ignores `LockOptions::cancel` and `LockOptions::own_refresher`.
+    virtual void acquire(const Call& call, std::string_view key, const LockOptions& options,
+                         AcquirePurpose purpose) = 0;
+    /// `tenure` is null for a guard that holds nothing.
+    virtual void release(const Call& call, const std::shared_ptr<AsyncTenure>& tenure) = 0;
+    /// These two work on `call->token`.
+    virtual void release(const Call& call) = 0;
+    virtual void refresh(const Call& call, TimeSpan ttl) = 0;
+
+    /// Makes a later release ignore `hold_at_least`. For a lock that was never used.
+    virtual void give_up_least_hold(AsyncTenure& tenure) noexcept = 0;
+    /// Releases the tenure of a guard that is gone. Returns false if there was nothing to do.
+    virtual bool abandon(const std::shared_ptr<AsyncTenure>& tenure) noexcept = 0;
+
+    /// Does all that is due. Returns when to be called again.
+    [[nodiscard]] virtual TimePoint run() noexcept = 0;
+    /// Whether no operation runs, no lock is held, and no release is owed. `run` need not be called then.
+    [[nodiscard]] virtual bool is_idle() const noexcept = 0;
+    /// Whether the work is worth keeping the event loop running. If not, `run` should still be called while the
+    /// loop runs for other reasons.
+    [[nodiscard]] virtual bool is_urgent() const noexcept = 0;
+    /// Whether a subscription may be open. An idle engine closes it only if `run` is called.
+    [[nodiscard]] virtual bool is_subscribed() const noexcept = 0;
+    [[nodiscard]] virtual bool has_deliveries() const noexcept = 0;
+    [[nodiscard]] virtual Deliveries take_deliveries() noexcept = 0;
+
+    virtual void cancel_all() noexcept = 0;
+    /// Call when the client and its guards are gone. The observer hears nothing more, and the owed releases
+    /// get one last try.
+    virtual void close() noexcept = 0;
+};
+
+}  // namespace kunci::detail

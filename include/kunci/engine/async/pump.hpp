@@ -1,0 +1,200 @@
+#pragma once
+
+#include <kunci/clock.hpp>
+#include <kunci/connection/connection.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/detail/transport.hpp>
+#include <kunci/engine/async/tasks.hpp>
+#include <kunci/engine/protocol/admission.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/time.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <exception>
+#include <map>
+#include <memory>
+#include <optional>
+#include <utility>
+
+namespace kunci::async {
+
+class Pump;
+
+/// The commands that all tasks of a client have in flight. Routes each outcome to its `Pump`.
+class Commands {
+  public:
+    /// `timeout`: for one command. The references must outlive this.
+    Commands(kunci::detail::Transport& transport, const Clock& clock, Duration timeout)
+        : clock_{clock}, calls_{transport.open_calls()}, admission_{transport.nodes(), timeout} {}
+
+    /// Delivers the outcomes that have arrived, and wakes their tasks.
+    void deliver_ready();
+
+    /// See `protocol::Admission`.
+    [[nodiscard]] bool has_room() const { return admission_.allows_another(awaiting_); }
+
+  private:
+    friend Pump;
+    using Calls = kunci::detail::Transport::Calls;
+
+    struct Sent : protocol::Admission::Sent {
+        Pump* pump;
+        std::uint64_t id;  // as its machine knows it
+    };
+
+    const Clock& clock_;
+    std::unique_ptr<Calls> calls_;
+    protocol::Admission admission_;
+    std::map<std::uint64_t, Sent> sent_;  // by number; a forgotten command is not here
+    std::uint64_t last_number_ = 0;
+    std::size_t awaiting_ = 0;  // pumps
+};
+
+/// Receives the outcome of a single command that no state machine has sent.
+struct Answer {
+    void on_outcome(protocol::NodeIndex /*node*/, std::uint64_t /*id*/, const Outcome& came, TimePoint now) {
+        at = now;
+        outcome = came;
+    }
+
+    Outcome outcome = Fault{};  ///< Stays a fault if there is no memory for a copy.
+    TimePoint at;
+};
+
+/// Sends the requests of a task's state machine, and delivers the outcomes to it. It serves one machine at a
+/// time. `driver::Pump` says what a machine provides.
+class Pump {
+  public:
+    /// Both arguments must outlive the pump. Each outcome wakes `task`.
+    Pump(Commands& commands, Task& task) : commands_{commands}, task_{task} {}
+    Pump(const Pump&) = delete;
+    Pump& operator=(const Pump&) = delete;
+    ~Pump() { forget(); }
+
+    /// Sends the requests that are due. Returns true if the machine awaits an outcome. Otherwise concludes.
+    template <typename Machine>
+    [[nodiscard]] bool drive(Machine& machine) {
+        send_due(machine);
+        if (has_requests() && machine.awaits_outcomes()) return true;
+        conclude(machine);
+        return false;
+    }
+
+    template <typename Machine>
+    void send_due(Machine& machine) {
+        deliver_to(machine);
+        while (true) {
+            const TimePoint now = commands_.clock_.now();
+            const std::optional<protocol::Request> request = machine.next_request(now);
+            if (!request) return;
+            send({{request->node, now, request->deadline}, this, request->id}, request->command);
+        }
+    }
+
+    /// Sends one command. `answer` must live until it has the outcome, or the command is forgotten.
+    void send(const protocol::Admission::Sent& how, const Command& command, Answer& answer) {
+        deliver_to(answer);
+        send({how, this, 0}, command);
+    }
+
+    /// Stops waiting. Withdraws the unsent requests, and the machine forgets the others.
+    template <typename Machine>
+    void conclude(Machine& machine) {
+        if (!has_requests()) return;
+        withdraw_all();
+        forget();
+        machine.forget_requests();
+    }
+
+    /// Cancels the unsent requests. The machine learns at once that they were not sent.
+    void withdraw_all() {
+        withdraw_if([](const Commands::Sent&) { return true; });
+        commands_.deliver_ready();
+    }
+    /// Cancels one request if it is unsent. Its outcome comes later.
+    void withdraw(std::uint64_t id) {
+        withdraw_if([id](const Commands::Sent& sent) { return sent.id == id; });
+    }
+
+    /// No outcome is delivered for the requests in flight.
+    void forget() noexcept {
+        for (auto each = commands_.sent_.lower_bound(first_number_); has_requests();) {
+            if (each->second.pump != this) {
+                ++each;
+            } else {
+                each = commands_.sent_.erase(each);
+                note_ended();
+            }
+        }
+    }
+
+    [[nodiscard]] bool has_requests() const { return in_flight_ != 0; }
+
+  private:
+    friend Commands;
+    using Calls = Commands::Calls;
+
+    template <typename Machine>
+    void deliver_to(Machine& machine) {
+        machine_ = &machine;
+        deliver_ = [](void* to, protocol::NodeIndex node, std::uint64_t id, const Outcome& outcome,
+                      TimePoint now) { static_cast<Machine*>(to)->on_outcome(node, id, outcome, now); };
+    }
+
+    void send(const Commands::Sent& sent, const Command& command) {
+        const std::uint64_t number = ++commands_.last_number_;
+        try {
+            commands_.sent_.emplace_hint(commands_.sent_.end(), number, sent);
+            commands_.calls_->submit(sent.node, command, sent.deadline, Calls::tag_of(sent.node, number));
+        } catch (const std::exception&) {  // out of memory: the machine must not wait for this request
+            commands_.sent_.erase(number);
+            return deliver_(machine_, sent.node, sent.id, Fault{}, sent.at);
+        }
+        if (in_flight_++ != 0) return;
+        first_number_ = number;
+        ++commands_.awaiting_;
+    }
+
+    void deliver(const Commands::Sent& sent, const Outcome& outcome, TimePoint now) {
+        note_ended();
+        task_.signal();
+        deliver_(machine_, sent.node, sent.id, outcome, now);
+    }
+
+    void note_ended() noexcept {
+        if (--in_flight_ == 0) --commands_.awaiting_;
+    }
+
+    template <typename Predicate>
+    void withdraw_if(Predicate is_meant) {
+        auto each = commands_.sent_.lower_bound(first_number_);
+        for (std::size_t left = in_flight_; left != 0; ++each) {
+            const auto& [number, sent] = *each;
+            if (sent.pump != this) continue;
+            --left;
+            if (is_meant(sent)) commands_.calls_->withdraw(Calls::tag_of(sent.node, number));
+        }
+    }
+
+    Commands& commands_;
+    Task& task_;
+    void* machine_ = nullptr;
+    void (*deliver_)(void*, protocol::NodeIndex, std::uint64_t, const Outcome&, TimePoint) = nullptr;
+    std::size_t in_flight_ = 0;
+    std::uint64_t first_number_ = 0;  // no request in flight has a lower one
+};
+
+inline void Commands::deliver_ready() {
+    while (const std::optional<Completion> next = calls_->next((Deadline::min)())) {
+        const auto found = sent_.find(Calls::id_of(next->tag));
+        if (found == sent_.end()) continue;
+        const Sent sent = found->second;
+        sent_.erase(found);
+        const TimePoint now = clock_.now();
+        admission_.note(sent, next->outcome, awaiting_, now);
+        sent.pump->deliver(sent, next->outcome, now);
+    }
+}
+
+}  // namespace kunci::async
