@@ -13,6 +13,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/connection/server_error.hpp
     include/kunci/connection/server_info.hpp
     include/kunci/detail/async_engine.hpp
+    include/kunci/detail/async_factory.hpp
     include/kunci/detail/cancellation.hpp
     include/kunci/detail/companion_key.hpp
     include/kunci/detail/connections.hpp
@@ -43,15 +44,23 @@ set(KUNCI_CORE_HEADERS
     include/kunci/distributed_lock.hpp
     include/kunci/distributed_mutex.hpp
     include/kunci/driver/submitting.hpp
+    include/kunci/engine/async/acquire.hpp
     include/kunci/engine/async/background_releaser.hpp
     include/kunci/engine/async/client.hpp
+    include/kunci/engine/async/definitions.hpp
+    include/kunci/engine/async/guard_release.hpp
+    include/kunci/engine/async/lock_loop.hpp
     include/kunci/engine/async/loss_timer.hpp
     include/kunci/engine/async/node_transport.hpp
+    include/kunci/engine/async/operation.hpp
     include/kunci/engine/async/pump.hpp
     include/kunci/engine/async/refresher.hpp
     include/kunci/engine/async/subscriber.hpp
     include/kunci/engine/async/tasks.hpp
+    include/kunci/engine/async/tenure_keeper.hpp
+    include/kunci/engine/async/token_operations.hpp
     include/kunci/engine/async/unawaited_releases.hpp
+    include/kunci/engine/async/waiter.hpp
     include/kunci/engine/common/addresses.hpp
     include/kunci/engine/common/identified_calls.hpp
     include/kunci/engine/common/many_nodes.hpp

@@ -16,6 +16,7 @@
 #error "kunci: <kunci/src.hpp> needs -DKUNCI_COMPILED, for every file of the program"
 #endif
 
+#include <kunci/engine/async/definitions.hpp>
 #include <kunci/engine/definitions.hpp>
 
 #ifndef KUNCI_NO_HIREDIS
@@ -29,6 +30,7 @@ namespace kunci::detail {
 template std::shared_ptr<Engine> make_engine<>(std::unique_ptr<Transport>, Clock&, ClientOptions&&);
 template std::unique_ptr<Transport> make_quorum<>(std::unique_ptr<Transport>, Clock&);
 template std::unique_ptr<Store> make_store<>(std::unique_ptr<Transport>, Clock&, TimeSpan);
+template std::unique_ptr<AsyncEngine> make_async_engine<>(AsyncNodes&, bool, const Clock&, ClientOptions&&);
 
 }  // namespace kunci::detail
 

@@ -1,0 +1,194 @@
+#pragma once
+
+#include <kunci/connection/outcome.hpp>
+#include <kunci/detail/async_engine.hpp>
+#include <kunci/detail/traces.hpp>
+#include <kunci/engine/async/client.hpp>
+#include <kunci/engine/async/loss_timer.hpp>
+#include <kunci/engine/async/tasks.hpp>
+#include <kunci/engine/protocol/events.hpp>
+#include <kunci/engine/protocol/failure.hpp>
+#include <kunci/engine/protocol/known_token.hpp>
+#include <kunci/engine/protocol/refresh_queue.hpp>
+#include <kunci/engine/protocol/tenure.hpp>
+#include <kunci/error.hpp>
+#include <kunci/lock_token.hpp>
+#include <kunci/time.hpp>
+
+#include <cstdint>
+#include <exception>
+#include <memory>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <string_view>
+#include <utility>
+
+namespace kunci::async {
+
+/// Implements a guard: connects one `protocol::Tenure` to the tasks that drive it.
+///
+/// Every query compares the lease with the clock, so the answer is right even if the event loop is blocked.
+class TenureKeeper final : public kunci::detail::AsyncTenure,
+                           public LossTimer::Watched,
+                           public protocol::Refreshable {
+  public:
+    /// `source`: the argument of a `protocol::Tenure`. If this throws, `source` is unchanged.
+    template <typename Source>
+    TenureKeeper(Client& client, Source&& source, TimePoint now)
+        : client_{client}, acquired_at_{now}, tenure_{std::forward<Source>(source)} {}
+
+    /// Has `keeper` watched and refreshed. If memory runs out, gives the lock back and rethrows.
+    static void start(const std::shared_ptr<TenureKeeper>& keeper) try {
+        keeper->client_.loss_timer.watch(keeper, keeper->tenure_.held_until());
+        if (keeper->grant().auto_refresh()) keeper->client_.refresher.keep(keeper, keeper->tenure_.wake_at());
+    } catch (...) {
+        keeper->tenure_.give_up_least_hold();
+        keeper->end();
+        keeper->abandon();
+        throw;
+    }
+
+    // ---- for the guard ---------------------------------------------------------------------------------
+
+    Duration remaining() override {
+        const TimePoint now = client_.clock.now();
+        return tenure_.held(now) ? saturating_until(now, tenure_.valid_until()) : Duration::zero();
+    }
+    TimePoint valid_until() override { return tenure_.valid_until(); }
+    FencingToken fencing_token() const override { return grant().fencing_token; }
+    LockToken token() override { return protocol::share_token_of(tenure_); }
+
+    std::stop_token stop_token() override {
+        std::stop_source& source = extras().lost;
+        if (was_lost() && !has_stop_token_) source.request_stop();  // no callback can run
+        has_stop_token_ = true;
+        return source.get_token();
+    }
+
+    bool was_lost() override { return !tenure_.held(client_.clock.now()) && tenure_.was_lost(); }
+
+    std::exception_ptr explain_loss() override {
+        client_.note_stall(client_.clock.now());
+        const std::string cause = extras_ && !extras_->cause.empty() ? extras_->cause : cause_of_loss();
+        return std::make_exception_ptr(LeaseLost{protocol::words_of_loss(key(), cause)});
+    }
+
+    // ---- for the release -------------------------------------------------------------------------------
+
+    [[nodiscard]] protocol::Tenure& tenure() { return tenure_; }
+    [[nodiscard]] const protocol::Grant& grant() const override { return tenure_.grant(); }
+    [[nodiscard]] std::string_view key() const { return grant().name.key(); }
+    [[nodiscard]] Duration held_for() const { return client_.clock.now() - acquired_at_; }
+
+    /// Afterwards the lock is not held, and no refresh starts. Reports a loss that came before.
+    void end() noexcept {
+        const TimePoint now = client_.clock.now();
+        client_.note_stall(now);  // the holder may be the one that has blocked the event loop
+        tenure_.end(now);
+        report_loss();
+        client_.refresher.remove(*this);
+        client_.loss_timer.remove(*this);
+    }
+
+    /// Leaves to the background what the lease still owes.
+    void give_back() noexcept {
+        try {
+            if (auto remains = tenure_.take_remains())
+                client_.releaser.give_back(*remains, protocol::HolderIs::gone);
+        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the key will expire
+        }
+    }
+
+    /// Call when the holder will not release the lease any more. REQUIRES: `end` was called.
+    void abandon() noexcept {
+        tenure_.abandon(client_.clock.now());
+        give_back();
+    }
+
+    /// The oldest release of this tenure that has not ended, or null. The outcome of a refresh wakes it.
+    Task* release = nullptr;
+
+  private:
+    /// State that most tenures never need, allocated on demand.
+    struct Extras {
+        std::stop_source lost;
+        std::string cause;
+    };
+
+    [[nodiscard]] Extras& extras() {
+        if (!extras_) extras_ = std::make_unique<Extras>();
+        return *extras_;
+    }
+
+    // ---- noticing and reporting the loss ---------------------------------------------------------------
+
+    std::optional<TimePoint> poll(TimePoint now) noexcept override {
+        if (const auto watch = tenure_.watch(now, client_.nodes.new_server_at()); watch.is_held) {
+            if (watch.refresh_is_sooner) client_.refresher.poll_now(*this);
+            return watch.again_at;
+        }
+        report_loss();
+        give_back();
+        return std::nullopt;
+    }
+
+    void report_loss() noexcept {
+        if (!tenure_.take_loss()) return;
+        try {
+            if (has_stop_token_)
+                client_.deliveries.callbacks.emplace_back(
+                    [lost = extras_->lost]() mutable { lost.request_stop(); });
+            extras().cause = cause_of_loss();
+            client_.notify(protocol::event_of_loss(key(), extras_->cause, held_for()));
+        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; `remaining` still tells the truth
+        }
+    }
+
+    [[nodiscard]] std::string cause_of_loss() const {
+        if (client_.stall.explains_loss(grant().ttl, tenure_.valid_until())) return client_.stall.words();
+        const protocol::Verdict* last = tenure_.verdict();
+        return last != nullptr ? protocol::words_of(*last, client_.address_of()) : std::string{};
+    }
+
+    // ---- refreshing ------------------------------------------------------------------------------------
+
+    std::optional<protocol::Request> next_refresh(TimePoint now, kunci::detail::NodeSet busy,
+                                                  std::uint64_t id) override {
+        return tenure_.next_request(now, busy, id, client_.state.time_of_day());
+    }
+
+    std::optional<TimePoint> next_refresh_at(TimePoint now, kunci::detail::NodeSet busy) noexcept override {
+        const std::optional<TimePoint> next = tenure_.next_refresh_at(now, busy);
+        if (!next) client_.loss_timer.poll_now(*this);
+        return next;
+    }
+
+    void on_outcome(protocol::NodeIndex node, std::uint64_t id, const Outcome& outcome,
+                    TimePoint now) noexcept override {
+        if (release != nullptr) release->signal();
+        try {
+            const bool was_held = tenure_.is_held();
+            const protocol::Verdict* settled = tenure_.on_outcome(node, id, outcome, now);
+            if (was_held && settled != nullptr && client_.has_observer()) notify_refresh(*settled, now);
+        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the lease is not extended
+        }
+        // The reply may have come from the old server.
+        tenure_.refresh_if_older(client_.nodes.new_server_at(), now);
+        tenure_.compact();
+    }
+
+    void notify_refresh(const protocol::Verdict& verdict, TimePoint now) {
+        client_.notify(protocol::event_of_refresh(
+            key(), verdict, protocol::words_of_refresh(verdict, client_.address_of()), now - acquired_at_,
+            saturating_until(now, tenure_.held_until())));
+    }
+
+    Client& client_;
+    std::unique_ptr<Extras> extras_;
+    const TimePoint acquired_at_;
+    [[no_unique_address]] protocol::Tenure tenure_;  // declared after the members that may throw
+    bool has_stop_token_ = false;
+};
+
+}  // namespace kunci::async
