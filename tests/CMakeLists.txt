@@ -21,6 +21,7 @@ set(unit_tests
     lease_quorum_test.cpp
     lease_test.cpp
     lock_key_test.cpp
+    lock_loop_test.cpp
     lock_token_test.cpp
     node_health_test.cpp
     owed_releases_test.cpp
@@ -136,6 +137,7 @@ set(command_tests
 
 set(memory_tests
     held_locks_test.cpp
+    lock_loop_test.cpp
     lone_caller_test.cpp
     out_of_memory_test.cpp)
 

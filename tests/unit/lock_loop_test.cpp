@@ -1,0 +1,324 @@
+// The engine of the asynchronous locks, in orders of events that the test chooses.
+#include <kunci/engine/protocol/admission.hpp>
+
+#include "support/loop_bench.hpp"
+
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <cstddef>
+#include <exception>
+#include <stop_token>
+#include <string>
+#include <vector>
+
+namespace kunci::test {
+namespace {
+
+using namespace std::chrono_literals;
+
+std::string words_in(const std::exception_ptr& thrown) {
+    try {
+        std::rethrow_exception(thrown);
+    } catch (const Error& error) {
+        return error.what();
+    }
+}
+
+TEST(LockLoop, takes_and_releases_a_lock_with_two_commands_and_is_idle_then) {
+    LoopBench bench;
+    ASSERT_TRUE(bench.start_release(bench.lock("warm")));  // loads the script
+    bench.settle();
+    bench.nodes.sent = 0;
+    const auto tenure = bench.lock("k");
+    ASSERT_TRUE(tenure);
+    EXPECT_FALSE(bench.engine->is_idle());
+    const auto release = bench.start_release(tenure);
+    EXPECT_EQ(tenure->remaining(), 0s);
+    bench.settle();
+    EXPECT_TRUE(release->was_ours);
+    EXPECT_EQ(bench.nodes.sent, 2U);
+    EXPECT_TRUE(bench.engine->is_idle());
+    EXPECT_FALSE(bench.engine->abandon(tenure));
+}
+
+TEST(LockLoop, explains_a_refusal_as_a_blocking_client_does) {
+    LoopBench bench;
+    const auto first = bench.lock("k", {.ttl = 7s});
+    const auto second = bench.start_lock("k");
+    bench.settle();
+    EXPECT_EQ(second->error, Errc::lock_held);
+    EXPECT_NE(words_in(second->exception).find("not reentrant: its key lives on for 7000 ms"),
+              std::string::npos);
+}
+
+// ---- cancellation ----------------------------------------------------------------------------------------
+
+TEST(LockLoop, sends_nothing_for_an_acquire_that_is_cancelled_before_its_turn) {
+    LoopBench bench;
+    const auto call = bench.start_lock("k");
+    call->running->cancel();
+    bench.settle();
+    EXPECT_EQ(call->error, Errc::cancelled);
+    EXPECT_EQ(bench.nodes.sent, 0U);
+    EXPECT_TRUE(bench.engine->is_idle());
+}
+
+TEST(LockLoop, withdraws_the_unsent_command_of_a_cancelled_acquire_and_owes_nothing) {
+    LoopBench bench;
+    bench.nodes.is_connecting = true;
+    const auto call = bench.start_lock("k");
+    bench.turn();
+    call->running->cancel();
+    bench.turn();
+    EXPECT_TRUE(bench.nodes.in_flight.empty());
+    EXPECT_TRUE(bench.engine->is_idle());
+}
+
+TEST(LockLoop, ends_a_cancelled_acquire_at_once_and_releases_its_grant_without_echoes) {
+    for (const std::size_t servers : {1U, 3U}) {
+        LoopBench bench{servers};
+        const auto call = bench.start_lock("k", {.hold_at_least = 1min});
+        bench.turn();
+        call->running->cancel();
+        bench.turn();
+        EXPECT_TRUE(call->is_complete);
+        EXPECT_FALSE(bench.engine->is_idle());
+        bench.settle();
+        EXPECT_FALSE(call->tenure);
+        for (std::size_t node = 0; node < servers; ++node) EXPECT_FALSE(bench.has_key("k", node));
+        EXPECT_TRUE(bench.engine->is_idle());
+        EXPECT_EQ(bench.observer.count(Event::Kind::failed), 1U);
+    }
+}
+
+TEST(LockLoop, is_not_locked_out_by_the_acquire_that_it_has_just_cancelled) {
+    LoopBench bench;
+    const auto cancelled = bench.start_lock("k");
+    bench.turn();
+    cancelled->running->cancel();
+    EXPECT_TRUE(bench.lock("k"));
+}
+
+TEST(LockLoop, does_not_let_a_hung_node_keep_the_keys_of_a_cancelled_redlock) {
+    LoopBench bench{3};
+    bench.nodes.hanging = {2};
+    const auto call = bench.start_lock("k");
+    bench.turn();
+    call->running->cancel();
+    bench.pass(60ms);
+    EXPECT_FALSE(bench.has_key("k", 0) || bench.has_key("k", 1));
+}
+
+TEST(LockLoop, finishes_a_cancelled_release) {
+    LoopBench bench;
+    const auto release = bench.start_release(bench.lock("k"));
+    release->running->cancel();
+    bench.turn();
+    EXPECT_EQ(release->error, Errc::cancelled);
+    EXPECT_TRUE(release->is_complete);
+    bench.settle();
+    EXPECT_FALSE(bench.has_key("k"));
+}
+
+TEST(LockLoop, repeats_a_cancelled_release_that_fails_though_the_guard_lives) {
+    LoopBench bench;
+    const auto tenure = bench.lock("k");
+    bench.nodes.hanging = {0};
+    bench.start_release(tenure)->running->cancel();
+    bench.pass(3s);
+    bench.nodes.hanging = {};
+    bench.pass(2s);
+    EXPECT_FALSE(bench.has_key("k"));
+}
+
+// ---- the end of a guard ----------------------------------------------------------------------------------
+
+TEST(LockLoop, begins_an_acquire_after_the_release_of_a_guard_that_is_gone) {
+    LoopBench bench;
+    EXPECT_TRUE(bench.engine->abandon(bench.lock("k")));  // its release meets NOSCRIPT, and so takes longer
+    EXPECT_TRUE(bench.lock("k"));
+    EXPECT_EQ(bench.observer.count(Event::Kind::refused), 0U);
+}
+
+TEST(LockLoop, does_not_let_a_caller_overtake_the_waiters_by_dropping_its_guard) {
+    LoopBench bench;
+    const auto tenure = bench.lock("k");
+    const auto older = bench.start_lock("k", {.wait_timeout = 1min});
+    bench.settle();
+    bench.engine->abandon(tenure);
+    const auto again = bench.start_lock("k", {.wait_timeout = 1min});
+    bench.settle();
+    EXPECT_TRUE(older->tenure);
+    EXPECT_FALSE(again->is_complete);
+}
+
+TEST(LockLoop, runs_the_releases_of_one_guard_one_after_the_other) {
+    LoopBench bench;
+    const auto tenure = bench.lock("k");
+    const auto first = bench.start_release(tenure);
+    const auto second = bench.start_release(tenure);
+    bench.engine->abandon(tenure);
+    bench.settle();
+    EXPECT_TRUE(first->was_ours);
+    EXPECT_TRUE(second->is_complete && !second->was_ours && !second->error);
+    EXPECT_EQ(bench.observer.count(Event::Kind::released), 1U);
+    EXPECT_TRUE(bench.engine->is_idle());
+}
+
+TEST(LockLoop, releases_only_after_the_refresh_in_flight_has_ended) {
+    LoopBench bench;
+    const auto tenure = bench.lock("k", {.ttl = 3s});
+    bench.clock.advance(1s);
+    bench.turn();
+    ASSERT_EQ(bench.nodes.in_flight.size(), 1U);
+    const auto release = bench.start_release(tenure);
+    bench.turn();
+    EXPECT_EQ(bench.nodes.in_flight.size(), 1U);
+    bench.settle();
+    EXPECT_TRUE(release->was_ours);
+    EXPECT_TRUE(bench.engine->is_idle());
+}
+
+TEST(LockLoop, repeats_the_failed_release_of_a_guard_that_is_gone) {
+    LoopBench bench;
+    const auto tenure = bench.lock("k");
+    bench.nodes.hanging = {0};
+    bench.engine->abandon(tenure);
+    bench.pass(3s);
+    EXPECT_EQ(bench.observer.count(Event::Kind::release_failed), 1U);
+    bench.nodes.hanging = {};
+    bench.pass(2s);
+    EXPECT_FALSE(bench.has_key("k"));
+    EXPECT_TRUE(bench.engine->is_idle());
+}
+
+TEST(LockLoop, keeps_the_event_loop_running_for_an_unanswered_release_but_not_for_echoes) {
+    LoopBench bench;
+    bench.nodes.hanging = {0};
+    const auto call = bench.start_lock("k", {.ttl = 1h});
+    bench.pass(5s);
+    EXPECT_EQ(call->error, Errc::no_answer);
+    EXPECT_TRUE(bench.engine->is_urgent());
+    bench.nodes.hanging = {};
+    bench.pass(5s);
+    EXPECT_FALSE(bench.engine->is_urgent());
+    EXPECT_FALSE(bench.engine->is_idle());
+}
+
+TEST(LockLoop, does_not_keep_the_event_loop_running_for_a_minority_that_hangs) {
+    LoopBench bench{3};
+    bench.nodes.hanging = {1};
+    const auto call = bench.start_lock("k", {.ttl = 1h});
+    bench.pass(1s);
+    ASSERT_TRUE(call->tenure);
+    bench.engine->abandon(call->tenure);
+    bench.pass(1s);
+    EXPECT_FALSE(bench.engine->is_urgent());
+    EXPECT_FALSE(bench.engine->is_idle());
+}
+
+TEST(LockLoop, gives_an_owed_release_one_last_try_when_it_is_closed_and_tells_nobody) {
+    LoopBench bench;
+    const auto tenure = bench.lock("k", {.ttl = 1h});
+    bench.nodes.hanging = {0};
+    bench.engine->abandon(tenure);
+    bench.engine->close();
+    bench.pass(2s);
+    EXPECT_TRUE(bench.engine->is_idle());
+    EXPECT_EQ(bench.observer.seen().size(), 1U);
+}
+
+// ---- loss ------------------------------------------------------------------------------------------------
+
+TEST(LockLoop, stops_the_token_at_the_very_end_of_the_lease_if_the_server_hangs) {
+    LoopBench bench;
+    const auto tenure = bench.lock("k", {.ttl = 3s});
+    const std::stop_token lost = tenure->stop_token();
+    bench.nodes.hanging = {0};
+    bench.pass(tenure->remaining() - 1ns);
+    EXPECT_FALSE(lost.stop_requested());
+    bench.pass(1ns);
+    EXPECT_TRUE(lost.stop_requested());
+    const std::string words = words_in(tenure->explain_loss());
+    EXPECT_TRUE(words.starts_with(R"(kunci: lost "lock:k" before the work was done: no answer)")) << words;
+    EXPECT_EQ(bench.observer.count(Event::Kind::trouble), 0U);
+}
+
+TEST(LockLoop, tells_the_truth_while_it_is_blocked_and_names_the_block_afterwards) {
+    LoopBench bench;
+    const auto tenure = bench.lock("k", {.ttl = 3s});
+    const TimePoint due = bench.wake_at;
+    bench.clock.advance_to(due + 6s);
+    EXPECT_EQ(tenure->remaining(), 0s);
+    EXPECT_TRUE(tenure->stop_token().stop_requested());
+    bench.settle();
+    EXPECT_EQ(tenure->remaining(), 0s);
+    const auto seen = bench.observer.seen();
+    ASSERT_EQ(seen.size(), 3U);
+    EXPECT_EQ(seen[1].event.kind, Event::Kind::trouble);
+    EXPECT_EQ(seen[1].detail, "the event loop was blocked for 6000 ms");
+    EXPECT_EQ(seen[2].event.kind, Event::Kind::lost);
+    EXPECT_EQ(seen[2].detail, seen[1].detail);
+}
+
+TEST(LockLoop, reports_no_block_that_is_short_or_comes_while_no_lock_is_held) {
+    LoopBench bench;
+    const auto tenure = bench.lock("k", {.ttl = 3s});
+    bench.clock.advance_to(bench.wake_at + 500ms);
+    bench.settle();
+    bench.engine->abandon(tenure);
+    bench.settle();
+    bench.clock.advance(1h);
+    EXPECT_TRUE(bench.lock("k", {.ttl = 3s}));
+    EXPECT_EQ(bench.observer.count(Event::Kind::trouble), 0U);
+}
+
+// ---- many at once ----------------------------------------------------------------------------------------
+
+TEST(LockLoop, bounds_the_acquires_in_flight_and_ends_them_in_order) {
+    LoopBench bench;
+    std::vector<LoopBench::CallPointer> calls;
+    for (int i = 0; i < 3000; ++i) calls.push_back(bench.start_lock(std::to_string(i)));
+    std::size_t most = 0;
+    while (!calls.back()->is_complete) {
+        bench.turn();
+        most = (std::max)(most, bench.nodes.in_flight.size());
+        bench.nodes.answer();
+        ASSERT_TRUE(std::ranges::is_partitioned(calls, [](const auto& each) { return each->is_complete; }));
+    }
+    EXPECT_EQ(most, protocol::Admission::most);
+}
+
+TEST(LockLoop, ends_a_wait_on_time_behind_other_acquires) {
+    LoopBench bench;
+    bench.nodes.hanging = {0};
+    for (int i = 0; i < 100; ++i) bench.start_lock(std::to_string(i));
+    const auto bounded = bench.start_lock("k", {.wait_timeout = 200ms});
+    bench.pass(199ms);
+    EXPECT_FALSE(bounded->is_complete);
+    bench.pass(1ms);
+    EXPECT_EQ(bounded->error, Errc::not_sent_in_time);
+}
+
+TEST(LockLoop, lets_a_release_go_ahead_of_the_acquires_that_wait) {
+    LoopBench bench;
+    const auto tenure = bench.lock("k");
+    LoopBench::CallPointer last;
+    for (int i = 0; i < 1000; ++i) last = bench.start_lock(std::to_string(i));
+    const auto release = bench.start_release(tenure);
+    for (; !release->is_complete; bench.nodes.answer()) bench.turn();
+    EXPECT_FALSE(last->is_complete);
+}
+
+TEST(LockLoop, fails_any_number_of_acquires_within_two_timeouts_if_the_server_hangs) {
+    LoopBench bench;
+    bench.nodes.hanging = {0};
+    std::vector<LoopBench::CallPointer> calls;
+    for (int i = 0; i < 300; ++i) calls.push_back(bench.start_lock(std::to_string(i)));
+    bench.pass(2s);
+    for (const auto& each : calls) ASSERT_EQ(each->error, Errc::no_answer);
+}
+
+}  // namespace
+}  // namespace kunci::test
