@@ -197,6 +197,8 @@ set(KUNCI_CORE_HEADERS
     include/kunci/testing/simulation/simulated_client.hpp
     include/kunci/testing/simulation/simulated_clock.hpp
     include/kunci/testing/simulation/simulated_connection.hpp
+    include/kunci/testing/simulation/simulated_loop.hpp
+    include/kunci/testing/simulation/simulated_nodes.hpp
     include/kunci/testing/simulation/simulated_server.hpp
     include/kunci/testing/simulation/simulation.hpp
     include/kunci/testing/simulation/threads.hpp

@@ -48,7 +48,8 @@ class Stage {
                  .longest_latency = 1ms,
                  .clock_error = 0,
                  .time_of_day_error = 0s,
-                 .only = std::move(mishaps)},
+                 .only = std::move(mishaps),
+                 .event_loop = GENERATE(false, true)},
                 0,
                 &log_} {}
 

@@ -4,6 +4,11 @@
 set(mutated "${CMAKE_CURRENT_BINARY_DIR}/mutated")
 set(mutated_headers "")
 
+function(add_search test mutant rule)
+    kunci_add_test(simulation.${test} LABEL search COMMAND kunci_mutants --servers 3 --find ${rule} ${ARGN})
+    set_tests_properties(simulation.${test} PROPERTIES ENVIRONMENT KUNCI_MUTANT=${mutant})
+endfunction()
+
 # add_mutant(<name> <rule that it breaks> <header> <text> <what takes its place> <how to look for it>...)
 # In the replacement, MUTANT is true if this mutant is switched on, and ORIGINAL is the text.
 function(add_mutant name rule header text replacement)
@@ -20,8 +25,11 @@ function(add_mutant name rule header text replacement)
         message(SEND_ERROR "kunci: the mutant ${name} is like the original: ${header} has not got what it replaces")
     endif()
     set(text_of_${header} "${after}" PARENT_SCOPE)
-    kunci_add_test(simulation.finds_${name} LABEL search COMMAND kunci_mutants --servers 3 --find ${rule} ${ARGN})
-    set_tests_properties(simulation.finds_${name} PROPERTIES ENVIRONMENT KUNCI_MUTANT=${name})
+    # Both drivers run the same protocol, so both must show the fault.
+    if(NOT "--event-loop" IN_LIST ARGN)
+        add_search(finds_${name} ${name} ${rule} ${ARGN})
+    endif()
+    add_search(finds_${name}_on_an_event_loop ${name} ${rule} --event-loop ${ARGN})
 endfunction()
 
 kunci_add_program(kunci_mutants 20 HEADER_ONLY simulation/simulate.cpp)
@@ -31,13 +39,17 @@ kunci_add_test(simulation.finds_nothing_without_a_mutant LABEL search COMMAND ku
 
 add_mutant(quorum_of_half containment engine/protocol/node/lease_terms.hpp
     "nodes / 2 + 1" "(MUTANT ? nodes / 2 : ORIGINAL)" --schedules 10)
-# Two holders also break the rule of fencing tokens. From this seed on, containment is the first rule to break.
-add_mutant(second_vote_of_one_server containment engine/protocol/quorum/votes.hpp
-    "other.server == server" "(!MUTANT && ORIGINAL)" --moving-names --seed 1001 --schedules 1000)
+# Two holders also break the rule of fencing tokens.
+add_mutant(second_vote_of_one_server containment,fencing engine/protocol/quorum/votes.hpp
+    "other.server == server" "(!MUTANT && ORIGINAL)" --moving-names --schedules 1000)
 add_mutant(late_command_that_nobody_looks_for ghost engine/protocol/node/release_plan.hpp
     "!node.exchange.is_definite() || node.key.acquire_pending()" "ORIGINAL && !MUTANT" --storm --schedules 300)
 add_mutant(largest_number_as_token fencing engine/protocol/quorum/fencing_vote.hpp
     "if (has_granted(node) && !has_it(node)) node.reopen(now);" "if (MUTANT) return true; ORIGINAL" --schedules 1000)
+add_mutant(no_bound_on_refreshes burst engine/protocol/refresh_queue.hpp
+    "== max_in_flight" "ORIGINAL && !MUTANT" --burst --servers 1 --schedules 1)
+add_mutant(no_bound_on_operations burst engine/protocol/admission.hpp
+    "awaiting < least" "ORIGINAL || MUTANT" --burst --event-loop --servers 1 --schedules 1)
 
 # The other servers are told of the token, and take it though they do not hold the lock for this tenure.
 set(accepted "lua.call(15, \"set\", {lua.key(2), lua.argument(3)});

@@ -20,3 +20,15 @@ add_simulation(moving_names_of_five 500 --servers 5 --moving-names --seed 205000
 add_simulation(storm 4000 --storm --servers 1 --threads 2)
 # Seed 16708: a token that was released by hand forgot that its lock had been asked for twice at one of the servers.
 add_simulation(storm_on_three_servers 4000 --storm --servers 3 --seed 16000)
+
+add_simulation(event_loop 3000 --event-loop --servers 1)
+add_simulation(event_loop_three_callers_each 1500 --event-loop --servers 1 --threads 3)
+add_simulation(event_loop_three_servers 1500 --event-loop --servers 3 --threads 2)
+add_simulation(event_loop_moving_names 1000 --event-loop --servers 5 --moving-names)
+add_simulation(event_loop_storm 3000 --event-loop --storm --servers 1 --threads 2)
+add_simulation(event_loop_storm_on_three_servers 2000 --event-loop --storm --servers 3)
+if(NOT KUNCI_SANITIZE)  # a sanitizer is slow with thousands of fibers
+    add_simulation(burst 2 --burst --servers 1)
+    add_simulation(event_loop_burst 2 --burst --event-loop --servers 1)
+    add_simulation(event_loop_burst_on_three_servers 2 --burst --event-loop --servers 3)
+endif()

@@ -1,6 +1,7 @@
 // Simulates locks in many worlds, and tells which rule does not hold in one of them. See --help.
 #include <kunci/testing/simulation.hpp>
 
+#include "simulation/burst.hpp"
 #include "support/number_of.hpp"
 
 #include <array>
@@ -23,8 +24,8 @@ namespace {
 
 constexpr std::string_view usage =
     R"(usage: kunci_simulate [--servers N] [--clients N] [--threads N] [--seed N] [--schedules N | --seconds N]
-                      [--storm] [--moving-names]
-                      [--trace | --digest | --find RULE]
+                      [--storm | --burst] [--moving-names] [--event-loop]
+                      [--trace | --digest | --find RULE[,RULE]]
 
 Simulates clients that contend for a lock while much goes wrong, one schedule for each seed from N on (1), and looks after
 each event whether the rules of locks hold. If one does not, prints the seed, the command that replays it, and the simplest
@@ -36,9 +37,11 @@ test that shows the same; and exits with 1.
 --schedules  how many (1000); or for how many --seconds of real time
 --storm      in short worlds in which many commands go wrong, without fencing tokens
 --moving-names  now and then the name of one server leads to another
+--burst      one client has thousands of locks on a server that takes its time, and nothing goes wrong
+--event-loop  the clients run the engine of the asynchronous locks, and cancel some waits
 --trace      prints all that happens in the first schedule
 --digest     prints a number for all that happens in all of them: it is the same wherever this is compiled
---find       exits with 0 if this rule does not hold, and with 1 if it does, or another is the first that does not
+--find       exits with 0 if one of these rules is the first that does not hold, and with 1 otherwise
 )";
 
 enum class Mode { search, trace, digest, find };
@@ -51,7 +54,8 @@ struct Settings {
     std::chrono::seconds time{0};
     Mode mode = Mode::search;
     bool storm = false;
-    std::string_view rule = {};  // to be found broken
+    bool burst = false;
+    std::string rules = {};  // one is to be found broken; each has a comma on both sides
 };
 
 /// What takes several mishaps with one command is as rare as a coincidence, unless there are many.
@@ -74,17 +78,20 @@ Settings parse(std::string_view program, const std::vector<std::string_view>& ar
         std::function<void(std::string_view)> set;
         bool has_value = true;
     };
-    const std::array<Option, 11> options{
+    const std::array<Option, 13> options{
         {{"--servers", [&](auto n) { settings.world.servers = number_of(n); }},
          {"--clients", [&](auto n) { settings.world.clients = number_of(n); }},
          {"--threads", [&](auto n) { settings.world.threads = number_of(n); }},
          {"--seed", [&](auto n) { settings.seed = number_of(n); }},
          {"--schedules", [&](auto n) { settings.schedules = number_of(n); }},
          {"--seconds", [&](auto n) { settings.time = std::chrono::seconds{number_of(n)}; }},
-         {"--find", [&](auto rule) { settings.mode = Mode::find, settings.rule = rule; }},
+         {"--find",
+          [&](auto rule) { settings.mode = Mode::find, settings.rules = ',' + std::string{rule} + ','; }},
          {"--trace", [&](auto) { settings.mode = Mode::trace; }, false},
          {"--digest", [&](auto) { settings.mode = Mode::digest; }, false},
          {"--moving-names", [&](auto) { settings.world.likelihoods.moved_name = 1; }, false},
+         {"--event-loop", [&](auto) { settings.world.event_loop = true; }, false},
+         {"--burst", [&](auto) { settings.burst = true; }, false},
          {"--storm", [&](auto) { settings.storm = true; }, false}}};
     for (std::size_t i = 0; i < arguments.size(); ++i) {
         const auto option = std::ranges::find(options, arguments[i], &Option::name);
@@ -116,11 +123,13 @@ void print_digest(const Settings& settings) {
 
 void tell(const Settings& settings, std::uint64_t seed, const testing::BrokenRule& broken) {
     const testing::World& world = settings.world;
-    std::cout << "seed " << seed << ": " << broken.name << ": " << broken.what << "\n\nReplay it with\n    "
-              << settings.program << " --servers " << world.servers << " --clients " << world.clients
-              << " --threads " << world.threads << (settings.storm ? " --storm" : "")
-              << (world.likelihoods.moved_name > 0 ? " --moving-names" : "") << " --seed " << seed
-              << " --trace\n\n";
+    std::cout << "seed " << seed << ": " << broken.name << ": " << broken.what << '\n';
+    if (settings.burst) return;
+    std::cout << "\nReplay it with\n    " << settings.program << " --servers " << world.servers
+              << " --clients " << world.clients << " --threads " << world.threads
+              << (settings.storm ? " --storm" : "")
+              << (world.likelihoods.moved_name > 0 ? " --moving-names" : "")
+              << (world.event_loop ? " --event-loop" : "") << " --seed " << seed << " --trace\n\n";
     if (const auto simplest = testing::shrink(world, seed)) write_as_test(std::cout, *simplest);
 }
 
@@ -135,7 +144,9 @@ std::optional<testing::BrokenRule> search(const Settings& settings) {
     std::size_t mishaps = 0;
     std::uint64_t done = 0;
     for (; has_time(done); ++done) {
-        const testing::Schedule schedule = simulate(settings.world, settings.seed + done);
+        const testing::Schedule schedule = settings.burst
+                                               ? simulate_burst(settings.world, settings.seed + done)
+                                               : simulate(settings.world, settings.seed + done);
         if (schedule.broken) {
             tell(settings, settings.seed + done, *schedule.broken);
             return schedule.broken;
@@ -169,7 +180,8 @@ int main_of(std::string_view program, const std::vector<std::string_view>& argum
             break;
     }
     const auto broken = search(settings);
-    const bool as_wanted = broken ? settings.rule == broken->name : settings.mode == Mode::search;
+    const bool as_wanted = broken ? settings.rules.find(',' + broken->name + ',') != std::string::npos
+                                  : settings.mode == Mode::search;
     return as_wanted ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 

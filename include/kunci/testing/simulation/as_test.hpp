@@ -11,6 +11,7 @@
 #include <cstddef>
 #include <ostream>
 #include <string_view>
+#include <vector>
 
 namespace kunci::testing {
 
@@ -38,13 +39,18 @@ class WorldWriter {
         member("time_of_day_error", world.time_of_day_error, usual.time_of_day_error);
         member("late_restart", world.late_restart, usual.late_restart);
         member("persistent", world.persistent, usual.persistent);
-        if (!world.only) return;
-        out_ << between_ << ".only = std::vector<Mishap>{";
-        for (const Mishap& mishap : *world.only) out_ << "\n            " << mishap << ',';
-        out_ << '}';
+        if (world.only) write(*world.only);
+        member("event_loop", world.event_loop, usual.event_loop);
+        member("time_per_command", world.time_per_command, usual.time_per_command);
     }
 
   private:
+    void write(const std::vector<Mishap>& only) {
+        out_ << between_ << ".only = std::vector<Mishap>{";
+        for (const Mishap& mishap : only) out_ << "\n            " << mishap << ',';
+        out_ << '}';
+    }
+
     // Compares with the defaults of `LockOptions`, not of `World`: an omitted member gets the former.
     void write(const LockOptions& lock) {
         out_ << between_ << ".lock = {";

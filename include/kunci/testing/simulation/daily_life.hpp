@@ -18,6 +18,7 @@
 #include <deque>
 #include <optional>
 #include <ostream>
+#include <stop_token>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -93,9 +94,34 @@ class DailyLife {
         return simulation_.chance().between(next(), least, most);
     }
 
+    /// Code on an event loop often leaves without waiting: it cancels an acquire, or drops its guard.
+    [[nodiscard]] bool is_impatient() {
+        constexpr double often = 0.3;
+        return simulation_.world().event_loop && simulation_.chance().part(next()) < often;
+    }
+
+    /// A cancellation comes either during the first commands, or at any time of the wait.
+    [[nodiscard]] LockOptions next_options() {
+        const World& world = simulation_.world();
+        LockOptions options = world.lock;
+        if (!is_impatient()) return options;
+        const bool is_early = simulation_.chance().draw(next()) % 2 == 0;
+        const Duration after =
+            some_time(Duration::zero(),
+                      is_early ? 8 * world.shortest_latency
+                               : std::clamp(options.wait_timeout.value(), Duration::zero(), world.duration));
+        const std::stop_source source;
+        options.cancel = source.get_token();
+        client_.start([this, after, stop = source]() mutable {
+            client_.sleep(after);
+            stop.request_stop();
+        });
+        return options;
+    }
+
     void keep_guard() {
         std::error_code error;
-        auto guard = client_.locks().lock(key, simulation_.world().lock, error);
+        auto guard = client_.locks().lock(key, next_options(), error);
         if (!note(guard.has_value(), error)) return;
         Simulation::Watch watch = simulation_.watch(client_, *guard);
         work(
@@ -105,12 +131,12 @@ class DailyLife {
             },
             watch.tenure(), guard->fencing_token());
         watch.end();
-        static_cast<void>(guard->release(error));
+        if (!is_impatient()) static_cast<void>(guard->release(error));
     }
 
     void keep_token() {
         std::error_code error;
-        auto token = client_.locks().acquire(key, simulation_.world().lock, error);
+        auto token = client_.locks().acquire(key, next_options(), error);
         if (!note(token.has_value(), error)) return;
         Simulation::Watch watch = simulation_.watch(client_, *token);
         work([&](Duration pause) { return keep(*token, pause); }, watch.tenure(), token->fencing_token());

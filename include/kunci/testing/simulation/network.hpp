@@ -224,7 +224,7 @@ class Network {
         } else {
             message->arrives =
                 (std::max)(timeline_.now() + link.delay + latency(*message, 0), link.last_arrival);
-            link.last_arrival = message->arrives;
+            link.last_arrival = message->arrives + world_.time_per_command;
         }
         timeline_.plan(message->arrives, [this, message] { arrive(message); });
         if (befalls(Mishap::Kind::second_copy, *message, world_.likelihoods.second_copy)) {

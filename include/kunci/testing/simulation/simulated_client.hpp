@@ -6,6 +6,7 @@
 #include <kunci/testing/simulation/network.hpp>
 #include <kunci/testing/simulation/simulated_clock.hpp>
 #include <kunci/testing/simulation/simulated_connection.hpp>
+#include <kunci/testing/simulation/simulated_loop.hpp>
 #include <kunci/testing/simulation/threads.hpp>
 #include <kunci/time.hpp>
 
@@ -32,6 +33,7 @@ class SimulatedClient {
     /// while the simulation runs. Throws `std::logic_error` on any other thread.
     [[nodiscard]] LockOperations& locks() {
         static_cast<void>(threads_.calling_task());
+        if (looping_) return *looping_;
         if (one_) return *one_;
         return many_.value();
     }
@@ -61,10 +63,12 @@ class SimulatedClient {
     friend class Simulation;
 
     void connect(detail::Network& network, const std::vector<detail::Network::Link*>& links,
-                 const ClientOptions& options) {
+                 const ClientOptions& options, bool event_loop) {
         std::vector<SimulatedConnection> connections;
         for (detail::Network::Link* link : links) connections.emplace_back(network, *link, threads_, clock_);
-        if (connections.size() == 1) {
+        if (event_loop) {
+            looping_.emplace(connections, clock_, options);
+        } else if (connections.size() == 1) {
             one_.emplace(connections.front(), clock_, options);
         } else {
             many_.emplace(std::move(connections), clock_, options);
@@ -73,6 +77,7 @@ class SimulatedClient {
     void disconnect() {
         one_.reset();
         many_.reset();
+        looping_.reset();
     }
 
     detail::Threads::Machine machine_;
@@ -81,6 +86,7 @@ class SimulatedClient {
     detail::SimulatedClock clock_;
     std::optional<DistributedLock<SimulatedConnection>> one_;
     std::optional<Redlock<SimulatedConnection>> many_;
+    std::optional<detail::LoopLocks> looping_;
 };
 
 }  // namespace kunci::testing

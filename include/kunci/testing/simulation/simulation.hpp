@@ -155,7 +155,8 @@ class Simulation {
         };
         refuse_if(world.clients == 0 || world.threads == 0 || world.servers == 0,
                   "needs a client, with a thread, and a server");
-        refuse_if((std::min)({world.longest_hold, world.longest_break, world.duration}) < Duration::zero(),
+        refuse_if((std::min)({world.longest_hold, world.longest_break, world.duration,
+                              world.time_per_command}) < Duration::zero(),
                   "cannot last less than no time");
         refuse_if(
             world.shortest_latency <= Duration::zero() || world.longest_latency < world.shortest_latency,
@@ -195,7 +196,7 @@ class Simulation {
                               .latency = latency_between(number, i)});
             links.push_back(&links_.back());
         }
-        clients_->back().connect(network_, links, world_.client);
+        clients_->back().connect(network_, links, world_.client, world_.event_loop);
     }
     [[nodiscard]] detail::Network::Link& link(std::size_t client, std::size_t server) {
         if (server >= world_.servers) throw std::out_of_range("kunci: the simulation has no such server");

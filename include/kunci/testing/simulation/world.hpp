@@ -80,6 +80,12 @@ struct World {
 
     /// If set, only these faults happen, instead of random ones.
     std::optional<std::vector<Mishap>> only = std::nullopt;
+
+    /// If true, the clients run the engine of `AsyncDistributedLock` and `AsyncRedlock`, each on a simulated event
+    /// loop. A guard's destructor then does not wait. The workload of `simulate` also cancels waits.
+    bool event_loop = false;
+    /// The least time between two commands of one client at one server.
+    Duration time_per_command{0};
 };
 
 }  // namespace kunci::testing

@@ -1,0 +1,194 @@
+#pragma once
+
+#include <kunci/client_options.hpp>
+#include <kunci/clock.hpp>
+#include <kunci/detail/async_engine.hpp>
+#include <kunci/detail/async_factory.hpp>
+#include <kunci/detail/engine.hpp>
+#include <kunci/engine/driver/background_thread.hpp>
+#include <kunci/error.hpp>
+#include <kunci/lock_operations.hpp>
+#include <kunci/testing/simulation/simulated_connection.hpp>
+#include <kunci/testing/simulation/simulated_nodes.hpp>
+#include <kunci/time.hpp>
+
+#include <exception>
+#include <memory>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+namespace kunci::testing::detail {
+
+/// The engine of the asynchronous clients, on a simulated event loop. One simulated thread is the loop. The
+/// others start operations and block until these end, so that workloads and rules serve both kinds of client.
+class SimulatedLoop final : public kunci::detail::Engine, public std::enable_shared_from_this<SimulatedLoop> {
+    using AsyncTenure = kunci::detail::AsyncTenure;
+    using IfHeld = kunci::detail::IfHeld;
+
+  public:
+    SimulatedLoop(const std::vector<SimulatedConnection>& connections, Clock& clock, ClientOptions options)
+        : clock_{clock},
+          key_prefix_{options.key_prefix},
+          nodes_{connections, clock},
+          engine_{
+              kunci::detail::make_async_engine(nodes_, connections.size() > 1, clock, std::move(options))} {}
+    /// Waits until the loop has nothing left to do.
+    virtual ~SimulatedLoop() {
+        engine_->close();
+        is_closed_ = true;
+        nodes_.wake();
+        thread_.join_unless_self();
+    }
+
+    std::shared_ptr<kunci::detail::HeldLock> lock(std::string_view key, const LockOptions& options,
+                                                  IfHeld if_held, std::error_code* error) override {
+        const auto call = acquire(key, options, {.may_be_held = if_held != IfHeld::fail}, error);
+        if (!call->tenure) return nullptr;
+        return std::make_shared<Held>(shared_from_this(), call->tenure);
+    }
+    std::optional<LockToken> acquire(std::string_view key, const LockOptions& options, IfHeld if_held,
+                                     std::error_code* error) override {
+        return acquire(key, options, {.token = true, .may_be_held = if_held != IfHeld::fail}, error)->token;
+    }
+
+    bool release(LockToken& token, std::error_code* error) override {
+        return use(token, error, [this](const auto& call) { engine_->release(call); });
+    }
+    bool release(const LockToken& token, std::error_code* error) override {
+        LockToken copy = token;
+        return release(copy, error);
+    }
+    bool refresh(LockToken& token, TimeSpan ttl, std::error_code* error) override {
+        engine_->validate(ttl);
+        return use(token, error, [&](const auto& call) { engine_->refresh(call, ttl); });
+    }
+    bool refresh(const LockToken& token, TimeSpan ttl, std::error_code* error) override {
+        LockToken copy = token;
+        kunci::detail::TokenAccess::known(copy).valid_until = (TimePoint::min)();
+        return refresh(copy, ttl, error);
+    }
+
+    void validate(std::string_view key, const LockOptions& options) const override {
+        engine_->validate(key, options);
+    }
+    std::string_view key_prefix() const override { return key_prefix_; }
+    const Clock& clock() const override { return clock_; }
+    void await_callbacks() override {}
+
+  private:
+    struct Call final : kunci::detail::AsyncCall {
+        explicit Call(const std::error_code* code) : AsyncCall{code == nullptr} {}
+
+        void complete(bool /*at_once*/) override {
+            is_complete = true;
+            wakeup.signal();
+        }
+
+        /// Sets `*code` or throws, as a blocking call does. Returns `was_ours`.
+        bool report(std::error_code* code) const {
+            if (code != nullptr) *code = error;
+            if (exception) std::rethrow_exception(exception);
+            if (code == nullptr && error) throw WaitCancelled{"kunci: gave up waiting"};
+            return was_ours;
+        }
+
+        Wakeup wakeup;
+        bool is_complete = false;
+    };
+
+    /// Unlike a blocking guard, it does not wait in its destructor.
+    class Held final : public kunci::detail::HeldLock {
+      public:
+        Held(std::shared_ptr<SimulatedLoop> loop, std::shared_ptr<AsyncTenure> tenure)
+            : loop_{std::move(loop)}, tenure_{std::move(tenure)} {}
+        virtual ~Held() = default;
+
+        Duration remaining() override { return tenure_->remaining(); }
+        TimePoint valid_until() const override { return tenure_->valid_until(); }
+        std::stop_token stop_token() override { return tenure_->stop_token(); }
+        FencingToken fencing_token() const override { return tenure_->fencing_token(); }
+        LockToken token() override { return tenure_->token(); }
+
+        bool release(std::error_code* error) override {
+            const auto call = std::make_shared<Call>(error);
+            loop_->engine_->release(call, tenure_);
+            loop_->await(*call);
+            return call->report(error);
+        }
+        void abandon() noexcept override {
+            if (loop_->engine_->abandon(tenure_)) loop_->nodes_.wake();
+        }
+        void withdraw() noexcept override {
+            loop_->engine_->give_up_least_hold(*tenure_);
+            abandon();
+        }
+
+      private:
+        const std::shared_ptr<SimulatedLoop> loop_;
+        const std::shared_ptr<AsyncTenure> tenure_;
+    };
+
+    [[nodiscard]] std::shared_ptr<Call> acquire(std::string_view key, const LockOptions& options,
+                                                kunci::detail::AcquirePurpose purpose,
+                                                std::error_code* error) {
+        validate(key, options);
+        auto call = std::make_shared<Call>(error);
+        engine_->acquire(call, key, options, purpose);
+        const std::stop_callback cancel{options.cancel, [&] {
+                                            if (call->running != nullptr) call->running->cancel();
+                                            nodes_.wake();
+                                        }};
+        await(*call);
+        call->report(error);
+        return call;
+    }
+
+    template <typename Start>
+    [[nodiscard]] bool use(LockToken& token, std::error_code* error, Start start) {
+        const auto call = std::make_shared<Call>(error);
+        call->token = token;
+        start(call);
+        await(*call);
+        token = *call->token;
+        return call->report(error);
+    }
+
+    void await(Call& call) {
+        if (!thread_.started()) thread_.start([this] { run(); });
+        nodes_.wake();
+        while (!call.is_complete) clock_.sleep_until(call.wakeup, (TimePoint::max)());
+    }
+
+    /// It sleeps without a limit while the engine is idle, as a real event loop may.
+    void run() {
+        while (true) {
+            const TimePoint next = engine_->run();
+            const kunci::detail::Deliveries deliveries = engine_->take_deliveries();
+            for (const auto& callback : deliveries.callbacks) callback();
+            for (const auto& call : deliveries.calls) call->complete(true);
+            if (is_closed_ && engine_->is_idle()) return;
+            nodes_.wait(engine_->is_idle() ? (TimePoint::max)() : next);
+        }
+    }
+
+    Clock& clock_;
+    const std::string key_prefix_;
+    SimulatedNodes nodes_;
+    const std::unique_ptr<kunci::detail::AsyncEngine> engine_;
+    bool is_closed_ = false;
+    driver::BackgroundThread thread_;
+};
+
+/// A lock client over a `SimulatedLoop`.
+class LoopLocks : public LockOperations {
+  public:
+    LoopLocks(const std::vector<SimulatedConnection>& connections, Clock& clock, ClientOptions options)
+        : LockOperations{std::make_shared<SimulatedLoop>(connections, clock, std::move(options))} {}
+};
+
+}  // namespace kunci::testing::detail

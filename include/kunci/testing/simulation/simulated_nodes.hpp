@@ -1,0 +1,117 @@
+#pragma once
+
+#include <kunci/clock.hpp>
+#include <kunci/connection/connection.hpp>
+#include <kunci/detail/async_engine.hpp>
+#include <kunci/engine/driver/background_thread.hpp>
+#include <kunci/testing/simulation/simulated_connection.hpp>
+#include <kunci/time.hpp>
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <list>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace kunci::testing::detail {
+
+/// Simulated connections as the nodes of an event loop. Use it only from threads of that simulation.
+class SimulatedNodes final : public kunci::detail::AsyncNodes {
+  public:
+    SimulatedNodes(std::vector<SimulatedConnection> connections, Clock& clock)
+        : connections_(std::move(connections)), clock_{clock} {}
+    ~SimulatedNodes() override { unsubscribe(); }
+
+    /// Blocks until something arrives, until `wake` is called, or until `until`.
+    void wait(TimePoint until) {
+        if (std::exchange(is_woken_, false)) return;
+        if (in_flight_ != 0) {
+            arrived_ = calls_.next(until);
+        } else {
+            clock_.sleep_until(wakeup_, until);
+        }
+        is_woken_ = false;
+    }
+
+    void wake() noexcept {
+        is_woken_ = true;
+        calls_.wake();
+        wakeup_.signal();
+    }
+
+    std::size_t size() const override { return connections_.size(); }
+    std::string address(std::size_t node) override { return connections_[node].address(); }
+    void reconnect(std::size_t /*node*/) override {}
+
+    void send(std::size_t node, const Command& command, Deadline deadline, std::uint64_t tag) override {
+        calls_.submit(connections_[node], command, deadline, tag);
+        ++in_flight_;
+    }
+    void withdraw(std::size_t /*node*/, std::uint64_t /*tag*/) override {}
+    std::optional<Completion> next_outcome() override {
+        std::optional<Completion> next = std::exchange(arrived_, std::nullopt);
+        if (!next) next = calls_.next((Deadline::min)());
+        if (next) --in_flight_;
+        return next;
+    }
+
+    bool can_subscribe() const override { return true; }
+
+    void subscribe(std::size_t node, std::string_view channel, Deadline deadline) override {
+        unsubscribe();
+        listener_ = &listeners_.emplace_back(connections_[node]);
+        listener_->thread.start([this, listener = listener_, name = std::string{channel}, deadline] {
+            listen(*listener, name, deadline);
+        });
+    }
+
+    void unsubscribe() noexcept override {
+        if (listener_ != nullptr) std::exchange(listener_, nullptr)->subscription.close();
+    }
+
+    std::optional<Outcome> next_message() override {
+        if (listener_ == nullptr || listener_->messages.empty()) return std::nullopt;
+        std::optional<Outcome> first{std::move(listener_->messages.front())};
+        listener_->messages.pop_front();
+        return first;
+    }
+
+  private:
+    /// A simulated subscription blocks, so it has a thread.
+    struct Listener {
+        explicit Listener(SimulatedConnection& connection) : subscription{connection} {}
+
+        SimulatedConnection::Subscription subscription;
+        std::deque<Outcome> messages;
+        driver::BackgroundThread thread;
+    };
+
+    void listen(Listener& listener, const std::string& channel, Deadline deadline) {
+        const bool stands = listener.subscription.subscribe(channel, deadline);
+        std::optional<Outcome> next = stands ? Outcome{Reply::status("OK")} : Outcome{Fault{}};
+        // A subscription notices a restart of its server only when it is asked.
+        for (; true; next = listener.subscription.next(clock_.now() + std::chrono::seconds{1})) {
+            if (!next) continue;
+            listener.messages.push_back(*next);
+            wake();
+            if (!next->has_reply()) return;
+        }
+    }
+
+    std::vector<SimulatedConnection> connections_;
+    Clock& clock_;
+    SimulatedConnection::Calls calls_;
+    std::size_t in_flight_ = 0;
+    std::optional<Completion> arrived_;
+    Wakeup wakeup_;
+    bool is_woken_ = false;
+    Listener* listener_ = nullptr;
+    std::list<Listener> listeners_;  // last, so that their threads end first
+};
+
+}  // namespace kunci::testing::detail
