@@ -4,6 +4,7 @@
 set(KUNCI_CORE_HEADERS
     include/kunci/client_options.hpp
     include/kunci/clock.hpp
+    include/kunci/connection/async_connection.hpp
     include/kunci/connection/command.hpp
     include/kunci/connection/connection.hpp
     include/kunci/connection/error_phrases.hpp
@@ -231,6 +232,8 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/hiredis/multiplexer.hpp
     include/kunci/engine/hiredis/outage.hpp
     include/kunci/engine/hiredis/pem_text.hpp
+    include/kunci/engine/hiredis/polled_subscription.hpp
+    include/kunci/engine/hiredis/poller.hpp
     include/kunci/engine/hiredis/queue.hpp
     include/kunci/engine/hiredis/renewal.hpp
     include/kunci/engine/hiredis/reply_parser.hpp

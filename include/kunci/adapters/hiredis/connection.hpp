@@ -2,6 +2,7 @@
 
 #include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/adapters/hiredis/redis_url.hpp>
+#include <kunci/connection/async_connection.hpp>
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
@@ -15,12 +16,13 @@
 #include <stop_token>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace kunci {
 
 /// A connection to one Redis server, which uses hiredis to parse replies. It meets the requirements of
 /// `Connection`, `RecallingConnection`, `CancellableConnection`, `SubmittingConnection`,
-/// `AddressedConnection`, `ReconnectingConnection` and `SubscribingConnection`.
+/// `AddressedConnection`, `ReconnectingConnection`, `SubscribingConnection` and `PollableConnection`.
 ///
 /// Every `execute()` keeps its deadline, whatever the name server, the network and the server do.
 ///
@@ -131,6 +133,37 @@ class HiredisConnection {
         std::unique_ptr<State> state_;
     };
 
+    /// Runs the connection inside an event loop. A temporary background thread still makes each new connection.
+    /// `PollableConnection` has the full contract. A forked child must not use or destroy its parent's poller.
+    class Poller {
+      public:
+        /// Does not connect yet. `connection` must outlive this.
+        KUNCI_INLINE explicit Poller(HiredisConnection& connection);
+        Poller(const Poller&) = delete;
+        Poller& operator=(const Poller&) = delete;
+        KUNCI_INLINE ~Poller();
+
+        /// Adds `command`, which the next `poll()` sends. `next()` returns its outcome together with `tag`.
+        KUNCI_INLINE void submit(const Command& command, Deadline deadline, std::uint64_t tag);
+        /// Cancels the unsent commands that were submitted with `tag`.
+        KUNCI_INLINE void withdraw(std::uint64_t tag);
+        /// Reads and writes without waiting, and lists what to wait for. Returns when to poll again at the latest.
+        [[nodiscard]] KUNCI_INLINE Deadline poll(std::vector<Descriptor>& descriptors);
+        /// Returns an outcome that is ready, if there is one.
+        [[nodiscard]] KUNCI_INLINE std::optional<Completion> next();
+
+        /// Starts to subscribe on a second connection. Throws `std::system_error` if no thread can be started.
+        KUNCI_INLINE void subscribe(std::string_view channel, Deadline deadline);
+        /// Ends the subscription, if there is one.
+        KUNCI_INLINE void unsubscribe() noexcept;
+        /// Returns the confirmation of the subscription, a message, or a fault at its end, if one has arrived.
+        [[nodiscard]] KUNCI_INLINE std::optional<Outcome> next_message();
+
+      private:
+        struct State;
+        std::unique_ptr<State> state_;
+    };
+
     /// Returns `host:port/db`, or the path of the Unix socket, for messages. It never contains a password.
     [[nodiscard]] KUNCI_INLINE std::string address() const;
 
@@ -149,6 +182,7 @@ static_assert(CancellableConnection<HiredisConnection>);
 static_assert(SubmittingConnection<HiredisConnection>);
 static_assert(ReconnectingConnection<HiredisConnection>);
 static_assert(SubscribingConnection<HiredisConnection>);
+static_assert(PollableConnection<HiredisConnection>);
 
 template <Connection C>
 class DistributedLock;  // in distributed_lock.hpp, which hiredis.hpp includes

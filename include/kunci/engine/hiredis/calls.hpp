@@ -102,9 +102,7 @@ class Calls {
             if (each.in_flight() != 0) until = (std::min)(until, each.prepare_poll(polls_));
         }
         Duration time = waker_.fall_asleep() ? Limit{until}.longest_sleep(now) : Duration::zero();
-        constexpr Duration longest_without_wakeup = std::chrono::milliseconds{10};
-        // Without an eventfd, no other thread can wake this one.
-        if (polls_.front().fd < 0) time = (std::min)(time, longest_without_wakeup);
+        if (polls_.front().fd < 0) time = (std::min)(time, Waker::longest_sleep_without_descriptor);
         if (poll_for(time) <= 0) return;
         if (polls_.front().revents != 0) waker_.clear();
         for (Multiplexer& each : multiplexers_) each.receive(polls_);

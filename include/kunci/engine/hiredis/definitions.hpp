@@ -3,6 +3,7 @@
 #include <kunci/adapters/hiredis/connection.hpp>
 #include <kunci/detail/per_process.hpp>
 #include <kunci/engine/hiredis/calls.hpp>
+#include <kunci/engine/hiredis/poller.hpp>
 #include <kunci/engine/hiredis/server.hpp>
 #include <kunci/engine/hiredis/subscription.hpp>
 #include <kunci/engine/hiredis/target.hpp>
@@ -13,6 +14,7 @@
 #include <stop_token>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace kunci {
 
@@ -88,6 +90,43 @@ KUNCI_INLINE std::optional<Outcome> HiredisConnection::Subscription::next(Deadli
 
 KUNCI_INLINE void HiredisConnection::Subscription::close() noexcept {
     state_->close();
+}
+
+struct HiredisConnection::Poller::State : hiredis_detail::Poller {
+    using Poller::Poller;
+};
+
+KUNCI_INLINE HiredisConnection::Poller::Poller(HiredisConnection& connection)
+    : state_{std::make_unique<State>(connection.state_->get())} {}
+KUNCI_INLINE HiredisConnection::Poller::~Poller() = default;
+
+KUNCI_INLINE void HiredisConnection::Poller::submit(const Command& command, Deadline deadline,
+                                                    std::uint64_t tag) {
+    state_->submit(command, deadline, tag);
+}
+
+KUNCI_INLINE void HiredisConnection::Poller::withdraw(std::uint64_t tag) {
+    state_->withdraw(tag);
+}
+
+KUNCI_INLINE Deadline HiredisConnection::Poller::poll(std::vector<Descriptor>& descriptors) {
+    return state_->poll(descriptors);
+}
+
+KUNCI_INLINE std::optional<Completion> HiredisConnection::Poller::next() {
+    return state_->next();
+}
+
+KUNCI_INLINE void HiredisConnection::Poller::subscribe(std::string_view channel, Deadline deadline) {
+    state_->subscribe(channel, deadline);
+}
+
+KUNCI_INLINE void HiredisConnection::Poller::unsubscribe() noexcept {
+    state_->unsubscribe();
+}
+
+KUNCI_INLINE std::optional<Outcome> HiredisConnection::Poller::next_message() {
+    return state_->next_message();
 }
 
 }  // namespace kunci

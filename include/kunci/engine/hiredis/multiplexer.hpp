@@ -162,6 +162,22 @@ class Multiplexer {
         }
     }
 
+    /// Appends the settled calls to `ended`, and does nothing else.
+    void take_settled(Calls& ended) {
+        const ClientLock lock{dispatcher().mutex};
+        in_flight_ -= settled_.size();
+        ended.splice(ended.end(), settled_);
+    }
+
+    /// Closes the sessions that nobody needs. Calls `use(number, fd)` for each of the others.
+    template <typename Use>
+    void list_sessions(Use use) {
+        std::unique_ptr<Channel> dead;  // closed after the mutex is unlocked
+        const ClientLock lock{dispatcher().mutex};
+        dead = dispatcher().sessions.take_dead();
+        dispatcher().sessions.for_each([&](const Channel& each) { use(each.number, each.session().fd()); });
+    }
+
     /// Hands the thread's roles over to other threads. Call it when the thread stops waiting.
     void hand_over() noexcept {
         if (!std::exchange(in_charge_, false)) return;

@@ -87,6 +87,9 @@ class Subscription {
                                      Errc::connection_lost);
     }
 
+    /// REQUIRES: `subscribe` has succeeded.
+    [[nodiscard]] int fd() const noexcept { return session_->fd(); }
+
     /// Shuts the socket down, which wakes a thread in `next()`.
     void close() noexcept {
         stop_.request_stop();

@@ -2,12 +2,14 @@
 
 #include <kunci/engine/hiredis/futex.hpp>
 #include <kunci/engine/hiredis/socket.hpp>
+#include <kunci/time.hpp>
 
 #include <sys/eventfd.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include <atomic>
+#include <chrono>
 #include <cstdint>
 
 namespace kunci::hiredis_detail {
@@ -16,6 +18,9 @@ namespace kunci::hiredis_detail {
 /// thread may call the other members.
 class Waker {
   public:
+    /// The longest sleep of a thread that cannot be woken. See `fd()`.
+    static constexpr Duration longest_sleep_without_descriptor = std::chrono::milliseconds{10};
+
     Waker() = default;
     Waker(const Waker&) = delete;
     Waker& operator=(const Waker&) = delete;

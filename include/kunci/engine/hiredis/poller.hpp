@@ -1,0 +1,137 @@
+#pragma once
+
+#include <kunci/connection/async_connection.hpp>
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/connection.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/engine/hiredis/multiplexer.hpp>
+#include <kunci/engine/hiredis/polled_subscription.hpp>
+#include <kunci/engine/hiredis/server.hpp>
+#include <kunci/engine/hiredis/waker.hpp>
+#include <kunci/time.hpp>
+
+#include <poll.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <list>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace kunci::hiredis_detail {
+
+/// Implements `HiredisConnection::Poller`. It does what `Calls` does for a thread, but an event loop takes the
+/// place of poll(2). Not thread-safe.
+class Poller {
+  public:
+    explicit Poller(Server& server) : server_{server} {}
+    Poller(const Poller&) = delete;
+    Poller& operator=(const Poller&) = delete;
+    ~Poller() { multiplexer_.hand_over(); }
+
+    void submit(const Command& command, Deadline deadline, std::uint64_t tag) {
+        multiplexer_.add(command, deadline, tag);
+    }
+
+    void withdraw(std::uint64_t tag) {
+        multiplexer_.withdraw(tag);
+        multiplexer_.take_settled(ended_);
+    }
+
+    [[nodiscard]] Deadline poll(std::vector<Descriptor>& descriptors) {
+        const TimePoint now = SteadyClock::now();
+        const bool has_message = receive(descriptors, now);
+        const bool can_be_woken = waker_.fd() >= 0;  // before the sleep: this call makes the descriptor
+        do {
+            waker_.arm();
+            multiplexer_.process(now, ended_);
+            if (!subscription_.empty()) subscription_.front().receive(has_message, messages_);
+            polls_.clear();
+            until_ = multiplexer_.prepare_poll(polls_);
+        } while ((multiplexer_.in_flight() != 0 || !subscription_.empty()) && !waker_.fall_asleep());
+        if (!closed_.empty())
+            closed_.remove_if([](const PolledSubscription& each) { return !each.is_connecting(); });
+        list(descriptors);
+        if (multiplexer_.in_flight() == 0) until_ = (Deadline::max)();
+        return can_be_woken ? until_ : (std::min)(until_, now + Waker::longest_sleep_without_descriptor);
+    }
+
+    [[nodiscard]] std::optional<Completion> next() {
+        if (ended_.empty()) return std::nullopt;
+        std::optional<Completion> first{ended_.front()->take()};
+        ended_.pop_front();
+        return first;
+    }
+
+    void subscribe(std::string_view channel, Deadline deadline) {
+        unsubscribe();
+        subscription_.emplace_back(server_, waker_, std::string{channel}, deadline);
+        ++subscriptions_;
+    }
+
+    void unsubscribe() noexcept {
+        for (PolledSubscription& each : subscription_) each.close();
+        closed_.splice(closed_.end(), subscription_);
+        messages_.clear();
+    }
+
+    [[nodiscard]] std::optional<Outcome> next_message() {
+        if (messages_.empty()) return std::nullopt;
+        std::optional<Outcome> first{std::move(messages_.front())};
+        messages_.pop_front();
+        return first;
+    }
+
+  private:
+    // The waker has the id 0, sessions have even ids, and subscriptions odd ones.
+    [[nodiscard]] static std::uint64_t id_of_session(std::uint64_t number) { return 2 * number; }
+    [[nodiscard]] std::uint64_t id_of_subscription() const { return 2 * subscriptions_ + 1; }
+
+    /// Reads the replies that have arrived. Returns whether the subscription has input.
+    [[nodiscard]] bool receive(const std::vector<Descriptor>& descriptors, TimePoint now) {
+        // The event loop may have been blocked. A reply that waits in the socket must not count as missing.
+        const bool is_late = now >= until_;
+        bool has_message = false;
+        waker_.disarm();
+        for (const Descriptor& each : descriptors) {
+            if (each.id == 0 && each.has_input) waker_.clear();
+            has_message |= each.id == id_of_subscription() && each.has_input;
+            const auto polled = std::ranges::find(polls_, each.fd, &pollfd::fd);
+            if (polled == polls_.end()) continue;
+            const int ready = (each.has_input || is_late ? POLLIN : 0) | (each.has_room ? POLLOUT : 0);
+            polled->revents = static_cast<short>(ready & polled->events);
+        }
+        multiplexer_.receive(polls_);
+        return has_message;
+    }
+
+    void list(std::vector<Descriptor>& descriptors) {
+        descriptors.clear();
+        if (waker_.fd() >= 0) descriptors.push_back({.id = 0, .fd = waker_.fd(), .wants_input = true});
+        if (const int fd = subscription_.empty() ? -1 : subscription_.front().fd(); fd >= 0)
+            descriptors.push_back({.id = id_of_subscription(), .fd = fd, .wants_input = true});
+        multiplexer_.list_sessions([&](std::uint64_t number, int fd) {
+            const auto polled = std::ranges::find(polls_, fd, &pollfd::fd);
+            const int events = polled != polls_.end() ? polled->events : 0;
+            descriptors.push_back({.id = id_of_session(number),
+                                   .fd = fd,
+                                   .wants_input = (events & POLLIN) != 0,
+                                   .wants_room = (events & POLLOUT) != 0});
+        });
+    }
+
+    Server& server_;
+    Waker waker_;
+    Multiplexer multiplexer_{server_.client, waker_};
+    Multiplexer::Calls ended_;  // settled calls that next() has not returned yet
+    std::vector<pollfd> polls_;
+    Deadline until_ = (Deadline::max)();
+    std::list<PolledSubscription> subscription_;  // at most one
+    std::list<PolledSubscription> closed_;        // their threads may still be connecting
+    std::uint64_t subscriptions_ = 0;
+    std::list<Outcome> messages_;
+};
+
+}  // namespace kunci::hiredis_detail
