@@ -45,6 +45,13 @@ set(KUNCI_CORE_HEADERS
     include/kunci/distributed_lock.hpp
     include/kunci/distributed_mutex.hpp
     include/kunci/driver/submitting.hpp
+    include/kunci/engine/asio/callback_nodes.hpp
+    include/kunci/engine/asio/client.hpp
+    include/kunci/engine/asio/descriptors.hpp
+    include/kunci/engine/asio/idle_timer.hpp
+    include/kunci/engine/asio/nodes.hpp
+    include/kunci/engine/asio/polled_nodes.hpp
+    include/kunci/engine/asio/shutdown.hpp
     include/kunci/engine/async/acquire.hpp
     include/kunci/engine/async/background_releaser.hpp
     include/kunci/engine/async/client.hpp

@@ -1,0 +1,73 @@
+#pragma once
+
+#include <kunci/connection/async_connection.hpp>
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/connection.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/engine/asio/nodes.hpp>
+#include <kunci/time.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <list>
+#include <mutex>
+#include <optional>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace kunci::asio_detail {
+
+/// Nodes whose connections call back.
+template <AsyncConnection C>
+class CallbackNodes final : public NodesOf<C> {
+  public:
+    explicit CallbackNodes(std::vector<C> connections) : NodesOf<C>{std::move(connections)} {}
+
+    void send(std::size_t node, const Command& command, Deadline deadline, std::uint64_t tag) override {
+        if (this->connections_.empty()) return;
+        // The entry is made now, so that the callback needs no memory.
+        const auto entry = awaited_.insert(awaited_.end(), Completion{tag, Fault{}});
+        try {
+            this->connections_[node].send(command, deadline,
+                                          [this, owner = this->host.lock(), entry](Outcome outcome) {
+                                              std::unique_lock lock{owner->mutex};
+                                              entry->outcome = std::move(outcome);
+                                              ended_.splice(ended_.end(), awaited_, entry);
+                                              owner->take_turn(std::move(lock));
+                                          });
+        } catch (...) {
+            awaited_.erase(entry);
+            throw;
+        }
+        ++this->in_flight_;
+    }
+
+    void withdraw(std::size_t /*node*/, std::uint64_t /*tag*/) override {}
+
+    std::optional<Completion> next_outcome() override {
+        if (ended_.empty()) return std::nullopt;
+        std::optional<Completion> first{std::move(ended_.front())};
+        ended_.pop_front();
+        --this->in_flight_;
+        return first;
+    }
+
+    bool can_subscribe() const override { return false; }
+    void subscribe(std::size_t /*node*/, std::string_view /*channel*/, Deadline /*deadline*/) override {}
+    void unsubscribe() noexcept override {}
+    std::optional<Outcome> next_message() override { return std::nullopt; }
+
+    bool sends_anywhere() const override { return false; }
+    bool poll(bool /*is_timed*/) override { return false; }
+    Deadline await() override { return (Deadline::max)(); }
+    void rest() override {}
+    /// A connection may own objects of the event loop.
+    void shut_down() noexcept override { this->connections_.clear(); }
+
+  private:
+    std::list<Completion> awaited_;
+    std::list<Completion> ended_;
+};
+
+}  // namespace kunci::asio_detail
