@@ -54,6 +54,7 @@ add_library(kunci::kunci ALIAS kunci)
 target_compile_features(kunci INTERFACE cxx_std_20)
 target_link_libraries(kunci INTERFACE Threads::Threads)
 kunci_add_headers(kunci ${KUNCI_CORE_HEADERS})
+target_sources(kunci INTERFACE FILE_SET inner_headers FILES ${KUNCI_EVENT_LOOP_HEADERS})  # not verified alone
 
 # The adapter for hiredis, only where hiredis is.
 if(KUNCI_WITH_HIREDIS)

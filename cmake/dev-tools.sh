@@ -9,6 +9,11 @@ die() {
 
 # has_header NAME: whether the compiler finds it, from a package or installed by hand.
 has_header() { printf '#include <%s>\n' "$1" | c++ -std=c++20 -E -x c++ - >/dev/null 2>&1; }
+# has_boost: whether the compiler finds a Boost that is new enough for kunci/boost_redis.hpp.
+has_boost() {
+    printf '#include <boost/version.hpp>\nstatic_assert(BOOST_VERSION >= 109000);\n' |
+        c++ -std=c++20 -fsyntax-only -x c++ - >/dev/null 2>&1
+}
 has_command() { command -v "$1" >/dev/null 2>&1; }
 
 # Each prints the packages of Debian and Ubuntu that are missing for one purpose, one a line.
@@ -26,6 +31,7 @@ missing_redis() {
 missing_test_needs() {
     has_command ccache || echo ccache
     has_header openssl/ssl.h || echo libssl-dev
+    has_header asio.hpp || echo libasio-dev
     has_header gtest/gtest.h || echo libgtest-dev
     has_header catch2/catch_all.hpp || has_header catch2/catch.hpp || echo catch2
 }

@@ -20,7 +20,9 @@ function(kunci_check_list folder pattern)
 endfunction()
 
 kunci_check_list("${PROJECT_SOURCE_DIR}" "include/*.hpp"
-    ${KUNCI_CORE_HEADERS} ${KUNCI_HIREDIS_HEADERS} ${KUNCI_HIREDIS_TLS_HEADERS})
+    ${KUNCI_CORE_HEADERS} ${KUNCI_EVENT_LOOP_HEADERS} ${KUNCI_HIREDIS_HEADERS} ${KUNCI_HIREDIS_TLS_HEADERS})
+
+include("${CMAKE_CURRENT_LIST_DIR}/kunci-find-asio.cmake")
 
 # The flags of everything that is compiled here, as a target to link privately.
 add_library(kunci_dev_settings INTERFACE)

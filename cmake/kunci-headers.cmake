@@ -2,6 +2,10 @@
 # an error in the project's own build.
 
 set(KUNCI_CORE_HEADERS
+    include/kunci/adapters/asio/clients.hpp
+    include/kunci/adapters/asio/guard.hpp
+    include/kunci/adapters/asio/lock_operations.hpp
+    include/kunci/async_lock_options.hpp
     include/kunci/client_options.hpp
     include/kunci/clock.hpp
     include/kunci/connection/async_connection.hpp
@@ -45,13 +49,18 @@ set(KUNCI_CORE_HEADERS
     include/kunci/distributed_lock.hpp
     include/kunci/distributed_mutex.hpp
     include/kunci/driver/submitting.hpp
+    include/kunci/engine/asio/call.hpp
     include/kunci/engine/asio/callback_nodes.hpp
     include/kunci/engine/asio/client.hpp
     include/kunci/engine/asio/descriptors.hpp
     include/kunci/engine/asio/idle_timer.hpp
     include/kunci/engine/asio/nodes.hpp
+    include/kunci/engine/asio/operations.hpp
+    include/kunci/engine/asio/pending_handler.hpp
     include/kunci/engine/asio/polled_nodes.hpp
+    include/kunci/engine/asio/scope.hpp
     include/kunci/engine/asio/shutdown.hpp
+    include/kunci/engine/asio/with_lock.hpp
     include/kunci/engine/async/acquire.hpp
     include/kunci/engine/async/background_releaser.hpp
     include/kunci/engine/async/client.hpp
@@ -266,3 +275,10 @@ set(KUNCI_HIREDIS_TLS_HEADERS
     include/kunci/engine/hiredis/tls_refusal.hpp
     include/kunci/engine/hiredis/tls_socket.hpp
     include/kunci/engine/hiredis/tls_stream.hpp)
+
+# They include Asio or Boost, which a program that uses them brings along. They belong to the core's target.
+set(KUNCI_EVENT_LOOP_HEADERS
+    include/kunci/adapters/asio/net.hpp
+    include/kunci/adapters/boost_asio/net.hpp
+    include/kunci/asio.hpp
+    include/kunci/boost_asio.hpp)

@@ -12,14 +12,14 @@ endif()
 
 # A function keeps the settings from leaking into the rest of the build.
 function(kunci_add_reference)
-    set(headers ${KUNCI_CORE_HEADERS} ${KUNCI_HIREDIS_HEADERS})
+    set(headers ${KUNCI_CORE_HEADERS} ${KUNCI_EVENT_LOOP_HEADERS} ${KUNCI_HIREDIS_HEADERS})
     list(FILTER headers EXCLUDE REGEX "/(detail|driver|engine|scripts)/")
 
     set(DOXYGEN_OUTPUT_DIRECTORY "${PROJECT_BINARY_DIR}/reference")
     set(DOXYGEN_STRIP_FROM_PATH "${PROJECT_SOURCE_DIR}/include")
     set(DOXYGEN_STRIP_FROM_INC_PATH "${PROJECT_SOURCE_DIR}/include")
     set(DOXYGEN_EXCLUDE_SYMBOLS "*detail*" kunci::driver kunci::protocol std)
-    set(DOXYGEN_PREDEFINED KUNCI_HAS_CXX20 __linux__ KUNCI_INLINE=)
+    set(DOXYGEN_PREDEFINED KUNCI_HAS_CXX20 __linux__ KUNCI_INLINE= BOOST_VERSION=109000)
     set(DOXYGEN_MACRO_EXPANSION YES)    # removes KUNCI_INLINE from the signatures
     set(DOXYGEN_EXPAND_ONLY_PREDEF YES)
     set(DOXYGEN_VERBATIM_HEADERS NO)    # the source listings would show private code

@@ -1,0 +1,79 @@
+#pragma once
+
+#include <kunci/adapters/asio/lock_operations.hpp>
+#include <kunci/client_options.hpp>
+#include <kunci/connection/async_connection.hpp>
+#include <kunci/engine/asio/callback_nodes.hpp>
+#include <kunci/engine/asio/client.hpp>
+#include <kunci/engine/asio/polled_nodes.hpp>
+
+#include <memory>
+#include <utility>
+#include <vector>
+
+namespace kunci {
+
+namespace asio_detail {
+
+template <typename Net, EventLoopConnection C>
+[[nodiscard]] typename Client<Net>::Handle make_client(const typename Net::Executor& executor,
+                                                       std::vector<C> connections, bool is_quorum,
+                                                       ClientOptions options) {
+    std::unique_ptr<Nodes> nodes;
+    if constexpr (AsyncConnection<C>) {
+        nodes.reset(new CallbackNodes<C>{std::move(connections)});
+    } else {
+        nodes.reset(new PolledNodes<Net, C>{executor, std::move(connections)});
+    }
+    return Client<Net>::make(executor, std::move(nodes), is_quorum, std::move(options));
+}
+
+template <typename C>
+[[nodiscard]] std::vector<C> only(C connection) {
+    std::vector<C> all;
+    all.push_back(std::move(connection));
+    return all;
+}
+
+}  // namespace asio_detail
+
+/// A lock client for one Redis server, on an Asio executor. Its name in a program is `AsyncDistributedLock`. Its
+/// functions are those of `BasicAsyncLockOperations`.
+///
+///     kunci::AsyncDistributedLock locks{context.get_executor(), kunci::HiredisConnection{"redis://127.0.0.1"}};
+///     co_await locks.try_with_lock("daily-notif", {.ttl = 30s}, send_notifications());
+///
+/// It has no thread, except while a `HiredisConnection` connects. So a handler that blocks the event loop delays
+/// the refreshes, and the notice of a loss. A guard's `held()` is right even then. The observer is called on the
+/// executor, and must outlive the client, its guards and its operations.
+///
+/// The client keeps the event loop running while an operation runs, while a guard holds its lock, and until a
+/// server has answered each release. It gives a release up after one TTL, or after one last attempt if the client
+/// and its guards are gone. Further cleaning up after a fault goes on only while an `io_context` runs anyway.
+template <typename Net>
+class BasicAsyncDistributedLock : public BasicAsyncLockOperations<Net> {
+  public:
+    /// Creates a client that owns `connection`. Sends nothing to the server. Throws `std::invalid_argument` if an
+    /// option is invalid.
+    template <EventLoopConnection C>
+    BasicAsyncDistributedLock(const typename Net::Executor& executor, C connection,
+                              ClientOptions options = {})
+        : BasicAsyncLockOperations<Net>{asio_detail::make_client<Net>(
+              executor, asio_detail::only(std::move(connection)), false, std::move(options))} {}
+};
+
+/// A lock client for several independent Redis servers, on an Asio executor. Its name in a program is
+/// `AsyncRedlock`. It treats the servers as `Redlock` does, and the event loop as `BasicAsyncDistributedLock` does.
+template <typename Net>
+class BasicAsyncRedlock : public BasicAsyncLockOperations<Net> {
+  public:
+    /// Creates a client that owns one connection to each server. Sends nothing. Throws like the constructor of
+    /// `Redlock`.
+    template <EventLoopConnection C>
+    BasicAsyncRedlock(const typename Net::Executor& executor, std::vector<C> servers,
+                      ClientOptions options = {})
+        : BasicAsyncLockOperations<Net>{
+              asio_detail::make_client<Net>(executor, std::move(servers), true, std::move(options))} {}
+};
+
+}  // namespace kunci

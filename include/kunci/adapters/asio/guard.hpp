@@ -1,0 +1,97 @@
+#pragma once
+
+#include <kunci/detail/async_engine.hpp>
+#include <kunci/engine/asio/call.hpp>
+#include <kunci/engine/asio/client.hpp>
+#include <kunci/engine/asio/operations.hpp>
+#include <kunci/fencing_token.hpp>
+#include <kunci/lock_token.hpp>
+#include <kunci/time.hpp>
+
+#include <memory>
+#include <stop_token>
+#include <utility>
+
+namespace kunci {
+
+/// Holds a lock on an event loop. Its name in a program is `AsyncLockGuard`. The client refreshes the lock for as
+/// long as the guard lives and the event loop runs.
+///
+///     auto guard = co_await locks.lock("report", {.ttl = 10s});
+///     while (guard.held() && has_work()) co_await do_some_work();
+///     co_await guard.release();
+///
+/// A guard is move-only. A default-constructed or moved-from guard holds nothing. It may outlive its lock client
+/// and the event loop. All member functions are thread-safe, except for moving and destruction.
+template <typename Net>
+class BasicAsyncLockGuard {
+  public:
+    /// Creates a guard that holds nothing.
+    BasicAsyncLockGuard() = default;
+    /// Takes over the lock of another guard, which then holds nothing.
+    BasicAsyncLockGuard(BasicAsyncLockGuard&&) noexcept = default;
+    /// Gives up this guard's lock as the destructor would, and takes over the lock of `other`.
+    BasicAsyncLockGuard& operator=(BasicAsyncLockGuard&& other) noexcept {
+        BasicAsyncLockGuard taken{std::move(other)};
+        std::swap(client_, taken.client_);
+        std::swap(tenure_, taken.tenure_);
+        return *this;
+    }
+    BasicAsyncLockGuard(const BasicAsyncLockGuard&) = delete;
+    BasicAsyncLockGuard& operator=(const BasicAsyncLockGuard&) = delete;
+
+    /// Stops refreshing, and leaves the release to the client. It does not wait. The release keeps the event loop
+    /// running, and the client's next acquire of the same key comes after it. Other clients may find the lock
+    /// taken for a moment: await `release()` if that matters.
+    ~BasicAsyncLockGuard() {
+        if (tenure_) client_->abandon(tenure_);
+    }
+
+    /// See `LockGuard::held()`. It reads the clock, so it is right even after the event loop was blocked.
+    [[nodiscard]] bool held() const { return remaining() > Duration::zero(); }
+    /// See `LockGuard::remaining()`.
+    [[nodiscard]] Duration remaining() const { return tenure_ ? ask(&Tenure::remaining) : Duration::zero(); }
+    /// See `LockGuard::valid_until()`.
+    [[nodiscard]] TimePoint valid_until() const {
+        return tenure_ ? ask(&Tenure::valid_until) : (TimePoint::min)();
+    }
+    /// Returns a token that is stopped when the lock is lost. A release does not stop it. Stop callbacks run on the
+    /// client's executor, and must not block.
+    [[nodiscard]] std::stop_token stop_token() const {
+        return tenure_ ? ask(&Tenure::stop_token) : std::stop_token{};
+    }
+    /// See `LockGuard::fencing_token()`.
+    [[nodiscard]] FencingToken fencing_token() const {
+        return tenure_ ? tenure_->fencing_token() : FencingToken{};
+    }
+    /// See `LockGuard::token()`. REQUIRES: the guard was given a lock, and was not moved from.
+    [[nodiscard]] LockToken token() const { return ask(&Tenure::token); }
+
+    /// Releases the lock, as `LockGuard::release()` does. The result is a `bool`: whether the lock was held until
+    /// now. `BasicAsyncLockOperations` describes `token`. A cancellation ends the wait for the result, but not the
+    /// release. A default-constructed or moved-from guard has no executor, so bind its handler to one.
+    template <typename Token = asio_detail::Throwing>
+    auto release(Token&& token = {}) {
+        return asio_detail::launch<Net>(client_, asio_detail::ReleaseGuard{tenure_},
+                                        std::forward<Token>(token));
+    }
+
+  private:
+    friend asio_detail::GuardAccess;
+
+    using Handle = typename asio_detail::Client<Net>::Handle;
+    using Tenure = detail::AsyncTenure;
+
+    BasicAsyncLockGuard(Handle client, std::shared_ptr<Tenure> tenure)
+        : client_{std::move(client)}, tenure_{std::move(tenure)} {}
+
+    template <typename Answer>
+    [[nodiscard]] Answer ask(Answer (Tenure::*question)()) const {
+        return client_->read([&](auto&) { return ((*tenure_).*question)(); });
+    }
+
+    Handle client_;
+    std::shared_ptr<Tenure> tenure_;
+};
+
+}  // namespace kunci

@@ -1,0 +1,191 @@
+#pragma once
+
+#include <kunci/adapters/asio/guard.hpp>
+#include <kunci/async_lock_options.hpp>
+#include <kunci/engine/asio/call.hpp>
+#include <kunci/engine/asio/client.hpp>
+#include <kunci/engine/asio/operations.hpp>
+#include <kunci/engine/asio/with_lock.hpp>
+#include <kunci/error.hpp>
+#include <kunci/lock_token.hpp>
+#include <kunci/time.hpp>
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <type_traits>
+#include <utility>
+
+namespace kunci {
+
+/// Acquires, refreshes and releases locks without blocking. Its name in a program is `AsyncLockOperations`. This
+/// is the interface of `AsyncDistributedLock` and `AsyncRedlock`. The functions behave like those of
+/// `LockOperations`. Their last argument chooses one of three forms:
+///
+/// | Last argument      | The call                      | A failure                                   |
+/// |--------------------|-------------------------------|---------------------------------------------|
+/// | none               | is for `co_await`             | throws an `Error`                           |
+/// | `std::error_code&` | is for `co_await`             | sets the code, and gives an empty result    |
+/// | a completion token | does what the token says      | is the first argument of the handler        |
+///
+/// A handler gets an error code and the result. The code compares with `Errc`. An invalid key or option throws
+/// `std::invalid_argument` from the call itself, in every form. The key is copied.
+///
+/// A cancelled `co_await` throws Asio's `operation_aborted`. That code equals `Errc::cancelled`, and so does the
+/// code of a cancelled operation in the other forms. A cancelled acquire
+/// ends at once, and leaves no lock behind. A cancelled release ends at once, and the lock is still released.
+///
+/// Thread-safe: one object serves all threads and all keys. It does not work in a forked child.
+template <typename Net>
+class BasicAsyncLockOperations {
+    using Throwing = asio_detail::Throwing;
+
+  public:
+    /// The type of the executor, Asio's `any_io_executor`.
+    using executor_type = typename Net::Executor;  // NOLINT(readability-identifier-naming): as Asio wants it
+    /// The type of the guards.
+    using Guard = BasicAsyncLockGuard<Net>;
+
+    BasicAsyncLockOperations(const BasicAsyncLockOperations&) = delete;
+    BasicAsyncLockOperations& operator=(const BasicAsyncLockOperations&) = delete;
+
+    // ---- around a piece of work: the usual way --------------------------------------------------------
+
+    /// Acquires the lock `key`, runs `work`, and releases the lock. It ends after the release, whatever has ended
+    /// the work. The result is that of the work.
+    ///
+    ///     co_await locks.with_lock("report", {.ttl = 10s}, write_report(db));
+    ///
+    /// `work` is an awaitable, or a function that returns one. The function may take an `AsyncLockGuard&`. It runs
+    /// on a strand of the caller's executor. A cancellation is passed on to it.
+    ///
+    /// If the lock is lost, the work is cancelled or not begun, and `LeaseLost` is thrown without awaiting the release. That is so even if
+    /// the work has returned, because a part of it may have run beside another holder. An exception of the work
+    /// goes first. A failed release is only reported to the observer, and is repeated in the background.
+    ///
+    /// With a `std::error_code&`, the result is that of `try_with_lock()`, and the work's exceptions are still
+    /// thrown. With a completion token, the handler gets a `std::exception_ptr` first, as that of `co_spawn` does.
+    template <typename Work, typename Token = Throwing>
+    auto with_lock(std::string_view key, const AsyncLockOptions& options, Work&& work, Token&& token = {}) {
+        if constexpr (asio_detail::sets_error_code<Token>) {
+            return asio_detail::launch_optional_scope<Net>(client_, checked(key, options, {}),
+                                                           std::forward<Work>(work), token);
+        } else {
+            return asio_detail::launch_plain_scope<Net>(client_, checked(key, options, {}),
+                                                        std::forward<Work>(work), std::forward<Token>(token));
+        }
+    }
+
+    /// Like `with_lock()`, but a lock that is still held after the wait is no failure. The result says whether the
+    /// work has run: it is a `bool`, or an optional of what the work returns.
+    template <typename Work, typename Token = Throwing>
+    auto try_with_lock(std::string_view key, const AsyncLockOptions& options, Work&& work,
+                       Token&& token = {}) {
+        return asio_detail::launch_optional_scope<Net>(client_, checked(key, options, {.may_be_held = true}),
+                                                       std::forward<Work>(work), std::forward<Token>(token));
+    }
+
+    // ---- with a guard: where no scope fits ------------------------------------------------------------
+
+    /// Acquires the lock `key`. The result is a `Guard`, which holds nothing after a failure. With a
+    /// `std::error_code&`, it is an optional one.
+    template <typename Token = Throwing>
+    auto lock(std::string_view key, const AsyncLockOptions& options = {}, Token&& token = {}) {
+        using Value = std::conditional_t<asio_detail::sets_error_code<Token>, std::optional<Guard>, Guard>;
+        return launch(asio_detail::AcquireGuard<Guard, Value>{checked(key, options, {})},
+                      std::forward<Token>(token));
+    }
+
+    /// Like `lock()`, but a lock that is still held after the wait is no failure. The result is an optional `Guard`.
+    template <typename Token = Throwing>
+    auto try_lock(std::string_view key, const AsyncLockOptions& options = {}, Token&& token = {}) {
+        return launch(asio_detail::AcquireGuard<Guard, std::optional<Guard>>{checked(key, options,
+                                                                                     {.may_be_held = true})},
+                      std::forward<Token>(token));
+    }
+
+    // ---- manually: with a token that may be stored and passed on --------------------------------------
+
+    /// Acquires the lock `key`. The result is a `LockToken`. In the forms that do not throw, it is an optional one.
+    template <typename Token = Throwing>
+    auto acquire(std::string_view key, const AsyncLockOptions& options = {}, Token&& token = {}) {
+        asio_detail::AcquireToken operation{checked(key, options, {.token = true})};
+        if constexpr (asio_detail::throws<Token>) {
+            return asio_detail::unwrap<Net, LockToken>(launch(std::move(operation), token));
+        } else {
+            return launch(std::move(operation), std::forward<Token>(token));
+        }
+    }
+
+    /// Like `acquire()`, but a lock that is still held after the wait is no failure. The result is an optional
+    /// `LockToken`.
+    template <typename Token = Throwing>
+    auto try_acquire(std::string_view key, const AsyncLockOptions& options = {}, Token&& token = {}) {
+        return launch(asio_detail::AcquireToken{checked(key, options, {.token = true, .may_be_held = true})},
+                      std::forward<Token>(token));
+    }
+
+    /// Releases the lock of `tenure`. The result is a `bool`: whether the lock was held until now. The operation
+    /// updates `tenure`, so leave that alone until it has ended.
+    template <typename Token = Throwing>
+    auto release(LockToken& tenure, Token&& token = {}) {
+        return launch(asio_detail::UseToken{tenure, std::nullopt}, std::forward<Token>(token));
+    }
+    /// Releases the lock of a const token, which is copied.
+    template <typename Token = Throwing>
+    auto release(const LockToken& tenure, Token&& token = {}) {
+        return launch(asio_detail::UseToken{tenure, std::nullopt}, std::forward<Token>(token));
+    }
+
+    /// Extends the lock's remaining TTL to `ttl`. The result is a `bool`: whether the lock is still held. The
+    /// operation updates `tenure`, so leave that alone until it has ended.
+    template <typename Token = Throwing>
+    auto refresh(LockToken& tenure, TimeSpan ttl, Token&& token = {}) {
+        client_->engine().validate(ttl);
+        return launch(asio_detail::UseToken{tenure, ttl}, std::forward<Token>(token));
+    }
+    /// Refreshes the lock of a const token, which is copied. Only the server decides.
+    template <typename Token = Throwing>
+    auto refresh(const LockToken& tenure, TimeSpan ttl, Token&& token = {}) {
+        client_->engine().validate(ttl);
+        return launch(asio_detail::UseToken{tenure, ttl}, std::forward<Token>(token));
+    }
+
+    /// Throws `std::invalid_argument` if `key` or an option is invalid. Sends nothing to the server.
+    void validate(std::string_view key, const AsyncLockOptions& options) const {
+        client_->engine().validate(key, detail::lock_options_of(options));
+    }
+
+    /// Returns the current time on the client's clock, for comparison with `valid_until()`.
+    [[nodiscard]] TimePoint now() const { return SteadyClock::now(); }
+
+    /// Returns the executor that the client runs on.
+    [[nodiscard]] executor_type get_executor() const { return client_->executor(); }
+
+  protected:
+    /// \private
+    explicit BasicAsyncLockOperations(typename asio_detail::Client<Net>::Handle client)
+        : client_{std::move(client)} {}
+    /// Takes over another client.
+    BasicAsyncLockOperations(BasicAsyncLockOperations&&) noexcept = default;
+    /// Drops this client, and takes over another one.
+    BasicAsyncLockOperations& operator=(BasicAsyncLockOperations&&) noexcept = default;
+    /// Operations and guards go on. If there are none, it waits for an observer that another thread is calling.
+    ~BasicAsyncLockOperations() = default;
+
+  private:
+    [[nodiscard]] asio_detail::AcquireArguments checked(std::string_view key, const AsyncLockOptions& options,
+                                                        detail::AcquirePurpose purpose) const {
+        validate(key, options);
+        return {std::string{key}, options, purpose};
+    }
+
+    template <typename Operation, typename Token>
+    auto launch(Operation operation, Token&& token) const {
+        return asio_detail::launch<Net>(client_, std::move(operation), std::forward<Token>(token));
+    }
+
+    typename asio_detail::Client<Net>::Handle client_;
+};
+
+}  // namespace kunci

@@ -1,0 +1,31 @@
+#pragma once
+
+/// \file
+/// Locks without blocking, for standalone Asio from version 1.22. It also includes kunci.hpp.
+///
+/// Both Asios have the same names for their lock clients and guards. A file that includes both asio.hpp and
+/// boost_asio.hpp writes `kunci::standalone_asio::` in front of these.
+
+#include <kunci/detail/standard.hpp>
+
+#ifdef KUNCI_HAS_CXX20
+#include <kunci/adapters/asio/clients.hpp>
+#include <kunci/adapters/asio/net.hpp>
+#include <kunci/kunci.hpp>
+
+namespace kunci {
+inline namespace standalone_asio {
+
+/// See `BasicAsyncDistributedLock`.
+using AsyncDistributedLock = BasicAsyncDistributedLock<asio_detail::StandaloneAsio>;
+/// See `BasicAsyncRedlock`.
+using AsyncRedlock = BasicAsyncRedlock<asio_detail::StandaloneAsio>;
+/// See `BasicAsyncLockOperations`.
+using AsyncLockOperations = BasicAsyncLockOperations<asio_detail::StandaloneAsio>;
+/// See `BasicAsyncLockGuard`.
+using AsyncLockGuard = BasicAsyncLockGuard<asio_detail::StandaloneAsio>;
+
+}  // namespace standalone_asio
+}  // namespace kunci
+
+#endif  // KUNCI_HAS_CXX20

@@ -1,0 +1,31 @@
+#pragma once
+
+/// \file
+/// Locks without blocking, for Boost.Asio from Boost 1.81. It also includes kunci.hpp.
+///
+/// Both Asios have the same names for their lock clients and guards. A file that includes both asio.hpp and
+/// boost_asio.hpp writes `kunci::boost_asio::` in front of these.
+
+#include <kunci/detail/standard.hpp>
+
+#ifdef KUNCI_HAS_CXX20
+#include <kunci/adapters/asio/clients.hpp>
+#include <kunci/adapters/boost_asio/net.hpp>
+#include <kunci/kunci.hpp>
+
+namespace kunci {
+inline namespace boost_asio {
+
+/// See `BasicAsyncDistributedLock`.
+using AsyncDistributedLock = BasicAsyncDistributedLock<asio_detail::BoostAsio>;
+/// See `BasicAsyncRedlock`.
+using AsyncRedlock = BasicAsyncRedlock<asio_detail::BoostAsio>;
+/// See `BasicAsyncLockOperations`.
+using AsyncLockOperations = BasicAsyncLockOperations<asio_detail::BoostAsio>;
+/// See `BasicAsyncLockGuard`.
+using AsyncLockGuard = BasicAsyncLockGuard<asio_detail::BoostAsio>;
+
+}  // namespace boost_asio
+}  // namespace kunci
+
+#endif  // KUNCI_HAS_CXX20

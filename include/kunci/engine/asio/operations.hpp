@@ -1,0 +1,103 @@
+#pragma once
+
+#include <kunci/async_lock_options.hpp>
+#include <kunci/detail/async_engine.hpp>
+#include <kunci/lock_token.hpp>
+#include <kunci/time.hpp>
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <type_traits>
+#include <utility>
+
+// The operations, as call.hpp wants them described.
+
+namespace kunci::asio_detail {
+
+using CallPointer = std::shared_ptr<detail::AsyncCall>;
+
+/// The guards' access to the engine.
+struct GuardAccess {
+    template <typename Guard, typename Handle>
+    [[nodiscard]] static Guard make(const Handle& client, std::shared_ptr<detail::AsyncTenure> tenure) {
+        return Guard{client, std::move(tenure)};
+    }
+    template <typename Guard>
+    [[nodiscard]] static const std::shared_ptr<detail::AsyncTenure>& tenure_of(const Guard& guard) {
+        return guard.tenure_;
+    }
+};
+
+struct AcquireArguments {
+    static constexpr bool has_effect_if_cancelled = false;
+
+    [[nodiscard]] static bool is_release() { return false; }
+    void start(detail::AsyncEngine& engine, const CallPointer& call) const {
+        engine.acquire(call, key, detail::lock_options_of(options), purpose);
+    }
+
+    std::string key;
+    AsyncLockOptions options;
+    detail::AcquirePurpose purpose;
+};
+
+/// `Value` is a `Guard` or an optional one.
+template <typename Guard, typename Value>
+struct AcquireGuard : AcquireArguments {
+    [[nodiscard]] static Value value(detail::AsyncCall& call, const auto& client) {
+        if (!call.tenure && !std::is_same_v<Value, Guard>) return {};
+        return GuardAccess::make<Guard>(client, std::move(call.tenure));
+    }
+};
+
+struct AcquireToken : AcquireArguments {
+    [[nodiscard]] static std::optional<LockToken> value(detail::AsyncCall& call, const auto& /*client*/) {
+        return std::move(call.token);
+    }
+};
+
+struct ReleaseGuard {
+    static constexpr bool has_effect_if_cancelled = true;
+
+    [[nodiscard]] static bool is_release() { return true; }
+    void start(detail::AsyncEngine& engine, const CallPointer& call) const { engine.release(call, tenure); }
+    [[nodiscard]] static bool value(const detail::AsyncCall& call, const auto& /*client*/) {
+        return call.was_ours;
+    }
+
+    std::shared_ptr<detail::AsyncTenure> tenure;
+};
+
+/// Releases a token, or refreshes it if `ttl` is set.
+class UseToken {
+  public:
+    static constexpr bool has_effect_if_cancelled = true;
+
+    /// The operation reads `token` when it starts, and updates it when it ends.
+    UseToken(LockToken& token, std::optional<TimeSpan> ttl) : original_{&token}, ttl_{ttl} {}
+    /// Only the server decides on the refresh of a copy.
+    UseToken(const LockToken& token, std::optional<TimeSpan> ttl) : copy_{token}, ttl_{ttl} {
+        if (ttl) detail::TokenAccess::known(*copy_).valid_until = (TimePoint::min)();
+    }
+
+    [[nodiscard]] bool is_release() const { return !ttl_; }
+    void start(detail::AsyncEngine& engine, const CallPointer& call) const {
+        call->token = original_ != nullptr ? *original_ : *copy_;
+        ttl_ ? engine.refresh(call, *ttl_) : engine.release(call);
+        if (original_ != nullptr && !ttl_) detail::TokenAccess::known(*original_).is_spent = true;
+    }
+
+    [[nodiscard]] bool value(const detail::AsyncCall& call, const auto& /*client*/) const {
+        if (original_ != nullptr)
+            detail::TokenAccess::known(*original_) = detail::TokenAccess::known(*call.token);
+        return call.was_ours;
+    }
+
+  private:
+    LockToken* original_ = nullptr;
+    std::optional<LockToken> copy_;
+    std::optional<TimeSpan> ttl_;
+};
+
+}  // namespace kunci::asio_detail
