@@ -1,9 +1,15 @@
 # Locks on an Asio event loop, against real servers.
 
 set(async_tests
+    campaign_test.cpp
     cancellation_test.cpp
+    clean_up_test.cpp
+    connections_test.cpp
+    lifetime_test.cpp
+    loss_test.cpp
     operations_test.cpp
     poller_test.cpp
+    waiting_test.cpp
     with_lock_test.cpp)
 kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*_test.cpp" ${async_tests})
 list(TRANSFORM async_tests PREPEND async/)

@@ -1,0 +1,273 @@
+// The asynchronous clients over broken links, over several servers, and over a connection of the user's.
+#include "event_loop.hpp"
+#include "support/descriptor_exhaustion.hpp"
+#include "support/process_facts.hpp"
+#include "support/server_faults.hpp"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <fstream>
+#include <functional>
+#include <stdexcept>
+#include <string>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+namespace kunci::test::on_loop::connections {
+
+using AsyncConnections = OneServer;
+
+TEST_F(AsyncConnections, a_dead_server_is_reported_as_the_blocking_client_does) {
+    server_.kill();
+    Locks blocking = client(server_);
+    const Thrown thrown = thrown_by<ConnectionError>([&] { loop_.await(locks_.lock("k")); });
+    EXPECT_EQ(thrown.code, Errc::connection_refused);
+    EXPECT_EQ(thrown.what, thrown_by([&] { static_cast<void>(blocking.lock("k")); }).what);
+    EXPECT_TRUE(loop_.runs_dry());
+}
+
+TEST_F(AsyncConnections, an_idle_client_needs_one_attempt_after_a_restart) {
+    warm_up(locks_);
+    ASSERT_TRUE(loop_.runs_dry());
+    server_.restart();
+    EXPECT_TRUE(loop_.await(locks_.lock("k")).held());
+}
+
+TEST_F(AsyncConnections, a_wait_outlasts_an_outage) {
+    warm_up(locks_);
+    server_.kill();
+    Answer<AsyncLockGuard> answer;
+    locks_.lock("k", {.wait_timeout = 1min}, answer.handler());
+    ASSERT_TRUE(observes(Event::Kind::trouble));
+    server_.restart();
+    ASSERT_TRUE(loop_.ends(answer));
+    EXPECT_TRUE(answer.value->held());
+}
+
+TEST_F(AsyncConnections, a_guard_survives_killed_connections_which_leave_no_descriptor) {
+    AsyncLockGuard guard = loop_.await(locks_.lock("k", {.ttl = 5min}));
+    warm_up(locks_);
+    const std::size_t before = open_descriptors();
+    for (int i = 0; i < 5; ++i) {
+        kill_connections(server_);
+        warm_up(locks_);
+    }
+    EXPECT_TRUE(loop_.run_until([&] { return open_descriptors() <= before; }));
+    EXPECT_TRUE(loop_.await(guard.release()));
+}
+
+TEST_F(AsyncConnections, a_closed_connection_does_not_make_the_loop_spin) {
+    const AsyncLockGuard guard = loop_.await(locks_.lock("k", {.ttl = 5min}));
+    server_.kill();
+    const auto before = cpu_time();
+    EXPECT_FALSE(loop_.runs_dry(500ms));
+    EXPECT_LT(cpu_time() - before, 150ms);
+}
+
+TEST_F(AsyncConnections, with_few_descriptors_an_acquire_works_or_says_that_they_are_out) {
+    if (!descriptors_can_run_out) return;
+    std::error_code error;
+    for (std::size_t spare = 0; spare < 8; ++spare) {
+        AsyncDistributedLock locks = loop_.client(server_.url());
+        std::vector<std::ifstream> reserved(spare);
+        for (std::ifstream& each : reserved) each.open("/dev/null");
+        const NoDescriptorsLeft none;
+        reserved.clear();
+        const bool has_it = loop_.await(locks.acquire(std::to_string(spare), {}, error)).has_value();
+        EXPECT_TRUE(has_it || error == Errc::no_descriptors) << spare << ": " << error.message();
+    }
+    EXPECT_FALSE(error);
+}
+
+TEST_F(AsyncConnections, a_grant_whose_reply_is_lost_is_given_back) {
+    Relay relay{server_.port()};
+    AsyncDistributedLock locks = loop_.client(relay.url());
+    warm_up(locks);
+    relay.hold(Relay::Way::to_client);
+    Answer<AsyncLockGuard> answer;
+    locks.lock("k", {.ttl = 5min}, answer.cancellable());
+    ASSERT_TRUE(loop_.run_until([&] { return is_taken(); }));
+    answer.signal.emit(Cancellation::terminal);
+    relay.cut();
+    ASSERT_TRUE(poll_until([&] { return relay.open() == 0; }, in_the_end));
+    relay.heal();
+    EXPECT_TRUE(loop_.run_until([&] { return !is_taken(); }));
+}
+
+TEST_F(AsyncConnections, a_password_is_sent_and_a_wrong_one_is_reported) {
+    const RedisServer server{{"--requirepass", "secret"}};
+    const std::string address = "@127.0.0.1:" + std::to_string(server.port());
+    AsyncDistributedLock wrong = loop_.client(scheme() + ":guess" + address);
+    const Thrown thrown =
+        thrown_by<ServerError>([&] { loop_.await(wrong.lock("k", {.wait_timeout = 1min})); });
+    EXPECT_EQ(thrown.code, Errc::not_permitted);
+    EXPECT_FALSE(mentions(thrown.what, "guess"));
+    EXPECT_TRUE(loop_.await(loop_.client(scheme() + ":secret" + address).lock("k")).held());
+}
+
+TEST_F(AsyncConnections, ten_thousand_locks_at_once_pass_a_full_socket) {
+    std::vector<Answer<AsyncLockGuard>> answers(10'000);
+    const std::string padding(500, 'x');
+    warm_up(locks_);
+    server_.pause();
+    for (std::size_t i = 0; i < answers.size(); ++i)
+        locks_.lock(padding + std::to_string(i), {.ttl = 10min, .wait_timeout = 5min}, answers[i].handler());
+    loop_.run_for(50ms);
+    server_.resume();
+    for (const auto& each : answers) ASSERT_TRUE(loop_.ends(each) && each.value->held()) << each.error;
+    answers.clear();
+    EXPECT_TRUE(loop_.runs_dry(2min));
+    EXPECT_EQ(keys_on(server_), 0);
+}
+
+// ---- a connection of the user's --------------------------------------------------------------------------
+
+/// The least that `AsyncConnection` asks for. It blocks, which a real one must not.
+struct PostingConnection {
+    void send(const Command& command, Deadline /*deadline*/, std::function<void(Outcome)> done) {
+        post(executor, [reply = client.command(command), handler = std::move(done)] { handler(reply); });
+    }
+
+    Executor executor;
+    RawClient client;
+};
+
+class UserConnection : public OneServer {
+  protected:
+    AsyncDistributedLock own_{loop_.executor(), PostingConnection{loop_.executor(), server_.control()},
+                              observed()};
+};
+
+TEST_F(UserConnection, acquires_refreshes_and_releases) {
+    AsyncLockGuard guard = loop_.await(own_.lock("k", {.ttl = 3s, .fencing = true}));
+    EXPECT_TRUE(observes(Event::Kind::refreshed));
+    EXPECT_TRUE(loop_.await(guard.release()));
+    EXPECT_TRUE(loop_.runs_dry());
+    EXPECT_FALSE(is_taken());
+}
+
+TEST_F(UserConnection, waits_by_polling) {
+    occupy();
+    Answer<AsyncLockGuard> answer;
+    own_.lock("k", {.wait_timeout = 1min}, answer.handler());
+    ASSERT_TRUE(observes(Event::Kind::waiting));
+    server_.command({"DEL", "lock:k"});
+    ASSERT_TRUE(loop_.ends(answer));
+    EXPECT_TRUE(answer.value->held());
+    EXPECT_EQ(server_.executed("subscribe"), 0U);
+}
+
+TEST_F(UserConnection, is_destroyed_with_a_loop_that_has_a_command_in_flight) {
+    const std::size_t before = open_descriptors();
+    Answer<AsyncLockGuard> answer;
+    {
+        Loop loop;
+        AsyncDistributedLock locks{loop.executor(), PostingConnection{loop.executor(), server_.control()}};
+        locks.lock("k", {}, answer.handler());
+        ASSERT_TRUE(loop.run_until([&] { return is_taken(); }));
+    }
+    EXPECT_FALSE(answer.has_ended());
+    EXPECT_EQ(open_descriptors(), before);
+}
+
+// ---- several servers -------------------------------------------------------------------------------------
+
+class AsyncQuorum : public ::testing::Test {
+  protected:
+    [[nodiscard]] AsyncRedlock client_of(const std::vector<std::string>& urls) {
+        std::vector<HiredisConnection> connections;
+        for (const std::string& url : urls) connections.emplace_back(url);
+        return {loop_.executor(), std::move(connections), {.operation_timeout = 30s, .observer = &observer_}};
+    }
+    [[nodiscard]] AsyncRedlock client_of_all() {
+        return client_of({servers_[0].url(), servers_[1].url(), servers_[2].url()});
+    }
+    [[nodiscard]] bool all_become_empty() {
+        const auto is_empty = [](const RedisServer& server) { return keys_on(server) == 0; };
+        return loop_.run_until([&] { return std::ranges::all_of(servers_, is_empty); });
+    }
+
+    std::array<RedisServer, 3> servers_;
+    RecordingObserver observer_;
+    Loop loop_;
+    AsyncRedlock locks_ = client_of_all();
+};
+
+TEST_F(AsyncQuorum, hands_the_lock_from_one_client_to_another) {
+    AsyncLockGuard guard = loop_.await(locks_.lock("k", {.ttl = 5min}));
+    AsyncRedlock other = client_of_all();
+    EXPECT_FALSE(loop_.await(other.try_lock("k")));
+    Answer<AsyncLockGuard> waiter;
+    other.lock("k", sleepy, waiter.handler());
+    ASSERT_TRUE(loop_.run_until([&] {
+        return std::ranges::any_of(servers_, [](const RedisServer& server) {
+            return server.command({"EXISTS", "waiters-order:{lock:k}"}).integer() == 1;
+        });
+    }));
+    EXPECT_TRUE(loop_.await(guard.release()));
+    ASSERT_TRUE(loop_.ends(waiter));
+    EXPECT_TRUE(loop_.await(waiter.value->release()));
+    EXPECT_TRUE(all_become_empty());
+}
+
+TEST_F(AsyncQuorum, works_with_one_server_down_and_names_both_when_two_are) {
+    servers_[0].kill();
+    AsyncLockGuard guard = loop_.await(locks_.lock("k", {.ttl = 3s, .fencing = true}));
+    EXPECT_TRUE(loop_.run_until([&] { return observer_.count(Event::Kind::refreshed) != 0; }));
+    EXPECT_TRUE(loop_.await(guard.release()));
+    EXPECT_EQ(observer_.count(Event::Kind::server_missed), 1U);
+    servers_[1].kill();
+    const Thrown thrown = thrown_by<Error>([&] { loop_.await(locks_.lock("other")); });
+    for (const std::size_t dead : {0U, 1U})
+        EXPECT_TRUE(mentions(thrown.what, std::to_string(servers_[dead].port())));
+    EXPECT_TRUE(loop_.run_until([&] {
+        return servers_[2].command({"EXISTS", "lock:other"}).integer() == 0;
+    }));
+}
+
+TEST_F(AsyncQuorum, does_not_wait_for_a_hung_server_and_cleans_it_up_later) {
+    static_cast<void>(loop_.await(locks_.lock("warm-up")));
+    ASSERT_TRUE(all_become_empty());
+    servers_[2].pause();
+    AsyncLockGuard guard = loop_.await(locks_.lock("k", {.ttl = 5min}));
+    EXPECT_TRUE(loop_.await(guard.release()));
+    servers_[2].resume();
+    EXPECT_TRUE(all_become_empty());
+}
+
+TEST_F(AsyncQuorum, with_a_dead_server_lets_the_loop_end_within_one_ttl) {
+    AsyncLockGuard guard = loop_.await(locks_.lock("k", {.ttl = 2s, .wait_timeout = 1min}));
+    servers_[0].kill();
+    EXPECT_TRUE(loop_.await(guard.release()));
+    report("run after the release", time_of([&] { EXPECT_TRUE(loop_.runs_dry(2s + slack)); }));
+}
+
+TEST_F(AsyncQuorum, gives_back_the_minority_of_a_cancelled_acquire) {
+    servers_[0].pause();
+    servers_[1].pause();
+    Answer<AsyncLockGuard> answer;
+    locks_.lock("k", {.ttl = 5min}, answer.cancellable());
+    ASSERT_TRUE(loop_.run_until([&] { return keys_on(servers_[2]) == 1; }));
+    answer.signal.emit(Cancellation::terminal);
+    ASSERT_TRUE(loop_.ends(answer));
+    servers_[0].resume();
+    servers_[1].resume();
+    EXPECT_TRUE(all_become_empty());
+}
+
+TEST_F(AsyncQuorum, refuses_two_addresses_of_one_server) {
+    EXPECT_THROW(static_cast<void>(client_of({servers_[0].url(), servers_[0].url(), servers_[1].url()})),
+                 std::invalid_argument);
+    const Relay twin{servers_[0].port()};
+    servers_[1].kill();
+    AsyncRedlock locks = client_of({servers_[0].url(), twin.url(), servers_[1].url()});
+    EXPECT_EQ(thrown_by<Error>([&] { loop_.await(locks.lock("k", {.wait_timeout = 5s})); }).code,
+              Errc::misconfigured);
+    EXPECT_TRUE(loop_.run_until([&] { return keys_on(servers_[0]) == 0; }));
+}
+
+}  // namespace kunci::test::on_loop::connections
