@@ -1,6 +1,7 @@
 // What a lock costs one thread that nobody disturbs. See --help.
 #include "beside.hpp"
 #include "counting.hpp"
+#include "cycle_times.hpp"
 #include "judge.hpp"
 #include "one_core.hpp"
 #ifdef KUNCI_TLS
@@ -8,7 +9,6 @@
 #endif
 #include "program.hpp"
 #include "registering.hpp"
-#include "runs.hpp"
 #include "server.hpp"
 #include "support/child_process.hpp"
 #include "times.hpp"
@@ -50,19 +50,6 @@ It starts a redis-server of its own, or asks the one that KUNCI_REDIS_URL names,
 a bound is missed; on a busy machine that may be the machine.
 )";
 
-struct Scale {
-    int runs = 21;
-    int cycles = 2000;  ///< Of each run.
-};
-
-/// A client that can acquire and release a lock.
-struct Client {
-    std::string_view name;
-    std::function<double(int cycles)> run;  ///< Returns the median, in microseconds.
-    std::optional<double> bound = {};       ///< Of the ratio to the first one.
-    Runs runs = {};
-};
-
 template <typename SomeWays>
 double run_here(SomeWays& them, void (SomeWays::*way)(), int cycles) {
     TimesInUs times;
@@ -101,25 +88,6 @@ class Strangers {
     std::list<Stranger> strangers_;
     std::vector<Client> clients_;
 };
-
-void measure_times(std::string_view what, std::vector<Client> clients, const Scale& scale, Judge& judge) {
-    for (Client& each : clients) each.run(scale.cycles / 10);  // connects
-    for (int i = 0; i < scale.runs; ++i) {
-        for (Client& each : clients) each.runs.add(each.run(scale.cycles));
-    }
-    std::cout << "Microseconds to take a free lock and give it back" << what
-              << ".\n\n"
-                 "| | median | min | max | to by hand | bound | |\n|---|---|---|---|---|---|---|\n";
-    for (const Client& each : clients) {
-        const double ratio = each.runs.ratio_to(clients.front().runs);
-        std::cout << "| " << each.name << " | " << each.runs << " | " << ratio << " | ";
-        if (each.bound)
-            std::cout << *each.bound << " | " << judge.judge(ratio <= *each.bound);
-        else
-            std::cout << '|';
-        std::cout << " |\n";
-    }
-}
 
 void measure_over_tls([[maybe_unused]] const Scale& scale, [[maybe_unused]] Judge& judge) {
 #ifdef KUNCI_TLS

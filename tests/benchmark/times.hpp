@@ -21,6 +21,8 @@ class Times {
         const Stopwatch stopwatch{times_};
         return action();
     }
+    /// Measures until the result is destroyed. This is for a coroutine, which cannot await inside `measure`.
+    [[nodiscard]] auto start() { return Stopwatch{times_}; }
     [[nodiscard]] double p50() const { return percentile(times_, 50).count(); }
     /// Median, minimum and maximum, as one cell of a table.
     friend std::ostream& operator<<(std::ostream& out, const Times& times) {
