@@ -280,5 +280,9 @@ set(KUNCI_HIREDIS_TLS_HEADERS
 set(KUNCI_EVENT_LOOP_HEADERS
     include/kunci/adapters/asio/net.hpp
     include/kunci/adapters/boost_asio/net.hpp
+    include/kunci/adapters/boost_redis/connection.hpp
+    include/kunci/adapters/boost_redis/exchange.hpp
+    include/kunci/adapters/boost_redis/reply_builder.hpp
     include/kunci/asio.hpp
-    include/kunci/boost_asio.hpp)
+    include/kunci/boost_asio.hpp
+    include/kunci/boost_redis.hpp)
