@@ -12,12 +12,21 @@ list(FILTER formatted EXCLUDE REGEX "/tests/usage/")  # given from outside, to b
 kunci_add_test(lint.clang_format LABEL lint COMMAND "${KUNCI_CLANG_FORMAT}" --dry-run -Werror ${formatted})
 
 file(GLOB_RECURSE tidied CONFIGURE_DEPENDS RELATIVE "${PROJECT_SOURCE_DIR}" "${PROJECT_SOURCE_DIR}/examples/*.cpp")
+# Asio is slow to analyse, and 18 shows the same headers as 19.
+list(FILTER tidied EXCLUDE REGEX "^examples/19_")
+if(NOT TARGET kunci_boost_redis)
+    list(FILTER tidied EXCLUDE REGEX "^examples/20_")
+endif()
 list(APPEND tidied tests/odr/second.cpp tests/odr/plugin.cpp tests/odr/plugin_host.cpp)
 foreach(file IN LISTS tidied)
     # The analyzer follows calls only into code that it sees, so some programs are checked header-only.
     set(mode "")
-    if(file MATCHES "examples/(02|11)_")
+    if(file MATCHES "examples/(02|11|18)_")
         set(mode --extra-arg=-UKUNCI_COMPILED)
+    endif()
+    if(file MATCHES "examples/(18|20)_")
+        # The analyzer of clang 14 takes the promise of a coroutine for uninitialised.
+        list(APPEND mode --checks=-clang-analyzer-core.CallAndMessage)
     endif()
     kunci_add_test(lint.clang_tidy.${file} LABEL lint COMMAND "${KUNCI_CLANG_TIDY}"
         -p "${PROJECT_BINARY_DIR}" --quiet ${mode} "${PROJECT_SOURCE_DIR}/${file}")

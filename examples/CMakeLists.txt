@@ -19,6 +19,9 @@ set(examples
     15_leader.cpp
     16_without_a_guard.cpp
     17_fenced_store.cpp
+    18_coroutines.cpp
+    19_completion_tokens.cpp
+    20_boost_redis.cpp
     cron_worker.cpp)
 kunci_check_list("${CMAKE_CURRENT_SOURCE_DIR}" "*.cpp" ${examples}
     kunci/doctor.cpp kunci/main.cpp kunci/release.cpp kunci/run.cpp kunci/status.cpp kunci/supervisor.cpp
@@ -29,6 +32,16 @@ if(NOT TARGET kunci::hiredis)
     return()
 endif()
 
+if(NOT TARGET kunci_asio)
+    message(STATUS "kunci: no examples 18 and 19, which need standalone Asio")
+    list(FILTER examples EXCLUDE REGEX "^(18|19)_")
+endif()
+include("${PROJECT_SOURCE_DIR}/cmake/kunci-find-boost.cmake")
+if(NOT TARGET kunci_boost_redis)
+    message(STATUS "kunci: no example 20, which needs Boost 1.90 or newer and OpenSSL")
+    list(FILTER examples EXCLUDE REGEX "^20_")
+endif()
+
 foreach(file IN LISTS examples)
     cmake_path(GET file STEM name)
     if(name STREQUAL "cron_worker")
@@ -37,6 +50,14 @@ foreach(file IN LISTS examples)
         set(target kunci_example_${name})
     endif()
     kunci_add_program(${target} 20 ${file})
+    set(label example)
+    if(name MATCHES "^(18|19)_")
+        target_link_libraries(${target} PRIVATE kunci_asio)
+    elseif(name MATCHES "^20_")
+        target_link_libraries(${target} PRIVATE kunci_boost_redis)
+        add_dependencies(kunci_with_boost ${target})
+        set(label boost)
+    endif()
     if(KUNCI_BUILD_TESTS AND name MATCHES "^(01|09)")  # the headers that the compiled library leaves out
         target_compile_options(${target} PRIVATE -O2 "${KUNCI_FURTHER_WARNINGS}")
     elseif(name MATCHES "simulating")
@@ -48,6 +69,6 @@ foreach(file IN LISTS examples)
         kunci_add_test(example.${name} LABEL example
             COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/with_five_servers" $<TARGET_FILE:${target}>)
     else()
-        kunci_add_test(example.${name} LABEL example REDIS COMMAND $<TARGET_FILE:${target}>)
+        kunci_add_test(example.${name} LABEL ${label} REDIS COMMAND $<TARGET_FILE:${target}>)
     endif()
 endforeach()

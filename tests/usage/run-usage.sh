@@ -59,6 +59,26 @@ redlock) # with two of five servers down it takes no longer than this, its end i
     [[ $output =~ ^held\ 1,\ valid\ for\ 9[0-9]{3}\ ms,\ fencing\ token\ [0-9]{16}$ ]] ||
         expect redlock 'held 1, valid for 9... ms, fencing token <16 digits>' "$output"
     ;;
+coroutines) # the one that skips ends first
+    expect coroutines 'skipped
+ran
+checked out
+already being processed, please wait
+free at once' "$("$program" "$url")"
+    ;;
+completion_tokens)
+    expect completion_tokens 'use_future: held
+error_code: busy
+as_tuple: busy
+callback: cancelled
+deferred: not begun
+released: 1' "$("$program" "$url")"
+    ;;
+boost_redis) # it takes a port, and it spins for ever if a buyer fails
+    port=${url##*:}
+    expect boost_redis 'sold 100, left 0' "$(timeout 120 "$program" "${port%/*}")"
+    redis-cli -u "$url" del stock >/dev/null
+    ;;
 unit_test_your_app) expect unit_test_your_app '' "$("$program")" ;;
 *)
     echo "nothing is known of what $name prints"
