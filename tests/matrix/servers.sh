@@ -83,3 +83,36 @@ get_server() {
     done
     return 1
 }
+
+# get_files FOLDER FILE SOURCE:PACKAGE...: unpacks the first package that has FILE into FOLDER, unless that was
+# done before. For headers and compilers. A source is conda-forge or a suite of Debian.
+get_files() {
+    local folder=$1 file=$2 each source package
+    if [ -f "$folder/source" ] && [ -e "$folder/$file" ]; then return 0; fi
+    for each in "${@:3}"; do
+        source=${each%%:*} package=${each#*:}
+        rm -rf "$folder"
+        if [ "$source" = conda-forge ]; then
+            has_command micromamba || { echo "micromamba is not installed"; continue; }
+            micromamba create --yes --quiet --prefix "$folder" --override-channels --channel conda-forge \
+                "$package" || continue
+        else
+            download_from_debian "$package" "$source" "$folder/apt" || continue
+            dpkg-deb --extract "$folder/apt/archives/$package"_*.deb "$folder" || continue
+            rm -rf "$folder/apt"
+            ln -s usr/include "$folder/include"
+        fi
+        if [ -e "$folder/$file" ]; then
+            echo "$each" >"$folder/source"
+            return 0
+        fi
+        echo "$each has no $file"
+    done
+    return 1
+}
+
+# get_boost FOLDER: puts the headers of Boost 1.90, the oldest that kunci/boost_redis.hpp accepts, into FOLDER/include.
+get_boost() {
+    get_files "$1" include/boost/redis/connection.hpp conda-forge:libboost-headers=1.90 \
+        forky:libboost1.90-dev sid:libboost1.90-dev
+}

@@ -65,6 +65,40 @@ kunci_add_test(static.compile_fail.before_cxx20 LABEL static
         "${PROJECT_SOURCE_DIR}/include")
 set_property(TEST static.compile_fail.before_cxx20 APPEND PROPERTY LABELS compile_fail)
 
+# What compilers get wrong about coroutines. `tests/run --compilers` tries more of them.
+set(compilers "${CMAKE_CURRENT_SOURCE_DIR}/compilers")
+set(compile "${CMAKE_CXX_COMPILER}" -std=c++20 -DKUNCI_COMPILED "-I${PROJECT_SOURCE_DIR}/include")
+if(NOT KUNCI_ASIO_INCLUDE_DIR IN_LIST CMAKE_CXX_IMPLICIT_INCLUDE_DIRECTORIES)
+    list(APPEND compile -isystem "${KUNCI_ASIO_INCLUDE_DIR}")
+endif()
+function(kunci_add_compile_check name)
+    cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "COMMAND")
+    kunci_add_test(static.compilers.${name} LABEL static COMMAND ${arg_COMMAND})
+    set_property(TEST static.compilers.${name} APPEND PROPERTY LABELS compile_fail)
+endfunction()
+kunci_add_compile_check(old_boost_is_refused
+    COMMAND bash "${compilers}/old_boost_test.sh" "${CMAKE_CXX_COMPILER}" "${PROJECT_SOURCE_DIR}/include")
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+    if(TARGET kunci::hiredis)
+        kunci_add_program(kunci_destructors 20 compilers/destructors.cpp)
+        target_link_libraries(kunci_destructors PRIVATE kunci_asio)
+        target_compile_options(kunci_destructors PRIVATE -fsanitize=address)
+        target_link_options(kunci_destructors PRIVATE -fsanitize=address)
+        kunci_add_test(static.compilers.destructors LABEL static REDIS
+            COMMAND bash "${compilers}/sanitized.sh" $<TARGET_FILE:kunci_destructors>)
+    endif()
+    if(CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)  # with the others, destructors.cpp runs such a lambda
+        kunci_add_test(static.compilers.owning_lambda_is_refused LABEL static COMMAND "${CMAKE_COMMAND}"
+            "-DCOMPILE=${compile}" "-DSOURCE=${compilers}/owning_lambda.cpp"
+            -P "${PROJECT_SOURCE_DIR}/cmake/check-compile-fail.cmake")
+    endif()
+else()
+    kunci_add_compile_check(owning_lambda_is_accepted COMMAND ${compile} -fsyntax-only -DREJECT
+        -DASIO_HAS_CO_AWAIT=1 -DASIO_HAS_STD_COROUTINE=1 "${compilers}/owning_lambda.cpp")
+    kunci_add_compile_check(tokens_need_no_coroutines COMMAND ${compile} -fsyntax-only
+        "${compilers}/without_coroutines.cpp")
+endif()
+
 # Each check is first tested itself.
 set(layering "${PROJECT_SOURCE_DIR}/cmake/check-layering.sh")
 set(pages "${PROJECT_SOURCE_DIR}/cmake/check-pages.sh")

@@ -1,0 +1,177 @@
+// Every way to await a lock destroys each object exactly once. It runs under AddressSanitizer.
+//
+// g++ 12 destroys a `{...}` or a lambda twice if it stands in a co_await expression. g++ 15 may never destroy
+// what a structured binding holds if a later co_await throws. These are the forms that kunci offers instead.
+#include <kunci/hiredis.hpp>
+
+#ifdef KUNCI_TEST_BOOST_ASIO
+#include <kunci/boost_asio.hpp>
+
+#include <boost/asio/as_tuple.hpp>
+#include <boost/asio/io_context.hpp>
+namespace asio = boost::asio;
+using asio::as_tuple;
+#else
+#include <kunci/asio.hpp>
+
+#include <asio/io_context.hpp>
+#if __has_include(<asio/as_tuple.hpp>)
+#include <asio/as_tuple.hpp>
+using asio::as_tuple;
+#else
+#include <asio/experimental/as_tuple.hpp>
+using asio::experimental::as_tuple;
+#endif
+#endif
+
+#include <chrono>
+#include <cstdio>
+#include <exception>
+#include <memory>
+#include <string>
+#include <system_error>
+
+#if defined(__clang__)
+#define GXX_VERSION 0
+#else
+#define GXX_VERSION __GNUC__
+#endif
+
+namespace {
+
+using namespace std::chrono_literals;
+using asio::awaitable;
+using Locks = kunci::AsyncDistributedLock;
+
+/// It owns memory, so that the sanitizer sees a second destruction even if a missed one evens the count.
+struct Counted {
+    static inline int made = 0;
+    static inline int destroyed = 0;
+
+    Counted() { ++made; }
+    Counted(const Counted& /*other*/) { ++made; }
+    ~Counted() { ++destroyed; }
+
+    std::unique_ptr<int> memory = std::make_unique<int>(1);
+};
+
+/// A temporary that is too long for a string's own bytes.
+std::string key() {
+    return "a key that lives on the heap";
+}
+
+awaitable<int> job(Counted counted) {
+    co_await asio::post(co_await asio::this_coro::executor, asio::use_awaitable);
+    co_return *counted.memory;
+}
+
+struct Interrupted {};
+
+/// Throws from a co_await, as a cancellation does.
+awaitable<void> interruption() {
+    co_await job(Counted{});
+    throw Interrupted{};
+}
+
+awaitable<void> options_in_braces(Locks& locks) {
+    const auto guard = co_await locks.lock(key(), {.ttl = 10min, .max_hold = 1h});
+}
+
+awaitable<void> default_options(Locks& locks) {
+    auto guard = co_await locks.lock(key());
+    co_await guard.release();
+}
+
+awaitable<void> an_awaitable(Locks& locks) {
+    const Counted counted;
+    co_await locks.with_lock(key(), {.ttl = 10min}, job(counted));
+}
+
+awaitable<void> an_awaitable_that_never_runs(Locks& locks) {
+    const auto guard = co_await locks.lock(key(), {.ttl = 10min});
+    co_await locks.try_with_lock(key(), {.ttl = 10min}, job(Counted{}));
+}
+
+awaitable<void> a_named_lambda(Locks& locks) {
+    const auto work = [counted = Counted{}](kunci::AsyncLockGuard& /*guard*/) { return job(counted); };
+    co_await locks.with_lock(key(), {.ttl = 10min}, work);
+}
+
+awaitable<void> a_lambda_that_owns_nothing(Locks& locks) {
+    const Counted counted;
+    co_await locks.with_lock(key(), {.ttl = 10min}, [&counted] { return job(counted); });
+}
+
+#if GXX_VERSION != 12  // refused there: see owning_lambda.cpp
+awaitable<void> a_lambda_that_owns(Locks& locks) {
+    co_await locks.with_lock(key(), {.ttl = 10min}, [counted = Counted{}] { return job(counted); });
+}
+#endif
+
+awaitable<void> an_error_code(Locks& locks) {
+    std::error_code error;
+    const auto guard = co_await locks.lock(key(), {.ttl = 10min}, error);
+    co_await interruption();
+}
+
+awaitable<void> a_binding_by_reference(Locks& locks) {
+    auto result = co_await locks.lock(key(), {.ttl = 10min}, as_tuple(asio::use_awaitable));
+    auto& [error, guard] = result;
+    if (!error && guard.held()) co_await interruption();
+}
+
+#if GXX_VERSION < 15  // kunci cannot refuse this one
+awaitable<void> a_binding_by_value(Locks& locks) {
+    auto [error, guard] = co_await locks.lock(key(), {.ttl = 10min}, as_tuple(asio::use_awaitable));
+    if (!error && guard.held()) co_await interruption();
+}
+#endif
+
+int failures = 0;
+
+awaitable<void> check(Locks& locks, const char* name, awaitable<void> (*form)(Locks&)) {
+    Counted::made = Counted::destroyed = 0;
+    try {
+        co_await form(locks);
+    } catch (const Interrupted&) {
+    }
+    // A guard that was not destroyed still holds the lock.
+    auto next = co_await locks.try_lock(key(), {.wait_timeout = 1min});
+    if (next) co_await next->release();
+    std::printf("%s: %d made, %d destroyed, the lock is %s\n", name, Counted::made, Counted::destroyed,
+                next ? "free" : "held");
+    if (!next || Counted::made != Counted::destroyed) ++failures;
+}
+
+awaitable<void> check_all(Locks& locks) {
+    co_await check(locks, "options in braces", options_in_braces);
+    co_await check(locks, "default options", default_options);
+    co_await check(locks, "an awaitable", an_awaitable);
+    co_await check(locks, "an awaitable that never runs", an_awaitable_that_never_runs);
+    co_await check(locks, "a named lambda", a_named_lambda);
+    co_await check(locks, "a lambda that owns nothing", a_lambda_that_owns_nothing);
+#if GXX_VERSION != 12
+    co_await check(locks, "a lambda that owns", a_lambda_that_owns);
+#endif
+    co_await check(locks, "an error code", an_error_code);
+    co_await check(locks, "a binding by reference", a_binding_by_reference);
+#if GXX_VERSION < 15
+    co_await check(locks, "a binding by value", a_binding_by_value);
+#endif
+}
+
+}  // namespace
+
+int main(int argc, char** argv) {
+    if (argc != 2) return 2;
+    asio::io_context context;
+    Locks locks{context.get_executor(), kunci::HiredisConnection{argv[1]}};
+    bool has_ended = false;
+    asio::co_spawn(context, check_all(locks), [&](const std::exception_ptr& thrown) {
+        if (thrown) std::rethrow_exception(thrown);
+        has_ended = true;
+        if (failures != 0) context.stop();  // a leaked guard would keep it running
+    });
+    context.run();
+    return has_ended && failures == 0 ? 0 : 1;
+}
