@@ -103,7 +103,7 @@ class AsyncCall {
     std::error_code error;
     std::exception_ptr exception;         ///< Set with `error`, if it is wanted. Not set for a cancellation.
     bool was_ours = false;                ///< Of a release or a refresh.
-    std::shared_ptr<AsyncTenure> tenure;  ///< Whoever takes it must pass it to `AsyncEngine::abandon`.
+    std::shared_ptr<AsyncTenure> tenure;  ///< It must be passed to `AsyncEngine::abandon` in the end.
     std::optional<LockToken> token;       ///< Acquired, or updated by a release or a refresh.
 };
 
