@@ -37,7 +37,8 @@ TEST(ServerConditions, forgotten_scripts_are_sent_again_in_every_operation) {
     auto locks = client(server, {.observer = &observer});
     auto others = client(server);
     for (int i = 0; i < 100; ++i) {
-        auto token = locks.acquire("k", {.ttl = 30s});
+        // It waits, because the last release may have reserved the lock for a waiter that was still leaving.
+        auto token = locks.acquire("k", {.ttl = 30s, .wait_timeout = 20s});
         forget_scripts(server);
         ASSERT_TRUE(locks.refresh(token, 60s));
         forget_scripts(server);
