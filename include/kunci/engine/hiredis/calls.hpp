@@ -41,7 +41,7 @@ class Calls {
     [[nodiscard]] std::optional<Completion> next(Deadline until) {
         if (ended_.empty()) wait(until);
         if (ended_.empty()) return std::nullopt;
-        Completion first = ended_.front()->take();
+        Completion first = ended_.front().take();
         ended_.pop_front();
         return first;
     }

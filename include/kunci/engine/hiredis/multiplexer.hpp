@@ -41,7 +41,7 @@ class Multiplexer {
 
   public:
     class Call;
-    using Calls = std::list<std::unique_ptr<Call>>;
+    using Calls = std::list<Call>;
 
     class Call final : private Request, public Slot {
       public:
@@ -83,8 +83,8 @@ class Multiplexer {
     ~Multiplexer() {
         if (in_flight_ == 0) return;
         ClientLock lock{dispatcher().mutex};
-        for (const auto& each : open_) {
-            if (each->channel() != nullptr) each->channel()->abandon(*each);
+        for (Call& each : open_) {
+            if (each.channel() != nullptr) each.channel()->abandon(each);
         }
         dispatcher().queue.take_out([this](const Slot& each) { return each.owner() == this; });
         dispatcher().hand_over(lock);
@@ -97,8 +97,8 @@ class Multiplexer {
 
     /// Adds a command. It is sent together with the others when the thread waits.
     void add(const Command& command, Deadline deadline, std::uint64_t tag) {
-        fresh_.push_back(std::make_unique<Call>(*this, command, deadline, tag));
-        fresh_.back()->position = std::prev(fresh_.end());
+        fresh_.emplace_back(*this, command, deadline, tag);
+        fresh_.back().position = std::prev(fresh_.end());
         ++in_flight_;
     }
 
@@ -203,7 +203,7 @@ class Multiplexer {
 
     void enqueue_fresh(ClientLock& lock) noexcept {
         while (!fresh_.empty()) {
-            Call& call = *fresh_.front();
+            Call& call = fresh_.front();
             open_.splice(open_.end(), fresh_, call.position);
             next_end_ = (std::min)(next_end_, call.limit().deadline());
             try {
@@ -226,7 +226,7 @@ class Multiplexer {
         dispatcher().give_up_unsent(now, lock);
         Deadline next_end = (Deadline::max)();
         for (auto next = open_.begin(); next != open_.end();) {
-            Call& each = **next++;
+            Call& each = *next++;
             if (each.is_late(now)) {
                 dispatcher().give_up(each, now, lock);
             } else {
@@ -267,8 +267,8 @@ class Multiplexer {
         });
         if (dispatcher().sessions.connecting()) return;  // the connecting thread will send the queue
         Deadline longest = (Deadline::min)();
-        for (const auto& each : open_) {
-            if (each->channel() == nullptr) longest = (std::max)(longest, each->limit().deadline());
+        for (const Call& each : open_) {
+            if (each.channel() == nullptr) longest = (std::max)(longest, each.limit().deadline());
         }
         if (longest == (Deadline::min)()) return;
         if (now < outage.retry_at()) {

@@ -60,7 +60,7 @@ class Poller {
 
     [[nodiscard]] std::optional<Completion> next() {
         if (ended_.empty()) return std::nullopt;
-        std::optional<Completion> first{ended_.front()->take()};
+        std::optional<Completion> first{ended_.front().take()};
         ended_.pop_front();
         return first;
     }
