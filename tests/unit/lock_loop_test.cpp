@@ -301,6 +301,17 @@ TEST(LockLoop, ends_a_wait_on_time_behind_other_acquires) {
     EXPECT_EQ(bounded->error, Errc::not_sent_in_time);
 }
 
+TEST(LockLoop, ends_a_wait_on_time_if_later_releases_take_its_room) {
+    LoopBench bench;
+    std::vector<std::shared_ptr<kunci::detail::AsyncTenure>> tenures(protocol::Admission::most);
+    for (std::size_t i = 0; i < tenures.size(); ++i) tenures[i] = bench.lock(std::to_string(i));
+    bench.nodes.hanging = {0};
+    const auto bounded = bench.start_lock("k", {.wait_timeout = 200ms});
+    for (const auto& each : tenures) bench.start_release(each);
+    bench.pass(200ms);
+    EXPECT_EQ(bounded->error, Errc::not_sent_in_time);
+}
+
 TEST(LockLoop, lets_a_release_go_ahead_of_the_acquires_that_wait) {
     LoopBench bench;
     const auto tenure = bench.lock("k");

@@ -102,6 +102,7 @@ class Operation : public Task, public kunci::detail::AsyncCall::Running {
     std::list<Call> call_;              // at most one; a list, so that the end of the call needs no memory
     Operations* running_in_ = nullptr;  // null before the admission, and after the end
     std::list<std::unique_ptr<Operation>>::iterator place_;
+    bool has_timer_ = false;  // for the wait for its admission
 };
 
 /// Owns the operations of a client, and lets them begin in the order of their arrival. Releases and refreshes go
@@ -117,8 +118,6 @@ class Operations {
         auto* operation = new Kind{client_, call, std::forward<Arguments>(arguments)...};
         added.front().reset(operation);
         operation->place_ = added.begin();
-        if (next_queue() != nullptr || !client_.commands.has_room())
-            operation->signal();  // it may have to wait
         List& queue = Kind::is_urgent ? urgent_ : queued_;
         queue.splice(queue.end(), added);
         if (call) call->running = operation;
@@ -134,6 +133,7 @@ class Operations {
             running_.splice(running_.end(), *queue, queue->begin());
             client_.tasks.run_ready();
         }
+        start_timers_of_queued();
         ended_.clear();  // none of them is ready any more
     }
 
@@ -152,6 +152,15 @@ class Operations {
     [[nodiscard]] List* next_queue() {
         if (!urgent_.empty()) return &urgent_;
         return queued_.empty() ? nullptr : &queued_;
+    }
+
+    /// Lets each acquire that had to stay in the queue take one step, which returns its deadline.
+    void start_timers_of_queued() noexcept {
+        for (auto each = queued_.rbegin(); each != queued_.rend() && !(*each)->has_timer_; ++each) {
+            (*each)->has_timer_ = true;
+            (*each)->signal();
+        }
+        client_.tasks.run_ready();
     }
 
     Client& client_;
