@@ -44,10 +44,11 @@ constexpr std::string_view usage =
 
 What locks cost on an Asio event loop with one thread. Both parts run, unless one is named.
 
-held: 100 000 coroutines begin at once, and each takes a lock with a TTL of 15 s over one HiredisConnection.
-They hold the locks for 30 s, or for 10 minutes with --long. None may be lost. Holding may take 10 % of a
-core, and 400 bytes of the heap for each lock. All must be given back within 3 s. Then the same again, but the
-server is stopped for 5 s in the middle.
+held: 100 000 coroutines each take a lock with a TTL of 15 s over one HiredisConnection. They begin evenly
+over 5 s, because that is how refreshes lie after some minutes. They hold the locks for 30 s, or for 10 minutes
+with --long. None may be lost. Holding may take 10 % of a core, and 400 bytes of the heap for each lock. All
+must be given back within 3 s. Then the same again, but all begin at once, and the server is stopped for 5 s
+in the middle.
 
 lone: how long a coroutine takes to get a free lock and give it back, with server and client on one core. By
 hand means the same two commands with co_await on an Asio socket, with a new random token each time. Each run
@@ -77,6 +78,7 @@ void spawn(asio::io_context& context, Task task) {
 
 struct Holding {
     std::size_t locks;
+    std::chrono::milliseconds spread;  ///< The acquires begin evenly over this time.
     std::chrono::milliseconds time;
     std::chrono::milliseconds stop;  ///< Of the server, in the middle of `time`.
 };
@@ -86,26 +88,31 @@ class Stock {
   public:
     explicit Stock(int port) : locks_{context_.get_executor(), hiredis_to(port)} {}
 
-    Seconds take(std::size_t count) {
+    Seconds take(std::size_t count, Duration spread = {}) {
         guards_ = std::vector<AsyncLockGuard>(count);
-        return for_all(&Stock::take_one);
+        return for_all(&Stock::take_one, spread);
     }
     void hold(std::chrono::milliseconds time) {
         context_.restart();
         context_.run_for(time);
     }
-    Seconds give_back() { return for_all(&Stock::give_back_one); }
+    Seconds give_back() { return for_all(&Stock::give_back_one, {}); }
 
     /// How many locks were not ours any more when they were given back.
     [[nodiscard]] std::size_t lost() const { return lost_; }
 
   private:
     /// Starts a coroutine for each lock, and returns when all have ended.
-    Seconds for_all(Task (Stock::*action)(std::size_t)) {
+    Seconds for_all(Task (Stock::*action)(std::size_t), Duration spread) {
         const TimePoint begun = SteadyClock::now();
         ended_ = 0;
-        for (std::size_t i = 0; i < guards_.size(); ++i) spawn(context_, (this->*action)(i));
         context_.restart();
+        const Duration gap = spread / static_cast<Duration::rep>(guards_.size());
+        for (std::size_t i = 0; i < guards_.size(); ++i) {
+            spawn(context_, (this->*action)(i));
+            const TimePoint next = begun + gap * static_cast<Duration::rep>(i);
+            context_.run_for(saturating_until(SteadyClock::now(), next));
+        }
         while (ended_ < guards_.size()) context_.run_one();
         return SteadyClock::now() - begun;
     }
@@ -136,7 +143,7 @@ void measure_held(const Holding& holding, Judge& judge) {
     stock.take(1);  // what the client has once is not counted
     stock.give_back();
     const auto bytes_before = static_cast<double>(test::allocated_bytes());
-    const Seconds taking = stock.take(holding.locks);
+    const Seconds taking = stock.take(holding.locks, holding.spread);
 
     const auto cpu_before = cpu_time.now();
     const TimePoint begun = SteadyClock::now();
@@ -276,9 +283,9 @@ bool measure(bool quick, const Arguments& others) {
     std::cout << std::fixed;
     if (has("held") || !has("lone")) {
         const Holding holding =
-            quick ? Holding{50, 200ms, 100ms} : Holding{100'000, has("--long") ? 600s : 30s, 5s};
-        measure_held({holding.locks, holding.time, 0ms}, judge);
-        measure_held(holding, judge);
+            quick ? Holding{50, 50ms, 200ms, 100ms} : Holding{100'000, 5s, has("--long") ? 600s : 30s, 5s};
+        measure_held({holding.locks, holding.spread, holding.time, 0ms}, judge);
+        measure_held({holding.locks, 0ms, holding.time, holding.stop}, judge);
     }
     if (has("lone") || !has("held")) {
         stay_on_one_core();  // this part comes last, because that is for good

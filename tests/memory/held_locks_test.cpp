@@ -35,7 +35,9 @@ TEST(HeldLocks, take_little_memory_each) {
     EXPECT_TRUE(poll_until([&] { return bytes_each() < most; }, slack)) << bytes_each();
     // Each refresh sets the time to live of a key.
     ASSERT_TRUE(poll_until([&] { return server.executed("pexpire") >= 2 * count; }, 6s + slack));
-    EXPECT_TRUE(poll_until([&] { return bytes_each() < most; }, slack))
+    // The connection keeps its two send buffers of up to 64 KB, however many locks there are.
+    constexpr long buffers_each = 2L * 65'536 / static_cast<long>(count);
+    EXPECT_TRUE(poll_until([&] { return bytes_each() < most + buffers_each; }, slack))
         << "after refreshes: " << bytes_each();
     EXPECT_TRUE(std::ranges::all_of(guards, &LockGuard::held));
 }

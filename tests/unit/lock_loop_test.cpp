@@ -312,6 +312,20 @@ TEST(LockLoop, ends_a_wait_on_time_if_later_releases_take_its_room) {
     EXPECT_EQ(bounded->error, Errc::not_sent_in_time);
 }
 
+TEST(LockLoop, wakes_once_a_tick_for_locks_that_were_taken_one_after_another) {
+    LoopBench bench;
+    std::vector<std::shared_ptr<kunci::detail::AsyncTenure>> tenures(1000);
+    for (std::size_t i = 0; i < tenures.size(); ++i) {
+        tenures[i] = bench.lock(std::to_string(i), {.ttl = 3s});
+        bench.pass(1ms);
+    }
+    std::size_t wake_ups = 0;
+    for (const TimePoint end = bench.clock.now() + 6s; bench.wake_at < end; bench.settle(), ++wake_ups)
+        bench.clock.advance_to(bench.wake_at);
+    EXPECT_LE(wake_ups, 601U) << "a tick is 10 ms";
+    for (const auto& each : tenures) ASSERT_GT(each->remaining(), 1s);
+}
+
 TEST(LockLoop, lets_a_release_go_ahead_of_the_acquires_that_wait) {
     LoopBench bench;
     const auto tenure = bench.lock("k");

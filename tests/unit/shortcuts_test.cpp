@@ -10,6 +10,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <optional>
 #include <random>
 #include <tuple>
 #include <utility>
@@ -137,6 +138,83 @@ TEST(PlainAcquire, leaves_a_release_owed_if_its_outcome_never_comes) {
     BothWays both{1};
     catch_up(both.acquisition, started, nullptr, started);
     EXPECT_TRUE(both.lease.owes_a_release(HolderIs::unaware));
+}
+
+/// One random refresh of a held lease, which a tenure sends by the shortcut.
+struct RefreshBothWays {
+    explicit RefreshBothWays(std::uint64_t s) : seed{s} {
+        terms.auto_refresh = true;
+        if (terms.max_hold) terms.max_hold = terms.ttl / 2;  // it allows one refresh
+        PlainAcquire acquire{"lock:k", "token", terms, {started}};
+        EXPECT_TRUE(acquire.is_granted_by(LeaseScript::ok(), started));
+        auto compact = acquire.compact_lease(seed);
+        lease.emplace(compact.first, compact.second);
+        tenure.emplace(std::move(compact));
+        now = tenure->wake_at() + choices.one_of<Duration>({0ms, 1us, terms.ttl / 10});
+        lease->mend_clock_steps(time_of_day);
+    }
+
+    [[nodiscard]] std::pair<Request, Request> send() {
+        return {tenure->next_request(now, {}, id, time_of_day).value(),
+                lease->next_request(now, {}, id).value()};
+    }
+
+    static constexpr std::uint64_t id = 7;
+    std::uint64_t seed;
+    Choices choices{seed};
+    LeaseTerms terms = choices.terms();
+    std::optional<Duration> time_of_day = choices.flip() ? std::optional<Duration>{1000h} : std::nullopt;
+    std::optional<Lease> lease;
+    std::optional<Tenure> tenure;
+    TimePoint now;
+};
+
+TEST(PlainRefresh, sends_what_the_lease_sends_and_counts_as_unanswered_meanwhile) {
+    for (std::uint64_t seed = 0; seed < cases; ++seed) {
+        RefreshBothWays both{seed};
+        const auto [plain, full] = both.send();
+        ASSERT_EQ(both.tenure->verdict(), nullptr) << "it has made a lease";
+        ASSERT_EQ(plain.command.wire(), full.command.wire()) << seed;
+        ASSERT_EQ(std::tuple(plain.node, plain.id, plain.verb, plain.deadline, plain.recall),
+                  std::tuple(full.node, full.id, full.verb, full.deadline, full.recall));
+        ASSERT_FALSE(both.tenure->next_request(both.now)) << seed;
+        ASSERT_FALSE(both.tenure->refresh_if_older(both.now + 1ns, both.now)) << seed;
+        ASSERT_TRUE(both.tenure->has_requests());
+        const Tenure by_lease{*std::move(both.lease)};
+        ASSERT_TRUE(fields_of(*both.tenure) == fields_of(by_lease)) << seed;
+        both.tenure->end(both.now);
+        ASSERT_TRUE(both.tenure->begin_release().owes_a_release(HolderIs::there)) << seed;
+    }
+}
+
+TEST(PlainRefresh, ends_as_that_of_the_lease_does) {
+    std::uint64_t shortcuts = 0;
+    for (std::uint64_t seed = 0; seed < cases; ++seed) {
+        RefreshBothWays both{seed};
+        static_cast<void>(both.send());
+        Tenure by_lease{*std::move(both.lease)};
+        const Outcome outcome = both.choices.flip() ? both.choices.outcome() : LeaseScript::integer(-2);
+        const TimePoint end = by_lease.valid_until();
+        const auto now = both.choices.one_of<TimePoint>({both.now, both.now + 1us, end - 1ns, end});
+        const Verdict* plain = both.tenure->on_outcome(0, both.id, outcome, now);
+        const Verdict* full = by_lease.on_outcome(0, both.id, outcome, now);
+        ASSERT_EQ(plain == nullptr, full == nullptr) << seed;
+        ASSERT_TRUE(plain == nullptr || plain->answer == full->answer) << seed;
+        ASSERT_EQ(both.tenure->is_held(), by_lease.is_held()) << seed;
+        ASSERT_FALSE(both.tenure->has_requests());
+        ASSERT_TRUE(fields_of(*both.tenure) == fields_of(by_lease)) << seed;
+        if (both.tenure->verdict() == nullptr) ++shortcuts;
+    }
+    EXPECT_GT(shortcuts, cases / 20);
+}
+
+TEST(PlainRefresh, does_not_fit_after_an_unanswered_command) {
+    for (const Verb verb : {Verb::set, Verb::refresh}) {
+        CompactLease lease{KeyRecord::granted_until(started), started};
+        EXPECT_TRUE(PlainRefresh::fits(lease));
+        lease.key.note_unanswered(verb);
+        EXPECT_FALSE(PlainRefresh::fits(lease));
+    }
 }
 
 KnownToken random_token(Choices& choices) {

@@ -40,7 +40,7 @@ class TenureKeeper final : public kunci::detail::AsyncTenure,
 
     /// Has `keeper` watched and refreshed. If memory runs out, gives the lock back and rethrows.
     static void start(const std::shared_ptr<TenureKeeper>& keeper) try {
-        keeper->client_.loss_timer.watch(keeper, keeper->tenure_.held_until());
+        keeper->client_.loss_timer.watch(keeper, keeper->tenure_.watch_at(keeper->acquired_at_));
         if (keeper->grant().auto_refresh()) keeper->client_.refresher.keep(keeper, keeper->tenure_.wake_at());
     } catch (...) {
         keeper->tenure_.give_up_least_hold();

@@ -63,12 +63,12 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
     /// Registers the tenure with the loss timer and with a refresher, either its own or the shared one. If
     /// memory or threads run out, releases the lock and rethrows.
     void start(bool own_refresher) try {
-        const TimePoint refresh_at = tenure_.lock()->wake_at();
+        const auto [refresh_at, watch_at] = first_polls(*tenure_.lock());
         const bool refreshes = grant().auto_refresh();
         // On a connection that cannot submit, a shared refresher would make each lock wait for all others.
         const bool alone = own_refresher || !client_->transport().can_submit();
         if (refreshes && alone) extras(tenure_.lock()).own_refresher = client_->make_refresher();
-        client_->loss_timer().watch(this->shared_from_this(), tenure_.held_until());
+        client_->loss_timer().watch(this->shared_from_this(), watch_at);
         if (refreshes) refresher().keep(this->shared_from_this(), refresh_at);
     } catch (const std::exception&) {
         withdraw();
@@ -275,6 +275,10 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
     }
 
     // ---- noticing and reporting the loss ---------------------------------------------------------------
+
+    [[nodiscard]] std::pair<TimePoint, TimePoint> first_polls(const protocol::Tenure& tenure) const {
+        return {tenure.wake_at(), tenure.watch_at(acquired_at_)};
+    }
 
     [[nodiscard]] bool is_of(std::string_view lock_key) const override { return lock_key == key(); }
 

@@ -6,6 +6,7 @@
 #include <kunci/fencing_token.hpp>
 #include <kunci/time.hpp>
 
+#include <algorithm>
 #include <cstdint>
 #include <cstring>
 #include <memory>
@@ -75,6 +76,14 @@ struct Grant {
 /// The rest of the state of a lease on one node. It is enough only if the last command succeeded and no
 /// request is in flight.
 struct CompactLease {
+    /// A jitter seed that differs for each lease and each refresh.
+    [[nodiscard]] std::uint64_t seed(const Grant& grant) const {
+        const std::string_view token = grant.name.token();
+        std::uint64_t bytes = 0;
+        std::memcpy(&bytes, token.data(), (std::min)(token.size(), sizeof bytes));
+        return bytes + static_cast<std::uint64_t>(key.certain_until().time_since_epoch().count());
+    }
+
     KeyRecord key;
     TimePoint refresh_at;  ///< `TimePoint::max()`: never.
 };

@@ -209,7 +209,7 @@ class LeaseRecord {
 
     LeaseRecord(const Grant& grant, const CompactLease& compact)
         : LeaseRecord{LockKey::from_complete(grant.name.key()), grant.name.token(), grant.terms(),
-                      seed_of(grant, compact)} {
+                      compact.seed(grant)} {
         refreshes_.go_on(grant.refresh_until);
         release_.keep_taken_until(grant.taken_until);
         LeaseNode& node = nodes_[0];
@@ -276,14 +276,6 @@ class LeaseRecord {
         return (std::min)(
             saturating_add(now, terms_.operation_timeout),
             phase_ == Phase::releasing ? release_.ends_at(terms_.operation_timeout) : try_deadline_);
-    }
-
-    /// A jitter seed that differs for each lease and each refresh.
-    [[nodiscard]] static std::uint64_t seed_of(const Grant& grant, const CompactLease& compact) {
-        const std::string_view token = grant.name.token();
-        std::uint64_t seed = 0;
-        std::memcpy(&seed, token.data(), (std::min)(token.size(), sizeof seed));
-        return seed + static_cast<std::uint64_t>(compact.key.certain_until().time_since_epoch().count());
     }
 
     LockKey key_;

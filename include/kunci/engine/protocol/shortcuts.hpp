@@ -9,16 +9,19 @@
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/refresh_plan.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string_view>
 #include <utility>
 
-// Most locks have a plain life: one server, SET replies OK, and the release replies 1. These two classes
-// cover that without a `Lease`. It saves time, because a process finds its code cold after each system call.
+// Most locks have a plain life: one server, SET replies OK, each refresh succeeds, and the release replies 1.
+// These classes cover that without a `Lease`. It saves time, because a process finds its code and its data cold
+// after each system call.
 //
 // A shortcut sends the command that the lease would send first, and recognises only the plain reply. After
 // any other outcome the driver builds the lease and calls `catch_up`. So every other decision is the lease's.
@@ -87,6 +90,52 @@ class PlainAcquire {
     TryLimit limit_;
     TimePoint valid_until_;
     TimePoint granted_at_;
+};
+
+/// One refresh of a lease that is in compact form.
+struct PlainRefresh {
+    /// Whether all earlier commands of the lease were answered.
+    [[nodiscard]] static bool fits(const CompactLease& lease) {
+        return lease.key.is(KeyRecord::KeyState::ours) && !lease.key.may_revive();
+    }
+
+    /// `time_of_day`: see `Lease::mend_clock_steps`.
+    [[nodiscard]] std::optional<Request> request(std::uint64_t id,
+                                                 std::optional<Duration> time_of_day) const {
+        const auto make = [&] {
+            if (time_of_day) *time_of_day += valid_until.time_since_epoch();
+            return LockCommands{grant.name.key(), grant.name.token()}.refresh(scripts::Form::digest,
+                                                                              grant.ttl, time_of_day);
+        };
+        const Deadline deadline =
+            (std::min)(saturating_add(sent_at, grant.terms().refresh_timeout()), valid_until);
+        return std::optional<Request>{std::in_place, NodeIndex{0}, id, Verb::refresh, make, deadline, false};
+    }
+
+    [[nodiscard]] static bool is_granted_by(const Outcome& outcome) {
+        return outcome.has_reply() && outcome.reply().is(Reply::Kind::integer) &&
+               outcome.reply().integer() != -2;
+    }
+
+    /// The lease before the request was sent.
+    [[nodiscard]] CompactLease lease_before() const {
+        return {KeyRecord::granted_until(valid_until), sent_at};
+    }
+
+    /// REQUIRES: the refresh was granted before `valid_until`.
+    [[nodiscard]] CompactLease lease_after() const {
+        const LeaseTerms terms = grant.terms();
+        CompactLease lease = lease_before();
+        RefreshPlan refreshes{lease.seed(grant)};
+        refreshes.go_on(grant.refresh_until);
+        lease.key.make_certain_until(saturating_add(sent_at, terms.validity()));
+        lease.refresh_at = refreshes.after_success(terms, sent_at).value_or((TimePoint::max)());
+        return lease;
+    }
+
+    const Grant& grant;
+    TimePoint valid_until;  ///< Without this refresh.
+    TimePoint sent_at;      ///< The command must be sent after this.
 };
 
 /// The first attempt of a release.

@@ -1,9 +1,11 @@
 #pragma once
 
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/immortal.hpp>
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/node/refresh_plan.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>
@@ -27,7 +29,7 @@ namespace kunci::protocol {
 /// - notifying the holder of a loss, once (`take_loss`);
 /// - releasing in the background what no caller waits for, once (`take_remains`).
 ///
-/// Between two refreshes, a lease on one node is kept in compact form. `next_request`, `begin_release` and
+/// A lease on one node is kept in compact form, for as long as all goes well. `next_request`, `begin_release` and
 /// `take_remains` may have to allocate for the full `Lease`. Without memory they throw `std::bad_alloc`, and
 /// can be retried.
 class Tenure {
@@ -52,12 +54,15 @@ class Tenure {
     [[nodiscard]] std::optional<Request> next_request(TimePoint now, kunci::detail::NodeSet busy = {},
                                                       std::optional<std::uint64_t> id = std::nullopt,
                                                       std::optional<Duration> time_of_day = std::nullopt) {
-        if (!held(now)) return std::nullopt;
+        if (!held(now) || is_refreshing_) return std::nullopt;
         if (!lease_ && now >= grant_.refresh_until)
             compact_.refresh_at = (TimePoint::max)();  // the caller is late
         if (!lease_ && (busy.has(0) || now < compact_.refresh_at)) return std::nullopt;
+        if (token_is_shared_) time_of_day.reset();
+        if (!lease_ && PlainRefresh::fits(compact_))
+            return begin_plain_refresh(now, id.value_or(1), time_of_day);
         Lease& lease = expanded();
-        lease.mend_clock_steps(token_is_shared_ ? std::nullopt : time_of_day);
+        lease.mend_clock_steps(time_of_day);
         return lease.next_request(now, busy, id);
     }
 
@@ -65,7 +70,9 @@ class Tenure {
     /// because it extends nothing.
     const Verdict* on_outcome(NodeIndex node, std::uint64_t id, const Outcome& outcome, TimePoint now) {
         on_time(now);
-        if (!lease_) return nullptr;  // no request was in flight
+        if (std::exchange(is_refreshing_, false) && !lease_ && end_plain_refresh(id, outcome, now))
+            return &kunci::detail::immortal<Refreshed>();
+        if (!lease_) return nullptr;
         const Verdict* verdict = lease_->on_outcome(node, id, outcome, now);
         on_time(now);
         const bool in_vain = !is_held() && verdict != nullptr && verdict->answer == Verdict::Answer::yes;
@@ -75,7 +82,7 @@ class Tenure {
     [[nodiscard]] TimePoint wake_at(kunci::detail::NodeSet busy = {}) const {
         if (lease_) return lease_->wake_at(busy);
         const TimePoint end = compact_.key.certain_until();
-        return busy.has(0) ? end : (std::min)(end, compact_.refresh_at);
+        return busy.has(0) || is_refreshing_ ? end : (std::min)(end, compact_.refresh_at);
     }
 
     /// When to call `next_request` again. Empty if the tenure is over. A refresh that is due at a busy node is
@@ -103,13 +110,22 @@ class Tenure {
         bool is_held;
         bool refresh_is_late;    ///< The refresher may have overslept, as after a suspension.
         bool refresh_is_sooner;  ///< The next refresh was moved forward.
-        TimePoint again_at;      ///< When the lease expires, unless it is refreshed.
+        TimePoint again_at;      ///< See `watch_at`.
     };
     /// Notices a loss. `new_server_at`: see `refresh_if_older`.
     [[nodiscard]] Watch watch(TimePoint now, TimePoint new_server_at) noexcept {
         const bool is_held = held(now);
         const bool is_late = wake_at() <= now;
-        return {is_held, is_late, refresh_if_older(new_server_at, now), valid_until()};
+        return {is_held, is_late, refresh_if_older(new_server_at, now), watch_at(now)};
+    }
+
+    /// When to call `watch` next: at the last tick before the lease expires, and only then at the expiry itself.
+    /// Most leases have been refreshed by that tick. So they share one wake-up instead of causing one each.
+    [[nodiscard]] TimePoint watch_at(TimePoint now) const noexcept {
+        const TimePoint end = held_until();
+        if (!grant_.auto_refresh() || end <= now) return end;
+        const TimePoint tick = RefreshPlan::last_tick(grant_.terms(), end);
+        return tick > now ? tick : end;
     }
 
     /// Frees the full `Lease` if the compact form is enough. Call it when the verdict on a refresh is no
@@ -151,6 +167,7 @@ class Tenure {
         lease.forget_requests();
         if (was_lost()) lease.give_up_least_hold();
         lease_ = nullptr;
+        is_refreshing_ = false;
         is_releasing_ = true;
         return lease;
     }
@@ -241,7 +258,7 @@ class Tenure {
     [[nodiscard]] bool is_finished() const noexcept { return abandoned_ || release_is_certain_; }
 
     /// Whether a request is in flight.
-    [[nodiscard]] bool has_requests() const { return lease_ && lease_->has_requests(); }
+    [[nodiscard]] bool has_requests() const { return is_refreshing_ || (lease_ && lease_->has_requests()); }
 
     /// Only `give_up_least_hold` changes the grant, so it may be read while another thread makes other calls.
     [[nodiscard]] const Grant& grant() const noexcept { return grant_; }
@@ -264,6 +281,37 @@ class Tenure {
         lost,      // before the holder ended it; not reported yet
         reported,  // lost, and reported to the holder
     };
+
+    struct Refreshed : Verdict {
+        Refreshed() : Verdict{.answer = Answer::yes, .in_reply = true} {}
+    };
+
+    /// The refresh counts as unanswered until its outcome comes. So whatever happens meanwhile allows for it.
+    [[nodiscard]] std::optional<Request> begin_plain_refresh(TimePoint now, std::uint64_t id,
+                                                             std::optional<Duration> time_of_day) {
+        auto request = PlainRefresh{grant_, certain_until(), now}.request(id, time_of_day);
+        compact_.key.note_unanswered(Verb::refresh);
+        compact_.refresh_at = now;
+        is_refreshing_ = true;
+        return request;
+    }
+
+    /// Returns true if the lease was extended. Otherwise `lease_` awaits the outcome, unless memory has run out.
+    [[nodiscard]] bool end_plain_refresh(std::uint64_t id, const Outcome& outcome, TimePoint now) noexcept {
+        const PlainRefresh plain{grant_, certain_until(), compact_.refresh_at};
+        if (is_held() && PlainRefresh::is_granted_by(outcome)) {
+            compact_ = plain.lease_after();
+            return true;
+        }
+        try {
+            auto lease = std::make_unique<Lease>(grant_, plain.lease_before());
+            static_cast<void>(lease->next_request(plain.sent_at, {}, id));
+            lease_ = std::move(lease);
+        } catch (const std::bad_alloc&) {
+            compact_.refresh_at = saturating_add(now, grant_.terms().refresh_retry_interval());
+        }
+        return false;
+    }
 
     [[nodiscard]] Lease& expanded() {
         if (!lease_) lease_ = std::make_unique<Lease>(grant_, compact_);
@@ -294,6 +342,7 @@ class Tenure {
     TimePoint over_since_ = (TimePoint::max)();
     State state_ = State::held;
     bool abandoned_ = false;
+    bool is_refreshing_ = false;  // a `PlainRefresh` is in flight, since `compact_.refresh_at`
     bool is_releasing_ = false;
     bool release_is_certain_ = false;
     bool cleaned_up_ = false;

@@ -13,8 +13,9 @@
 namespace kunci::protocol {
 
 /// Schedules the refreshes of a held lease, for each node. A refresh is due `LeaseTerms::refresh_interval()`
-/// after the last successful request was sent, minus jitter. A failed refresh is retried soon, for as long as
-/// the lease lasts. Retries are less frequent if the error is permanent or the refresh is not urgent.
+/// after the last successful request was sent, or up to a tenth sooner. A failed refresh is retried soon, for
+/// as long as the lease lasts. Retries are less frequent if the error is permanent or the refresh is not
+/// urgent.
 class RefreshPlan {
   public:
     explicit RefreshPlan(std::uint64_t seed) : jitter_{seed} {}
@@ -40,15 +41,18 @@ class RefreshPlan {
     [[nodiscard]] std::optional<TimePoint> after_success(const LeaseTerms& terms, TimePoint sent_at) {
         if (!terms.auto_refresh) return std::nullopt;
         const Duration interval = terms.refresh_interval();
-        const TimePoint due = saturating_add(sent_at, interval) - jitter_.up_to(interval / 10);
-        const Duration tick = std::max<Duration>(interval / ticks_per_interval, Duration{1});
-        return if_allowed(due - due.time_since_epoch() % tick);
+        const Duration jitter = jitter_.up_to(interval / 10 - interval / ticks_per_interval);
+        return if_allowed(last_tick(terms, saturating_add(sent_at, interval) - jitter));
+    }
+
+    /// Rounds `time` down to a tick. Many leases are then due at once, and share one wake-up and one write.
+    [[nodiscard]] static TimePoint last_tick(const LeaseTerms& terms, TimePoint time) {
+        const Duration tick = std::max<Duration>(terms.refresh_interval() / ticks_per_interval, Duration{1});
+        return time - time.time_since_epoch() % tick;
     }
 
   private:
-    // Due times are rounded down to this many ticks per interval. If one thread refreshes many leases,
-    // several are then due at once and are sent together.
-    static constexpr int ticks_per_interval = 1000;
+    static constexpr int ticks_per_interval = 100;
 
     [[nodiscard]] std::optional<TimePoint> if_allowed(TimePoint due) const {
         return due < until_ ? std::optional{due} : std::nullopt;
