@@ -68,10 +68,11 @@ class Tenure {
 
     /// Like `Lease::on_outcome`. Also returns null for a refresh that succeeds after the tenure is over,
     /// because it extends nothing.
+    template <typename OnDemand = void>  // so that only a file with the engine makes the immortal object
     const Verdict* on_outcome(NodeIndex node, std::uint64_t id, const Outcome& outcome, TimePoint now) {
         on_time(now);
         if (std::exchange(is_refreshing_, false) && !lease_ && end_plain_refresh(id, outcome, now))
-            return &kunci::detail::immortal<Refreshed>();
+            return &kunci::detail::immortal<Refreshed<OnDemand>>();
         if (!lease_) return nullptr;
         const Verdict* verdict = lease_->on_outcome(node, id, outcome, now);
         on_time(now);
@@ -282,6 +283,7 @@ class Tenure {
         reported,  // lost, and reported to the holder
     };
 
+    template <typename OnDemand>
     struct Refreshed : Verdict {
         Refreshed() : Verdict{.answer = Answer::yes, .in_reply = true} {}
     };
