@@ -12,6 +12,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/connection/command.hpp
     include/kunci/connection/connection.hpp
     include/kunci/connection/error_phrases.hpp
+    include/kunci/connection/host_and_port.hpp
     include/kunci/connection/outcome.hpp
     include/kunci/connection/recall.hpp
     include/kunci/connection/reply.hpp
@@ -91,6 +92,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/driver/background_thread.hpp
     include/kunci/engine/driver/callback_executor.hpp
     include/kunci/engine/driver/condition.hpp
+    include/kunci/engine/driver/failover_watch.hpp
     include/kunci/engine/driver/fenced_client.hpp
     include/kunci/engine/driver/lock_client.hpp
     include/kunci/engine/driver/lock_engine.hpp
@@ -166,6 +168,9 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/wait.hpp
     include/kunci/engine/protocol/wait_report.hpp
     include/kunci/engine/protocol/waiting_line.hpp
+    include/kunci/engine/sentinel/answer.hpp
+    include/kunci/engine/sentinel/master_choice.hpp
+    include/kunci/engine/sentinel/sentinel_query.hpp
     include/kunci/errc.hpp
     include/kunci/error.hpp
     include/kunci/fenced_store.hpp
@@ -254,6 +259,9 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/hiredis/renewal.hpp
     include/kunci/engine/hiredis/reply_parser.hpp
     include/kunci/engine/hiredis/resolver.hpp
+    include/kunci/engine/hiredis/route.hpp
+    include/kunci/engine/hiredis/sentinel_link.hpp
+    include/kunci/engine/hiredis/sentinels.hpp
     include/kunci/engine/hiredis/server.hpp
     include/kunci/engine/hiredis/session.hpp
     include/kunci/engine/hiredis/sessions.hpp

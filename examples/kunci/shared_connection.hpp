@@ -24,6 +24,12 @@ class SharedConnection {
     }
     [[nodiscard]] std::string address() const { return connection_->address(); }
     void reconnect() const { connection_->reconnect(); }
+    void add_failover_listener(FailoverListener& listener) const {
+        connection_->add_failover_listener(listener);
+    }
+    void remove_failover_listener(FailoverListener& listener) const noexcept {
+        connection_->remove_failover_listener(listener);
+    }
 
     class Calls : public HiredisConnection::Calls {
       public:
@@ -44,6 +50,7 @@ class SharedConnection {
 
 static_assert(RecallingConnection<SharedConnection> && CancellableConnection<SharedConnection> &&
               SubmittingConnection<SharedConnection> && AddressedConnection<SharedConnection> &&
-              ReconnectingConnection<SharedConnection> && SubscribingConnection<SharedConnection>);
+              ReconnectingConnection<SharedConnection> && SubscribingConnection<SharedConnection> &&
+              FailoverConnection<SharedConnection>);
 
 }  // namespace kunci::command

@@ -41,6 +41,7 @@ enum class Errc {
     connection_lost,  ///< The connection broke or was closed before the reply arrived.
     no_answer,        ///< The deadline passed before the reply arrived.
     bad_reply,        ///< The reply does not follow the Redis protocol.
+    unacknowledged,   ///< Fewer replicas than `HiredisOptions::acknowledged_by` have confirmed the command.
 
     /// Group: the server replied with an error. The exception has its code word and text. The members are
     /// temporary: an acquire retries within `LockOptions::wait_timeout`, and a guard's refresh within the
@@ -71,6 +72,7 @@ enum class Errc {
     no_such_database,  ///< The database in the URL does not exist.
     not_redis,         ///< The peer is not Redis, or it requires TLS. Nothing was executed.
     tls_failed,        ///< One side rejected the other's certificate, or has no TLS. Nothing was executed.
+    no_such_master,    ///< The sentinels do not know the master name in the URL.
 };
 
 /// Returns the group of `code`, or `code` itself if it belongs to no group. A group has ten numbers. When
@@ -113,6 +115,8 @@ namespace detail {
             return "no answer came in time; the command may have been executed";
         case Errc::bad_reply:
             return "the answer is not Redis's protocol; the command may have been executed";
+        case Errc::unacknowledged:
+            return "too few replicas have confirmed the command; it may have been executed";
         case Errc::server_refused:
             return "the server answered with an error";
         case Errc::loading:
@@ -155,6 +159,8 @@ namespace detail {
             return "what listens at the server's address is not Redis, or wants TLS; nothing was executed";
         case Errc::tls_failed:
             return "client and server cannot agree on TLS; nothing was executed";
+        case Errc::no_such_master:
+            return "the sentinels do not know a master of this name";
     }
     return "unknown kunci error";
 }

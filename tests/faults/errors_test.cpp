@@ -177,13 +177,13 @@ TEST_P(Errors, that_pass_are_waited_out_with_few_commands_and_others_are_told_at
 TEST(ErrorsOfAllKinds, have_each_a_test) {
     std::set<Errc> caused;
     for (const auto& trouble : troubles()) caused.insert(trouble.code);
-    // Caused below, for clusters in the answers to the reports on servers, for young servers in the tests of the
-    // connection, and for tokens that are too old in those of the fenced store. No command of a lock has keys in two slots, and the heads of the groups stand for what is not known
-    // better.
-    for (const auto code : {Errc::lock_held, Errc::cancelled, Errc::lease_lost, Errc::name_not_found,
-                            Errc::tls_failed, Errc::not_sent_in_time, Errc::connection_lost, Errc::bad_reply,
-                            Errc::cluster_down, Errc::wrong_node, Errc::master_down, Errc::no_descriptors,
-                            Errc::cross_slot, Errc::not_redis, Errc::too_young, Errc::fenced_out}) {
+    // These are caused below, or in the tests of clusters, young servers, the fenced store, Sentinel URLs and
+    // acknowledged_by. No command of a lock has keys in two slots. A group's own code stands for an unknown cause.
+    for (const auto code :
+         {Errc::lock_held, Errc::cancelled, Errc::lease_lost, Errc::name_not_found, Errc::tls_failed,
+          Errc::not_sent_in_time, Errc::connection_lost, Errc::bad_reply, Errc::cluster_down,
+          Errc::wrong_node, Errc::master_down, Errc::no_descriptors, Errc::cross_slot, Errc::not_redis,
+          Errc::too_young, Errc::fenced_out, Errc::no_such_master, Errc::unacknowledged}) {
         caused.insert(code);
     }
     for (int value = 1; value < 200; ++value) {

@@ -74,6 +74,9 @@ struct Descriptor {
 /// - `subscribe()` opens a second connection, and sends SUBSCRIBE. It replaces an earlier subscription.
 /// - `next_message()` first returns a reply that confirms the subscription, and then each message as a string
 ///   reply. A fault ends the subscription. After `unsubscribe()` it returns nothing.
+///
+/// The poller may also have `bool take_failover()`, which replaces the listeners of `FailoverConnection`. It
+/// returns true once after each switch to another server. A switch must also make a descriptor ready.
 template <typename C>
 concept PollableConnection = Connection<C> && std::constructible_from<typename C::Poller, C&> &&
     requires(typename C::Poller& poller, const Command& command, Deadline deadline, std::uint64_t tag,

@@ -49,6 +49,7 @@ namespace kunci {
 /// | `AddressedConnection`    | the server's address in messages              |
 /// | `ReconnectingConnection` | switching to a new connection on request      |
 /// | `SubscribingConnection`  | waiting in a fair queue, instead of polling   |
+/// | `FailoverConnection`     | telling holders of a failover at once         |
 template <typename C>
 concept Connection = std::movable<C> && requires(C& c, const Command& command, Deadline deadline) {
     { c.execute(command, deadline) } -> std::same_as<Outcome>;
@@ -189,6 +190,36 @@ concept SubscribingConnection = Connection<C> && std::constructible_from<typenam
     { subscription.subscribe(channel, deadline) } -> std::same_as<bool>;
     { subscription.next(deadline) } -> std::same_as<std::optional<Outcome>>;
     { subscription.close() }
+    noexcept;
+};
+
+/// Is told when a `FailoverConnection` has switched to another server.
+class FailoverListener {
+  public:
+    /// Called on any thread. It does not block, and does not call the connection.
+    virtual void on_failover() noexcept = 0;
+
+  protected:
+    ~FailoverListener() = default;
+};
+
+/// A `Connection` that learns by itself that its server was replaced, for example from Redis Sentinel.
+///
+///     void add_failover_listener(FailoverListener& listener);
+///     void remove_failover_listener(FailoverListener& listener) noexcept;
+///
+/// The new server may lack the latest locks. So a lock client listens, and then refreshes all its guards at
+/// once. Without this, a holder learns of such a loss at its next refresh.
+///
+/// The connection must follow these rules:
+/// - It calls each listener after a switch. From then on, no command goes to the old server.
+/// - `remove_failover_listener()` waits for a call of that listener that is in progress. It ignores a
+///   listener that was not added.
+/// - Both functions are thread-safe. A forked child starts without listeners.
+template <typename C>
+concept FailoverConnection = Connection<C> && requires(C& c, FailoverListener& listener) {
+    c.add_failover_listener(listener);
+    { c.remove_failover_listener(listener) }
     noexcept;
 };
 

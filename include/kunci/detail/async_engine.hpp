@@ -38,6 +38,9 @@ class AsyncNodes {
     /// Empty if the connection provides none.
     [[nodiscard]] virtual std::string address(std::size_t node) = 0;
     virtual void reconnect(std::size_t node) = 0;
+    /// Returns true once after a node has switched to another server. The event loop calls `AsyncEngine::run`
+    /// when that has happened.
+    [[nodiscard]] virtual bool take_failover() { return false; }
 
     /// Starts a command, which gets exactly one outcome. The event loop calls `AsyncEngine::run` when that
     /// has arrived.

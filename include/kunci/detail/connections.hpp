@@ -65,6 +65,17 @@ class Connections : public Transport {
         if constexpr (ReconnectingConnection<C>) connections_[node].reconnect();
     }
 
+    void add_failover_listener([[maybe_unused]] FailoverListener& listener) final {
+        if constexpr (FailoverConnection<C>) {
+            for (C& each : connections_) each.add_failover_listener(listener);
+        }
+    }
+    void remove_failover_listener([[maybe_unused]] FailoverListener& listener) noexcept final {
+        if constexpr (FailoverConnection<C>) {
+            for (C& each : connections_) each.remove_failover_listener(listener);
+        }
+    }
+
   private:
     template <SubmittingConnection S>
     class OpenCalls final : public Calls {

@@ -79,6 +79,10 @@ class Transport {
     /// See ReconnectingConnection. Does nothing for other connection types.
     virtual void reconnect(NodeIndex node) = 0;
 
+    /// Both apply to every node. See FailoverConnection. They do nothing for other connection types.
+    virtual void add_failover_listener(FailoverListener& /*listener*/) {}
+    virtual void remove_failover_listener(FailoverListener& /*listener*/) noexcept {}
+
     /// If the nodes are known to be unable to form a quorum, returns the reason. Otherwise returns "".
     [[nodiscard]] virtual std::string misfit() { return {}; }
 

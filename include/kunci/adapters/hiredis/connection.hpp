@@ -22,7 +22,8 @@ namespace kunci {
 
 /// A connection to one Redis server, which uses hiredis to parse replies. It meets the requirements of
 /// `Connection`, `RecallingConnection`, `CancellableConnection`, `SubmittingConnection`,
-/// `AddressedConnection`, `ReconnectingConnection`, `SubscribingConnection` and `PollableConnection`.
+/// `AddressedConnection`, `ReconnectingConnection`, `SubscribingConnection`, `FailoverConnection` and
+/// `PollableConnection`.
 ///
 /// Every `execute()` keeps its deadline, whatever the name server, the network and the server do.
 ///
@@ -45,6 +46,11 @@ namespace kunci {
 /// command also waits for only half of its time, provided that the other half is enough to reconnect. Without
 /// a reply by then, it fails as `maybe_executed` with `Errc::connection_lost`, and a retry uses a new
 /// connection. Once that has happened, 100 ms count as idle.
+///
+/// **Sentinel.** With a `redis+sentinel://` URL, the server is the master that the sentinels name. From the
+/// first command on, each sentinel has one thread and one connection. At a failover, commands in flight fail as
+/// `maybe_executed`, and later ones go to the new master. While no sentinel answers, the last master stays in
+/// use.
 ///
 /// **Processes.** It never raises SIGPIPE. Programs started by this process do not inherit its file
 /// descriptor. A forked child closes its copy on first use, and makes its own connection.
@@ -159,17 +165,26 @@ class HiredisConnection {
         /// Returns the confirmation of the subscription, a message, or a fault at its end, if one has arrived.
         [[nodiscard]] KUNCI_INLINE std::optional<Outcome> next_message();
 
+        /// Returns true once after the sentinels have named another master.
+        [[nodiscard]] KUNCI_INLINE bool take_failover() noexcept;
+
       private:
         struct State;
         std::unique_ptr<State> state_;
     };
 
-    /// Returns `host:port/db`, or the path of the Unix socket, for messages. It never contains a password.
+    /// Returns `host:port/db`, or the path of the Unix socket, for messages. It never contains a password. With
+    /// a Sentinel URL it returns `host:port/db (master-name)`, with the current master once that is known.
     [[nodiscard]] KUNCI_INLINE std::string address() const;
 
     /// Sends later commands over a new connection, and resolves the host name again. Commands in flight still
     /// get their replies. Does nothing while eight connections are open, which bounds the use of descriptors.
     KUNCI_INLINE void reconnect();
+
+    /// Has `listener` told whenever the sentinels name another master. See `FailoverConnection`.
+    KUNCI_INLINE void add_failover_listener(FailoverListener& listener);
+    /// Undoes `add_failover_listener()`, and waits for a call of `listener` that is in progress.
+    KUNCI_INLINE void remove_failover_listener(FailoverListener& listener) noexcept;
 
   private:
     struct State;
@@ -182,6 +197,7 @@ static_assert(CancellableConnection<HiredisConnection>);
 static_assert(SubmittingConnection<HiredisConnection>);
 static_assert(ReconnectingConnection<HiredisConnection>);
 static_assert(SubscribingConnection<HiredisConnection>);
+static_assert(FailoverConnection<HiredisConnection>);
 static_assert(PollableConnection<HiredisConnection>);
 
 template <Connection C>

@@ -19,7 +19,7 @@ struct RedisCredentials {
 ///
 ///     kunci::HiredisConnection redis{"rediss://db.example.com", {.tls_ca_file = "ca.pem"}};
 ///
-/// The `tls_` options require a `rediss://` or `valkeys://` URL, and are rejected with any other.
+/// The `tls_` options require a URL that begins with `rediss` or `valkeys`, and are rejected with any other.
 ///
 /// The constructor reads the TLS files. They are read again for each new connection, so a renewed certificate
 /// takes effect without a restart. If they cannot be read then, the previous contents are used. A PEM file
@@ -45,8 +45,8 @@ struct HiredisOptions {
     std::string tls_key_file = {};
 
     /// The name or IP address that the server's certificate must match. By default this is the host in the
-    /// URL. Set it if you connect through a tunnel, for example. A name, but not an address, is also sent to
-    /// the server (SNI).
+    /// URL, or the master's host as the sentinels name it. Set it if you connect through a tunnel, for example.
+    /// It then applies to the sentinels, too. A name, but not an address, is also sent to the server (SNI).
     std::string tls_server_name = {};
 
     /// Ignored; do not use. It absorbs the sixth value of a positional initialiser. One release read that
@@ -106,6 +106,27 @@ struct HiredisOptions {
     /// old connection carries the commands meanwhile. After 95 % it takes no more commands, even if there is
     /// no replacement.
     TimeSpan max_connection_age = {};
+
+    /// The user for the sentinels of a `redis+sentinel://` URL. If empty, their default user. It needs
+    /// `+sentinel|master +sentinel|get-master-addr-by-name +subscribe +unsubscribe &*`.
+    std::string sentinel_user = {};
+
+    /// The password for the sentinels. The password in the URL, and `credentials`, are only for the master.
+    std::string sentinel_password = {};
+
+    /// How many replicas must have an acquire or a refresh before it counts. 0 switches the check off.
+    ///
+    /// This makes it rare that a failover loses a lock. It does not make it impossible: the replica that is
+    /// promoted may be another one. Releases and the writes of a `FencedStore` do not wait for replicas.
+    ///
+    /// The connection sends WAIT behind such a command, which costs one round trip from the master to its
+    /// replicas. The replicas get a quarter of the command's time, and at most 500 ms. If too few have it
+    /// then, the command fails with `Errc::unacknowledged`. An acquire retries and gives the key back, as after
+    /// a lost reply.
+    ///
+    /// With too few replicas, no lock is granted and held locks expire. A failover uses up one replica, so
+    /// keep this below their number. The user needs the right to WAIT.
+    int acknowledged_by = 0;
 };
 
 namespace hiredis_detail {

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <kunci/connection/host_and_port.hpp>
+
 #include <arpa/inet.h>
 
 #include <algorithm>
@@ -13,30 +15,40 @@
 #include <string>
 #include <string_view>
 #include <system_error>
+#include <utility>
+#include <vector>
 
 namespace kunci {
 
 /// The parts of a Redis URL, as returned by `parse_redis_url()`. Value type; not thread-safe.
 struct RedisUrl {
-    bool tls = false;           ///< True if the scheme is `rediss` or `valkeys`.
+    bool tls = false;           ///< True if the scheme begins with `rediss` or `valkeys`.
     std::string host;           ///< A name or an IP address, without brackets. Empty for a Unix socket.
     std::uint16_t port = 6379;  ///< The TCP port. Unused for a Unix socket.
     std::string socket_path;    ///< The path of the Unix socket. Empty for TCP.
     std::string user;           ///< The user name. Empty for the server's default user.
     std::string password;       ///< The password. Empty if there is none.
     int database = 0;           ///< The database number.
+    /// All hosts of a Sentinel URL, of which `host` and `port` repeat the first. Empty for any other URL.
+    std::vector<HostAndPort> hosts = {};
+    /// The name under which the sentinels know the master. Empty for any other URL.
+    std::string master_name = {};
 
     /// Returns true if the URL names a Unix socket.
     [[nodiscard]] bool is_unix_socket() const noexcept { return !socket_path.empty(); }
+    /// Returns true if the URL names sentinels and a master.
+    [[nodiscard]] bool is_sentinel() const noexcept { return !master_name.empty(); }
     /// Returns true if the URL has a user or a password.
     [[nodiscard]] bool has_credentials() const noexcept { return !user.empty() || !password.empty(); }
 
-    /// Returns `host:port/db`, or the socket's path, for messages. It contains neither user nor password.
+    /// Returns `host:port/db`, or the socket's path, for messages. It contains neither user nor password. A
+    /// Sentinel URL gives `host:port,host:port/db (master-name)`.
     [[nodiscard]] std::string address() const {
         if (is_unix_socket()) return socket_path;
-        const bool bracketed = host.find(':') != std::string::npos;
-        return (bracketed ? "[" + host + "]" : host) + ":" + std::to_string(port) + "/" +
-               std::to_string(database);
+        std::string text = HostAndPort{host, port}.text();
+        for (std::size_t i = 1; i < hosts.size(); ++i) text += "," + hosts[i].text();
+        text += "/" + std::to_string(database);
+        return is_sentinel() ? text + " (" + master_name + ")" : text;
     }
 };
 
@@ -52,13 +64,15 @@ class RedisUrlParser {
         if (rest_.empty()) fail("is empty; expected " + forms());
         if (rest_.find('\0') != std::string_view::npos) fail("contains a NUL byte");
         const std::string scheme = take_scheme();
+        const std::string server = scheme.substr(0, scheme.find('+'));
+        url_.tls = server == "rediss" || server == "valkeys";
+        const bool is_tcp = url_.tls || server == "redis" || server == "valkey";
         if (scheme == "unix") {
             parse_unix();
-        } else if (scheme == "redis" || scheme == "valkey") {
+        } else if (is_tcp && scheme == server) {
             parse_tcp();
-        } else if (scheme == "rediss" || scheme == "valkeys") {
-            url_.tls = true;
-            parse_tcp();
+        } else if (is_tcp && scheme == server + "+sentinel") {
+            parse_sentinel();
         } else {
             fail("has the unknown scheme '" + scheme + "'; expected " + forms());
         }
@@ -66,14 +80,19 @@ class RedisUrlParser {
     }
 
   private:
+    static constexpr std::string_view sentinel_form =
+        "redis+sentinel://[user[:password]@]host[:port][,host...]/master-name[/db]";
+    static constexpr std::uint16_t sentinel_port = 26379;
+    static constexpr std::size_t most_hosts = 16;  // each sentinel gets a thread
+
     [[noreturn]] static void fail(const std::string& what) {
         throw std::invalid_argument("kunci: the Redis URL " + what);
     }
 
     static std::string forms() {
         return "redis://[user[:password]@]host[:port][/db], the same with rediss://, valkey:// or "
-               "valkeys://, or "
-               "unix://[user[:password]@]/path[?db=n]";
+               "valkeys://, " +
+               std::string{sentinel_form} + ", or unix://[user[:password]@]/path[?db=n]";
     }
 
     std::string take_scheme() {
@@ -95,6 +114,41 @@ class RedisUrlParser {
         reject_stray_at_sign();
         authority = take_credentials(authority);
         parse_host_and_port(authority);
+        parse_end();
+    }
+
+    void parse_sentinel() {
+        const std::string_view authority = take_until("/?#");
+        reject_stray_at_sign();
+        parse_hosts(take_credentials(authority), sentinel_port);
+        if (rest_.starts_with('/')) rest_.remove_prefix(1);
+        url_.master_name = decode(take_until("/?#"), "master name");
+        if (url_.master_name.empty()) fail("has no master name; expected " + std::string{sentinel_form});
+        if (std::ranges::any_of(url_.master_name, is_blank))
+            fail("has a space or a control character in its master name");
+        parse_end();
+    }
+
+    void parse_hosts(std::string_view list, std::uint16_t default_port) {
+        for (std::size_t at = 0; at <= list.size();) {
+            const std::string_view one = list.substr(at, list.find(',', at) - at);
+            at += one.size() + 1;
+            if (one.empty())
+                fail("has an empty place in its list of hosts; expected " + std::string{sentinel_form});
+            url_.port = default_port;
+            parse_host_and_port(one);
+            HostAndPort host{url_.host, url_.port};
+            if (std::ranges::find(url_.hosts, host) != url_.hosts.end()) fail("names a host twice");
+            if (url_.hosts.size() == most_hosts)
+                fail("has more than " + std::to_string(most_hosts) + " hosts");
+            url_.hosts.push_back(std::move(host));
+        }
+        url_.host = url_.hosts.front().host;
+        url_.port = url_.hosts.front().port;
+    }
+
+    /// Parses the database, and rejects anything after it.
+    void parse_end() {
         if (rest_.starts_with('/')) {
             rest_.remove_prefix(1);
             const std::string_view database = take_until("?#");
@@ -179,13 +233,14 @@ class RedisUrlParser {
     void parse_host_name(std::string_view name) {
         if (name.empty()) missing_host();
         for (const char c : name) {
-            const auto byte = static_cast<unsigned char>(c);
-            if (byte <= ' ' || byte == 0x7F || c == '%' || c == '[') {
+            if (is_blank(c) || c == '%' || c == '[') {
                 fail("has a character in its host that no host name contains");
             }
         }
         url_.host = name;
     }
+
+    static bool is_blank(char c) { return static_cast<unsigned char>(c) <= ' ' || c == '\x7F'; }
 
     [[noreturn]] static void missing_host() { fail("has no host; expected redis://host[:port][/db]"); }
 
@@ -224,8 +279,9 @@ class RedisUrlParser {
     }
 
     [[noreturn]] void unknown_parameter(std::string_view name) const {
-        fail("has the unknown query parameter '" + std::string{name} + "'; expected " +
-             (url_.is_unix_socket() ? "?db=n only" : "none, and the db as redis://host:port/db"));
+        const std::string start = "has the unknown query parameter '" + std::string{name} + "'; expected ";
+        if (url_.is_sentinel()) fail(start + std::string{sentinel_form});
+        fail(start + (url_.is_unix_socket() ? "?db=n only" : "none, and the db as redis://host:port/db"));
     }
 
     static std::optional<int> number(std::string_view digits, int most) {
@@ -269,10 +325,15 @@ class RedisUrlParser {
 ///     redis://[user[:password]@]host[:port][/db]
 ///     rediss://[user[:password]@]host[:port][/db]     with TLS
 ///     unix://[user[:password]@]/path[?db=n]
+///     redis+sentinel://[user[:password]@]host[:port][,host...]/master-name[/db]
+///     rediss+sentinel://...                           with TLS, to the sentinels and to the master
 ///
 /// `valkey://` is the same as `redis://`, and `valkeys://` is the same as `rediss://`. The default port is
 /// 6379, and the default database is 0. User, password and path are percent-decoded. An IPv6 address goes in
 /// brackets. `redis://:password@host` has a password and no user.
+///
+/// The hosts of a Sentinel URL are the sentinels: at most 16, with the default port 26379. User and password
+/// are for the master. See `HiredisOptions::sentinel_password`.
 ///
 /// Throws `std::invalid_argument` for an invalid URL. The message says which part is wrong and what was
 /// expected. It never contains the password.

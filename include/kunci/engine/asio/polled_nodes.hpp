@@ -51,6 +51,8 @@ class PolledNodes final : public NodesOf<C> {
         return std::nullopt;
     }
 
+    bool take_failover() override { return std::exchange(has_failover_, false); }
+
     bool can_subscribe() const override { return true; }
     void subscribe(std::size_t node, std::string_view channel, Deadline deadline) override {
         unsubscribe();
@@ -76,7 +78,9 @@ class PolledNodes final : public NodesOf<C> {
             if (each.is_unwatched) each.descriptors.assume_ready();
             each.until = each.poller.poll(each.descriptors.list);
             each.descriptors.has_news = false;
-            may_have_news |= each.has_outcome() || &each == subscribed_;
+            if constexpr (requires { each.poller.take_failover(); })
+                has_failover_ |= each.poller.take_failover();
+            may_have_news |= each.has_outcome() || &each == subscribed_ || has_failover_;
         }
         return may_have_news;
     }
@@ -122,6 +126,7 @@ class PolledNodes final : public NodesOf<C> {
     typename Net::Executor executor_;
     std::deque<Link> links_;
     Link* subscribed_ = nullptr;
+    bool has_failover_ = false;
 };
 
 }  // namespace kunci::asio_detail

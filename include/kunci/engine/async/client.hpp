@@ -63,6 +63,7 @@ class Client final : common::WatchedNodes::Listener {
 
     /// Delivers the outcomes and messages that have arrived.
     void receive() {
+        if (async_nodes_.take_failover()) nodes.note_new_server();
         commands.deliver_ready();
         if (subscriber_) subscriber_->receive();
     }

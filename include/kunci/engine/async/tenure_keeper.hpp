@@ -40,6 +40,8 @@ class TenureKeeper final : public kunci::detail::AsyncTenure,
 
     /// Has `keeper` watched and refreshed. If memory runs out, gives the lock back and rethrows.
     static void start(const std::shared_ptr<TenureKeeper>& keeper) try {
+        // The server may have changed since the grant.
+        keeper->tenure_.refresh_if_older(keeper->client_.nodes.new_server_at(), keeper->acquired_at_);
         keeper->client_.loss_timer.watch(keeper, keeper->tenure_.watch_at(keeper->acquired_at_));
         if (keeper->grant().auto_refresh()) keeper->client_.refresher.keep(keeper, keeper->tenure_.wake_at());
     } catch (...) {

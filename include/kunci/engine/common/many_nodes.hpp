@@ -49,6 +49,12 @@ class ManyNodes final : public Transport {
 
     std::string address(protocol::NodeIndex node) override { return addresses_[node]; }
     void reconnect(protocol::NodeIndex node) override { servers_->reconnect(node); }
+    void add_failover_listener(FailoverListener& listener) override {
+        servers_->add_failover_listener(listener);
+    }
+    void remove_failover_listener(FailoverListener& listener) noexcept override {
+        servers_->remove_failover_listener(listener);
+    }
 
     [[nodiscard]] std::string misfit() override {
         SharedIdentities& shared = identities_.get();

@@ -30,7 +30,7 @@ class WatchedNodes final : public Transport {
   public:
     class Listener {
       public:
-        /// Called on the thread that received the first reply with a new origin.
+        /// Called on the thread that received the first reply with a new origin, or that reports a failover.
         virtual void on_new_server() noexcept = 0;
 
       protected:
@@ -46,8 +46,14 @@ class WatchedNodes final : public Transport {
     /// Null removes the listener. Does not wait for a call in progress.
     void set_listener(Listener* listener) noexcept { listener_ = listener; }
 
-    /// Returns when a new origin was last seen. A reply to a command sent earlier may be from the old server.
+    /// Returns when the server last changed. A reply to a command sent earlier may be from the old server.
     [[nodiscard]] TimePoint new_server_at() const noexcept { return new_server_at_; }
+
+    /// Records that a node may now be another server, and tells the listener.
+    [[gnu::noinline]] void note_new_server() noexcept {
+        new_server_at_ = clock_.now();
+        if (Listener* listener = listener_) listener->on_new_server();
+    }
 
     /// The nodes themselves, for commands whose failure says nothing about the locks.
     [[nodiscard]] Transport& unwatched() const noexcept { return *inner_; }
@@ -123,11 +129,6 @@ class WatchedNodes final : public Transport {
         } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch)
                                            // Out of memory: the next outcome will show the same.
         }
-    }
-
-    [[gnu::noinline]] void note_new_server() noexcept {
-        new_server_at_ = clock_.now();
-        if (Listener* listener = listener_) listener->on_new_server();
     }
 
     std::shared_ptr<Transport> inner_;

@@ -10,6 +10,7 @@
 #include <kunci/engine/driver/background_releaser.hpp>
 #include <kunci/engine/driver/background_thread.hpp>
 #include <kunci/engine/driver/callback_executor.hpp>
+#include <kunci/engine/driver/failover_watch.hpp>
 #include <kunci/engine/driver/loss_timer.hpp>
 #include <kunci/engine/driver/pump.hpp>
 #include <kunci/engine/driver/refresher.hpp>
@@ -217,7 +218,8 @@ class LockClient final : common::WatchedNodes::Listener {
               refresher{client.transport_, client.clock_},
               releaser{client.transport_, client.clock_,
                        protocol::background_timeout(client.options_.operation_timeout),
-                       [&room = client.waiting_room_](const LockKey& key) { room.call(key.view()); }} {}
+                       [&room = client.waiting_room_](const LockKey& key) { room.call(key.view()); }},
+              failover_watch{*client.transport_} {}
         void leave_to_parent() noexcept {
             refresher.leave_to_parent();
             releaser.leave_to_parent();
@@ -231,6 +233,7 @@ class LockClient final : common::WatchedNodes::Listener {
         BackgroundReleaser releaser;
         std::mutex subscriber_mutex;
         std::optional<Subscriber> subscriber;  // declared after the releaser, which it uses
+        FailoverWatch failover_watch;          // declared after the timer, which a failover wakes
     };
 
     /// Polls all guards, which brings their refreshes forward. The loss timer knows every guard.

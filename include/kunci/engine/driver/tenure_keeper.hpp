@@ -69,7 +69,13 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         const bool alone = own_refresher || !client_->transport().can_submit();
         if (refreshes && alone) extras(tenure_.lock()).own_refresher = client_->make_refresher();
         client_->loss_timer().watch(this->shared_from_this(), watch_at);
-        if (refreshes) refresher().keep(this->shared_from_this(), refresh_at);
+        if (!refreshes) return;
+        refresher().keep(this->shared_from_this(), refresh_at);
+        // The loss timer has missed this guard if the server changed between the grant and now.
+        const TimePoint new_server_at = client_->transport().new_server_at();
+        if (!protocol::Tenure::may_be_older(new_server_at, tenure_.held_until(), grant().ttl)) return;
+        tenure_.lock()->refresh_if_older(new_server_at, acquired_at_);
+        refresher().poll_now(*this);
     } catch (const std::exception&) {
         withdraw();
         throw;

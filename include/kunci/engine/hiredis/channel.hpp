@@ -11,6 +11,8 @@
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
+#include <sys/socket.h>
+
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
@@ -18,6 +20,7 @@
 #include <memory>
 #include <new>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -65,6 +68,7 @@ class Channel {
     bool suspect = false;                ///< Must be polled before its next use.
     bool polling = false;                ///< A thread is polling for late replies.
     bool retired = false;                ///< Accepts no further commands.
+    std::stop_token replaced;            ///< Is stopped once the server is no longer the master.
     std::unique_ptr<Channel> next_dead;  ///< Links the list that `Sessions::take_dead()` returns.
 
     [[nodiscard]] const Session& session() const noexcept { return *session_; }
@@ -195,6 +199,13 @@ class Channel {
     /// Stops all sending, even of commands that were already added.
     void mark_broken() noexcept { broken_ = true; }
 
+    /// Ends the session because its server is no longer the master. Wakes the reader. No further reply counts,
+    /// even if it has arrived.
+    void cut() noexcept {
+        broken_ = is_cut_ = true;
+        ::shutdown(session_->fd(), SHUT_RDWR);
+    }
+
     /// Prepares the bytes for `send()`.
     void load() noexcept {
         if (!unsent_) {
@@ -250,11 +261,11 @@ class Channel {
     [[nodiscard]] std::optional<Ending> take_ending() {
         // With more input than the commands account for, replies cannot be matched to commands.
         if (replies_.size() > in_flight() || (replies_.size() == in_flight() && session_->has_more())) {
-            replies_.clear();
-            ending_.reset();
-            return Ending{"malformed reply: more than one", Errc::bad_reply};
+            return end_now({"malformed reply: more than one", Errc::bad_reply});
         }
-        if (!ending_ && is_broken()) return Ending{write_error_.empty() ? cut_short : write_error_};
+        if (!is_broken()) return std::exchange(ending_, std::nullopt);
+        if (is_cut_) return end_now({"the sentinels have named another master"});
+        if (!ending_) return Ending{write_error_.empty() ? cut_short : write_error_};
         return std::exchange(ending_, std::nullopt);
     }
 
@@ -276,6 +287,13 @@ class Channel {
     /// A send buffer with a larger capacity is freed once it has been sent.
     static constexpr std::size_t most_kept = 1U << 16U;
     static constexpr const char* cut_short = "a thread was stopped while it used the connection";
+
+    /// Discards all input.
+    [[nodiscard]] Ending end_now(Ending ending) noexcept {
+        replies_.clear();
+        ending_.reset();
+        return ending;
+    }
 
     void append(const Command& command, Slot* slot) {
         const std::string_view wire = command.wire();
@@ -313,6 +331,7 @@ class Channel {
     bool unsent_ = false;
     bool blocked_ = false;
     bool broken_ = false;
+    bool is_cut_ = false;
     bool sending_ = false;  // owned by the writer
     std::string write_error_;
 

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/command.hpp>
+#include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
 #include <kunci/detail/cancellation.hpp>
@@ -11,6 +12,7 @@
 #include <kunci/engine/hiredis/dispatcher.hpp>
 #include <kunci/engine/hiredis/outage.hpp>
 #include <kunci/engine/hiredis/renewal.hpp>
+#include <kunci/engine/hiredis/sentinels.hpp>
 #include <kunci/engine/hiredis/slot.hpp>
 #include <kunci/engine/hiredis/target.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
@@ -44,25 +46,27 @@ namespace kunci::hiredis_detail {
 ///
 /// The client starts threads only to connect: for calls that cannot wait for the attempt, and to replace a
 /// session that is getting too old. "The mutex" is `Dispatcher::mutex`.
-class Client {
+class Client final : FailoverListener {
   public:
-    explicit Client(const Target& target)
-        : dispatcher_{target}, renewal_{dispatcher_, checked_max_connection_age(target.options)} {}
+    /// `target` and `sentinels` must outlive this. The client must be their first listener: the others send
+    /// commands that must not reach the old master.
+    Client(const Target& target, Sentinels& sentinels)
+        : sentinels_{sentinels},
+          dispatcher_{target, sentinels},
+          renewal_{dispatcher_, checked_max_connection_age(target.options)} {
+        sentinels_.add_listener(*this);
+    }
     Client(const Client&) = delete;
     Client& operator=(const Client&) = delete;
     ~Client() {
         const detail::CancellationDeferred deferred;
+        sentinels_.remove_listener(*this);
         stop_.request_stop();
         if (helper_.joinable()) helper_.join();
     }
 
     /// Called in a forked child instead of the destructor.
     void leave_to_parent() noexcept { dispatcher_.sessions.leave_to_parent(); }
-
-    /// "host:port/db", or the path of the Unix socket.
-    [[nodiscard]] const std::string& address() const noexcept {
-        return dispatcher_.sessions.server().address();
-    }
 
     /// Executes the command as the Connection requirements specify. `recall` may be null. Thread-safe.
     [[nodiscard]] Outcome execute(const Command& command, const Limit& limit, const Recall* recall) {
@@ -116,6 +120,12 @@ class Client {
     [[nodiscard]] bool is_connecting_for_others() const noexcept { return helping_; }
 
   private:
+    void on_failover() noexcept override {
+        ClientLock lock{dispatcher_.mutex};
+        dispatcher_.sessions.leave_old_master();
+        dispatcher_.hand_over(lock);
+    }
+
     void help(Deadline deadline) noexcept {
         const std::stop_token stop = stop_.get_token();
         const Command none{""};
@@ -298,6 +308,7 @@ class Client {
         return caller.limit().or_at((std::min)(caller.reply_deadline(), caller.now() + longest));
     }
 
+    Sentinels& sentinels_;
     Dispatcher dispatcher_;
     AdaptiveYield yielder_;
     std::stop_source stop_;

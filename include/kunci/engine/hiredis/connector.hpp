@@ -21,6 +21,7 @@
 #include <chrono>
 #include <cstddef>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -39,16 +40,28 @@ class Connector {
           url_{target.url},
           min_uptime_{checked_min_uptime(target.options)},
           is_renewed_{target.options.max_connection_age != TimeSpan{}},
+          uses_wait_{target.options.acknowledged_by != 0},
           login_{login_for(url_)},
           credentials_{target.options.credentials},
           plain_{!target.url.tls},
-          address_{target.url.address()},
-          where_{"redis at " + address_ + ": "} {}
+          where_{where_of(target)} {}
 
-    [[nodiscard]] const std::string& address() const noexcept { return address_; }
+    /// Leads further sessions to another server. Throws like the constructor.
+    /// REQUIRES: `target` differs from the first one only in its hosts.
+    void redirect(const Target& target) {
+        streams_ = StreamFactory{target};
+        resolver_ = Resolver{target.url};
+        served();
+        std::string where = where_of(target);
+        const std::lock_guard lock{where_mutex_};
+        where_.swap(where);
+    }
 
     /// The prefix of every message about this server.
-    [[nodiscard]] const std::string& where() const noexcept { return where_; }
+    [[nodiscard]] std::string where() const {
+        const std::lock_guard lock{where_mutex_};
+        return where_;
+    }
 
     /// Makes one attempt. Sets `session` on success, and returns a `not_sent` fault otherwise. Only the first
     /// reply shows whether the session is usable. `wanted_by` is the deadline of the call that needs the
@@ -81,7 +94,7 @@ class Connector {
             credentials_.has_function() ? "AUTH" : login_.first_step()};
         return Fault::not_sent(
             step == Step::name ? Errc::name_not_found : Errc::connect_timeout,
-            where_ + std::string{names[static_cast<std::size_t>(step)]} + ": no answer before the deadline");
+            where() + std::string{names[static_cast<std::size_t>(step)]} + ": no answer before the deadline");
     }
 
     /// Records that a session got a reply. Discards the cached result of the TLS probe.
@@ -97,11 +110,15 @@ class Connector {
 
     /// The fault for the error `text`, with which the server closed a new session.
     [[nodiscard]] Fault refusal(const std::string& text) const {
-        return login_.refusal("refused", text, where_);
+        return login_.refusal("refused", text, where());
     }
 
   private:
     enum class Step { name, socket, tls, credentials, login };
+
+    [[nodiscard]] static std::string where_of(const Target& target) {
+        return "redis at " + target.url.address() + ": ";
+    }
 
     [[nodiscard]] std::optional<Fault> try_address(std::unique_ptr<Session>& session,
                                                    const Endpoint& endpoint, const Limit& limit) {
@@ -147,7 +164,7 @@ class Connector {
     /// With renewal, the login always needs a reply. A new session must not replace a working one before
     /// that: the server may have reached its limit of clients.
     [[nodiscard]] Login login_for(const RedisUrl& login) const {
-        return Login{login, min_uptime_, is_renewed_};
+        return Login{login, min_uptime_, is_renewed_, uses_wait_};
     }
 
     /// Returns a fault if the server closed the connection silently because it requires TLS.
@@ -171,10 +188,11 @@ class Connector {
     RedisUrl url_;
     std::chrono::seconds min_uptime_;
     bool is_renewed_;
+    bool uses_wait_;
     Login login_;  // with the credentials from the URL
     CredentialSource credentials_;
     bool plain_;
-    std::string address_;
+    mutable std::mutex where_mutex_;  // the connecting thread needs it only to write
     std::string where_;
     std::optional<Endpoint> reached_;       // the address of the latest session
     std::atomic<Step> step_{Step::socket};  // the current step of the running attempt

@@ -43,11 +43,19 @@ KUNCI_INLINE Outcome HiredisConnection::execute(const Command& command, Deadline
 }
 
 KUNCI_INLINE std::string HiredisConnection::address() const {
-    return state_->get().client.address();
+    return state_->get().sentinels.address();
 }
 
 KUNCI_INLINE void HiredisConnection::reconnect() {
     state_->get().client.reconnect();
+}
+
+KUNCI_INLINE void HiredisConnection::add_failover_listener(FailoverListener& listener) {
+    state_->get().sentinels.add_listener(listener);
+}
+
+KUNCI_INLINE void HiredisConnection::remove_failover_listener(FailoverListener& listener) noexcept {
+    if (hiredis_detail::Server* server = state_->find()) server->sentinels.remove_listener(listener);
 }
 
 struct HiredisConnection::Calls::State : detail::PerProcess<hiredis_detail::Calls> {};
@@ -73,7 +81,8 @@ KUNCI_INLINE void HiredisConnection::Calls::wake() noexcept {
 }
 
 struct HiredisConnection::Subscription::State : hiredis_detail::Subscription {
-    explicit State(hiredis_detail::Server& server) : Subscription{server.target, server.subscribed} {}
+    explicit State(hiredis_detail::Server& server)
+        : Subscription{server.target, server.sentinels, server.subscribed} {}
 };
 
 KUNCI_INLINE HiredisConnection::Subscription::Subscription(HiredisConnection& connection)
@@ -92,7 +101,7 @@ KUNCI_INLINE void HiredisConnection::Subscription::close() noexcept {
     state_->close();
 }
 
-struct HiredisConnection::Poller::State : hiredis_detail::Poller {
+struct HiredisConnection::Poller::State final : hiredis_detail::Poller {
     using Poller::Poller;
 };
 
@@ -127,6 +136,10 @@ KUNCI_INLINE void HiredisConnection::Poller::unsubscribe() noexcept {
 
 KUNCI_INLINE std::optional<Outcome> HiredisConnection::Poller::next_message() {
     return state_->next_message();
+}
+
+KUNCI_INLINE bool HiredisConnection::Poller::take_failover() noexcept {
+    return state_->take_failover();
 }
 
 }  // namespace kunci

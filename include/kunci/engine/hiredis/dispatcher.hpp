@@ -8,6 +8,7 @@
 #include <kunci/engine/hiredis/channel.hpp>
 #include <kunci/engine/hiredis/login.hpp>
 #include <kunci/engine/hiredis/queue.hpp>
+#include <kunci/engine/hiredis/sentinels.hpp>
 #include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/sessions.hpp>
 #include <kunci/engine/hiredis/slot.hpp>
@@ -36,7 +37,7 @@ namespace kunci::hiredis_detail {
 /// meanwhile.
 class Dispatcher {
   public:
-    explicit Dispatcher(const Target& target) : sessions{target} {}
+    Dispatcher(const Target& target, Sentinels& sentinels) : sessions{target, sentinels} {}
 
     detail::SmallMutex mutex;
     Queue queue;        ///< Guarded by the mutex.
@@ -169,7 +170,7 @@ class Dispatcher {
         }
         if (!sent && sessions.current() == nullptr) {
             if (const Fault* wrong = sessions.outage().wrong_server()) return *wrong;
-            if (sessions.connecting()) return sessions.server().not_yet();
+            if (sessions.connecting()) return sessions.not_yet();
             return unsent(Errc::connect_timeout, "no connection before the deadline");
         }
         if (!sent) return unsent(Errc::not_sent_in_time, "the deadline came before it could be sent");

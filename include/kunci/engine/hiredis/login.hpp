@@ -27,6 +27,9 @@ namespace kunci::hiredis_detail {
 /// The name, in messages, of the login step that asks for the server's uptime.
 inline constexpr std::string_view asking_for_uptime = "INFO for min_uptime";
 
+/// The same for the step that tests WAIT.
+inline constexpr std::string_view trying_wait = "WAIT for acknowledged_by";
+
 /// Whether the error says that the server has reached its limit of connections.
 [[nodiscard]] inline bool is_max_clients_error(std::string_view text) {
     return text.starts_with("ERR max ") && kunci::detail::has_phrase_for(Errc::too_many_clients, text);
@@ -38,7 +41,9 @@ inline constexpr std::string_view asking_for_uptime = "INFO for min_uptime";
     if (const auto known = not_executed_error(word)) return *known;
     if (word == "DENIED") return Errc::not_permitted;  // protected mode
     if (is_max_clients_error(text)) return Errc::too_many_clients;
-    if (step == asking_for_uptime) return Errc::misconfigured;  // the server lacks INFO, permanently
+    if (text.starts_with("ERR WAIT cannot be used with ")) return Errc::read_only;  // "... replica instances"
+    // The server lacks the command, permanently.
+    if (step == asking_for_uptime || step == trying_wait || step == "ROLE") return Errc::misconfigured;
     if (word == "ERR" && step == "AUTH") return Errc::not_permitted;
     return word == "ERR" && step == "SELECT" ? Errc::no_such_database : Errc::server_refused;
 }
@@ -72,13 +77,24 @@ inline constexpr std::string_view asking_for_uptime = "INFO for min_uptime";
     return std::chrono::seconds{(std::max)(told, std::int64_t{1}) - 1};
 }
 
-/// The commands that start every new connection: AUTH, SELECT, INFO and PING, each only if needed. They go
-/// out in one write. If none is needed, nothing is sent.
+/// Returns the role in a reply to ROLE or to HELLO, or an empty view if it has none.
+[[nodiscard]] inline std::string_view role_in(const Reply& reply) {
+    const std::vector<Reply>& parts = reply.elements();
+    for (std::size_t i = 0; i + 1 < parts.size(); i += 2) {
+        if (parts[i].text() == "role") return parts[i + 1].text();
+    }
+    return parts.empty() ? std::string_view{} : parts.front().text();
+}
+
+/// The commands that start every new connection: AUTH, SELECT, ROLE, INFO, WAIT and PING, each only if needed.
+/// They go out in one write. If none is needed, nothing is sent.
 class Login {
   public:
     /// A server with less uptime than `min_uptime` is rejected; 0 disables the check. If `needs_answer` is
-    /// set and no other command is needed, the login sends PING.
-    explicit Login(const RedisUrl& url, std::chrono::seconds min_uptime = {}, bool needs_answer = false)
+    /// set and no other command is needed, the login sends PING. `uses_wait`: a server that refuses WAIT is
+    /// rejected. A server that sentinels have named must be a master.
+    explicit Login(const RedisUrl& url, std::chrono::seconds min_uptime = {}, bool needs_answer = false,
+                   bool uses_wait = false)
         : password_{url.password}, has_user_{!url.user.empty()}, min_uptime_{min_uptime} {
         if (url.has_credentials()) {
             Command auth{"AUTH"};
@@ -86,7 +102,9 @@ class Login {
             add_step("AUTH", auth.add(url.password));
         }
         if (url.database != 0) add_step("SELECT", Command{"SELECT"}.add(url.database));
+        if (url.is_sentinel()) add_step("ROLE", Command{"ROLE"});
         if (min_uptime_.count() != 0) add_step(asking_for_uptime, Command{"INFO"}.add("server"));
+        if (uses_wait) add_step(trying_wait, Command{"WAIT"}.add(0).add(1));
         // With TLS 1.3, only a reply shows that the server has accepted the client's certificate.
         if ((url.tls || needs_answer) && steps_.empty()) add_step("PING", Command{"PING"});
     }
@@ -98,13 +116,18 @@ class Login {
         const std::string unsent = session.send(bytes_, limit);
         std::vector<Reply> replies;
         std::optional<Ending> ending;
+        bool lacks_role = false;
         for (std::size_t i = 0; i < steps_.size(); ++i) {
             // Read even if sending failed: a server that refuses a connection says why before it closes.
             while (replies.size() <= i && !ending) ending = session.receive(replies, limit);
             if (replies.size() <= i) return no_answer(steps_[i], *ending, unsent, where);
-            if (std::optional<Fault> fault = check_reply(steps_[i], replies[i], where)) return fault;
+            if (steps_[i] == "ROLE" && is_forbidden(replies[i])) {
+                lacks_role = true;
+            } else if (std::optional<Fault> fault = check_reply(steps_[i], replies[i], where)) {
+                return fault;
+            }
         }
-        return std::nullopt;
+        return lacks_role ? ask_role_by_hello(session, where, limit) : std::nullopt;
     }
 
     /// The name of the first step, for messages.
@@ -119,6 +142,21 @@ class Login {
     }
 
   private:
+    [[nodiscard]] static bool is_forbidden(const Reply& reply) {
+        return reply.is(Reply::Kind::error) &&
+               (reply.text().starts_with("NOPERM") || reply.text().starts_with("ERR unknown command"));
+    }
+
+    /// Many accounts lack ROLE, because Redis counts it as dangerous. No ACL rule can forbid HELLO.
+    [[nodiscard]] std::optional<Fault> ask_role_by_hello(Session& session, const std::string& where,
+                                                         const Limit& limit) const {
+        const std::string unsent = session.send(Command{"HELLO"}.add(2).wire(), limit);
+        std::vector<Reply> replies;
+        const std::optional<Ending> ending = session.receive(replies, limit);
+        return replies.empty() ? no_answer("HELLO", *ending, unsent, where)
+                               : check_reply("ROLE", replies[0], where);
+    }
+
     /// Returns a fault if this reply means that the login has failed.
     [[nodiscard]] std::optional<Fault> check_reply(std::string_view step, const Reply& reply,
                                                    const std::string& where) const {
@@ -126,6 +164,10 @@ class Login {
             // PING only tests the stream, so it does not matter that the user lacks the right to it.
             if (step == "PING" && reply.text().starts_with("NOPERM")) return std::nullopt;
             return refusal(step, reply.text(), where);
+        }
+        if (step == "ROLE" && role_in(reply) != "master") {
+            return Fault::not_sent(Errc::read_only,
+                                   where + "the sentinels name this server, but it is not a master");
         }
         return step == asking_for_uptime ? check_uptime(reply.text(), where) : std::nullopt;
     }

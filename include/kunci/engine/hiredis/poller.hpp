@@ -13,6 +13,7 @@
 #include <poll.h>
 
 #include <algorithm>
+#include <atomic>
 #include <cstdint>
 #include <list>
 #include <optional>
@@ -24,12 +25,15 @@ namespace kunci::hiredis_detail {
 
 /// Implements `HiredisConnection::Poller`. It does what `Calls` does for a thread, but an event loop takes the
 /// place of poll(2). Not thread-safe.
-class Poller {
+class Poller : FailoverListener {
   public:
-    explicit Poller(Server& server) : server_{server} {}
+    explicit Poller(Server& server) : server_{server} { server_.sentinels.add_listener(*this); }
     Poller(const Poller&) = delete;
     Poller& operator=(const Poller&) = delete;
-    ~Poller() { multiplexer_.hand_over(); }
+    virtual ~Poller() {
+        server_.sentinels.remove_listener(*this);
+        multiplexer_.hand_over();
+    }
 
     void submit(const Command& command, Deadline deadline, std::uint64_t tag) {
         multiplexer_.add(command, deadline, tag);
@@ -50,7 +54,7 @@ class Poller {
             if (!subscription_.empty()) subscription_.front().receive(has_message, messages_);
             polls_.clear();
             until_ = multiplexer_.prepare_poll(polls_);
-        } while ((multiplexer_.in_flight() != 0 || !subscription_.empty()) && !waker_.fall_asleep());
+        } while (may_be_notified() && !waker_.fall_asleep());
         if (!closed_.empty())
             closed_.remove_if([](const PolledSubscription& each) { return !each.is_connecting(); });
         list(descriptors);
@@ -84,7 +88,20 @@ class Poller {
         return first;
     }
 
+    [[nodiscard]] bool take_failover() noexcept {
+        return has_failover_.load() && has_failover_.exchange(false);
+    }
+
   private:
+    void on_failover() noexcept override {
+        has_failover_ = true;
+        waker_.notify();
+    }
+
+    [[nodiscard]] bool may_be_notified() const noexcept {
+        return multiplexer_.in_flight() != 0 || !subscription_.empty() || !server_.sentinels.empty();
+    }
+
     // The waker has the id 0, sessions have even ids, and subscriptions odd ones.
     [[nodiscard]] static std::uint64_t id_of_session(std::uint64_t number) { return 2 * number; }
     [[nodiscard]] std::uint64_t id_of_subscription() const { return 2 * subscriptions_ + 1; }
@@ -124,6 +141,7 @@ class Poller {
 
     Server& server_;
     Waker waker_;
+    std::atomic<bool> has_failover_{false};
     Multiplexer multiplexer_{server_.client, waker_};
     Multiplexer::Calls ended_;  // settled calls that next() has not returned yet
     std::vector<pollfd> polls_;

@@ -2,6 +2,7 @@
 
 #include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/engine/hiredis/client.hpp>
+#include <kunci/engine/hiredis/sentinels.hpp>
 #include <kunci/engine/hiredis/subscription.hpp>
 #include <kunci/engine/hiredis/target.hpp>
 
@@ -29,17 +30,20 @@ namespace kunci::hiredis_detail {
     return target;
 }
 
-/// What a `HiredisConnection` has in one process: the client for commands, and what subscriptions need.
+/// What a `HiredisConnection` has in one process: its sentinels, the client for commands, and what subscriptions need.
 struct Server {
-    explicit Server(const Target& given) : target{with_serial_credentials(given)}, client{target} {}
+    explicit Server(const Target& given)
+        : target{with_serial_credentials(given)}, sentinels{target}, client{target, sentinels} {}
 
     /// Called in a forked child instead of the destructor.
     void leave_to_parent() noexcept {
+        sentinels.leave_to_parent();
         client.leave_to_parent();
         subscribed.leave_to_parent();
     }
 
     const Target target;
+    Sentinels sentinels;
     Client client;
     SubscribedSockets subscribed;
 };

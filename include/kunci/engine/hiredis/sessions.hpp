@@ -9,6 +9,8 @@
 #include <kunci/engine/hiredis/idle_link.hpp>
 #include <kunci/engine/hiredis/login.hpp>
 #include <kunci/engine/hiredis/outage.hpp>
+#include <kunci/engine/hiredis/route.hpp>
+#include <kunci/engine/hiredis/sentinels.hpp>
 #include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/slot.hpp>
 #include <kunci/engine/hiredis/socket_mark.hpp>
@@ -33,7 +35,8 @@ namespace kunci::hiredis_detail {
 /// stay open while a caller waits for a reply on them. Guarded by the client's mutex, except where noted.
 class Sessions {
   public:
-    explicit Sessions(const Target& target) : connector_{target} {}
+    /// `target` and `sentinels` must outlive this.
+    Sessions(const Target& target, Sentinels& sentinels) : route_{target, sentinels} {}
 
     /// Called in a forked child instead of the destructor. Does not need the mutex.
     void leave_to_parent() noexcept {
@@ -41,7 +44,9 @@ class Sessions {
     }
 
     /// The connector, for the server's address and the meaning of its refusals. Does not need the mutex.
-    [[nodiscard]] const Connector& server() const noexcept { return connector_; }
+    [[nodiscard]] const Connector& server() const noexcept { return route_.connector(); }
+    /// The fault for a call that ends while a thread is connecting.
+    [[nodiscard]] Fault not_yet() const { return route_.not_yet(); }
 
     /// The channel that takes new commands, or null.
     [[nodiscard]] Channel* current() const noexcept { return current_; }
@@ -69,7 +74,8 @@ class Sessions {
     [[nodiscard]] const Outage& outage() const noexcept { return outage_; }
     [[nodiscard]] const ConnectTime& connect_time() const noexcept { return connect_time_; }
 
-    /// Establishes the current session, or returns a fault. Unlocks the mutex meanwhile.
+    /// Establishes the current session, or returns a fault. Unlocks the mutex meanwhile. After a failover
+    /// during the attempt it does neither, and the caller must try again.
     /// REQUIRES: no thread is connecting.
     [[nodiscard]] std::optional<Fault> connect(Caller& caller, const Limit& limit, ClientLock& lock) {
         const TimePoint begun = caller.now();
@@ -81,9 +87,10 @@ class Sessions {
         {
             const ScopedRole role{connecting_, lock};
             dead.reset();
-            fault = connector_.connect(session, limit, wanted_by);
+            fault = route_.connect(session, limit, wanted_by);
         }
         caller.update_now();
+        if (route_.replaced().stop_requested()) return std::nullopt;
         if (fault) {
             outage_.failed(*fault, caller.now());
             connect_time_.failed(begun, limit.has_passed(caller.now()));
@@ -102,8 +109,9 @@ class Sessions {
         std::unique_ptr<Session> session;
         {
             const ScopedRole role{connecting_, lock};
-            if (connector_.connect(session, limit, limit.deadline())) return false;
+            if (route_.connect(session, limit, limit.deadline())) return false;
         }
+        if (route_.replaced().stop_requested()) return false;
         const TimePoint now = SteadyClock::now();
         if (current_ != nullptr) retire(*current_);
         open(std::move(session), now, now - begun);
@@ -119,14 +127,37 @@ class Sessions {
         if (channel.suspect) note_error(channel, reply.text());
         if (!std::exchange(channel.proven, true)) {
             outage_.ended();
-            connector_.served();
+            route_.connector().served();
         }
     }
 
     /// Records that a session is overdue or has ended. If it never got a reply, that counts as a failure to
     /// connect.
     void note_failure(const Channel& channel, const Fault& fault) {
+        route_.suspect();
         if (!channel.proven) outage_.failed(fault, channel.made_at());
+    }
+
+    /// Records that the server has too few replicas. It may be a replaced master, whose replicas now follow the
+    /// new one.
+    void note_lone_master(Channel& channel) noexcept {
+        route_.suspect();
+        // This may still be the right server. The pause avoids a new connection for each command.
+        constexpr Duration pause = std::chrono::seconds{1};
+        const TimePoint now = SteadyClock::now();
+        if (channel.retired || now < stay_with_lone_master_until_) return;
+        stay_with_lone_master_until_ = now + pause;
+        retire(channel);
+    }
+
+    /// Ends the sessions with a replaced master. Its failures must not delay the first attempt at the new one.
+    void leave_old_master() noexcept {
+        for (const auto& channel : channels_) {
+            if (!channel->replaced.stop_requested()) continue;
+            retire(*channel);
+            channel->cut();
+        }
+        outage_.ended();
     }
 
     /// Records that a link which had been idle did not answer. Retires the link's successor if that has
@@ -153,7 +184,7 @@ class Sessions {
         if (channel.proven || connecting_) return std::nullopt;
         const ScopedFlag still_reading{channel.reading};  // keeps the other callers waiting for the result
         const ScopedRole role{connecting_, lock};
-        return connector_.not_redis(channel.session(), ending, limit);
+        return route_.connector().not_redis(channel.session(), ending, limit);
     }
 
     // ---- for a thread that leaves ---------------------------------------------------------------------
@@ -186,13 +217,9 @@ class Sessions {
 
     /// Retires the channel if the address may lead to another master by now.
     void note_error(Channel& channel, std::string_view text) {
-        if (is_replica_error(text)) return retire(channel);
-        if (channel.retired || !is_no_replicas_error(text)) return;
-        // This may still be the right server. The pause avoids a new connection for each command.
-        constexpr Duration pause = std::chrono::seconds{1};
-        const TimePoint now = SteadyClock::now();
-        if (now < stay_with_lone_master_until_) return;
-        stay_with_lone_master_until_ = now + pause;
+        if (is_no_replicas_error(text)) return note_lone_master(channel);
+        if (!is_replica_error(text)) return;
+        route_.suspect();
         retire(channel);
     }
 
@@ -202,10 +229,11 @@ class Sessions {
             std::move(session), mark != marks_.end() ? mark : nullptr, now, connecting));
         current_ = channels_.back().get();
         current_->number = ++opened_;
+        current_->replaced = route_.replaced();
         if (network_forgets_) current_->sound_for = forgettable_link_is_sound_for;
     }
 
-    Connector connector_;  // owned by the connecting thread, except for its thread-safe members
+    Route route_;  // owned by the connecting thread, except for its thread-safe members
     std::array<SocketMark, 2 * most> marks_;  // more than `most`: dead sessions are closed a little later
     Outage outage_;
     ConnectTime connect_time_;

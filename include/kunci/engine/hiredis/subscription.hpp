@@ -3,7 +3,8 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
-#include <kunci/engine/hiredis/connector.hpp>
+#include <kunci/engine/hiredis/route.hpp>
+#include <kunci/engine/hiredis/sentinels.hpp>
 #include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/socket.hpp>
 #include <kunci/engine/hiredis/socket_mark.hpp>
@@ -53,14 +54,16 @@ class SubscribedSockets {
 /// thread-safe.
 class Subscription {
   public:
-    /// `sockets` must outlive this.
-    Subscription(const Target& target, SubscribedSockets& sockets) : connector_{target}, sockets_{sockets} {}
+    /// All arguments must outlive this.
+    Subscription(const Target& target, Sentinels& sentinels, SubscribedSockets& sockets)
+        : route_{target, sentinels}, sockets_{sockets} {}
 
     [[nodiscard]] bool subscribe(std::string_view channel, Deadline deadline) {
         const std::stop_token stop = stop_.get_token();
         const Limit limit{deadline, &stop};
         std::unique_ptr<Session> session;
-        if (limit.is_stopped() || connector_.connect(session, limit, deadline)) return false;
+        if (limit.is_stopped() || route_.connect(session, limit, deadline)) return false;
+        on_failover_.emplace(route_.replaced(), Closer{this});
         if (!session->send(Command{"SUBSCRIBE"}.add(channel).wire(), limit).empty()) return false;
         if (session->receive(replies_, limit) || !is_push(replies_[taken_++], "subscribe")) return false;
         mark_ = sockets_.mark(session->fd());
@@ -83,7 +86,7 @@ class Subscription {
             if (ending && replies_.empty()) break;
         }
         close();
-        return Fault::maybe_executed(connector_.where() + "the subscription has ended",
+        return Fault::maybe_executed(route_.connector().where() + "the subscription has ended",
                                      Errc::connection_lost);
     }
 
@@ -98,11 +101,16 @@ class Subscription {
     }
 
   private:
+    struct Closer {
+        void operator()() const noexcept { subscription->close(); }
+        Subscription* subscription;
+    };
+
     [[nodiscard]] static bool is_push(const Reply& reply, std::string_view kind) {
         return reply.elements().size() == 3 && reply.elements().front().text() == kind;
     }
 
-    Connector connector_;
+    Route route_;
     SubscribedSockets& sockets_;
     std::stop_source stop_;
     std::mutex mutex_;                  // guards the setting of session_
@@ -110,6 +118,8 @@ class Subscription {
     HeldMark mark_;  // declared after session_, so that it is cleared before the socket is closed
     std::vector<Reply> replies_;
     std::size_t taken_ = 0;  // how many of replies_
+    // The old master stays up after a failover by hand, but no message comes there. Declared last: it uses the rest.
+    std::optional<std::stop_callback<Closer>> on_failover_;
 };
 
 }  // namespace kunci::hiredis_detail

@@ -2,6 +2,7 @@
 
 #include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/adapters/hiredis/redis_url.hpp>
+#include <kunci/connection/host_and_port.hpp>
 #include <kunci/engine/hiredis/tls_files.hpp>
 #include <kunci/engine/hiredis/tls_mode.hpp>
 
@@ -10,6 +11,14 @@
 #include <utility>
 
 namespace kunci::hiredis_detail {
+
+/// Returns `url` with `server` in place of its hosts.
+[[nodiscard]] inline RedisUrl url_at(RedisUrl url, const HostAndPort& server) {
+    url.hosts.clear();
+    url.host = server.host;
+    url.port = server.port;
+    return url;
+}
 
 /// The URL, the options and the TLS files of a connection, read and checked once. A forked child reuses them,
 /// because it may have dropped the right to read the key file. Value type.
@@ -22,11 +31,37 @@ struct Target {
             throw std::invalid_argument(
                 "kunci: the URL has a password, and the option credentials is set: give only one of them");
         }
+        if (!url.is_sentinel() && !(options.sentinel_user.empty() && options.sentinel_password.empty())) {
+            throw std::invalid_argument(
+                "kunci: a sentinel_ option is set, but the URL does not begin with redis+sentinel://");
+        }
+        if (options.acknowledged_by < 0)
+            throw std::invalid_argument("kunci: acknowledged_by must not be negative");
         if (url.tls) {
             tls_files = read_tls_files(options);
         } else {
             reject_tls_options(options);
         }
+    }
+
+    /// Returns the target for one server behind this one, with the same login.
+    [[nodiscard]] Target at(const HostAndPort& server) const {
+        Target one = *this;
+        one.url = url_at(url, server);
+        return one;
+    }
+
+    /// Returns the target for one of the sentinels. It shares only the TLS settings with the master.
+    [[nodiscard]] Target of_sentinel(const HostAndPort& sentinel) const {
+        Target one = at(sentinel);
+        one.url.master_name.clear();
+        one.url.database = 0;
+        one.url.user = options.sentinel_user;
+        one.url.password = options.sentinel_password;
+        one.options.credentials = nullptr;
+        one.options.min_uptime = one.options.unnamed_seventh = one.options.max_connection_age = {};
+        one.options.acknowledged_by = 0;
+        return one;
     }
 
     RedisUrl url;

@@ -106,6 +106,11 @@ class Tenure {
         return true;
     }
 
+    /// A quick check for a new guard: false if `refresh_if_older` would certainly do nothing.
+    [[nodiscard]] static bool may_be_older(TimePoint since, TimePoint held_until, Duration ttl) noexcept {
+        return since != (TimePoint::min)() && saturating_add(since, ttl) > held_until;
+    }
+
     /// What the loss timer finds.
     struct Watch {
         bool is_held;

@@ -1,0 +1,81 @@
+#pragma once
+
+#include <kunci/connection/host_and_port.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/engine/hiredis/connector.hpp>
+#include <kunci/engine/hiredis/sentinels.hpp>
+#include <kunci/engine/hiredis/session.hpp>
+#include <kunci/engine/hiredis/target.hpp>
+#include <kunci/engine/hiredis/wait.hpp>
+#include <kunci/errc.hpp>
+#include <kunci/time.hpp>
+
+#include <memory>
+#include <optional>
+#include <stdexcept>
+#include <stop_token>
+#include <utility>
+
+namespace kunci::hiredis_detail {
+
+/// Leads new sessions to the server in the URL, or to the master that the sentinels name. Only one thread at a
+/// time may call `connect()` and `replaced()`.
+class Route {
+  public:
+    /// `target` and `sentinels` must outlive this. Throws `std::invalid_argument` if the target is unusable.
+    Route(const Target& target, Sentinels& sentinels)
+        : target_{target}, sentinels_{sentinels}, connector_{target} {}
+
+    [[nodiscard]] Connector& connector() noexcept { return connector_; }
+    [[nodiscard]] const Connector& connector() const noexcept { return connector_; }
+
+    /// Like `Connector::connect()`. A failover ends the attempt early, because the old master may hang.
+    [[nodiscard]] std::optional<Fault> connect(std::unique_ptr<Session>& session, const Limit& limit,
+                                               Deadline wanted_by) {
+        if (sentinels_.empty()) return connector_.connect(session, limit, wanted_by);
+        if (std::optional<Fault> fault = find_master(limit)) return fault;
+        std::stop_source either;
+        const auto end_attempt = [&either] { either.request_stop(); };
+        const std::stop_callback on_failover{master_.replaced, end_attempt};
+        const std::stop_callback on_stop{limit.stop() != nullptr ? *limit.stop() : std::stop_token{},
+                                         end_attempt};
+        const std::stop_token stop = either.get_token();
+        std::optional<Fault> fault = connector_.connect(session, {limit.deadline(), &stop}, wanted_by);
+        if (fault) suspect();
+        return fault;
+    }
+
+    /// Is stopped once the server of the latest `connect()` is no longer the master.
+    [[nodiscard]] const std::stop_token& replaced() const noexcept { return master_.replaced; }
+
+    /// Reports a sign that the server may no longer be the master.
+    void suspect() noexcept { sentinels_.look_again(); }
+
+    /// See `Connector::not_yet()`.
+    [[nodiscard]] Fault not_yet() const {
+        std::optional<Fault> fault = sentinels_.not_yet();
+        return fault ? *std::move(fault) : connector_.not_yet();
+    }
+
+  private:
+    [[nodiscard]] std::optional<Fault> find_master(const Limit& limit) {
+        if (std::optional<Fault> fault = sentinels_.await_master(master_, limit)) return fault;
+        if (master_.address == connected_to_) return std::nullopt;
+        try {
+            connected_to_ = {};
+            connector_.redirect(target_.at(master_.address));
+            connected_to_ = master_.address;
+        } catch (const std::invalid_argument& error) {
+            return Fault::not_sent(Errc::misconfigured, connector_.where() + error.what());
+        }
+        return std::nullopt;
+    }
+
+    const Target& target_;
+    Sentinels& sentinels_;
+    Connector connector_;
+    Sentinels::Master master_;
+    HostAndPort connected_to_;  // where connector_ leads
+};
+
+}  // namespace kunci::hiredis_detail

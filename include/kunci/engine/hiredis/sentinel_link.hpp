@@ -1,0 +1,187 @@
+#pragma once
+
+#include <kunci/connection/outcome.hpp>
+#include <kunci/connection/reply.hpp>
+#include <kunci/detail/cancellation.hpp>
+#include <kunci/detail/start_thread.hpp>
+#include <kunci/engine/hiredis/connector.hpp>
+#include <kunci/engine/hiredis/session.hpp>
+#include <kunci/engine/hiredis/socket_mark.hpp>
+#include <kunci/engine/hiredis/target.hpp>
+#include <kunci/engine/hiredis/wait.hpp>
+#include <kunci/engine/hiredis/waker.hpp>
+#include <kunci/engine/sentinel/answer.hpp>
+#include <kunci/engine/sentinel/sentinel_query.hpp>
+#include <kunci/errc.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <atomic>
+#include <chrono>
+#include <functional>
+#include <memory>
+#include <new>
+#include <optional>
+#include <stdexcept>
+#include <stop_token>
+#include <string>
+#include <thread>
+#include <utility>
+#include <variant>
+#include <vector>
+
+namespace kunci::hiredis_detail {
+
+/// Keeps asking one sentinel for the master: each second, after its events, and on request. It has its own
+/// thread, so a sentinel that hangs delays no other. Only `ask_soon()` is thread-safe.
+class SentinelLink {
+  public:
+    using OnAnswer = std::function<void(sentinel::Answer)>;
+
+    /// Does not start yet. `on_answer` is called on the link's thread.
+    SentinelLink(Target sentinel, std::string master_name, OnAnswer on_answer)
+        : target_{std::move(sentinel)},
+          master_name_{std::move(master_name)},
+          on_answer_{std::move(on_answer)} {}
+    SentinelLink(const SentinelLink&) = delete;
+    SentinelLink& operator=(const SentinelLink&) = delete;
+    ~SentinelLink() {
+        const detail::CancellationDeferred deferred;
+        request_stop();
+        if (thread_.joinable()) thread_.join();
+    }
+
+    /// Called in a forked child instead of the destructor.
+    void leave_to_parent() noexcept { mark_.close_inherited(); }
+
+    /// Starts the thread unless it is running. Throws `std::system_error` if that fails.
+    void start() {
+        if (!thread_.joinable()) thread_ = detail::start_thread([this] { run(); });
+    }
+
+    void ask_soon() noexcept {
+        is_wanted_ = true;
+        waker_.notify();
+    }
+
+    void request_stop() noexcept {
+        stop_.request_stop();
+        waker_.notify();
+    }
+
+  private:
+    /// Events can get lost, and a sentinel may forbid subscribing.
+    static constexpr Duration usual_pause = std::chrono::seconds{1};
+    /// Protects the sentinel while every command of a client fails.
+    static constexpr Duration shortest_pause = std::chrono::milliseconds{50};
+    static constexpr Duration timeout = std::chrono::seconds{3};
+
+    void run() noexcept {
+        while (!stop_.stop_requested()) {
+            try {
+                converse();
+            } catch (
+                const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): the next connection starts afresh
+            }
+            while (!is_due()) sleep(-1);
+        }
+    }
+
+    /// Uses one connection until it fails.
+    void converse() {
+        const std::stop_token stop = stop_.get_token();
+        note_asking();
+        std::unique_ptr<Session> session;
+        if (auto trouble = connect(session, {asked_at_ + timeout, &stop}))
+            return on_answer_(*std::move(trouble));
+        mark_.set(session->fd());
+        const HeldMark marked{&mark_};
+        sentinel::SentinelQuery query{master_name_};
+        do {
+            note_asking();
+            sentinel::Answer answer = ask(*session, query, {asked_at_ + timeout, &stop});
+            const bool has_failed = std::holds_alternative<sentinel::Trouble>(answer);
+            on_answer_(std::move(answer));
+            if (has_failed) return;
+        } while (listen(*session, query));
+        is_wanted_ = true;  // an event may be lost with the connection
+    }
+
+    [[nodiscard]] std::optional<sentinel::Trouble> connect(std::unique_ptr<Session>& session,
+                                                           const Limit& limit) {
+        try {
+            if (!connector_) connector_.emplace(target_);  // only now: loading certificates takes time
+        } catch (const std::invalid_argument& error) {
+            return sentinel::Trouble{Errc::misconfigured, error.what()};
+        }
+        const std::optional<Fault> fault = connector_->connect(session, limit, limit.deadline());
+        return fault ? std::optional{trouble_of(*fault)} : std::nullopt;
+    }
+
+    [[nodiscard]] sentinel::Answer ask(Session& session, sentinel::SentinelQuery& query, const Limit& limit) {
+        // Read even if sending fails: a server that refuses a connection says why before it closes.
+        static_cast<void>(session.send(query.ask(), limit));
+        while (true) {
+            std::vector<Reply> replies;
+            std::optional<Ending> ending = session.receive(replies, limit);
+            for (const Reply& each : replies) query.take(each);
+            if (const sentinel::Answer* answer = query.answer()) return *answer;
+            if (!ending && limit.has_passed(SteadyClock::now())) ending = {"no answer", Errc::no_answer};
+            if (!ending) continue;
+            const std::optional<Fault> foreign = connector_->not_redis(session, *ending, limit);
+            return foreign ? trouble_of(*foreign) : sentinel::Trouble{ending->code, ending->error};
+        }
+    }
+
+    /// Waits until the next question is due. Returns false if the connection has ended, or must end.
+    [[nodiscard]] bool listen(Session& session, sentinel::SentinelQuery& query) {
+        while (!query.has_event() && !is_due()) {
+            sleep(session.fd());
+            std::vector<Reply> replies;
+            if (session.receive(replies)) return false;
+            for (const Reply& each : replies) query.take(each);
+            if (std::get_if<sentinel::Trouble>(query.answer()) != nullptr) return false;
+        }
+        return !stop_.stop_requested();
+    }
+
+    [[nodiscard]] sentinel::Trouble trouble_of(const Fault& fault) const {
+        return {fault.code, fault.message.substr(connector_->where().size())};
+    }
+
+    void note_asking() noexcept {
+        is_wanted_ = false;
+        asked_at_ = SteadyClock::now();
+    }
+    [[nodiscard]] TimePoint due_at() const noexcept {
+        return asked_at_ + (is_wanted_ ? shortest_pause : usual_pause);
+    }
+    [[nodiscard]] bool is_due() const noexcept {
+        return stop_.stop_requested() || SteadyClock::now() >= due_at();
+    }
+
+    /// Sleeps until the next question is due, the thread is notified, or `fd` has input.
+    void sleep(int fd) {
+        const int waker = waker_.fd();
+        waker_.arm();
+        Deadline until = due_at();
+        if (waker < 0)
+            until = (std::min)(until, SteadyClock::now() + Waker::longest_sleep_without_descriptor);
+        if (!stop_.stop_requested() && waker_.fall_asleep()) wait_for_either(fd, waker, until);
+        waker_.disarm();
+        waker_.clear();
+    }
+
+    const Target target_;
+    const std::string master_name_;
+    const OnAnswer on_answer_;
+    std::optional<Connector> connector_;  // owned by the thread, as is asked_at_
+    TimePoint asked_at_;
+    std::atomic<bool> is_wanted_{false};
+    Waker waker_;
+    SocketMark mark_;
+    std::stop_source stop_;
+    std::thread thread_;
+};
+
+}  // namespace kunci::hiredis_detail
