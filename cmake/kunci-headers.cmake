@@ -257,6 +257,7 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/hiredis/poller.hpp
     include/kunci/engine/hiredis/queue.hpp
     include/kunci/engine/hiredis/renewal.hpp
+    include/kunci/engine/hiredis/replica_wait.hpp
     include/kunci/engine/hiredis/reply_parser.hpp
     include/kunci/engine/hiredis/resolver.hpp
     include/kunci/engine/hiredis/route.hpp

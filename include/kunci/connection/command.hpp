@@ -14,6 +14,8 @@
 
 namespace kunci {
 
+class Reply;  // in reply.hpp
+
 /// One Redis command: a list of binary-safe arguments, of which the first is the command's name.
 ///
 /// The command owns its bytes, and stores them in the Redis wire format (a RESP array of bulk strings). A
@@ -86,6 +88,17 @@ class Command {
     }
     /// Returns true if `make_urgent()` was called.
     [[nodiscard]] bool is_urgent() const noexcept { return urgent_; }
+
+    /// Tells whether a reply grants or extends a lock.
+    using GrantTest = bool (*)(const Reply&);
+    /// Marks the command as one that may grant or extend a lock. A connection that waits for replicas holds
+    /// back only the replies for which `test` returns true. Any other connection ignores the mark.
+    Command& set_grant_test(GrantTest test) noexcept {
+        grant_test_ = test;
+        return *this;
+    }
+    /// Returns the argument of `set_grant_test()`, or null.
+    [[nodiscard]] GrantTest grant_test() const noexcept { return grant_test_; }
 
     /// Returns the number of arguments, including the name.
     [[nodiscard]] std::size_t size() const noexcept { return count_; }
@@ -207,6 +220,7 @@ class Command {
     detail::SmallBytes<760> wire_;  // fits a release with the script's text and a typical key
     std::size_t count_ = 0;
     std::size_t routing_ = no_routing;
+    GrantTest grant_test_ = nullptr;
     bool urgent_ = false;
 };
 

@@ -8,6 +8,9 @@
 
 // Each script states its contract in its first line and receives every key in KEYS. Its one decisive write
 // comes last, because Redis does not roll back a script that fails halfway.
+//
+// A script that grants or extends a lock writes even if the TTL is long enough already. From Redis 7.2 on, a
+// WAIT behind it would otherwise succeed at once, whatever the replicas have.
 
 namespace kunci::scripts {
 
@@ -27,10 +30,10 @@ if not owner then
   return {1, -2}
 end
 local left = redis.call('pttl', KEYS[1])
-if left < tonumber(ARGV[2]) then redis.call('pexpire', KEYS[1], ARGV[2]) end
+redis.call('pexpire', KEYS[1], left < tonumber(ARGV[2]) and ARGV[2] or string.format('%.0f', left))
 return {1, left}
 )lua",
-    "40f8a4667109f4d2f2f7b5430578b81338e1d3cf", 1};
+    "44fea682b1d0072d37cfd4fc4782814605aa417d", 1};
 
 /// Returns the digest that `claim` reports for a holder with this token. The digest distinguishes holders
 /// without revealing their tokens.
@@ -57,10 +60,10 @@ if redis.call('get', KEYS[1]) ~= ARGV[1] then return -2 end
 local left, ttl, expected = redis.call('pttl', KEYS[1]), tonumber(ARGV[2]), tonumber(ARGV[3] or '')
 local time = expected and left > 2 * ttl and redis.pcall('time')
 local set_back = time and time[1] and math.abs(time[1] * 1000 + time[2] / 1000 + left - expected) <= ttl
-if left < ttl or set_back then redis.call('pexpire', KEYS[1], ARGV[2]) end
+redis.call('pexpire', KEYS[1], (left < ttl or set_back) and ARGV[2] or string.format('%.0f', left))
 return left
 )lua",
-    "9883b6e31fe823799c75e62eb3ed18958f9c6efa", 1};
+    "299f0a449b40ee1c5459360f147442e569562afc", 1};
 
 /// Deletes the key if it holds the token, so another holder's lock is never touched. With ARGV[2], leaves the
 /// key taken for that long instead. The value then becomes "released", so that a late command with the token

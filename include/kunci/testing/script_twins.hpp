@@ -12,12 +12,20 @@
 #include <algorithm>
 #include <array>
 #include <cmath>
+#include <cstdint>
+#include <string>
 #include <string_view>
 
 // kunci's Lua scripts, translated line by line into C++ ("twins"), so that the model server needs no Lua.
 // A test compares their replies with a real server's, including errors and their line numbers.
 
 namespace kunci::testing::detail {
+
+/// Sets the TTL to ARGV[2] if `renews`, and otherwise to what is `left` of it.
+inline void write_ttl(const ScriptWorld& lua, int line, bool renews, double left) {
+    const std::string same = std::to_string(static_cast<std::int64_t>(left));
+    lua.call(line, "pexpire", {lua.key(1), renews ? lua.argument(2) : ScriptWorld::Value{same}});
+}
 
 inline Reply claim_twin(const ScriptWorld& lua) {
     if (lua.number(2, 2) < 1) return ttl_too_short();
@@ -30,7 +38,7 @@ inline Reply claim_twin(const ScriptWorld& lua) {
         return Reply::array({Reply::integer(1), Reply::integer(-2)});
     }
     const double left = lua.call_number(10, "pttl", {lua.key(1)});
-    if (left < lua.number(11, 2)) lua.call(11, "pexpire", {lua.key(1), lua.argument(2)});
+    write_ttl(lua, 11, left < lua.number(11, 2), left);
     return Reply::array({Reply::integer(1), lua_integer(left)});
 }
 
@@ -42,7 +50,7 @@ inline Reply refresh_twin(const ScriptWorld& lua) {
     const ScriptWorld::Number expected = ScriptWorld::to_number(lua.argument(3));
     const bool set_back =
         expected && left > 2 * ttl && std::abs(time_of_server(lua) / 1000 + left - *expected) <= ttl;
-    if (left < ttl || set_back) lua.call(7, "pexpire", {lua.key(1), lua.argument(2)});
+    write_ttl(lua, 7, left < ttl || set_back, left);
     return lua_integer(left);
 }
 

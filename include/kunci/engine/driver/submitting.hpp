@@ -66,6 +66,13 @@ class Submitting {
 
     void reconnect() requires ReconnectingConnection<C> { node_->reconnect(0); }
 
+    void add_failover_listener(FailoverListener& listener) requires FailoverConnection<C> {
+        node_->add_failover_listener(listener);
+    }
+    void remove_failover_listener(FailoverListener& listener) noexcept requires FailoverConnection<C> {
+        node_->remove_failover_listener(listener);
+    }
+
   private:
     using PerProcess = kunci::detail::PerProcess<Worker, std::shared_ptr<Transport>>;
 

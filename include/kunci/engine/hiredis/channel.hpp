@@ -4,6 +4,7 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/cancellation.hpp>
 #include <kunci/engine/hiredis/idle_link.hpp>
+#include <kunci/engine/hiredis/replica_wait.hpp>
 #include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/slot.hpp>
 #include <kunci/engine/hiredis/socket.hpp>
@@ -103,11 +104,15 @@ class Channel {
 
     /// Stops waiting for the slot's reply. The reply is discarded when it arrives.
     void abandon(Slot& slot) noexcept {
-        pending_[slot.number() - first_number_].slot = nullptr;
+        if (slot.is_held()) {
+            replica_wait_.abandon(slot);
+        } else {
+            pending_[slot.number() - first_number_].slot = nullptr;
+        }
         --awaited_;
     }
 
-    /// The number of commands without a reply, and the number of those that a caller still waits for.
+    /// The number of commands without a reply, and the number of callers that wait on this channel.
     [[nodiscard]] std::size_t in_flight() const noexcept { return pending_.size() - answered_; }
     [[nodiscard]] std::size_t awaited() const noexcept { return awaited_; }
     /// Estimates whether many callers use the channel now. The callers of one batch tend to call again
@@ -118,6 +123,9 @@ class Channel {
     }
     /// Notifies the first sleeping thread among those that wait for a reply.
     void notify_waiter(ClientLock& lock) const noexcept {
+        for (Slot* each : replica_wait_.held()) {
+            if (each->notify(lock)) return;
+        }
         for (std::size_t i = answered_; i < pending_.size(); ++i) {
             if (pending_[i].slot != nullptr && pending_[i].slot->notify(lock)) return;
         }
@@ -141,6 +149,42 @@ class Channel {
 
     /// Whether any byte of the oldest command in flight may have been sent.
     [[nodiscard]] bool has_sent_first() const noexcept { return pending_[answered_].begins_at < sent_; }
+
+    // ---- waiting for replicas; see `ReplicaWait` -------------------------------------------------------
+
+    /// Call it before `add()`, for a command that may grant a lock.
+    void note_grant(const Slot& slot) { replica_wait_.note_grant(slot.limit().deadline(), in_flight()); }
+
+    /// Appends a WAIT if one is due. Without memory the channel breaks, because no grant may count.
+    void add_wait(int replicas) noexcept {
+        if (!replica_wait_.is_due()) return;
+        try {
+            add(replica_wait_.command(replicas, SteadyClock::now()));
+            replica_wait_.note_added(first_number_ + pending_.size() - 1);
+        } catch (const std::bad_alloc&) {
+            broken_ = true;
+        }
+    }
+
+    /// Whether the oldest command in flight is the WAIT.
+    [[nodiscard]] bool is_wait_first() const noexcept {
+        return replica_wait_.number() == first_number_ + answered_;
+    }
+
+    /// Holds a slot from `take_first()` until `settle_held()`.
+    void hold(Slot& slot, Reply&& reply) {
+        replica_wait_.hold(slot);
+        slot.hold(std::move(reply), number);
+        ++awaited_;
+    }
+
+    /// Ends the WAIT. Settles the held slots with `fault`, or with their replies if it is null.
+    void settle_held(const Fault* fault, ClientLock& lock) noexcept {
+        awaited_ -= replica_wait_.held().size();
+        for (Slot* each : replica_wait_.held())
+            fault != nullptr ? each->settle(*fault, lock) : each->confirm(lock);
+        replica_wait_.end();
+    }
 
     // ---- health ---------------------------------------------------------------------------------------
 
@@ -166,7 +210,7 @@ class Channel {
     /// reconnect takes. Behind a proxy, connecting is far quicker than any reply. So a short silence counts
     /// only after a missed deadline.
     [[nodiscard]] bool is_overdue(TimePoint now) const noexcept {
-        if (in_flight() == awaited_ || polling) return false;
+        if (!has_abandoned() || polling) return false;
         constexpr Duration shortest = std::chrono::milliseconds{10};
         constexpr Duration usual = std::chrono::milliseconds{250};
         const Duration bound = std::clamp(usual, 2 * connecting_, 4 * connecting_);
@@ -188,7 +232,7 @@ class Channel {
     }
     /// Whether the channel is broken and no thread is retiring it or settling its calls.
     [[nodiscard]] bool needs_cleanup() const noexcept {
-        return !reading && !writing && is_broken() && (!retired || in_flight() != 0);
+        return !reading && !writing && is_broken() && (!retired || in_flight() != 0 || awaited_ != 0);
     }
     /// Whether a thread may become the writer, to send or to wait for room.
     [[nodiscard]] bool wants_writer() const noexcept { return !writing && !is_broken(); }
@@ -288,6 +332,13 @@ class Channel {
     static constexpr std::size_t most_kept = 1U << 16U;
     static constexpr const char* cut_short = "a thread was stopped while it used the connection";
 
+    /// Whether a command is in flight for whose reply no caller waits. A WAIT does not count.
+    [[nodiscard]] bool has_abandoned() const noexcept {
+        if (!replica_wait_.number()) [[likely]]
+            return in_flight() != awaited_;
+        return in_flight() - 1 != awaited_ - replica_wait_.held().size();
+    }
+
     /// Discards all input.
     [[nodiscard]] Ending end_now(Ending ending) noexcept {
         replies_.clear();
@@ -322,6 +373,7 @@ class Channel {
     std::uint64_t first_number_ = 0;  // the sequence number of pending_[0]
     std::size_t awaited_ = 0;
     std::size_t last_batch_ = 0;  // the number of slots added since the last open()
+    ReplicaWait replica_wait_;
 
     std::vector<char> fresh_;     // added, but not yet loaded for send()
     std::uint64_t accepted_ = 0;  // total bytes added

@@ -8,6 +8,7 @@
 #include <kunci/engine/hiredis/channel.hpp>
 #include <kunci/engine/hiredis/login.hpp>
 #include <kunci/engine/hiredis/queue.hpp>
+#include <kunci/engine/hiredis/replica_wait.hpp>
 #include <kunci/engine/hiredis/sentinels.hpp>
 #include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/sessions.hpp>
@@ -37,7 +38,8 @@ namespace kunci::hiredis_detail {
 /// meanwhile.
 class Dispatcher {
   public:
-    Dispatcher(const Target& target, Sentinels& sentinels) : sessions{target, sentinels} {}
+    Dispatcher(const Target& target, Sentinels& sentinels)
+        : sessions{target, sentinels}, replicas_{target.options.acknowledged_by} {}
 
     detail::SmallMutex mutex;
     Queue queue;        ///< Guarded by the mutex.
@@ -128,9 +130,14 @@ class Dispatcher {
                     return fail_channel(channel, refusal, lock);
                 }
                 sessions.note_reply(channel, reply);
-                if (Slot* slot = channel.take_first()) slot->settle(std::move(reply), channel.number, lock);
+                if (replicas_ != 0) {
+                    deliver_if_acknowledged(channel, std::move(reply), lock);
+                } else if (Slot* slot = channel.take_first()) {
+                    slot->settle(std::move(reply), channel.number, lock);
+                }
             }
             channel.replies().clear();
+            if (replicas_ != 0) channel.add_wait(replicas_);
             if (channel.in_flight() != 0) channel.note_heard(SteadyClock::now());
         }
         if (ending) return end(channel, *ending, limit, lock);
@@ -150,6 +157,29 @@ class Dispatcher {
     }
 
   private:
+    /// Delivers a reply, but holds back a grant until the reply to WAIT. A refusal needs no replicas: a holder
+    /// must learn of a loss even if the new master has none yet.
+    void deliver_if_acknowledged(Channel& channel, Reply&& reply, ClientLock& lock) {
+        if (channel.is_wait_first()) return end_wait(channel, reply, lock);
+        Slot* slot = channel.take_first();
+        if (slot == nullptr) return;
+        const Command::GrantTest grants = slot->command().grant_test();
+        if (grants != nullptr && grants(reply)) return channel.hold(*slot, std::move(reply));
+        slot->settle(std::move(reply), channel.number, lock);
+    }
+
+    void end_wait(Channel& channel, const Reply& reply, ClientLock& lock) noexcept {
+        static_cast<void>(channel.take_first());
+        if (ReplicaWait::is_enough(reply, replicas_)) return channel.settle_held(nullptr, lock);
+        Fault fault;
+        try {
+            fault = ReplicaWait::shortfall(reply, replicas_, sessions.server().where());
+        } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): the fault lacks its message
+        }
+        channel.settle_held(&fault, lock);
+        sessions.note_lone_master(channel);
+    }
+
     void settle_late(Slot& slot, TimePoint now, ClientLock& lock) const noexcept {
         settle_unsent(slot, lock, [&] { return reason_to_give_up(slot, now); });
     }
@@ -174,6 +204,12 @@ class Dispatcher {
             return unsent(Errc::connect_timeout, "no connection before the deadline");
         }
         if (!sent) return unsent(Errc::not_sent_in_time, "the deadline came before it could be sent");
+        if (slot.is_held()) {
+            return Fault::maybe_executed(
+                sessions.server().where() +
+                    "the replicas have not confirmed it before the deadline (acknowledged_by)",
+                Errc::unacknowledged);
+        }
         if (slot.limit().has_passed(now)) {
             return Fault::maybe_executed(sessions.server().where() + "no answer before the deadline",
                                          Errc::no_answer);
@@ -199,6 +235,7 @@ class Dispatcher {
             // The thread of a late call may not have removed it yet.
             if (each.limit().has_passed(now)) return settle_late(each, now, lock);
             try {
+                if (replicas_ != 0 && each.command().grant_test() != nullptr) channel.note_grant(each);
                 channel.add(each);
                 // The thread must wake earlier than it had planned.
                 if (each.reply_deadline() != (Deadline::max)()) each.notify(lock);
@@ -206,6 +243,7 @@ class Dispatcher {
                 each.settle_without_memory(lock);
             }
         });
+        if (replicas_ != 0) channel.add_wait(replicas_);
     }
 
     static void flush(Channel& channel, ClientLock& lock) {
@@ -238,6 +276,7 @@ class Dispatcher {
         const Fault never_sent =
             Fault::not_sent(Errc::unreachable, fault.message);  // may throw, so before any slot is removed
         const bool turned_away = fault.delivery == Fault::Delivery::not_sent;
+        channel.settle_held(&fault, lock);
         while (channel.in_flight() != 0) {
             const bool maybe_sent = channel.has_sent_first();
             Slot* slot = channel.take_first();
@@ -261,6 +300,8 @@ class Dispatcher {
             slot.settle_without_memory(lock);
         }
     }
+
+    const int replicas_;  // `HiredisOptions::acknowledged_by`
 };
 
 }  // namespace kunci::hiredis_detail

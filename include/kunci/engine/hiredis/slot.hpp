@@ -145,6 +145,16 @@ class Slot {
         }
         on_settled(lock);
     }
+
+    /// Stores a reply that counts only once replicas have the command. `confirm()` or a fault settles the slot.
+    void hold(Reply&& reply, std::uint64_t origin) noexcept {
+        outcome_.emplace(std::move(reply), origin);
+        clear_reply_deadline();
+    }
+    /// REQUIRES: the slot is not settled.
+    [[nodiscard]] bool is_held() const noexcept { return outcome_.has_value(); }
+    void confirm(ClientLock& lock) noexcept { on_settled(lock); }
+
     void settle_without_memory(ClientLock& lock) noexcept { on_settled(lock); }
 
   protected:

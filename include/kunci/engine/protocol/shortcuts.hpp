@@ -113,8 +113,7 @@ struct PlainRefresh {
     }
 
     [[nodiscard]] static bool is_granted_by(const Outcome& outcome) {
-        return outcome.has_reply() && outcome.reply().is(Reply::Kind::integer) &&
-               outcome.reply().integer() != -2;
+        return outcome.has_reply() && grants_refresh(outcome.reply());
     }
 
     /// The lease before the request was sent.

@@ -49,7 +49,7 @@ class LockCommands {
     /// `SET key token NX EX seconds`, with `PX milliseconds` where the TTL is not whole seconds.
     [[nodiscard]] Command set(Duration ttl) const {
         Command command = Command::formatted("$3\r\nSET\r\n", 1);
-        command.add_key(key_).add(token_);
+        command.set_grant_test(&grants_set).add_key(key_).add(token_);
         if (ttl % std::chrono::seconds{1} == Duration::zero()) {
             command.add_formatted("$2\r\nNX\r\n$2\r\nEX\r\n", 2).add(ttl / std::chrono::seconds{1});
         } else {
@@ -60,7 +60,7 @@ class LockCommands {
 
     [[nodiscard]] Command claim(scripts::Form form, Duration ttl) const {
         Command command = call(scripts::claim, form);
-        command.add(in_ms(ttl));
+        command.set_grant_test(&grants_claim).add(in_ms(ttl));
         return command;
     }
 
@@ -70,7 +70,7 @@ class LockCommands {
                                        std::optional<Duration> most_off) const {
         Command command = scripts::call(scripts::fenced_claim, form);
         command.add_key(key_).add_key(kunci::detail::fencing_counter(key_).view());
-        command.add(token_).add(in_ms(ttl)).add(least);
+        command.set_grant_test(&grants_claim).add(token_).add(in_ms(ttl)).add(least);
         if (most_off) command.add(*most_off / std::chrono::microseconds{1});
         return command;
     }
@@ -80,7 +80,7 @@ class LockCommands {
     [[nodiscard]] Command refresh(scripts::Form form, Duration ttl,
                                   std::optional<Duration> expected_end) const {
         Command command = call(scripts::refresh, form);
-        command.add(in_ms(ttl));
+        command.set_grant_test(&grants_refresh).add(in_ms(ttl));
         if (expected_end) command.add(in_ms(*expected_end));
         command.make_urgent();
         return command;

@@ -18,7 +18,7 @@ namespace kunci::protocol {
                                           &scripts::fenced_claim, &scripts::queue_up, &scripts::hand_over}) {
         if (arguments[1] != script->sha1) continue;
         Command by_text = scripts::call(*script, scripts::Form::text);
-        by_text.add_key(arguments[3]);
+        by_text.set_grant_test(command.grant_test()).add_key(arguments[3]);
         for (std::size_t i = 4; i < command.size(); ++i) by_text.add(arguments[i]);
         if (command.is_urgent()) by_text.make_urgent();
         return by_text;

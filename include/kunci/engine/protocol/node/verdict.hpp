@@ -80,6 +80,20 @@ struct Verdict {
     return std::chrono::milliseconds{(std::min)(ms, most)};
 }
 
+/// What the lock scripts return in place of a TTL, if the key did not hold the token.
+inline constexpr std::int64_t no_key = -2;
+
+/// Whether a reply says yes to a SET, to a claim, and to a refresh. Each is a `Command::GrantTest`.
+[[nodiscard]] inline bool grants_set(const Reply& reply) {
+    return reply.is(Reply::Kind::status) && std::string_view{reply.text()} == "OK";
+}
+[[nodiscard]] inline bool grants_claim(const Reply& reply) {
+    return !reply.elements().empty() && reply.elements().front().integer() == 1;
+}
+[[nodiscard]] inline bool grants_refresh(const Reply& reply) {
+    return reply.is(Reply::Kind::integer) && reply.integer() != no_key;
+}
+
 namespace detail {
 
 [[nodiscard]] inline bool is_error(const Outcome& outcome) {
@@ -132,8 +146,7 @@ namespace detail {
 [[nodiscard]] inline Verdict interpret_claim(const Reply& reply) {
     const auto& parts = reply.elements();
     if (parts.size() < 2 || !parts[0].is(Reply::Kind::integer)) return unexpected_reply();
-    constexpr std::int64_t no_key = -2;
-    if (parts[0].integer() == 1) {
+    if (grants_claim(reply)) {
         Verdict verdict{.answer = Verdict::Answer::yes, .was_ours = parts[1].integer() != no_key};
         if (parts.size() == 2) return verdict;
         // The script returns only numbers in this range. A huge number from a fake server must not make a
@@ -164,13 +177,13 @@ namespace detail {
     switch (verb) {
         case Verb::set:
             if (reply.is(Reply::Kind::nil)) return yes_if(false);
-            if (reply.is(Reply::Kind::status) && std::string_view{reply.text()} == "OK") return yes_if(true);
+            if (grants_set(reply)) return yes_if(true);
             break;
         case Verb::claim:
             return interpret_claim(reply);
         case Verb::refresh:
             if (!reply.is(Reply::Kind::integer)) break;
-            if (reply.integer() != -2) return yes_if(true);
+            if (grants_refresh(reply)) return yes_if(true);
             return {.answer = Verdict::Answer::no,
                     .code = Errc::lease_lost,
                     .detail =
