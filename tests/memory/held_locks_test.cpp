@@ -26,6 +26,8 @@ TEST(HeldLocks, take_little_memory_each) {
     std::vector<LockGuard> guards;
     guards.reserve(count + 1);
     guards.push_back(locks.lock("first"));  // what the client has once is not counted
+    // Nor are its two send buffers, which keep up to 64 KB each.
+    EXPECT_TRUE(locks.lock(std::string(60'000, 'k')).release());
     const long before = bytes_in_use;
     const auto bytes_each = [&] { return (bytes_in_use - before) / static_cast<long>(count); };
     while (guards.size() <= count) {
@@ -35,9 +37,7 @@ TEST(HeldLocks, take_little_memory_each) {
     EXPECT_TRUE(poll_until([&] { return bytes_each() < most; }, slack)) << bytes_each();
     // Each refresh sets the time to live of a key.
     ASSERT_TRUE(poll_until([&] { return server.executed("pexpire") >= 2 * count; }, 6s + slack));
-    // The connection keeps its two send buffers of up to 64 KB, however many locks there are.
-    constexpr long buffers_each = 2L * 65'536 / static_cast<long>(count);
-    EXPECT_TRUE(poll_until([&] { return bytes_each() < most + buffers_each; }, slack))
+    EXPECT_TRUE(poll_until([&] { return bytes_each() < most; }, slack))
         << "after refreshes: " << bytes_each();
     EXPECT_TRUE(std::ranges::all_of(guards, &LockGuard::held));
 }

@@ -73,8 +73,8 @@ struct Grant {
     }
 };
 
-/// The rest of the state of a lease on one node. It is enough only if the last command succeeded and no
-/// request is in flight.
+/// The rest of the state of a lease on one node. It is enough only if the last command succeeded, and no
+/// request but a `PlainRefresh` is in flight.
 struct CompactLease {
     /// A jitter seed that differs for each lease and each refresh.
     [[nodiscard]] std::uint64_t seed(const Grant& grant) const {

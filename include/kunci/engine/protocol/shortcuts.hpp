@@ -24,8 +24,8 @@
 // after each system call.
 //
 // A shortcut sends the command that the lease would send first, and recognises only the plain reply. After
-// any other outcome the driver builds the lease and calls `catch_up`. So every other decision is the lease's.
-// tests/unit/shortcuts_test.cpp checks that both ways agree.
+// any other outcome the lease is built and catches up: by the driver's call of `catch_up`, or for a refresh in
+// `Tenure`. So every other decision is the lease's. tests/unit/shortcuts_test.cpp checks that both ways agree.
 
 namespace kunci::protocol {
 

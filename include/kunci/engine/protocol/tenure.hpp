@@ -68,6 +68,7 @@ class Tenure {
 
     /// Like `Lease::on_outcome`. Also returns null for a refresh that succeeds after the tenure is over,
     /// because it extends nothing.
+    /// REQUIRES: each outcome is passed once. The id of a `PlainRefresh` is not kept, to save memory.
     template <typename OnDemand = void>  // so that only a file with the engine makes the immortal object
     const Verdict* on_outcome(NodeIndex node, std::uint64_t id, const Outcome& outcome, TimePoint now) {
         on_time(now);
