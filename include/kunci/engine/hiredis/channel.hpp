@@ -158,6 +158,8 @@ class Channel {
     /// Appends a WAIT if one is due. Without memory the channel breaks, because no grant may count.
     void add_wait(int replicas) noexcept {
         if (!replica_wait_.is_due()) return;
+        if (awaited_ == 0)
+            return replica_wait_.forget_grants();  // no caller is left to send it, or to need it
         try {
             add(replica_wait_.command(replicas, SteadyClock::now()));
             replica_wait_.note_added(first_number_ + pending_.size() - 1);

@@ -49,7 +49,7 @@ class Connector {
     /// Leads further sessions to another server. Throws like the constructor.
     /// REQUIRES: `target` differs from the first one only in its hosts.
     void redirect(const Target& target) {
-        streams_ = StreamFactory{target};
+        streams_.redirect(target);
         resolver_ = Resolver{target.url};
         served();
         std::string where = where_of(target);

@@ -177,7 +177,7 @@ class Dispatcher {
         } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): the fault lacks its message
         }
         channel.settle_held(&fault, lock);
-        sessions.note_lone_master(channel);
+        sessions.note_missing_replicas(channel);
     }
 
     void settle_late(Slot& slot, TimePoint now, ClientLock& lock) const noexcept {

@@ -6,6 +6,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/engine/hiredis/multiplexer.hpp>
 #include <kunci/engine/hiredis/polled_subscription.hpp>
+#include <kunci/engine/hiredis/sentinels.hpp>
 #include <kunci/engine/hiredis/server.hpp>
 #include <kunci/engine/hiredis/waker.hpp>
 #include <kunci/time.hpp>
@@ -25,15 +26,12 @@ namespace kunci::hiredis_detail {
 
 /// Implements `HiredisConnection::Poller`. It does what `Calls` does for a thread, but an event loop takes the
 /// place of poll(2). Not thread-safe.
-class Poller : FailoverListener {
+class Poller {
   public:
-    explicit Poller(Server& server) : server_{server} { server_.sentinels.add_listener(*this); }
+    explicit Poller(Server& server) : server_{server} {}
     Poller(const Poller&) = delete;
     Poller& operator=(const Poller&) = delete;
-    virtual ~Poller() {
-        server_.sentinels.remove_listener(*this);
-        multiplexer_.hand_over();
-    }
+    ~Poller() { multiplexer_.hand_over(); }
 
     void submit(const Command& command, Deadline deadline, std::uint64_t tag) {
         multiplexer_.add(command, deadline, tag);
@@ -88,15 +86,31 @@ class Poller : FailoverListener {
         return first;
     }
 
-    [[nodiscard]] bool take_failover() noexcept {
-        return has_failover_.load() && has_failover_.exchange(false);
-    }
+    [[nodiscard]] bool take_failover() noexcept { return failover_.take(); }
 
   private:
-    void on_failover() noexcept override {
-        has_failover_ = true;
-        waker_.notify();
-    }
+    /// Wakes the event loop at a failover, and remembers it until `take()`.
+    class FailoverFlag final : FailoverListener {
+      public:
+        FailoverFlag(Sentinels& sentinels, Waker& waker) : sentinels_{sentinels}, waker_{waker} {
+            sentinels_.add_listener(*this);
+        }
+        FailoverFlag(const FailoverFlag&) = delete;
+        FailoverFlag& operator=(const FailoverFlag&) = delete;
+        ~FailoverFlag() { sentinels_.remove_listener(*this); }
+
+        [[nodiscard]] bool take() noexcept { return is_set_.load() && is_set_.exchange(false); }
+
+      private:
+        void on_failover() noexcept override {
+            is_set_ = true;
+            waker_.notify();
+        }
+
+        Sentinels& sentinels_;
+        Waker& waker_;
+        std::atomic<bool> is_set_{false};
+    };
 
     [[nodiscard]] bool may_be_notified() const noexcept {
         return multiplexer_.in_flight() != 0 || !subscription_.empty() || !server_.sentinels.empty();
@@ -141,7 +155,7 @@ class Poller : FailoverListener {
 
     Server& server_;
     Waker waker_;
-    std::atomic<bool> has_failover_{false};
+    FailoverFlag failover_{server_.sentinels, waker_};
     Multiplexer multiplexer_{server_.client, waker_};
     Multiplexer::Calls ended_;  // settled calls that next() has not returned yet
     std::vector<pollfd> polls_;

@@ -30,25 +30,28 @@ class ReplicaWait {
     void note_grant(Deadline deadline, std::size_t in_flight) {
         const std::size_t most = held_.size() + in_flight + 1;
         if (held_.capacity() < most) held_.reserve(2 * most);  // so that hold() needs no memory
-        wanted_until_ = (std::max)(wanted_until_.value_or(deadline), deadline);
+        latest_deadline_ = (std::max)(latest_deadline_.value_or(deadline), deadline);
     }
 
+    /// Call it instead of adding a WAIT, if all grants were refused or given up.
+    void forget_grants() noexcept { latest_deadline_.reset(); }
+
     /// Whether a WAIT must be added now.
-    [[nodiscard]] bool is_due() const noexcept { return wanted_until_ && !number_; }
+    [[nodiscard]] bool is_due() const noexcept { return latest_deadline_ && !number_; }
 
     /// The limit leaves time for a retry, and for the commands behind the WAIT. REQUIRES: `is_due()`.
     [[nodiscard]] Command command(int replicas, TimePoint now) const {
         constexpr Duration shortest = std::chrono::milliseconds{1};  // 0 would wait for ever
         constexpr Duration longest = std::chrono::milliseconds{500};
         const Duration limit =
-            std::clamp(saturating_until(now, wanted_until_.value_or(now)) / 4, shortest, longest);
+            std::clamp(saturating_until(now, latest_deadline_.value_or(now)) / 4, shortest, longest);
         return Command{"WAIT"}.add(replicas).add(limit / shortest);
     }
 
     /// `number`: the sequence number of the WAIT in its channel.
     void note_added(std::uint64_t number) noexcept {
         number_ = number;
-        wanted_until_.reset();
+        latest_deadline_.reset();
     }
     /// The sequence number of the WAIT in flight, if there is one.
     [[nodiscard]] std::optional<std::uint64_t> number() const noexcept { return number_; }
@@ -79,7 +82,8 @@ class ReplicaWait {
     }
 
   private:
-    std::optional<Deadline> wanted_until_;  // the latest deadline of the grants that no WAIT follows yet
+    std::optional<Deadline>
+        latest_deadline_;  // of the grants that no WAIT follows yet; empty if there are none
     std::optional<std::uint64_t> number_;
     std::vector<Slot*> held_;
 };

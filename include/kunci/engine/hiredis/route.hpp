@@ -41,15 +41,15 @@ class Route {
                                          end_attempt};
         const std::stop_token stop = either.get_token();
         std::optional<Fault> fault = connector_.connect(session, {limit.deadline(), &stop}, wanted_by);
-        if (fault) suspect();
+        if (fault) look_again();
         return fault;
     }
 
     /// Is stopped once the server of the latest `connect()` is no longer the master.
     [[nodiscard]] const std::stop_token& replaced() const noexcept { return master_.replaced; }
 
-    /// Reports a sign that the server may no longer be the master.
-    void suspect() noexcept { sentinels_.look_again(); }
+    /// Asks the sentinels soon. Call it on any sign that the server may no longer be the master.
+    void look_again() noexcept { sentinels_.look_again(); }
 
     /// See `Connector::not_yet()`.
     [[nodiscard]] Fault not_yet() const {
@@ -60,11 +60,11 @@ class Route {
   private:
     [[nodiscard]] std::optional<Fault> find_master(const Limit& limit) {
         if (std::optional<Fault> fault = sentinels_.await_master(master_, limit)) return fault;
-        if (master_.address == connected_to_) return std::nullopt;
+        if (master_.address == connector_leads_to_) return std::nullopt;
         try {
-            connected_to_ = {};
+            connector_leads_to_ = {};
             connector_.redirect(target_.at(master_.address));
-            connected_to_ = master_.address;
+            connector_leads_to_ = master_.address;
         } catch (const std::invalid_argument& error) {
             return Fault::not_sent(Errc::misconfigured, connector_.where() + error.what());
         }
@@ -75,7 +75,7 @@ class Route {
     Sentinels& sentinels_;
     Connector connector_;
     Sentinels::Master master_;
-    HostAndPort connected_to_;  // where connector_ leads
+    HostAndPort connector_leads_to_;
 };
 
 }  // namespace kunci::hiredis_detail

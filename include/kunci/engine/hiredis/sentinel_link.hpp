@@ -18,9 +18,9 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <exception>
 #include <functional>
 #include <memory>
-#include <new>
 #include <optional>
 #include <stdexcept>
 #include <stop_token>
@@ -80,8 +80,8 @@ class SentinelLink {
         while (!stop_.stop_requested()) {
             try {
                 converse();
-            } catch (
-                const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): the next connection starts afresh
+            } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch)
+                // Memory or threads have run out. The next connection starts afresh.
             }
             while (!is_due()) sleep(-1);
         }
@@ -146,6 +146,7 @@ class SentinelLink {
     }
 
     [[nodiscard]] sentinel::Trouble trouble_of(const Fault& fault) const {
+        if (fault.code == Errc::password_required) return sentinel::missing_password();
         return {fault.code, fault.message.substr(connector_->where().size())};
     }
 

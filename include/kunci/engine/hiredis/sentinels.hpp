@@ -32,8 +32,8 @@ class Sentinels {
   public:
     struct Master {
         HostAndPort address;
-        std::stop_token
-            replaced;  ///< Stopped when another server takes its place, before listeners are told.
+        /// Is stopped when another server takes its place, before listeners are told.
+        std::stop_token replaced;
     };
 
     /// `target` must outlive this.
@@ -119,13 +119,12 @@ class Sentinels {
     }
 
     void note(std::size_t index, sentinel::Answer answer) {
-        std::stop_source spare;  // made first, so that a switch needs no memory
+        std::stop_source for_new_master;  // made first, so that running out of memory cannot hide a switch
         {
             const std::lock_guard lock{mutex_};
             answered_.notify_all();
             if (!choice_.note(index, std::move(answer), SteadyClock::now())) return;
-            replaced_.swap(spare);
-            spare.request_stop();
+            std::exchange(replaced_, std::move(for_new_master)).request_stop();
         }
         const std::lock_guard lock{listeners_mutex_};
         for (FailoverListener* each : listeners_) each->on_failover();

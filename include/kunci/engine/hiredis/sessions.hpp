@@ -132,21 +132,22 @@ class Sessions {
     }
 
     /// Records that a session is overdue or has ended. If it never got a reply, that counts as a failure to
-    /// connect.
+    /// connect. The session with a replaced master says nothing about the new one.
     void note_failure(const Channel& channel, const Fault& fault) {
-        route_.suspect();
+        if (channel.replaced.stop_requested()) return;
+        route_.look_again();
         if (!channel.proven) outage_.failed(fault, channel.made_at());
     }
 
-    /// Records that the server has too few replicas. It may be a replaced master, whose replicas now follow the
-    /// new one.
-    void note_lone_master(Channel& channel) noexcept {
-        route_.suspect();
+    /// Retires the channel because its server has too few replicas. It may be a replaced master, whose replicas
+    /// now follow the new one.
+    void note_missing_replicas(Channel& channel) noexcept {
+        route_.look_again();
         // This may still be the right server. The pause avoids a new connection for each command.
         constexpr Duration pause = std::chrono::seconds{1};
         const TimePoint now = SteadyClock::now();
-        if (channel.retired || now < stay_with_lone_master_until_) return;
-        stay_with_lone_master_until_ = now + pause;
+        if (channel.retired || now < keep_despite_missing_replicas_until_) return;
+        keep_despite_missing_replicas_until_ = now + pause;
         retire(channel);
     }
 
@@ -217,9 +218,9 @@ class Sessions {
 
     /// Retires the channel if the address may lead to another master by now.
     void note_error(Channel& channel, std::string_view text) {
-        if (is_no_replicas_error(text)) return note_lone_master(channel);
+        if (is_no_replicas_error(text)) return note_missing_replicas(channel);
         if (!is_replica_error(text)) return;
-        route_.suspect();
+        route_.look_again();
         retire(channel);
     }
 
@@ -239,7 +240,7 @@ class Sessions {
     ConnectTime connect_time_;
     bool connecting_ = false;
     bool network_forgets_ = false;
-    TimePoint stay_with_lone_master_until_ = (TimePoint::min)();
+    TimePoint keep_despite_missing_replicas_until_ = (TimePoint::min)();
     std::uint64_t opened_ = 0;
     Channel* current_ = nullptr;
     std::vector<std::unique_ptr<Channel>> channels_;

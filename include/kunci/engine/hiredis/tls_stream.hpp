@@ -60,6 +60,13 @@ class StreamFactory {
         if (target.url.tls) context_ = std::make_shared<const TlsContext>(target_);
     }
 
+    /// Makes further streams for another server, with the TLS files that were read last. Throws like the
+    /// constructor.
+    void redirect(Target target) {
+        target.tls_files = target_.tls_files;
+        *this = StreamFactory{target};
+    }
+
     /// Sets `stream`, or returns why the handshake failed. `endpoint` is the socket's peer.
     [[nodiscard]] std::optional<Ending> open(Socket socket, const Endpoint& endpoint, const Limit& limit,
                                              std::optional<Stream>& stream) {

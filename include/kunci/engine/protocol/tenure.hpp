@@ -107,7 +107,7 @@ class Tenure {
         return true;
     }
 
-    /// A quick check for a new guard: false if `refresh_if_older` would certainly do nothing.
+    /// Whether a new guard's grant may be older than `since`. If not, it can skip `refresh_if_older`.
     [[nodiscard]] static bool may_be_older(TimePoint since, TimePoint held_until, Duration ttl) noexcept {
         return since != (TimePoint::min)() && saturating_add(since, ttl) > held_until;
     }

@@ -24,4 +24,9 @@ struct Trouble {
 /// What came of asking one sentinel.
 using Answer = std::variant<Report, Trouble>;
 
+/// The answer of a sentinel that has replied NOAUTH.
+[[nodiscard]] inline Trouble missing_password() {
+    return {Errc::password_required, "it wants a password: set sentinel_password"};
+}
+
 }  // namespace kunci::sentinel

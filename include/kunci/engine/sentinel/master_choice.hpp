@@ -22,7 +22,8 @@ namespace kunci::sentinel {
 /// - The first choice waits for a majority, because the fastest sentinel may lag behind.
 /// - A greater epoch wins at once, whichever sentinel reports it.
 /// - A master is never forgotten. If no sentinel answers, it stays the master.
-/// - Epochs start again at 0 when the sentinels are set up anew. So a majority can also lead to a smaller one.
+/// - Epochs start again at 0 when the sentinels are set up anew. So a majority can also lead to a smaller one,
+///   once no sentinel names the old master any more.
 class MasterChoice {
   public:
     /// How long the first choice waits for a majority, from the first report on.
@@ -50,7 +51,7 @@ class MasterChoice {
         }
         if (report != nullptr && report->master == chosen_->master) named_at_ = now;
         const Report* best = newest();
-        if (best == nullptr || !outranks_choice(*best, now)) return false;
+        if (best == nullptr || !outranks_choice(*best)) return false;
         const bool is_another = best->master != chosen_->master;
         choose(*best, now);
         return is_another;
@@ -124,8 +125,11 @@ class MasterChoice {
         return found;
     }
     [[nodiscard]] bool is_majority(std::size_t votes) const { return 2 * votes > sentinels_.size(); }
-    [[nodiscard]] std::size_t votes_for(const HostAndPort& master) const {
-        return count([&](const Sentinel& each) { return each.report() && each.report()->master == master; });
+    [[nodiscard]] std::size_t votes_for(const HostAndPort& master,
+                                        TimePoint since = (TimePoint::min)()) const {
+        return count([&](const Sentinel& each) {
+            return each.answered_at >= since && each.report() && each.report()->master == master;
+        });
     }
 
     /// Returns the report with the greatest epoch, and among those the one with the most votes. Null if there is
@@ -142,14 +146,15 @@ class MasterChoice {
         return best;
     }
 
-    [[nodiscard]] bool outranks_choice(const Report& best, TimePoint now) const {
+    [[nodiscard]] bool outranks_choice(const Report& best) const {
         if (best.epoch > chosen_->epoch) return true;
-        if (!is_majority(votes_for(best.master))) return false;
-        return best.master == chosen_->master || now >= saturating_add(named_at_, patience);
+        if (best.master == chosen_->master) return is_majority(votes_for(best.master));
+        // Only fresh reports count. After a pause of this process, old ones would lead back to an old master.
+        return is_majority(votes_for(best.master, saturating_add(named_at_, patience)));
     }
 
     void choose(const Report& report, TimePoint now) {
-        chosen_ = Report{report};  // by a move, so that nothing changes without memory
+        chosen_ = Report{report};  // copied first, so that running out of memory changes nothing
         named_at_ = now;
     }
 

@@ -31,8 +31,8 @@ class SentinelQuery {
   public:
     explicit SentinelQuery(std::string master_name) : name_{std::move(master_name)} {
         for (const std::string_view each : events) wire_ += Command{"UNSUBSCRIBE"}.add(each).wire();
-        // MASTER has the epoch, but the leader of a failover shows the old address there for another second.
-        // The epoch comes first, so that a new epoch is never paired with an old address.
+        // Only the epoch is taken from SENTINEL MASTER. The leader of a failover shows the old address there for
+        // another second. The epoch is asked for first, so that a new epoch is never paired with an old address.
         wire_ += Command{"SENTINEL"}.add("MASTER").add(name_).wire();
         wire_ += Command{"SENTINEL"}.add("GET-MASTER-ADDR-BY-NAME").add(name_).wire();
         for (const std::string_view each : events) wire_ += Command{"SUBSCRIBE"}.add(each).wire();
@@ -123,8 +123,7 @@ class SentinelQuery {
         if (text.starts_with("ERR No such master")) return fail_without_master();
         if (text.starts_with("ERR unknown command"))
             return fail(Errc::misconfigured, "it is not a sentinel (their usual port is 26379)");
-        if (word == "NOAUTH")
-            return fail(Errc::password_required, "it wants a password: set sentinel_password");
+        if (word == "NOAUTH") return fail(missing_password());
         if (word == "DENIED") return fail(Errc::not_permitted, text);
         fail(not_executed_error(word).value_or(Errc::server_refused), text);
     }
@@ -132,9 +131,10 @@ class SentinelQuery {
     void fail_without_master() { fail(Errc::no_such_master, "it knows no master named '" + name_ + "'"); }
 
     /// Keeps the first reason.
-    void fail(Errc code, std::string why) {
-        if (std::holds_alternative<Report>(answer_)) answer_ = Trouble{code, std::move(why)};
+    void fail(Trouble trouble) {
+        if (std::holds_alternative<Report>(answer_)) answer_ = std::move(trouble);
     }
+    void fail(Errc code, std::string why) { fail(Trouble{code, std::move(why)}); }
 
     std::string name_;
     std::string wire_;

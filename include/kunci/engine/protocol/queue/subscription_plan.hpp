@@ -72,8 +72,9 @@ class SubscriptionPlan {
 
     // ---- for the thread that subscribes ----------------------------------------------------------------
 
-    /// `at`: when the commands last went over a new connection. After a failover, the subscription is still on
-    /// the old master, where the new one does not count it. The nodes of a Redlock do not fail over.
+    /// `at`: when the commands last went over a new connection. Behind a proxy or a name, a failover leaves the
+    /// subscription on the old master, where the new one does not count it. Only a single server is expected to
+    /// be replaced that way.
     void note_new_server(TimePoint at) {
         if (nodes_.size() == 1 && state_ == State::listening && at > opened_at_) stop_using();
     }
