@@ -132,6 +132,7 @@ set(command_tests
     once_per_test.cpp
     run_test.cpp
     schedule_test.cpp
+    sentinel_test.cpp
     supervision_test.cpp
     terminal_test.cpp)
 

@@ -7,9 +7,14 @@
 #include "info_checks.hpp"
 #include "options.hpp"
 #include "patient.hpp"
+#include "replica_checks.hpp"
 #include "rights_check.hpp"
+#include "sentinel_advice.hpp"
+#include "sentinel_checks.hpp"
+#include "sentinel_view.hpp"
 #include "trial_checks.hpp"
 
+#include <cstddef>
 #include <exception>
 #include <optional>
 #include <string>
@@ -33,35 +38,59 @@ class Examination {
     /// Turns an exception into a finding, so that a failure does not hide the findings on other servers.
     [[nodiscard]] Diagnosis examine() {
         try {
-            run_checks();
+            if (!has_sentinels_ || finds_master()) run_checks();
         } catch (const Error& error) {
-            give_up(text_of(error), remedy(error));
+            give_up(text_of(error), advice_on(error));
         } catch (const std::exception& error) {
             give_up(error.what(), "");
         }
+        diagnosis_.address = patient_.address();  // only now does it name the master of a Sentinel URL
         return diagnosis_;
     }
 
   private:
+    /// Checks the sentinels, and returns true if they name a master.
+    [[nodiscard]] bool finds_master() {
+        const ServerOptions& options = patient_.options();
+        const SentinelChecks checks{patient_.url(), options.connection.sentinel_user,
+                                    ask_sentinels(patient_.url(), options)};
+        diagnosis_.findings = checks.run();
+        if (!checks.has_master()) diagnosis_.error = diagnosis_.findings.front().found;
+        return checks.has_master();
+    }
+
     void run_checks() {
         add(check_round_trip(patient_));
         const std::optional<Info> info = ask_for_info();
         if (info) {
             diagnosis_.run_id = (*info)["run_id"];
             add(check_version(*info));
-            add(check_role(*info));
-            if (info->is_sentinel()) return;
-            add(check_min_replicas(*info));
+            if (info->is_sentinel()) return add(check_sentinel_role(patient_, *info));
+            check_replication(*info);
             add(check_eviction(*info));
             add(check_persistence(patient_, *info));
         }
         add(check_clock(patient_));
         const bool is_replica = info && info->is_replica();
         if (info && info->is_cluster_node() && !is_replica && !passes(check_cluster(patient_))) return;
-        if (!has_rights() || is_replica) return;
+        if (!has_rights(is_replica) || is_replica) return;
         add(check_locks(patient_));
         for (const Finding& finding : check_optional_rights(patient_)) add(finding);
         add(check_database(patient_));
+    }
+
+    void check_replication(const Info& info) {
+        const auto wanted = static_cast<std::size_t>(patient_.options().connection.acknowledged_by);
+        const bool expects_failover = (has_sentinels_ || wanted > 0) && !info.is_replica();
+        add(check_role(info, expects_failover));
+        if (expects_failover) add(check_acknowledgement(info, wanted));
+        if (has_sentinels_) add(check_lone_master(info));
+        add(check_min_replicas(info));
+    }
+
+    [[nodiscard]] std::string advice_on(const Error& error) const {
+        if (has_sentinels_) return remedy_for_master(error);
+        return advice_if_sentinel(patient_, error).value_or(remedy(error));
     }
 
     [[nodiscard]] std::optional<Info> ask_for_info() {
@@ -76,9 +105,10 @@ class Examination {
         return std::nullopt;
     }
 
-    [[nodiscard]] bool has_rights() {
+    [[nodiscard]] bool has_rights(bool is_replica) {
         bool has_all = true;
-        for (const Finding& finding : RightsCheck{patient_}.run()) has_all = passes(finding) && has_all;
+        for (const Finding& finding : RightsCheck{patient_}.run(is_replica))
+            has_all = passes(finding) && has_all;
         return has_all;
     }
 
@@ -96,7 +126,8 @@ class Examination {
     }
 
     Patient patient_;
-    Diagnosis diagnosis_{patient_.address()};
+    const bool has_sentinels_ = patient_.url().is_sentinel();
+    Diagnosis diagnosis_;
 };
 
 }  // namespace kunci::command

@@ -2,6 +2,7 @@
 
 // The result of one check of `kunci doctor`.
 
+#include <cstddef>
 #include <string>
 #include <vector>
 
@@ -21,6 +22,11 @@ struct Finding {
 };
 
 using Findings = std::vector<Finding>;
+
+/// Returns, for example, "1 replica" or "2 replicas".
+[[nodiscard]] inline std::string counted(std::size_t count, const std::string& noun) {
+    return std::to_string(count) + ' ' + noun + (count == 1 ? "" : "s");
+}
 
 /// Returns the ACL command that grants `rights` to `user`. Each right in `rights` has a space before it.
 [[nodiscard]] inline std::string grant(const std::string& user, const std::string& rights) {

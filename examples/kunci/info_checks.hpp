@@ -8,12 +8,12 @@
 #include "findings.hpp"
 
 #include <array>
-#include <cstddef>
 #include <optional>
 #include <sstream>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 namespace kunci::command {
 
@@ -28,11 +28,21 @@ class Info {
         return std::string{info_field(text_, name).value_or("")};
     }
 
+    /// Returns the values of `name`0, `name`1 and so on.
+    [[nodiscard]] std::vector<std::string> numbered(const std::string& name) const {
+        std::vector<std::string> values;
+        for (std::string each; !(each = (*this)[name + std::to_string(values.size())]).empty();)
+            values.push_back(each);
+        return values;
+    }
+
     [[nodiscard]] bool is_sentinel() const { return mode() == "sentinel"; }
     [[nodiscard]] bool is_cluster_node() const {
         return mode() == "cluster" || (*this)["cluster_enabled"] == "1";
     }
     [[nodiscard]] bool is_replica() const { return (*this)["role"] == "slave"; }
+    /// INFO has this field only if `min-replicas-to-write` is set.
+    [[nodiscard]] bool has_min_replicas() const { return !(*this)["min_slaves_good_slaves"].empty(); }
 
   private:
     /// Valkey has renamed the field.
@@ -56,28 +66,8 @@ class Info {
     return {Grade::ok, "version", info["redis_version"]};
 }
 
-/// Returns "HOST:PORT (NAME)" for each master that a sentinel monitors.
-[[nodiscard]] inline std::string masters_of_sentinel(const Info& info) {
-    std::string masters;
-    for (int i = 0;; ++i) {
-        // "name=mymaster,status=ok,address=10.0.0.7:6379,slaves=2,sentinels=3"
-        const std::string line = info["master" + std::to_string(i)];
-        if (line.empty()) return masters;
-        const auto value_of = [&line](std::string_view label) {
-            const std::size_t at = line.find(label);
-            if (at == std::string::npos) return std::string{"?"};
-            return line.substr(at + label.size(), line.find(',', at) - at - label.size());
-        };
-        masters += (i == 0 ? "" : " or ") + value_of("address=") + " (" + value_of("name=") + ')';
-    }
-}
-
-[[nodiscard]] inline Finding check_role(const Info& info) {
-    if (info.is_sentinel()) {
-        const std::string masters = masters_of_sentinel(info);
-        return {Grade::bad, "role", "a sentinel, which keeps no locks",
-                "point the URL at the master" + (masters.empty() ? "" : ", now " + masters)};
-    }
+/// `failover_is_checked`: other findings tell what a failover does to locks. REQUIRES: it is not a sentinel.
+[[nodiscard]] inline Finding check_role(const Info& info, bool failover_is_checked) {
     if (info.is_replica()) {
         return {Grade::bad, "role", "a replica, which grants no locks",
                 "point the URL at its master, " + info["master_host"] + ':' + info["master_port"]};
@@ -91,8 +81,9 @@ class Info {
     const std::string replicas = info["connected_slaves"];
     if (replicas == "0") return {Grade::ok, "role", "master without replicas"};
     const std::string which = replicas.empty() ? "master, replicas not known" : "master with replicas";
+    if (failover_is_checked) return {Grade::ok, "role", which};
     return {Grade::warn, "role", which + ": a failover loses the locks that they have not seen yet",
-            "check fencing tokens, or use several independent servers"};
+            "see --acknowledged-by, check fencing tokens, or use several independent servers"};
 }
 
 /// Whether this version of Redis lets a script write although `min-replicas-to-write` is not met.
@@ -107,8 +98,8 @@ class Info {
 
 /// Decides by the version number, because a direct test would need the replicas to be down.
 [[nodiscard]] inline std::optional<Finding> check_min_replicas(const Info& info) {
-    const bool is_set = !info["min_slaves_good_slaves"].empty();  // INFO omits the field otherwise
-    if (!is_set || !lets_scripts_bypass_min_replicas(info["redis_version"])) return std::nullopt;
+    if (!info.has_min_replicas() || !lets_scripts_bypass_min_replicas(info["redis_version"]))
+        return std::nullopt;
     return Finding{
         Grade::warn, "replicas",
         "Redis " + info["redis_version"] +

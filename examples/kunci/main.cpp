@@ -6,6 +6,7 @@
 
 #include "command_line.hpp"
 #include "durations.hpp"
+#include "environment.hpp"
 #include "messages.hpp"
 #include "options.hpp"
 
@@ -59,6 +60,9 @@ void add_servers(CLI::App& app, ServerOptions& servers) {
              servers.client.operation_timeout);
     kunci::HiredisOptions& connection = servers.connection;
     add_time(app, "--min-uptime", "So long a server must be up to have a vote [0]", connection.min_uptime);
+    app.add_option("--acknowledged-by", connection.acknowledged_by, "So many replicas must have a lock [0]")
+        ->check(CLI::Range(0, 1000).description(""))
+        ->type_name("N");
     const auto add_file = [&app](const char* name, const char* help, std::string& value) {
         app.add_option(name, value, help)->type_name("FILE");
     };
@@ -198,8 +202,13 @@ class Subcommands {
                   int (*act)(const Options&)) {
         CLI::App& added = *app.add_subcommand(name, help);
         add_servers(added, options.servers);
+        added.footer(
+            "With Redis Sentinel: --redis redis+sentinel://HOST,HOST,HOST/MASTER-NAME\n"
+            "The sentinels' own login: $KUNCI_SENTINEL_USER, $KUNCI_SENTINEL_PASSWORD");
         added.callback([this, &options, act] {
             if (options.servers.urls.empty()) options.servers.urls = urls_of_environment();
+            options.servers.connection.sentinel_user = variable("KUNCI_SENTINEL_USER");
+            options.servers.connection.sentinel_password = variable("KUNCI_SENTINEL_PASSWORD");
             work_ = [&options, act] { return act(options); };
         });
         return added;

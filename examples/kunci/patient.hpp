@@ -26,9 +26,7 @@ class Patient {
     /// Returns another connection to the server. It ignores `min_uptime`, so that a server that has just
     /// started is examined too.
     [[nodiscard]] HiredisConnection connect_again() const {
-        ServerOptions at_any_age = options_;
-        at_any_age.connection.min_uptime = {};
-        return connect(url_, at_any_age);
+        return connect_with(options_.connection.acknowledged_by);
     }
 
     /// Sends a command and returns the reply, which may be an error reply. Throws an `Error` if no reply
@@ -50,9 +48,16 @@ class Patient {
     [[nodiscard]] std::string_view counter_key() const { return counter_; }
 
   private:
+    [[nodiscard]] HiredisConnection connect_with(int acknowledged_by) const {
+        ServerOptions at_any_age = options_;
+        at_any_age.connection.min_uptime = {};
+        at_any_age.connection.acknowledged_by = acknowledged_by;
+        return connect(url_, at_any_age);
+    }
+
     const std::string url_;
     const ServerOptions& options_;
-    HiredisConnection connection_ = connect_again();
+    HiredisConnection connection_ = connect_with(0);  // also connects to a server that refuses WAIT
     const std::string name_ =
         "kunci-doctor:" + std::to_string(std::random_device{}()) + std::to_string(std::random_device{}());
     const LockKey key_{options_.client.key_prefix, name_};
@@ -70,7 +75,17 @@ class Patient {
     if (error.code() == Errc::not_permitted) return "give the URL the right user and password";
     if (error.code() == Errc::tls_failed) return "give the right --tls options, or another URL";
     if (error.code() == Errc::misconfigured) return "give the URL the right server, port and db";
+    if (error.code() == Errc::unacknowledged) return "see whether the replicas are up and in sync";
     return "look at the server's log, its memory and its disk";
+}
+
+/// Like `remedy`, for a master that the sentinels have named.
+[[nodiscard]] inline std::string remedy_for_master(const Error& error) {
+    if (error.code() == Errc::read_only) return "a failover may be under way: try again in ten seconds";
+    if (error.code() != Errc::unreachable && error.code() != Errc::maybe_executed) return remedy(error);
+    return "if it is down, a failover should follow: try again in a minute; if it is up, the sentinels name "
+           "an "
+           "address that this machine cannot reach";
 }
 
 }  // namespace kunci::command

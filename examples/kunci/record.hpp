@@ -134,6 +134,8 @@ return 1
     void store(ServerSet& servers, const std::string& text, milliseconds ttl, const Haste& haste) const {
         Command command{"EVAL"};
         command.add(store_script).add(1).add_key(key_).add(version_).add(text).add(ttl.count());
+        // With --acknowledged-by this waits for replicas. A failover that lost a record would run a job twice.
+        command.set_grant_test([](const Reply& reply) { return reply == Reply::integer(1); });
         const Replies replies = servers.ask_quorum(command, haste);
         const auto stored = std::ranges::count(replies.good, Reply::integer(1));
         if (static_cast<std::size_t>(stored) >= servers.quorum()) return;

@@ -23,7 +23,7 @@ class RightsCheck {
   public:
     explicit RightsCheck(Patient& patient) : patient_{patient} {}
 
-    [[nodiscard]] Findings run() {
+    [[nodiscard]] Findings run(bool is_replica) {
         const std::string_view lock = patient_.lock_key();
         const std::string_view counter = patient_.counter_key();
         probe("+set", locks_, {"SET", lock, "probe", "NX", "PX", "10000"});
@@ -36,6 +36,9 @@ class RightsCheck {
         probe("+get", fences_, {"GET", counter});
         probe("+set", fences_, {"SET", counter, "0", "PX", "10000"});
         probe("+del", fences_, {"DEL", counter});
+        // A replica refuses WAIT, whatever the rights are.
+        if (patient_.options().connection.acknowledged_by > 0 && !is_replica)
+            probe("+wait", "", {"WAIT", "0", "1"});
         // EVALSHA is optional: it only saves bytes. It is reported as missing only together with EVAL.
         if (refused_.contains("+eval") && is_error(patient_.ask({"EVALSHA", "none", "0"}), "NOPERM")) {
             refused_.insert("+evalsha");
@@ -88,6 +91,7 @@ class RightsCheck {
             return "kunci needs Lua scripts to refresh and release locks: switch them on, or use another "
                    "server";
         }
+        if (absent_.contains("WAIT")) return "do without --acknowledged-by, or use another server";
         return "take back rename-command, or use another server";
     }
 

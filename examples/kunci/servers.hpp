@@ -3,6 +3,7 @@
 #include <kunci/hiredis.hpp>
 
 #include "options.hpp"
+#include "sentinel_url.hpp"
 
 #include <string>
 
@@ -10,7 +11,22 @@ namespace kunci::command {
 
 /// Returns a connection to `url`, with the connection options from the command line.
 [[nodiscard]] inline HiredisConnection connect(const std::string& url, const ServerOptions& servers) {
-    return HiredisConnection{url, servers.connection};
+    HiredisOptions options = servers.connection;
+    // The library rejects them with any other URL, but the environment may have them for another command.
+    if (!parse_redis_url(url).is_sentinel()) options.sentinel_user = options.sentinel_password = {};
+    return HiredisConnection{url, options};
+}
+
+/// Returns a connection to one sentinel itself, with the sentinels' login.
+[[nodiscard]] inline HiredisConnection connect_to_sentinel(const HostAndPort& sentinel, bool tls,
+                                                           ServerOptions servers) {
+    HiredisOptions& options = servers.connection;
+    options.min_uptime = {};
+    options.acknowledged_by = 0;
+    std::string login =
+        percent_encoded(options.sentinel_user) + ':' + percent_encoded(options.sentinel_password);
+    login = login == ":" ? "" : login + '@';
+    return connect((tls ? "rediss://" : "redis://") + login + sentinel.text(), servers);
 }
 
 }  // namespace kunci::command

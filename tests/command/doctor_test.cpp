@@ -1,4 +1,5 @@
 // `kunci doctor`: what it finds on servers that are set up well and badly, and whether its advice helps.
+#include "diagnosis.hpp"
 #include "fixtures.hpp"
 #include "program.hpp"
 #include "stand_in.hpp"
@@ -31,52 +32,6 @@ namespace {
 
 using namespace std::chrono_literals;
 using nlohmann::json;
-
-/// What `kunci doctor --json` says of one or more servers.
-struct Diagnosis {
-    int exit_code;
-    json document;
-    std::string text;
-
-    /// "ok", "warn", "bad"; empty if there was no such check.
-    [[nodiscard]] std::string grade(std::string_view check, std::size_t server = 0) const {
-        return part(check, "grade", document["servers"][server]["checks"]);
-    }
-    [[nodiscard]] std::string found(std::string_view check) const {
-        return part(check, "found", document["servers"][0]["checks"]);
-    }
-    [[nodiscard]] std::string advice(std::string_view check, std::size_t server = 0) const {
-        return part(check, "advice", document["servers"][server]["checks"]);
-    }
-    /// Of all servers together.
-    [[nodiscard]] std::string common_grade(std::string_view check) const {
-        return part(check, "grade", document["checks"]);
-    }
-
-  private:
-    static std::string part(std::string_view check, const char* name, const json& findings) {
-        for (const json& each : findings) {
-            if (each["check"] == check) return each[name];
-        }
-        return {};
-    }
-};
-
-std::vector<std::string> with_limits(std::vector<std::string> arguments) {
-    arguments.insert(arguments.end(), {"--operation-timeout", "10s"});
-    return arguments;
-}
-
-Diagnosis diagnose(const std::string& urls, std::vector<std::string> options = {}) {
-    options.insert(options.begin(), {"doctor", "--json"});
-    Program program{with_limits(options), {.url = urls}};
-    const int exit_code = program.exit_code();
-    EXPECT_EQ(program.err(), "");
-    return {exit_code, json::parse(program.out()), program.out()};
-}
-Diagnosis diagnose(const RedisServer& server, const std::vector<std::string>& options = {}) {
-    return diagnose(server.url(), options);
-}
 
 std::string url_of_worker(const RedisServer& server) {
     return "redis://worker:sesame@127.0.0.1:" + std::to_string(server.port());
@@ -398,8 +353,7 @@ TEST(Doctor, sends_the_user_from_a_sentinel_to_its_master) {
     const Diagnosis diagnosis = diagnose("redis://127.0.0.1:" + port);
     EXPECT_EQ(diagnosis.exit_code, 1);
     EXPECT_EQ(diagnosis.grade("role"), "bad");
-    EXPECT_PRED2(contains, diagnosis.advice("role"),
-                 "127.0.0.1:" + std::to_string(master.port()) + " (main)");
+    EXPECT_EQ(diagnosis.advice("role"), "write redis+sentinel://127.0.0.1:" + port + "/main");
     for (const char* check : {"eviction", "clock", "rights"}) EXPECT_EQ(diagnosis.grade(check), "") << check;
 
     EXPECT_PRED2(contains, diagnose_by_info("server_mode:sentinel").found("role"),

@@ -1,0 +1,53 @@
+#pragma once
+
+// The checks of `kunci doctor` on how well the replicas protect locks in a failover.
+
+#include "findings.hpp"
+#include "info_checks.hpp"
+
+#include <algorithm>
+#include <cstddef>
+#include <string>
+
+namespace kunci::command {
+
+/// Counts the replicas that can acknowledge a write. One that is still loading its data cannot.
+[[nodiscard]] inline std::size_t replicas_online(const Info& info) {
+    const auto is_online = [](const std::string& line) {
+        return line.find("state=online") != std::string::npos;
+    };
+    return static_cast<std::size_t>(std::ranges::count_if(info.numbered("slave"), is_online));
+}
+
+/// A failover uses up one replica. With a single one, a setting that needs a replica would then stop all locks.
+[[nodiscard]] inline std::string with_spare_replica(const Info& info, const std::string& advice) {
+    return replicas_online(info) >= 2 ? advice : "with two replicas or more, " + advice;
+}
+
+/// `wanted`: the value of --acknowledged-by.
+[[nodiscard]] inline Finding check_acknowledgement(const Info& info, std::size_t wanted) {
+    const char* const check = "acknowledged";
+    if (wanted == 0) {
+        return {Grade::warn, check, "by no replica: a failover may lose the latest locks",
+                with_spare_replica(info, "use --acknowledged-by 1 (acknowledged_by) to make that rare")};
+    }
+    if (info["connected_slaves"].empty()) return {Grade::warn, check, "the replicas are not known"};
+    const std::size_t online = replicas_online(info);
+    const std::string found =
+        "by " + counted(wanted, "replica") + ", with " + std::to_string(online) + " online";
+    if (online > wanted) return {Grade::ok, check, found};
+    if (online == wanted) {
+        return {Grade::warn, check, found + ": after a failover, or with one down, no lock is granted",
+                "add a replica, or lower --acknowledged-by"};
+    }
+    return {Grade::bad, check, found + ": no lock is granted, and held locks expire",
+            "bring the replicas back, or use --acknowledged-by " + std::to_string(online) + " until then"};
+}
+
+[[nodiscard]] inline Finding check_lone_master(const Info& info) {
+    if (info.has_min_replicas()) return {Grade::ok, "min-replicas", "min-replicas-to-write is set"};
+    return {Grade::warn, "min-replicas", "not set: a master that its replicas have left still accepts writes",
+            with_spare_replica(info, "set min-replicas-to-write 1 on the master and on each replica")};
+}
+
+}  // namespace kunci::command

@@ -1,0 +1,236 @@
+#pragma once
+
+// The checks of `kunci doctor` that judge what the sentinels of a Sentinel URL have said.
+
+#include <kunci/hiredis.hpp>
+#include <kunci/kunci.hpp>
+
+#include "answers.hpp"
+#include "durations.hpp"
+#include "findings.hpp"
+#include "patient.hpp"
+#include "sentinel_url.hpp"
+#include "sentinel_view.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kunci::command {
+
+/// Compares the sentinels with each other, and finds out whether a failover could happen.
+class SentinelChecks {
+  public:
+    /// `user`: the one for the sentinels.
+    SentinelChecks(RedisUrl url, std::string user, std::vector<SentinelView> views)
+        : url_{std::move(url)}, user_{std::move(user)}, views_{std::move(views)} {
+        // The same choice as a connection makes: the greatest epoch, and then the most votes.
+        const auto rank = [this](const SentinelView& view) {
+            return std::pair{view.epoch(), those_naming(view.master).size()};
+        };
+        const SentinelView* best = nullptr;
+        for (const SentinelView& each : views_) {
+            if (!each.error && (best == nullptr || rank(each) > rank(*best))) best = &each;
+        }
+        if (best == nullptr) return;
+        agreeing_ = those_naming(best->master);
+        std::ranges::stable_sort(agreeing_, std::ranges::greater{}, &SentinelView::epoch);
+    }
+
+    [[nodiscard]] bool has_master() const { return !agreeing_.empty(); }
+
+    /// The first finding is that on the master.
+    [[nodiscard]] Findings run() const {
+        Findings all{check_master()};
+        const auto add = [&all](const std::optional<Finding>& finding) {
+            if (finding) all.push_back(*finding);
+        };
+        for (const SentinelView& each : views_) add(each.error ? explain(each, *each.error) : compare(each));
+        if (!has_master()) return all;
+        add(check_events());
+        add(check_quorum());
+        add(check_candidates());
+        add(check_outage());
+        add(check_url());
+        return all;
+    }
+
+  private:
+    using Views = std::vector<SentinelView>;
+
+    [[nodiscard]] static Views select(const Views& views, const auto& matches) {
+        Views some;
+        for (const SentinelView& each : views) {
+            if (!each.error && matches(each)) some.push_back(each);
+        }
+        return some;
+    }
+    [[nodiscard]] Views those_naming(const HostAndPort& master) const {
+        return select(views_, [&](const SentinelView& each) { return each.master == master; });
+    }
+    [[nodiscard]] static std::string addresses(const Views& views) {
+        std::string text;
+        for (const SentinelView& each : views) text += (text.empty() ? "" : ", ") + each.sentinel.text();
+        return text;
+    }
+    [[nodiscard]] std::string grant_on_sentinels(const std::string& rights) const {
+        return "on each sentinel: " + grant(user_, rights);
+    }
+
+    [[nodiscard]] Finding check_master() const {
+        if (!has_master()) {
+            return {Grade::bad, "master", "no sentinel names a master for " + url_.master_name,
+                    "no process that starts now gets a lock"};
+        }
+        const std::string found = agreeing_.front().master.text() + ", named by " +
+                                  std::to_string(agreeing_.size()) + " of " +
+                                  counted(views_.size(), "sentinel") + " (" + addresses(agreeing_) + ')';
+        const auto with_flag = [this](const char* flag) {
+            return select(agreeing_, [flag](const SentinelView& each) { return each.has_flag(flag); });
+        };
+        if (!with_flag("failover_in_progress").empty())
+            return {Grade::warn, "master", found + ": a failover is under way", "try again in ten seconds"};
+        const Views doubting = with_flag("s_down");
+        if (doubting.empty()) return {Grade::ok, "master", found};
+        return {Grade::warn, "master", found + ", but down according to " + addresses(doubting),
+                "if it is up, see whether they can reach it, and their auth-pass"};
+    }
+
+    /// One sentinel that fails is only a warning, because the others stand in for it.
+    [[nodiscard]] Finding explain(const SentinelView& view, const Error& error) const {
+        std::string why = text_of(error);
+        const std::string where = "redis at " + view.sentinel.text() + "/0: ";
+        if (why.starts_with(where)) why.erase(0, where.size());
+        return {has_master() ? Grade::warn : Grade::bad, "sentinel", view.sentinel.text() + ": " + why,
+                advice_on(error)};
+    }
+
+    [[nodiscard]] std::string advice_on(const Error& error) const {
+        if (error.code() == Errc::no_such_master) {
+            return has_master() ? "add the master there with SENTINEL MONITOR, or take it out of the URL"
+                                : "correct the master's name in the URL";
+        }
+        if (error.code() == Errc::acl_denied)
+            return grant_on_sentinels(" +sentinel|master +sentinel|get-master-addr-by-name");
+        if (error.code() == Errc::not_permitted) {
+            return "set KUNCI_SENTINEL_PASSWORD and KUNCI_SENTINEL_USER to what it wants; those in the URL "
+                   "are "
+                   "only for the master";
+        }
+        if (error.code() == Errc::tls_failed) return remedy(error);
+        if (error.code() == Errc::misconfigured)
+            return "correct the URL; the usual port of a sentinel is 26379";
+        return "see whether it is up, and the URL right";
+    }
+
+    [[nodiscard]] std::optional<Finding> compare(const SentinelView& view) const {
+        const SentinelView& newest = agreeing_.front();
+        if (view.master == newest.master) return std::nullopt;
+        const std::string found = view.sentinel.text() + ": it names " + view.master.text();
+        if (view.epoch() < newest.epoch()) {
+            return Finding{Grade::warn, "sentinel", found + ", and has missed a failover: kunci ignores it",
+                           "if that lasts, see whether it can reach the other sentinels and the master"};
+        }
+        return Finding{
+            Grade::bad, "sentinel",
+            found + ", with the same config-epoch: two clients may lock on different masters",
+            "if it belongs to another group, take it out of the URL; if not, give all sentinels the "
+            "same address in SENTINEL MONITOR"};
+    }
+
+    [[nodiscard]] std::optional<Finding> check_events() const {
+        const Views deaf = select(views_, [](const SentinelView& each) { return !each.allows_events; });
+        if (deaf.empty()) return std::nullopt;
+        return Finding{
+            Grade::warn, "events",
+            "subscribing is forbidden on " + addresses(deaf) + ": kunci may notice a failover a second late",
+            grant_on_sentinels(" +subscribe +unsubscribe allchannels")};
+    }
+
+    /// One sentinel that reaches enough others can lead a failover.
+    [[nodiscard]] Finding check_quorum() const {
+        const auto first_with = [this](const char* word) {
+            return std::ranges::find_if(
+                agreeing_, [word](const SentinelView& each) { return each.quorum.text().starts_with(word); });
+        };
+        if (first_with("OK") != agreeing_.end())
+            return {Grade::ok, "quorum", "enough sentinels are up for a failover"};
+        if (const auto view = first_with("NOQUORUM"); view != agreeing_.end()) {
+            return {Grade::bad, "quorum", "no failover can happen (" + view->quorum.text() + ')',
+                    "start the missing sentinels, or see whether they can reach each other"};
+        }
+        return not_known("quorum", agreeing_.front().quorum, " +sentinel|ckquorum");
+    }
+
+    [[nodiscard]] Finding check_candidates() const {
+        const Views told =
+            select(agreeing_, [](const SentinelView& each) { return each.replicas.is(Reply::Kind::array); });
+        if (told.empty()) return not_known("failover", agreeing_.front().replicas, " +sentinel|replicas");
+        std::size_t fit = 0;
+        std::string unfit;
+        for (const Reply& replica : told.front().replicas.elements()) {
+            const std::string flaw = flaw_of(replica, told.front().has_flag("s_down"));
+            if (flaw.empty()) ++fit;
+            if (!flaw.empty()) unfit += (unfit.empty() ? " (" : ", ") + field_in(replica, "name") + flaw;
+        }
+        if (!unfit.empty()) unfit += ')';
+        if (fit > 0) return {Grade::ok, "failover", counted(fit, "replica") + " could take over" + unfit};
+        return {Grade::bad, "failover", "no replica could take over" + unfit,
+                "start or repair a replica; the sentinels need up to ten seconds to see it"};
+    }
+
+    /// Returns why the sentinels would not promote `replica`. Empty if they would.
+    [[nodiscard]] static std::string flaw_of(const Reply& replica, bool master_is_down) {
+        const std::string flags = field_in(replica, "flags");
+        if (flags.find("_down") != std::string::npos || flags.find("disconnected") != std::string::npos)
+            return " is down";
+        if (field_in(replica, "slave-priority") == "0") return " has replica-priority 0";
+        return master_is_down || field_in(replica, "master-link-status") == "ok" ? "" : " is not in sync";
+    }
+
+    /// The master may die just before a refresh, and a job gets SIGTERM before its lock ends. That leaves a
+    /// little more than a third of the ttl for the failover.
+    [[nodiscard]] std::optional<Finding> check_outage() const {
+        const milliseconds down_after{
+            number_or_zero<unsigned>(field_in(agreeing_.front().state, "down-after-milliseconds"))};
+        constexpr std::chrono::seconds election{3};
+        const milliseconds ttl = 3 * (down_after + election);
+        if (ttl <= LockOptions{}.ttl.value()) return std::nullopt;
+        return Finding{Grade::warn, "outage",
+                       "a failover begins " + readable(down_after) +
+                           " after the master dies: a lock with the default ttl may expire meanwhile",
+                       "use --ttl " + readable(ttl) + " or more, or lower down-after-milliseconds"};
+    }
+
+    [[nodiscard]] Finding not_known(const char* check, const Reply& reply, const std::string& right) const {
+        if (!is_error(reply, "NOPERM")) return {Grade::warn, check, "not known (" + reply.text() + ')'};
+        return {Grade::warn, check, "not known: this user may not ask", grant_on_sentinels(right)};
+    }
+
+    /// Compares only the numbers, because the URL may have names where the sentinels have IP addresses.
+    [[nodiscard]] std::optional<Finding> check_url() const {
+        const auto others = [](const SentinelView& view) {
+            return number_or_zero<unsigned>(field_in(view.state, "num-other-sentinels"));
+        };
+        const SentinelView& view = *std::ranges::max_element(agreeing_, {}, others);
+        const std::size_t size = std::size_t{others(view)} + 1;
+        if (size <= url_.hosts.size()) return std::nullopt;
+        const std::vector<HostAndPort> group = whole_group(view.sentinel, view.others);
+        return Finding{
+            Grade::warn, "url",
+            "it names " + std::to_string(url_.hosts.size()) + " of " + counted(size, "sentinel") +
+                ", and kunci asks no others",
+            group.size() == size ? "write " + sentinel_url(url_, group, url_.master_name) : "name them all"};
+    }
+
+    const RedisUrl url_;
+    const std::string user_;
+    const Views views_;
+    Views agreeing_;  // those that name the master, the greatest epoch first
+};
+
+}  // namespace kunci::command
