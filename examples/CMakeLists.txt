@@ -1,4 +1,4 @@
-# The examples. Those that end by themselves run as tests; each is given the URL of a redis-server, or of five.
+# The examples. Those that end by themselves run as tests; each is given the URLs of servers of its own.
 
 set(examples
     00_hello.cpp
@@ -22,6 +22,7 @@ set(examples
     18_coroutines.cpp
     19_completion_tokens.cpp
     20_boost_redis.cpp
+    21_sentinel.cpp
     cron_worker.cpp)
 kunci_check_list("${CMAKE_CURRENT_SOURCE_DIR}" "*.cpp" ${examples}
     kunci/doctor.cpp kunci/main.cpp kunci/release.cpp kunci/run.cpp kunci/status.cpp kunci/supervisor.cpp
@@ -68,6 +69,9 @@ foreach(file IN LISTS examples)
     elseif(name STREQUAL "11_redlock")
         kunci_add_test(example.${name} LABEL example
             COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/with_five_servers" $<TARGET_FILE:${target}>)
+    elseif(name STREQUAL "21_sentinel")
+        kunci_add_test(example.${name} LABEL example
+            COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/with_sentinel" $<TARGET_FILE:${target}>)
     else()
         kunci_add_test(example.${name} LABEL ${label} REDIS COMMAND $<TARGET_FILE:${target}>)
     endif()
