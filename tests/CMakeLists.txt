@@ -97,6 +97,7 @@ set(faults_tests
     crowds_test.cpp
     durations_test.cpp
     errors_test.cpp
+    failover_test.cpp
     fencing_test.cpp
     forks_test.cpp
     ghosts_test.cpp
@@ -185,6 +186,7 @@ if(TARGET kunci::hiredis)
     target_link_libraries(kunci_wall_clock_shim PRIVATE ${CMAKE_DL_LIBS})
     kunci_add_gtest(integration SOURCES ${integration_tests})
     kunci_add_gtest(faults SOURCES ${faults_tests})
+    set_target_properties(kunci_faults_tests PROPERTIES UNITY_BUILD_BATCH_SIZE 30)  # one batch for all
     foreach(folder integration faults)
         target_compile_definitions(kunci_${folder}_tests PRIVATE
             KUNCI_ACTOR="$<TARGET_FILE:kunci_actor>"

@@ -9,6 +9,7 @@
 #include "reserved_port.hpp"
 #include "temporary_directory.hpp"
 
+#include <algorithm>
 #include <array>
 #include <chrono>
 #include <cstddef>
@@ -149,6 +150,21 @@ class Sentinel {
     std::unique_ptr<ChildProcess> process_;
 };
 
+/// Returns the configuration of a sentinel that names `master` for ever, with the first epoch. Without these
+/// three commands it learns nothing of replicas and other sentinels, and they learn nothing of it.
+[[nodiscard]] inline std::string lagging_behind(const std::string& name, const RedisServer& master) {
+    std::string config = "sentinel monitor " + name + " 127.0.0.1 " + std::to_string(master.port()) + " 2";
+    for (const char* each : {"INFO", "PUBLISH", "SUBSCRIBE"})
+        config += "\nsentinel rename-command " + name + " " + each + " NO-SUCH-COMMAND";
+    return config;
+}
+
+/// The moment of a failover from which a client can know the new master.
+struct Switch {
+    RedisServer& master;
+    std::chrono::steady_clock::time_point at;  ///< The last time at which no sentinel named it.
+};
+
 /// A master, two replicas and three sentinels. They are ready for a failover when the constructor returns,
 /// which takes about three seconds.
 class SentinelGroup {
@@ -183,6 +199,14 @@ class SentinelGroup {
         return text + name;
     }
 
+    /// A URL with only these ports, of sentinels or of relays to them.
+    [[nodiscard]] static std::string url_of(const std::vector<int>& ports) {
+        std::string hosts;
+        for (const int each : ports)
+            hosts += (hosts.empty() ? "127.0.0.1:" : ",127.0.0.1:") + std::to_string(each);
+        return (over_tls() ? "rediss+sentinel://" : "redis+sentinel://") + hosts + "/" + name;
+    }
+
     /// Waits until each sentinel knows both replicas and both other sentinels. REQUIRES: all are running.
     void await_ready() const {
         for (const Sentinel& each : sentinels_) {
@@ -204,6 +228,43 @@ class SentinelGroup {
     RedisServer& await_master_after(const RedisServer& old, std::size_t asked = 0) {
         detail::require_soon("the failover", [&] { return sentinel(asked).master_port(name) != old.port(); });
         return master(asked);
+    }
+
+    /// Waits until the first of the sentinels `asked` names another master than `old`. REQUIRES: they run.
+    Switch await_switch(const RedisServer& old, const std::vector<std::size_t>& asked = {0, 1, 2}) {
+        auto round = std::chrono::steady_clock::now();
+        auto last_round = round;
+        auto first = asked.end();
+        const auto has_switched = [&](std::size_t i) { return sentinel(i).master_port(name) != old.port(); };
+        detail::require_soon("the failover", [&] {
+            last_round = std::exchange(round, std::chrono::steady_clock::now());
+            first = std::ranges::find_if(asked, has_switched);
+            return first != asked.end();
+        });
+        return {master(*first), last_round};
+    }
+
+    /// From now on, a busy machine neither starts a failover nor aborts one. REQUIRES: all sentinels run.
+    void fail_over_only_by_hand() const {
+        for (const Sentinel& each : sentinels_) {
+            each.command(
+                {"SENTINEL", "SET", name, "down-after-milliseconds", "60000", "failover-timeout", "60000"});
+        }
+    }
+
+    /// Deletes the keys that match `pattern` on a replica, as if they had never reached it.
+    static void forget(const RedisServer& replica, const std::string& pattern) {
+        const Reply keys = replica.command({"KEYS", pattern});
+        if (keys.elements().empty()) throw std::runtime_error("the replica has no key like " + pattern);
+        replica.command({"CONFIG", "SET", "replica-read-only", "no"});
+        for (const Reply& each : keys.elements()) replica.command({"DEL", each.text()});
+        replica.command({"CONFIG", "SET", "replica-read-only", "yes"});
+    }
+
+    /// The same on both replicas, once they have everything else. REQUIRES: no failover has happened.
+    void forget_on_replicas(const std::string& pattern) {
+        Replicas::await_sync(server(0), size - 1);
+        for (std::size_t i = 1; i < size; ++i) forget(server(i), pattern);
     }
 
   private:
