@@ -5,6 +5,7 @@ set(async_tests
     cancellation_test.cpp
     clean_up_test.cpp
     connections_test.cpp
+    failover_test.cpp
     lifetime_test.cpp
     loss_test.cpp
     operations_test.cpp
