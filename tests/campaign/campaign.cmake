@@ -30,6 +30,11 @@ if(KUNCI_HAS_TLS)
     add_campaign(links-over-tls --class links --seconds 10)
     set_tests_properties(campaign.links-over-tls PROPERTIES ENVIRONMENT KUNCI_TEST_TLS=1)
 endif()
+# Its limit of 0.3 s has no slack, so it runs alone, and not under a sanitizer.
+if(NOT KUNCI_SANITIZE)
+    add_campaign(failover --class failover --seconds 7)
+    set_tests_properties(campaign.failover PROPERTIES RUN_SERIAL ON)
+endif()
 # Shorter, since `tests/run --long` takes its time for all of them.
 foreach(class IN LISTS quorum_classes)
     set(seconds 5)

@@ -28,7 +28,8 @@ namespace kunci::campaign {
 namespace {
 
 constexpr std::string_view usage =
-    R"(usage: kunci_campaign [--class NAME]... [--servers N] [--seconds N] [--seed S] [--last-release] [--markdown]
+    R"(usage: kunci_campaign [--class NAME]... [--servers N] [--seconds N] [--seed S] [--last-release]
+                      [--acknowledged-by N] [--markdown]
 
 Runs a campaign for each class of faults that is named (or for all of them), N seconds each (20), with the
 faults that the seed S (1) decides. The locks are on one server, or on N (odd, from 3) of which only a minority is
@@ -38,6 +39,9 @@ prints a table.
 
 With --last-release, every second process runs the last release of kunci instead of this tree. That needs a build
 with g++, without a sanitizer, in a clone that has the history.
+
+The class failover has a master, two replicas and three sentinels. With --acknowledged-by 1, its locks count only
+once a replica has them.
 )";
 
 /// The program that is a worker of the last release; empty if this build has none.
@@ -52,6 +56,7 @@ struct Settings {
     std::chrono::seconds time{20};
     std::uint64_t seed = 1;
     std::size_t servers = 1;
+    int acknowledged_by = 0;
     bool last_release = false;
     bool markdown = false;
 };
@@ -59,6 +64,10 @@ struct Settings {
 /// Why these settings cannot run that class; empty if they can.
 std::string_view obstacle_to(const FaultClass& faults, const Settings& settings) {
     if (!faults.is_for(settings.servers)) return "needs several servers";
+    if (faults.scale.sentinels && settings.servers > 1) return "has one master";
+    if (faults.scale.sentinels && settings.last_release)
+        return "needs Sentinel, which the last release lacks";
+    if (!faults.scale.sentinels && settings.acknowledged_by > 0) return "has no replicas";
     if (settings.last_release && faults.scale.processes == 1)
         return "has one process, so it cannot mix versions";
     return {};
@@ -85,6 +94,8 @@ Settings parse(const std::vector<std::string>& arguments) {
             settings.seed = test::number_of(value());
         } else if (arguments[i] == "--servers") {
             settings.servers = test::number_of(value());
+        } else if (arguments[i] == "--acknowledged-by") {
+            settings.acknowledged_by = static_cast<int>(test::number_of(value()));
         } else if (arguments[i] == "--last-release") {
             if (released_worker.empty())
                 throw std::invalid_argument("built without the last release; see --help");
@@ -151,6 +162,34 @@ void judge_handovers(const Settings& settings, const FaultClass& faults, const H
     if (std::min(handovers.to_release, handovers.to_tree) < fewest) violations.push_back({"campaign", what});
 }
 
+/// With sentinels: tells what the failovers have cost. Only contended locks are counted.
+void judge_failovers(const Settings& settings, const FaultClass& faults, const History& history,
+                     const Checker& checker, std::vector<Violation>& violations) {
+    if (history.failovers.empty()) violations.push_back({"campaign", "no failover, so nothing is proved"});
+    if (settings.markdown) return;
+    std::size_t contended = 0;
+    std::size_t lost = 0;
+    for (const Tenure& each : history.tenures) {
+        if (each.lock >= first_own_lock) continue;
+        ++contended;
+        if (checker.lost().lost_by(each) != nullptr) ++lost;
+    }
+    const auto& overlaps = checker.overlaps();
+    std::cout << faults.name << ": " << history.failovers.size() << " failovers lost " << lost << " of "
+              << contended << " contended tenures; " << overlaps.size() << " overlaps of at most "
+              << in_ms(overlaps.empty() ? 0 : std::ranges::max(overlaps)) << "; told within "
+              << in_ms(checker.failover_times().until_told) << ", granted again within "
+              << in_ms(checker.failover_times().until_granted) << '\n';
+}
+
+/// How much later than it was sent a command may be executed. A master hangs for as long as its failover takes.
+Duration longest_stall_in(const History& history) {
+    Duration longest = longest_stall;
+    if (history.failovers.empty()) return longest;
+    for (const Injected& each : history.faults) longest = std::max(longest, Duration{each.to - each.from});
+    return longest;
+}
+
 /// Which processes ran the last release, so that the reader knows whose fault a violation is.
 void print_released(const std::set<int>& processes) {
     if (processes.empty()) return;
@@ -186,16 +225,19 @@ void note_stalls_of_the_machine(History& history) {
 bool run(const Settings& settings, const FaultClass& faults, const std::string& program) {
     Scale scale = faults.scale;
     scale.servers = settings.servers;
+    scale.acknowledged_by = settings.acknowledged_by;
     World world{{program, std::string{settings.last_release ? released_worker : ""}}, scale, settings.seed};
     auto injected = disturb(world, faults, settings.time, settings.seed);
     world.settle();
     History history = world.history();
     history.faults = std::move(injected);
     history.replies_lost = faults.replies_lost;
-    history.longest_stall = Duration{longest_stall + test::slack.now()}.count();
+    history.longest_stall = Duration{longest_stall_in(history) + test::slack.now()}.count();
     note_stalls_of_the_machine(history);
     constexpr Duration loss_delay = std::chrono::milliseconds{20} + test::slack.fixed();
-    auto violations = check(history, loss_delay.count());
+    const Tokens tokens = tokens_of(history);
+    Checker checker{history, tokens, loss_delay.count()};
+    auto violations = checker.check();
     if (history.tenures.size() < 20) {
         violations.push_back({"campaign", "hardly a lock was acquired, so nothing is proved"});
     }
@@ -203,6 +245,7 @@ bool run(const Settings& settings, const FaultClass& faults, const std::string& 
         violations.push_back({"campaign", "hardly a lock was handed to a waiter, so nothing is proved"});
     }
     judge_second_rounds(settings, faults, history, violations);
+    if (scale.sentinels) judge_failovers(settings, faults, history, checker, violations);
     if (settings.last_release) {
         judge_handovers(settings, faults, handovers_of(history.tenures, world.released()), violations);
     }
@@ -212,6 +255,7 @@ bool run(const Settings& settings, const FaultClass& faults, const std::string& 
         print_released(world.released());
         std::cout << "  again: kunci_campaign --class " << faults.name << " --servers " << settings.servers
                   << " --seconds " << settings.time.count() << " --seed " << settings.seed
+                  << (scale.sentinels ? " --acknowledged-by " + std::to_string(scale.acknowledged_by) : "")
                   << (settings.last_release ? " --last-release\n" : "\n");
     }
     return violations.empty();

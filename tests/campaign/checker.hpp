@@ -1,5 +1,6 @@
 #pragma once
 
+#include "failovers.hpp"
 #include "fencing.hpp"
 #include "ghosts.hpp"
 #include "history.hpp"
@@ -23,7 +24,7 @@ class Checker {
   public:
     /// `loss_delay`: how late a loss may be told, in nanoseconds.
     Checker(const History& history, const Tokens& tokens, std::int64_t loss_delay)
-        : history_{history}, tokens_{tokens}, loss_delay_{loss_delay} {}
+        : history_{history}, tokens_{tokens}, lost_{history, tokens}, loss_delay_{loss_delay} {}
 
     [[nodiscard]] std::vector<Violation> check() {
         check_exclusion();
@@ -33,14 +34,20 @@ class Checker {
         }
         check_server();
         check_progress();
-        FencingRule{history_, violations_}.check();
-        GhostRule ghosts{history_, violations_};
-        for (const auto& [token, of_token] : tokens_) ghosts.check(token, of_token);
+        FencingRule{history_, lost_, violations_}.check();
+        failover_times_ = FailoverRule{history_, lost_, violations_}.check();
+        check_ghosts();
         for (const auto& each : history_.without_turn) violate("liveness", "no turn for " + each);
         for (const auto& each : history_.keys_left)
             violate("nothing left", "a TTL after the end there is " + each);
         return std::move(violations_);
     }
+
+    [[nodiscard]] const LostLocks& lost() const { return lost_; }
+    /// REQUIRES, as for the next one: `check()` was called.
+    [[nodiscard]] const FailoverTimes& failover_times() const { return failover_times_; }
+    /// For how long two holders believed in one lock, each time that a failover explains it.
+    [[nodiscard]] const std::vector<std::int64_t>& overlaps() const { return overlaps_; }
 
   private:
     void violate(std::string rule, std::string what) {
@@ -58,16 +65,32 @@ class Checker {
         }
         for (auto& [lock, tenures] : of_lock) {
             std::ranges::sort(tenures, {}, &Tenure::entered);
-            const Tenure* latest = nullptr;  // of those so far, the one that believed longest
+            std::vector<const Tenure*> holders;
             for (const Tenure* each : tenures) {
-                if (latest != nullptr && each->entered <= latest->last_held) {
-                    violate("exclusion", *each,
-                            "entered at " + std::to_string(each->entered) + ", while " + name_of(*latest) +
-                                " held it until " + std::to_string(latest->last_held));
-                }
-                if (latest == nullptr || each->last_held > latest->last_held) latest = each;
+                std::erase_if(holders, [each](const Tenure* one) { return one->last_held < each->entered; });
+                check_entry(*each, holders);
+                holders.push_back(each);
             }
         }
+    }
+
+    // FailoverRule limits for how long the holder of a lost lock may believe in it.
+    void check_entry(const Tenure& tenure, const std::vector<const Tenure*>& holders) {
+        for (const Tenure* holder : holders) {
+            if (!lost_.explains_overlap(*holder, tenure)) {
+                return violate("exclusion", tenure,
+                               "entered at " + std::to_string(tenure.entered) + ", while " +
+                                   name_of(*holder) + " held it until " + std::to_string(holder->last_held));
+            }
+            overlaps_.push_back(std::min(holder->last_held, tenure.last_held) - tenure.entered);
+        }
+    }
+
+    // A failover can lose a release, too. The key then stays on the new master, and its client cannot know.
+    void check_ghosts() {
+        if (!history_.failovers.empty()) return;
+        GhostRule ghosts{history_, violations_};
+        for (const auto& [token, of_token] : tokens_) ghosts.check(token, of_token);
     }
 
     void check_loss_in_time(const Tenure& tenure) {
@@ -122,7 +145,9 @@ class Checker {
             const bool expired = history_.servers > 1 && key.last_expiry <= to_wall(tenure.release_ended);
             return key.end == End::deleted || expired;
         });
-        if (tenure.release_result == ReleaseResult::yes && made - free > history_.servers - quorum) {
+        // Across a failover, only the master of the moment need have got the release.
+        const bool is_free = history_.failovers.empty() ? made - free <= history_.servers - quorum : free > 0;
+        if (tenure.release_result == ReleaseResult::yes && !is_free) {
             violate("own token", tenure, "was told to be released, and was not");
         }
         if (deleted > 0 && tenure.release_begun == 0 && !was_killed(tenure.process)) {
@@ -179,7 +204,10 @@ class Checker {
 
     const History& history_;
     const Tokens& tokens_;
+    const LostLocks lost_;
     const std::int64_t loss_delay_;
+    FailoverTimes failover_times_;
+    std::vector<std::int64_t> overlaps_;
     std::vector<Violation> violations_;
 };
 

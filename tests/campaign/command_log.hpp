@@ -86,6 +86,13 @@ class RecordingConnection {
       public:
         explicit Subscription(RecordingConnection& to) : HiredisConnection::Subscription{to.connection_} {}
     };
+
+    void add_failover_listener(FailoverListener& listener) {
+        connection_.add_failover_listener(listener);
+    }
+    void remove_failover_listener(FailoverListener& listener) noexcept {
+        connection_.remove_failover_listener(listener);
+    }
 #endif
 
   private:
@@ -176,5 +183,8 @@ class RecordingConnection {
 
 static_assert(RecallingConnection<RecordingConnection>);
 static_assert(SubmittingConnection<RecordingConnection>);
+#ifndef KUNCI_TEST_LAST_RELEASE
+static_assert(FailoverConnection<RecordingConnection>);
+#endif
 
 }  // namespace kunci::campaign

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "failover_schedule.hpp"
 #include "support/server_faults.hpp"
 #include "world.hpp"
 
@@ -260,7 +261,7 @@ struct FaultClass {
     std::string_view name;
     std::string_view what;
     bool replies_lost;
-    std::vector<FaultSchedule::Action> (*kinds)(FaultSchedule&);
+    std::vector<FaultSchedule::Action> (*kinds)(FaultSchedule&);  ///< Null with sentinels.
     Scale scale = {};
 
     /// Whether a lock can stand it on so many servers: one that forgets must be outvoted.
@@ -315,11 +316,20 @@ inline constexpr std::array fault_classes{
                every_kind, Scale{.processes = 12, .threads = 2, .locks = 1}},
     FaultClass{"data-loss", "links, and servers restarted without their data, which first have no vote", true,
                links_and_data_losses, Scale{.min_uptime = std::chrono::seconds{1}}},
+    // The TTL outlasts a failover. It also puts the refreshes so far apart that they cannot tell a holder in time.
+    FaultClass{"failover",
+               "a master killed, stopped or replaced by hand, while a sentinel is killed or stopped", true,
+               nullptr,
+               Scale{.locks = 12,
+                     .ttl = std::chrono::seconds{4},
+                     .longest_stay = std::chrono::seconds{4},
+                     .sentinels = true}},
 };
 
 /// Disturbs a world for so long: as many servers at a time as a quorum can miss, or the one that there is.
 [[nodiscard]] inline std::vector<Injected> disturb(World& world, const FaultClass& faults,
                                                    std::chrono::milliseconds time, std::uint64_t seed) {
+    if (world.scale().sentinels) return FailoverSchedule{world.watched_group(), seed}.run(time);
     Victims victims{world.scale().servers};
     std::vector<std::future<std::vector<Injected>>> schedules;
     for (std::size_t i = 0; i < std::max<std::size_t>(1, world.scale().servers / 2); ++i) {

@@ -3,6 +3,7 @@
 #include <kunci/fencing_gate.hpp>
 #include <kunci/fencing_token.hpp>
 
+#include "failovers.hpp"
 #include "history.hpp"
 #include "tokens.hpp"
 #include "violation.hpp"
@@ -19,19 +20,28 @@ namespace kunci::campaign {
 
 /// The rules for fencing tokens: no two tenures of a lock have the same, they rise in the order in which it was held, and a
 /// gate that asks for them refuses nobody who holds it.
+///
+/// A lock that a failover has lost is not held, whatever its holder believes. So a gate may refuse that holder. It
+/// may also refuse the true holder, if the old master has given a later token. But tokens follow the servers'
+/// clock, which is the same for all here. So they stay unique, and larger than all that were granted before the call.
 class FencingRule {
   public:
-    FencingRule(const History& history, std::vector<Violation>& violations)
-        : history_{history}, violations_{violations} {}
+    FencingRule(const History& history, const LostLocks& lost, std::vector<Violation>& violations)
+        : history_{history}, lost_{lost}, violations_{violations} {}
 
     void check() {
         std::map<int, Tenures> of_lock;
         for (const Tenure& each : history_.tenures) {
             if (each.fenced) of_lock[each.lock].push_back(&each);
         }
-        for (const auto& [lock, tenures] : of_lock) {
+        for (auto& [lock, tenures] : of_lock) {
             check_unique(tenures);
-            check_order(tenures);
+            const auto is_lost = [this](const Tenure* each) { return lost_.lost_by(*each) != nullptr; };
+            if (std::ranges::any_of(tenures, is_lost)) {
+                check_order(tenures, [](const Tenure* each) { return each->called; });
+                std::erase_if(tenures, is_lost);
+            }
+            check_order(tenures, [](const Tenure* each) { return std::max(each->called, each->last_held); });
             check_gate(tenures);
         }
     }
@@ -49,8 +59,8 @@ class FencingRule {
 
     // Tenure B follows tenure A if B was still reported as held, or was first requested, after A was granted.
     // The reason is that a lost lock does not come back.
-    void check_order(Tenures tenures) {
-        const auto after = [](const Tenure* each) { return std::max(each->called, each->last_held); };
+    template <typename After>
+    void check_order(Tenures tenures, After after) {
         Tenures by_entry = tenures;
         std::ranges::sort(by_entry, {}, &Tenure::entered);
         std::ranges::sort(tenures, {}, after);
@@ -97,6 +107,7 @@ class FencingRule {
     }
 
     const History& history_;
+    const LostLocks& lost_;
     std::vector<Violation>& violations_;
 };
 

@@ -36,6 +36,7 @@ struct Tenure {
     std::int64_t release_begun = 0;
     ReleaseResult release_result = ReleaseResult::none;
     std::int64_t release_ended = 0;
+    bool auto_refresh = false;
 };
 
 /// A command as the client that sent it saw it.
@@ -116,6 +117,15 @@ struct Injected {
     std::int64_t to = 0;
 };
 
+/// The sentinels have replaced the master.
+struct Failover {
+    int from = 0;               ///< The number of the old master.
+    int to = 0;                 ///< That of the new one.
+    std::int64_t begun = 0;     ///< Until then nothing was wrong with the old master.
+    std::int64_t switched = 0;  ///< The first sentinel named the new one.
+    std::int64_t usable = 0;    ///< The new one had the replicas that `acknowledged_by` asks for.
+};
+
 struct History {
     std::vector<Tenure> tenures = {};
     std::vector<Sent> commands = {};
@@ -132,6 +142,8 @@ struct History {
     bool replies_lost = false;       ///< Whether the faults can make an outcome unknown.
     std::vector<std::string> without_turn = {};  ///< Threads that got no turn when the faults were over.
     std::vector<std::string> keys_left = {};     ///< One TTL after everything had ended.
+    /// If there are any, `servers` is 1, and `server` has the records of the master and all replicas.
+    std::vector<Failover> failovers = {};
 
     /// So many servers must have a lock's key.
     [[nodiscard]] int quorum() const { return servers / 2 + 1; }
@@ -145,7 +157,8 @@ struct History {
         all.push_back({each.lock, each.process, each.thread, each.guarded, each.fenced,
                        std::string{each.token_view()}, FencingToken{each.fencing_token}, each.called,
                        each.entered, each.last_held, each.valid_until, each.lost_at, each.valid_when_lost,
-                       each.losses, each.release_begun, each.release_result, each.release_ended});
+                       each.losses, each.release_begun, each.release_result, each.release_ended,
+                       each.auto_refresh});
     }
     return all;
 }

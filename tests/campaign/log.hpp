@@ -21,6 +21,7 @@ namespace kunci::campaign {
 inline constexpr std::size_t max_processes = 64;
 inline constexpr std::size_t max_threads = 64;
 inline constexpr std::size_t max_locks = 16;
+inline constexpr int first_own_lock = max_locks;  ///< Nobody contends for the locks from this number on.
 inline constexpr std::size_t max_tenures = 400'000;
 inline constexpr std::size_t max_commands = 8'000'000;
 
@@ -51,6 +52,7 @@ struct TenureLog {
     int thread;
     bool guarded;  ///< By a guard, which tells losses.
     bool fenced;   ///< With a fencing token.
+    bool auto_refresh;
     std::array<char, 32> token;
     std::uint64_t fencing_token;
     Instant called;

@@ -36,6 +36,13 @@ namespace kunci::campaign {
             "yes"};
 }
 
+/// The same for a server that can become a replica. A full sync starts new files, so it must keep the old ones.
+[[nodiscard]] inline std::vector<std::string> recording_replica() {
+    std::vector<std::string> settings = recording_server();
+    settings.insert(settings.end(), {"--aof-disable-auto-gc", "yes"});
+    return settings;
+}
+
 /// What outlives a lock by a day: then its next fencing tokens are larger also if the clock was set back.
 [[nodiscard]] inline bool is_fencing_counter(std::string_view key) {
     return key.starts_with("fence:{");
@@ -52,6 +59,13 @@ class RecordReader {
         if (name == "DEL") return end(write, End::deleted);
         if (name == "UNLINK") return end(write, End::expired);
         if (name != "SELECT" && name != "MULTI" && name != "EXEC") odd("an unexpected write", write);
+    }
+
+    /// Takes a write of a snapshot, which has a SET and then a PEXPIREAT for each key.
+    void restore(const std::vector<std::string>& write) {
+        if (write.at(0) == "SET") restored_ = write;
+        if (write.at(0) != "PEXPIREAT" || restored_.empty() || restored_.at(1) != write.at(1)) return;
+        apply({"SET", write.at(1), restored_.at(2), "PXAT", write.at(2)});
     }
 
     [[nodiscard]] ServerRecord take() { return std::move(record_); }
@@ -113,6 +127,7 @@ class RecordReader {
     ServerRecord record_;
     std::map<std::string, std::size_t> current_;  // by key
     std::set<std::string> reserved_;
+    std::vector<std::string> restored_;  // the last SET of a snapshot
 };
 
 /// The words of one request of RESP.
@@ -128,22 +143,47 @@ class RecordReader {
     return words;
 }
 
-/// Reads what a server with the settings above has written in its directory.
-[[nodiscard]] inline ServerRecord read_server_record(const std::string& directory) {
-    std::map<int, std::filesystem::path> parts;  // "appendonly.aof.<number>.incr.aof"
+/// The append-only files of one kind in a server's directory, by number: "appendonly.aof.<number>.<kind>.aof".
+[[nodiscard]] inline std::map<int, std::filesystem::path> files_in(const std::string& directory,
+                                                                   const std::string& kind) {
+    std::map<int, std::filesystem::path> parts;
     for (const auto& entry : std::filesystem::directory_iterator{directory + "/appendonlydir"}) {
         const std::string name = entry.path().filename();
-        if (name.find(".incr.") != std::string::npos) parts[std::atoi(name.c_str() + 15)] = entry.path();
+        if (name.find('.' + kind + '.') != std::string::npos)
+            parts[std::atoi(name.c_str() + 15)] = entry.path();
     }
-    RecordReader reader;
+    return parts;
+}
+
+template <typename Apply>
+void for_each_write(const std::filesystem::path& file, Apply apply) {
+    std::ostringstream text;
+    text << std::ifstream{file, std::ios::binary}.rdbuf();
     test::RespFramer framer;
-    for (const auto& [number, path] : parts) {
-        std::ostringstream text;
-        text << std::ifstream{path, std::ios::binary}.rdbuf();
-        framer.feed(text.str());
-        while (const auto write = framer.next()) reader.apply(words_of(*write));
+    framer.feed(text.str());
+    while (const auto write = framer.next()) apply(words_of(*write));
+}
+
+/// Reads what a `recording_server()` has written in its directory.
+[[nodiscard]] inline ServerRecord read_server_record(const std::string& directory) {
+    RecordReader reader;
+    for (const auto& [number, file] : files_in(directory, "incr")) {
+        for_each_write(file, [&](const auto& write) { reader.apply(write); });
     }
     return reader.take();
+}
+
+/// The same for a `recording_replica()`. Each full sync has left a snapshot, and a file with the writes after it.
+[[nodiscard]] inline ServerRecord read_replica_record(const std::string& directory) {
+    const auto snapshots = files_in(directory, "base");
+    ServerRecord record;
+    for (const auto& [number, file] : files_in(directory, "incr")) {
+        RecordReader reader;
+        for_each_write(snapshots.at(number), [&](const auto& write) { reader.restore(write); });
+        for_each_write(file, [&](const auto& write) { reader.apply(write); });
+        record.add(reader.take(), 0);
+    }
+    return record;
 }
 
 }  // namespace kunci::campaign

@@ -61,8 +61,9 @@ class Story {
 
     /// Which server it was, where there are several.
     [[nodiscard]] std::string on(int server) const {
-        return history_.servers > 1 ? " on server " + std::to_string(server) : std::string{};
+        return history_.servers > 1 ? named(server) : std::string{};
     }
+    [[nodiscard]] static std::string named(int server) { return " on server " + std::to_string(server); }
 
     [[nodiscard]] static std::string name_of(const Sent& sent) {
         constexpr const char* names[] = {"SET", "claim", "refresh", "release", "command"};
@@ -86,7 +87,8 @@ class Story {
     void tell_server(const ServerTenure& key) {
         constexpr const char* ends[] = {"in the end it is still there", "in the end it is deleted",
                                         "in the end it expires", "in the end it is overwritten"};
-        const std::string token = " token " + short_form(key.token) + on(key.server);
+        const std::string token = " token " + short_form(key.token) +
+                                  (history_.failovers.empty() ? on(key.server) : named(key.server));
         tell(made_at(history_, key),
              "server: " + key.key + " is made with" + token + "; " + ends[static_cast<std::size_t>(key.end)]);
         tell(by_holders_clock(history_, key.last_expiry), "server: the last expiry of" + token + ", after " +
@@ -108,6 +110,11 @@ class Story {
             if (each.to < from || each.from > to) continue;
             tell(each.from, "fault: " + each.name);
             tell(each.to, "end of fault: " + each.name);
+        }
+        for (const auto& each : history_.failovers) {
+            if (each.switched < from || each.switched > to) continue;
+            tell(each.switched, "the sentinels switch from server " + std::to_string(each.from) +
+                                    " to server " + std::to_string(each.to));
         }
         for (const auto& each : history_.pauses) {
             if (each.to < from || each.from > to) continue;

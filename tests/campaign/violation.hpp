@@ -2,6 +2,7 @@
 
 #include "history.hpp"
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -16,6 +17,10 @@ struct Violation {
 /// Enough of a token to tell it from others.
 [[nodiscard]] inline std::string short_form(std::string_view token) {
     return std::string{token.substr(0, 8)};
+}
+
+[[nodiscard]] inline std::string in_ms(std::int64_t nanoseconds) {
+    return std::to_string(nanoseconds / 1'000'000) + " ms";
 }
 
 [[nodiscard]] inline std::string name_of(const Tenure& tenure) {

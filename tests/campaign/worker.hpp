@@ -44,6 +44,8 @@ struct WorkerSettings {
     std::chrono::milliseconds ttl{400};
     std::uint64_t seed = 1;
     std::chrono::seconds min_uptime{0};
+    std::chrono::milliseconds longest_stay{1200};
+    int acknowledged_by = 0;
 };
 
 /// The threads of one process: they take locks, hold them for a while, and write down what they are told.
@@ -56,6 +58,10 @@ class Worker {
         {
             std::vector<std::jthread> threads;
             for (int t = 0; t < settings_.threads; ++t) threads.emplace_back([this, t] { work(t); });
+            if (settings_.urls.front().find("+sentinel://") != std::string::npos) {
+                threads.emplace_back([this] { probe(); });
+                threads.emplace_back([this] { hold_quietly(); });
+            }
         }
         locks_.reset();
         log_.clients_ended.at(static_cast<std::size_t>(settings_.process)) = now();
@@ -71,10 +77,14 @@ class Worker {
     [[nodiscard]] static std::string key_of(int lock) { return "campaign-" + std::to_string(lock); }
 
     [[nodiscard]] std::shared_ptr<LockOperations> make_locks() const {
+        HiredisOptions how{.min_uptime = settings_.min_uptime};
+#ifndef KUNCI_TEST_LAST_RELEASE
+        how.acknowledged_by = settings_.acknowledged_by;
+#endif
         std::vector<RecordingConnection> connections;
         for (const std::string& url : settings_.urls) {
-            connections.emplace_back(HiredisConnection{url, {.min_uptime = settings_.min_uptime}},
-                                     settings_.process, static_cast<int>(connections.size()), log_);
+            connections.emplace_back(HiredisConnection{url, how}, settings_.process,
+                                     static_cast<int>(connections.size()), log_);
         }
         const ClientOptions options{.operation_timeout = operation_timeout};
         if (connections.size() > 1) {
@@ -106,6 +116,50 @@ class Worker {
         settle(thread);
     }
 
+    /// Shows how soon a new master grants a lock, even while all the contended locks are taken.
+    void probe() {
+        for_each_own_lock(*locks_, 0, [](TenureLog&, const LockGuard&) { ::poll(nullptr, 0, 20); });
+    }
+
+    /// Shows whether a holder is told of a failover. It has its own client, which sends nothing but refreshes.
+    /// A busy client would learn of the new master from its next reply anyway.
+    void hold_quietly() {
+        Random random{settings_.seed};
+        for_each_own_lock(*make_locks(), 1, [&](TenureLog& tenure, const LockGuard& guard) {
+            const std::stop_callback note{guard.stop_token(), [&] { note_loss(tenure, guard); }};
+            stay_for(settings_.ttl / 4 + up_to(settings_.ttl / 4, random), tenure, [&] {
+                const bool held = guard.held();
+                return std::pair{held, guard.valid_until()};
+            });
+        });
+    }
+
+    /// Keeps taking locks that nobody else wants, and calls `inside` in each. `series` is 0 or 1.
+    template <typename Inside>
+    void for_each_own_lock(LockOperations& locks, int series, Inside inside) {
+        const LockOptions how{.ttl = settings_.ttl,
+                              .wait_timeout = std::chrono::seconds{20},
+                              .retry_interval = std::chrono::milliseconds{10}};
+        constexpr int step = 2 * max_processes;
+        for (int lock = first_own_lock + 2 * settings_.process + series; log_.phase == Phase::run;
+             lock += step) {
+            const Asking asking{lock, settings_.threads + series, now(), true, how};
+            std::error_code error;
+            auto guard = locks.lock(key_of(lock), how, error);
+            TenureLog* tenure = guard ? enter(asking, guard->token()) : nullptr;
+            if (tenure == nullptr) continue;
+            tenure->valid_until = guard->valid_until().time_since_epoch().count();
+            inside(*tenure, *guard);
+            leave(*tenure, [&] { return end_scope(guard); });
+        }
+    }
+
+    static void note_loss(TenureLog& tenure, const LockGuard& guard) {
+        tenure.valid_when_lost = guard.valid_until().time_since_epoch().count();
+        tenure.lost_at = now();
+        ++tenure.losses;
+    }
+
     [[nodiscard]] LockOptions options(Random& random, bool refresh) const {
         return {.ttl = settings_.ttl,
                 .wait_timeout = up_to(std::chrono::milliseconds{1000}, random),
@@ -120,16 +174,12 @@ class Worker {
         std::error_code error;
         auto guard = locks_->lock(key_of(lock), how, error);
         if (!guard) return count(error);
-        TenureLog* tenure = enter({lock, thread, called, true, how.fencing}, guard->token());
+        TenureLog* tenure = enter({lock, thread, called, true, how}, guard->token());
         if (tenure == nullptr) return;
         const LockToken copy = guard->token();
         {
-            const std::stop_callback note{guard->stop_token(), [tenure, &guard] {
-                                              tenure->valid_when_lost =
-                                                  guard->valid_until().time_since_epoch().count();
-                                              tenure->lost_at = now();
-                                              ++tenure->losses;
-                                          }};
+            const std::stop_callback note{guard->stop_token(),
+                                          [tenure, &guard] { note_loss(*tenure, *guard); }};
             stay(*tenure, random, [&] {
                 refresh_now_and_then(copy, random);
                 const bool held = guard->held();
@@ -149,7 +199,7 @@ class Worker {
         std::error_code error;
         auto token = locks_->acquire(key_of(lock), how, error);
         if (!token) return count(error);
-        TenureLog* tenure = enter({lock, thread, called, false, how.fencing}, *token);
+        TenureLog* tenure = enter({lock, thread, called, false, how}, *token);
         if (tenure == nullptr) return;
         auto refresh_at = locks_->now() + settings_.ttl / 3;
         const LockToken copy = *token;
@@ -197,7 +247,7 @@ class Worker {
         std::error_code error;
         auto guard = locks_->lock(key_of(lock), how, error);
         if (!guard) return count(error);
-        TenureLog* tenure = enter({lock, thread, called, true, how.fencing}, guard->token());
+        TenureLog* tenure = enter({lock, thread, called, true, how}, guard->token());
         if (tenure == nullptr) return;
         tenure->valid_until = guard->valid_until().time_since_epoch().count();
         if (forks_beside_guards && random() % 4 == 0) fork_beside(guard);
@@ -223,7 +273,7 @@ class Worker {
         int thread;
         std::int64_t called;
         bool guarded;
-        bool fenced;
+        const LockOptions& how;
     };
 
     [[nodiscard]] TenureLog* enter(const Asking& asking, const LockToken& got) {
@@ -234,7 +284,8 @@ class Worker {
         tenure->process = settings_.process;
         tenure->thread = asking.thread;
         tenure->guarded = asking.guarded;
-        tenure->fenced = asking.fenced;
+        tenure->fenced = asking.how.fencing;
+        tenure->auto_refresh = asking.how.auto_refresh;
         const std::string_view token = got.token();
         std::memcpy(tenure->token.data(), token.data(), std::min(token.size(), tenure->token.size()));
         tenure->fencing_token = got.fencing_token().value();
@@ -249,8 +300,13 @@ class Worker {
     void stay(TenureLog& tenure, Random& random, Ask ask) const {
         // Mostly short, sometimes so long that a lease must be refreshed several times.
         const bool long_stay = random() % 8 == 0;
-        const auto stay_until =
-            SteadyClock::now() + up_to(long_stay ? 3 * settings_.ttl : settings_.ttl / 20, random);
+        stay_for(up_to(long_stay ? settings_.longest_stay : settings_.longest_stay / 60, random), tenure,
+                 ask);
+    }
+
+    template <typename Ask>
+    void stay_for(std::chrono::milliseconds time, TenureLog& tenure, Ask ask) const {
+        const auto stay_until = SteadyClock::now() + time;
         while (true) {
             const auto before = SteadyClock::now();
             const auto [held, valid_until] = ask();

@@ -12,6 +12,7 @@
 #include "support/redis_server.hpp"
 #include "support/relay.hpp"
 #include "support/wall_clock.hpp"
+#include "watched_group.hpp"
 
 #include <chrono>
 #include <cstddef>
@@ -36,6 +37,9 @@ struct Scale {
     std::chrono::seconds min_uptime{
         0};  ///< Before that a server has no vote: for those that lose their data.
     std::size_t servers = 1;
+    std::chrono::milliseconds longest_stay = 3 * ttl;
+    bool sentinels = false;  ///< The one server is a master with replicas and sentinels.
+    int acknowledged_by = 0;
 };
 
 /// The programs that workers run.
@@ -45,7 +49,7 @@ struct Programs {
 };
 
 /// What faults are injected into: a server, or several that make a quorum, and worker processes that reach each of them
-/// through a relay of their own.
+/// through a relay of their own. Or a group with sentinels, which the workers reach directly.
 class World {
   public:
     World(Programs programs, const Scale& scale, std::uint64_t seed)
@@ -54,7 +58,8 @@ class World {
           seed_{seed},
           log_path_{directory_.file("log")},
           log_{log_path_} {
-        for (std::size_t i = 0; i < scale.servers; ++i) {
+        if (scale.sentinels) watched_ = std::make_unique<WatchedGroup>(scale.acknowledged_by);
+        for (std::size_t i = 0; i < scale.servers && !watched_; ++i) {
             servers_.push_back(std::make_unique<test::RedisServer>(recording_server()));
         }
         for (int i = 0; i < scale.processes; ++i) {
@@ -71,6 +76,8 @@ class World {
     [[nodiscard]] test::Relay& relay(std::size_t seat, std::size_t server) {
         return *relays_.at(seat).at(server);
     }
+    /// REQUIRES: the scale has sentinels.
+    [[nodiscard]] WatchedGroup& watched_group() { return *watched_; }
     [[nodiscard]] test::WallClock& clock(std::size_t seat) { return *clocks_.at(seat); }
     [[nodiscard]] std::size_t seats() const { return seats_.size(); }
     [[nodiscard]] const Scale& scale() const { return scale_; }
@@ -148,13 +155,13 @@ class World {
         for (const auto& seat : seats_) note_turns(seat.number, history);
         for (std::size_t i = 0; i < servers_.size(); ++i) {
             test::RedisServer& server = *servers_[i];
-            const auto empty = [&server] { return keys_on(server).empty(); };
-            // The queue remembers a killed waiter for 3 s.
-            if (!test::poll_until(empty, scale_.ttl + std::chrono::seconds{4})) {
-                history.keys_left.push_back(keys_on(server));
-            }
+            note_keys_left(server, history);
             server.kill();
             history.server.add(read_server_record(server.directory()), static_cast<int>(i));
+        }
+        if (watched_) {
+            note_keys_left(watched_->group().server(watched_->master()), history);
+            watched_->end(history);
         }
         return history;
     }
@@ -178,6 +185,14 @@ class World {
         return keys;
     }
 
+    void note_keys_left(test::RedisServer& server, History& history) const {
+        const auto empty = [&server] { return keys_on(server).empty(); };
+        // The queue remembers a killed waiter for 3 s.
+        if (!test::poll_until(empty, scale_.ttl + std::chrono::seconds{4})) {
+            history.keys_left.push_back(keys_on(server));
+        }
+    }
+
     void start_worker(std::size_t seat) {
         const int number = next_number_++;
         const bool is_released = seat % 2 == 1 && !programs_.last_release.empty();
@@ -190,7 +205,10 @@ class World {
                                            std::to_string(scale_.locks),
                                            std::to_string(scale_.ttl.count()),
                                            std::to_string(seed_ * 131 + static_cast<std::uint64_t>(number)),
-                                           std::to_string(scale_.min_uptime.count())};
+                                           std::to_string(scale_.min_uptime.count()),
+                                           std::to_string(scale_.longest_stay.count()),
+                                           std::to_string(scale_.acknowledged_by)};
+        if (watched_) arguments.push_back(watched_->group().url());
         for (const auto& relay : relays_[seat]) arguments.push_back(relay->url());
         seats_[seat].number = number;
         // Piped, so that its last words are heard.
@@ -219,6 +237,7 @@ class World {
     std::string log_path_;
     SharedLog log_;
     std::vector<std::unique_ptr<test::RedisServer>> servers_;
+    std::unique_ptr<WatchedGroup> watched_;  // instead of servers_
     std::mutex forgotten_mutex_;
     ServerRecord forgotten_;  // what servers wrote that have lost their data; guarded by forgotten_mutex_
     std::vector<std::vector<std::unique_ptr<test::Relay>>> relays_;  // by seat, then by server

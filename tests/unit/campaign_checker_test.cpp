@@ -481,6 +481,140 @@ TEST(CampaignChecker, finds_who_got_no_turn_and_what_was_left) {
     EXPECT_EQ(broken(history), (Rules{"liveness", "nothing left"}));
 }
 
+// ---- failovers ----
+
+/// The master changes at 2000. The new one lacks the first tenure and grants the second. The first holder is told
+/// 200 ms after the switch.
+History history_with_failover() {
+    History history{.ttl = 4000 * ms};
+    history.failovers = {
+        {.from = 0, .to = 1, .begun = 1000 * ms, .switched = 2000 * ms, .usable = 2000 * ms}};
+    history.tenures = {{.token = token('a'),
+                        .called = 1499 * ms,
+                        .entered = 1500 * ms,
+                        .last_held = 2199 * ms,
+                        .valid_until = 5450 * ms,
+                        .lost_at = 2200 * ms,
+                        .valid_when_lost = 2200 * ms,
+                        .losses = 1,
+                        .release_begun = 2201 * ms,
+                        .release_result = ReleaseResult::no,
+                        .auto_refresh = true},
+                       {.token = token('b'),
+                        .called = 2040 * ms,
+                        .entered = 2050 * ms,
+                        .last_held = 2900 * ms,
+                        .valid_until = 6000 * ms,
+                        .release_begun = 2901 * ms,
+                        .release_result = ReleaseResult::yes,
+                        .auto_refresh = true}};
+    history.server.tenures = {{.token = token('a'), .last_expiry = 5500, .end = End::expired, .server = 0},
+                              {.token = token('b'), .last_expiry = 6050, .end = End::deleted, .server = 1}};
+    return history;
+}
+
+/// Lets the new master have the first tenure's key, too.
+void replicate_first(History& history, std::int64_t last_expiry) {
+    history.server.tenures.push_back(
+        {.token = token('a'), .last_expiry = last_expiry, .end = End::expired, .server = 1});
+}
+
+void tell_at(Tenure& tenure, std::int64_t at) {
+    tenure.last_held = at - ms;
+    tenure.lost_at = tenure.valid_when_lost = at;
+    tenure.release_begun = at + ms;
+}
+
+TEST(CampaignChecker, allows_two_holders_only_if_a_failover_has_lost_the_lock_of_one) {
+    EXPECT_EQ(broken(history_with_failover()), Rules{});
+
+    auto replicated = history_with_failover();
+    replicate_first(replicated, 5500);
+    EXPECT_EQ(broken(replicated), (Rules{"exclusion", "kept"}));
+    replicated.server.tenures.back().last_expiry = 2040;
+    EXPECT_EQ(broken(replicated), Rules{}) << "the new master lacks its last refresh";
+
+    auto both_lost = history_with_failover();
+    both_lost.server.tenures[1].server = 0;
+    both_lost.tenures[1].auto_refresh = false;
+    EXPECT_EQ(broken(both_lost), (Rules{"exclusion", "granted again"})) << "one master has granted both";
+
+    auto earlier = history_with_failover();
+    earlier.failovers[0].begun = 2051 * ms;
+    earlier.failovers[0].switched = earlier.failovers[0].usable = 2100 * ms;
+    EXPECT_TRUE(broken(earlier).contains("exclusion")) << "the second entered before anything was wrong";
+}
+
+TEST(CampaignChecker, finds_two_true_holders_beside_one_whose_lock_was_lost) {
+    auto history = history_with_failover();
+    history.tenures[0].auto_refresh = false;
+    tell_at(history.tenures[0], 5450 * ms);
+    history.tenures.push_back(history.tenures[1]);
+    history.server.tenures.push_back(history.server.tenures[1]);
+    history.tenures[2].token = history.server.tenures[2].token = token('c');
+    EXPECT_EQ(broken(history), Rules{"exclusion"});
+}
+
+TEST(CampaignChecker, finds_a_holder_that_is_told_late_of_a_failover) {
+    auto history = history_with_failover();
+    tell_at(history.tenures[0], 2300 * ms);
+    EXPECT_EQ(broken(history), Rules{});
+    tell_at(history.tenures[0], 2301 * ms);
+    EXPECT_EQ(broken(history), Rules{"told of a failover"});
+    history.tenures[1].lock = 7;
+    EXPECT_EQ(broken(history), Rules{"told of a failover"}) << "also if nobody else has taken the lock";
+    history.pauses = {{every_process, 2100 * ms, 2101 * ms}};
+    EXPECT_EQ(broken(history), Rules{});
+}
+
+TEST(CampaignChecker, lets_a_lost_lock_without_auto_refresh_be_believed_in_until_its_lease_ends) {
+    auto history = history_with_failover();
+    history.tenures[0].auto_refresh = false;
+    tell_at(history.tenures[0], 5450 * ms);
+    EXPECT_EQ(broken(history), Rules{});
+    history.tenures[0].last_held = 5450 * ms;
+    EXPECT_EQ(broken(history), Rules{"loss in time"});
+    history.tenures[0].valid_until = 6301 * ms;
+    history.server.tenures[0].last_expiry = 6350;
+    EXPECT_EQ(broken(history), Rules{"old master"}) << "it was refreshed there 301 ms after the switch";
+}
+
+TEST(CampaignChecker, finds_a_guard_that_ran_out_though_the_new_master_had_its_lock) {
+    auto history = history_with_failover();
+    history.tenures[1].lock = 7;
+    replicate_first(history, 5500);
+    tell_at(history.tenures[0], 5450 * ms);
+    EXPECT_EQ(broken(history), Rules{"kept"});
+    history.failovers[0].usable = 5200 * ms;
+    EXPECT_EQ(broken(history), Rules{}) << "no replica could acknowledge a refresh in time";
+}
+
+TEST(CampaignChecker, finds_a_process_that_gets_no_lock_soon_after_a_failover) {
+    auto history = history_with_failover();
+    history.tenures[1].entered = 2301 * ms;
+    EXPECT_EQ(broken(history), Rules{"granted again"});
+    history.failovers[0].usable = 2001 * ms;
+    EXPECT_EQ(broken(history), Rules{});
+    history.tenures[1].process = 1;
+    EXPECT_EQ(broken(history), Rules{"granted again"}) << "the other process has got none";
+}
+
+TEST(CampaignChecker, asks_of_the_fencing_token_of_a_lost_lock_only_what_the_clock_ensures) {
+    auto history = history_with_failover();
+    Tenure& lost = history.tenures[0];
+    Tenure& next = history.tenures[1];
+    lost.fenced = next.fenced = true;
+    lost.fencing_token = FencingToken{7};
+    next.fencing_token = FencingToken{8};
+    EXPECT_EQ(broken(history), Rules{}) << "a gate refuses the lost one, as it should";
+    next.fencing_token = FencingToken{7};
+    EXPECT_EQ(broken(history), Rules{"fencing, unique"});
+    next.fencing_token = FencingToken{6};
+    EXPECT_EQ(broken(history), Rules{"fencing, order"});
+    next.called = 1499 * ms;
+    EXPECT_EQ(broken(history), Rules{}) << "the old master may have given its token later";
+}
+
 // ---- the server's record ----
 
 ServerRecord record_of(const std::vector<std::vector<std::string>>& writes) {
@@ -514,6 +648,20 @@ TEST(ServerRecordReader, leaves_out_the_counters_of_fencing_tokens) {
                                    {"UNLINK", "fence:{lock:k}"}});
     ASSERT_EQ(record.tenures.size(), 1U);
     EXPECT_EQ(record.tenures[0].end, End::not_yet);
+    EXPECT_TRUE(record.oddities.empty());
+}
+
+TEST(ServerRecordReader, goes_on_from_a_snapshot) {
+    RecordReader reader;
+    reader.restore({"SELECT", "0"});
+    reader.restore({"SET", "lock:k", "a"});
+    reader.restore({"PEXPIREAT", "lock:k", "1000"});
+    reader.restore({"PEXPIREAT", "waiters:{lock:k}", "3000"});
+    reader.apply({"PEXPIREAT", "lock:k", "1500"});
+    const auto record = reader.take();
+    ASSERT_EQ(record.tenures.size(), 1U);
+    EXPECT_EQ(record.tenures[0].token, "a");
+    EXPECT_EQ(record.tenures[0].last_expiry, 1500);
     EXPECT_TRUE(record.oddities.empty());
 }
 
