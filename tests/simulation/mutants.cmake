@@ -25,7 +25,12 @@ function(add_mutant name rule header text replacement)
         message(SEND_ERROR "kunci: the mutant ${name} is like the original: ${header} has not got what it replaces")
     endif()
     set(text_of_${header} "${after}" PARENT_SCOPE)
-    # Both drivers run the same protocol, so both must show the fault.
+    # Both drivers run the same protocol, so both must show the fault. --blocking and --event-loop choose one.
+    if("--blocking" IN_LIST ARGN)
+        list(REMOVE_ITEM ARGN --blocking)
+        add_search(finds_${name} ${name} ${rule} ${ARGN})
+        return()
+    endif()
     if(NOT "--event-loop" IN_LIST ARGN)
         add_search(finds_${name} ${name} ${rule} ${ARGN})
     endif()
@@ -50,6 +55,19 @@ add_mutant(no_bound_on_refreshes burst engine/protocol/refresh_queue.hpp
     "== max_in_flight" "ORIGINAL && !MUTANT" --burst --servers 1 --schedules 1)
 add_mutant(no_bound_on_operations burst engine/protocol/admission.hpp
     "awaiting < least" "ORIGINAL || MUTANT" --burst --event-loop --servers 1 --schedules 1)
+
+add_mutant(failover_that_is_ignored failover_notice engine/driver/failover_watch.hpp
+    "nodes_.note_new_server();" "if (!MUTANT) ORIGINAL" --failovers --servers 1 --blocking --schedules 100)
+add_mutant(failover_that_is_not_taken failover_notice engine/async/client.hpp
+    "async_nodes_.take_failover()" "ORIGINAL && !MUTANT" --failovers --servers 1 --event-loop --schedules 100)
+add_mutant(new_guard_from_the_old_master failover_notice engine/driver/tenure_keeper.hpp
+    "!protocol::Tenure::may_be_older(" "MUTANT || ORIGINAL" --failovers --servers 1 --blocking --schedules 500)
+add_mutant(new_async_guard_from_the_old_master failover_notice engine/async/tenure_keeper.hpp
+    "keeper->tenure_.refresh_if_older(" "if (!MUTANT) ORIGINAL" --failovers --servers 1 --event-loop --schedules 500)
+add_mutant(refresh_from_the_old_master failover_notice engine/driver/tenure_keeper.hpp
+    "tenure->refresh_if_older(" "if (!MUTANT) ORIGINAL" --failovers --servers 1 --blocking --schedules 500)
+add_mutant(async_refresh_from_the_old_master failover_notice engine/async/tenure_keeper.hpp
+    "tenure_.refresh_if_older(client_" "if (!MUTANT) ORIGINAL" --failovers --servers 1 --event-loop --schedules 500)
 
 # The other servers are told of the token, and take it though they do not hold the lock for this tenure.
 set(accepted "lua.call(15, \"set\", {lua.key(2), lua.argument(3)});

@@ -27,6 +27,10 @@ add_simulation(event_loop_three_servers 1500 --event-loop --servers 3 --threads 
 add_simulation(event_loop_moving_names 1000 --event-loop --servers 5 --moving-names)
 add_simulation(event_loop_storm 3000 --event-loop --storm --servers 1 --threads 2)
 add_simulation(event_loop_storm_on_three_servers 2000 --event-loop --storm --servers 3)
+
+add_simulation(failovers 1500 --failovers --servers 1)
+add_simulation(failovers_with_own_refreshers 500 --failovers --own-refresher --servers 1 --threads 2)
+add_simulation(event_loop_failovers 1000 --event-loop --failovers --servers 1 --threads 2)
 if(NOT KUNCI_SANITIZE)  # a sanitizer is slow with thousands of fibers
     add_simulation(burst 2 --burst --servers 1)
     add_simulation(event_loop_burst 2 --burst --event-loop --servers 1)

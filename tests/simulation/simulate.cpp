@@ -24,7 +24,7 @@ namespace {
 
 constexpr std::string_view usage =
     R"(usage: kunci_simulate [--servers N] [--clients N] [--threads N] [--seed N] [--schedules N | --seconds N]
-                      [--storm | --burst] [--moving-names] [--event-loop]
+                      [--storm | --burst] [--moving-names | --failovers] [--event-loop] [--own-refresher]
                       [--trace | --digest | --find RULE[,RULE]]
 
 Simulates clients that contend for a lock while much goes wrong, one schedule for each seed from N on (1), and looks after
@@ -37,6 +37,8 @@ test that shows the same; and exits with 1.
 --schedules  how many (1000); or for how many --seconds of real time
 --storm      in short worlds in which many commands go wrong, without fencing tokens
 --moving-names  now and then the name of one server leads to another
+--failovers  now and then a replica takes the place of a server, and may lack its latest writes
+--own-refresher  each guard has a refresher of its own
 --burst      one client has thousands of locks on a server that takes its time, and nothing goes wrong
 --event-loop  the clients run the engine of the asynchronous locks, and cancel some waits
 --trace      prints all that happens in the first schedule
@@ -70,6 +72,12 @@ void raise_storm(testing::World& world) {
     world.likelihoods.late_request = world.likelihoods.broken_link = world.likelihoods.lost_reply = 0.15;
 }
 
+/// The waits are long enough to outlast an outage. A Redlock whose nodes lose data promises no growing tokens.
+void prepare_for_failovers(testing::World& world) {
+    world.lock.wait_timeout = std::chrono::seconds{3};
+    if (world.servers > 1) world.lock.fencing = false;
+}
+
 Settings parse(std::string_view program, const std::vector<std::string_view>& arguments) {
     Settings settings;
     settings.program = program;
@@ -78,7 +86,7 @@ Settings parse(std::string_view program, const std::vector<std::string_view>& ar
         std::function<void(std::string_view)> set;
         bool has_value = true;
     };
-    const std::array<Option, 13> options{
+    const std::array<Option, 15> options{
         {{"--servers", [&](auto n) { settings.world.servers = number_of(n); }},
          {"--clients", [&](auto n) { settings.world.clients = number_of(n); }},
          {"--threads", [&](auto n) { settings.world.threads = number_of(n); }},
@@ -90,6 +98,8 @@ Settings parse(std::string_view program, const std::vector<std::string_view>& ar
          {"--trace", [&](auto) { settings.mode = Mode::trace; }, false},
          {"--digest", [&](auto) { settings.mode = Mode::digest; }, false},
          {"--moving-names", [&](auto) { settings.world.likelihoods.moved_name = 1; }, false},
+         {"--failovers", [&](auto) { settings.world.likelihoods.failover = 4; }, false},
+         {"--own-refresher", [&](auto) { settings.world.lock.own_refresher = true; }, false},
          {"--event-loop", [&](auto) { settings.world.event_loop = true; }, false},
          {"--burst", [&](auto) { settings.burst = true; }, false},
          {"--storm", [&](auto) { settings.storm = true; }, false}}};
@@ -102,6 +112,7 @@ Settings parse(std::string_view program, const std::vector<std::string_view>& ar
         option->set(arguments[i]);
     }
     if (settings.storm) raise_storm(settings.world);
+    if (settings.world.likelihoods.failover > 0) prepare_for_failovers(settings.world);
     return settings;
 }
 
@@ -129,6 +140,8 @@ void tell(const Settings& settings, std::uint64_t seed, const testing::BrokenRul
               << " --clients " << world.clients << " --threads " << world.threads
               << (settings.storm ? " --storm" : "")
               << (world.likelihoods.moved_name > 0 ? " --moving-names" : "")
+              << (world.likelihoods.failover > 0 ? " --failovers" : "")
+              << (world.lock.own_refresher ? " --own-refresher" : "")
               << (world.event_loop ? " --event-loop" : "") << " --seed " << seed << " --trace\n\n";
     if (const auto simplest = testing::shrink(world, seed)) write_as_test(std::cout, *simplest);
 }

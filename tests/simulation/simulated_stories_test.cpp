@@ -7,6 +7,8 @@
 
 #include <chrono>
 #include <optional>
+#include <stdexcept>
+#include <stop_token>
 #include <string>
 #include <system_error>
 #include <utility>
@@ -16,6 +18,7 @@ namespace {
 
 using namespace std::chrono_literals;
 using kunci::Errc;
+using kunci::testing::Failover;
 using kunci::testing::Likelihoods;
 using kunci::testing::Mishap;
 using kunci::testing::Simulation;
@@ -162,6 +165,108 @@ SCENARIO("another server takes the place of one that has failed, and does not kn
             }
         }
     }
+}
+
+/// A calm world with one server, in which no guard has a regular refresh within 20 s.
+World with_long_leases(bool event_loop, bool own_refresher = false) {
+    World world = calm(1);
+    world.lock = {.ttl = 1min, .wait_timeout = 10s, .own_refresher = own_refresher, .fencing = true};
+    world.event_loop = event_loop;
+    return world;
+}
+
+/// Client 0 locks at `from`, and works until 15 s. Returns when it was told of a loss, if it was.
+std::optional<kunci::Duration> hold_through_failover(Simulation& world, kunci::Duration from) {
+    auto& client = world.client(0);
+    std::optional<kunci::Duration> told_at;
+    client.start([&] {
+        client.sleep(from);
+        const auto guard = client.locks().lock("job", world.world().lock);
+        const auto watch = world.watch(client, guard);
+        const std::stop_callback on_loss{guard.stop_token(), [&] { told_at = world.now(); }};
+        client.sleep(15s - from);
+    });
+    world.run();
+    return told_at;
+}
+
+SCENARIO("a master dies, and the connection reports the failover") {
+    const bool event_loop = GENERATE(false, true);
+    const bool own_refresher = GENERATE(false, true);
+    Simulation world{with_long_leases(event_loop, own_refresher)};
+    WHEN("the replica has the lock") {
+        world.fail_over(0, {.at = 2s, .outage = 3s});
+        THEN("the holder keeps it") {
+            CHECK_FALSE(hold_through_failover(world, 1s));
+            CHECK(world.server(0).failovers() == 1);
+            CHECK_FALSE(world.broken());
+        }
+    }
+    WHEN("the replica lacks the lock") {
+        world.fail_over(0, {.at = 2s, .lag = 1500ms, .outage = 3s, .delays = {100ms}});
+        THEN("the holder is told when its client switches, and not at its next refresh") {
+            const auto told_at = hold_through_failover(world, 1s).value_or(0s);
+            CHECK(told_at > 5100ms);
+            CHECK(told_at < 5200ms);
+            CHECK_FALSE(world.broken());
+        }
+    }
+}
+
+SCENARIO("an old master grants a lock at the moment when the client switches") {
+    const bool event_loop = GENERATE(false, true);
+    World parameters = with_long_leases(event_loop, GENERATE(false, true));
+    parameters.lock.fencing = false;  // so that the first command is the one that grants
+    Simulation world{parameters};
+    world.client(0).start([&] { CHECK(world.client(0).locks().lock("warm-up").release()); });
+    const auto fail_over = [&](Failover::Switch moment) {
+        world.fail_over(0, {.at = 1s, .cause = Failover::Cause::by_hand, .delays = {10s}, .moment = moment});
+    };
+    WHEN("the reply still arrives") {
+        fail_over(Failover::Switch::before_reply);
+        THEN("the new guard is told at once") {
+            CHECK(hold_through_failover(world, 2s).value_or(1h) < 2100ms);
+            CHECK_FALSE(world.broken());
+        }
+    }
+    WHEN("the reply is lost") {
+        fail_over(Failover::Switch::losing_reply);
+        THEN("the new master grants the lock") {
+            CHECK_FALSE(hold_through_failover(world, 2s));
+            CHECK_FALSE(world.broken());
+        }
+    }
+}
+
+SCENARIO("a failover loses a lock for which another client waits in the queue") {
+    Simulation world{with_long_leases(GENERATE(false, true))};
+    world.fail_over(0, {.at = 3s, .lag = 2500ms, .cause = Failover::Cause::by_hand, .delays = {2s, 0s}});
+    auto& waiter = world.client(1);
+    kunci::Duration granted_at{0};
+    waiter.start([&] {
+        waiter.sleep(2s);
+        const auto guard = waiter.locks().lock("job", world.world().lock);
+        const auto watch = world.watch(waiter, guard);
+        granted_at = world.now();
+        waiter.sleep(10s);
+    });
+    THEN("the waiter gets it at its switch, and there are two holders until the first one switches, too") {
+        const auto told_at = hold_through_failover(world, 1s).value_or(0s);
+        CHECK(granted_at > 3s);
+        CHECK(granted_at < 3100ms);
+        CHECK(told_at > 5s);
+        CHECK(told_at < 5100ms);
+        CHECK_FALSE(world.broken());
+    }
+}
+
+SCENARIO("a story asks for a failover that cannot happen") {
+    Simulation world{calm(1)};
+    world.fail_over(0, {.at = 5s, .delays = {1s}});
+    CHECK_THROWS_AS(world.fail_over(0, {.at = 7s, .lag = 1s}), std::invalid_argument);
+    CHECK_THROWS_AS(world.fail_over(0, {.at = 1s, .lag = 2s}), std::invalid_argument);
+    CHECK_THROWS_AS(world.fail_over(0, {.at = 1s, .outage = -1s}), std::invalid_argument);
+    CHECK_THROWS_AS(world.fail_over(1, {}), std::out_of_range);
 }
 
 SCENARIO("many ask for one lock on several servers at the same instant") {

@@ -304,4 +304,28 @@ TEST_F(FaultyConnectionTest, recalls_only_where_the_wrapped_connection_can) {
     EXPECT_EQ(stored(), "v");
 }
 
+/// Meets FailoverConnection. The test sees its listeners.
+struct SwitchingConnection : PlainConnection {
+    std::vector<kunci::FailoverListener*>* listeners;
+    void add_failover_listener(kunci::FailoverListener& listener) const { listeners->push_back(&listener); }
+    void remove_failover_listener(kunci::FailoverListener& listener) const noexcept {
+        std::erase(*listeners, &listener);
+    }
+};
+
+TEST_F(FaultyConnectionTest, reports_failovers_only_where_the_wrapped_connection_does) {
+    static_assert(kunci::FailoverConnection<FaultyConnection<SwitchingConnection>>);
+    static_assert(!kunci::FailoverConnection<FaultyConnection<PlainConnection>>);
+    struct Listener final : kunci::FailoverListener {
+        void on_failover() noexcept override {}
+    } listener;
+    std::vector<kunci::FailoverListener*> listeners;
+    FaultyConnection connection{SwitchingConnection{{server_.connect()}, &listeners}, plan_};
+    connection.add_failover_listener(listener);
+    ASSERT_EQ(listeners.size(), 1U);
+    EXPECT_EQ(listeners.front(), &listener);
+    connection.remove_failover_listener(listener);
+    EXPECT_TRUE(listeners.empty());
+}
+
 }  // namespace

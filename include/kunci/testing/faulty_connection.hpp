@@ -25,7 +25,8 @@ namespace kunci::testing {
 ///
 /// Meets the Connection requirements. Also meets the RecallingConnection requirements if `C` does: when a
 /// command times out, its recall is sent on the wrapped connection. The recall is sent even if the command
-/// itself was dropped, but not if the link is cut. Thread-safe.
+/// itself was dropped, but not if the link is cut. Meets the FailoverConnection requirements if `C` does: the
+/// listeners hear of each failover of the wrapped connection, even while the link is cut. Thread-safe.
 template <Connection C>
 class FaultyConnection {
   public:
@@ -40,6 +41,15 @@ class FaultyConnection {
     Outcome execute(const Command& command, Deadline deadline,
                     const Recall& recall) requires RecallingConnection<C> {
         return run(command, deadline, &recall);
+    }
+
+    /// Adds `listener` to the wrapped connection.
+    void add_failover_listener(FailoverListener& listener) requires FailoverConnection<C> {
+        inner_->add_failover_listener(listener);
+    }
+    /// Removes `listener` from the wrapped connection.
+    void remove_failover_listener(FailoverListener& listener) noexcept requires FailoverConnection<C> {
+        inner_->remove_failover_listener(listener);
     }
 
   private:

@@ -58,6 +58,14 @@ class ModelRedis {
     /// Returns all entries by key. Some may have expired. Valid until the next command.
     [[nodiscard]] const Keyspace::Entries& keys() const { return state_.keys.entries(); }
 
+    /// \private
+    /// Returns another server with the same keys and no cached scripts, as a promoted replica is.
+    [[nodiscard]] ModelRedis as_replica(std::string run_id) const {
+        ModelRedis replica{std::move(run_id), state_.started_at};
+        replica.state_.keys = state_.keys;
+        return replica;
+    }
+
   private:
     static Reply invoke(const detail::Invocation& call) {
         const detail::CommandRow* row = find_row(detail::data_commands, call[0]);

@@ -3,6 +3,7 @@
 #include <kunci/testing/simulation/as_test.hpp>     // IWYU pragma: export
 #include <kunci/testing/simulation/chance.hpp>      // IWYU pragma: export
 #include <kunci/testing/simulation/daily_life.hpp>  // IWYU pragma: export
+#include <kunci/testing/simulation/failover.hpp>    // IWYU pragma: export
 #include <kunci/testing/simulation/rules.hpp>       // IWYU pragma: export
 #include <kunci/testing/simulation/shrink.hpp>      // IWYU pragma: export
 #include <kunci/testing/simulation/simulation.hpp>  // IWYU pragma: export

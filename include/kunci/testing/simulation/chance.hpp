@@ -35,9 +35,10 @@ struct Mishap {
         lost_scripts,  ///< A server's script cache is flushed.
         wrong_time,    ///< A server's time of day jumps.
         moved_name,    ///< For one client, a server's address leads to the next server for a while.
+        failover,      ///< A replica takes a server's place, and may lack its latest writes. See `Failover`.
     };
     /// The number of values of `Kind`.
-    static constexpr std::size_t kinds = 14;
+    static constexpr std::size_t kinds = 15;
     /// The value of `client` or `server` if the fault involves none.
     static constexpr std::uint32_t none = static_cast<std::uint32_t>(-1);
 
@@ -55,7 +56,7 @@ struct Mishap {
     constexpr std::array<std::string_view, Mishap::kinds> names{
         "lost_request", "lost_reply",   "late_request", "second_copy",  "broken_link",
         "no_link",      "server_error", "pause",        "pause_in_use", "cut",
-        "crash",        "lost_scripts", "wrong_time",   "moved_name"};
+        "crash",        "lost_scripts", "wrong_time",   "moved_name",   "failover"};
     return names[static_cast<std::size_t>(kind)];
 }
 

@@ -22,6 +22,7 @@
 #include <string>
 #include <string_view>
 #include <system_error>
+#include <type_traits>
 #include <vector>
 
 namespace kunci::testing {
@@ -119,9 +120,18 @@ class DailyLife {
         return options;
     }
 
+    /// Returns `acquire()`, and has the rules check its wait.
+    template <typename Acquire>
+    [[nodiscard]] std::invoke_result_t<Acquire> watch_wait(Acquire acquire) {
+        const World& world = simulation_.world();
+        const Rules::Wait wait{simulation_.rules(), client_number_,
+                               world.client.key_prefix + std::string{key}, world.lock};
+        return acquire();
+    }
+
     void keep_guard() {
         std::error_code error;
-        auto guard = client_.locks().lock(key, next_options(), error);
+        auto guard = watch_wait([&] { return client_.locks().lock(key, next_options(), error); });
         if (!note(guard.has_value(), error)) return;
         Simulation::Watch watch = simulation_.watch(client_, *guard);
         work(
@@ -136,7 +146,7 @@ class DailyLife {
 
     void keep_token() {
         std::error_code error;
-        auto token = client_.locks().acquire(key, next_options(), error);
+        auto token = watch_wait([&] { return client_.locks().acquire(key, next_options(), error); });
         if (!note(token.has_value(), error)) return;
         Simulation::Watch watch = simulation_.watch(client_, *token);
         work([&](Duration pause) { return keep(*token, pause); }, watch.tenure(), token->fencing_token());

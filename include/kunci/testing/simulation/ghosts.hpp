@@ -6,10 +6,12 @@
 #include <kunci/testing/keyspace.hpp>
 #include <kunci/testing/simulation/network.hpp>
 #include <kunci/testing/simulation/rules.hpp>
+#include <kunci/testing/simulation/simulated_server.hpp>
 #include <kunci/testing/simulation/timeline.hpp>
 #include <kunci/testing/simulation/world.hpp>
 #include <kunci/time.hpp>
 
+#include <cstddef>
 #include <map>
 #include <string>
 #include <string_view>
@@ -72,16 +74,24 @@ class Ghosts final : public Network::Observer {
         if (message.is_copy) released_.insert_or_assign(*token, Release{long_ago(), message.link->machine});
         const auto release = released_.find(*token);
         if (release == released_.end() || !is_still_retried(release->second)) return;
-        timeline_.plan(timeline_.now() + grace_period(),
-                       [this, link = message.link, key = std::string{key}, before = *entry, release] {
-                           const Keyspace::Entry* now = link->server->find(key);
-                           const bool is_the_same = now != nullptr && now->value == before.value &&
-                                                    now->expires_at == before.expires_at;
-                           if (!is_calm_ || !is_the_same || release->second.since < Duration::zero()) return;
-                           rules_.breaks("ghost", "client " + std::to_string(release->second.by->number) +
-                                                      " has long released what locks others out at server " +
-                                                      std::to_string(link->server_number));
-                       });
+        timeline_.plan(timeline_.now() + grace_period(), [this, link = message.link, epoch = message.epoch,
+                                                          key = std::string{key}, before = *entry, release] {
+            const Keyspace::Entry* now = link->server->find(key);
+            const bool is_the_same =
+                now != nullptr && now->value == before.value && now->expires_at == before.expires_at;
+            if (!is_calm_ || !is_the_same || release->second.since < Duration::zero()) return;
+            if (is_due_to_failover(*link->server, epoch, key, release->first)) return;
+            rules_.breaks("ghost", "client " + std::to_string(release->second.by->number) +
+                                       " has long released what locks others out at server " +
+                                       std::to_string(link->server_number));
+        });
+    }
+
+    /// Returns true if a failover may have lost the release of `token`, or has kept it from the server.
+    /// `epoch`: of the master that executed the late command.
+    [[nodiscard]] static bool is_due_to_failover(const SimulatedServer& server, std::size_t epoch,
+                                                 std::string_view key, std::string_view token) {
+        return !server.is_up() || server.failovers() != epoch || server.has_inherited(key, token);
     }
 
     /// Returns true if the client must still clean up after late commands. It does that for one TTL after the

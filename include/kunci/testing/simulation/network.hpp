@@ -16,6 +16,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -37,6 +38,8 @@ class Network {
         ~Inbox() = default;
     };
 
+    struct Message;
+
     /// The link between one client and one server.
     struct Link {
         const Threads::Machine* machine;
@@ -50,6 +53,16 @@ class Network {
         Duration last_reply{0};
         Duration cut_until{0};
         std::uint64_t session = 1;  // incremented when the link moves to another server
+        Duration troubled_at{0};    // when a fault last hit a command, or a delayed command arrives
+        // For failovers:
+        std::optional<std::size_t> old_epoch = std::nullopt;  // set until the client leaves the old master
+        std::optional<Duration> switched_at = std::nullopt;
+        std::function<void()> on_answer = nullptr;  // called once, when a server has answered a command
+        std::vector<FailoverListener*> listeners = {};
+        std::vector<std::weak_ptr<Message>> sent = {};  // includes all commands in flight
+
+        /// Returns the epoch of the master that the client talks to. See `SimulatedServer::master`.
+        [[nodiscard]] std::size_t epoch() const { return old_epoch.value_or(server->failovers()); }
     };
 
     /// A command in flight, and its reply.
@@ -67,6 +80,9 @@ class Network {
         // The state of the link when the command was sent:
         SimulatedServer* server = link->server;
         std::uint64_t session = link->session;
+        std::size_t epoch = link->epoch();
+
+        [[nodiscard]] SimulatedServer& master() const { return server->master(epoch); }
     };
     using Sent = std::shared_ptr<Message>;
 
@@ -76,13 +92,19 @@ class Network {
         std::string channel;
         Inbox* inbox;  // gets each message as a reply, and a fault at the end; null if the client has gone
         SimulatedServer* server = link->server;
-        std::size_t stops = server->stops();
+        std::size_t epoch = link->epoch();
+        std::size_t stops = master().stops();
         bool is_cut_off = false;  // neither side knows that its messages are lost
         Duration last_arrival{0};
 
-        [[nodiscard]] bool is_known_to_server() const { return inbox != nullptr && stops == server->stops(); }
+        [[nodiscard]] SimulatedServer& master() const { return server->master(epoch); }
+        [[nodiscard]] bool is_known_to_server() const {
+            return inbox != nullptr && stops == master().stops();
+        }
         /// Whether the server has stopped in a way that the client notices.
-        [[nodiscard]] bool is_reset() const { return stops != server->stops() && refuses_when_down(*link); }
+        [[nodiscard]] bool is_reset() const {
+            return stops != master().stops() && refuses_when_down(*link, master());
+        }
     };
 
     Network(Timeline& timeline, Chance& chance, const World& world, Trace& trace)
@@ -109,7 +131,8 @@ class Network {
                 << in_words(command);
         });
         if (observer_ != nullptr) observer_->on_sent(link, command);
-        const bool is_refused = !link.server->is_up() && refuses_when_down(link);
+        remember(message);
+        const bool is_refused = !message->master().is_up() && refuses_when_down(link, message->master());
         if (is_refused || befalls(Mishap::Kind::no_link, *message, world_.likelihoods.no_link)) {
             fail_later(message, latency(*message, 3),
                        Fault::not_sent(Errc::unreachable, "simulated: connection refused"));
@@ -133,6 +156,7 @@ class Network {
         const Duration arrival =
             (std::max)(timeline_.now() + world_.shortest_latency, message.arrives + Duration{1});
         auto behind = std::make_shared<Message>(Message{command, 0, message.link, nullptr, message.number});
+        behind->epoch = message.epoch;
         timeline_.plan(arrival, [this, behind] { arrive(behind); });
     }
 
@@ -143,7 +167,35 @@ class Network {
             std::make_shared<Subscriber>(Subscriber{&link, std::string{channel}, &inbox}));
     }
 
+    /// Leads `link` to the new master. Commands in flight may still reach the old one, but their outcome is
+    /// unknown. If `keeps_replies`, the replies that are on their way still arrive.
+    void switch_over(Link& link, bool keeps_replies) {
+        link.old_epoch.reset();
+        link.on_answer = nullptr;
+        link.switched_at = timeline_.now();
+        link.last_arrival = link.last_reply = Duration::zero();
+        ++link.session;
+        const Fault fault = Fault::maybe_executed("simulated: the server was replaced");
+        for (const auto& each : std::exchange(link.sent, {})) {
+            const Sent message = each.lock();
+            if (message && !(keeps_replies && message->reply)) settle(*message, fault);
+        }
+        for (const auto& each : subscribers_) {
+            if (each->link == &link && each->inbox != nullptr) each->inbox->take({0, fault});
+        }
+        for (FailoverListener* listener : link.listeners) listener->on_failover();
+    }
+
   private:
+    static void remember(const Sent& message) {
+        auto& sent = message->link->sent;
+        if (sent.size() == sent.capacity()) {
+            std::erase_if(sent, [](const auto& each) { return each.expired(); });
+            sent.reserve(2 * sent.size());  // so that the next search is not due at once
+        }
+        sent.push_back(message);
+    }
+
     /// The subscribers of one server.
     class AudienceOf final : public Audience {
       public:
@@ -152,7 +204,7 @@ class Network {
         std::int64_t publish(std::string_view channel, std::string_view text) override {
             std::int64_t receivers = 0;
             for (const auto& each : network_.subscribers_) {
-                if (each->server != &server_ || each->channel != channel || !each->is_known_to_server())
+                if (&each->master() != &server_ || each->channel != channel || !each->is_known_to_server())
                     continue;
                 network_.push(each, text);
                 ++receivers;
@@ -193,13 +245,17 @@ class Network {
     }
     [[nodiscard]] bool befalls(Mishap::Kind kind, const Message& message, double likelihood) {
         const bool happens = !is_calm_ && chance_.befalls(mishap(kind, message), likelihood);
-        if (happens) trace_.note([&](auto& out) { out << "network   " << mishap(kind, message); });
-        return happens;
+        if (!happens) return false;
+        trace_.note([&](auto& out) { out << "network   " << mishap(kind, message); });
+        message.link->troubled_at = (std::max)(message.link->troubled_at, timeline_.now());
+        return true;
     }
 
     /// Even-numbered servers fail like a dead process, which refuses connections. Odd-numbered ones fail like
     /// a dead machine, which stays silent.
-    [[nodiscard]] static bool refuses_when_down(const Link& link) { return link.server_number % 2 == 0; }
+    [[nodiscard]] static bool refuses_when_down(const Link& link, const SimulatedServer& server) {
+        return link.server_number % 2 == 0 && !server.is_silent();
+    }
 
     /// Returns a one-way latency. Most messages on one link take about the same time.
     [[nodiscard]] Duration latency(const Message& message, std::uint64_t which) const {
@@ -225,6 +281,8 @@ class Network {
             message->arrives =
                 (std::max)(timeline_.now() + link.delay + latency(*message, 0), link.last_arrival);
             link.last_arrival = message->arrives + world_.time_per_command;
+            if (link.delay + world_.time_per_command > Duration::zero())
+                link.troubled_at = (std::max)(link.troubled_at, message->arrives);
         }
         timeline_.plan(message->arrives, [this, message] { arrive(message); });
         if (befalls(Mishap::Kind::second_copy, *message, world_.likelihoods.second_copy)) {
@@ -241,8 +299,9 @@ class Network {
 
     void arrive(const Sent& message) {
         Link& link = *message->link;
-        if (!message->server->is_up()) {
-            if (refuses_when_down(link))
+        SimulatedServer& server = message->master();
+        if (!server.is_up()) {
+            if (refuses_when_down(link, server))
                 fail_later(message, latency(*message, 1),
                            Fault::maybe_executed("simulated: connection reset"));
             return;
@@ -250,12 +309,13 @@ class Network {
         if (timeline_.now() < link.cut_until) return;
         const bool in_trouble =
             befalls(Mishap::Kind::server_error, *message, world_.likelihoods.server_error);
-        AudienceOf audience{*this, *message->server};
+        AudienceOf audience{*this, server};
         Reply reply = in_trouble ? Reply::error("LOADING Redis is loading the dataset in memory")
-                                 : message->server->execute(message->command, &audience);
+                                 : server.execute(message->command, &audience);
         trace_.note([&](auto& out) {
-            out << "server " << link.server_number << "  has done for client " << link.client << ": "
-                << in_words(message->command) << " -> " << in_words(reply);
+            out << (&server == message->server ? "server " : "old server ") << link.server_number
+                << "  has done for client " << link.client << ": " << in_words(message->command) << " -> "
+                << in_words(reply);
         });
         if (!in_trouble && observer_ != nullptr) observer_->on_executed(*message);
         if (message->inbox == nullptr ||
@@ -264,11 +324,12 @@ class Network {
         const Duration at = (std::max)(timeline_.now() + latency(*message, 2), link.last_reply);
         link.last_reply = at;
         message->reply = std::move(reply);
-        message->origin = Chance::join(message->session, message->server->runs());
+        message->origin = Chance::join(message->session, server.runs());
         timeline_.plan(at, [this, message] {
             if (timeline_.now() >= message->link->cut_until)
                 settle(*message, {std::move(*message->reply), message->origin});
         });
+        if (link.on_answer) std::exchange(link.on_answer, nullptr)();
     }
 
     void fail_later(const Sent& message, Duration after, Fault fault) {

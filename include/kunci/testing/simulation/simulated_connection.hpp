@@ -23,7 +23,8 @@
 namespace kunci::testing {
 
 /// The connection from a simulated client to one simulated server. Meets the RecallingConnection,
-/// SubmittingConnection, AddressedConnection and SubscribingConnection requirements. Use it only from threads of that simulation.
+/// SubmittingConnection, AddressedConnection, SubscribingConnection and FailoverConnection requirements. Use
+/// it only from threads of that simulation.
 class SimulatedConnection {
   public:
     class Calls;
@@ -44,6 +45,13 @@ class SimulatedConnection {
     /// Returns "server-N:6379", where N is the server's number.
     [[nodiscard]] std::string address() const {
         return "server-" + std::to_string(link_->server_number) + ":6379";
+    }
+
+    /// Has `listener` called whenever the client has switched to a new master. Copies share their listeners.
+    void add_failover_listener(FailoverListener& listener) { link_->listeners.push_back(&listener); }
+    /// Removes `listener`, if it was added.
+    void remove_failover_listener(FailoverListener& listener) noexcept {
+        std::erase(link_->listeners, &listener);
     }
 
   private:
@@ -206,6 +214,7 @@ class SimulatedConnection::Subscription final : detail::Network::Inbox {
 };
 
 static_assert(RecallingConnection<SimulatedConnection> && SubmittingConnection<SimulatedConnection> &&
-              AddressedConnection<SimulatedConnection> && SubscribingConnection<SimulatedConnection>);
+              AddressedConnection<SimulatedConnection> && SubscribingConnection<SimulatedConnection> &&
+              FailoverConnection<SimulatedConnection>);
 
 }  // namespace kunci::testing

@@ -21,11 +21,16 @@
 namespace kunci::testing::detail {
 
 /// Simulated connections as the nodes of an event loop. Use it only from threads of that simulation.
-class SimulatedNodes final : public kunci::detail::AsyncNodes {
+class SimulatedNodes final : public kunci::detail::AsyncNodes, FailoverListener {
   public:
     SimulatedNodes(std::vector<SimulatedConnection> connections, Clock& clock)
-        : connections_(std::move(connections)), clock_{clock} {}
-    ~SimulatedNodes() override { unsubscribe(); }
+        : connections_(std::move(connections)), clock_{clock} {
+        for (SimulatedConnection& each : connections_) each.add_failover_listener(*this);
+    }
+    ~SimulatedNodes() override {
+        unsubscribe();
+        for (SimulatedConnection& each : connections_) each.remove_failover_listener(*this);
+    }
 
     /// Blocks until something arrives, until `wake` is called, or until `until`.
     void wait(TimePoint until) {
@@ -47,6 +52,7 @@ class SimulatedNodes final : public kunci::detail::AsyncNodes {
     std::size_t size() const override { return connections_.size(); }
     std::string address(std::size_t node) override { return connections_[node].address(); }
     void reconnect(std::size_t /*node*/) override {}
+    bool take_failover() override { return std::exchange(has_failover_, false); }
 
     void send(std::size_t node, const Command& command, Deadline deadline, std::uint64_t tag) override {
         calls_.submit(connections_[node], command, deadline, tag);
@@ -91,6 +97,11 @@ class SimulatedNodes final : public kunci::detail::AsyncNodes {
         driver::BackgroundThread thread;
     };
 
+    void on_failover() noexcept override {
+        has_failover_ = true;
+        wake();
+    }
+
     void listen(Listener& listener, const std::string& channel, Deadline deadline) {
         const bool stands = listener.subscription.subscribe(channel, deadline);
         std::optional<Outcome> next = stands ? Outcome{Reply::status("OK")} : Outcome{Fault{}};
@@ -110,6 +121,7 @@ class SimulatedNodes final : public kunci::detail::AsyncNodes {
     std::optional<Completion> arrived_;
     Wakeup wakeup_;
     bool is_woken_ = false;
+    bool has_failover_ = false;
     Listener* listener_ = nullptr;
     std::list<Listener> listeners_;  // last, so that their threads end first
 };

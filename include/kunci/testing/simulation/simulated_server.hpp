@@ -12,13 +12,17 @@
 #include <cstddef>
 #include <cstdint>
 #include <initializer_list>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <variant>
+#include <vector>
 
 namespace kunci::testing {
 
 /// A server in a simulated world: a `ModelRedis` with its own time of day. It can be stopped and restarted.
+/// After a failover, the same object is the new master.
 class SimulatedServer {
   public:
     /// Used by `Simulation`. Tests get a server from `Simulation::server`. `ahead` is the offset of its time
@@ -40,10 +44,12 @@ class SimulatedServer {
     void start(bool with_data) {
         if (!with_data) start_anew();
         is_up_ = true;
+        is_silent_ = false;
+        restarted_at_ = timeline_.now();
     }
     /// Returns true unless the server is stopped.
     [[nodiscard]] bool is_up() const { return is_up_; }
-    /// Returns how often the server has started without data, including its first start.
+    /// Returns how often the server has started without data, including its first start. A failover counts, too.
     [[nodiscard]] std::size_t runs() const { return runs_; }
 
     /// Shifts the server's time of day by `by`, which may be negative.
@@ -81,14 +87,84 @@ class SimulatedServer {
         return {};
     }
 
+    /// Returns how often a replica has taken the server's place.
+    [[nodiscard]] std::size_t failovers() const { return successions_.size(); }
+
+    // ---- for the simulation's network, failovers and rules ------------------------------------------------
+
+    /// \private
+    [[nodiscard]] ModelRedis snapshot() const { return redis_; }
+    /// \private
+    /// Stops the server like a dead machine, which refuses no connection.
+    void fall_silent() {
+        stop();
+        is_silent_ = true;
+    }
+    /// \private
+    [[nodiscard]] bool is_silent() const { return is_silent_; }
+    /// \private
+    /// Returns the true time of the last call of `start`, or 0.
+    [[nodiscard]] Duration restarted_at() const { return restarted_at_; }
+
+    /// \private
+    /// Makes this a new master with the keys of `replica`. The old one lives on as `master(failovers() - 1)`.
+    void promote(const ModelRedis& replica) {
+        successions_.push_back({std::make_shared<SimulatedServer>(*this), replica});
+        successions_.back().old->successions_.clear();
+        redis_ = replica.as_replica(next_run_id());
+        ++changes_;
+        is_up_ = true;
+        is_silent_ = false;
+    }
+    /// \private
+    /// Returns the server that was the master after `epoch` failovers.
+    [[nodiscard]] SimulatedServer& master(std::size_t epoch) {
+        return epoch < successions_.size() ? *successions_[epoch].old : *this;
+    }
+
+    /// \private
+    /// Returns true if `key` has the value `token` until `true_time`.
+    [[nodiscard]] bool keeps(std::string_view key, std::string_view token, Duration true_time) const {
+        return has_value(find(key, true_time), token);
+    }
+    /// \private
+    /// Returns true if an old master keeps `token` until `true_time`, and its replica had not received that.
+    [[nodiscard]] bool has_lost(std::string_view key, std::string_view token, Duration true_time) const {
+        return std::ranges::any_of(successions_, [&](const Succession& each) {
+            const Keyspace::Entry* copy = each.replica.find(key);
+            return each.old->keeps(key, token, true_time) &&
+                   !(has_value(copy, token) && lasts(*copy, true_time));
+        });
+    }
+    /// \private
+    /// Returns true if a replica had `token` under `key` when it became the master.
+    [[nodiscard]] bool has_inherited(std::string_view key, std::string_view token) const {
+        return std::ranges::any_of(
+            successions_, [&](const Succession& each) { return has_value(each.replica.find(key), token); });
+    }
+
   private:
+    struct Succession {
+        std::shared_ptr<SimulatedServer> old;
+        ModelRedis replica;  // what the new master began with
+    };
+
+    [[nodiscard]] static bool has_value(const Keyspace::Entry* entry, std::string_view token) {
+        const auto* value = entry == nullptr ? nullptr : std::get_if<std::string>(&entry->value);
+        return value != nullptr && *value == token;
+    }
+
     void start_anew() {
+        ++changes_;
+        redis_ = ModelRedis{next_run_id(), time_of_day()};
+    }
+
+    [[nodiscard]] std::string next_run_id() {
         std::string run_id(40, '0');
         run_id[0] = static_cast<char>('a' + number_ % 6);
         run_id[1] = static_cast<char>('0' + number_ / 6 % 10);
         run_id[2] = static_cast<char>('0' + runs_++ % 10);
-        ++changes_;
-        redis_ = ModelRedis{std::move(run_id), time_of_day()};
+        return run_id;
     }
 
     [[nodiscard]] bool lasts(const Keyspace::Entry& entry, Duration true_time) const {
@@ -111,7 +187,10 @@ class SimulatedServer {
     std::size_t stops_ = 0;
     std::uint64_t changes_ = 0;
     bool is_up_ = true;
+    bool is_silent_ = false;
+    Duration restarted_at_{0};
     ModelRedis redis_;
+    std::vector<Succession> successions_;  // by epoch
 };
 
 }  // namespace kunci::testing

@@ -1,8 +1,11 @@
 #pragma once
 
+#include <kunci/lock_options.hpp>
 #include <kunci/testing/simulation/chance.hpp>
+#include <kunci/testing/simulation/failover.hpp>
 #include <kunci/testing/simulation/ghosts.hpp>
 #include <kunci/testing/simulation/network.hpp>
+#include <kunci/testing/simulation/recovery.hpp>
 #include <kunci/testing/simulation/rules.hpp>
 #include <kunci/testing/simulation/simulated_client.hpp>
 #include <kunci/testing/simulation/simulated_server.hpp>
@@ -98,6 +101,13 @@ class Simulation {
     void delay(std::size_t client, std::size_t server, TimeSpan span) {
         link(client, server).delay = timeline_.after(span) - now();
     }
+    /// Schedules `failover` for `server`. Throws `std::invalid_argument` if its lag would begin in the past, if
+    /// one of its spans is negative, or if it overlaps another failover of that server.
+    ///
+    ///     simulation.fail_over(0, {.at = 5s, .lag = 100ms, .outage = 2s});
+    void fail_over(std::size_t server, Failover failover) {
+        failovers_.plan(servers_.at(server), std::move(failover));
+    }
 
     /// Runs the simulation until all started threads have ended, then shuts down the clients. A thread that
     /// has not ended by `limit` counts as hung, which breaks a rule. Call `broken()` afterwards to check the
@@ -116,9 +126,18 @@ class Simulation {
     /// Checks the lock's promises for `tenure` while the returned handle lives. `tenure` is a `LockGuard` or
     /// a `LockToken` of `client`, and must outlive the handle. Its holder must be the only holder of that
     /// lock among the watched tenures. A guard must also be notified when it loses the lock.
+    ///
+    /// A lock that a failover has lost may have a second holder. For a guard that refreshes, that must end a
+    /// few round trips after its client's switch. `World::lock` says whether it refreshes.
     template <typename Tenure>
     [[nodiscard]] Watch watch(const SimulatedClient& client, const Tenure& tenure) {
-        return Watch{rules_, client.machine_, client.clock_, tenure};
+        return watch(client, tenure, world_.lock);
+    }
+    /// The same for a tenure that was acquired with `options` instead of `World::lock`.
+    template <typename Tenure>
+    [[nodiscard]] Watch watch(const SimulatedClient& client, const Tenure& tenure,
+                              const LockOptions& options) {
+        return Watch{rules_, client.machine_, client.clock_, tenure, options};
     }
 
     /// Returns the first rule that was broken, if any. No thread may block or spin forever. No lock may be
@@ -161,6 +180,8 @@ class Simulation {
         refuse_if(
             world.shortest_latency <= Duration::zero() || world.longest_latency < world.shortest_latency,
             "needs latencies above 0, the shortest first");
+        refuse_if(world.likelihoods.failover > 0 && world.likelihoods.moved_name > 0,
+                  "cannot have both failovers and moved names");
         const Duration patience = (std::min)(world.lock.ttl, world.client.operation_timeout);
         refuse_if(
             patience <= 2 * world.longest_latency,
@@ -229,6 +250,8 @@ class Simulation {
                  [this](const Mishap& mishap) {
                      server(mishap.server).shift_time(length_of(mishap, 2) - world_.lock.ttl.value());
                  });
+            plan({Mishap::Kind::failover, Mishap::none, j}, likely.failover,
+                 [this](const Mishap& mishap) { replace(mishap); });
         }
     }
 
@@ -263,6 +286,12 @@ class Simulation {
                        [=] { lead_to(mishap.server); });
     }
 
+    void replace(const Mishap& mishap) {
+        Failover failover = detail::Failovers::draw(mishap, chance_, world_, now());
+        if (!failovers_.overlaps(server(mishap.server), failover))
+            fail_over(mishap.server, std::move(failover));
+    }
+
     void crash(const Mishap& mishap) {
         SimulatedServer& server = this->server(mishap.server);
         if (!server.is_up()) return;
@@ -272,7 +301,8 @@ class Simulation {
             world_.lock.ttl.value() + world_.lock.ttl.value() / 10 + std::chrono::milliseconds{10};
         const bool waits = world_.late_restart && !world_.persistent;
         const Duration away = (waits ? safe : Duration::zero()) + length_of(mishap, 1) / 2;
-        timeline_.plan(now() + away, [this, &server, mishap] {
+        timeline_.plan(now() + away, [this, &server, mishap, epoch = server.failovers()] {
+            if (server.failovers() != epoch) return;  // a replica has taken its place
             trace_.note([&](auto& out) { out << "server " << mishap.server << "  is back"; });
             server.start(world_.persistent);
         });
@@ -314,7 +344,8 @@ class Simulation {
     detail::Network network_{timeline_, chance_, world_, trace_};
     std::deque<SimulatedServer> servers_;
     std::deque<detail::Network::Link> links_;
-    detail::Rules rules_{timeline_, servers_, trace_};
+    detail::Failovers failovers_{timeline_, network_, links_, trace_};
+    detail::Rules rules_{timeline_, servers_, detail::Recovery{world_, links_}, trace_};
     detail::Ghosts ghosts_{timeline_, rules_, world_};
     std::unique_ptr<std::deque<SimulatedClient>> clients_ = std::make_unique<std::deque<SimulatedClient>>();
 

@@ -30,9 +30,12 @@ struct Likelihoods {
     double lost_scripts = 0.5;    ///< Expected number per server.
     double wrong_time = 0;        ///< Expected number per server.
     double moved_name = 0;        ///< Expected number per pair of client and server.
+    double failover = 0;          ///< Expected number per server. Cannot be combined with `moved_name`.
 
     /// Returns likelihoods of zero: no random fault happens.
-    [[nodiscard]] static constexpr Likelihoods none() { return {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}; }
+    [[nodiscard]] static constexpr Likelihoods none() {
+        return {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0};
+    }
 };
 
 /// The parameters of a simulation. An aggregate for designated initialisers. `threads`, `longest_hold` and
