@@ -23,6 +23,7 @@ set(unit_tests
     lock_key_test.cpp
     lock_loop_test.cpp
     lock_token_test.cpp
+    master_choice_test.cpp
     node_health_test.cpp
     owed_releases_test.cpp
     queue_entry_test.cpp
@@ -33,6 +34,7 @@ set(unit_tests
     reply_parser_test.cpp
     scripts_test.cpp
     send_window_test.cpp
+    sentinel_query_test.cpp
     server_facts_test.cpp
     server_identities_test.cpp
     server_info_test.cpp
@@ -89,6 +91,7 @@ set(integration_tests
     redis_lock_test.cpp
     refusal_words_test.cpp
     released_options_test.cpp
+    sentinel_test.cpp
     subscription_test.cpp
     tls_test.cpp)
 
@@ -196,7 +199,7 @@ if(TARGET kunci::hiredis)
     # Left out: what a test does in place of the first command, the handshake hears first.
     string(JOIN ":" heard_first *.sends_nothing_of_its_own_* *.reports_a_server_that_has_too_many_*
         *.gives_up_at_the_deadline_* *.keeps_the_deadline_while_it_authenticates)
-    kunci_repeat_over_tls(integration "HiredisConnection.*-${heard_first}")
+    kunci_repeat_over_tls(integration "HiredisConnection.*:SentinelUrl.*-${heard_first}")
     if(NOT KUNCI_SANITIZE)  # which has seen all of the connection by then
         kunci_repeat_over_tls(conformance "*/HiredisConnection.*:*/Redis")
         kunci_repeat_over_tls(faults "Transport.*:ProcessLife.*:*LossInTime.*")

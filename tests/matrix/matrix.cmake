@@ -1,5 +1,6 @@
 # Everything that kunci does, once, on a real server. It runs with the other tests, and on each server of tests/matrix/run.
 set(matrix_tests
+    acknowledged_test.cpp
     features_test.cpp
     refusals_test.cpp)
 kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*_test.cpp" ${matrix_tests})

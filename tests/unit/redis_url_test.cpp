@@ -5,6 +5,7 @@
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace {
 
@@ -202,24 +203,64 @@ TEST(RedisUrl, refuses_a_unix_socket_without_a_path) {
     EXPECT_REFUSED("unix://u:p@", "no path");
 }
 
+TEST(RedisUrl, gives_every_part_of_a_sentinel_url) {
+    const RedisUrl url =
+        parse_redis_url("rediss+sentinel://app:s3,cret@s1,10.0.0.2:5000,[::1]/my%2Fmaster/3");
+    EXPECT_TRUE(url.is_sentinel());
+    EXPECT_TRUE(url.tls);
+    EXPECT_EQ(url.user, "app");
+    EXPECT_EQ(url.password, "s3,cret");
+    EXPECT_EQ(url.hosts,
+              (std::vector<kunci::HostAndPort>{{"s1", 26379}, {"10.0.0.2", 5000}, {"::1", 26379}}));
+    EXPECT_EQ(url.host, "s1");
+    EXPECT_EQ(url.port, 26379);
+    EXPECT_EQ(url.master_name, "my/master");
+    EXPECT_EQ(url.database, 3);
+    EXPECT_EQ(url.address(), "s1:26379,10.0.0.2:5000,[::1]:26379/3 (my/master)");
+}
+
+TEST(RedisUrl, needs_only_one_sentinel_and_the_master_name) {
+    EXPECT_EQ(parse_redis_url("redis+sentinel://s/m").address(), "s:26379/0 (m)");
+    EXPECT_FALSE(parse_redis_url("Valkey+Sentinel://s/m/").tls);
+    EXPECT_FALSE(parse_redis_url("redis://s").is_sentinel());
+}
+
+TEST(RedisUrl, refuses_a_bad_sentinel_url_and_says_why) {
+    EXPECT_REFUSED("redis+sentinel://s1,s2", "no master name");
+    EXPECT_REFUSED("redis+sentinel://s1//0", "no master name");
+    EXPECT_REFUSED("redis+sentinel://s1?sentinelMasterId=m", "no master name");
+    EXPECT_REFUSED("redis+sentinel://s1/my%20master", "a space");
+    EXPECT_REFUSED("redis+sentinel:///m", "an empty place");
+    EXPECT_REFUSED("redis+sentinel://s1,/m", "an empty place");
+    EXPECT_REFUSED("redis+sentinel://s1,s1:26379/m", "a host twice");
+    EXPECT_REFUSED("redis+sentinel://s1,s2:0/m", "bad port");
+    EXPECT_REFUSED("redis+sentinel://s1/m/x", "bad db");
+    EXPECT_REFUSED("redis+sentinel://s1/m?db=1", "/master-name[/db]");
+    EXPECT_REFUSED("redis+sentinel://a,b,c,d,e,f,g,h,i,j,k,l,m,n,o,p,q/m", "more than 16 hosts");
+    EXPECT_REFUSED("redis-sentinel://s1/m", "redis+sentinel://");
+    EXPECT_REFUSED("unix+sentinel:///s", "unknown scheme");
+}
+
 TEST(RedisUrl, never_repeats_a_password_however_it_is_misplaced) {
     for (const char* url : {
-             "redis://:tops3cret",            // the host was forgotten: it looks like a port
-             "redis://u:tops3cret/x@h",       // an unescaped '/': it looks like a port, the rest like a db
-             "redis://u:x/tops3cret@h",       //
-             "redis://u:x?tops3cret@h",       // an unescaped '?': it looks like a query
-             "redis://u:x?tops3cret=1@h",     //
-             "redis://u:x#tops3cret@h",       //
-             "redis://u:tops3cret%4@h",       //
-             "redis://u:tops3cret@",          //
-             "redis://u:tops3cret@h:0",       //
-             "redis://u:tops3cret@h/x",       //
-             "redis://u:tops3cret@h?db=1",    //
-             "u:tops3cret@h",                 //
-             "u:tops3cret@redis://h",         //
-             "unix://u:tops3cret/@/s",        //
-             "unix://u:x/tops3cret@/s?db=x",  //
-             "unix://u:tops3cret@/s?tops=1&x=2",  //
+             "redis://:tops3cret",          // the host was forgotten: it looks like a port
+             "redis://u:tops3cret/x@h",     // an unescaped '/': it looks like a port, the rest like a db
+             "redis://u:x/tops3cret@h",     //
+             "redis://u:x?tops3cret@h",     // an unescaped '?': it looks like a query
+             "redis://u:x?tops3cret=1@h",   //
+             "redis://u:x#tops3cret@h",     //
+             "redis://u:tops3cret%4@h",     //
+             "redis://u:tops3cret@",        //
+             "redis://u:tops3cret@h:0",     //
+             "redis://u:tops3cret@h/x",     //
+             "redis://u:tops3cret@h?db=1",  //
+             "redis+sentinel://u:x/tops3cret@s/m",  //
+             "redis+sentinel://u:tops3cret,s/m",    //
+             "u:tops3cret@h",                       //
+             "u:tops3cret@redis://h",               //
+             "unix://u:tops3cret/@/s",              //
+             "unix://u:x/tops3cret@/s?db=x",        //
+             "unix://u:tops3cret@/s?tops=1&x=2",    //
          }) {
         EXPECT_NE(refusal(url), "") << url;
         EXPECT_EQ(refusal(url).find("s3cret"), std::string::npos) << refusal(url);

@@ -1,0 +1,123 @@
+#include <kunci/engine/sentinel/sentinel_query.hpp>
+
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <initializer_list>
+#include <random>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+namespace kunci::sentinel {
+namespace {
+
+class QueryToSentinel : public ::testing::Test {
+  protected:
+    static Reply strings(std::initializer_list<std::string> texts) {
+        std::vector<Reply> parts;
+        for (const std::string& each : texts) parts.push_back(Reply::string(each));
+        return Reply::array(std::move(parts));
+    }
+    static Reply event(const std::string& text) { return strings({"message", "+switch-master", text}); }
+
+    /// Asks, and answers with these replies to the two SENTINEL commands. `around` answers the four others.
+    Answer exchange(const Reply& to_master, const Reply& to_address,
+                    const Reply& around = strings({"subscribe"})) {
+        static_cast<void>(query.ask());
+        for (const Reply* each : {&around, &around, &to_master, &to_address, &around, &around})
+            query.take(*each);
+        return query.answer() != nullptr ? *query.answer() : Trouble{Errc::no_answer};
+    }
+    Errc code_for(const Reply& to_master, const Reply& to_address) {
+        return std::get<Trouble>(exchange(to_master, to_address)).code;
+    }
+
+    SentinelQuery query{"m"};
+    const Reply facts = strings({"name", "m", "ip", "10.0.0.1", "port", "6379", "config-epoch", "12"});
+    const Reply address = strings({"10.0.0.2", "7000"});
+};
+
+TEST_F(QueryToSentinel, asks_for_the_epoch_before_the_address_and_ends_subscribed) {
+    const std::string wire{query.ask()};
+    EXPECT_LT(wire.rfind("UNSUBSCRIBE"), wire.find("\nMASTER"));
+    EXPECT_LT(wire.find("\nMASTER"), wire.find("GET-MASTER-ADDR-BY-NAME"));
+    EXPECT_TRUE(wire.ends_with(Command{"SUBSCRIBE"}.add("+promoted-slave").wire()));
+    EXPECT_EQ(query.answer(), nullptr);
+}
+
+TEST_F(QueryToSentinel, takes_the_promoted_replica_from_a_leader_that_still_lists_the_old_master) {
+    const auto report = std::get<Report>(exchange(facts, address));
+    EXPECT_EQ(report.master.text(), "10.0.0.2:7000");
+    EXPECT_EQ(report.epoch, 12U);
+}
+
+TEST_F(QueryToSentinel, gets_its_report_from_a_sentinel_that_forbids_subscribing) {
+    EXPECT_TRUE(std::holds_alternative<Report>(exchange(facts, address, Reply::error("NOPERM no channels"))));
+}
+
+TEST_F(QueryToSentinel, notices_only_the_events_of_its_own_master) {
+    exchange(facts, address);
+    query.take(event("m2 10.0.0.1 6379 10.0.0.2 6379"));
+    EXPECT_FALSE(query.has_event());
+    query.take(event("m 10.0.0.1 6379 10.0.0.2 6379"));
+    EXPECT_TRUE(query.has_event());
+    static_cast<void>(query.ask());
+    EXPECT_FALSE(query.has_event());
+    query.take(event("slave 10.0.0.2:6379 10.0.0.2 6379 @ m 10.0.0.1 6379"));
+    EXPECT_TRUE(query.has_event());
+    for (const Reply& each : {Reply::nil(), Reply::nil(), facts, address, Reply::nil(), Reply::nil()})
+        query.take(each);
+    EXPECT_TRUE(std::holds_alternative<Report>(*query.answer())) << "an event is no reply";
+}
+
+TEST_F(QueryToSentinel, tells_the_refusals_apart) {
+    const auto code_of = [&](const std::string& error) {
+        return code_for(Reply::error(error), Reply::nil());
+    };
+    EXPECT_EQ(code_of("ERR No such master with that name"), Errc::no_such_master);
+    EXPECT_EQ(code_for(facts, Reply::nil()), Errc::no_such_master);
+    EXPECT_EQ(code_of("ERR unknown command 'SENTINEL'"), Errc::misconfigured);
+    EXPECT_EQ(code_of("NOAUTH Authentication required."), Errc::password_required);
+    EXPECT_EQ(code_of("NOPERM this user has no permissions"), Errc::acl_denied);
+    EXPECT_EQ(code_of("ERR something new"), Errc::server_refused);
+}
+
+TEST_F(QueryToSentinel, has_its_answer_when_the_sentinel_turns_the_connection_away) {
+    static_cast<void>(query.ask());
+    query.take(Reply::error("DENIED Redis is running in protected mode"));
+    ASSERT_NE(query.answer(), nullptr);
+    EXPECT_EQ(std::get<Trouble>(*query.answer()).code, Errc::not_permitted);
+}
+
+TEST_F(QueryToSentinel, refuses_what_is_no_address_and_no_epoch) {
+    for (const Reply& bad :
+         {strings({"h"}), strings({"", "1"}), strings({"a b", "1"}), strings({"h", "0"}),
+          strings({"h", "65536"}), strings({"h", "1x"}), strings({std::string(256, 'h'), "1"})}) {
+        EXPECT_EQ(code_for(facts, bad), Errc::bad_reply);
+    }
+    for (const Reply& bad :
+         {strings({}), strings({"config-epoch"}), strings({"config-epoch", "-1"}), Reply::integer(1)})
+        EXPECT_EQ(code_for(bad, address), Errc::bad_reply);
+}
+
+TEST_F(QueryToSentinel, reports_no_other_master_whatever_comes_in_whatever_order) {
+    const std::vector<Reply> pieces{
+        facts, address, event("m"), Reply::nil(), Reply::error("ERR"), strings({"h", ""})};
+    std::mt19937 random{48};  // NOLINT(cert-msc32-c,cert-msc51-cpp): the same cases in each run
+    int reports = 0;
+    for (int round = 0; round < 5000; ++round) {
+        static_cast<void>(query.ask());
+        while (query.answer() == nullptr) query.take(pieces[random() % pieces.size()]);
+        if (const auto* report = std::get_if<Report>(query.answer())) {
+            ASSERT_EQ(report->master.text(), "10.0.0.2:7000");
+            ASSERT_EQ(report->epoch, 12U);
+            ++reports;
+        }
+    }
+    EXPECT_GT(reports, 0);
+}
+
+}  // namespace
+}  // namespace kunci::sentinel
