@@ -260,6 +260,27 @@ SCENARIO("a failover loses a lock for which another client waits in the queue") 
     }
 }
 
+SCENARIO("a guard ends while there is no master") {
+    Simulation world{with_long_leases(GENERATE(false, true))};
+    const kunci::Duration outage = GENERATE(5000ms, 5300ms, 5600ms);  // so that no retry is on time by chance
+    world.fail_over(0, {.at = 2s, .outage = outage});
+    auto& client = world.client(0);
+    client.start([&] {
+        {
+            const auto guard = client.locks().lock("job", world.world().lock);
+            client.sleep(3s);
+        }
+        client.sleep(2s + outage - 1ms - world.now());
+        CHECK(world.server(0).find("lock:job") != nullptr);
+        client.sleep(50ms);
+        CHECK(world.server(0).find("lock:job") == nullptr);
+    });
+    THEN("the new master gets its release at the switch") {
+        world.run();
+        CHECK_FALSE(world.broken());
+    }
+}
+
 SCENARIO("a story asks for a failover that cannot happen") {
     Simulation world{calm(1)};
     world.fail_over(0, {.at = 5s, .delays = {1s}});

@@ -51,6 +51,12 @@ class BackgroundReleaser final : public Task {
         return has_unfinished() ? owed_.blocking(key) : std::vector<protocol::Lease>{};
     }
 
+    /// See `protocol::ReleaseQueue::note_failover`.
+    void note_failover() {
+        queue_.note_failover(clock_.now());
+        signal();
+    }
+
     /// See `protocol::ReleaseQueue::stop`.
     void stop() {
         if (std::exchange(is_stopped_, true)) return;

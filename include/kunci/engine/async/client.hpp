@@ -63,7 +63,10 @@ class Client final : common::WatchedNodes::Listener {
 
     /// Delivers the outcomes and messages that have arrived.
     void receive() {
-        if (async_nodes_.take_failover()) nodes.note_new_server();
+        if (async_nodes_.take_failover()) {
+            nodes.note_new_server();
+            releaser.note_failover();
+        }
         commands.deliver_ready();
         if (subscriber_) subscriber_->receive();
     }

@@ -62,6 +62,12 @@ class BackgroundReleaser {
         state_->wakeup.signal();
     }
 
+    /// See `protocol::ReleaseQueue::note_failover`.
+    void note_failover() noexcept {
+        state_->has_failover = true;
+        state_->wakeup.signal();
+    }
+
     /// Whether any release is unfinished. Takes no mutex.
     [[nodiscard]] bool has_unfinished() const {
         return state_->has_unfinished.load(std::memory_order_acquire);
@@ -109,9 +115,10 @@ class BackgroundReleaser {
             if (const auto until = queue().rest(clock.now())) clock.sleep_until(wakeup, *until);
         }
 
-        /// Returns `releases`, which then knows whether the destructor is waiting.
+        /// Returns `releases`, which then knows of a failover, and whether the destructor is waiting.
         [[nodiscard]] protocol::ReleaseQueue& queue() {
             if (const TimePoint at = stopped_at.load(); at != (TimePoint::max)()) releases.stop(at);
+            if (has_failover.load() && has_failover.exchange(false)) releases.note_failover(clock.now());
             return releases;
         }
 
@@ -141,6 +148,7 @@ class BackgroundReleaser {
         const OnFree on_free;
         Wakeup wakeup;
         std::atomic<TimePoint> stopped_at{(TimePoint::max)()};
+        std::atomic<bool> has_failover{false};
         protocol::ReleaseQueue releases;  // used only by the thread
 
         std::mutex mutex;

@@ -2,14 +2,16 @@
 
 #include <kunci/connection/connection.hpp>
 #include <kunci/engine/common/watched_nodes.hpp>
+#include <kunci/engine/driver/background_releaser.hpp>
 
 namespace kunci::driver {
 
-/// Passes the failovers that connections report to `nodes`, for as long as it lives. Each process needs its
-/// own, because a forked child starts without listeners.
+/// Passes the failovers that connections report to `nodes` and `releaser`, for as long as it lives. Each
+/// process needs its own, because a forked child starts without listeners.
 class FailoverWatch final : FailoverListener {
   public:
-    explicit FailoverWatch(common::WatchedNodes& nodes) : nodes_{nodes} {
+    FailoverWatch(common::WatchedNodes& nodes, BackgroundReleaser& releaser)
+        : nodes_{nodes}, releaser_{releaser} {
         try {
             nodes_.unwatched().add_failover_listener(*this);
         } catch (...) {
@@ -22,9 +24,13 @@ class FailoverWatch final : FailoverListener {
     ~FailoverWatch() { nodes_.unwatched().remove_failover_listener(*this); }
 
   private:
-    void on_failover() noexcept override { nodes_.note_new_server(); }
+    void on_failover() noexcept override {
+        nodes_.note_new_server();
+        releaser_.note_failover();
+    }
 
     common::WatchedNodes& nodes_;
+    BackgroundReleaser& releaser_;
 };
 
 }  // namespace kunci::driver

@@ -219,7 +219,7 @@ class LockClient final : common::WatchedNodes::Listener {
               releaser{client.transport_, client.clock_,
                        protocol::background_timeout(client.options_.operation_timeout),
                        [&room = client.waiting_room_](const LockKey& key) { room.call(key.view()); }},
-              failover_watch{*client.transport_} {}
+              failover_watch{*client.transport_, releaser} {}
         void leave_to_parent() noexcept {
             refresher.leave_to_parent();
             releaser.leave_to_parent();
@@ -233,7 +233,7 @@ class LockClient final : common::WatchedNodes::Listener {
         BackgroundReleaser releaser;
         std::mutex subscriber_mutex;
         std::optional<Subscriber> subscriber;  // declared after the releaser, which it uses
-        FailoverWatch failover_watch;          // declared after the timer, which a failover wakes
+        FailoverWatch failover_watch;          // declared after the helpers that a failover wakes
     };
 
     /// Polls all guards, which brings their refreshes forward. The loss timer knows every guard.

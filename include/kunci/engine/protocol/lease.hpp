@@ -103,6 +103,11 @@ class Lease : public LeaseRecord {
         start_release(now, deadline, false, false);
     }
 
+    /// See `ReleasePlan::retry_now`. REQUIRES: the release has begun.
+    void retry_release(TimePoint now) {
+        for (LeaseNode& node : nodes_) ReleasePlan::retry_now(node, now);
+    }
+
     /// Makes a release free the lock at once, regardless of `hold_at_least`. For a lock that was lost, or
     /// that the caller never got.
     void give_up_least_hold() { release_.keep_taken_until((TimePoint::min)()); }

@@ -62,6 +62,12 @@ class ReleaseQueue {
     /// `at`, or `last_try_of_minorities` after it if no lease can lock other clients out.
     void stop(TimePoint at) { stop_by_ = saturating_add(at, operation_timeout_); }
 
+    /// Makes all unanswered releases due. Their locks would otherwise stay taken on the new master for the rest
+    /// of a pause.
+    void note_failover(TimePoint now) {
+        for (Lease& lease : leases_) lease.retry_release(now);
+    }
+
     /// Call when there is nothing to send and no request in flight. Returns when to begin the next batch;
     /// empty: at once.
     [[nodiscard]] std::optional<TimePoint> rest(TimePoint now) {

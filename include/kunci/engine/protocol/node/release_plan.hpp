@@ -53,6 +53,13 @@ class ReleasePlan {
         if (!node.key.touched()) give_up(node);
     }
 
+    /// Ends the pause of a release that the node has not answered, and starts its backoff anew.
+    static void retry_now(LeaseNode& node, TimePoint now) {
+        if (node.pace.echoing()) return;
+        node.pace.restart();
+        if (node.due) node.due = (std::min)(*node.due, now);
+    }
+
     /// Stops sending to the node. Does nothing while a request is in flight: that one still gets its outcome.
     static void give_up(LeaseNode& node) {
         if (node.exchange.in_flight()) return;
