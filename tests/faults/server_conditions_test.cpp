@@ -36,8 +36,8 @@ TEST(ServerConditions, forgotten_scripts_are_sent_again_in_every_operation) {
     RecordingObserver observer;
     auto locks = client(server, {.observer = &observer});
     auto others = client(server);
+    // Each acquire waits: the last release may have reserved the lock for a waiter that was still leaving.
     for (int i = 0; i < 100; ++i) {
-        // It waits, because the last release may have reserved the lock for a waiter that was still leaving.
         auto token = locks.acquire("k", {.ttl = 30s, .wait_timeout = 20s});
         forget_scripts(server);
         ASSERT_TRUE(locks.refresh(token, 60s));
@@ -48,7 +48,7 @@ TEST(ServerConditions, forgotten_scripts_are_sent_again_in_every_operation) {
         forget_scripts(server);
         ASSERT_TRUE(locks.release(token));
     }
-    const auto guard = locks.lock("k", {.ttl = 2s});
+    const auto guard = locks.lock("k", {.ttl = 2s, .wait_timeout = 20s});
     for (std::size_t refreshes = 1; refreshes <= 5; ++refreshes) {
         forget_scripts(server);
         ASSERT_TRUE(observer.await(Kind::refreshed, refreshes));

@@ -181,7 +181,8 @@ TEST(Waiting, that_was_given_up_never_becomes_an_owner) {
         }
     }
     ASSERT_TRUE(guard.release());
-    EXPECT_LT(time_of([&] { EXPECT_TRUE(client(server).try_lock("k")); }), slack);
+    // It waits: the release may have reserved the lock for a waiter that was still leaving.
+    EXPECT_LT(time_of([&] { EXPECT_TRUE(client(server).try_lock("k", {.wait_timeout = 20s})); }), slack);
 }
 
 // redis/redis#4850

@@ -54,12 +54,15 @@ class Replicas {
 
     /// Waits until so many replicas have everything that `master` has now.
     static void await_sync(const RedisServer& master, std::size_t replicas) {
-        detail::require_soon("the replicas are in sync", [&] {
+        const auto is_confirmed = [&] {
             RawClient client = master.control();
             client.command({"PUBLISH", "in-sync", ""});  // WAIT counts only what this connection has written
             const Reply count = client.command({"WAIT", std::to_string(replicas), "100"});
             return static_cast<std::size_t>(count.integer()) >= replicas;
-        });
+        };
+        // Twice: a replica that has just loaded the data confirms the first write, but may get no further one
+        // for a second.
+        detail::require_soon("the replicas are in sync", [&] { return is_confirmed() && is_confirmed(); });
     }
 
   private:
