@@ -248,10 +248,12 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/hiredis/definitions.hpp
     include/kunci/engine/hiredis/dispatcher.hpp
     include/kunci/engine/hiredis/endpoint.hpp
+    include/kunci/engine/hiredis/failover_listeners.hpp
     include/kunci/engine/hiredis/foreign_protocol.hpp
     include/kunci/engine/hiredis/futex.hpp
     include/kunci/engine/hiredis/idle_link.hpp
     include/kunci/engine/hiredis/login.hpp
+    include/kunci/engine/hiredis/master_finder.hpp
     include/kunci/engine/hiredis/multiplexer.hpp
     include/kunci/engine/hiredis/outage.hpp
     include/kunci/engine/hiredis/pem_text.hpp

@@ -20,9 +20,8 @@ struct ErrorPhrase {
 };
 
 inline constexpr std::string_view needs_scripts =
-    " (kunci needs SET and Lua scripts: are they switched off, or is this a Sentinel's port? A Sentinel "
-    "needs "
-    "a redis+sentinel:// URL)";
+    " (kunci needs SET and Lua scripts: are they switched off, or is this a Sentinel's port? "
+    "A Sentinel needs a redis+sentinel:// URL)";
 
 inline constexpr std::array error_phrases{
     ErrorPhrase{"user executing the script can't", Errc::acl_denied, "NOPERM"},  // up to Redis 7.0

@@ -10,9 +10,9 @@
 #include <kunci/engine/hiredis/caller.hpp>
 #include <kunci/engine/hiredis/channel.hpp>
 #include <kunci/engine/hiredis/dispatcher.hpp>
+#include <kunci/engine/hiredis/master_finder.hpp>
 #include <kunci/engine/hiredis/outage.hpp>
 #include <kunci/engine/hiredis/renewal.hpp>
-#include <kunci/engine/hiredis/sentinels.hpp>
 #include <kunci/engine/hiredis/slot.hpp>
 #include <kunci/engine/hiredis/target.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
@@ -46,21 +46,15 @@ namespace kunci::hiredis_detail {
 ///
 /// The client starts threads only to connect: for calls that cannot wait for the attempt, and to replace a
 /// session that is getting too old. "The mutex" is `Dispatcher::mutex`.
-class Client final : FailoverListener {
+class Client final : public FailoverListener {
   public:
-    /// `target` and `sentinels` must outlive this. The client must be their first listener: the others send
-    /// commands that must not reach the old master.
-    Client(const Target& target, Sentinels& sentinels)
-        : sentinels_{sentinels},
-          dispatcher_{target, sentinels},
-          renewal_{dispatcher_, checked_max_connection_age(target.options)} {
-        sentinels_.add_listener(*this);
-    }
+    /// See `Route`.
+    Client(const Target& target, MasterFinder* finder)
+        : dispatcher_{target, finder}, renewal_{dispatcher_, checked_max_connection_age(target.options)} {}
     Client(const Client&) = delete;
     Client& operator=(const Client&) = delete;
     ~Client() {
         const detail::CancellationDeferred deferred;
-        sentinels_.remove_listener(*this);
         stop_.request_stop();
         if (helper_.joinable()) helper_.join();
     }
@@ -119,13 +113,14 @@ class Client final : FailoverListener {
     }
     [[nodiscard]] bool is_connecting_for_others() const noexcept { return helping_; }
 
-  private:
+    /// Call it before any other listener: those send commands that must not reach the old master.
     void on_failover() noexcept override {
         ClientLock lock{dispatcher_.mutex};
         dispatcher_.sessions.leave_old_master();
         dispatcher_.hand_over(lock);
     }
 
+  private:
     void help(Deadline deadline) noexcept {
         const std::stop_token stop = stop_.get_token();
         const Command none{""};
@@ -308,7 +303,6 @@ class Client final : FailoverListener {
         return caller.limit().or_at((std::min)(caller.reply_deadline(), caller.now() + longest));
     }
 
-    Sentinels& sentinels_;
     Dispatcher dispatcher_;
     AdaptiveYield yielder_;
     std::stop_source stop_;

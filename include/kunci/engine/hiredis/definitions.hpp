@@ -43,7 +43,7 @@ KUNCI_INLINE Outcome HiredisConnection::execute(const Command& command, Deadline
 }
 
 KUNCI_INLINE std::string HiredisConnection::address() const {
-    return state_->get().sentinels.address();
+    return state_->get().address();
 }
 
 KUNCI_INLINE void HiredisConnection::reconnect() {
@@ -51,11 +51,11 @@ KUNCI_INLINE void HiredisConnection::reconnect() {
 }
 
 KUNCI_INLINE void HiredisConnection::add_failover_listener(FailoverListener& listener) {
-    state_->get().sentinels.add_listener(listener);
+    state_->get().listeners.add(listener);
 }
 
 KUNCI_INLINE void HiredisConnection::remove_failover_listener(FailoverListener& listener) noexcept {
-    if (hiredis_detail::Server* server = state_->find()) server->sentinels.remove_listener(listener);
+    if (hiredis_detail::Server* server = state_->find()) server->listeners.remove(listener);
 }
 
 struct HiredisConnection::Calls::State : detail::PerProcess<hiredis_detail::Calls> {};
@@ -82,7 +82,7 @@ KUNCI_INLINE void HiredisConnection::Calls::wake() noexcept {
 
 struct HiredisConnection::Subscription::State : hiredis_detail::Subscription {
     explicit State(hiredis_detail::Server& server)
-        : Subscription{server.target, server.sentinels, server.subscribed} {}
+        : Subscription{server.target, server.finder(), server.subscribed} {}
 };
 
 KUNCI_INLINE HiredisConnection::Subscription::Subscription(HiredisConnection& connection)

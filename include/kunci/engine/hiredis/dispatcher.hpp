@@ -7,9 +7,9 @@
 #include <kunci/detail/small_mutex.hpp>
 #include <kunci/engine/hiredis/channel.hpp>
 #include <kunci/engine/hiredis/login.hpp>
+#include <kunci/engine/hiredis/master_finder.hpp>
 #include <kunci/engine/hiredis/queue.hpp>
 #include <kunci/engine/hiredis/replica_wait.hpp>
-#include <kunci/engine/hiredis/sentinels.hpp>
 #include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/sessions.hpp>
 #include <kunci/engine/hiredis/slot.hpp>
@@ -38,8 +38,8 @@ namespace kunci::hiredis_detail {
 /// meanwhile.
 class Dispatcher {
   public:
-    Dispatcher(const Target& target, Sentinels& sentinels)
-        : sessions{target, sentinels}, replicas_{target.options.acknowledged_by} {}
+    Dispatcher(const Target& target, MasterFinder* finder)
+        : sessions{target, finder}, replicas_{target.options.acknowledged_by} {}
 
     detail::SmallMutex mutex;
     Queue queue;        ///< Guarded by the mutex.

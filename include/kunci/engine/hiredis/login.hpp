@@ -147,7 +147,7 @@ class Login {
                (reply.text().starts_with("NOPERM") || reply.text().starts_with("ERR unknown command"));
     }
 
-    /// Many accounts lack ROLE, because Redis counts it as dangerous. No ACL rule can forbid HELLO.
+    /// Many accounts lack ROLE, because Redis counts it as dangerous. From Redis 7.0 on, HELLO needs no right.
     [[nodiscard]] std::optional<Fault> ask_role_by_hello(Session& session, const std::string& where,
                                                          const Limit& limit) const {
         const std::string unsent = session.send(Command{"HELLO"}.add(2).wire(), limit);

@@ -4,9 +4,9 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/engine/hiredis/failover_listeners.hpp>
 #include <kunci/engine/hiredis/multiplexer.hpp>
 #include <kunci/engine/hiredis/polled_subscription.hpp>
-#include <kunci/engine/hiredis/sentinels.hpp>
 #include <kunci/engine/hiredis/server.hpp>
 #include <kunci/engine/hiredis/waker.hpp>
 #include <kunci/time.hpp>
@@ -92,12 +92,7 @@ class Poller {
     /// Wakes the event loop at a failover, and remembers it until `take()`.
     class FailoverFlag final : FailoverListener {
       public:
-        FailoverFlag(Sentinels& sentinels, Waker& waker) : sentinels_{sentinels}, waker_{waker} {
-            sentinels_.add_listener(*this);
-        }
-        FailoverFlag(const FailoverFlag&) = delete;
-        FailoverFlag& operator=(const FailoverFlag&) = delete;
-        ~FailoverFlag() { sentinels_.remove_listener(*this); }
+        FailoverFlag(FailoverListeners& listeners, Waker& waker) : waker_{waker}, entry_{listeners, *this} {}
 
         [[nodiscard]] bool take() noexcept { return is_set_.load() && is_set_.exchange(false); }
 
@@ -107,13 +102,13 @@ class Poller {
             waker_.notify();
         }
 
-        Sentinels& sentinels_;
         Waker& waker_;
         std::atomic<bool> is_set_{false};
+        FailoverListeners::Entry entry_;  // declared last: a failover uses the rest
     };
 
     [[nodiscard]] bool may_be_notified() const noexcept {
-        return multiplexer_.in_flight() != 0 || !subscription_.empty() || !server_.sentinels.empty();
+        return multiplexer_.in_flight() != 0 || !subscription_.empty() || server_.finder() != nullptr;
     }
 
     // The waker has the id 0, sessions have even ids, and subscriptions odd ones.
@@ -155,7 +150,7 @@ class Poller {
 
     Server& server_;
     Waker waker_;
-    FailoverFlag failover_{server_.sentinels, waker_};
+    FailoverFlag failover_{server_.listeners, waker_};
     Multiplexer multiplexer_{server_.client, waker_};
     Multiplexer::Calls ended_;  // settled calls that next() has not returned yet
     std::vector<pollfd> polls_;

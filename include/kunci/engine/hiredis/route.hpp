@@ -3,7 +3,7 @@
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/engine/hiredis/connector.hpp>
-#include <kunci/engine/hiredis/sentinels.hpp>
+#include <kunci/engine/hiredis/master_finder.hpp>
 #include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/target.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
@@ -18,13 +18,14 @@
 
 namespace kunci::hiredis_detail {
 
-/// Leads new sessions to the server in the URL, or to the master that the sentinels name. Only one thread at a
+/// Leads new sessions to the server in the URL, or to the one that a `MasterFinder` names. Only one thread at a
 /// time may call `connect()` and `replaced()`.
 class Route {
   public:
-    /// `target` and `sentinels` must outlive this. Throws `std::invalid_argument` if the target is unusable.
-    Route(const Target& target, Sentinels& sentinels)
-        : target_{target}, sentinels_{sentinels}, connector_{target} {}
+    /// `finder` may be null. It and `target` must outlive this. Throws `std::invalid_argument` if the target is
+    /// unusable.
+    Route(const Target& target, MasterFinder* finder)
+        : target_{target}, finder_{finder}, connector_{target} {}
 
     [[nodiscard]] Connector& connector() noexcept { return connector_; }
     [[nodiscard]] const Connector& connector() const noexcept { return connector_; }
@@ -32,7 +33,7 @@ class Route {
     /// Like `Connector::connect()`. A failover ends the attempt early, because the old master may hang.
     [[nodiscard]] std::optional<Fault> connect(std::unique_ptr<Session>& session, const Limit& limit,
                                                Deadline wanted_by) {
-        if (sentinels_.empty()) return connector_.connect(session, limit, wanted_by);
+        if (finder_ == nullptr) return connector_.connect(session, limit, wanted_by);
         if (std::optional<Fault> fault = find_master(limit)) return fault;
         std::stop_source either;
         const auto end_attempt = [&either] { either.request_stop(); };
@@ -48,18 +49,21 @@ class Route {
     /// Is stopped once the server of the latest `connect()` is no longer the master.
     [[nodiscard]] const std::stop_token& replaced() const noexcept { return master_.replaced; }
 
-    /// Asks the sentinels soon. Call it on any sign that the server may no longer be the master.
-    void look_again() noexcept { sentinels_.look_again(); }
+    /// Call it on any sign that the server may no longer be the master.
+    void look_again() noexcept {
+        if (finder_ != nullptr) finder_->look_again();
+    }
 
     /// See `Connector::not_yet()`.
     [[nodiscard]] Fault not_yet() const {
-        std::optional<Fault> fault = sentinels_.not_yet();
+        std::optional<Fault> fault = finder_ != nullptr ? finder_->not_yet() : std::nullopt;
         return fault ? *std::move(fault) : connector_.not_yet();
     }
 
   private:
     [[nodiscard]] std::optional<Fault> find_master(const Limit& limit) {
-        if (std::optional<Fault> fault = sentinels_.await_master(master_, limit)) return fault;
+        master_ = {};
+        if (std::optional<Fault> fault = finder_->await_master(master_, limit)) return fault;
         if (master_.address == connector_leads_to_) return std::nullopt;
         try {
             connector_leads_to_ = {};
@@ -72,9 +76,9 @@ class Route {
     }
 
     const Target& target_;
-    Sentinels& sentinels_;
+    MasterFinder* finder_;
     Connector connector_;
-    Sentinels::Master master_;
+    MasterFinder::Master master_;
     HostAndPort connector_leads_to_;
 };
 

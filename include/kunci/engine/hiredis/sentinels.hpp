@@ -1,9 +1,10 @@
 #pragma once
 
 #include <kunci/adapters/hiredis/redis_url.hpp>
-#include <kunci/connection/connection.hpp>
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/engine/hiredis/failover_listeners.hpp>
+#include <kunci/engine/hiredis/master_finder.hpp>
 #include <kunci/engine/hiredis/sentinel_link.hpp>
 #include <kunci/engine/hiredis/target.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
@@ -22,22 +23,16 @@
 #include <string>
 #include <system_error>
 #include <utility>
-#include <vector>
 
 namespace kunci::hiredis_detail {
 
 /// The sentinels of a URL, and the master that they name. They are asked from the first `await_master()` on.
-/// For any other URL there are none, and no failover ever comes. Thread-safe.
-class Sentinels {
+/// Thread-safe.
+class Sentinels final : public MasterFinder {
   public:
-    struct Master {
-        HostAndPort address;
-        /// Is stopped when another server takes its place, before listeners are told.
-        std::stop_token replaced;
-    };
-
-    /// `target` must outlive this.
-    explicit Sentinels(const Target& target) : url_{target.url}, choice_{url_.hosts} {
+    /// `target` and `listeners` must outlive this.
+    Sentinels(const Target& target, FailoverListeners& listeners)
+        : url_{target.url}, listeners_{listeners}, choice_{url_.hosts} {
         for (const HostAndPort& each : url_.hosts) {
             links_.emplace_back(
                 target.of_sentinel(each), url_.master_name,
@@ -56,10 +51,7 @@ class Sentinels {
         for (SentinelLink& each : links_) each.leave_to_parent();
     }
 
-    [[nodiscard]] bool empty() const noexcept { return links_.empty(); }
-
-    /// Sets `master`, or returns a `not_sent` fault. It waits only until a master is known for the first time.
-    [[nodiscard]] std::optional<Fault> await_master(Master& master, const Limit& limit) {
+    [[nodiscard]] std::optional<Fault> await_master(Master& master, const Limit& limit) override {
         std::unique_lock lock{mutex_};
         try {
             for (SentinelLink& each : links_) each.start();
@@ -80,15 +72,13 @@ class Sentinels {
         return std::nullopt;
     }
 
-    /// The fault for a call that ends during `await_master()`. Empty if a master is known, or none is needed.
-    [[nodiscard]] std::optional<Fault> not_yet() const {
+    [[nodiscard]] std::optional<Fault> not_yet() const override {
         const std::lock_guard lock{mutex_};
-        if (empty() || choice_.master() != nullptr) return std::nullopt;
+        if (choice_.master() != nullptr) return std::nullopt;
         return without_master(Errc::connect_timeout);
     }
 
-    /// Asks all sentinels soon. Call it on any sign that the master may have changed.
-    void look_again() noexcept {
+    void look_again() noexcept override {
         for (SentinelLink& each : links_) each.ask_soon();
     }
 
@@ -97,16 +87,6 @@ class Sentinels {
         const std::lock_guard lock{mutex_};
         const HostAndPort* master = choice_.master();
         return (master != nullptr ? url_at(url_, *master) : url_).address();
-    }
-
-    /// See `FailoverConnection`. Listeners are told in the order in which they were added.
-    void add_listener(FailoverListener& listener) {
-        const std::lock_guard lock{listeners_mutex_};
-        if (!empty()) listeners_.push_back(&listener);
-    }
-    void remove_listener(FailoverListener& listener) noexcept {
-        const std::lock_guard lock{listeners_mutex_};
-        std::erase(listeners_, &listener);
     }
 
   private:
@@ -126,18 +106,16 @@ class Sentinels {
             if (!choice_.note(index, std::move(answer), SteadyClock::now())) return;
             std::exchange(replaced_, std::move(for_new_master)).request_stop();
         }
-        const std::lock_guard lock{listeners_mutex_};
-        for (FailoverListener* each : listeners_) each->on_failover();
+        listeners_.tell();
     }
 
     const RedisUrl& url_;
+    FailoverListeners& listeners_;
     // Taken after the client's mutex. Stop callbacks run with it, so they must not take the client's.
     mutable std::mutex mutex_;
     std::condition_variable answered_;
     sentinel::MasterChoice choice_;  // guarded by mutex_, as is replaced_
     std::stop_source replaced_;
-    std::mutex listeners_mutex_;  // taken before the client's mutex
-    std::vector<FailoverListener*> listeners_;
     std::deque<SentinelLink> links_;  // declared last: the threads use all other members
 };
 

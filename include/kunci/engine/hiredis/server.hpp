@@ -2,6 +2,8 @@
 
 #include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/engine/hiredis/client.hpp>
+#include <kunci/engine/hiredis/failover_listeners.hpp>
+#include <kunci/engine/hiredis/master_finder.hpp>
 #include <kunci/engine/hiredis/sentinels.hpp>
 #include <kunci/engine/hiredis/subscription.hpp>
 #include <kunci/engine/hiredis/target.hpp>
@@ -9,6 +11,7 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <string>
 #include <utility>
 
 namespace kunci::hiredis_detail {
@@ -30,21 +33,31 @@ namespace kunci::hiredis_detail {
     return target;
 }
 
-/// What a `HiredisConnection` has in one process: its sentinels, the client for commands, and what subscriptions need.
+/// What a `HiredisConnection` has in one process. Thread-safe.
 struct Server {
     explicit Server(const Target& given)
-        : target{with_serial_credentials(given)}, sentinels{target}, client{target, sentinels} {}
+        : target{with_serial_credentials(given)},
+          sentinels{target.url.is_sentinel() ? std::make_unique<Sentinels>(target, listeners) : nullptr},
+          client{target, finder()} {}
 
     /// Called in a forked child instead of the destructor.
     void leave_to_parent() noexcept {
-        sentinels.leave_to_parent();
+        if (sentinels) sentinels->leave_to_parent();
         client.leave_to_parent();
         subscribed.leave_to_parent();
     }
 
+    /// Null if the URL names the server itself.
+    [[nodiscard]] MasterFinder* finder() const noexcept { return sentinels.get(); }
+    [[nodiscard]] std::string address() const {
+        return sentinels ? sentinels->address() : target.url.address();
+    }
+
     const Target target;
-    Sentinels sentinels;
+    FailoverListeners listeners;
+    const std::unique_ptr<Sentinels> sentinels;  ///< Null without a Sentinel URL.
     Client client;
+    const FailoverListeners::Entry client_listens{listeners, client};
     SubscribedSockets subscribed;
 };
 

@@ -8,9 +8,9 @@
 #include <kunci/engine/hiredis/connector.hpp>
 #include <kunci/engine/hiredis/idle_link.hpp>
 #include <kunci/engine/hiredis/login.hpp>
+#include <kunci/engine/hiredis/master_finder.hpp>
 #include <kunci/engine/hiredis/outage.hpp>
 #include <kunci/engine/hiredis/route.hpp>
-#include <kunci/engine/hiredis/sentinels.hpp>
 #include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/slot.hpp>
 #include <kunci/engine/hiredis/socket_mark.hpp>
@@ -35,8 +35,8 @@ namespace kunci::hiredis_detail {
 /// stay open while a caller waits for a reply on them. Guarded by the client's mutex, except where noted.
 class Sessions {
   public:
-    /// `target` and `sentinels` must outlive this.
-    Sessions(const Target& target, Sentinels& sentinels) : route_{target, sentinels} {}
+    /// See `Route`.
+    Sessions(const Target& target, MasterFinder* finder) : route_{target, finder} {}
 
     /// Called in a forked child instead of the destructor. Does not need the mutex.
     void leave_to_parent() noexcept {

@@ -3,8 +3,8 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
+#include <kunci/engine/hiredis/master_finder.hpp>
 #include <kunci/engine/hiredis/route.hpp>
-#include <kunci/engine/hiredis/sentinels.hpp>
 #include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/socket.hpp>
 #include <kunci/engine/hiredis/socket_mark.hpp>
@@ -55,8 +55,8 @@ class SubscribedSockets {
 class Subscription {
   public:
     /// All arguments must outlive this.
-    Subscription(const Target& target, Sentinels& sentinels, SubscribedSockets& sockets)
-        : route_{target, sentinels}, sockets_{sockets} {}
+    Subscription(const Target& target, MasterFinder* finder, SubscribedSockets& sockets)
+        : route_{target, finder}, sockets_{sockets} {}
 
     [[nodiscard]] bool subscribe(std::string_view channel, Deadline deadline) {
         const std::stop_token stop = stop_.get_token();
