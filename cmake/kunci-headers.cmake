@@ -79,6 +79,12 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/async/token_operations.hpp
     include/kunci/engine/async/unawaited_releases.hpp
     include/kunci/engine/async/waiter.hpp
+    include/kunci/engine/cluster/node_address.hpp
+    include/kunci/engine/cluster/redirect.hpp
+    include/kunci/engine/cluster/slot_ranges.hpp
+    include/kunci/engine/cluster/slot_table.hpp
+    include/kunci/engine/cluster/table_answer.hpp
+    include/kunci/engine/cluster/table_search.hpp
     include/kunci/engine/common/addresses.hpp
     include/kunci/engine/common/identified_calls.hpp
     include/kunci/engine/common/many_nodes.hpp
@@ -242,6 +248,8 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/hiredis/calls.hpp
     include/kunci/engine/hiredis/channel.hpp
     include/kunci/engine/hiredis/client.hpp
+    include/kunci/engine/hiredis/cluster.hpp
+    include/kunci/engine/hiredis/cluster_map.hpp
     include/kunci/engine/hiredis/connect_time.hpp
     include/kunci/engine/hiredis/connector.hpp
     include/kunci/engine/hiredis/credential_source.hpp
@@ -255,6 +263,8 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/hiredis/login.hpp
     include/kunci/engine/hiredis/master_finder.hpp
     include/kunci/engine/hiredis/multiplexer.hpp
+    include/kunci/engine/hiredis/multiplexers.hpp
+    include/kunci/engine/hiredis/node_subscription.hpp
     include/kunci/engine/hiredis/outage.hpp
     include/kunci/engine/hiredis/pem_text.hpp
     include/kunci/engine/hiredis/polled_subscription.hpp
@@ -275,11 +285,13 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/hiredis/socket_mark.hpp
     include/kunci/engine/hiredis/stream.hpp
     include/kunci/engine/hiredis/subscription.hpp
+    include/kunci/engine/hiredis/table_link.hpp
     include/kunci/engine/hiredis/target.hpp
     include/kunci/engine/hiredis/tls_files.hpp
     include/kunci/engine/hiredis/tls_mode.hpp
     include/kunci/engine/hiredis/wait.hpp
     include/kunci/engine/hiredis/waker.hpp
+    include/kunci/engine/hiredis/way.hpp
     include/kunci/hiredis.hpp)
 
 # Included only where there is OpenSSL.

@@ -96,7 +96,7 @@ TEST_F(SentinelUrl, ends_a_command_and_a_subscription_on_the_old_master_at_the_s
     switch_to(second);
     const Outcome outcome = blocked.get();
     EXPECT_TRUE(is_maybe_executed(outcome, Errc::connection_lost)) << text(outcome);
-    EXPECT_TRUE(contains(text(outcome), "the sentinels have named another master")) << text(outcome);
+    EXPECT_TRUE(contains(text(outcome), "the server is no longer the master")) << text(outcome);
     const std::optional<Outcome> end = subscription.next(within(patience));
     EXPECT_TRUE(end && !end->has_reply());
 }

@@ -61,7 +61,8 @@ class Outcome {
     [[nodiscard]] const Fault& fault() const { return std::get<Fault>(value_); }
 
     /// Returns a number that identifies the source of the reply, or 0 if that is unknown. Replies of one
-    /// `Connection` with the same origin come from the same server. A connection should increment the number
+    /// `Connection` with the same origin come from the same server, or for one key of a cluster from
+    /// the same data. A connection should increment the number
     /// each time it connects.
     [[nodiscard]] std::uint64_t origin() const noexcept { return origin_; }
     /// Sets the value that `origin()` returns.

@@ -16,9 +16,10 @@ namespace kunci::detail {
 [[nodiscard]] constexpr std::uint16_t crc16(std::string_view bytes, std::uint16_t crc = 0) {
     std::uint32_t sum = crc;
     for (const char c : bytes) {
-        sum ^= static_cast<std::uint32_t>(static_cast<unsigned char>(c)) << 8U;
-        for (int bit = 0; bit < 8; ++bit) sum = (sum << 1U) ^ ((sum & 0x8000U) != 0 ? 0x1021U : 0U);
-        sum &= 0xFFFFU;
+        // Divides a whole byte at once by the polynomial, x^16 + x^12 + x^5 + 1.
+        std::uint32_t quotient = (sum >> 8U) ^ static_cast<unsigned char>(c);
+        quotient ^= quotient >> 4U;
+        sum = ((sum << 8U) ^ (quotient << 12U) ^ (quotient << 5U) ^ quotient) & 0xFFFFU;
     }
     return static_cast<std::uint16_t>(sum);
 }
@@ -34,6 +35,12 @@ inline constexpr std::uint16_t hash_slots = 16384;
     if (open == std::string_view::npos) return {};
     const auto close = key.find('}', open);
     return close == std::string_view::npos ? std::string_view{} : key.substr(open + 1, close - open - 1);
+}
+
+/// Returns the slot of `key` in a cluster.
+[[nodiscard]] constexpr std::uint16_t hash_slot_of(std::string_view key) {
+    const std::string_view tag = hash_tag_of(key);
+    return crc16(tag.empty() ? key : tag) % hash_slots;
 }
 
 /// Returns the smallest number >= 10 whose decimal digits hash to `slot`.
@@ -70,7 +77,7 @@ using CompanionKey = SmallBytes<96>;
         companion.append(key);
         companion.append("}");
     } else {
-        companion.append("{" + std::to_string(number_in_slot(crc16(key) % hash_slots)) + "}");
+        companion.append("{" + std::to_string(number_in_slot(hash_slot_of(key))) + "}");
         companion.append(key);
     }
     return companion;

@@ -20,7 +20,7 @@
 
 namespace kunci {
 
-/// A connection to one Redis server, which uses hiredis to parse replies. It meets the requirements of
+/// A connection to one Redis server or one cluster, which uses hiredis to parse replies. It meets the requirements of
 /// `Connection`, `RecallingConnection`, `CancellableConnection`, `SubmittingConnection`,
 /// `AddressedConnection`, `ReconnectingConnection`, `SubscribingConnection`, `FailoverConnection` and
 /// `PollableConnection`.
@@ -51,6 +51,10 @@ namespace kunci {
 /// first command on, each sentinel has one thread and one connection. At a failover, commands in flight fail as
 /// `maybe_executed`, and later ones go to the new master. While no sentinel answers, the last master stays in
 /// use.
+///
+/// **Cluster.** With a `redis+cluster://` URL, each command goes to the master of its `Command::routing_key()`,
+/// over one socket for each master. A command without a key goes to the master of the lowest slot. MOVED and ASK
+/// are followed, at most five times. From the first command on, one thread keeps the table of slots up to date.
 ///
 /// **Processes.** It never raises SIGPIPE. Programs started by this process do not inherit its file
 /// descriptor. A forked child closes its copy on first use, and makes its own connection.
@@ -116,7 +120,8 @@ class HiredisConnection {
     };
 
     /// A second connection to the same server, which receives the messages of one channel. It logs in like the
-    /// first. `SubscribingConnection` has the full contract. A forked child must not use or destroy its
+    /// first. In a cluster it is one for each master, and fails if there are more than 32.
+    /// `SubscribingConnection` has the full contract. A forked child must not use or destroy its
     /// parent's subscription.
     class Subscription {
       public:
@@ -165,7 +170,7 @@ class HiredisConnection {
         /// Returns the confirmation of the subscription, a message, or a fault at its end, if one has arrived.
         [[nodiscard]] KUNCI_INLINE std::optional<Outcome> next_message();
 
-        /// Returns true once after the sentinels have named another master.
+        /// Returns true once after a master was replaced.
         [[nodiscard]] KUNCI_INLINE bool take_failover() noexcept;
 
       private:
@@ -175,13 +180,14 @@ class HiredisConnection {
 
     /// Returns `host:port/db`, or the path of the Unix socket, for messages. It never contains a password. With
     /// a Sentinel URL it returns `host:port/db (master-name)`, with the current master once that is known.
+    /// With a cluster URL it returns `host:port,host:port (cluster)`.
     [[nodiscard]] KUNCI_INLINE std::string address() const;
 
     /// Sends later commands over a new connection, and resolves the host name again. Commands in flight still
     /// get their replies. Does nothing while eight connections are open, which bounds the use of descriptors.
     KUNCI_INLINE void reconnect();
 
-    /// Has `listener` told whenever the sentinels name another master. See `FailoverConnection`.
+    /// Has `listener` told whenever sentinels or a cluster replace a master. See `FailoverConnection`.
     KUNCI_INLINE void add_failover_listener(FailoverListener& listener);
     /// Undoes `add_failover_listener()`, and waits for a call of `listener` that is in progress.
     KUNCI_INLINE void remove_failover_listener(FailoverListener& listener) noexcept;

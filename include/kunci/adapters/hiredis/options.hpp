@@ -45,7 +45,7 @@ struct HiredisOptions {
     std::string tls_key_file = {};
 
     /// The name or IP address that the server's certificate must match. By default this is the host in the
-    /// URL, or the master's host as the sentinels name it. Set it if you connect through a tunnel, for example.
+    /// URL, or the master's host as sentinels or a cluster name it. Set it if you connect through a tunnel, for example.
     /// It then applies to the sentinels, too. A name, but not an address, is also sent to the server (SNI).
     std::string tls_server_name = {};
 

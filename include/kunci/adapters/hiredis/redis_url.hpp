@@ -29,24 +29,28 @@ struct RedisUrl {
     std::string user;           ///< The user name. Empty for the server's default user.
     std::string password;       ///< The password. Empty if there is none.
     int database = 0;           ///< The database number.
-    /// All hosts of a Sentinel URL, of which `host` and `port` repeat the first. Empty for any other URL.
+    /// All hosts of a Sentinel or cluster URL, of which `host` and `port` repeat the first. Empty for any other URL.
     std::vector<HostAndPort> hosts = {};
     /// The name under which the sentinels know the master. Empty for any other URL.
     std::string master_name = {};
+    bool cluster = false;  ///< True if the scheme ends with `+cluster`.
 
     /// Returns true if the URL names a Unix socket.
     [[nodiscard]] bool is_unix_socket() const noexcept { return !socket_path.empty(); }
     /// Returns true if the URL names sentinels and a master.
     [[nodiscard]] bool is_sentinel() const noexcept { return !master_name.empty(); }
+    /// Returns true if the URL names nodes of a cluster.
+    [[nodiscard]] bool is_cluster() const noexcept { return cluster; }
     /// Returns true if the URL has a user or a password.
     [[nodiscard]] bool has_credentials() const noexcept { return !user.empty() || !password.empty(); }
 
     /// Returns `host:port/db`, or the socket's path, for messages. It contains neither user nor password. A
-    /// Sentinel URL gives `host:port,host:port/db (master-name)`.
+    /// Sentinel URL gives `host:port,host:port/db (master-name)`, and a cluster URL `host:port,host:port (cluster)`.
     [[nodiscard]] std::string address() const {
         if (is_unix_socket()) return socket_path;
         std::string text = HostAndPort{host, port}.text();
         for (std::size_t i = 1; i < hosts.size(); ++i) text += "," + hosts[i].text();
+        if (cluster) return text + " (cluster)";
         text += "/" + std::to_string(database);
         return is_sentinel() ? text + " (" + master_name + ")" : text;
     }
@@ -73,6 +77,8 @@ class RedisUrlParser {
             parse_tcp();
         } else if (is_tcp && scheme == server + "+sentinel") {
             parse_sentinel();
+        } else if (is_tcp && scheme == server + "+cluster") {
+            parse_cluster();
         } else {
             fail("has the unknown scheme '" + scheme + "'; expected " + forms());
         }
@@ -82,6 +88,8 @@ class RedisUrlParser {
   private:
     static constexpr std::string_view sentinel_form =
         "redis+sentinel://[user[:password]@]host[:port][,host...]/master-name[/db]";
+    static constexpr std::string_view cluster_form =
+        "redis+cluster://[user[:password]@]host[:port][,host...]";
     static constexpr std::uint16_t sentinel_port = 26379;
     static constexpr std::size_t most_hosts = 16;  // each sentinel gets a thread
 
@@ -92,7 +100,8 @@ class RedisUrlParser {
     static std::string forms() {
         return "redis://[user[:password]@]host[:port][/db], the same with rediss://, valkey:// or "
                "valkeys://, " +
-               std::string{sentinel_form} + ", or unix://[user[:password]@]/path[?db=n]";
+               std::string{sentinel_form} + ", " + std::string{cluster_form} +
+               ", or unix://[user[:password]@]/path[?db=n]";
     }
 
     std::string take_scheme() {
@@ -118,9 +127,7 @@ class RedisUrlParser {
     }
 
     void parse_sentinel() {
-        const std::string_view authority = take_until("/?#");
-        reject_stray_at_sign();
-        parse_hosts(take_credentials(authority), sentinel_port);
+        parse_hosts(sentinel_port);
         if (rest_.starts_with('/')) rest_.remove_prefix(1);
         url_.master_name = decode(take_until("/?#"), "master name");
         if (url_.master_name.empty()) fail("has no master name; expected " + std::string{sentinel_form});
@@ -129,12 +136,26 @@ class RedisUrlParser {
         parse_end();
     }
 
-    void parse_hosts(std::string_view list, std::uint16_t default_port) {
+    void parse_cluster() {
+        url_.cluster = true;
+        parse_hosts(url_.port);
+        parse_end();
+        if (url_.database != 0) fail("names a db other than 0, which a cluster does not have");
+    }
+
+    /// The form of a URL that has a list of hosts.
+    [[nodiscard]] std::string form_with_hosts() const {
+        return std::string{url_.cluster ? cluster_form : sentinel_form};
+    }
+
+    void parse_hosts(std::uint16_t default_port) {
+        const std::string_view authority = take_until("/?#");
+        reject_stray_at_sign();
+        const std::string_view list = take_credentials(authority);
         for (std::size_t at = 0; at <= list.size();) {
             const std::string_view one = list.substr(at, list.find(',', at) - at);
             at += one.size() + 1;
-            if (one.empty())
-                fail("has an empty place in its list of hosts; expected " + std::string{sentinel_form});
+            if (one.empty()) fail("has an empty place in its list of hosts; expected " + form_with_hosts());
             url_.port = default_port;
             parse_host_and_port(one);
             HostAndPort host{url_.host, url_.port};
@@ -280,7 +301,7 @@ class RedisUrlParser {
 
     [[noreturn]] void unknown_parameter(std::string_view name) const {
         const std::string start = "has the unknown query parameter '" + std::string{name} + "'; expected ";
-        if (url_.is_sentinel()) fail(start + std::string{sentinel_form});
+        if (!url_.hosts.empty()) fail(start + form_with_hosts());
         fail(start + (url_.is_unix_socket() ? "?db=n only" : "none, and the db as redis://host:port/db"));
     }
 
@@ -327,6 +348,8 @@ class RedisUrlParser {
 ///     unix://[user[:password]@]/path[?db=n]
 ///     redis+sentinel://[user[:password]@]host[:port][,host...]/master-name[/db]
 ///     rediss+sentinel://...                           with TLS, to the sentinels and to the master
+///     redis+cluster://[user[:password]@]host[:port][,host...]
+///     rediss+cluster://...                            with TLS
 ///
 /// `valkey://` is the same as `redis://`, and `valkeys://` is the same as `rediss://`. The default port is
 /// 6379, and the default database is 0. User, password and path are percent-decoded. An IPv6 address goes in
@@ -334,6 +357,8 @@ class RedisUrlParser {
 ///
 /// The hosts of a Sentinel URL are the sentinels: at most 16, with the default port 26379. User and password
 /// are for the master. See `HiredisOptions::sentinel_password`.
+///
+/// The hosts of a cluster URL are nodes that can be asked for the others: at most 16, masters or replicas.
 ///
 /// Throws `std::invalid_argument` for an invalid URL. The message says which part is wrong and what was
 /// expected. It never contains the password.

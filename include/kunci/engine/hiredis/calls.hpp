@@ -2,8 +2,9 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
-#include <kunci/engine/hiredis/client.hpp>
 #include <kunci/engine/hiredis/multiplexer.hpp>
+#include <kunci/engine/hiredis/multiplexers.hpp>
+#include <kunci/engine/hiredis/server.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
 #include <kunci/engine/hiredis/waker.hpp>
 #include <kunci/time.hpp>
@@ -15,7 +16,6 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
-#include <list>
 #include <optional>
 #include <vector>
 
@@ -34,8 +34,8 @@ class Calls {
     /// at the fork.
     void leave_to_parent() noexcept {}
 
-    void submit(Client& client, const Command& command, Deadline deadline, std::uint64_t tag) {
-        multiplexer_for(client).add(command, deadline, tag);
+    void submit(Server& server, const Command& command, Deadline deadline, std::uint64_t tag) {
+        multiplexers_.add(server, command, deadline, tag, /*forgets_idle=*/true);
     }
 
     [[nodiscard]] std::optional<Completion> next(Deadline until) {
@@ -71,26 +71,15 @@ class Calls {
         Calls& calls;
     };
 
-    [[nodiscard]] Multiplexer& multiplexer_for(Client& client) {
-        for (Multiplexer& each : multiplexers_) {
-            if (&each.client() == &client) return each;
-        }
-        multiplexers_.remove_if([](const Multiplexer& each) { return each.in_flight() == 0; });
-        return multiplexers_.emplace_back(client, waker_);
-    }
-
     void wait(Deadline until) {
         const WaitScope scope{*this};
         for (bool polled = false; true; polled = true) {
             waker_.arm();
             const TimePoint now = SteadyClock::now();
-            bool in_flight = false;
-            for (Multiplexer& each : multiplexers_) {
-                if (each.in_flight() == 0) continue;
-                each.process(now, ended_);
-                in_flight = true;
-            }
-            if (!ended_.empty() || !in_flight) return;
+            multiplexers_.collect(ended_, [now](Multiplexer& each, Multiplexer::Calls& settled) {
+                if (each.in_flight() != 0) each.process(now, settled);
+            });
+            if (!ended_.empty() || !multiplexers_.has_calls()) return;
             if (now >= until ? polled : woken_.exchange(false)) return;
             sleep(until, now);
         }
@@ -117,7 +106,7 @@ class Calls {
 
     Waker waker_;
     std::atomic<bool> woken_{false};
-    std::list<Multiplexer> multiplexers_;
+    Multiplexers multiplexers_{waker_};
     Multiplexer::Calls ended_;  // settled calls that next() has not returned yet
     std::vector<pollfd> polls_;
 };

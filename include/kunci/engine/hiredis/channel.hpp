@@ -310,7 +310,7 @@ class Channel {
             return end_now({"malformed reply: more than one", Errc::bad_reply});
         }
         if (!is_broken()) return std::exchange(ending_, std::nullopt);
-        if (is_cut_) return end_now({"the sentinels have named another master"});
+        if (is_cut_) return end_now({"the server is no longer the master"});
         if (!ending_) return Ending{write_error_.empty() ? cut_short : write_error_};
         return std::exchange(ending_, std::nullopt);
     }

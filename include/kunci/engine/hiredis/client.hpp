@@ -63,8 +63,11 @@ class Client final : public FailoverListener {
     void leave_to_parent() noexcept { dispatcher_.sessions.leave_to_parent(); }
 
     /// Executes the command as the Connection requirements specify. `recall` may be null. Thread-safe.
-    [[nodiscard]] Outcome execute(const Command& command, const Limit& limit, const Recall* recall) {
+    /// `is_asking`: see `Slot`.
+    [[nodiscard]] Outcome execute(const Command& command, const Limit& limit, const Recall* recall,
+                                  bool is_asking = false) {
         Caller caller{command, recall, limit, SteadyClock::now()};
+        caller.is_asking = is_asking;
         if (limit.has_passed(caller.now())) {
             if (limit.is_stopped()) return dispatcher_.cancelled(Fault::Delivery::not_sent);
             return dispatcher_.unsent(Errc::not_sent_in_time,

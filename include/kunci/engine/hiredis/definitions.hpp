@@ -29,17 +29,17 @@ KUNCI_INLINE HiredisConnection& HiredisConnection::operator=(HiredisConnection&&
 KUNCI_INLINE HiredisConnection::~HiredisConnection() = default;
 
 KUNCI_INLINE Outcome HiredisConnection::execute(const Command& command, Deadline deadline) {
-    return state_->get().client.execute(command, deadline, nullptr);
+    return state_->get().execute(command, deadline, nullptr);
 }
 
 KUNCI_INLINE Outcome HiredisConnection::execute(const Command& command, Deadline deadline,
                                                 const Recall& recall) {
-    return state_->get().client.execute(command, deadline, &recall);
+    return state_->get().execute(command, deadline, &recall);
 }
 
 KUNCI_INLINE Outcome HiredisConnection::execute(const Command& command, Deadline deadline,
                                                 const Recall* recall, const std::stop_token& stop) {
-    return state_->get().client.execute(command, {deadline, &stop}, recall);
+    return state_->get().execute(command, {deadline, &stop}, recall);
 }
 
 KUNCI_INLINE std::string HiredisConnection::address() const {
@@ -47,7 +47,7 @@ KUNCI_INLINE std::string HiredisConnection::address() const {
 }
 
 KUNCI_INLINE void HiredisConnection::reconnect() {
-    state_->get().client.reconnect();
+    state_->get().reconnect();
 }
 
 KUNCI_INLINE void HiredisConnection::add_failover_listener(FailoverListener& listener) {
@@ -65,7 +65,7 @@ KUNCI_INLINE HiredisConnection::Calls::~Calls() = default;
 
 KUNCI_INLINE void HiredisConnection::Calls::submit(HiredisConnection& connection, const Command& command,
                                                    Deadline deadline, std::uint64_t tag) {
-    state_->get().submit(connection.state_->get().client, command, deadline, tag);
+    state_->get().submit(connection.state_->get(), command, deadline, tag);
 }
 
 KUNCI_INLINE std::optional<Completion> HiredisConnection::Calls::next(Deadline until) {
@@ -81,8 +81,7 @@ KUNCI_INLINE void HiredisConnection::Calls::wake() noexcept {
 }
 
 struct HiredisConnection::Subscription::State : hiredis_detail::Subscription {
-    explicit State(hiredis_detail::Server& server)
-        : Subscription{server.target, server.finder(), server.subscribed} {}
+    using Subscription::Subscription;
 };
 
 KUNCI_INLINE HiredisConnection::Subscription::Subscription(HiredisConnection& connection)

@@ -65,9 +65,10 @@ class Dispatcher {
         if (!late) sessions.note_forgotten(*channel, now);
         if (now >= slot.limit().deadline()) channel->note_missed_deadline(now);
         const Recall* undoing = late ? slot.recall() : nullptr;
+        const bool is_asking = slot.is_asking;
         channel->abandon(slot);
         slot.settle(fault, lock);  // first, because the steps below may run out of memory
-        if (undoing != nullptr) recall(*channel, *undoing, lock);
+        if (undoing != nullptr) recall(*channel, *undoing, is_asking, lock);
         if (!channel->retired && (!late || channel->is_overdue(now))) {
             sessions.note_failure(*channel, fault);
             if (sessions.may_replace_one()) sessions.retire(*channel);
@@ -220,9 +221,10 @@ class Dispatcher {
     }
 
     /// Sends the recall of a command that was given up, behind that command on the same session.
-    void recall(Channel& channel, const Recall& undoing, ClientLock& lock) {
+    void recall(Channel& channel, const Recall& undoing, bool is_asking, ClientLock& lock) {
         try {
-            channel.add(undoing.command());
+            const Command command = undoing.command();
+            is_asking ? add_asking(channel, command) : channel.add(command);
         } catch (const std::bad_alloc&) {
             return;  // the lock's TTL will expire the key instead
         }
@@ -236,7 +238,7 @@ class Dispatcher {
             if (each.limit().has_passed(now)) return settle_late(each, now, lock);
             try {
                 if (replicas_ != 0 && each.command().grant_test() != nullptr) channel.note_grant(each);
-                channel.add(each);
+                each.is_asking ? add_asking(channel, each) : channel.add(each);
                 // The thread must wake earlier than it had planned.
                 if (each.reply_deadline() != (Deadline::max)()) each.notify(lock);
             } catch (const std::bad_alloc&) {
@@ -244,6 +246,18 @@ class Dispatcher {
             }
         });
         if (replicas_ != 0) channel.add_wait(replicas_);
+    }
+
+    /// Without memory the channel breaks, because an ASKING on its own would count for another command.
+    template <typename SlotOrCommand>
+    [[gnu::cold]] static void add_asking(Channel& channel, SlotOrCommand& next) {
+        channel.add(Command{"ASKING"});
+        try {
+            channel.add(next);
+        } catch (const std::bad_alloc&) {
+            channel.mark_broken();
+            throw;
+        }
     }
 
     static void flush(Channel& channel, ClientLock& lock) {

@@ -10,6 +10,7 @@
 #include <kunci/engine/hiredis/slot.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
 #include <kunci/engine/hiredis/waker.hpp>
+#include <kunci/engine/hiredis/way.hpp>
 #include <kunci/time.hpp>
 
 #include <poll.h>
@@ -45,10 +46,14 @@ class Multiplexer {
 
     class Call final : private Request, public Slot {
       public:
-        Call(Multiplexer& multiplexer, const Command& command, Deadline deadline, std::uint64_t tag)
+        Call(Multiplexer& multiplexer, const Command& command, Deadline deadline, std::uint64_t tag,
+             const Way& on)
             : Request{command, tag},
               Slot{own_command, nullptr, deadline, &multiplexer},
-              multiplexer_{multiplexer} {}
+              way{on},
+              multiplexer_{multiplexer} {
+            is_asking = way.is_asking;
+        }
 
         /// Returns the outcome. If there was no memory to store it, returns a `maybe_executed` fault.
         /// REQUIRES: the call is settled.
@@ -64,7 +69,10 @@ class Multiplexer {
             return multiplexer_.waker_.notify();
         }
 
+        using Slot::outcome;
+
         Calls::iterator position;
+        Way way;  ///< Only the owning thread uses it.
 
       private:
         void on_settled(ClientLock& /*lock*/) noexcept override {
@@ -96,8 +104,9 @@ class Multiplexer {
     [[nodiscard]] std::size_t in_flight() const noexcept { return in_flight_; }
 
     /// Adds a command. It is sent together with the others when the thread waits.
-    void add(const Command& command, Deadline deadline, std::uint64_t tag) {
-        fresh_.emplace_back(*this, command, deadline, tag);
+    void add(const Command& command, Deadline deadline, std::uint64_t tag, const Way& way) {
+        fresh_.emplace_back(*this, command, deadline, tag, way);
+        is_in_cluster_ = way.through != nullptr;
         fresh_.back().position = std::prev(fresh_.end());
         ++in_flight_;
     }
@@ -107,6 +116,7 @@ class Multiplexer {
         if (in_flight_ == 0) return;
         ClientLock lock{dispatcher().mutex};
         enqueue_fresh(lock);
+        if (is_in_cluster_) end_ways(tag);
         dispatcher().queue.take_out([&](Slot& each) {
             const bool meant = each.owner() == this && (!tag || static_cast<const Call&>(each).tag() == *tag);
             if (meant) dispatcher().withdraw(each, lock);
@@ -214,6 +224,13 @@ class Multiplexer {
         }
     }
 
+    /// A command that was sent may be redirected, and must not be sent to the next node either.
+    void end_ways(std::optional<std::uint64_t> tag) noexcept {
+        for (Calls* calls : {&open_, &settled_}) {
+            for (Call& each : *calls) each.way.is_withdrawn |= !tag || each.tag() == *tag;
+        }
+    }
+
     void release_roles() noexcept {
         for (const PollEntry& each : poll_entries_) {
             (each.reads ? each.channel->reading : each.channel->writing) = false;
@@ -285,6 +302,7 @@ class Multiplexer {
     Client& client_;
     Waker& waker_;
     std::size_t in_flight_ = 0;
+    bool is_in_cluster_ = false;
     bool in_charge_ = false;  // other threads may rely on this one, until hand_over()
     Calls fresh_;             // not enqueued yet
     std::vector<PollEntry> poll_entries_;

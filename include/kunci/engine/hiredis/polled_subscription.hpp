@@ -26,7 +26,7 @@ class PolledSubscription {
     /// `waker` is notified when connecting has ended. It and `server` must outlive this. Throws
     /// `std::system_error` if no thread can be started.
     PolledSubscription(Server& server, Waker& waker, std::string channel, Deadline deadline)
-        : subscription_{server.target, server.finder(), server.subscribed},
+        : subscription_{server},
           thread_{detail::start_thread([this, &waker, name = std::move(channel), deadline] {
               state_ = connect(name, deadline) ? State::connected : State::failed;
               waker.notify();

@@ -4,8 +4,10 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/engine/cluster/slot_table.hpp>
 #include <kunci/engine/hiredis/failover_listeners.hpp>
 #include <kunci/engine/hiredis/multiplexer.hpp>
+#include <kunci/engine/hiredis/multiplexers.hpp>
 #include <kunci/engine/hiredis/polled_subscription.hpp>
 #include <kunci/engine/hiredis/server.hpp>
 #include <kunci/engine/hiredis/waker.hpp>
@@ -31,15 +33,18 @@ class Poller {
     explicit Poller(Server& server) : server_{server} {}
     Poller(const Poller&) = delete;
     Poller& operator=(const Poller&) = delete;
-    ~Poller() { multiplexer_.hand_over(); }
+    ~Poller() {
+        for (Multiplexer& each : multiplexers_) each.hand_over();
+    }
 
     void submit(const Command& command, Deadline deadline, std::uint64_t tag) {
-        multiplexer_.add(command, deadline, tag);
+        multiplexers_.add(server_, command, deadline, tag, /*forgets_idle=*/false);
     }
 
     void withdraw(std::uint64_t tag) {
-        multiplexer_.withdraw(tag);
-        multiplexer_.take_settled(ended_);
+        for (Multiplexer& each : multiplexers_) each.withdraw(tag);
+        multiplexers_.collect(
+            ended_, [](Multiplexer& each, Multiplexer::Calls& settled) { each.take_settled(settled); });
     }
 
     [[nodiscard]] Deadline poll(std::vector<Descriptor>& descriptors) {
@@ -48,15 +53,18 @@ class Poller {
         const bool can_be_woken = waker_.fd() >= 0;  // before the sleep: this call makes the descriptor
         do {
             waker_.arm();
-            multiplexer_.process(now, ended_);
+            multiplexers_.collect(ended_, [now](Multiplexer& each, Multiplexer::Calls& settled) {
+                each.process(now, settled);
+            });
             if (!subscription_.empty()) subscription_.front().receive(has_message, messages_);
             polls_.clear();
-            until_ = multiplexer_.prepare_poll(polls_);
+            until_ = (Deadline::max)();
+            for (Multiplexer& each : multiplexers_) until_ = (std::min)(until_, each.prepare_poll(polls_));
         } while (may_be_notified() && !waker_.fall_asleep());
         if (!closed_.empty())
             closed_.remove_if([](const PolledSubscription& each) { return !each.is_connecting(); });
         list(descriptors);
-        if (multiplexer_.in_flight() == 0) until_ = (Deadline::max)();
+        if (!multiplexers_.has_calls()) until_ = (Deadline::max)();
         return can_be_woken ? until_ : (std::min)(until_, now + Waker::longest_sleep_without_descriptor);
     }
 
@@ -108,11 +116,13 @@ class Poller {
     };
 
     [[nodiscard]] bool may_be_notified() const noexcept {
-        return multiplexer_.in_flight() != 0 || !subscription_.empty() || server_.finder() != nullptr;
+        return multiplexers_.has_calls() || !subscription_.empty() || server_.can_fail_over();
     }
 
     // The waker has the id 0, sessions have even ids, and subscriptions odd ones.
-    [[nodiscard]] static std::uint64_t id_of_session(std::uint64_t number) { return 2 * number; }
+    [[nodiscard]] static std::uint64_t id_of_session(std::uint64_t client, std::uint64_t number) {
+        return 2 * (number * cluster::most_places + client);
+    }
     [[nodiscard]] std::uint64_t id_of_subscription() const { return 2 * subscriptions_ + 1; }
 
     /// Reads the replies that have arrived. Returns whether the subscription has input.
@@ -129,7 +139,7 @@ class Poller {
             const int ready = (each.has_input || is_late ? POLLIN : 0) | (each.has_room ? POLLOUT : 0);
             polled->revents = static_cast<short>(ready & polled->events);
         }
-        multiplexer_.receive(polls_);
+        for (Multiplexer& each : multiplexers_) each.receive(polls_);
         return has_message;
     }
 
@@ -138,10 +148,15 @@ class Poller {
         if (waker_.fd() >= 0) descriptors.push_back({.id = 0, .fd = waker_.fd(), .wants_input = true});
         if (const int fd = subscription_.empty() ? -1 : subscription_.front().fd(); fd >= 0)
             descriptors.push_back({.id = id_of_subscription(), .fd = fd, .wants_input = true});
-        multiplexer_.list_sessions([&](std::uint64_t number, int fd) {
+        std::uint64_t client = 0;
+        for (Multiplexer& each : multiplexers_) list_sessions(each, client++, descriptors);
+    }
+
+    void list_sessions(Multiplexer& multiplexer, std::uint64_t client, std::vector<Descriptor>& descriptors) {
+        multiplexer.list_sessions([&](std::uint64_t number, int fd) {
             const auto polled = std::ranges::find(polls_, fd, &pollfd::fd);
             const int events = polled != polls_.end() ? polled->events : 0;
-            descriptors.push_back({.id = id_of_session(number),
+            descriptors.push_back({.id = id_of_session(client, number),
                                    .fd = fd,
                                    .wants_input = (events & POLLIN) != 0,
                                    .wants_room = (events & POLLOUT) != 0});
@@ -151,7 +166,7 @@ class Poller {
     Server& server_;
     Waker waker_;
     FailoverFlag failover_{server_.listeners, waker_};
-    Multiplexer multiplexer_{server_.client, waker_};
+    Multiplexers multiplexers_{waker_};
     Multiplexer::Calls ended_;  // settled calls that next() has not returned yet
     std::vector<pollfd> polls_;
     Deadline until_ = (Deadline::max)();

@@ -1,16 +1,22 @@
 #pragma once
 
 #include <kunci/adapters/hiredis/options.hpp>
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/connection/recall.hpp>
 #include <kunci/engine/hiredis/client.hpp>
+#include <kunci/engine/hiredis/cluster.hpp>
 #include <kunci/engine/hiredis/failover_listeners.hpp>
 #include <kunci/engine/hiredis/master_finder.hpp>
+#include <kunci/engine/hiredis/node_subscription.hpp>
 #include <kunci/engine/hiredis/sentinels.hpp>
-#include <kunci/engine/hiredis/subscription.hpp>
 #include <kunci/engine/hiredis/target.hpp>
+#include <kunci/engine/hiredis/wait.hpp>
 
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -35,29 +41,40 @@ namespace kunci::hiredis_detail {
 
 /// What a `HiredisConnection` has in one process. Thread-safe.
 struct Server {
-    explicit Server(const Target& given)
-        : target{with_serial_credentials(given)},
-          sentinels{target.url.is_sentinel() ? std::make_unique<Sentinels>(target, listeners) : nullptr},
-          client{target, finder()} {}
+    explicit Server(const Target& given) : target{with_serial_credentials(given)} {
+        if (target.url.is_cluster()) {
+            cluster = std::make_unique<Cluster>(target, listeners);
+            return;
+        }
+        if (target.url.is_sentinel()) sentinels = std::make_unique<Sentinels>(target, listeners);
+        client_listens.emplace(listeners, client.emplace(target, finder()));
+    }
 
     /// Called in a forked child instead of the destructor.
     void leave_to_parent() noexcept {
         if (sentinels) sentinels->leave_to_parent();
-        client.leave_to_parent();
+        cluster ? cluster->leave_to_parent() : client->leave_to_parent();
         subscribed.leave_to_parent();
     }
 
-    /// Null if the URL names the server itself.
+    [[nodiscard]] Outcome execute(const Command& command, const Limit& limit, const Recall* recall) {
+        return cluster ? cluster->execute(command, limit, recall) : client->execute(command, limit, recall);
+    }
+    void reconnect() noexcept { cluster ? cluster->reconnect() : client->reconnect(); }
+
+    /// The finder of `client`. Null if the URL names the server itself.
     [[nodiscard]] MasterFinder* finder() const noexcept { return sentinels.get(); }
+    [[nodiscard]] bool can_fail_over() const noexcept { return sentinels || cluster; }
     [[nodiscard]] std::string address() const {
         return sentinels ? sentinels->address() : target.url.address();
     }
 
     const Target target;
     FailoverListeners listeners;
-    const std::unique_ptr<Sentinels> sentinels;  ///< Null without a Sentinel URL.
-    Client client;
-    const FailoverListeners::Entry client_listens{listeners, client};
+    std::unique_ptr<Sentinels> sentinels;  ///< Null without a Sentinel URL.
+    std::unique_ptr<Cluster> cluster;      ///< Null without a cluster URL.
+    std::optional<Client> client;          ///< Empty with a cluster URL.
+    std::optional<FailoverListeners::Entry> client_listens;
     SubscribedSockets subscribed;
 };
 

@@ -121,6 +121,8 @@ class Slot {
     /// Whether the slot was queued when the last attempt to connect started. A later slot gets another
     /// attempt, because the server may be back by then.
     bool awaits_attempt = false;
+    /// Whether ASKING must go directly before the command. It counts for the next command of a session only.
+    bool is_asking = false;
 
     /// The deadline for the reply on a link that may be dead. It comes before the limit if that leaves time
     /// to retry on a new link. `Deadline::max()` on any other link.

@@ -1,125 +1,106 @@
 #pragma once
 
-#include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
-#include <kunci/connection/reply.hpp>
+#include <kunci/engine/hiredis/cluster.hpp>
+#include <kunci/engine/hiredis/cluster_map.hpp>
 #include <kunci/engine/hiredis/master_finder.hpp>
-#include <kunci/engine/hiredis/route.hpp>
-#include <kunci/engine/hiredis/session.hpp>
-#include <kunci/engine/hiredis/socket.hpp>
-#include <kunci/engine/hiredis/socket_mark.hpp>
+#include <kunci/engine/hiredis/node_subscription.hpp>
+#include <kunci/engine/hiredis/server.hpp>
 #include <kunci/engine/hiredis/target.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
-#include <sys/socket.h>
-
 #include <algorithm>
-#include <array>
 #include <cstddef>
-#include <memory>
-#include <mutex>
+#include <iterator>
+#include <list>
 #include <optional>
 #include <stop_token>
 #include <string_view>
-#include <utility>
-#include <vector>
 
 namespace kunci::hiredis_detail {
 
-/// The sockets of a connection's subscriptions, so that a forked child can close its copies. The server would
-/// otherwise take a dead parent for a listener. Thread-safe.
-class SubscribedSockets {
-  public:
-    /// Returns null if no mark is free.
-    [[nodiscard]] HeldMark mark(int fd) {
-        const std::lock_guard lock{mutex_};
-        const auto free = std::ranges::find_if(marks_, &SocketMark::is_free);
-        if (free == marks_.end()) return nullptr;
-        free->set(fd);
-        return HeldMark{&*free};
-    }
-
-    void leave_to_parent() noexcept {
-        for (SocketMark& each : marks_) each.close_inherited();
-    }
-
-  private:
-    std::mutex mutex_;
-    std::array<SocketMark, 4> marks_;  // a lock client needs one
-};
-
-/// Implements `HiredisConnection::Subscription`: one session that only receives messages. Only `close()` is
-/// thread-safe.
+/// Implements `HiredisConnection::Subscription`. Only `close()` is thread-safe.
+///
+/// In a cluster it subscribes on every master. PUBLISH reaches the subscribers of all nodes, but counts only
+/// those of its own, and the queue drops a waiter that is not counted. Messages are taken from the first master.
+/// The copies from the others are discarded.
 class Subscription {
   public:
-    /// All arguments must outlive this.
-    Subscription(const Target& target, MasterFinder* finder, SubscribedSockets& sockets)
-        : route_{target, finder}, sockets_{sockets} {}
+    /// `server` must outlive this.
+    explicit Subscription(Server& server) : server_{server} {}
 
     [[nodiscard]] bool subscribe(std::string_view channel, Deadline deadline) {
-        const std::stop_token stop = stop_.get_token();
-        const Limit limit{deadline, &stop};
-        std::unique_ptr<Session> session;
-        if (limit.is_stopped() || route_.connect(session, limit, deadline)) return false;
-        on_failover_.emplace(route_.replaced(), Closer{this});
-        if (!session->send(Command{"SUBSCRIBE"}.add(channel).wire(), limit).empty()) return false;
-        if (session->receive(replies_, limit) || !is_push(replies_[taken_++], "subscribe")) return false;
-        mark_ = sockets_.mark(session->fd());
-        const std::lock_guard lock{mutex_};
-        session_ = std::move(session);
-        return !limit.is_stopped();
+        if (server_.cluster) {
+            subscribe_on_masters(*server_.cluster, channel, deadline);
+        } else {
+            add(server_.target, server_.finder(), channel, deadline);
+        }
+        return !parts_.empty() && !stop_.stop_requested();
     }
 
     [[nodiscard]] std::optional<Outcome> next(Deadline until) {
-        while (session_ && !stop_.stop_requested()) {
-            if (taken_ < replies_.size()) {
-                const Reply& reply = replies_[taken_++];
-                if (!is_push(reply, "message")) break;
-                return reply.elements()[2];
-            }
-            replies_.clear();
-            taken_ = 0;
-            const std::optional<Ending> ending = session_->receive(replies_, Limit{until});
-            if (ending && ending->code == Errc::no_answer) return std::nullopt;
-            if (ending && replies_.empty()) break;
-        }
-        close();
-        return Fault::maybe_executed(route_.connector().where() + "the subscription has ended",
-                                     Errc::connection_lost);
+        if (parts_.empty()) return Fault::maybe_executed("there is no subscription", Errc::connection_lost);
+        std::optional<Outcome> next = parts_.front().node.next(until);
+        std::for_each(std::next(parts_.begin()), parts_.end(),
+                      [this](Part& each) { discard_copies(each.node); });
+        return next;
     }
 
     /// REQUIRES: `subscribe` has succeeded.
-    [[nodiscard]] int fd() const noexcept { return session_->fd(); }
+    [[nodiscard]] int fd() const noexcept { return parts_.front().node.fd(); }
 
-    /// Shuts the socket down, which wakes a thread in `next()`.
-    void close() noexcept {
-        stop_.request_stop();
-        const std::lock_guard lock{mutex_};
-        if (session_) ::shutdown(session_->fd(), SHUT_RDWR);
-    }
+    void close() noexcept { stop_.request_stop(); }
 
   private:
+    template <typename Closable>
     struct Closer {
-        void operator()() const noexcept { subscription->close(); }
-        Subscription* subscription;
+        void operator()() const noexcept { closable->close(); }
+        Closable* closable;
     };
 
-    [[nodiscard]] static bool is_push(const Reply& reply, std::string_view kind) {
-        return reply.elements().size() == 3 && reply.elements().front().text() == kind;
+    struct Part {
+        Part(const Target& target, MasterFinder* finder, SubscribedSockets& sockets,
+             const std::stop_token& stop)
+            : node{target, finder, sockets}, on_close{stop, Closer<NodeSubscription>{&node}} {}
+
+        NodeSubscription node;
+        std::stop_callback<Closer<NodeSubscription>> on_close;
+    };
+
+    void add(const Target& target, MasterFinder* finder, std::string_view channel, Deadline deadline) {
+        std::list<Part> one;
+        one.emplace_back(target, finder, server_.subscribed, stop_.get_token());
+        if (one.front().node.subscribe(channel, deadline)) parts_.splice(parts_.end(), one);
     }
 
-    Route route_;
-    SubscribedSockets& sockets_;
+    /// A master that fails is left out, so that the locks of the others keep their queues.
+    void subscribe_on_masters(Cluster& cluster, std::string_view channel, Deadline deadline) {
+        const std::stop_token stop = stop_.get_token();
+        const Limit limit{deadline, &stop};
+        const ClusterMap::Masters masters = cluster.await_masters(limit);
+        std::size_t left = masters.places.size();
+        if (left > SubscribedSockets::most_masters) return;
+        on_change_.emplace(masters.changed, Closer<Subscription>{this});
+        for (const Cluster::Place each : masters.places) {
+            // One that hangs must not use up the time of the rest.
+            const Deadline until =
+                limit.or_after_part(deadline, (std::min<std::size_t>)(left--, 2)).deadline();
+            add(cluster.placeholder(), &cluster.finder_of(each), channel, until);
+        }
+    }
+
+    void discard_copies(NodeSubscription& node) {
+        while (const std::optional<Outcome> copy = node.next((Deadline::min)())) {
+            if (!copy->has_reply()) return close();
+        }
+    }
+
+    Server& server_;
     std::stop_source stop_;
-    std::mutex mutex_;                  // guards the setting of session_
-    std::unique_ptr<Session> session_;  // null until the server has confirmed the subscription
-    HeldMark mark_;  // declared after session_, so that it is cleared before the socket is closed
-    std::vector<Reply> replies_;
-    std::size_t taken_ = 0;  // how many of replies_
-    // The old master stays up after a failover by hand, but no message comes there. Declared last: it uses the rest.
-    std::optional<std::stop_callback<Closer>> on_failover_;
+    std::list<Part> parts_;  // those that the server has confirmed
+    std::optional<std::stop_callback<Closer<Subscription>>> on_change_;
 };
 
 }  // namespace kunci::hiredis_detail

@@ -48,25 +48,42 @@ struct Target {
     [[nodiscard]] Target at(const HostAndPort& server) const {
         Target one = *this;
         one.url = url_at(url, server);
+        one.is_placeholder = false;
+        return one;
+    }
+
+    /// Returns the target for a server that is not known yet. See `is_placeholder`.
+    [[nodiscard]] Target placeholder() const {
+        Target one = *this;
+        one.is_placeholder = true;
+        return one;
+    }
+
+    /// Returns the target for a connection that only asks where the locks are.
+    [[nodiscard]] Target for_asking() const {
+        Target one = *this;
+        one.options.min_uptime = one.options.unnamed_seventh = one.options.max_connection_age = {};
+        one.options.acknowledged_by = 0;
         return one;
     }
 
     /// Returns the target for one of the sentinels. It shares only the TLS settings with the master.
     [[nodiscard]] Target of_sentinel(const HostAndPort& sentinel) const {
-        Target one = at(sentinel);
+        Target one = for_asking().at(sentinel);
         one.url.master_name.clear();
         one.url.database = 0;
         one.url.user = options.sentinel_user;
         one.url.password = options.sentinel_password;
         one.options.credentials = nullptr;
-        one.options.min_uptime = one.options.unnamed_seventh = one.options.max_connection_age = {};
-        one.options.acknowledged_by = 0;
         return one;
     }
 
     RedisUrl url;
     HiredisOptions options;
     TlsFiles tls_files;
+    /// If true, a `Connector` must be redirected before it connects. Only then does it load certificates, which
+    /// takes too long for a thread that must not block.
+    bool is_placeholder = false;
 };
 
 }  // namespace kunci::hiredis_detail

@@ -57,7 +57,7 @@ class StreamFactory {
   public:
     /// Throws `std::invalid_argument` if a certificate or the key is unusable.
     explicit StreamFactory(const Target& target) : target_{target} {
-        if (target.url.tls) context_ = std::make_shared<const TlsContext>(target_);
+        if (target.url.tls && !target.is_placeholder) context_ = std::make_shared<const TlsContext>(target_);
     }
 
     /// Makes further streams for another server, with the TLS files that were read last. Throws like the
@@ -68,9 +68,10 @@ class StreamFactory {
     }
 
     /// Sets `stream`, or returns why the handshake failed. `endpoint` is the socket's peer.
+    /// REQUIRES: the target is no placeholder.
     [[nodiscard]] std::optional<Ending> open(Socket socket, const Endpoint& endpoint, const Limit& limit,
                                              std::optional<Stream>& stream) {
-        if (!context_) {
+        if (!target_.url.tls) {
             stream.emplace(std::move(socket));
             return std::nullopt;
         }

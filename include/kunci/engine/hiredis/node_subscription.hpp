@@ -1,0 +1,127 @@
+#pragma once
+
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/connection/reply.hpp>
+#include <kunci/engine/hiredis/master_finder.hpp>
+#include <kunci/engine/hiredis/route.hpp>
+#include <kunci/engine/hiredis/session.hpp>
+#include <kunci/engine/hiredis/socket.hpp>
+#include <kunci/engine/hiredis/socket_mark.hpp>
+#include <kunci/engine/hiredis/target.hpp>
+#include <kunci/engine/hiredis/wait.hpp>
+#include <kunci/errc.hpp>
+#include <kunci/time.hpp>
+
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <stop_token>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace kunci::hiredis_detail {
+
+/// The sockets of a connection's subscriptions, so that a forked child can close its copies. The server would
+/// otherwise take a dead parent for a listener. Thread-safe.
+class SubscribedSockets {
+  public:
+    /// In a cluster with more masters than this, a subscription fails.
+    static constexpr std::size_t most_masters = 32;
+
+    /// Returns null if no mark is free.
+    [[nodiscard]] HeldMark mark(int fd) {
+        const std::lock_guard lock{mutex_};
+        const auto free = std::ranges::find_if(marks_, &SocketMark::is_free);
+        if (free == marks_.end()) return nullptr;
+        free->set(fd);
+        return HeldMark{&*free};
+    }
+
+    void leave_to_parent() noexcept {
+        for (SocketMark& each : marks_) each.close_inherited();
+    }
+
+  private:
+    std::mutex mutex_;
+    std::array<SocketMark, 2 * most_masters> marks_;  // a lock client needs one for each master
+};
+
+/// One session that only receives messages. Only `close()` is thread-safe.
+class NodeSubscription {
+  public:
+    /// All arguments must outlive this.
+    NodeSubscription(const Target& target, MasterFinder* finder, SubscribedSockets& sockets)
+        : route_{target, finder}, sockets_{sockets} {}
+
+    [[nodiscard]] bool subscribe(std::string_view channel, Deadline deadline) {
+        const std::stop_token stop = stop_.get_token();
+        const Limit limit{deadline, &stop};
+        std::unique_ptr<Session> session;
+        if (limit.is_stopped() || route_.connect(session, limit, deadline)) return false;
+        on_failover_.emplace(route_.replaced(), Closer{this});
+        if (!session->send(Command{"SUBSCRIBE"}.add(channel).wire(), limit).empty()) return false;
+        if (session->receive(replies_, limit) || !is_push(replies_[taken_++], "subscribe")) return false;
+        mark_ = sockets_.mark(session->fd());
+        const std::lock_guard lock{mutex_};
+        session_ = std::move(session);
+        return !limit.is_stopped();
+    }
+
+    [[nodiscard]] std::optional<Outcome> next(Deadline until) {
+        while (session_ && !stop_.stop_requested()) {
+            if (taken_ < replies_.size()) {
+                const Reply& reply = replies_[taken_++];
+                if (!is_push(reply, "message")) break;
+                return reply.elements()[2];
+            }
+            replies_.clear();
+            taken_ = 0;
+            const std::optional<Ending> ending = session_->receive(replies_, Limit{until});
+            if (ending && ending->code == Errc::no_answer) return std::nullopt;
+            if (ending && replies_.empty()) break;
+        }
+        close();
+        return Fault::maybe_executed(route_.connector().where() + "the subscription has ended",
+                                     Errc::connection_lost);
+    }
+
+    /// REQUIRES: `subscribe` has succeeded.
+    [[nodiscard]] int fd() const noexcept { return session_->fd(); }
+
+    /// Shuts the socket down, which wakes a thread in `next()`.
+    void close() noexcept {
+        stop_.request_stop();
+        const std::lock_guard lock{mutex_};
+        if (session_) ::shutdown(session_->fd(), SHUT_RDWR);
+    }
+
+  private:
+    struct Closer {
+        void operator()() const noexcept { subscription->close(); }
+        NodeSubscription* subscription;
+    };
+
+    [[nodiscard]] static bool is_push(const Reply& reply, std::string_view kind) {
+        return reply.elements().size() == 3 && reply.elements().front().text() == kind;
+    }
+
+    Route route_;
+    SubscribedSockets& sockets_;
+    std::stop_source stop_;
+    std::mutex mutex_;                  // guards the setting of session_
+    std::unique_ptr<Session> session_;  // null until the server has confirmed the subscription
+    HeldMark mark_;  // declared after session_, so that it is cleared before the socket is closed
+    std::vector<Reply> replies_;
+    std::size_t taken_ = 0;  // how many of replies_
+    // The old master stays up after a failover by hand, but no message comes there. Declared last: it uses the rest.
+    std::optional<std::stop_callback<Closer>> on_failover_;
+};
+
+}  // namespace kunci::hiredis_detail
