@@ -130,6 +130,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/node/acquire_verbs.hpp
     include/kunci/engine/protocol/node/exchange.hpp
     include/kunci/engine/protocol/node/fencing_claim.hpp
+    include/kunci/engine/protocol/node/fencing_steps.hpp
     include/kunci/engine/protocol/node/key_record.hpp
     include/kunci/engine/protocol/node/lease_node.hpp
     include/kunci/engine/protocol/node/lease_states.hpp

@@ -36,6 +36,12 @@ inline constexpr std::array error_phrases{
     ErrorPhrase{"Unknown Redis command called from", Errc::misconfigured, "ERR"},
 };
 
+/// Returns what to append to the message of an error with this code word.
+[[nodiscard]] inline const char* hint_for(std::string_view word) {
+    if (word == "MOVED" || word == "ASK") return " (this is a cluster: write redis+cluster:// in the URL)";
+    return word == "TRYAGAIN" ? " (the slot of this key is being moved)" : "";
+}
+
 /// Returns the first known phrase that `error` contains, or null if there is none.
 [[nodiscard]] inline const ErrorPhrase* find_phrase(std::string_view error) {
     for (const ErrorPhrase& each : error_phrases) {

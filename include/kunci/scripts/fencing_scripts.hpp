@@ -42,6 +42,21 @@ return {1, left, number, now}
 )lua",
     "525555ea4f3284499453e0a728659fca1dd2d7d2", 2};
 
+/// The half of `fenced_claim` that advances the counter. It does not look at the lock. A cluster runs no script
+/// with two keys while their slot is being moved; engine/protocol/node/fencing_steps.hpp then uses this one.
+inline constexpr Script next_number{
+    R"lua(-- KEYS: 1 the fencing counter of a lock; ARGV: 1 the lock's ttl in ms; returns the next number
+local last = redis.pcall('get', KEYS[1]) or '0'
+if type(last) ~= 'string' or not last:find('^%d+$') then return redis.error_reply('ERR kunci: the fencing counter of this lock is no number') end
+local time = redis.call('time')
+local now = time[1] * 1000000 + time[2]
+local number = math.max(now, last + 1)
+if number > 9007199254740991 then return redis.error_reply('ERR kunci: the next fencing token of this lock would be beyond 2^53 - 1') end
+redis.call('set', KEYS[1], string.format('%.0f', number), 'px', ARGV[1] + 86400000 + math.floor((number - now) / 1000))
+return number
+)lua",
+    "f09635baadf60366bb53ef74ec1c0861af76f9b8", 1};
+
 /// Reads a value for a holder of the lock that protects it. Refuses if a newer holder has accessed the value.
 /// A read counts as an access, because the holder's next write depends on it.
 ///

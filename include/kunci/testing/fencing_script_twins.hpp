@@ -34,8 +34,8 @@ namespace kunci::testing::detail {
 }
 
 /// Returns the fencing counter's value: 0 if it is missing, nullopt if it is not a number.
-[[nodiscard]] inline std::optional<double> last_of_counter(const ScriptWorld& lua) {
-    const Reply last = lua.try_call("get", {lua.key(2)});
+[[nodiscard]] inline std::optional<double> last_of_counter(const ScriptWorld& lua, std::size_t key = 2) {
+    const Reply last = lua.try_call("get", {lua.key(key)});
     if (last.is(Reply::Kind::nil)) return 0;
     const std::string& text = last.text();
     const bool is_number = last.is(Reply::Kind::string) && !text.empty() &&
@@ -58,19 +58,26 @@ namespace kunci::testing::detail {
     return (std::max)(now - reach, (std::min)(now + reach, lua.checked(11, number, 2, "min")));
 }
 
+inline constexpr double largest_number = 9007199254740991;
+
+[[nodiscard]] inline Reply counter_is_no_number() {
+    return Reply::error("ERR kunci: the fencing counter of this lock is no number");
+}
+[[nodiscard]] inline Reply number_too_large() {
+    return Reply::error("ERR kunci: the next fencing token of this lock would be beyond 2^53 - 1");
+}
+
 inline Reply fenced_claim_twin(const ScriptWorld& lua) {
     if (lua.number(2, 2) < 1) return ttl_too_short();
     const Reply owner = owner_for_claim(lua);
     const bool owned = !owner.is(Reply::Kind::nil);
     if (owned && !holds(owner, lua.argument(1))) return held_by(lua, 5, owner);
     const std::optional<double> last = last_of_counter(lua);
-    if (!last) return Reply::error("ERR kunci: the fencing counter of this lock is no number");
+    if (!last) return counter_is_no_number();
     const double now = time_of_server(lua);
     const double number =
         (std::max)(lua.checked(12, proposed_number(lua, now), 1, "max"), owned ? *last : *last + 1);
-    if (number > 9007199254740991) {
-        return Reply::error("ERR kunci: the next fencing token of this lock would be beyond 2^53 - 1");
-    }
+    if (number > largest_number) return number_too_large();
     const double ahead = std::floor((std::max)(0.0, number - now) / 1000);
     const std::string counter_ttl = lua_argument(lua.summand(15, 2) + 86400000 + ahead);
     lua.call(15, "set", {lua.key(2), lua_whole(number), "px", counter_ttl});
@@ -82,6 +89,18 @@ inline Reply fenced_claim_twin(const ScriptWorld& lua) {
         if (left < lua.number(21, 2)) lua.call(21, "pexpire", {lua.key(1), lua.argument(2)});
     }
     return Reply::array({Reply::integer(1), lua_integer(left), lua_integer(number), lua_integer(now)});
+}
+
+inline Reply next_number_twin(const ScriptWorld& lua) {
+    const std::optional<double> last = last_of_counter(lua, 1);
+    if (!last) return counter_is_no_number();
+    const double now = time_of_server(lua);
+    const double number = (std::max)(now, *last + 1);
+    if (number > largest_number) return number_too_large();
+    const std::string counter_ttl =
+        lua_argument(lua.summand(8, 1) + 86400000 + std::floor((number - now) / 1000));
+    lua.call(8, "set", {lua.key(1), lua_whole(number), "px", counter_ttl});
+    return lua_integer(number);
 }
 
 /// Returns the newest fencing token seen so far. Line 2 of `fenced_get` and `fenced_set`.

@@ -67,11 +67,12 @@ struct ScriptTwin {
     Reply (*run)(const ScriptWorld&);
 };
 
-inline constexpr std::array<ScriptTwin, 8> script_twins{{
+inline constexpr std::array<ScriptTwin, 9> script_twins{{
     {scripts::claim, claim_twin},
     {scripts::refresh, refresh_twin},
     {scripts::release, release_twin},
     {scripts::fenced_claim, fenced_claim_twin},
+    {scripts::next_number, next_number_twin},
     {scripts::fenced_get, fenced_get_twin},
     {scripts::fenced_set, fenced_set_twin},
     {scripts::queue_up, queue_up_twin},

@@ -207,6 +207,7 @@ class Lease : public LeaseRecord {
         try_deadline_ = deadline;
         last_ = last;
         fencing_.begin();
+        fencing_steps_.begin();
         for (auto& node : nodes_) node.reopen((TimePoint::min)());
     }
 
@@ -265,6 +266,10 @@ class Lease : public LeaseRecord {
         if (node.exchange.verb() == Verb::refresh) node.key.note_refresh(node.exchange.verdict());
         if (node.exchange.verb() == Verb::release) release_.note_answer(node);
         vote().check_reply(node, nodes_, origin, now);
+        if (may_need_steps() && fencing_steps_.go_on(node.exchange, terms_.validity(), now)) {
+            node.due = now;
+            return false;
+        }
         if (phase_ != Phase::lost && node.worth_repeating(now)) {
             node.progress = LeaseNode::Progress::repeated;
             node.due = now;
@@ -280,6 +285,11 @@ class Lease : public LeaseRecord {
         }
         if (phase_ == Phase::held) apply_while_held(node, now);
         return vote().follow_up(node, nodes_, phase_, refreshes_, terms_, now);
+    }
+
+    /// In a Redlock, a node whose slot is being moved has no vote.
+    [[nodiscard]] bool may_need_steps() const {
+        return terms_.fencing && !quorum_ && phase_ == Phase::acquiring && try_state_ == Try::pending;
     }
 
     void apply_to_try(LeaseNode& node, TimePoint now) {
@@ -308,15 +318,8 @@ class Lease : public LeaseRecord {
         for (auto& node : nodes_) refreshes_.plan_next(node, terms_, now);
     }
 
-    // The lock was granted after its validity had run out. The key is still ours on the server, so it must be
-    // claimed again or released.
     void too_late() {
-        for (auto& node : nodes_) {
-            node.exchange.overrule(
-                {.answer = Verdict::Answer::failed,
-                 .code = Errc::lease_lost,
-                 .detail = "it was granted too late: the lease had run out before the answer came"});
-        }
+        for (auto& node : nodes_) node.exchange.overrule(granted_too_late());
         end_try(Try::failed);
     }
 

@@ -6,6 +6,7 @@
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/node/acquire_verbs.hpp>
 #include <kunci/engine/protocol/node/fencing_claim.hpp>
+#include <kunci/engine/protocol/node/fencing_steps.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
@@ -59,7 +60,7 @@ class LeaseRecord {
     /// Whether a node has refused a release that hands over, and then accepted a plain one.
     [[nodiscard]] bool hand_over_is_forbidden() const {
         return std::ranges::any_of(nodes_, [](const LeaseNode& node) {
-            return node.refuses_hand_over && node.exchange.is_definite();
+            return node.hand_over == LeaseNode::HandOver::refused && node.exchange.is_definite();
         });
     }
 
@@ -188,7 +189,7 @@ class LeaseRecord {
     [[nodiscard]] Grant grant() const {
         Grant grant =
             Grant::of(key_.view(), token_.view(), terms_, refreshes_, taken_until(), fencing_token());
-        grant.hand_off = hands_over(nodes_.front());
+        grant.hand_off = terms_.hand_off && nodes_.front().hand_over != LeaseNode::HandOver::refused;
         return grant;
     }
 
@@ -229,7 +230,7 @@ class LeaseRecord {
         const LockCommands commands{key_.view(), token_.view()};
         switch (verb) {
             case Verb::claim:
-                return terms_.fencing
+                return terms_.fencing && !fencing_steps_.are_needed()
                            ? fencing_.command(commands, form, terms_.ttl, vote().fencing_tolerance())
                            : commands.claim(form, terms_.ttl);
             case Verb::refresh:
@@ -239,6 +240,8 @@ class LeaseRecord {
                 return hands_over(node) ? commands.hand_over(form) : commands.release(form, std::nullopt);
             case Verb::probe:
                 return commands.probe(hands_over(node));
+            case Verb::number:
+                return commands.next_number(form, terms_.ttl);
             case Verb::set:
                 break;
         }
@@ -246,7 +249,7 @@ class LeaseRecord {
     }
 
     [[nodiscard]] bool hands_over(const LeaseNode& node) const {
-        return terms_.hand_off && !node.refuses_hand_over;
+        return terms_.hand_off && node.hand_over == LeaseNode::HandOver::possible;
     }
 
     /// When the key on this node should expire, as a time since 1970. A refresh may shorten the key only if
@@ -263,7 +266,7 @@ class LeaseRecord {
         const KeyRecord& key = nodes_[index].key;
         const bool is_held = phase_ == Phase::held;
         if (is_held && key.is(KeyRecord::KeyState::ours)) return Verb::refresh;
-        if (terms_.fencing) return Verb::claim;
+        if (terms_.fencing) return fencing_steps_.next();
         const Verb verb = verbs_.next(index, key, !is_held && !key.touched() && vote().has_first_token());
         return is_held && verb == Verb::probe ? Verb::claim : verb;
     }
@@ -281,6 +284,7 @@ class LeaseRecord {
     kunci::detail::SmallBytes<40> token_;
     LeaseTerms terms_;
     FencingClaim fencing_{terms_.time_of_day};
+    FencingSteps fencing_steps_;
     AcquireVerbs verbs_{terms_.unprobed};
     RefreshPlan refreshes_;
     ReleasePlan release_;

@@ -47,10 +47,11 @@ class Trace {
         const scripts::Script& script;
         std::string_view name;
     };
-    static constexpr std::array<Name, 6> names{{{scripts::claim, "claim"},
+    static constexpr std::array<Name, 7> names{{{scripts::claim, "claim"},
                                                 {scripts::refresh, "refresh"},
                                                 {scripts::release, "release"},
                                                 {scripts::fenced_claim, "fenced_claim"},
+                                                {scripts::next_number, "next_number"},
                                                 {scripts::queue_up, "queue_up"},
                                                 {scripts::hand_over, "hand_over"}}};
     for (const Name& each : names) {

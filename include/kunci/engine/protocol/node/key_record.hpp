@@ -53,7 +53,7 @@ class KeyRecord {
             refresh_pending_ = true;
         } else if (verb == Verb::release) {
             release_pending_ = true;
-        } else if (verb != Verb::probe) {
+        } else if (verb == Verb::set || verb == Verb::claim) {
             ++acquires_pending_;
         }
     }

@@ -22,13 +22,20 @@ struct LeaseNode {
         answered,  ///< The try or release is done with this node.
     };
 
+    /// Whether the node's release may touch the queue of waiters.
+    enum class HandOver : std::uint8_t {
+        possible,
+        refused,      ///< The user or the server does not allow it.
+        slot_moving,  ///< A cluster runs no command with two keys for now.
+    };
+
     Exchange exchange;
     KeyRecord key;
     Progress progress = Progress::open;
     std::optional<TimePoint> due;  ///< When to send the next request.
     ReleaseBackoff pace;
-    bool had_it_last = false;        ///< The node certainly held our token when the release began.
-    bool refuses_hand_over = false;  ///< Its release must not touch the queue of waiters.
+    bool had_it_last = false;  ///< The node certainly held our token when the release began.
+    HandOver hand_over = HandOver::possible;
     // Set only by a `QuorumVote`:
     bool in_trouble = false;             ///< The last refresh on this node failed.
     std::uint64_t server = 0;            ///< `Outcome::origin()` of the last yes that counted; 0 if unknown.

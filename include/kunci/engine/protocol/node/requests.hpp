@@ -75,6 +75,14 @@ class LockCommands {
         return command;
     }
 
+    [[nodiscard]] Command next_number(scripts::Form form, Duration ttl) const {
+        Command command = scripts::call(scripts::next_number, form);
+        command.set_grant_test(&is_sound_number)
+            .add_key(kunci::detail::fencing_counter(key_).view())
+            .add(in_ms(ttl));
+        return command;
+    }
+
     /// `expected_end`: when the key should expire, as a time since 1970. `scripts::refresh` uses it to detect
     /// a server clock that was set back.
     [[nodiscard]] Command refresh(scripts::Form form, Duration ttl,

@@ -14,8 +14,9 @@ namespace kunci::protocol {
 [[nodiscard]] inline Command with_script_text(const Command& command) {
     if (command.name() != "EVALSHA") return command;
     const auto arguments = command.arguments();
-    for (const scripts::Script* script : {&scripts::claim, &scripts::refresh, &scripts::release,
-                                          &scripts::fenced_claim, &scripts::queue_up, &scripts::hand_over}) {
+    for (const scripts::Script* script :
+         {&scripts::claim, &scripts::refresh, &scripts::release, &scripts::fenced_claim,
+          &scripts::next_number, &scripts::queue_up, &scripts::hand_over}) {
         if (arguments[1] != script->sha1) continue;
         Command by_text = scripts::call(*script, scripts::Form::text);
         by_text.set_grant_test(command.grant_test()).add_key(arguments[3]);

@@ -28,6 +28,7 @@ enum class Verb {
     refresh,  ///< Extends the key if it is ours.
     release,  ///< Deletes the key if it is ours.
     probe,    ///< A script that changes nothing. Tests whether this user may run scripts on the node.
+    number,   ///< Advances the fencing counter, and leaves the lock key alone. See `FencingSteps`.
 };
 
 /// What the outcome of one request means for a lock.
@@ -55,7 +56,7 @@ struct Verdict {
     std::int64_t holder = 0;
     /// With `no` to a claim: the key is left over from an earlier round of the same acquire.
     bool holder_is_earlier_round = false;
-    /// With `yes` to a fenced claim: the number that the node has for this tenure.
+    /// With `yes` to a fenced claim or to `Verb::number`: the number that the node has for this tenure.
     std::uint64_t number = 0;
     /// With `yes` to a fenced claim: the time since 1970 by the node's clock.
     std::optional<Duration> time_of_day = std::nullopt;
@@ -71,7 +72,19 @@ struct Verdict {
     std::shared_ptr<const std::vector<Verdict>> nodes = nullptr;
 
     [[nodiscard]] bool is_definite() const { return answer == Answer::yes || answer == Answer::no; }
+    /// Whether a cluster has refused a command with several keys, because their slot is being moved.
+    [[nodiscard]] bool is_slot_moving() const {
+        return code == Errc::cluster_down && code_word.view() == "TRYAGAIN";
+    }
 };
+
+/// Replaces a yes whose validity has run out. The key is still ours on the server, so it must be claimed again
+/// or released.
+[[nodiscard]] inline Verdict granted_too_late() {
+    return {.answer = Verdict::Answer::failed,
+            .code = Errc::lease_lost,
+            .detail = "it was granted too late: the lease had run out before the answer came"};
+}
 
 /// Converts the reply of PTTL. Empty if the key has no expiry, or is gone.
 [[nodiscard]] inline std::optional<Duration> holder_ttl_of(std::int64_t ms) {
@@ -92,6 +105,12 @@ inline constexpr std::int64_t no_key = -2;
 }
 [[nodiscard]] inline bool grants_refresh(const Reply& reply) {
     return reply.is(Reply::Kind::integer) && reply.integer() != no_key;
+}
+
+/// Whether a reply is a fencing token. The scripts return only numbers in this range. A huge number from a fake
+/// server must not make a `FencingGate` reject all later tokens.
+[[nodiscard]] inline bool is_sound_number(const Reply& reply) {
+    return reply.integer() > 0 && reply.integer() <= static_cast<std::int64_t>(FencingToken::largest);
 }
 
 namespace detail {
@@ -117,7 +136,8 @@ namespace detail {
                 .code_word = "ERR"};
     }
     if (const auto code = not_executed_error(word)) {
-        return {Verdict::Answer::failed, *code, is_permanent(*code), text, std::string{word}, {}};
+        return {Verdict::Answer::failed, *code, is_permanent(*code), text + kunci::detail::hint_for(word),
+                std::string{word},       {}};
     }
     if (const auto* known = kunci::detail::find_phrase(text)) {
         return {.answer = Verdict::Answer::failed,
@@ -149,13 +169,8 @@ namespace detail {
     if (grants_claim(reply)) {
         Verdict verdict{.answer = Verdict::Answer::yes, .was_ours = parts[1].integer() != no_key};
         if (parts.size() == 2) return verdict;
-        // The script returns only numbers in this range. A huge number from a fake server must not make a
-        // `FencingGate` reject all later tokens.
-        constexpr auto largest = static_cast<std::int64_t>(FencingToken::largest);
-        const auto is_sound = [](const Reply& part) {
-            return part.integer() > 0 && part.integer() <= largest;
-        };
-        if (parts.size() != 4 || !is_sound(parts[2]) || !is_sound(parts[3])) return unexpected_reply();
+        if (parts.size() != 4 || !is_sound_number(parts[2]) || !is_sound_number(parts[3]))
+            return unexpected_reply();
         verdict.number = static_cast<std::uint64_t>(parts[2].integer());
         verdict.time_of_day = std::chrono::microseconds{parts[3].integer()};
         return verdict;
@@ -194,6 +209,9 @@ namespace detail {
             if (!reply.is(Reply::Kind::integer)) break;
             if (reply.integer() == 2) return {.answer = Verdict::Answer::yes, .handed_over = true};
             return yes_if(reply.integer() == 1);
+        case Verb::number:
+            if (!is_sound_number(reply)) break;
+            return {.answer = Verdict::Answer::yes, .number = static_cast<std::uint64_t>(reply.integer())};
     }
     return unexpected_reply();
 }
