@@ -90,6 +90,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/common/many_nodes.hpp
     include/kunci/engine/common/notify.hpp
     include/kunci/engine/common/server_events.hpp
+    include/kunci/engine/common/translated_calls.hpp
     include/kunci/engine/common/waiting_room.hpp
     include/kunci/engine/common/watched_nodes.hpp
     include/kunci/engine/definitions.hpp
@@ -128,6 +129,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/lease.hpp
     include/kunci/engine/protocol/lease_record.hpp
     include/kunci/engine/protocol/node/acquire_verbs.hpp
+    include/kunci/engine/protocol/node/dialect.hpp
     include/kunci/engine/protocol/node/exchange.hpp
     include/kunci/engine/protocol/node/fencing_claim.hpp
     include/kunci/engine/protocol/node/fencing_steps.hpp
@@ -135,6 +137,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/node/lease_node.hpp
     include/kunci/engine/protocol/node/lease_states.hpp
     include/kunci/engine/protocol/node/lease_terms.hpp
+    include/kunci/engine/protocol/node/own_commands.hpp
     include/kunci/engine/protocol/node/refresh_plan.hpp
     include/kunci/engine/protocol/node/release_backoff.hpp
     include/kunci/engine/protocol/node/release_plan.hpp
@@ -142,6 +145,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/node/script_errors.hpp
     include/kunci/engine/protocol/node/script_text.hpp
     include/kunci/engine/protocol/node/server_facts.hpp
+    include/kunci/engine/protocol/node/translation.hpp
     include/kunci/engine/protocol/node/verdict.hpp
     include/kunci/engine/protocol/node/vote.hpp
     include/kunci/engine/protocol/owed_releases.hpp

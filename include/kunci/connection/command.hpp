@@ -100,6 +100,12 @@ class Command {
     /// Returns the argument of `set_grant_test()`, or null.
     [[nodiscard]] GrantTest grant_test() const noexcept { return grant_test_; }
 
+    /// \private
+    /// Marks a call of a script that no other command may stand in for. Connections ignore the mark.
+    void insist_on_script() noexcept { needs_script_ = true; }
+    /// \private
+    [[nodiscard]] bool needs_script() const noexcept { return needs_script_; }
+
     /// Returns the number of arguments, including the name.
     [[nodiscard]] std::size_t size() const noexcept { return count_; }
 
@@ -222,6 +228,7 @@ class Command {
     std::size_t routing_ = no_routing;
     GrantTest grant_test_ = nullptr;
     bool urgent_ = false;
+    bool needs_script_ = false;
 };
 
 }  // namespace kunci

@@ -6,9 +6,11 @@
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/common/addresses.hpp>
 #include <kunci/engine/common/server_events.hpp>
+#include <kunci/engine/common/translated_calls.hpp>
+#include <kunci/engine/protocol/node/dialect.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
-#include <kunci/engine/protocol/node/script_text.hpp>
 #include <kunci/engine/protocol/node/server_facts.hpp>
+#include <kunci/engine/protocol/node/translation.hpp>
 #include <kunci/observer.hpp>
 #include <kunci/time.hpp>
 
@@ -24,8 +26,9 @@
 
 namespace kunci::common {
 
-/// Wraps the nodes of a client, and passes every outcome to their `protocol::ServerFacts`. A quorum hides the
-/// failures of single servers from callers, so `ServerEvents` gets the outcomes, too. Thread-safe.
+/// Wraps the nodes of a client, and passes every outcome to their `protocol::ServerFacts`. Sends each script in
+/// the form that those facts call for. A quorum hides the failures of single servers from callers, so
+/// `ServerEvents` gets the outcomes, too. Thread-safe.
 class WatchedNodes final : public Transport {
   public:
     class Listener {
@@ -41,6 +44,10 @@ class WatchedNodes final : public Transport {
     WatchedNodes(std::shared_ptr<Transport> nodes, const Clock& clock, Observer* observer)
         : Transport{nodes->nodes()}, inner_{std::move(nodes)}, clock_{clock}, observer_{observer} {
         if (observer != nullptr && inner_->nodes() > 1) events_ = std::make_unique<Events>();
+        // A connection without an address may lead to a test's model server, which counts commands.
+        for (protocol::NodeIndex node = 0; node < inner_->nodes(); ++node) {
+            if (inner_->address(node).empty()) known_[node].dialect().prefer_scripts();
+        }
     }
 
     /// Null removes the listener. Does not wait for a call in progress.
@@ -69,8 +76,9 @@ class WatchedNodes final : public Transport {
 
     Outcome execute(protocol::NodeIndex node, const Command& command, Deadline deadline, const Recall* recall,
                     const std::stop_token* stop) override {
-        Outcome outcome = needs_text(node) ? execute_by_text(node, command, deadline, recall, stop)
-                                           : inner_->execute(node, command, deadline, recall, stop);
+        Outcome outcome = known_[node].is_sent_as_it_is(command)
+                              ? inner_->execute(node, command, deadline, recall, stop)
+                              : execute_translated(node, command, deadline, recall, stop);
         note(node, outcome);
         return outcome;
     }
@@ -92,30 +100,41 @@ class WatchedNodes final : public Transport {
 
         void submit(protocol::NodeIndex node, const Command& command, Deadline deadline,
                     std::uint64_t tag) override {
-            if (!nodes_.needs_text(node)) return calls_->submit(node, command, deadline, tag);
-            calls_->submit(node, protocol::with_script_text(command), deadline, tag);
+            protocol::ServerFacts& facts = nodes_.known_[node];
+            if (facts.is_sent_as_it_is(command)) return calls_->submit(node, command, deadline, tag);
+            translated_.submit(facts, command, deadline, tag);
         }
         [[nodiscard]] std::optional<Completion> next(Deadline until) override {
             std::optional<Completion> next = calls_->next(until);
+            while (next && !translated_.is_over(*next)) next = calls_->next(until);
             if (next) nodes_.note(node_of(next->tag), next->outcome);
             return next;
         }
-        void withdraw(std::optional<std::uint64_t> tag) override { calls_->withdraw(tag); }
+        void withdraw(std::optional<std::uint64_t> tag) override {
+            translated_.withdraw(tag);
+            calls_->withdraw(tag);
+        }
         void wake() noexcept override { calls_->wake(); }
 
       private:
         WatchedNodes& nodes_;
         std::unique_ptr<Calls> calls_;
+        TranslatedCalls translated_{*calls_};
     };
 
-    [[nodiscard]] bool needs_text(protocol::NodeIndex node) const noexcept {
-        return known_[node].needs_text();
-    }
-
-    [[nodiscard, gnu::noinline]] Outcome execute_by_text(protocol::NodeIndex node, const Command& command,
-                                                         Deadline deadline, const Recall* recall,
-                                                         const std::stop_token* stop) {
-        return inner_->execute(node, protocol::with_script_text(command), deadline, recall, stop);
+    [[nodiscard, gnu::noinline]] Outcome execute_translated(protocol::NodeIndex node, const Command& command,
+                                                            Deadline deadline, const Recall* recall,
+                                                            const std::stop_token* stop) {
+        protocol::ServerFacts& facts = known_[node];
+        const auto make_recall = [&] { return protocol::Translation{recall->command(), facts}.command(); };
+        const Recall own_recall{make_recall};
+        // No caller is left to retry a recall, so it stays a script unless those are refused.
+        const bool lacks_scripts = facts.dialect().is_refused(protocol::Means::script);
+        const Recall* undoing = recall != nullptr && lacks_scripts ? &own_recall : recall;
+        for (protocol::Translation translation{command, facts}; true;) {
+            Outcome outcome = inner_->execute(node, translation.command(), deadline, undoing, stop);
+            if (translation.is_over(outcome)) return outcome;
+        }
     }
 
     void note(protocol::NodeIndex node, const Outcome& outcome) noexcept {

@@ -133,7 +133,7 @@ class ClientState {
     [[nodiscard]] Lease start_release(const LockToken& token, TimePoint now) const {
         const KnownToken known = for_these_nodes(token);
         const bool knows_ttl = known.traces.ttl > Duration::zero();
-        Lease lease = lease_of(token, knows_ttl ? known.traces.ttl : most_of_unknown_ttl);
+        Lease lease = lease_of(token, terms_for(knows_ttl ? known.traces.ttl : most_of_unknown_ttl));
         lease.release_known(now, saturating_add(now, operation_timeout_), known);
         // A lost Redlock may still have keys on a few of its nodes. They must not block other clients.
         if (nodes_ > 1 && known.knows_validity() && now >= known.valid_until) lease.give_up_least_hold();
@@ -155,8 +155,12 @@ class ClientState {
 
     /// Returns a lease that has begun to refresh `token`. Throws `std::invalid_argument` for an invalid `ttl`.
     [[nodiscard]] Lease start_refresh(const LockToken& token, TimeSpan ttl, TimePoint now) const {
-        Lease lease = lease_of(token, checked_ttl(ttl, drift_factor_));
-        lease.resume(saturating_add(now, operation_timeout_), for_these_nodes(token));
+        const KnownToken known = for_these_nodes(token);
+        LeaseTerms terms = terms_for(checked_ttl(ttl, drift_factor_));
+        terms.has_one_ttl =
+            terms.ttl == known.first_ttl && known.valid_until <= saturating_add(now, terms.validity());
+        Lease lease = lease_of(token, terms);
+        lease.resume(saturating_add(now, operation_timeout_), known);
         return lease;
     }
 
@@ -200,8 +204,8 @@ class ClientState {
                 .hand_off = hand_off()};
     }
 
-    [[nodiscard]] Lease lease_of(const LockToken& token, Duration ttl) const {
-        return {LockKey::from_complete(token.key()), token.token(), terms_for(ttl), 0};
+    [[nodiscard]] static Lease lease_of(const LockToken& token, const LeaseTerms& terms) {
+        return {LockKey::from_complete(token.key()), token.token(), terms, 0};
     }
 
     [[nodiscard]] KnownToken for_these_nodes(const LockToken& token) const {

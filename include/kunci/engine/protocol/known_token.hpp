@@ -20,6 +20,7 @@ using kunci::detail::KnownToken;
     return {.valid_until = lease.valid_until(),
             .taken_until = lease.taken_until(),
             .traces = lease.traces(),
+            .first_ttl = lease.terms().ttl,
             .fencing_token = lease.fencing_token().value()};
 }
 
@@ -29,6 +30,7 @@ using kunci::detail::KnownToken;
     KnownToken& known = kunci::detail::TokenAccess::known(token);
     known.fencing_token = grant.fencing_token.value();
     known.taken_until = grant.taken_until;
+    known.first_ttl = grant.ttl;
     return token;
 }
 

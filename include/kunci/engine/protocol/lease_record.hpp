@@ -234,7 +234,7 @@ class LeaseRecord {
                            ? fencing_.command(commands, form, terms_.ttl, vote().fencing_tolerance())
                            : commands.claim(form, terms_.ttl);
             case Verb::refresh:
-                return commands.refresh(form, terms_.ttl, expected_end(node));
+                return commands.refresh(form, terms_.ttl, expected_end(node), terms_.has_one_ttl);
             case Verb::release:
                 if (const auto keep_for = release_.keep_for(now)) return commands.release(form, keep_for);
                 return hands_over(node) ? commands.hand_over(form) : commands.release(form, std::nullopt);

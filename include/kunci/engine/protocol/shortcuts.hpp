@@ -69,7 +69,8 @@ class PlainAcquire {
     [[nodiscard]] kunci::detail::KnownToken known_token() const {
         return {.valid_until = valid_until_,
                 .taken_until = terms_.taken_until(granted_at_),
-                .traces = {.ttl = terms_.ttl}};
+                .traces = {.ttl = terms_.ttl},
+                .first_ttl = terms_.ttl};
     }
 
     /// What a `Tenure` starts from. `seed`: as for a `Lease`. REQUIRES: the lock is granted.

@@ -66,6 +66,8 @@ struct LeaseTerms {
     kunci::detail::NodeSet unprobed = {};
     /// Whether the client takes part in the queue of waiters: it waits there, and its release hands over.
     bool hand_off = false;
+    /// False for a refresh that must not shorten the key, because the tenure may have had another ttl.
+    bool has_one_ttl = true;
 
     /// The longest that one try to acquire may take. With several nodes, waiting for a quorum that does not
     /// come must not use up much of the lease.

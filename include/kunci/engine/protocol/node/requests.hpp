@@ -84,12 +84,13 @@ class LockCommands {
     }
 
     /// `expected_end`: when the key should expire, as a time since 1970. `scripts::refresh` uses it to detect
-    /// a server clock that was set back.
-    [[nodiscard]] Command refresh(scripts::Form form, Duration ttl,
-                                  std::optional<Duration> expected_end) const {
+    /// a server clock that was set back. `has_one_ttl`: see `LeaseTerms`.
+    [[nodiscard]] Command refresh(scripts::Form form, Duration ttl, std::optional<Duration> expected_end,
+                                  bool has_one_ttl = true) const {
         Command command = call(scripts::refresh, form);
         command.set_grant_test(&grants_refresh).add(in_ms(ttl));
         if (expected_end) command.add(in_ms(*expected_end));
+        if (!has_one_ttl) command.insist_on_script();
         command.make_urgent();
         return command;
     }

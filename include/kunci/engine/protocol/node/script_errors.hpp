@@ -4,7 +4,7 @@
 
 #include <string_view>
 
-// Recognises the server errors after which a script must be sent as text instead of by digest.
+// Recognises the server errors after which a script must be sent as text, or cannot be sent at all.
 
 namespace kunci::protocol {
 
@@ -13,6 +13,12 @@ namespace kunci::protocol {
     if (error.starts_with("NOPERM ")) return error.find("'evalsha' command") != std::string_view::npos;
     return error.starts_with("ERR unknown command") &&
            without_arguments(error).find("EVALSHA") != std::string_view::npos;
+}
+
+/// Whether the server does not know EVAL, or this user may not send it.
+[[nodiscard]] inline bool refuses_eval(std::string_view error) {
+    if (error.starts_with("NOPERM ")) return error.find("'eval' command") != std::string_view::npos;
+    return error.starts_with("ERR unknown command") && !refuses_evalsha(error);
 }
 
 /// Whether a script that was called by its digest should be sent as text.

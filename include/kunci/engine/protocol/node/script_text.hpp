@@ -22,6 +22,7 @@ namespace kunci::protocol {
         by_text.set_grant_test(command.grant_test()).add_key(arguments[3]);
         for (std::size_t i = 4; i < command.size(); ++i) by_text.add(arguments[i]);
         if (command.is_urgent()) by_text.make_urgent();
+        if (command.needs_script()) by_text.insist_on_script();
         return by_text;
     }
     return command;

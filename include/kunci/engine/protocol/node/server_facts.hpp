@@ -1,12 +1,16 @@
 #pragma once
 
+#include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
+#include <kunci/engine/protocol/node/dialect.hpp>
 #include <kunci/engine/protocol/node/script_errors.hpp>
+#include <kunci/scripts/lock_scripts.hpp>
 
 #include <atomic>
 #include <cstdint>
 #include <string>
+#include <string_view>
 
 namespace kunci::protocol {
 
@@ -15,6 +19,21 @@ class ServerFacts {
   public:
     /// Whether scripts must be sent as text, because the server has refused EVALSHA.
     [[nodiscard]] bool needs_text() const noexcept { return needs_text_.load(std::memory_order_relaxed); }
+
+    [[nodiscard]] Dialect& dialect() noexcept { return dialect_; }
+
+    [[nodiscard]] static bool is_script(const Command& command) noexcept {
+        return is_text(command) || command.body().starts_with("$7\r\nEVALSHA");
+    }
+
+    /// False if the command must go through a `Translation`. That holds for every script in text form, because
+    /// its reply may be the first to show that scripts are refused.
+    [[nodiscard]] bool is_sent_as_it_is(const Command& command) const noexcept {
+        if (needs_text() || dialect_.is_refused(Means::script) || is_text(command)) return false;
+        constexpr std::string_view release{scripts::release.by_digest.data(),
+                                           scripts::release.by_digest.size()};
+        return !command.body().starts_with(release) || !dialect_.deletes_by_command();
+    }
 
     /// Records an outcome. Returns true for the first reply with a new origin: the node may now be another
     /// server, which lacks our locks.
@@ -26,12 +45,17 @@ class ServerFacts {
         const std::uint64_t origin = outcome.origin();
         if (origin == origin_.load(std::memory_order_relaxed) || origin == 0) return false;
         const std::uint64_t before = origin_.exchange(origin);
+        dialect_.note_origin(origin);
         if (before == 0 || before == origin) return false;
         needs_text_ = false;
         return true;
     }
 
   private:
+    [[nodiscard]] static bool is_text(const Command& command) noexcept {
+        return command.body().starts_with("$4\r\nEVAL");
+    }
+
     /// If EVAL is refused too, the ACL may have changed. EVALSHA then gets another try.
     [[gnu::cold]] void note_error(const std::string& error) noexcept {
         if (refuses_evalsha(error)) {
@@ -43,6 +67,7 @@ class ServerFacts {
 
     std::atomic<std::uint64_t> origin_{0};
     std::atomic<bool> needs_text_{false};
+    Dialect dialect_;
 };
 
 }  // namespace kunci::protocol

@@ -1,0 +1,212 @@
+#pragma once
+
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/connection/reply.hpp>
+#include <kunci/connection/server_error.hpp>
+#include <kunci/engine/protocol/node/dialect.hpp>
+#include <kunci/engine/protocol/node/own_commands.hpp>
+#include <kunci/engine/protocol/node/script_errors.hpp>
+#include <kunci/engine/protocol/node/script_text.hpp>
+#include <kunci/engine/protocol/node/server_facts.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/errc.hpp>
+#include <kunci/scripts/fencing_scripts.hpp>
+#include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/scripts/script.hpp>
+
+#include <array>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+
+namespace kunci::protocol {
+
+/// Gets the work of one lock script done with the commands that a node has and allows, and gives the script's
+/// reply. So a `Lease` knows only scripts. The driver sends `command()` and passes its outcome to `is_over`,
+/// until that returns true. It uses no clock, thread or socket. Not thread-safe.
+///
+/// | script    | first choice           | if scripts are refused                                |
+/// |-----------|------------------------|-------------------------------------------------------|
+/// | `release` | DELEX, DELIFEQ or CAD  | SET IFEQ with an expiry in the past                   |
+/// | `refresh` | the script             | SET IFEQ or CAS; also a release that leaves the key   |
+/// | `claim`   | the script             | SET NX GET, and SET IFEQ or CAS if the key is ours    |
+///
+/// Another command follows only one that has changed nothing. So the last outcome says all about the key.
+///
+/// SET IFEQ and CAS would shorten a longer TTL, and a late copy could do so after the holder has counted on that
+/// TTL. They are safe while all commands of a tenure have one ttl: then each one moves the expiry forward.
+/// Any other refresh is marked by `Command::needs_script`.
+class Translation {
+  public:
+    /// A command that calls no script is sent as it is. `facts` must outlive this.
+    Translation(const Command& original, ServerFacts& facts)
+        : original_{original}, facts_{facts}, job_{job_of(original)} {
+        static_cast<void>(choose());
+    }
+
+    [[nodiscard]] Command command() const {
+        if (means_ == Means::script) return facts_.needs_text() ? with_script_text(original_) : original_;
+        Command command = own_command();
+        if (original_.is_urgent()) command.make_urgent();
+        if (original_.grant_test() != nullptr && !takes_) command.set_grant_test(&OwnCommands::has_matched);
+        return command;
+    }
+
+    /// If it returns true, `outcome` is now that of the original command.
+    [[nodiscard]] bool is_over(Outcome& outcome) {
+        if (!ServerFacts::is_script(original_)) return true;
+        if (!outcome.has_reply()) {
+            note(outcome.fault());
+            return true;
+        }
+        if (!detail::is_error(outcome)) {
+            dialect().note(means_, true, outcome.origin());
+            return means_ == Means::script || translate_reply(outcome);
+        }
+        const std::string& error = outcome.reply().text();
+        if (means_ != Means::script && error.starts_with("ERR Key should be of string type")) {
+            outcome = Outcome{Reply::integer(0), outcome.origin()};
+            return true;
+        }
+        return !is_refusal(error) || !goes_on_after_refusal(outcome);
+    }
+
+  private:
+    enum class Job { release, release_later, refresh, claim, other };
+    // The arguments of EVAL and EVALSHA, for a script with one key.
+    enum Argument : std::uint8_t { lua = 1, key = 3, token = 4, ttl = 5 };
+
+    [[nodiscard]] static bool calls(const Command& command, const scripts::Script& wanted) {
+        return ServerFacts::is_script(command) &&
+               (command[lua] == wanted.sha1 || command[lua] == wanted.text);
+    }
+
+    [[nodiscard]] static Job job_of(const Command& command) {
+        if (calls(command, scripts::release)) return command.size() > ttl ? Job::release_later : Job::release;
+        if (calls(command, scripts::refresh) && !command.needs_script()) return Job::refresh;
+        return calls(command, scripts::claim) ? Job::claim : Job::other;
+    }
+
+    [[nodiscard]] Dialect& dialect() const { return facts_.dialect(); }
+
+    /// In the order of preference.
+    [[nodiscard]] std::span<const Means> candidates() const {
+        static constexpr std::array by_command{Means::delex, Means::delifeq, Means::cad, Means::script,
+                                               Means::set_ifeq};
+        static constexpr std::array by_script{Means::script, Means::delex, Means::delifeq, Means::cad,
+                                              Means::set_ifeq};
+        static constexpr std::array replacing{Means::script, Means::set_ifeq, Means::cas};
+        if (job_ == Job::release) return dialect().deletes_by_command() ? by_command : by_script;
+        return std::span{replacing}.first(job_ == Job::other ? 1 : replacing.size());
+    }
+
+    /// Returns false if nothing is left to try. The script gets a try even if it was refused before: the user
+    /// may have the right by now, and its error is the one to report.
+    [[nodiscard]] bool choose() {
+        means_ = Means::script;
+        for (const Means each : candidates()) {
+            if (was_tried(each) || dialect().is_refused(each)) continue;
+            means_ = each;
+            break;
+        }
+        // A key is taken only where it can be refreshed.
+        takes_ = job_ == Job::claim && means_ != Means::script && dialect().has_worked(means_);
+        return !was_tried(means_);
+    }
+
+    [[nodiscard]] bool was_tried(Means means) const {
+        return (tried_ >> static_cast<unsigned>(means) & 1U) != 0;
+    }
+
+    [[nodiscard]] Command own_command() const {
+        const auto arguments = original_.arguments();
+        const OwnCommands commands{arguments[key], arguments[token]};
+        if (job_ == Job::release) return commands.remove(means_);
+        if (takes_) return commands.take(arguments[ttl]);
+        return commands.replace(means_, job_ == Job::release_later ? "released" : arguments[token],
+                                arguments[ttl]);
+    }
+
+    /// Some proxies close the connection at a command that they do not know.
+    void note(const Fault& fault) const {
+        const bool is_lost =
+            fault.delivery == Fault::Delivery::maybe_executed && fault.code != Errc::cancelled;
+        if (is_lost && means_ != Means::script && !dialect().has_worked(means_)) dialect().prefer_scripts();
+    }
+
+    /// Whether the error is about the command itself, so that another one may work.
+    [[nodiscard]] bool is_refusal(const std::string& error) const {
+        if (means_ == Means::script) return refuses_eval(error);
+        const Verdict verdict = detail::interpret_error(error);
+        return verdict.permanent &&
+               (verdict.code == Errc::acl_denied || verdict.code == Errc::misconfigured ||
+                verdict.code == Errc::server_refused);
+    }
+
+    [[nodiscard]] bool goes_on_after_refusal(Outcome& outcome) {
+        dialect().note(means_, false, outcome.origin());
+        tried_ |= 1U << static_cast<unsigned>(means_);
+        if (means_ == Means::script) refusal_ = without_arguments(outcome.reply().text());
+        if (choose()) return true;
+        if (job_ != Job::other) dialect().forget();  // nothing works, so any new right must be noticed
+        outcome = Outcome{Reply::error(refusal_ + hint()), outcome.origin()};
+        return false;
+    }
+
+    [[nodiscard]] const char* hint() const {
+        if (original_.needs_script())
+            return " (without scripts, a refresh must repeat the ttl of the acquire that made this "
+                   "LockToken)";
+        return calls(original_, scripts::fenced_claim) ? " (fencing tokens need scripts)" : "";
+    }
+
+    /// Returns false if the claim needs another command.
+    [[nodiscard]] bool translate_reply(Outcome& outcome) {
+        const bool has_matched = OwnCommands::has_matched(outcome.reply());
+        std::optional<Reply> reply;
+        if (job_ == Job::claim) {
+            reply = takes_ ? after_take(outcome.reply()) : after_replace(has_matched);
+        } else if (job_ == Job::refresh) {
+            reply = Reply::integer(has_matched ? 0 : no_key);
+        } else {
+            reply = Reply::integer(has_matched ? 1 : 0);
+        }
+        if (reply) outcome = Outcome{*std::move(reply), outcome.origin()};
+        return reply.has_value();
+    }
+
+    [[nodiscard]] std::optional<Reply> after_take(const Reply& owner) {
+        takes_ = false;
+        has_taken_ = true;
+        if (owner.is(Reply::Kind::nil)) return reply_of_claim(1, no_key);
+        if (owner.text() == original_[token]) return std::nullopt;
+        return Reply::array({Reply::integer(0), Reply::integer(unknown_ttl),
+                             Reply::integer(scripts::holder_digest(owner.text()))});
+    }
+
+    [[nodiscard]] std::optional<Reply> after_replace(bool has_matched) {
+        if (has_matched) return reply_of_claim(1, 0);
+        takes_ = !has_taken_;
+        return takes_ ? std::nullopt : std::optional{reply_of_claim(0, unknown_ttl)};
+    }
+
+    static constexpr std::int64_t unknown_ttl = -1;
+    [[nodiscard]] static Reply reply_of_claim(std::int64_t is_ours, std::int64_t left) {
+        return Reply::array({Reply::integer(is_ours), Reply::integer(left)});
+    }
+
+    const Command original_;
+    ServerFacts& facts_;
+    const Job job_;
+    Means means_ = Means::script;
+    unsigned tried_ = 0;      // a bit for each of the means that was refused
+    bool takes_ = false;      // the next command is SET NX GET
+    bool has_taken_ = false;  // that command was answered
+    std::string refusal_;     // of the script
+};
+
+}  // namespace kunci::protocol
