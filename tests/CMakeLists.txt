@@ -10,6 +10,7 @@ set(unit_tests
     channel_test.cpp
     client_state_test.cpp
     clock_test.cpp
+    cluster_replies_test.cpp
     command_test.cpp
     ending_test.cpp
     errc_test.cpp
@@ -24,6 +25,7 @@ set(unit_tests
     lock_loop_test.cpp
     lock_token_test.cpp
     master_choice_test.cpp
+    moving_slot_test.cpp
     node_health_test.cpp
     owed_releases_test.cpp
     queue_entry_test.cpp
@@ -40,11 +42,13 @@ set(unit_tests
     server_info_test.cpp
     shortcuts_test.cpp
     silent_nodes_test.cpp
+    slot_table_test.cpp
     small_bytes_test.cpp
     subscription_plan_test.cpp
     tenure_test.cpp
     time_test.cpp
     timers_test.cpp
+    translation_test.cpp
     verdict_test.cpp
     wait_report_test.cpp
     wait_test.cpp

@@ -62,11 +62,12 @@ struct NamedScript {
     scripts::Script script;
     bool has_counter = false;
 };
-constexpr std::array<NamedScript, 6> all_scripts{{
+constexpr std::array<NamedScript, 7> all_scripts{{
     {"claim", scripts::claim},
     {"refresh", scripts::refresh},
     {"release", scripts::release},
     {"fenced_claim", scripts::fenced_claim, true},
+    {"next_number", scripts::next_number},
     {"fenced_get", scripts::fenced_get, true},
     {"fenced_set", scripts::fenced_set, true},
 }};
@@ -246,7 +247,7 @@ class Generator {
         const bool has_spare = (called.name == "fenced_get" || called.name == "fenced_set") && one_in(2);
         const std::string key_count = has_spare ? "4" : called.has_counter ? "2" : "1";
         command.push_back(one_in(12) ? pick({"0", "1", "2", "3", "9", "-1", "x", "1.0"}) : key_count);
-        command.push_back(key());
+        command.push_back(called.name == "next_number" ? pick(counters) : key());
         if (called.has_counter) command.push_back(pick(counters));
         if (has_spare) command.insert(command.end(), {pick(counters), key()});
         std::ranges::copy(arguments_for(called.name), std::back_inserter(command));
@@ -254,6 +255,7 @@ class Generator {
     }
 
     Arguments arguments_for(std::string_view script) {
+        if (script == "next_number") return {milliseconds()};
         if (script == "fenced_get") return {fencing_number()};
         if (script == "fenced_set") return {fencing_number(), token()};
         Arguments arguments{token()};
@@ -478,6 +480,8 @@ TEST(ModelRedis, is_compared_in_every_situation_that_matters_to_a_lock) {
              std::string{"EVALSHA fenced_claim: ERR user_script:12: bad argument #1 to 'max' (number "
                          "expected, got nil)"},
              "EVALSHA fenced_claim: " + wrong_type,
+             std::string{"EVALSHA next_number: large"},
+             std::string{"EVALSHA next_number: ERR kunci: the fencing counter of this lock is no number"},
              std::string{"EVALSHA fenced_get: {1 nil }"},
              std::string{"EVALSHA fenced_get: {1 text }"},
              std::string{"EVALSHA fenced_get: {0 text }"},

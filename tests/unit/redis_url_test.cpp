@@ -241,6 +241,28 @@ TEST(RedisUrl, refuses_a_bad_sentinel_url_and_says_why) {
     EXPECT_REFUSED("unix+sentinel:///s", "unknown scheme");
 }
 
+TEST(RedisUrl, gives_every_part_of_a_cluster_url) {
+    const RedisUrl url = parse_redis_url("rediss+cluster://app:pw@n1,10.0.0.2:7000,[::1]/0");
+    EXPECT_TRUE(url.is_cluster());
+    EXPECT_FALSE(url.is_sentinel());
+    EXPECT_TRUE(url.tls);
+    EXPECT_EQ(url.user, "app");
+    EXPECT_EQ(url.password, "pw");
+    EXPECT_EQ(url.hosts, (std::vector<kunci::HostAndPort>{{"n1", 6379}, {"10.0.0.2", 7000}, {"::1", 6379}}));
+    EXPECT_EQ(url.address(), "n1:6379,10.0.0.2:7000,[::1]:6379 (cluster)");
+    EXPECT_EQ(parse_redis_url("valkey+cluster://n").address(), "n:6379 (cluster)");
+    EXPECT_FALSE(parse_redis_url("redis://n").is_cluster());
+}
+
+TEST(RedisUrl, refuses_a_bad_cluster_url_and_says_why) {
+    EXPECT_REFUSED("redis+cluster://", "expected redis+cluster://");
+    EXPECT_REFUSED("redis+cluster://n1,,n2", "an empty place");
+    EXPECT_REFUSED("redis+cluster://n1,n1:6379", "a host twice");
+    EXPECT_REFUSED("redis+cluster://n1/1", "a db other than 0");
+    EXPECT_REFUSED("redis+cluster://n1?addr=n2", "expected redis+cluster://");
+    EXPECT_REFUSED("redis-cluster://n1", "redis+cluster://");
+}
+
 TEST(RedisUrl, never_repeats_a_password_however_it_is_misplaced) {
     for (const char* url : {
              "redis://:tops3cret",          // the host was forgotten: it looks like a port
@@ -256,6 +278,7 @@ TEST(RedisUrl, never_repeats_a_password_however_it_is_misplaced) {
              "redis://u:tops3cret@h?db=1",  //
              "redis+sentinel://u:x/tops3cret@s/m",  //
              "redis+sentinel://u:tops3cret,s/m",    //
+             "redis+cluster://u:tops3cret,n",       //
              "u:tops3cret@h",                       //
              "u:tops3cret@redis://h",               //
              "unix://u:tops3cret/@/s",              //

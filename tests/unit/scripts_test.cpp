@@ -61,7 +61,8 @@ TEST_P(EveryScript, is_called_by_digest_first_and_by_text_after_that) {
 INSTANTIATE_TEST_SUITE_P(Scripts, EveryScript,
                          testing::Values(kunci::scripts::claim, kunci::scripts::refresh,
                                          kunci::scripts::release, kunci::scripts::fenced_claim,
-                                         kunci::scripts::fenced_get, kunci::scripts::fenced_set,
-                                         kunci::scripts::queue_up, kunci::scripts::hand_over));
+                                         kunci::scripts::next_number, kunci::scripts::fenced_get,
+                                         kunci::scripts::fenced_set, kunci::scripts::queue_up,
+                                         kunci::scripts::hand_over));
 
 }  // namespace
