@@ -33,6 +33,7 @@ inline constexpr std::array error_phrases{
     ErrorPhrase{"ERR max concurrent connections exceeded", Errc::too_many_clients, "ERR"},  // Upstash
     ErrorPhrase{"ERR unknown command", Errc::misconfigured, "ERR", needs_scripts},
     ErrorPhrase{"scripting support disabled", Errc::misconfigured, "ERR", needs_scripts},  // Garnet
+    ErrorPhrase{"not find scripting engine", Errc::misconfigured, "ERR", needs_scripts},   // Valkey 9.1
     ErrorPhrase{"Unknown Redis command called from", Errc::misconfigured, "ERR"},
 };
 

@@ -15,9 +15,10 @@ namespace kunci::protocol {
            without_arguments(error).find("EVALSHA") != std::string_view::npos;
 }
 
-/// Whether the server does not know EVAL, or this user may not send it.
+/// Whether the server does not know EVAL or has no Lua, or this user may not send EVAL.
 [[nodiscard]] inline bool refuses_eval(std::string_view error) {
     if (error.starts_with("NOPERM ")) return error.find("'eval' command") != std::string_view::npos;
+    if (error.starts_with("ERR Could not find scripting engine")) return true;  // Valkey 9.1
     return error.starts_with("ERR unknown command") && !refuses_evalsha(error);
 }
 

@@ -153,7 +153,8 @@ namespace detail {
 [[nodiscard]] inline Verdict interpret_error(const std::string& text) {
     if (wants_script_text(text)) return {.answer = Verdict::Answer::no_script};
     // A key of another type cannot hold our token, so it belongs to another client.
-    if (server_error_word(text) == "WRONGTYPE")
+    // Kvrocks puts other words in front.
+    if (server_error_word(text) == "WRONGTYPE" || text.find(": WRONGTYPE Operation") != std::string::npos)
         return {.answer = Verdict::Answer::no, .code = Errc::lock_held, .detail = text, .holder = 1};
     return interpret_any_error(text);
 }
