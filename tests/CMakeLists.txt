@@ -84,6 +84,7 @@ set(conformance_tests
     queue_scripts_test.cpp)
 
 set(integration_tests
+    cluster_test.cpp
     connection_age_test.cpp
     credentials_test.cpp
     fault_bench_test.cpp
@@ -101,6 +102,7 @@ set(integration_tests
 
 set(faults_tests
     burst_test.cpp
+    cluster_test.cpp
     crowds_test.cpp
     durations_test.cpp
     errors_test.cpp
@@ -108,6 +110,7 @@ set(faults_tests
     fencing_test.cpp
     forks_test.cpp
     ghosts_test.cpp
+    half_moved_slot_test.cpp
     hand_off_faults_test.cpp
     hand_off_redlock_test.cpp
     hand_off_test.cpp
@@ -203,7 +206,7 @@ if(TARGET kunci::hiredis)
     # Left out: what a test does in place of the first command, the handshake hears first.
     string(JOIN ":" heard_first *.sends_nothing_of_its_own_* *.reports_a_server_that_has_too_many_*
         *.gives_up_at_the_deadline_* *.keeps_the_deadline_while_it_authenticates)
-    kunci_repeat_over_tls(integration "HiredisConnection.*:SentinelUrl.*-${heard_first}")
+    kunci_repeat_over_tls(integration "HiredisConnection.*:SentinelUrl.*:ClusterUrl.serves_*-${heard_first}")
     if(NOT KUNCI_SANITIZE)  # which has seen all of the connection by then
         kunci_repeat_over_tls(conformance "*/HiredisConnection.*:*/Redis")
         kunci_repeat_over_tls(faults "Transport.*:ProcessLife.*:*LossInTime.*")

@@ -4,6 +4,7 @@ set(async_tests
     campaign_test.cpp
     cancellation_test.cpp
     clean_up_test.cpp
+    cluster_test.cpp
     connections_test.cpp
     failover_test.cpp
     lifetime_test.cpp

@@ -243,6 +243,7 @@ TEST(ServerConditions, cluster_that_has_the_key_elsewhere_is_told_at_once_with_i
     } catch (const ServerError& e) {
         EXPECT_EQ(e.errc(), Errc::wrong_node);
         EXPECT_NE(std::string{e.what()}.find("MOVED "), std::string::npos) << e.what();
+        EXPECT_NE(std::string{e.what()}.find("redis+cluster://"), std::string::npos) << e.what();
     }
     EXPECT_LE(monitor.stop().size(), 2U);
     std::error_code error;

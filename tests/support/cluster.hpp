@@ -76,6 +76,18 @@ class Cluster {
         for (const ClusterNode* each : nodes_up()) each->require(command);
     }
 
+    /// How often all nodes together have answered with the error `word`, such as "MOVED".
+    [[nodiscard]] std::size_t errors(const std::string& word) const {
+        const std::string label = "errorstat_" + word + ":count=";
+        std::size_t count = 0;
+        for (const ClusterNode* each : nodes_up()) {
+            const std::string statistics = each->cli({"INFO", "errorstats"});
+            const std::size_t at = statistics.find(label);
+            if (at != std::string::npos) count += std::stoul(statistics.substr(at + label.size()));
+        }
+        return count;
+    }
+
     // Who has what, by the word of the first node that is up.
 
     [[nodiscard]] ClusterNode& master_of_slot(int slot) const {
@@ -86,6 +98,14 @@ class Cluster {
     }
     [[nodiscard]] ClusterNode& master_of(std::string_view key) const {
         return master_of_slot(slot_of_key(key));
+    }
+
+    /// Returns any master but `master`.
+    [[nodiscard]] ClusterNode& master_beside(const ClusterNode& master) const {
+        for (const Shard& each : table()) {
+            if (each.master != master.id()) return by_id(each.master);
+        }
+        throw std::runtime_error(master.address() + " is the only master");
     }
 
     [[nodiscard]] ClusterNode& replica_of(const ClusterNode& master) const {
@@ -143,7 +163,7 @@ class Cluster {
         detail::require_soon("all nodes serve keys", [&] {
             return std::ranges::all_of(nodes_, [](const auto& each) { return each->sees_no_trouble(); });
         });
-        for (const auto& each : nodes_) await_sync(*each);
+        await_sync();
     }
 
     /// Waits until the replicas of `master` have everything that it has now.
@@ -151,6 +171,20 @@ class Cluster {
         // Twice, for the reason that `Replicas::await_sync` gives.
         detail::require_soon("the replicas are in sync",
                              [&] { return is_in_sync(master) && is_in_sync(master); });
+    }
+
+    /// The same for all masters.
+    void await_sync() const {
+        for (const auto& each : nodes_) await_sync(*each);
+    }
+
+    /// Empties the replica of `master`, as if no key had reached it so far.
+    void empty_replica_of(const ClusterNode& master) const {
+        await_sync(master);
+        const ClusterNode& replica = replica_of(master);
+        replica.require({"CONFIG", "SET", "replica-read-only", "no"});
+        replica.require({"FLUSHALL", "SYNC"});  // it would redirect a DEL
+        replica.require({"CONFIG", "SET", "replica-read-only", "yes"});
     }
 
     // Resharding.

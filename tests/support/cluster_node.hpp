@@ -67,6 +67,12 @@ class ClusterNode : private ClusterBus, public RedisServer {
     [[nodiscard]] std::string address() const { return "127.0.0.1:" + std::to_string(port()); }
     [[nodiscard]] bool is_master() const { return command({"ROLE"}).elements().at(0).text() == "master"; }
 
+    /// Whether the key is here. GET would be redirected on a replica, and in an open slot.
+    [[nodiscard]] bool has_key(const std::string& key) const {
+        const Reply keys = command({"CLUSTER", "GETKEYSINSLOT", std::to_string(slot_of_key(key)), "1000"});
+        return std::ranges::any_of(keys.elements(), [&](const Reply& each) { return each.text() == key; });
+    }
+
     /// Returns false if it is killed or paused.
     [[nodiscard]] bool is_up() const {
         std::string status;

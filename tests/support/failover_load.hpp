@@ -39,6 +39,12 @@ inline const LockOptions lasting{.ttl = std::chrono::minutes{10}, .wait_timeout 
     return server.command({"GET", token.key()}).text() == token.token();
 }
 
+/// The moment from which a client can know where its keys are now, and a way to look for a key there.
+struct Change {
+    Instant at;
+    std::function<bool(const LockGuard&)> has;
+};
+
 /// A guard, with the times at which it was granted and told of its loss.
 class Holding {
   public:
@@ -83,17 +89,25 @@ struct Seen {
 class Load {
   public:
     /// Returns when each client has some locks, and both replicas of `master` have them, too.
-    Load(const std::string& url, const RedisServer& master, std::chrono::milliseconds step) : step_{step} {
+    Load(const std::string& url, const RedisServer& master, std::chrono::milliseconds step)
+        : Load{url, [&] { Replicas::await_sync(master, SentinelGroup::size - 1); }, step} {}
+
+    /// The same for any servers. `await_sync` returns when the replicas have what their masters have now.
+    Load(const std::string& url, const std::function<void()>& await_sync, std::chrono::milliseconds step)
+        : step_{step} {
         for (std::size_t i = 0; i < size; ++i) clients_.emplace_back(url);
         for (std::size_t i = 0; i < size; ++i)
             threads_.emplace_back([this, i](const std::stop_token& stop) { work(i, stop); });
         await_more_locks();
         replicated_until_ = now();
-        Replicas::await_sync(master, SentinelGroup::size - 1);
+        await_sync();
     }
 
     /// Lets each client take some more locks, and ends the work. The locks stay held.
     [[nodiscard]] Seen finish(const Switch& change) {
+        return finish(Change{change.at, [&](const LockGuard& guard) { return has(change.master, guard); }});
+    }
+    [[nodiscard]] Seen finish(const Change& change) {
         await_more_locks();
         threads_.clear();
         Seen seen{.held_by_two = longest_overlap()};
@@ -170,19 +184,19 @@ class Load {
         return longest;
     }
 
-    void add_gaps(Seen& seen, const std::deque<Holding>& own, const Switch& change) const {
+    void add_gaps(Seen& seen, const std::deque<Holding>& own, const Change& change) const {
         for (std::size_t i = 1; i < own.size(); ++i) {
             if (own[i].granted_at() > replicated_until_)
                 seen.gap = std::max(seen.gap, own[i].granted_at() - own[i - 1].granted_at());
         }
         const auto first = std::ranges::find_if(own, [&](const Holding& each) {
-            return each.granted_at() > change.at && has(change.master, each.guard());
+            return each.granted_at() > change.at && change.has(each.guard());
         });
         seen.resumed = std::max(seen.resumed, (first != own.end() ? first->granted_at() : never) - change.at);
     }
 
-    void add_fate(Seen& seen, const Holding& holding, const Switch& change) const {
-        if (holding.guard().held() && has(change.master, holding.guard())) return;
+    void add_fate(Seen& seen, const Holding& holding, const Change& change) const {
+        if (holding.guard().held() && change.has(holding.guard())) return;
         // After one lock that was never reported, the others are not waited for.
         if (seen.wrong == 0) poll_until([&] { return holding.is_told(); }, std::chrono::seconds{2} + slack);
         if (!holding.is_told() || holding.granted_at() < replicated_until_) ++seen.wrong;
