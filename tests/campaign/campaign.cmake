@@ -30,10 +30,11 @@ if(KUNCI_HAS_TLS)
     add_campaign(links-over-tls --class links --seconds 10)
     set_tests_properties(campaign.links-over-tls PROPERTIES ENVIRONMENT KUNCI_TEST_TLS=1)
 endif()
-# Its limit of 0.3 s has no slack, so it runs alone, and not under a sanitizer.
+# Their limit of 0.3 s has no slack, so they run alone, and not under a sanitizer.
 if(NOT KUNCI_SANITIZE)
     add_campaign(failover --class failover --seconds 7)
-    set_tests_properties(campaign.failover PROPERTIES RUN_SERIAL ON)
+    add_campaign(cluster --class cluster --seconds 1)  # it goes on until each kind of fault has happened
+    set_tests_properties(campaign.failover campaign.cluster PROPERTIES RUN_SERIAL ON)
 endif()
 # Shorter, since `tests/run --long` takes its time for all of them.
 foreach(class IN LISTS quorum_classes)

@@ -41,7 +41,8 @@ With --last-release, every second process runs the last release of kunci instead
 with g++, without a sanitizer, in a clone that has the history.
 
 The class failover has a master, two replicas and three sentinels. With --acknowledged-by 1, its locks count only
-once a replica has them.
+once a replica has them. The class cluster has three masters with a replica each. It runs until each kind of
+fault has happened, also if that takes longer than N seconds.
 )";
 
 /// The program that is a worker of the last release; empty if this build has none.
@@ -67,7 +68,9 @@ std::string_view obstacle_to(const FaultClass& faults, const Settings& settings)
     if (faults.scale.sentinels && settings.servers > 1) return "has one master";
     if (faults.scale.sentinels && settings.last_release)
         return "needs Sentinel, which the last release lacks";
-    if (!faults.scale.sentinels && settings.acknowledged_by > 0) return "has no replicas";
+    if (faults.scale.cluster && settings.servers > 1) return "has one cluster";
+    if (faults.scale.cluster && settings.last_release) return "needs Cluster, which the last release lacks";
+    if (!faults.scale.sentinels && settings.acknowledged_by > 0) return "does not take --acknowledged-by";
     if (settings.last_release && faults.scale.processes == 1)
         return "has one process, so it cannot mix versions";
     return {};
@@ -182,6 +185,23 @@ void judge_failovers(const Settings& settings, const FaultClass& faults, const H
               << in_ms(checker.failover_times().until_granted) << '\n';
 }
 
+/// With a cluster: tells what the faults have cost. The run proves nothing unless they met locks.
+void judge_cluster(const Settings& settings, const FaultClass& faults, const History& history,
+                   const Checker& checker, std::vector<Violation>& violations) {
+    if (history.failovers.empty()) violations.push_back({"campaign", "no failover, so nothing is proved"});
+    for (const std::string& each : untested_in_cluster(history, checker.lost()))
+        violations.push_back({"campaign", each + ", so nothing is proved"});
+    if (settings.markdown) return;
+    const auto is_lost = [&](const Tenure& each) { return checker.lost().lost_by(each) != nullptr; };
+    std::cout << faults.name << ": " << history.moves.size() << " moves, "
+              << std::ranges::count(history.moves, Move::Kind::atomic, &Move::kind)
+              << " of them atomic; longest gap " << in_ms(checker.cluster_times().gap) << "; "
+              << history.failovers.size() << " failed masters lost "
+              << std::ranges::count_if(history.tenures, is_lost) << " tenures; told within "
+              << in_ms(checker.failover_times().until_told) << ", granted again within "
+              << in_ms(checker.cluster_times().until_granted) << '\n';
+}
+
 /// How much later than it was sent a command may be executed. A master hangs for as long as its failover takes.
 Duration longest_stall_in(const History& history) {
     Duration longest = longest_stall;
@@ -246,6 +266,7 @@ bool run(const Settings& settings, const FaultClass& faults, const std::string& 
     }
     judge_second_rounds(settings, faults, history, violations);
     if (scale.sentinels) judge_failovers(settings, faults, history, checker, violations);
+    if (scale.cluster) judge_cluster(settings, faults, history, checker, violations);
     if (settings.last_release) {
         judge_handovers(settings, faults, handovers_of(history.tenures, world.released()), violations);
     }

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "cluster_rule.hpp"
 #include "failovers.hpp"
 #include "fencing.hpp"
 #include "ghosts.hpp"
@@ -36,6 +37,7 @@ class Checker {
         check_progress();
         FencingRule{history_, lost_, violations_}.check();
         failover_times_ = FailoverRule{history_, lost_, violations_}.check();
+        cluster_times_ = ClusterRule{history_, tokens_, violations_}.check();
         check_ghosts();
         for (const auto& each : history_.without_turn) violate("liveness", "no turn for " + each);
         for (const auto& each : history_.keys_left)
@@ -44,8 +46,9 @@ class Checker {
     }
 
     [[nodiscard]] const LostLocks& lost() const { return lost_; }
-    /// REQUIRES, as for the next one: `check()` was called.
+    /// REQUIRES, as for the next two: `check()` was called.
     [[nodiscard]] const FailoverTimes& failover_times() const { return failover_times_; }
+    [[nodiscard]] const ClusterTimes& cluster_times() const { return cluster_times_; }
     /// For how long two holders believed in one lock, each time that a failover explains it.
     [[nodiscard]] const std::vector<std::int64_t>& overlaps() const { return overlaps_; }
 
@@ -88,7 +91,7 @@ class Checker {
 
     // A failover can lose a release, too. The key then stays on the new master, and its client cannot know.
     void check_ghosts() {
-        if (!history_.failovers.empty()) return;
+        if (history_.has_replicas()) return;
         GhostRule ghosts{history_, violations_};
         for (const auto& [token, of_token] : tokens_) ghosts.check(token, of_token);
     }
@@ -146,7 +149,7 @@ class Checker {
             return key.end == End::deleted || expired;
         });
         // Across a failover, only the master of the moment need have got the release.
-        const bool is_free = history_.failovers.empty() ? made - free <= history_.servers - quorum : free > 0;
+        const bool is_free = history_.has_replicas() ? free > 0 : made - free <= history_.servers - quorum;
         if (tenure.release_result == ReleaseResult::yes && !is_free) {
             violate("own token", tenure, "was told to be released, and was not");
         }
@@ -207,6 +210,7 @@ class Checker {
     const LostLocks lost_;
     const std::int64_t loss_delay_;
     FailoverTimes failover_times_;
+    ClusterTimes cluster_times_;
     std::vector<std::int64_t> overlaps_;
     std::vector<Violation> violations_;
 };

@@ -102,6 +102,7 @@ class RecordingConnection {
 
     [[nodiscard]] static Asked asked_by(const Command& command) {
         if (command.name() == "SET") return Asked::set;
+        if (command.name() == "DELEX" || command.name() == "DELIFEQ") return Asked::release;
         if (command.name() != "EVALSHA" && command.name() != "EVAL") return Asked::other;
         const auto is = [&](const scripts::Script& script) {
             return command[1] == script.sha1 || command[1] == script.text;
@@ -119,7 +120,8 @@ class RecordingConnection {
 
     /// Behind the keys, of which a script may have two.
     [[nodiscard]] static std::size_t place_of_token(const Command& command) {
-        if (command.name() == "SET") return 2;
+        if (command.name() == "SET" || command.name() == "DELIFEQ") return 2;
+        if (command.name() == "DELEX") return 3;
         return command[2] == "2" ? 5 : 4;
     }
 
@@ -128,7 +130,7 @@ class RecordingConnection {
         if (asked == Asked::other) return nullptr;
         CommandLog* entry = log_->take_command();
         if (entry == nullptr) return nullptr;
-        const std::string_view key = command[asked == Asked::set ? 1 : 3];
+        const std::string_view key = command[command.name().starts_with("EVAL") ? 3 : 1];
         const std::string_view token = command[place_of_token(command)];
         entry->process = process_;
         entry->server = server_;

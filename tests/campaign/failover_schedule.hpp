@@ -1,21 +1,15 @@
 #pragma once
 
-#include <kunci/time.hpp>
-
 #include "history.hpp"
-#include "support/child_process.hpp"
+#include "schedule.hpp"
 #include "support/sentinel_group.hpp"
 #include "watched_group.hpp"
-
-#include <poll.h>
 
 #include <algorithm>
 #include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <random>
-#include <stdexcept>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -24,10 +18,10 @@ namespace kunci::campaign {
 
 /// Causes one failover after the other, and repairs the group in between. During two out of three, one
 /// sentinel is dead or hangs. The seed alone decides the faults.
-class FailoverSchedule {
+class FailoverSchedule : Schedule {
   public:
     FailoverSchedule(WatchedGroup& watched, std::uint64_t seed)
-        : watched_{watched}, group_{watched.group()}, random_{seed} {}
+        : Schedule{seed}, watched_{watched}, group_{watched.group()} {}
 
     [[nodiscard]] std::vector<Injected> run(std::chrono::milliseconds time) {
         const auto end = std::chrono::steady_clock::now() + time;
@@ -35,11 +29,11 @@ class FailoverSchedule {
         std::array causes{&FailoverSchedule::fail_over_to_lagging_replica,
                           &FailoverSchedule::fail_over_by_hand, &FailoverSchedule::kill_master,
                           &FailoverSchedule::hang_master, &FailoverSchedule::kill_master_ahead_of_replicas};
-        std::shuffle(causes.begin() + 1, causes.end(), random_);
+        std::shuffle(causes.begin() + 1, causes.end(), random());
         for (std::size_t round = 0; std::chrono::steady_clock::now() < end; ++round) {
             await_repair();
             pass(200, 600);
-            troubled_sentinel_ = random_() % size;
+            troubled_sentinel_ = random()() % size;
             with_troubled_sentinel(causes.at(round % causes.size()));
         }
         return injected_;
@@ -54,7 +48,7 @@ class FailoverSchedule {
         test::Sentinel& sentinel = group_.sentinel(troubled_sentinel_);
         const std::string name = "sentinel " + std::to_string(troubled_sentinel_);
         const std::int64_t from = now();
-        const std::uint64_t trouble = random_() % 3;
+        const std::uint64_t trouble = random()() % 3;
         if (trouble == 1) sentinel.kill();
         if (trouble == 2) sentinel.pause();
         old_master_ = watched_.master();
@@ -148,31 +142,13 @@ class FailoverSchedule {
                   [&] { return &group_.master(i) == &group_.server(watched_.master()); });
         }
         group_.await_ready();
-        // A server has no record of what it writes until the rewrite after a full sync is done.
-        for (std::size_t i = 0; i < size; ++i) {
-            await("the servers keep their records", [&] {
-                const std::string info = group_.server(i).cli({"INFO", "persistence"});
-                return info.find("aof_rewrite_in_progress:0") != std::string::npos &&
-                       info.find("aof_rewrite_scheduled:0") != std::string::npos;
-            });
-        }
-    }
-
-    template <typename Condition>
-    static void await(const std::string& what, Condition condition) {
-        if (!test::poll_until(condition, std::chrono::seconds{60}))
-            throw std::runtime_error("not in time: " + what);
+        for (std::size_t i = 0; i < size; ++i) await_record(group_.server(i));
     }
 
     [[nodiscard]] test::RedisServer& old_master() { return group_.server(old_master_); }
-    [[nodiscard]] static std::int64_t now() { return SteadyClock::now().time_since_epoch().count(); }
-    void pass(std::uint64_t least_ms, std::uint64_t most_ms) {
-        ::poll(nullptr, 0, static_cast<int>(least_ms + random_() % (most_ms - least_ms + 1)));
-    }
 
     WatchedGroup& watched_;
     test::SentinelGroup& group_;
-    std::mt19937_64 random_;
     std::size_t old_master_ = 0;
     std::size_t troubled_sentinel_ = 0;
     std::vector<Injected> injected_;

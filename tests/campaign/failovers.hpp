@@ -17,6 +17,8 @@ namespace kunci::campaign {
 
 /// How soon after a switch a holder knows of its loss, and a client gets a lock again. In nanoseconds.
 inline constexpr std::int64_t failover_delay = 300'000'000;
+/// The same after a cluster has replaced a killed or hung master. No node announces that, so a client must ask.
+inline constexpr std::int64_t failed_master_delay = 500'000'000;
 
 /// Whether a guard was told of a loss before its lease had run out. Only a server's reply can cause that.
 [[nodiscard]] inline bool was_told_by_a_server(const Tenure& tenure) {
@@ -66,12 +68,23 @@ class LostLocks {
             was_told_by_a_server(tenure) ? tenure.lost_at : std::max(tenure.entered, tenure.last_held);
         const std::vector<Failover>& all = history_.failovers;
         for (std::size_t i = 0; i < all.size() && all[i].begun <= needed_until; ++i) {
+            if (!all[i].concerns(tenure.lock) || all[i].ended < tenure.called) continue;
             if (i + 1 < all.size() && all[i + 1].begun <= tenure.entered) continue;
-            if (kept_until(tenure, all[i].from) != 0 && kept_until(tenure, all[i].to) <= needed_until) {
+            if (kept_until(tenure, all[i].from) != 0 && survived_until(tenure, all[i]) <= needed_until) {
                 return &all[i];
             }
         }
         return nullptr;
+    }
+
+    /// In a cluster, the key may have gone on from the new master to another one.
+    [[nodiscard]] std::int64_t survived_until(const Tenure& tenure, const Failover& failover) const {
+        std::int64_t until = kept_until(tenure, failover.to);
+        if (!history_.cluster || until == 0) return until;
+        for (const ServerTenure* key : tokens_.at(tenure.token).on_server) {
+            if (key->server != failover.from) until = std::max(until, kept_until(tenure, key->server));
+        }
+        return until;
     }
 
     const History& history_;
@@ -85,7 +98,8 @@ struct FailoverTimes {
     std::int64_t until_granted = 0;  ///< From when a new master could grant locks until each process had one.
 };
 
-/// The promises for a failover. Each time limit grows by as much as the machine stood still.
+/// The promises for a failover. Each time limit grows by as much as the machine stood still. In a
+/// cluster, the limit is `failed_master_delay`.
 ///
 /// - A guard that refreshes itself knows of a lost lock within `failover_delay` of the switch.
 /// - Any other holder of a lost lock believes in it until its lease ends. The old master neither grants nor
@@ -98,7 +112,7 @@ class FailoverRule {
         : history_{history}, lost_{lost}, violations_{violations} {}
 
     FailoverTimes check() {
-        if (history_.failovers.empty()) return times_;
+        if (!history_.has_replicas()) return times_;
         std::set<int> processes;
         for (const Tenure& each : history_.tenures) {
             processes.insert(each.process);
@@ -109,6 +123,7 @@ class FailoverRule {
                 check_kept(each);
             }
         }
+        if (history_.cluster) return times_;  // `ClusterRule` times every grant
         for (const Failover& each : history_.failovers) {
             for (const int process : processes) check_granted_again(each, process);
         }
@@ -139,7 +154,7 @@ class FailoverRule {
         if (was_told_by_a_server(tenure)) return violate("kept", tenure, "was told of a loss that was none");
         if (!tenure.auto_refresh || tenure.lost_at == 0) return;
         const auto was_in_the_way = [&](const Failover& each) {
-            return each.begun <= tenure.valid_until &&
+            return each.concerns(tenure.lock) && each.begun <= tenure.valid_until &&
                    !is_late(tenure.process, each.usable, tenure.valid_until);
         };
         const bool stood_still = paused(history_, tenure.process, tenure.valid_until - history_.ttl,
@@ -167,7 +182,8 @@ class FailoverRule {
     }
 
     [[nodiscard]] bool is_late(int process, std::int64_t from, std::int64_t to) const {
-        return to - from - paused(history_, process, from, to) > failover_delay;
+        return to - from - paused(history_, process, from, to) >
+               (history_.cluster ? failed_master_delay : failover_delay);
     }
 
     void violate(std::string rule, const Tenure& tenure, const std::string& what) {

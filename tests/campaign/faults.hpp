@@ -1,5 +1,6 @@
 #pragma once
 
+#include "cluster_schedule.hpp"
 #include "failover_schedule.hpp"
 #include "support/server_faults.hpp"
 #include "world.hpp"
@@ -261,7 +262,7 @@ struct FaultClass {
     std::string_view name;
     std::string_view what;
     bool replies_lost;
-    std::vector<FaultSchedule::Action> (*kinds)(FaultSchedule&);  ///< Null with sentinels.
+    std::vector<FaultSchedule::Action> (*kinds)(FaultSchedule&);  ///< Null with sentinels or a cluster.
     Scale scale = {};
 
     /// Whether a lock can stand it on so many servers: one that forgets must be outvoted.
@@ -324,12 +325,20 @@ inline constexpr std::array fault_classes{
                      .ttl = std::chrono::seconds{4},
                      .longest_stay = std::chrono::seconds{4},
                      .sentinels = true}},
+    FaultClass{"cluster",
+               "CLUSTER FAILOVER, slots moved quickly, slowly or atomically, a master killed or stopped",
+               true, nullptr,
+               Scale{.locks = locks_in_cluster,
+                     .ttl = std::chrono::seconds{4},
+                     .longest_stay = std::chrono::milliseconds{600},
+                     .cluster = true}},
 };
 
 /// Disturbs a world for so long: as many servers at a time as a quorum can miss, or the one that there is.
 [[nodiscard]] inline std::vector<Injected> disturb(World& world, const FaultClass& faults,
                                                    std::chrono::milliseconds time, std::uint64_t seed) {
     if (world.scale().sentinels) return FailoverSchedule{world.watched_group(), seed}.run(time);
+    if (world.scale().cluster) return ClusterSchedule{world.recorded_cluster(), seed}.run(time);
     Victims victims{world.scale().servers};
     std::vector<std::future<std::vector<Injected>>> schedules;
     for (std::size_t i = 0; i < std::max<std::size_t>(1, world.scale().servers / 2); ++i) {

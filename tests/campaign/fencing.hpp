@@ -24,6 +24,7 @@ namespace kunci::campaign {
 /// A lock that a failover has lost is not held, whatever its holder believes. So a gate may refuse that holder. It
 /// may also refuse the true holder, if the old master has given a later token. But tokens follow the servers'
 /// clock, which is the same for all here. So they stay unique, and larger than all that were granted before the call.
+/// In a cluster the counters are ahead of the clock, so nothing is asked of a lost lock's token there.
 class FencingRule {
   public:
     FencingRule(const History& history, const LostLocks& lost, std::vector<Violation>& violations)
@@ -35,8 +36,9 @@ class FencingRule {
             if (each.fenced) of_lock[each.lock].push_back(&each);
         }
         for (auto& [lock, tenures] : of_lock) {
-            check_unique(tenures);
             const auto is_lost = [this](const Tenure* each) { return lost_.lost_by(*each) != nullptr; };
+            if (history_.cluster) std::erase_if(tenures, is_lost);
+            check_unique(tenures);
             if (std::ranges::any_of(tenures, is_lost)) {
                 check_order(tenures, [](const Tenure* each) { return each->called; });
                 std::erase_if(tenures, is_lost);

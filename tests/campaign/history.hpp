@@ -3,14 +3,19 @@
 #include <kunci/fencing_token.hpp>
 
 #include "clock_record.hpp"
+#include "lock_names.hpp"
 #include "log.hpp"
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <iterator>
+#include <limits>
 #include <map>
+#include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -91,10 +96,12 @@ struct ServerRecord {
     std::vector<ServerTenure> tenures = {};
     std::vector<std::string> oddities = {};  ///< Writes that no lock does.
     std::size_t reservations = 0;            ///< How often a lock was reserved for a waiter.
+    std::size_t arrivals = 0;                ///< How often a held lock came from another master of a cluster.
 
     /// Adds what another server has written, or the same one in another life.
     void add(ServerRecord record, int server) {
         reservations += record.reservations;
+        arrivals += record.arrivals;
         for (ServerTenure& each : record.tenures) each.server = server;
         std::ranges::move(record.tenures, std::back_inserter(tenures));
         std::ranges::move(record.oddities, std::back_inserter(oddities));
@@ -117,14 +124,36 @@ struct Injected {
     std::int64_t to = 0;
 };
 
-/// The sentinels have replaced the master.
+/// The sentinels have replaced the master, or a cluster has replaced one that was killed or hung.
 struct Failover {
     int from = 0;               ///< The number of the old master.
     int to = 0;                 ///< That of the new one.
     std::int64_t begun = 0;     ///< Until then nothing was wrong with the old master.
-    std::int64_t switched = 0;  ///< The first sentinel named the new one.
+    std::int64_t switched = 0;  ///< The first sentinel named the new one, or all nodes of the cluster did.
     std::int64_t usable = 0;    ///< The new one had the replicas that `acknowledged_by` asks for.
+    /// The old master had stepped down. Only known in a cluster, as are the next two.
+    std::int64_t ended = std::numeric_limits<std::int64_t>::max();
+    std::set<int> homes = {};  ///< The old master had the slots of these locks.
+    bool lagged = false;       ///< The new one was cut off from it before.
+
+    [[nodiscard]] bool concerns(int lock) const { return homes.empty() || homes.contains(home_of(lock)); }
 };
+
+/// Slots of a cluster went to another master, in a way that must lose nothing.
+struct Move {
+    enum class Kind { failover, reshard, half_moved, atomic };
+    static constexpr std::array kinds{Kind::failover, Kind::reshard, Kind::half_moved, Kind::atomic};
+
+    Kind kind = Kind::reshard;
+    std::set<int> homes = {};  ///< The slots are those of these locks.
+    std::int64_t begun = 0;
+    std::int64_t ended = 0;
+};
+
+[[nodiscard]] inline std::string_view name_of(Move::Kind kind) {
+    constexpr std::array names{"CLUSTER FAILOVER", "a reshard", "a slow reshard", "an atomic migration"};
+    return names.at(static_cast<std::size_t>(kind));
+}
 
 struct History {
     std::vector<Tenure> tenures = {};
@@ -144,6 +173,12 @@ struct History {
     std::vector<std::string> keys_left = {};     ///< One TTL after everything had ended.
     /// If there are any, `servers` is 1, and `server` has the records of the master and all replicas.
     std::vector<Failover> failovers = {};
+    bool cluster = false;  ///< Then `servers` is 1, too, and `server` has the records of all nodes.
+    std::vector<Move> moves = {};
+    std::uint64_t needless_errors = 0;  ///< See `Log`.
+
+    /// Whether a key can go from one server to another.
+    [[nodiscard]] bool has_replicas() const { return cluster || !failovers.empty(); }
 
     /// So many servers must have a lock's key.
     [[nodiscard]] int quorum() const { return servers / 2 + 1; }

@@ -105,6 +105,7 @@ struct Log {
     std::atomic<std::uint64_t> refused;
     std::atomic<std::uint64_t> failed;
     std::atomic<std::uint64_t> cancelled;
+    std::atomic<std::uint64_t> needless_errors;  ///< `wrong_node`, or any error after a wait of 20 s.
     std::array<std::array<std::array<std::atomic<int>, max_locks>, max_threads>, max_processes>
         turns_in_settling;
     std::array<Instant, max_processes> clients_ended;  ///< When the locks of each process were destroyed.

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/companion_key.hpp>
 #include <kunci/scripts/queue_scripts.hpp>
 
 #include "history.hpp"
@@ -45,19 +46,25 @@ namespace kunci::campaign {
 
 /// What outlives a lock by a day: then its next fencing tokens are larger also if the clock was set back.
 [[nodiscard]] inline bool is_fencing_counter(std::string_view key) {
-    return key.starts_with("fence:{");
+    return key.starts_with("fence:");
 }
+
+/// A node of a cluster also writes when slots come and go.
+enum class Role { server, cluster_node };
 
 /// Puts tenures together from the writes.
 class RecordReader {
   public:
+    explicit RecordReader(Role role = Role::server) : role_{role} {}
+
     void apply(const std::vector<std::string>& write) {
-        if (write.size() > 1 && (is_fencing_counter(write[1]) || write[1].starts_with("waiters"))) return;
         const std::string name = upper(write.at(0));
+        if (role_ == Role::cluster_node && apply_move(name, write)) return;
+        if (name == "DEL" || name == "UNLINK")
+            return end_all(write, name == "DEL" ? End::deleted : End::expired);
+        if (write.size() > 1 && is_no_lock(write[1])) return;
         if (name == "SET") return set(write);
         if (name == "PEXPIREAT") return expire(write);
-        if (name == "DEL") return end(write, End::deleted);
-        if (name == "UNLINK") return end(write, End::expired);
         if (name != "SELECT" && name != "MULTI" && name != "EXEC") odd("an unexpected write", write);
     }
 
@@ -71,6 +78,11 @@ class RecordReader {
     [[nodiscard]] ServerRecord take() { return std::move(record_); }
 
   private:
+    /// `test::Cluster` writes the last kind to see whether its replicas are in sync.
+    [[nodiscard]] static bool is_no_lock(std::string_view key) {
+        return is_fencing_counter(key) || key.starts_with("waiters") || key.starts_with("lock:in-sync");
+    }
+
     [[nodiscard]] static std::string upper(std::string text) {
         std::ranges::transform(text, text.begin(), [](char c) {
             return c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c;
@@ -89,6 +101,50 @@ class RecordReader {
         record_.tenures.push_back({write[1], write[2], expiry, End::not_yet, expiry});
     }
 
+    /// Returns false if the write is no part of a slot's move.
+    [[nodiscard]] bool apply_move(const std::string& name, const std::vector<std::string>& write) {
+        // An atomic migration brings a key as a snapshot has it.
+        if (const auto imported = std::exchange(imported_, {}); !imported.empty()) {
+            if (name == "PEXPIREAT" && write.at(1) == imported[1]) {
+                set({"SET", imported[1], imported[2], "PXAT", write.at(2)});
+                return true;
+            }
+            odd("a lock without expiry", imported);
+        }
+        if (write.size() < 2 || is_no_lock(write[1])) return false;
+        if (name == "SET" && write.size() == 3) {
+            imported_ = write;
+        } else if (name.starts_with("RESTORE")) {
+            arrive(write);
+        } else if (name == "TRIMSLOTS") {
+            trim(write);
+        } else {
+            return name == "CLUSTER" || name == "FUNCTION";
+        }
+        return true;
+    }
+
+    // TRIMSLOTS RANGES 1 first last. Redis drops migrated slots so, where Valkey has an UNLINK for each key.
+    void trim(const std::vector<std::string>& write) {
+        std::vector<std::string> unlink{"UNLINK"};
+        for (const auto& [key, tenure] : current_) {
+            const std::string_view tag = kunci::detail::hash_tag_of(key);
+            const int slot = kunci::detail::crc16(tag.empty() ? key : tag) % kunci::detail::hash_slots;
+            for (std::size_t i = 3; i + 1 < write.size(); i += 2) {
+                if (slot >= std::stoi(write[i]) && slot <= std::stoi(write[i + 1])) unlink.push_back(key);
+            }
+        }
+        end_all(unlink, End::expired);
+    }
+
+    // RESTORE-ASKING key ms dump ABSTTL. The dump of a short string is its type, its length, and its bytes.
+    void arrive(const std::vector<std::string>& write) {
+        if (upper(write.back()) != "ABSTTL") return odd("a lock without expiry", {write.at(0), write.at(1)});
+        const std::string& dump = write.at(3);
+        ++record_.arrivals;
+        set({"SET", write[1], dump.substr(2, static_cast<unsigned char>(dump.at(1))), "PXAT", write[2]});
+    }
+
     // A reservation is no tenure: the next holder overwrites it.
     void reserve(const std::string& key) {
         current_.erase(key);
@@ -103,6 +159,13 @@ class RecordReader {
         if (expiry < current->last_expiry) odd("a refresh that shortens", write);
         current->last_expiry = expiry;
         ++current->refreshes;
+    }
+
+    // MIGRATE deletes all the keys that it has moved with one DEL.
+    void end_all(const std::vector<std::string>& write, End how) {
+        for (std::size_t i = 1; i < write.size(); ++i) {
+            if (!is_no_lock(write[i])) end({write[0], write[i]}, how);
+        }
     }
 
     void end(const std::vector<std::string>& write, End how) {
@@ -124,10 +187,12 @@ class RecordReader {
         record_.oddities.push_back(std::move(text));
     }
 
+    Role role_;
     ServerRecord record_;
     std::map<std::string, std::size_t> current_;  // by key
     std::set<std::string> reserved_;
     std::vector<std::string> restored_;  // the last SET of a snapshot
+    std::vector<std::string> imported_;  // a SET that lacks its PEXPIREAT yet
 };
 
 /// The words of one request of RESP.
@@ -174,11 +239,12 @@ void for_each_write(const std::filesystem::path& file, Apply apply) {
 }
 
 /// The same for a `recording_replica()`. Each full sync has left a snapshot, and a file with the writes after it.
-[[nodiscard]] inline ServerRecord read_replica_record(const std::string& directory) {
+[[nodiscard]] inline ServerRecord read_replica_record(const std::string& directory,
+                                                      Role role = Role::server) {
     const auto snapshots = files_in(directory, "base");
     ServerRecord record;
     for (const auto& [number, file] : files_in(directory, "incr")) {
-        RecordReader reader;
+        RecordReader reader{role};
         for_each_write(snapshots.at(number), [&](const auto& write) { reader.restore(write); });
         for_each_write(file, [&](const auto& write) { reader.apply(write); });
         record.add(reader.take(), 0);

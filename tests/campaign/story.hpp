@@ -88,7 +88,7 @@ class Story {
         constexpr const char* ends[] = {"in the end it is still there", "in the end it is deleted",
                                         "in the end it expires", "in the end it is overwritten"};
         const std::string token = " token " + short_form(key.token) +
-                                  (history_.failovers.empty() ? on(key.server) : named(key.server));
+                                  (history_.has_replicas() ? named(key.server) : on(key.server));
         tell(made_at(history_, key),
              "server: " + key.key + " is made with" + token + "; " + ends[static_cast<std::size_t>(key.end)]);
         tell(by_holders_clock(history_, key.last_expiry), "server: the last expiry of" + token + ", after " +
@@ -113,8 +113,8 @@ class Story {
         }
         for (const auto& each : history_.failovers) {
             if (each.switched < from || each.switched > to) continue;
-            tell(each.switched, "the sentinels switch from server " + std::to_string(each.from) +
-                                    " to server " + std::to_string(each.to));
+            tell(each.switched, "the switch from server " + std::to_string(each.from) + " to server " +
+                                    std::to_string(each.to));
         }
         for (const auto& each : history_.pauses) {
             if (each.to < from || each.from > to) continue;

@@ -4,6 +4,7 @@
 #include <kunci/kunci.hpp>
 
 #include "command_log.hpp"
+#include "lock_names.hpp"
 #include "log.hpp"
 #include "support/process_facts.hpp"
 
@@ -16,11 +17,13 @@
 #include <cstring>
 #include <functional>
 #include <iostream>
+#include <list>
 #include <memory>
 #include <optional>
 #include <random>
 #include <stop_token>
 #include <string>
+#include <string_view>
 #include <system_error>
 #include <thread>
 #include <utility>
@@ -58,9 +61,9 @@ class Worker {
         {
             std::vector<std::jthread> threads;
             for (int t = 0; t < settings_.threads; ++t) threads.emplace_back([this, t] { work(t); });
-            if (settings_.urls.front().find("+sentinel://") != std::string::npos) {
+            if (has_scheme("+sentinel://") || has_scheme("+cluster://")) {
                 threads.emplace_back([this] { probe(); });
-                threads.emplace_back([this] { hold_quietly(); });
+                threads.emplace_back([this] { has_scheme("+cluster://") ? hold_many() : hold_quietly(); });
             }
         }
         locks_.reset();
@@ -74,7 +77,12 @@ class Worker {
     [[nodiscard]] static std::chrono::milliseconds up_to(std::chrono::milliseconds most, Random& random) {
         return std::chrono::milliseconds{random() % static_cast<std::uint64_t>(most.count() + 1)};
     }
-    [[nodiscard]] static std::string key_of(int lock) { return "campaign-" + std::to_string(lock); }
+    [[nodiscard]] bool has_scheme(std::string_view end) const {
+        return settings_.urls.front().find(end) != std::string::npos;
+    }
+    [[nodiscard]] std::string key_of(int lock) const {
+        return has_scheme("+cluster://") ? name_in_cluster(lock) : name_of_lock(lock);
+    }
 
     [[nodiscard]] std::shared_ptr<LockOperations> make_locks() const {
         HiredisOptions how{.min_uptime = settings_.min_uptime};
@@ -126,32 +134,80 @@ class Worker {
     void hold_quietly() {
         Random random{settings_.seed};
         for_each_own_lock(*make_locks(), 1, [&](TenureLog& tenure, const LockGuard& guard) {
-            const std::stop_callback note{guard.stop_token(), [&] { note_loss(tenure, guard); }};
-            stay_for(settings_.ttl / 4 + up_to(settings_.ttl / 4, random), tenure, [&] {
-                const bool held = guard.held();
-                return std::pair{held, guard.valid_until()};
-            });
+            stay_for(settings_.ttl / 4 + up_to(settings_.ttl / 4, random), tenure,
+                     [&] { return state_of(guard); });
         });
     }
 
-    /// Keeps taking locks that nobody else wants, and calls `inside` in each. `series` is 0 or 1.
+    /// Shows whether locks outlast what happens to their slots, or are told of their loss. So it holds many
+    /// for longer than a failover takes. It has its own client, and never waits for a dead master.
+    void hold_many() {
+        const auto locks = make_locks();
+        std::list<OwnLock> held;
+        for (int lock = first_own(1); log_.phase == Phase::run; lock += own_lock_step) {
+            if (OwnLock& own = held.emplace_back(); !take_own(*locks, lock, 1, {.ttl = settings_.ttl}, own))
+                held.pop_back();
+            for (OwnLock& each : held) look(*each.tenure, [&] { return state_of(*each.guard); });
+            const auto too_old = now() - Duration{settings_.ttl + settings_.ttl / 4}.count();
+            for (; !held.empty() && held.front().tenure->entered < too_old; held.pop_front())
+                release_own(held.front());
+            ::poll(nullptr, 0, 100);
+        }
+        for (OwnLock& each : held) release_own(each);
+    }
+
+    /// A lock that nobody else wants.
+    struct OwnLock {
+        std::optional<LockGuard> guard;
+        TenureLog* tenure = nullptr;
+        std::optional<std::stop_callback<std::function<void()>>> note;
+    };
+
+    /// Keeps taking such locks, and calls `inside` in each. `series` is 0 or 1.
     template <typename Inside>
     void for_each_own_lock(LockOperations& locks, int series, Inside inside) {
-        const LockOptions how{.ttl = settings_.ttl,
-                              .wait_timeout = std::chrono::seconds{20},
-                              .retry_interval = std::chrono::milliseconds{10}};
-        constexpr int step = 2 * max_processes;
-        for (int lock = first_own_lock + 2 * settings_.process + series; log_.phase == Phase::run;
-             lock += step) {
-            const Asking asking{lock, settings_.threads + series, now(), true, how};
-            std::error_code error;
-            auto guard = locks.lock(key_of(lock), how, error);
-            TenureLog* tenure = guard ? enter(asking, guard->token()) : nullptr;
-            if (tenure == nullptr) continue;
-            tenure->valid_until = guard->valid_until().time_since_epoch().count();
-            inside(*tenure, *guard);
-            leave(*tenure, [&] { return end_scope(guard); });
+        for (int lock = first_own(series); log_.phase == Phase::run; lock += own_lock_step) {
+            const LockOptions how{.ttl = settings_.ttl,
+                                  .wait_timeout = std::chrono::seconds{20},
+                                  .retry_interval = std::chrono::milliseconds{10},
+                                  .fencing = has_scheme("+cluster://") && lock / own_lock_step % 4 == 0};
+            if (OwnLock own; take_own(locks, lock, series, how, own)) {
+                inside(*own.tenure, *own.guard);
+                release_own(own);
+            } else {
+                ++log_.needless_errors;
+            }
         }
+    }
+
+    [[nodiscard]] int first_own(int series) const {
+        return first_own_lock + 2 * settings_.process + series;
+    }
+
+    [[nodiscard]] bool take_own(LockOperations& locks, int lock, int series, const LockOptions& how,
+                                OwnLock& own) {
+        const Asking asking{lock, settings_.threads + series, now(), true, how};
+        std::error_code error;
+        own.guard = locks.lock(key_of(lock), how, error);
+        own.tenure = own.guard ? enter(asking, own.guard->token()) : nullptr;
+        if (own.tenure == nullptr) return false;
+        own.tenure->valid_until = own.guard->valid_until().time_since_epoch().count();
+        own.note.emplace(own.guard->stop_token(), [&own] { note_loss(*own.tenure, *own.guard); });
+        return true;
+    }
+
+    static void release_own(OwnLock& own) {
+        own.note.reset();
+        leave(*own.tenure, [&] {
+            std::error_code error;
+            const bool released = own.guard->release(error);
+            return result_of(released, error);
+        });
+    }
+
+    [[nodiscard]] static std::pair<bool, TimePoint> state_of(const LockGuard& guard) {
+        const bool held = guard.held();
+        return {held, guard.valid_until()};
     }
 
     static void note_loss(TenureLog& tenure, const LockGuard& guard) {
@@ -182,8 +238,7 @@ class Worker {
                                           [tenure, &guard] { note_loss(*tenure, *guard); }};
             stay(*tenure, random, [&] {
                 refresh_now_and_then(copy, random);
-                const bool held = guard->held();
-                return std::pair{held, guard->valid_until()};
+                return state_of(*guard);
             });
         }
         leave(*tenure, [&] {
@@ -307,16 +362,19 @@ class Worker {
     template <typename Ask>
     void stay_for(std::chrono::milliseconds time, TenureLog& tenure, Ask ask) const {
         const auto stay_until = SteadyClock::now() + time;
-        while (true) {
-            const auto before = SteadyClock::now();
-            const auto [held, valid_until] = ask();
-            // Noted also if it was over before the first look: from then on the loss is due to be told.
-            if (held || tenure.last_held == 0) tenure.valid_until = valid_until.time_since_epoch().count();
-            if (!held) return;
-            tenure.last_held = before.time_since_epoch().count();
-            if (before >= stay_until || log_.phase != Phase::run) return;
+        while (look(tenure, ask) && SteadyClock::now() < stay_until && log_.phase == Phase::run)
             ::poll(nullptr, 0, 1);
-        }
+    }
+
+    /// Asks once whether the lock is held, and notes a yes.
+    template <typename Ask>
+    static bool look(TenureLog& tenure, Ask ask) {
+        const auto before = now();
+        const auto [held, valid_until] = ask();
+        // Noted also if it was over before the first look: from then on the loss is due to be told.
+        if (held || tenure.last_held == 0) tenure.valid_until = valid_until.time_since_epoch().count();
+        if (held) tenure.last_held = before;
+        return held;
     }
 
     /// Ends the tenure by `release`, which returns how that went.
@@ -342,6 +400,7 @@ class Worker {
                         : error == Errc::cancelled ? log_.cancelled
                                                    : log_.failed;
         ++counter;
+        if (error == Errc::wrong_node) ++log_.needless_errors;
     }
 
     void settle(int thread) {

@@ -7,6 +7,7 @@
 #include "clock_record.hpp"
 #include "history.hpp"
 #include "log.hpp"
+#include "recorded_cluster.hpp"
 #include "server_record.hpp"
 #include "support/child_process.hpp"
 #include "support/redis_server.hpp"
@@ -40,6 +41,7 @@ struct Scale {
     std::chrono::milliseconds longest_stay = 3 * ttl;
     bool sentinels = false;  ///< The one server is a master with replicas and sentinels.
     int acknowledged_by = 0;
+    bool cluster = false;  ///< The one server is a cluster.
 };
 
 /// The programs that workers run.
@@ -49,7 +51,7 @@ struct Programs {
 };
 
 /// What faults are injected into: a server, or several that make a quorum, and worker processes that reach each of them
-/// through a relay of their own. Or a group with sentinels, which the workers reach directly.
+/// through a relay of their own. Or a group with sentinels or a cluster, which the workers reach directly.
 class World {
   public:
     World(Programs programs, const Scale& scale, std::uint64_t seed)
@@ -59,7 +61,8 @@ class World {
           log_path_{directory_.file("log")},
           log_{log_path_} {
         if (scale.sentinels) watched_ = std::make_unique<WatchedGroup>(scale.acknowledged_by);
-        for (std::size_t i = 0; i < scale.servers && !watched_; ++i) {
+        if (scale.cluster) cluster_ = std::make_unique<RecordedCluster>();
+        for (std::size_t i = 0; i < scale.servers && !watched_ && !cluster_; ++i) {
             servers_.push_back(std::make_unique<test::RedisServer>(recording_server()));
         }
         for (int i = 0; i < scale.processes; ++i) {
@@ -78,6 +81,8 @@ class World {
     }
     /// REQUIRES: the scale has sentinels.
     [[nodiscard]] WatchedGroup& watched_group() { return *watched_; }
+    /// REQUIRES: the scale has a cluster.
+    [[nodiscard]] RecordedCluster& recorded_cluster() { return *cluster_; }
     [[nodiscard]] test::WallClock& clock(std::size_t seat) { return *clocks_.at(seat); }
     [[nodiscard]] std::size_t seats() const { return seats_.size(); }
     [[nodiscard]] const Scale& scale() const { return scale_; }
@@ -152,6 +157,7 @@ class World {
         if (log_->is_full()) broken_.push_back("the log is full: what is not in it is not checked");
         history.server_clock = clock_watch_.end();
         history.without_turn = broken_;
+        history.needless_errors = log_->needless_errors;
         for (const auto& seat : seats_) note_turns(seat.number, history);
         for (std::size_t i = 0; i < servers_.size(); ++i) {
             test::RedisServer& server = *servers_[i];
@@ -162,6 +168,10 @@ class World {
         if (watched_) {
             note_keys_left(watched_->group().server(watched_->master()), history);
             watched_->end(history);
+        }
+        if (cluster_) {
+            for (test::ClusterNode* master : cluster_->masters()) note_keys_left(*master, history);
+            cluster_->end(history);
         }
         return history;
     }
@@ -209,6 +219,7 @@ class World {
                                            std::to_string(scale_.longest_stay.count()),
                                            std::to_string(scale_.acknowledged_by)};
         if (watched_) arguments.push_back(watched_->group().url());
+        if (cluster_) arguments.push_back(cluster_->cluster().url());
         for (const auto& relay : relays_[seat]) arguments.push_back(relay->url());
         seats_[seat].number = number;
         // Piped, so that its last words are heard.
@@ -237,7 +248,8 @@ class World {
     std::string log_path_;
     SharedLog log_;
     std::vector<std::unique_ptr<test::RedisServer>> servers_;
-    std::unique_ptr<WatchedGroup> watched_;  // instead of servers_
+    std::unique_ptr<WatchedGroup> watched_;     // instead of servers_
+    std::unique_ptr<RecordedCluster> cluster_;  // likewise
     std::mutex forgotten_mutex_;
     ServerRecord forgotten_;  // what servers wrote that have lost their data; guarded by forgotten_mutex_
     std::vector<std::vector<std::unique_ptr<test::Relay>>> relays_;  // by seat, then by server

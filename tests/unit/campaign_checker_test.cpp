@@ -615,10 +615,141 @@ TEST(CampaignChecker, asks_of_the_fencing_token_of_a_lost_lock_only_what_the_clo
     EXPECT_EQ(broken(history), Rules{}) << "the old master may have given its token later";
 }
 
+// ---- clusters ----
+
+/// The same failover in a cluster, where the old master has the slot of lock 0 only.
+History history_with_failed_master() {
+    auto history = history_with_failover();
+    history.cluster = true;
+    history.operation_timeout = 150 * ms;
+    history.failovers[0].ended = 2500 * ms;
+    history.failovers[0].homes = {0};
+    history.tenures[0].release_ended = 2202 * ms;
+    history.server.tenures[0].first_expiry = 5500;
+    return history;
+}
+
+/// One tenure, which moves from server 0 to server 1 and is released there.
+History history_with_move() {
+    History history{.ttl = 4000 * ms, .operation_timeout = 150 * ms, .cluster = true};
+    history.moves = {{Move::Kind::reshard, {0}, 2100 * ms, 2200 * ms}};
+    history.tenures = {history_with_failover().tenures[1]};
+    history.server.tenures = {{.token = token('b'), .last_expiry = 6050, .end = End::deleted, .server = 0},
+                              {.token = token('b'), .last_expiry = 6050, .end = End::deleted, .server = 1}};
+    return history;
+}
+
+TEST(CampaignChecker, lets_a_failed_master_excuse_only_its_own_slots_and_only_until_it_steps_down) {
+    EXPECT_EQ(broken(history_with_failed_master()), Rules{});
+    const Rules unexcused{"exclusion", "kept", "left behind"};
+
+    auto other_slot = history_with_failed_master();
+    other_slot.failovers[0].homes = {1};
+    EXPECT_EQ(broken(other_slot), unexcused);
+
+    auto long_ago = history_with_failed_master();
+    long_ago.failovers[0].begun = 800 * ms;
+    long_ago.failovers[0].switched = long_ago.failovers[0].usable = 900 * ms;
+    long_ago.failovers[0].ended = 1400 * ms;
+    EXPECT_EQ(broken(long_ago), unexcused);
+
+    auto moved = history_with_failed_master();
+    moved.failovers.clear();
+    moved.moves = {{Move::Kind::failover, {0}, 1000 * ms, 2000 * ms}};
+    EXPECT_EQ(broken(moved), unexcused);
+}
+
+TEST(CampaignChecker, does_not_take_a_lock_for_lost_that_has_moved_on_from_the_new_master) {
+    auto history = history_with_failed_master();
+    replicate_first(history, 2040);
+    EXPECT_EQ(broken(history), Rules{});
+    replicate_first(history, 5500);
+    history.server.tenures.back().server = 2;
+    EXPECT_EQ(broken(history), (Rules{"exclusion", "kept"}));
+}
+
+TEST(CampaignChecker, lets_only_a_lost_lock_share_its_fencing_token_in_a_cluster) {
+    auto history = history_with_failed_master();
+    for (Tenure& each : history.tenures) {
+        each.fenced = true;
+        each.fencing_token = FencingToken{7};
+    }
+    EXPECT_EQ(broken(history), Rules{}) << "the replica lacked the counter, too";
+    history.failovers[0].homes = {1};
+    EXPECT_TRUE(broken(history).contains("fencing, unique"));
+}
+
+TEST(CampaignChecker, finds_a_key_that_a_move_has_left_behind) {
+    auto history = history_with_move();
+    EXPECT_EQ(broken(history), Rules{});
+    history.server.tenures[0].end = End::expired;
+    EXPECT_EQ(broken(history), Rules{"left behind"});
+    history.moves[0].kind = Move::Kind::atomic;
+    EXPECT_EQ(broken(history), Rules{}) << "its source drops the key like an expired one";
+    history.server.tenures[1].end = End::expired;
+    history.tenures[0].release_result = ReleaseResult::scope_end;
+    EXPECT_EQ(broken(history), Rules{"left behind"});
+}
+
+TEST(CampaignChecker, finds_a_lock_that_was_gone_before_its_release_in_a_cluster) {
+    auto history = history_with_move();
+    history.tenures[0].release_result = ReleaseResult::no;
+    history.replies_lost = true;
+    EXPECT_EQ(broken(history), Rules{"kept"});
+    history.commands = {{.token = token('b'), .asked = Asked::release, .result = Result::unknown}};
+    EXPECT_EQ(broken(history), Rules{}) << "an earlier try may have deleted it";
+}
+
+TEST(CampaignChecker, finds_a_release_that_waits_for_a_half_moved_slot) {
+    auto history = history_with_move();
+    history.commands = {{.token = token('b'),
+                         .asked = Asked::release,
+                         .begun = 3201 * ms,
+                         .result = Result::reply,
+                         .answer = "TRYAGAIN"}};
+    EXPECT_EQ(broken(history), Rules{});
+    history.commands[0].begun += ms;
+    EXPECT_EQ(broken(history), Rules{"gap"});
+}
+
+TEST(CampaignChecker, finds_a_gap_and_a_needless_error_in_a_cluster) {
+    auto history = history_with_move();
+    history.tenures[0].called = 1749 * ms;
+    EXPECT_EQ(broken(history), Rules{}) << "somebody else may have held it";
+    history.tenures[0].lock = first_own_lock;
+    EXPECT_EQ(broken(history), Rules{"gap"});
+    history.failovers = {{.from = 2, .to = 3, .switched = 1550 * ms, .homes = {0}}};
+    EXPECT_EQ(broken(history), Rules{});
+    history.tenures[0].called = history.failovers[0].switched = 1549 * ms;
+    EXPECT_EQ(broken(history), Rules{"gap"});
+    history.tenures[0].called = 1749 * ms;
+    history.failovers[0].homes = {1};
+    history.needless_errors = 1;
+    EXPECT_EQ(broken(history), (Rules{"errors", "gap"}));
+}
+
+TEST(CampaignChecker, says_which_faults_of_a_cluster_have_met_no_lock) {
+    auto history = history_with_move();
+    const auto untested = [&] {
+        const Tokens tokens = tokens_of(history);
+        return untested_in_cluster(history, LostLocks{history, tokens});
+    };
+    history.moves.push_back({Move::Kind::failover, {0}, 2100 * ms, 2200 * ms});
+    history.moves.push_back({Move::Kind::half_moved, {0}, 2100 * ms, 2200 * ms});
+    history.moves.push_back({Move::Kind::half_moved, {0}, 2000 * ms, 2100 * ms});
+    history.tenures[0].fenced = true;
+    history.server.arrivals = history.server.reservations = 1;
+    EXPECT_EQ(untested(), std::vector<std::string>{});
+    history.failovers = {{.homes = {1}, .lagged = true}};
+    EXPECT_EQ(untested(), std::vector<std::string>{"a replica that was cut off lacked no lock"});
+    history.tenures[0].lock = 2;
+    EXPECT_EQ(untested().size(), 5U);
+}
+
 // ---- the server's record ----
 
-ServerRecord record_of(const std::vector<std::vector<std::string>>& writes) {
-    RecordReader reader;
+ServerRecord record_of(const std::vector<std::vector<std::string>>& writes, Role role = Role::server) {
+    RecordReader reader{role};
     for (const auto& each : writes) reader.apply(each);
     return reader.take();
 }
@@ -663,6 +794,32 @@ TEST(ServerRecordReader, goes_on_from_a_snapshot) {
     EXPECT_EQ(record.tenures[0].token, "a");
     EXPECT_EQ(record.tenures[0].last_expiry, 1500);
     EXPECT_TRUE(record.oddities.empty());
+}
+
+TEST(ServerRecordReader, follows_keys_that_a_cluster_moves) {
+    const auto record = record_of({{"RESTORE-ASKING", "lock:k", "1000", {"\0\2ab-checksum", 13}, "ABSTTL"},
+                                   {"PEXPIREAT", "lock:k", "1500"},
+                                   {"DEL", "fence:{lock:k}", "lock:k", "waiters:{lock:k}"}},
+                                  Role::cluster_node);
+    ASSERT_EQ(record.tenures.size(), 1U);
+    EXPECT_EQ(record.tenures[0].token, "ab");
+    EXPECT_EQ(record.tenures[0].end, End::deleted);
+    EXPECT_EQ(record.arrivals, 1U);
+    EXPECT_TRUE(record.oddities.empty());
+}
+
+TEST(ServerRecordReader, follows_an_atomic_migration_only_in_a_cluster) {
+    const std::vector<std::vector<std::string>> writes{{"SET", "lock:campaign-0", "a"},
+                                                       {"PEXPIREAT", "lock:campaign-0", "1000"},
+                                                       {"SET", "lock:k", "b", "PXAT", "1000"},
+                                                       {"TRIMSLOTS", "RANGES", "1", "7488", "7488"}};
+    EXPECT_EQ(record_of(writes).oddities.size(), 3U);
+    const auto record = record_of(writes, Role::cluster_node);
+    ASSERT_EQ(record.tenures.size(), 2U);
+    EXPECT_EQ(record.tenures[0].end, End::expired);
+    EXPECT_EQ(record.tenures[1].end, End::not_yet);
+    EXPECT_TRUE(record.oddities.empty());
+    EXPECT_EQ(record_of({writes[0], writes[2]}, Role::cluster_node).oddities.size(), 1U) << "without expiry";
 }
 
 TEST(ServerRecordReader, finds_what_no_lock_writes) {
