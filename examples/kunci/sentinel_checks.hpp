@@ -2,6 +2,7 @@
 
 // The checks of `kunci doctor` that judge what the sentinels of a Sentinel URL have said.
 
+#include <kunci/engine/sentinel/master_choice.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
@@ -25,19 +26,14 @@ namespace kunci::command {
 /// Compares the sentinels with each other, and finds out whether a failover could happen.
 class SentinelChecks {
   public:
-    /// `user`: the one for the sentinels.
+    /// `user`: the one for the sentinels. `views`: one for each host of `url`.
     SentinelChecks(RedisUrl url, std::string user, std::vector<SentinelView> views)
         : url_{std::move(url)}, user_{std::move(user)}, views_{std::move(views)} {
-        // The same choice as a connection makes: the greatest epoch, and then the most votes.
-        const auto rank = [this](const SentinelView& view) {
-            return std::pair{view.epoch(), those_naming(view.master).size()};
-        };
-        const SentinelView* best = nullptr;
-        for (const SentinelView& each : views_) {
-            if (!each.error && (best == nullptr || rank(each) > rank(*best))) best = &each;
-        }
-        if (best == nullptr) return;
-        agreeing_ = those_naming(best->master);
+        sentinel::MasterChoice choice{url_.hosts};
+        for (std::size_t i = 0; i < views_.size(); ++i)
+            static_cast<void>(choice.note(i, views_[i].answer(), TimePoint{}));
+        if (choice.master() == nullptr) return;
+        agreeing_ = those_naming(*choice.master());
         std::ranges::stable_sort(agreeing_, std::ranges::greater{}, &SentinelView::epoch);
     }
 

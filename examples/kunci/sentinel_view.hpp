@@ -3,6 +3,7 @@
 // Asks each sentinel by itself, for `kunci doctor`. A connection with a Sentinel URL hides which of them fail.
 
 #include <kunci/connection/host_and_port.hpp>
+#include <kunci/engine/sentinel/answer.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
@@ -60,6 +61,10 @@ struct SentinelView {
     /// It grows with each failover.
     [[nodiscard]] std::uint64_t epoch() const {
         return number_or_zero<std::uint64_t>(field_in(state, "config-epoch"));
+    }
+    [[nodiscard]] sentinel::Answer answer() const {
+        if (error) return sentinel::Trouble{};
+        return sentinel::Report{master, epoch()};
     }
     [[nodiscard]] bool has_flag(std::string_view flag) const {
         return field_in(state, "flags").find(flag) != std::string::npos;
