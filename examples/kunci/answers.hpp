@@ -7,6 +7,7 @@
 #include <kunci/kunci.hpp>
 
 #include "durations.hpp"
+#include "error_text.hpp"
 #include "messages.hpp"
 #include "options.hpp"
 
@@ -59,21 +60,6 @@ inline void print(const Json& document) {
 /// Throws what `error_of` returns.
 inline void check(const HiredisConnection& server, const Reply& reply, std::string_view expected = {}) {
     if (const auto error = error_of(server, reply, expected)) throw Error{*error};
-}
-
-/// Returns the message from the server or the system, without the description of the error code. That
-/// description says whether a command may have been executed, which is irrelevant to a query.
-[[nodiscard]] inline std::string text_of(const Error& error) {
-    std::string text = error.what();
-    const std::string code = ": " + error.code().message();
-    if (text.ends_with(code)) text.resize(text.size() - code.size());
-    return text;
-}
-
-/// Appends `error` to a line of errors, unless it is there already.
-inline void add_error(std::string& line, const Error& error) {
-    const std::string text = text_of(error);
-    if (line.find(text) == std::string::npos) line += (line.empty() ? "" : "; ") + text;
 }
 
 /// The result from one server, or the reason why there is none.

@@ -7,6 +7,7 @@
 #include "command_line.hpp"
 #include "durations.hpp"
 #include "environment.hpp"
+#include "error_text.hpp"
 #include "messages.hpp"
 #include "options.hpp"
 
@@ -247,6 +248,9 @@ int main(int argc, char** argv) {
     } catch (const std::invalid_argument& error) {
         say(error.what());
         return exit_code::usage;
+    } catch (const kunci::Error& error) {
+        say(message_of(error));
+        return exit_code::trouble;
     } catch (const std::exception& error) {
         say(error.what());
         return exit_code::trouble;

@@ -38,21 +38,13 @@ inline void hide_password(std::span<char> text) {
     return detail::escaped(bytes);
 }
 
-/// Replaces the library's advice on the sentinels' password with what a user of the command can do.
-[[nodiscard]] inline std::string in_own_terms(std::string message) {
-    constexpr std::string_view option = "set sentinel_password";
-    for (std::size_t at = 0; (at = message.find(option, at)) != std::string::npos;)
-        message.replace(at, option.size(), "set KUNCI_SENTINEL_PASSWORD");
-    return message;
-}
-
 /// Prints one line to stderr. A single write keeps the lines of several processes from mixing. If stderr is
 /// full, the line is dropped so that the caller does not block. Adds the prefix "kunci: " unless the text has
 /// it already, as the library's error messages do.
 inline void say(std::string_view text) {
     constexpr std::string_view name = "kunci: ";
     std::string line{name};
-    line += in_own_terms(printable(text.starts_with(name) ? text.substr(name.size()) : text));
+    line += printable(text.starts_with(name) ? text.substr(name.size()) : text);
     line += '\n';
     pollfd interest{STDERR_FILENO, POLLOUT, 0};
     if (::poll(&interest, 1, 0) == 0) return;

@@ -110,7 +110,7 @@ int release(const ReleaseOptions& options) {
         }
         return released ? 0 : exit_code::failure;
     } catch (const Error& error) {
-        if (options.json) print({{"key", options.key}, {"released", nullptr}, {"error", error.what()}});
+        if (options.json) print({{"key", options.key}, {"released", nullptr}, {"error", message_of(error)}});
         throw;
     }
 }

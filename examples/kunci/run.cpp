@@ -52,7 +52,7 @@ using namespace std::chrono_literals;
 }
 
 [[nodiscard]] std::string reason_of(const Event& event) {
-    const std::string detail{event.detail};
+    const std::string detail = in_own_terms(event.error, std::string{event.detail});
     if (detail.empty()) return event.error.message();
     return is_misleading(event.error) ? detail : event.error.message() + ": " + detail;
 }
@@ -290,7 +290,7 @@ int run(const RunOptions& given) {
     } catch (const LockAcquisitionFailed&) {
         return options.busy_exit_code;
     } catch (const Error& trouble) {
-        say(is_misleading(trouble.code()) ? text_of(trouble) : trouble.what());
+        say(is_misleading(trouble.code()) ? text_of(trouble) : message_of(trouble));
         return options.trouble_exit_code;
     } catch (const std::system_error& trouble) {
         say(trouble.what());
