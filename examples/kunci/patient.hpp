@@ -83,9 +83,8 @@ class Patient {
 [[nodiscard]] inline std::string remedy_for_master(const Error& error) {
     if (error.code() == Errc::read_only) return "a failover may be under way: try again in ten seconds";
     if (error.code() != Errc::unreachable && error.code() != Errc::maybe_executed) return remedy(error);
-    return "if it is down, a failover should follow: try again in a minute; if it is up, the sentinels name "
-           "an "
-           "address that this machine cannot reach";
+    return "if it is down, a failover should follow: try again in a minute; "
+           "if it is up, the sentinels name an address that this machine cannot reach";
 }
 
 }  // namespace kunci::command

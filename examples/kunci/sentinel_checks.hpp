@@ -113,9 +113,8 @@ class SentinelChecks {
         if (error.code() == Errc::acl_denied)
             return grant_on_sentinels(" +sentinel|master +sentinel|get-master-addr-by-name");
         if (error.code() == Errc::not_permitted) {
-            return "set KUNCI_SENTINEL_PASSWORD and KUNCI_SENTINEL_USER to what it wants; those in the URL "
-                   "are "
-                   "only for the master";
+            return "set KUNCI_SENTINEL_PASSWORD and KUNCI_SENTINEL_USER to what it wants; "
+                   "those in the URL are only for the master";
         }
         if (error.code() == Errc::tls_failed) return remedy(error);
         if (error.code() == Errc::misconfigured)
