@@ -14,6 +14,7 @@
 #include <nlohmann/json.hpp>
 
 #include <algorithm>
+#include <charconv>
 #include <chrono>
 #include <future>
 #include <iostream>
@@ -60,6 +61,14 @@ inline void print(const Json& document) {
 /// Throws what `error_of` returns.
 inline void check(const HiredisConnection& server, const Reply& reply, std::string_view expected = {}) {
     if (const auto error = error_of(server, reply, expected)) throw Error{*error};
+}
+
+/// Returns 0 unless `digits` begins with a number that fits.
+template <typename Number>
+[[nodiscard]] Number number_or_zero(std::string_view digits) {
+    Number number = 0;
+    std::from_chars(digits.data(), digits.data() + digits.size(), number);
+    return number;
 }
 
 /// The result from one server, or the reason why there is none.

@@ -14,7 +14,6 @@
 #include "server_set.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -94,12 +93,8 @@ struct LockState {
 
 [[nodiscard]] inline std::int64_t last_fencing_token(const Copies& counter) {
     std::int64_t last = 0;
-    for (const Copy& copy : counter.found) {
-        const std::string digits = copy.value.value_or("");
-        std::int64_t number = 0;
-        std::from_chars(digits.data(), digits.data() + digits.size(), number);
-        last = (std::max)(last, number);
-    }
+    for (const Copy& copy : counter.found)
+        last = (std::max)(last, number_or_zero<std::int64_t>(copy.value.value_or("")));
     return last;
 }
 

@@ -11,7 +11,6 @@
 #include "options.hpp"
 #include "servers.hpp"
 
-#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <future>
@@ -29,14 +28,6 @@ namespace kunci::command {
         if (parts[i].text() == name) return parts[i + 1].text();
     }
     return {};
-}
-
-/// Returns 0 unless `digits` begins with a number that fits.
-template <typename Number>
-[[nodiscard]] Number number_or_zero(const std::string& digits) {
-    Number number = 0;
-    std::from_chars(digits.data(), digits.data() + digits.size(), number);
-    return number;
 }
 
 /// Returns `asked`, and the others from its reply to SENTINEL SENTINELS.
