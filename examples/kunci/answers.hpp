@@ -55,7 +55,8 @@ inline void print(const Json& document) {
     const std::string_view word = server_error_word(reply.text());
     if (!reply.is(Reply::Kind::error) || word == expected) return std::nullopt;
     return Error{not_executed_error(word).value_or(Errc::server_refused),
-                 "redis at " + server.address() + ": " + reply.text()};
+                 "redis at " + server.address() + ": " + reply.text() +
+                     (word == "MOVED" ? "; this is a cluster: write redis+cluster://" : "")};
 }
 
 /// Throws what `error_of` returns.
@@ -78,23 +79,28 @@ struct Answer {
     std::string error = {};
 };
 
-/// Calls `use` with the URL of each server. The calls run concurrently, so a dead server does not delay the
-/// others.
+/// Returns the result of `use` for each of `items`. The calls run concurrently, so a dead server does not
+/// delay the others.
+template <typename Item, typename Use, typename Value = std::invoke_result_t<Use, const Item&>>
+[[nodiscard]] std::vector<Value> concurrently(const std::vector<Item>& items, const Use& use) {
+    std::vector<std::future<Value>> in_flight;
+    for (const Item& item : items)
+        in_flight.push_back(std::async(std::launch::async, [&use, &item] { return use(item); }));
+    std::vector<Value> values;
+    for (auto& each : in_flight) values.push_back(each.get());
+    return values;
+}
+
+/// Calls `use` with the URL of each server, concurrently.
 template <typename Use, typename Value = std::invoke_result_t<Use, const std::string&>>
 std::vector<Answer<Value>> for_each_server(const ServerOptions& servers, Use use) {
-    std::vector<std::future<Answer<Value>>> in_flight;
-    for (const std::string& url : servers.urls) {
-        in_flight.push_back(std::async(std::launch::async, [&use, &url]() -> Answer<Value> {
-            try {
-                return {.value = use(url)};
-            } catch (const Error& error) {
-                return {.error = text_of(error)};
-            }
-        }));
-    }
-    std::vector<Answer<Value>> answers;
-    for (auto& each : in_flight) answers.push_back(each.get());
-    return answers;
+    return concurrently(servers.urls, [&use](const std::string& url) -> Answer<Value> {
+        try {
+            return {.value = use(url)};
+        } catch (const Error& error) {
+            return {.error = text_of(error)};
+        }
+    });
 }
 
 }  // namespace kunci::command

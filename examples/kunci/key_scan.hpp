@@ -3,12 +3,15 @@
 #include <kunci/kunci.hpp>
 
 #include "answers.hpp"
+#include "cluster_view.hpp"
 #include "history.hpp"
 #include "last_runs.hpp"
 #include "messages.hpp"
 #include "options.hpp"
 #include "server_set.hpp"
+#include "servers.hpp"
 #include "slots.hpp"
+#include "url_text.hpp"
 
 #include <algorithm>
 #include <array>
@@ -37,13 +40,11 @@ class KeyScan {
     [[nodiscard]] Result run() {
         Result result;
         for (std::size_t server = 0; server < servers_.size(); ++server) {
-            try {
-                scan(servers_[server]);
-                ++result.servers_read;
-            } catch (const Error& error) {
-                add_error(result.errors, error);
-            }
+            const RedisUrl url = parse_redis_url(options_.servers.urls[server]);
+            const auto scan_server = [&] { scan(servers_[server]); };
+            if (url.is_cluster() ? scan_cluster(url) : succeeds(scan_server)) ++result.servers_read;
         }
+        result.errors = errors_;
         if (shows_progress_) show_progress("");
         result.is_cut_off = keys_.size() > options_.limit;
         result.keys.assign(keys_.begin(), keys_.end());
@@ -53,6 +54,28 @@ class KeyScan {
 
   private:
     static constexpr std::size_t per_command = 1000;
+
+    /// Calls `step`. If that throws an `Error`, notes it and returns false.
+    [[nodiscard]] bool succeeds(const auto& step) {
+        try {
+            step();
+            return true;
+        } catch (const Error& error) {
+            add_error(errors_, error);
+            return false;
+        }
+    }
+
+    /// SCAN finds only the keys of one node, so each master is asked. Returns true if all have answered.
+    [[nodiscard]] bool scan_cluster(const RedisUrl& url) {
+        std::vector<HostAndPort> masters;
+        bool is_whole = succeeds([&] { masters = find_masters(url, options_.servers); });
+        for (const HostAndPort& each : masters) {
+            HiredisConnection master = connect(direct_url(each, url), options_.servers);
+            if (!succeeds([&] { scan(master); })) is_whole = false;
+        }
+        return is_whole;
+    }
 
     void scan(HiredisConnection& server) {
         const std::string pattern = literally(servers_.key_prefix()) + '*';
@@ -111,6 +134,7 @@ class KeyScan {
     ServerSet& servers_;
     const StatusOptions& options_;
     std::set<std::string> keys_;
+    std::string errors_;
     std::size_t searched_ = 0;
     TimePoint next_report_ = SteadyClock::now() + report_interval;
     bool shows_progress_ = false;

@@ -204,6 +204,7 @@ class Subcommands {
         CLI::App& added = *app.add_subcommand(name, help);
         add_servers(added, options.servers);
         added.footer(
+            "With Redis Cluster: --redis redis+cluster://HOST,HOST,HOST\n"
             "With Redis Sentinel: --redis redis+sentinel://HOST,HOST,HOST/MASTER-NAME\n"
             "The sentinels' own login: $KUNCI_SENTINEL_USER, $KUNCI_SENTINEL_PASSWORD");
         added.callback([this, &options, act] {

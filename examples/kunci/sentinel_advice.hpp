@@ -9,9 +9,9 @@
 #include "findings.hpp"
 #include "info_checks.hpp"
 #include "patient.hpp"
-#include "sentinel_url.hpp"
 #include "sentinel_view.hpp"
 #include "servers.hpp"
+#include "url_text.hpp"
 
 #include <cstdint>
 #include <optional>

@@ -10,8 +10,8 @@
 #include "durations.hpp"
 #include "findings.hpp"
 #include "patient.hpp"
-#include "sentinel_url.hpp"
 #include "sentinel_view.hpp"
+#include "url_text.hpp"
 
 #include <algorithm>
 #include <chrono>

@@ -13,7 +13,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <future>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -129,15 +128,9 @@ class SentinelInterview {
 /// Asks all sentinels of `url` at once, so that a dead one does not delay the others.
 [[nodiscard]] inline std::vector<SentinelView> ask_sentinels(const RedisUrl& url,
                                                              const ServerOptions& servers) {
-    std::vector<std::future<SentinelView>> in_flight;
-    for (const HostAndPort& each : url.hosts) {
-        in_flight.push_back(std::async(std::launch::async, [&] {
-            return SentinelInterview{each, url, servers}.run();
-        }));
-    }
-    std::vector<SentinelView> views;
-    for (auto& each : in_flight) views.push_back(each.get());
-    return views;
+    return concurrently(url.hosts, [&](const HostAndPort& each) {
+        return SentinelInterview{each, url, servers}.run();
+    });
 }
 
 }  // namespace kunci::command

@@ -3,7 +3,7 @@
 #include <kunci/hiredis.hpp>
 
 #include "options.hpp"
-#include "sentinel_url.hpp"
+#include "url_text.hpp"
 
 #include <string>
 
@@ -23,10 +23,11 @@ namespace kunci::command {
     HiredisOptions& options = servers.connection;
     options.min_uptime = {};
     options.acknowledged_by = 0;
-    std::string login =
-        percent_encoded(options.sentinel_user) + ':' + percent_encoded(options.sentinel_password);
-    login = login == ":" ? "" : login + '@';
-    return connect((tls ? "rediss://" : "redis://") + login + sentinel.text(), servers);
+    RedisUrl login;
+    login.tls = tls;
+    login.user = options.sentinel_user;
+    login.password = options.sentinel_password;
+    return connect(direct_url(sentinel, login), servers);
 }
 
 }  // namespace kunci::command

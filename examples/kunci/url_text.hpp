@@ -1,0 +1,61 @@
+#pragma once
+
+// Writes URLs, for advice and for connections to single servers.
+
+#include <kunci/adapters/hiredis/redis_url.hpp>
+#include <kunci/connection/host_and_port.hpp>
+
+#include <cctype>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace kunci::command {
+
+/// Escapes every byte that has a meaning in a URL or in a shell.
+[[nodiscard]] inline std::string percent_encoded(std::string_view bytes) {
+    constexpr std::string_view digits = "0123456789ABCDEF";
+    std::string text;
+    for (const char c : bytes) {
+        const auto byte = static_cast<unsigned char>(c);
+        const bool is_plain = std::isalnum(byte) != 0 || c == '-' || c == '_' || c == '.';
+        text += is_plain ? std::string{c} : std::string{'%', digits[byte / 16U], digits[byte % 16U]};
+    }
+    return text;
+}
+
+/// Returns "host:port,host:port".
+[[nodiscard]] inline std::string comma_separated(const std::vector<HostAndPort>& hosts) {
+    std::string text;
+    for (const HostAndPort& each : hosts) text += (text.empty() ? "" : ",") + each.text();
+    return text;
+}
+
+/// Returns a URL for advice, with the TLS and user of `old`. "PASSWORD" stands for its password.
+/// `kind`: "+cluster", "+sentinel" or empty.
+[[nodiscard]] inline std::string advised_url(const RedisUrl& old, std::string_view kind,
+                                             const std::vector<HostAndPort>& hosts) {
+    std::string text = (old.tls ? "rediss" : "redis") + std::string{kind} + "://";
+    if (old.has_credentials())
+        text += percent_encoded(old.user) + (old.password.empty() ? "@" : ":PASSWORD@");
+    return text + comma_separated(hosts);
+}
+
+/// Like `advised_url`, and with the db of `old`.
+[[nodiscard]] inline std::string sentinel_url(const RedisUrl& old, const std::vector<HostAndPort>& sentinels,
+                                              std::string_view master_name) {
+    const std::string text = advised_url(old, "+sentinel", sentinels) + '/' + percent_encoded(master_name);
+    return old.database == 0 ? text : text + '/' + std::to_string(old.database);
+}
+
+/// Returns the URL of `server` alone, with the TLS, user and password of `login`. It must not be shown.
+[[nodiscard]] inline std::string direct_url(const HostAndPort& server, const RedisUrl& login) {
+    std::string text = login.tls ? "rediss://" : "redis://";
+    if (login.has_credentials())
+        text += percent_encoded(login.user) + ':' + percent_encoded(login.password) + '@';
+    const std::string host = percent_encoded(server.host);  // it may come from a server's reply
+    const bool is_ipv6 = server.host.find(':') != std::string::npos;
+    return text + (is_ipv6 ? '[' + host + ']' : host) + ':' + std::to_string(server.port);
+}
+
+}  // namespace kunci::command
