@@ -131,6 +131,7 @@ set(faults_tests
     waiting_test.cpp)
 
 set(command_tests
+    cluster_test.cpp
     command_line_test.cpp
     complaints_test.cpp
     cron_test.cpp

@@ -4,6 +4,7 @@
 
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/engine/cluster/slot_ranges.hpp>
+#include <kunci/engine/cluster/table_answer.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
@@ -17,7 +18,7 @@
 #include <set>
 #include <stdexcept>
 #include <string>
-#include <utility>
+#include <variant>
 #include <vector>
 
 namespace kunci::command {
@@ -33,17 +34,20 @@ using SlotRanges = std::vector<cluster::SlotRange>;
     return masters;
 }
 
-/// Returns nothing unless `reply` is a slot table whose masters can be written in a URL.
-[[nodiscard]] inline std::optional<SlotRanges> slot_ranges_in(const Reply& reply,
-                                                              const std::string& asked_host) try {
-    std::optional<SlotRanges> ranges = cluster::parse_slots(reply, asked_host);
-    if (!ranges) return std::nullopt;
-    for (const HostAndPort& each : masters_in(*ranges))
-        static_cast<void>(parse_redis_url(direct_url(each, {})));
+/// Like `cluster::answer_in`, but sorts the ranges, and refuses a master that cannot be written in a URL.
+[[nodiscard]] inline cluster::Answer table_in(const Reply& reply, const std::string& asked_host) {
+    cluster::Answer answer = cluster::answer_in(reply, asked_host);
+    SlotRanges* ranges = std::get_if<SlotRanges>(&answer);
+    if (ranges == nullptr) return answer;
     std::ranges::sort(*ranges, {}, &cluster::SlotRange::first);
-    return ranges;
-} catch (const std::invalid_argument&) {
-    return std::nullopt;
+    for (const HostAndPort& each : masters_in(*ranges)) {
+        try {
+            static_cast<void>(parse_redis_url(direct_url(each, {})));
+        } catch (const std::invalid_argument&) {
+            return cluster::Trouble{Errc::bad_reply, "it names a master at " + each.text()};
+        }
+    }
+    return answer;
 }
 
 /// Returns the IDs of the masters and replicas in a reply to CLUSTER SLOTS.
@@ -70,18 +74,15 @@ struct SeedView {
     servers.connection.min_uptime = {};
     servers.connection.acknowledged_by = 0;
     HiredisConnection node = connect(direct_url(seed, url), servers);
-    const std::string where = "redis at " + node.address() + ": ";
     SeedView view{seed};
     try {
         const Reply reply = ask(node, servers.client.operation_timeout, {"CLUSTER", "SLOTS"});
-        view.lacks_cluster_mode = reply.text().find("cluster support disabled") != std::string::npos ||
-                                  reply.text().starts_with("ERR unknown command");
-        if (view.lacks_cluster_mode) throw Error{Errc::misconfigured, where + "it is not in cluster mode"};
-        check(node, reply);
-        std::optional<SlotRanges> ranges = slot_ranges_in(reply, seed.host);
-        if (!ranges) throw Error{Errc::bad_reply, where + "the answer to CLUSTER SLOTS is not understood"};
-        if (ranges->empty()) throw Error{Errc::cluster_down, where + "it knows no master with slots"};
-        view.ranges = std::move(*ranges);
+        const cluster::Answer answer = table_in(reply, seed.host);
+        if (const auto* trouble = std::get_if<cluster::Trouble>(&answer)) {
+            view.lacks_cluster_mode = reply.is(Reply::Kind::error) && trouble->code == Errc::misconfigured;
+            throw Error{trouble->code, "redis at " + node.address() + ": " + trouble->why};
+        }
+        view.ranges = std::get<SlotRanges>(answer);
         view.node_ids = node_ids_in(reply);
     } catch (const Error& error) {
         view.error = error;

@@ -1,12 +1,15 @@
 // `kunci doctor`: checks whether the servers are fit for locks, and gives advice if not. The checks of a
-// single server are in examination.hpp.
+// single server are in examination.hpp, and those of a whole cluster in cluster_checks.hpp.
 
 #include "answers.hpp"
+#include "cluster_checks.hpp"
+#include "cluster_view.hpp"
 #include "examination.hpp"
 #include "findings.hpp"
 #include "options.hpp"
 
 #include <algorithm>
+#include <cstddef>
 #include <iomanip>
 #include <iostream>
 #include <set>
@@ -19,21 +22,40 @@ namespace kunci::command {
 
 namespace {
 
+/// Returns a diagnosis of the cluster as a whole, and then one of each master.
+[[nodiscard]] std::vector<Diagnosis> examine_cluster(const std::string& url, const ServerOptions& servers) {
+    const RedisUrl parts = parse_redis_url(url);
+    const auto ask_one = [&](const HostAndPort& seed) { return ask_seed(seed, parts, servers); };
+    const ClusterChecks checks{parts, concurrently(parts.hosts, ask_one)};
+    Diagnosis whole{.address = parts.address(), .findings = checks.run()};
+    if (checks.ranges().empty()) whole.error = whole.findings.front().found;
+    std::vector<Diagnosis> all = concurrently(masters_in(checks.ranges()), [&](const HostAndPort& master) {
+        ClusterShare share{url, checks.ranges()};
+        std::erase_if(share.ranges, [&](const cluster::SlotRange& each) { return each.master != master; });
+        return Examination{direct_url(master, parts), servers, std::move(share)}.examine();
+    });
+    all.insert(all.begin(), std::move(whole));
+    return all;
+}
+
 [[nodiscard]] std::vector<Diagnosis> examine_each(const ServerOptions& servers) {
+    const auto examine = [&](const std::string& url) -> std::vector<Diagnosis> {
+        if (parse_redis_url(url).is_cluster()) return examine_cluster(url, servers);
+        return {Examination{url, servers}.examine()};
+    };
     std::vector<Diagnosis> diagnoses;
-    const auto examine = [&](const std::string& url) { return Examination{url, servers}.examine(); };
-    for (auto& answer : for_each_server(servers, examine)) {
+    for (const auto& answer : for_each_server(servers, examine)) {
         if (!answer.value) throw std::runtime_error(answer.error);
-        diagnoses.push_back(std::move(*answer.value));
+        diagnoses.insert(diagnoses.end(), answer.value->begin(), answer.value->end());
     }
     return diagnoses;
 }
 
-/// Runs the checks that concern the set of servers as a whole.
-[[nodiscard]] Findings compare(const std::vector<Diagnosis>& servers) {
+/// Runs the checks that concern the set of servers as a whole. `votes`: the number of URLs.
+[[nodiscard]] Findings compare(const std::vector<Diagnosis>& servers, std::size_t votes) {
     Findings findings;
-    if (servers.size() % 2 == 0) {
-        findings.push_back({Grade::bad, "number", std::to_string(servers.size()) + " servers make no quorum",
+    if (votes % 2 == 0) {
+        findings.push_back({Grade::bad, "number", std::to_string(votes) + " servers make no quorum",
                             "use one, or three, or five"});
     }
     std::set<std::string> known;
@@ -80,7 +102,7 @@ void print_findings(const std::string& title, const Findings& findings) {
 
 int doctor(const DoctorOptions& options) {
     const std::vector<Diagnosis> servers = examine_each(options.servers);
-    const Findings together = compare(servers);
+    const Findings together = compare(servers, options.servers.urls.size());
     const auto is_bad = [](const Finding& each) { return each.grade == Grade::bad; };
     const auto is_fit = [&](const Diagnosis& server) {
         return std::ranges::none_of(server.findings, is_bad);

@@ -3,6 +3,7 @@
 #include <kunci/error.hpp>
 
 #include "answers.hpp"
+#include "cluster_node_checks.hpp"
 #include "findings.hpp"
 #include "info_checks.hpp"
 #include "options.hpp"
@@ -13,6 +14,7 @@
 #include "sentinel_checks.hpp"
 #include "sentinel_view.hpp"
 #include "trial_checks.hpp"
+#include "url_text.hpp"
 
 #include <cstddef>
 #include <exception>
@@ -22,18 +24,13 @@
 
 namespace kunci::command {
 
-/// What `kunci doctor` has found on one server.
-struct Diagnosis {
-    std::string address;
-    std::string run_id = {};  ///< Empty if the server does not report it.
-    Findings findings = {};
-    std::string error = {};  ///< Why the examination ended early. Empty if it completed.
-};
-
 /// Runs the checks on one server, in order. Skips the checks whose result would be misleading on that server.
 class Examination {
   public:
-    Examination(const std::string& url, const ServerOptions& servers) : patient_{url, servers} {}
+    /// The arguments are those of `Patient`.
+    Examination(const std::string& url, const ServerOptions& servers,
+                std::optional<ClusterShare> share = std::nullopt)
+        : patient_{url, servers, std::move(share)} {}
 
     /// Turns an exception into a finding, so that a failure does not hide the findings on other servers.
     [[nodiscard]] Diagnosis examine() {
@@ -72,8 +69,12 @@ class Examination {
         }
         add(check_clock(patient_));
         const bool is_replica = info && info->is_replica();
-        if (info && info->is_cluster_node() && !is_replica && !passes(check_cluster(patient_))) return;
-        if (!has_rights(is_replica) || is_replica) return;
+        if (patient_.is_cluster_master()) {
+            add(check_moves(patient_));
+        } else if (info && info->is_cluster_node() && !is_replica) {
+            if (!passes(check_single_node(patient_, *info))) return;
+        }
+        if (!has_rights(is_replica) || is_replica || !patient_.keeps_locks()) return;
         add(check_locks(patient_));
         for (const Finding& finding : check_optional_rights(patient_)) add(finding);
         add(check_database(patient_));
@@ -81,15 +82,31 @@ class Examination {
 
     void check_replication(const Info& info) {
         const auto wanted = static_cast<std::size_t>(patient_.options().connection.acknowledged_by);
-        const bool expects_failover = (has_sentinels_ || wanted > 0) && !info.is_replica();
-        add(check_role(info, expects_failover));
+        const bool has_successor =
+            has_sentinels_ || (patient_.is_cluster_master() && replicas_online(info) > 0);
+        const bool expects_failover = (has_successor || wanted > 0) && !info.is_replica();
+        Finding role = check_role(info, expects_failover);
+        if (info.is_replica() && info.is_cluster_node()) role.advice = advice_on_cluster_replica(info);
+        add(role);
+        if (patient_.is_cluster_master() && !info.is_replica()) add(check_successors(info));
         if (expects_failover) add(check_acknowledgement(info, wanted));
         if (has_sentinels_) add(check_lone_master(info));
         add(check_min_replicas(info));
     }
 
+    [[nodiscard]] std::string advice_on_cluster_replica(const Info& info) {
+        if (patient_.is_cluster_master()) return "a failover may be under way: try again in ten seconds";
+        return cluster_url_advice(patient_, info);
+    }
+
     [[nodiscard]] std::string advice_on(const Error& error) const {
-        if (has_sentinels_) return remedy_for_master(error);
+        if (has_sentinels_) return remedy_for_master(error, "sentinels");
+        if (patient_.is_cluster_master()) return remedy_for_master(error, "nodes");
+        if (text_of(error).find("not allowed in cluster mode") != std::string::npos) {
+            const RedisUrl url = patient_.url();
+            return "a cluster has only db 0: write " +
+                   advised_url(url, "+cluster", {{url.is_unix_socket() ? "HOST" : url.host, url.port}});
+        }
         return advice_if_sentinel(patient_, error).value_or(remedy(error));
     }
 

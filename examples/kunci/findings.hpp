@@ -23,9 +23,25 @@ struct Finding {
 
 using Findings = std::vector<Finding>;
 
+/// What `kunci doctor` has found on one server, or on a cluster as a whole.
+struct Diagnosis {
+    std::string address;
+    std::string run_id = {};  ///< Empty if the server does not report it.
+    Findings findings = {};
+    std::string error = {};  ///< Why the examination ended early. Empty if it completed.
+};
+
 /// Returns, for example, "1 replica" or "2 replicas".
 [[nodiscard]] inline std::string counted(std::size_t count, const std::string& noun) {
     return std::to_string(count) + ' ' + noun + (count == 1 ? "" : "s");
+}
+
+/// Returns, for example, "1, 2, 3, ...".
+[[nodiscard]] inline std::string first_few(const std::vector<std::string>& items) {
+    constexpr std::size_t most = 3;
+    std::string text;
+    for (std::size_t i = 0; i < items.size() && i < most; ++i) text += (i == 0 ? "" : ", ") + items[i];
+    return items.size() > most ? text + ", ..." : text;
 }
 
 /// Returns the ACL command that grants `rights` to `user`. Each right in `rights` has a space before it.

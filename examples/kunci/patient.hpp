@@ -1,13 +1,17 @@
 #pragma once
 
 #include <kunci/connection/server_error.hpp>
+#include <kunci/detail/companion_key.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
 #include "answers.hpp"
+#include "cluster_view.hpp"
 #include "options.hpp"
 #include "servers.hpp"
 
+#include <algorithm>
+#include <optional>
 #include <random>
 #include <string>
 #include <string_view>
@@ -16,17 +20,31 @@
 
 namespace kunci::command {
 
+/// The part of a cluster that one master serves.
+struct ClusterShare {
+    std::string cluster_url;
+    SlotRanges ranges;
+
+    [[nodiscard]] bool has(std::string_view key) const {
+        const auto slot = detail::hash_slot_of(key);
+        return std::ranges::any_of(ranges, [slot](const cluster::SlotRange& each) {
+            return each.first <= slot && slot <= each.last;
+        });
+    }
+};
+
 /// One server that `kunci doctor` examines, and the keys that the checks may write there. No other client
 /// uses those keys.
 class Patient {
   public:
     /// Sends nothing. Throws `std::invalid_argument` if the URL or an option is invalid.
-    Patient(std::string url, const ServerOptions& options) : url_{std::move(url)}, options_{options} {}
+    /// `share`: only for a master that a cluster URL has led to.
+    Patient(std::string url, const ServerOptions& options, std::optional<ClusterShare> share)
+        : url_{std::move(url)}, options_{options}, share_{std::move(share)} {}
 
-    /// Returns another connection to the server. It ignores `min_uptime`, so that a server that has just
-    /// started is examined too.
+    /// Returns another connection, with the URL that the user has given.
     [[nodiscard]] HiredisConnection connect_again() const {
-        return connect_with(options_.connection.acknowledged_by);
+        return connect_with(share_ ? share_->cluster_url : url_, options_.connection.acknowledged_by);
     }
 
     /// Sends a command and returns the reply, which may be an error reply. Throws an `Error` if no reply
@@ -42,24 +60,40 @@ class Patient {
     [[nodiscard]] const ServerOptions& options() const { return options_; }
     [[nodiscard]] RedisUrl url() const { return parse_redis_url(url_); }
     [[nodiscard]] std::string address() const { return std::string{connection_.address()}; }
+    [[nodiscard]] bool is_cluster_master() const { return share_.has_value(); }
+    /// False if a hash tag in the key prefix puts all locks on another master.
+    [[nodiscard]] bool keeps_locks() const { return !share_ || share_->has(key_.view()); }
 
     [[nodiscard]] const std::string& lock_name() const { return name_; }
     [[nodiscard]] std::string_view lock_key() const { return key_.view(); }
     [[nodiscard]] std::string_view counter_key() const { return counter_; }
 
   private:
-    [[nodiscard]] HiredisConnection connect_with(int acknowledged_by) const {
+    /// Ignores `min_uptime`, so that a server that has just started is examined too.
+    [[nodiscard]] HiredisConnection connect_with(const std::string& url, int acknowledged_by) const {
         ServerOptions at_any_age = options_;
         at_any_age.connection.min_uptime = {};
         at_any_age.connection.acknowledged_by = acknowledged_by;
-        return connect(url_, at_any_age);
+        return connect(url, at_any_age);
+    }
+
+    /// In a cluster, returns a name that this master serves, if there is one.
+    [[nodiscard]] std::string choose_name() const {
+        const std::string& prefix = options_.client.key_prefix;
+        std::string stem =
+            "kunci-doctor:" + std::to_string(std::random_device{}()) + std::to_string(std::random_device{}());
+        if (!share_ || !detail::hash_tag_of(prefix).empty()) return stem;
+        for (unsigned number = 0;; ++number) {
+            std::string name = stem + std::to_string(number);
+            if (share_->has(prefix + name)) return name;
+        }
     }
 
     const std::string url_;
     const ServerOptions& options_;
-    HiredisConnection connection_ = connect_with(0);  // also connects to a server that refuses WAIT
-    const std::string name_ =
-        "kunci-doctor:" + std::to_string(std::random_device{}()) + std::to_string(std::random_device{}());
+    const std::optional<ClusterShare> share_;
+    HiredisConnection connection_ = connect_with(url_, 0);  // also connects to a server that refuses WAIT
+    const std::string name_ = choose_name();
     const LockKey key_{options_.client.key_prefix, name_};
     const std::string counter_ = fencing_counter_key(key_.view());
 };
@@ -76,15 +110,16 @@ class Patient {
     if (error.code() == Errc::tls_failed) return "give the right --tls options, or another URL";
     if (error.code() == Errc::misconfigured) return "give the URL the right server, port and db";
     if (error.code() == Errc::unacknowledged) return "see whether the replicas are up and in sync";
+    if (error.code() == Errc::cluster_down) return "see redis-cli --cluster check";
     return "look at the server's log, its memory and its disk";
 }
 
-/// Like `remedy`, for a master that the sentinels have named.
-[[nodiscard]] inline std::string remedy_for_master(const Error& error) {
+/// Like `remedy`, for a master that others have named. `others`: "sentinels" or "nodes".
+[[nodiscard]] inline std::string remedy_for_master(const Error& error, const std::string& others) {
     if (error.code() == Errc::read_only) return "a failover may be under way: try again in ten seconds";
     if (error.code() != Errc::unreachable && error.code() != Errc::maybe_executed) return remedy(error);
-    return "if it is down, a failover should follow: try again in a minute; "
-           "if it is up, the sentinels name an address that this machine cannot reach";
+    return "if it is down, a failover should follow: try again in a minute; if it is up, the " + others +
+           " name an address that this machine cannot reach";
 }
 
 }  // namespace kunci::command

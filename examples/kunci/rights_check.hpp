@@ -39,6 +39,10 @@ class RightsCheck {
         // A replica refuses WAIT, whatever the rights are.
         if (patient_.options().connection.acknowledged_by > 0 && !is_replica)
             probe("+wait", "", {"WAIT", "0", "1"});
+        if (patient_.is_cluster_master()) {
+            probe("+cluster|slots", "", {"CLUSTER", "SLOTS"});
+            probe("+asking", "", {"ASKING"});
+        }
         // EVALSHA is optional: it only saves bytes. It is reported as missing only together with EVAL.
         if (refused_.contains("+eval") && is_error(patient_.ask({"EVALSHA", "none", "0"}), "NOPERM")) {
             refused_.insert("+evalsha");

@@ -36,31 +36,6 @@ namespace kunci::command {
     return {Grade::ok, "reachable", "round trip " + readable(times[2])};
 }
 
-/// Checks that this cluster node serves every lock. It does if it has all slots, or if the key prefix puts
-/// all locks into one of its slots. Every run tries the same keys, so the result is repeatable.
-[[nodiscard]] inline Finding check_cluster(Patient& patient) {
-    constexpr int keys = 64;
-    for (int i = 0; i < keys; ++i) {
-        const std::string key = patient.options().client.key_prefix + "kunci-doctor:" + std::to_string(i);
-        const Reply reply = patient.ask({"GET", key});
-        if (is_error(reply, "NOPERM")) {
-            return {Grade::warn, "cluster", "a node of a cluster; its slots could not be tried"};
-        }
-        if (is_error(reply, "CLUSTERDOWN")) {
-            return {Grade::bad, "cluster", "a node of a cluster that is down (" + reply.text() + ')',
-                    "see redis-cli --cluster check, or use a server without cluster mode"};
-        }
-        if (!is_error(reply, "MOVED")) continue;
-        return {
-            Grade::bad, "cluster",
-            "one node of a cluster, which refuses the locks of other nodes (" + reply.text() + ')',
-            "use a server without cluster mode; or put all locks into one slot, with a --key-prefix such as "
-            "'{lock}:', and point the URL at the node that has it"};
-    }
-    return {Grade::ok, "cluster",
-            "a node of a cluster that sent none of " + std::to_string(keys) + " keys elsewhere"};
-}
-
 /// Checks whether a restart can lose locks. With one server that is a warning, because the holder notices the
 /// loss. With several it is an error: a server that has lost a lock must not vote.
 [[nodiscard]] inline Finding check_persistence(Patient& patient, const Info& info) {

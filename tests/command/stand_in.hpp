@@ -47,6 +47,7 @@ class StandIn {
         ::close(listener_);
     }
 
+    [[nodiscard]] int port() const { return port_; }
     [[nodiscard]] std::string url() const { return "redis://127.0.0.1:" + std::to_string(port_); }
     [[nodiscard]] const RedisServer& real_server() const { return server_; }
 
