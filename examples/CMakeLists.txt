@@ -23,6 +23,7 @@ set(examples
     19_completion_tokens.cpp
     20_boost_redis.cpp
     21_sentinel.cpp
+    22_cluster.cpp
     cron_worker.cpp)
 kunci_check_list("${CMAKE_CURRENT_SOURCE_DIR}" "*.cpp" ${examples}
     kunci/doctor.cpp kunci/main.cpp kunci/release.cpp kunci/run.cpp kunci/status.cpp kunci/supervisor.cpp
@@ -69,9 +70,9 @@ foreach(file IN LISTS examples)
     elseif(name STREQUAL "11_redlock")
         kunci_add_test(example.${name} LABEL example
             COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/with_five_servers" $<TARGET_FILE:${target}>)
-    elseif(name STREQUAL "21_sentinel")
+    elseif(name MATCHES "^2[12]_(sentinel|cluster)$")
         kunci_add_test(example.${name} LABEL example
-            COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/with_sentinel" $<TARGET_FILE:${target}>)
+            COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/with_${CMAKE_MATCH_1}" $<TARGET_FILE:${target}>)
     else()
         kunci_add_test(example.${name} LABEL ${label} REDIS COMMAND $<TARGET_FILE:${target}>)
     endif()
