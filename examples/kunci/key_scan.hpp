@@ -4,6 +4,7 @@
 
 #include "answers.hpp"
 #include "cluster_view.hpp"
+#include "copies.hpp"
 #include "history.hpp"
 #include "last_runs.hpp"
 #include "messages.hpp"
@@ -41,7 +42,10 @@ class KeyScan {
         Result result;
         for (std::size_t server = 0; server < servers_.size(); ++server) {
             const RedisUrl url = parse_redis_url(options_.servers.urls[server]);
-            const auto scan_server = [&] { scan(servers_[server]); };
+            const auto scan_server = [&] {
+                scan(servers_[server]);
+                if (servers_.size() == 1) require_all_slots();
+            };
             if (url.is_cluster() ? scan_cluster(url) : succeeds(scan_server)) ++result.servers_read;
         }
         result.errors = errors_;
@@ -75,6 +79,17 @@ class KeyScan {
             if (!succeeds([&] { scan(master); })) is_whole = false;
         }
         return is_whole;
+    }
+
+    /// Throws if the server is one node of a cluster, because its list would lack the locks of the others.
+    /// Reading a few keys takes no further rights, and passes behind a proxy that hides the cluster.
+    void require_all_slots() {
+        std::vector<std::string> keys;
+        for (const char name : std::string_view{"abcdefgh"}) keys.push_back(servers_.key_prefix() + name);
+        for (const Copies& each : read_copies(servers_, keys, {})) {
+            if (!each.errors.empty() && each.errors.front().code() == Errc::wrong_node)
+                throw Error{each.errors.front()};
+        }
     }
 
     void scan(HiredisConnection& server) {

@@ -54,9 +54,11 @@ TEST(CommandWithCluster, every_subcommand_reaches_each_master) {
     EXPECT_EQ(kunci_on(url, {"break", b, "--yes"}).exit_code, 0);
     EXPECT_EQ(cluster.second().command({"EXISTS", "lock:" + b}).integer(), 0);
 
-    const Result plain = kunci_on("redis://:p%40ss@" + cluster.first().address(), {"status", b});
-    EXPECT_EQ(plain.exit_code, 69);
-    EXPECT_PRED2(contains, plain.err, "redis+cluster://");
+    for (const Arguments& status : {Arguments{"status", b}, Arguments{"status"}}) {
+        const Result plain = kunci_on("redis://:p%40ss@" + cluster.first().address(), status);
+        EXPECT_EQ(plain.exit_code, 69);
+        EXPECT_PRED2(contains, plain.err, "redis+cluster://");
+    }
 
     cluster.second().command({"ACL", "SETUSER", "default", "-scan"});
     const Result partial = kunci_on(url, {"status", "--json"});
