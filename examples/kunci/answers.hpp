@@ -2,6 +2,7 @@
 
 // Helpers that send requests to servers and print the replies.
 
+#include <kunci/connection/error_phrases.hpp>
 #include <kunci/connection/server_error.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
@@ -55,8 +56,7 @@ inline void print(const Json& document) {
     const std::string_view word = server_error_word(reply.text());
     if (!reply.is(Reply::Kind::error) || word == expected) return std::nullopt;
     return Error{not_executed_error(word).value_or(Errc::server_refused),
-                 "redis at " + server.address() + ": " + reply.text() +
-                     (word == "MOVED" ? "; this is a cluster: write redis+cluster://" : "")};
+                 "redis at " + server.address() + ": " + reply.text() + detail::hint_for(word)};
 }
 
 /// Throws what `error_of` returns.

@@ -10,6 +10,7 @@
 #include "patient.hpp"
 #include "replica_checks.hpp"
 #include "rights_check.hpp"
+#include "script_checks.hpp"
 #include "sentinel_advice.hpp"
 #include "sentinel_checks.hpp"
 #include "sentinel_view.hpp"
@@ -74,6 +75,7 @@ class Examination {
         } else if (info && info->is_cluster_node() && !is_replica) {
             if (!passes(check_single_node(patient_, *info))) return;
         }
+        if (!is_replica && locks_without_scripts()) return;
         if (!has_rights(is_replica) || is_replica || !patient_.keeps_locks()) return;
         add(check_locks(patient_));
         for (const Finding& finding : check_optional_rights(patient_)) add(finding);
@@ -120,6 +122,17 @@ class Examination {
             add(Finding{Grade::warn, "info", "not known" + unchecked});
         }
         return std::nullopt;
+    }
+
+    /// Must come before the check of the rights, which leaves its key behind if the user lacks DEL.
+    [[nodiscard]] bool locks_without_scripts() {
+        const std::optional<Finding> finding = check_locks_without_scripts(patient_);
+        if (!finding) return false;
+        add(finding);
+        if (patient_.is_cluster_master()) add(RightsCheck{patient_}.run_for_cluster());
+        if (patient_.keeps_locks())
+            add(Finding{Grade::ok, "locks", "acquired, refreshed and released by the server's own commands"});
+        return true;
     }
 
     [[nodiscard]] bool has_rights(bool is_replica) {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/detail/random_bytes.hpp>
+#include <kunci/engine/protocol/node/script_errors.hpp>
 #include <kunci/kunci.hpp>
 
 #include "copies.hpp"
@@ -153,7 +154,23 @@ class OncePer {
         if (slot_key_) close_slot(*slot_key_, haste);
         const Moment now = this_moment();
         own_ = {period_, id_, options_.servers.client.label, now, next_run(before_, period_, fired_at_, now)};
-        write(record, own_, haste);
+        try {
+            write(record, own_, haste);
+        } catch (const Error& error) {
+            if (!is_for_lack_of_scripts(error, haste)) throw;
+            own_.reset();
+            throw Error{Errc::misconfigured, "kunci: --once-per needs scripts: " + text_of(error)};
+        }
+    }
+
+    /// True if no server runs scripts for this user. Then none has our run.
+    [[nodiscard]] bool is_for_lack_of_scripts(const Error& error, const Haste& haste) const {
+        if (error.errc() != Errc::acl_denied && error.errc() != Errc::server_refused) return false;
+        const Command probe = Command{"EVAL"}.add("return 1").add(1).add_key(record_key_);
+        return std::ranges::all_of(servers_.ask({probe}, haste), [](const Outcomes& server) {
+            const Outcome& outcome = server.of_commands.front();
+            return outcome.has_reply() && protocol::refuses_eval(outcome.reply().text());
+        });
     }
 
     /// 0.1.0 claims the slot first, and gives it back if it finds the lock held. So a claim may be about to

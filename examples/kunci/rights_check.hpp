@@ -10,6 +10,7 @@
 #include "findings.hpp"
 #include "patient.hpp"
 
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -39,10 +40,7 @@ class RightsCheck {
         // A replica refuses WAIT, whatever the rights are.
         if (patient_.options().connection.acknowledged_by > 0 && !is_replica)
             probe("+wait", "", {"WAIT", "0", "1"});
-        if (patient_.is_cluster_master()) {
-            probe("+cluster|slots", "", {"CLUSTER", "SLOTS"});
-            probe("+asking", "", {"ASKING"});
-        }
+        if (patient_.is_cluster_master()) probe_cluster();
         // EVALSHA is optional: it only saves bytes. It is reported as missing only together with EVAL.
         if (refused_.contains("+eval") && is_error(patient_.ask({"EVALSHA", "none", "0"}), "NOPERM")) {
             refused_.insert("+evalsha");
@@ -50,7 +48,20 @@ class RightsCheck {
         return findings();
     }
 
+    /// Tries only the commands that a cluster adds. Returns nothing if they work.
+    [[nodiscard]] std::optional<Finding> run_for_cluster() {
+        unproven_.clear();
+        probe_cluster();
+        const Finding first = findings().front();
+        return first.grade == Grade::ok ? std::nullopt : std::optional{first};
+    }
+
   private:
+    void probe_cluster() {
+        probe("+cluster|slots", "", {"CLUSTER", "SLOTS"});
+        probe("+asking", "", {"ASKING"});
+    }
+
     /// Tries one command. `keys` is the ACL key pattern that the command needs, or empty if it has no key.
     void probe(const std::string& right, const std::string& keys,
                const std::vector<std::string_view>& command) {
@@ -92,8 +103,8 @@ class RightsCheck {
         if (absent_.contains("SET"))
             return "point the URL at a server that keeps data, which a sentinel does not";
         if (absent_.contains("EVAL")) {
-            return "kunci needs Lua scripts to refresh and release locks: switch them on, or use another "
-                   "server";
+            return "this server needs Lua scripts to refresh and release locks: "
+                   "switch them on, or use Valkey 8.1, Redis 8.4 or later";
         }
         if (absent_.contains("WAIT")) return "do without --acknowledged-by, or use another server";
         return "take back rename-command, or use another server";

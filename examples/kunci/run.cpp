@@ -57,6 +57,11 @@ using namespace std::chrono_literals;
     return is_misleading(event.error) ? detail : event.error.message() + ": " + detail;
 }
 
+[[nodiscard]] std::string advice_on(const Error& error) {
+    if (text_of(error).find("fencing tokens need scripts") == std::string::npos) return {};
+    return "; --no-fencing works without scripts on Valkey 8.1, Redis 8.4 or later, but waiters then poll";
+}
+
 class Run final : public Observer {
   public:
     explicit Run(const RunOptions& options) : options_{options}, supervisor_{options} {}
@@ -290,7 +295,7 @@ int run(const RunOptions& given) {
     } catch (const LockAcquisitionFailed&) {
         return options.busy_exit_code;
     } catch (const Error& trouble) {
-        say(is_misleading(trouble.code()) ? text_of(trouble) : message_of(trouble));
+        say(is_misleading(trouble.code()) ? text_of(trouble) : message_of(trouble) + advice_on(trouble));
         return options.trouble_exit_code;
     } catch (const std::system_error& trouble) {
         say(trouble.what());

@@ -97,17 +97,22 @@ namespace kunci::command {
             "let NTP set both"};
 }
 
-/// Acquires, refreshes and releases a test lock: first without a fencing token, then with one.
+/// Acquires, refreshes and releases a lock. Throws an `Error` if a step fails.
+inline void run_trial(LockOperations& locks, const std::string& name, bool fencing) {
+    constexpr std::chrono::seconds ttl{10};
+    const LockToken token = locks.acquire(name, {.ttl = ttl, .fencing = fencing});
+    const bool kept = locks.refresh(token, ttl);
+    if (!locks.release(token) || !kept) throw LeaseLost{"a lock was lost within moments"};
+}
+
+/// Tries a test lock: first without a fencing token, then with one.
 [[nodiscard]] inline Finding check_locks(Patient& patient) {
     Finding finding{Grade::ok, "locks", "acquired, refreshed and released, also with a fencing token"};
     bool plain_lock_works = false;
     try {
         DistributedLock locks{patient.connect_again(), patient.options().client};
         for (const bool fencing : {false, true}) {
-            constexpr std::chrono::seconds ttl{10};
-            const LockToken token = locks.acquire(patient.lock_name(), {.ttl = ttl, .fencing = fencing});
-            const bool kept = locks.refresh(token, ttl);
-            if (!locks.release(token) || !kept) throw LeaseLost{"a lock was lost within moments"};
+            run_trial(locks, patient.lock_name(), fencing);
             plain_lock_works = true;
         }
     } catch (const Error& error) {

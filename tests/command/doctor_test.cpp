@@ -303,8 +303,13 @@ TEST(Doctor, refuses_an_active_replica_of_keydb) {
     EXPECT_EQ(diagnosis.grade("role"), "bad");
 }
 
-TEST(Doctor, says_that_kunci_needs_scripts) {
-    const RedisServer renamed{{"--rename-command", "EVAL", "", "--rename-command", "EVALSHA", ""}};
+TEST(Doctor, says_that_an_older_server_needs_scripts) {
+    const StandIn renamed{[](const std::string& request) -> std::optional<Reply> {
+        const std::string name = RespFramer::name_of(request);
+        if (name.starts_with("EVAL")) return Reply::error("ERR unknown command '" + name + "'");
+        if (contains(request, "IFEQ")) return Reply::error("ERR syntax error");  // as before Redis 8.4
+        return std::nullopt;
+    }};
     const Reply disabled = Reply::error("ERR This instance has Lua scripting support disabled");
     const StandIn garnet{StandIn::Answers{{"EVAL", disabled}, {"EVALSHA", disabled}}};
     for (const std::string& url : {renamed.url(), garnet.url()}) {
@@ -315,7 +320,36 @@ TEST(Doctor, says_that_kunci_needs_scripts) {
         EXPECT_PRED2(contains, diagnosis.advice("commands"), "needs Lua scripts");
         EXPECT_EQ(diagnosis.grade("rights"), "");
     }
-    EXPECT_EQ(renamed.cli({"DBSIZE"}), "0");
+    EXPECT_EQ(renamed.real_server().cli({"DBSIZE"}), "0");
+}
+
+// The stand-in plays DELEX and SET IFEQ, which Redis has only from 8.4 on.
+TEST(Doctor, says_what_works_without_scripts) {
+    const StandIn server{[](const std::string& request) -> std::optional<Reply> {
+        const std::string name = RespFramer::name_of(request);
+        const std::string forbidden = "NOPERM this user has no permissions to run the ";
+        if (name == "EVAL") return Reply::error(forbidden + "'eval' command");
+        if (name == "EVALSHA") return Reply::error(forbidden + "'evalsha' command");
+        if (name == "DELEX") return Reply::integer(1);
+        if (name == "SET" && contains(request, "IFEQ")) return Reply::status("OK");
+        return std::nullopt;
+    }};
+    const Diagnosis diagnosis = diagnose(server.url());
+    EXPECT_EQ(diagnosis.exit_code, 0) << diagnosis.text;
+    EXPECT_EQ(diagnosis.grade("locks"), "ok");
+    EXPECT_EQ(diagnosis.grade("scripts"), "warn");
+    EXPECT_PRED2(contains, diagnosis.advice("scripts"), "--no-fencing");
+
+    const Result fenced = kunci_on(server.url(), run_arguments("job", {}, {"echo", "ran"}));
+    EXPECT_EQ(fenced.exit_code, 69);
+    EXPECT_PRED2(contains, fenced.err, "--no-fencing");
+    EXPECT_EQ(kunci_on(server.url(), run_arguments("job", {"--no-fencing"}, {"echo", "ran"})).out, "ran\n");
+    const Result periodic =
+        kunci_on(server.url(), run_arguments("daily", {"--no-fencing", "--once-per", "1d"}, {"echo", "ran"}));
+    EXPECT_EQ(periodic.exit_code, 69);
+    EXPECT_EQ(periodic.out, "");
+    EXPECT_PRED2(contains, periodic.err, "--once-per needs scripts");
+    EXPECT_FALSE(contains(periodic.err, "may count as run"));
 }
 
 TEST(Doctor, is_content_with_eval_where_evalsha_is_forbidden) {
