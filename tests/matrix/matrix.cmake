@@ -2,7 +2,9 @@
 set(matrix_tests
     acknowledged_test.cpp
     features_test.cpp
+    own_commands_test.cpp
     refusals_test.cpp)
 kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*_test.cpp" ${matrix_tests})
 list(TRANSFORM matrix_tests PREPEND matrix/)
 kunci_add_gtest(matrix SOURCES ${matrix_tests})
+target_link_libraries(kunci_matrix_tests PRIVATE kunci_asio)

@@ -4,6 +4,8 @@
 #include <kunci/kunci.hpp>
 
 #include "account.hpp"
+#include "fails_with.hpp"
+#include "setups.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/server_faults.hpp"
 
@@ -16,17 +18,6 @@ namespace kunci::test {
 namespace {
 
 using namespace std::chrono_literals;
-
-/// Whether the action throws an `Error` with this code. If not, it shows the server's words.
-::testing::AssertionResult fails_with(Errc expected, const auto& action) {
-    try {
-        static_cast<void>(action());
-    } catch (const Error& error) {
-        if (error.code() == expected) return ::testing::AssertionSuccess();
-        return ::testing::AssertionFailure() << "code " << error.code().value() << ": " << error.what();
-    }
-    return ::testing::AssertionFailure() << "it did not fail";
-}
 
 TEST(Refusals, a_full_server_grants_nothing_but_keeps_what_is_held) {
     const RedisServer server;
@@ -91,9 +82,10 @@ TEST(Refusals, a_waiter_gets_no_lock_from_a_master_with_too_few_replicas) {
     EXPECT_EQ(server.cli({"DBSIZE"}), "0");
 }
 
-TEST(Refusals, a_server_without_scripts_is_misconfigured_and_keeps_no_key) {
+TEST(Refusals, a_lock_that_needs_a_missing_script_is_misconfigured_and_keeps_no_key) {
     const RedisServer server{{"--rename-command", "EVAL", "", "--rename-command", "EVALSHA", ""}};
     for (const bool fencing : {false, true}) {
+        if (!fencing && Abilities::of_server().replaces) continue;  // that works: see own_commands_test.cpp
         Locks locks = client(server);
         EXPECT_TRUE(
             fails_with(Errc::misconfigured, [&] { return locks.acquire("k", {.fencing = fencing}); }));
