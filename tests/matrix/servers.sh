@@ -5,6 +5,7 @@
 # A server is named PRODUCT-VERSION. Its sources are tried from left to right: conda-forge, or a suite of Debian.
 # shellcheck disable=SC2034 # for the caller
 all_servers=(redis-6.0 redis-7.0 redis-7.2 redis-8 valkey-8 valkey-9)
+# kvrocks-2 is tested only if it is named: it takes 900 MB.
 declare -A sources_of=(
     [redis-6.0]='bullseye'
     [redis-7.0]='bookworm conda-forge'
@@ -12,6 +13,7 @@ declare -A sources_of=(
     [redis-8]='conda-forge trixie'
     [valkey-8]='trixie'
     [valkey-9]='conda-forge sid'
+    [kvrocks-2]='conda-forge'
 )
 
 # version_of PROGRAM: prints "7.0.15".
@@ -22,11 +24,18 @@ is_server() { [[ $(version_of "$2") == "${1#*-}".* ]]; }
 
 # from_conda_forge NAME FOLDER: makes FOLDER/server.
 from_conda_forge() {
-    local product=${1%-*}
+    local package=${1%-*}-server
+    [ "$package" != kvrocks-server ] || package=kvrocks
     has_command micromamba || { echo "micromamba is not installed"; return 1; }
     micromamba create --yes --quiet --prefix "$2/files" --override-channels --channel conda-forge \
-        "$product-server=${1#*-}" || return 1
-    ln -s "files/bin/$product-server" "$2/server"
+        "$package=${1#*-}" || return 1
+    if [ "$package" = kvrocks ]; then
+        printf '#!/usr/bin/env bash\nexec %q %q "$@"\n' \
+            "$(realpath "$(dirname "${BASH_SOURCE[0]}")/as-redis-server")" "$2/files/bin/kvrocks" >"$2/server"
+        chmod +x "$2/server"
+    else
+        ln -s "files/bin/$package" "$2/server"
+    fi
 }
 
 # download_from_debian PACKAGE SUITE FOLDER: puts the package and all that it needs into FOLDER/archives.
