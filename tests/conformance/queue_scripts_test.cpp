@@ -65,7 +65,8 @@ class Generator {
         const std::size_t kind = below(20);
         if (kind < 8) {
             const std::string ticket = pick({"0", "0", "0", "0", "5", "7", "4000000000000000"});
-            return call(scripts::queue_up, {mark_key, name_of(token), ticket, life(), life()});
+            return call(scripts::queue_up,
+                        {mark_key, order_key, alive_key, name_of(token), ticket, life(), life()});
         }
         if (kind < 11) return call(scripts::hand_over, {mark_key, token});
         if (kind < 14) return call(scripts::hand_over, {mark_key, name_of(token)});

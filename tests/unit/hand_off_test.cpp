@@ -126,7 +126,7 @@ struct Waiter final : Wait::Client, WaitingLine::Place {
     }
 
     /// The ticket in the last poll.
-    [[nodiscard]] std::string_view ticket_sent() const { return sent.at(0).command[6]; }
+    [[nodiscard]] std::string_view ticket_sent() const { return sent.at(0).command[8]; }
 
     Process& process;
     Lease lease;
@@ -246,14 +246,14 @@ TEST_F(HandOffTest, leaves_the_queue_when_it_is_cancelled_with_a_poll_in_flight)
     waiter_.acquisition.on_outcome(request.node, request.id, reserved(), origin);
     EXPECT_FALSE(waiter_.acquisition.next_request(origin));
     waiter_.leave();
-    EXPECT_EQ(waiter_.left.value().name.view(), request.command[5]);
+    EXPECT_EQ(waiter_.left.value().name.view(), request.command[7]);
 }
 
 TEST_F(HandOffTest, passes_on_a_turn_that_comes_too_late_for_a_claim) {
     Waiter hasty{process_, Waiter::one_node, 200ms};
     hasty.queue_up(queued(5));
     // The entry ends one poll before the wait does.
-    EXPECT_EQ(hasty.sent.at(0).command[7], "199");
+    EXPECT_EQ(hasty.sent.at(0).command[9], "199");
     process_.now += 199500us;
     hasty.is_turn = true;
     process_.now += hasty.pause();
@@ -343,10 +343,10 @@ TEST_F(HandOffTest, a_redlock_polls_one_node_under_one_name_and_claims_all_in_it
     Waiter waiter{process_, Waiter::three_nodes};
     waiter.node = 1;
     waiter.queue_up(queued(1));
-    const std::string name{waiter.sent.at(0).command[5]};
+    const std::string name{waiter.sent.at(0).command[7]};
     EXPECT_EQ(waiter.poll({queued(0)}), Words{"queue_up"});
     EXPECT_EQ(waiter.sent.at(0).node, 1U);
-    EXPECT_EQ(waiter.sent.at(0).command[5], name);
+    EXPECT_EQ(waiter.sent.at(0).command[7], name);
     waiter.is_turn = true;
     EXPECT_EQ(waiter.poll({3, LeaseScript::claimed()}), Words(3, "claim"));
     EXPECT_EQ(waiter.acquisition.result(), LeaseTry::granted);
@@ -360,7 +360,7 @@ const std::vector<Outcome> only_queue_node{LeaseScript::claimed(), LeaseScript::
 TEST_F(HandOffTest, a_redlock_keeps_its_turn_while_the_release_may_be_on_its_way_to_the_other_nodes) {
     Waiter waiter{process_, Waiter::three_nodes};
     waiter.queue_up(queued(0));
-    const std::string name{waiter.sent.at(0).command[5]};
+    const std::string name{waiter.sent.at(0).command[7]};
     waiter.given_back = 0;
     waiter.is_turn = true;
     for (const Duration pause : {1ms, 2ms, 4ms}) {
@@ -387,14 +387,14 @@ TEST_F(HandOffTest, a_redlock_that_has_missed_its_turn_returns_to_the_queue_at_o
 TEST_F(HandOffTest, a_redlock_gives_back_a_failed_turn_and_returns_later_with_a_new_name_and_its_ticket) {
     Waiter waiter{process_, Waiter::three_nodes};
     waiter.queue_up(queued(0, 1234));
-    const std::string name{waiter.sent.at(0).command[5]};
+    const std::string name{waiter.sent.at(0).command[7]};
     waiter.given_back = 0;
     waiter.is_turn = true;
     for (int round = 0; round < 10; ++round) waiter.poll(only_queue_node);
     EXPECT_EQ(waiter.given_back, 1);
     EXPECT_GE(waiter.pause(), 25ms);
     EXPECT_EQ(waiter.poll({queued(0)}), Words{"queue_up"});
-    EXPECT_NE(waiter.sent.at(0).command[5], name);
+    EXPECT_NE(waiter.sent.at(0).command[7], name);
     EXPECT_EQ(waiter.ticket_sent(), "1234");
 
     waiter.is_turn = true;
@@ -405,10 +405,10 @@ TEST_F(HandOffTest, a_redlock_gives_back_a_failed_turn_and_returns_later_with_a_
 TEST_F(HandOffTest, the_first_waiter_of_a_redlock_tries_all_nodes_and_keeps_its_entry) {
     Waiter waiter{process_, Waiter::three_nodes};
     waiter.queue_up(queued(0));
-    const std::string name{waiter.sent.at(0).command[5]};
+    const std::string name{waiter.sent.at(0).command[7]};
     EXPECT_EQ(waiter.poll({3, LeaseScript::claim_refused(9000)}), Words(3, "claim"));
     EXPECT_EQ(waiter.poll({queued(0)}), Words{"queue_up"});
-    EXPECT_EQ(waiter.sent.at(0).command[5], name);
+    EXPECT_EQ(waiter.sent.at(0).command[7], name);
     EXPECT_FALSE(waiter.left);
 
     waiter.poll({LeaseScript::claim_refused(9000), LeaseScript::claimed(), LeaseScript::claimed()});
@@ -428,7 +428,7 @@ TEST_F(HandOffTest, a_waiter_of_a_redlock_that_has_just_become_first_asks_only_t
 TEST_F(HandOffTest, a_redlock_tries_all_nodes_when_that_of_the_queue_is_silent) {
     Waiter waiter{process_, Waiter::three_nodes};
     waiter.queue_up(queued(1));
-    const std::string name{waiter.sent.at(0).command[5]};
+    const std::string name{waiter.sent.at(0).command[7]};
     const Outcome refusal = LeaseScript::claim_refused(9000);
     EXPECT_EQ(waiter.poll({LeaseScript::maybe_executed(), refusal, refusal, refusal}, 250ms),
               (Words{"queue_up", "claim", "claim", "claim"}));

@@ -73,7 +73,8 @@ TEST(QueueEntryTest, sends_one_request_for_each_poll_with_the_ticket_of_the_last
     rig.entry.begin_poll(50ms, 1h);
     const Request request = rig.request();
     EXPECT_EQ(test::line_of(request.command),
-              "EVALSHA " + std::string{scripts::queue_up.sha1} + " 2 k waiters:{k} me 1234 3000 1000");
+              "EVALSHA " + std::string{scripts::queue_up.sha1} +
+                  " 4 k waiters:{k} waiters-order:{k} waiters-alive:{k} me 1234 3000 1000");
     EXPECT_EQ(request.node, 2U);
     EXPECT_EQ(request.deadline, rig.now + 1s);
     EXPECT_FALSE(request.recall);
@@ -85,7 +86,7 @@ TEST(QueueEntryTest, asks_for_no_longer_an_entry_or_reservation_than_is_of_use) 
         Rig rig;
         rig.entry.begin_poll(retry_interval, useful_for);
         const Command command = rig.request(ttl).command;
-        return std::string{command[7]}.append(" ").append(command[8]);
+        return std::string{command[9]}.append(" ").append(command[10]);
     };
     EXPECT_EQ(times(10s, 1h, 200ms), "30000 200");
     EXPECT_EQ(times((Duration::max)(), (Duration::max)(), 1h), "180000 1000");

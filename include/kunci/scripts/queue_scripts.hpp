@@ -78,7 +78,7 @@ end
 )lua";
 
 inline constexpr auto queue_up_text = joined(
-    R"lua(-- KEYS: 1 lock key, 2 its mark of waiters; ARGV: 1 the waiter's name, 2 its ticket or 0, 3 how long it counts as alive, 4 how long a reservation for it lasts, both in ms; returns {1 if the lock is reserved for it else 0, 1 if it was in the queue else 0, the waiters ahead, its ticket, the holder's ttl}
+    R"lua(-- KEYS: 1 lock key, 2 its mark of waiters, 3 and 4 the other keys of its queue; ARGV: 1 the waiter's name, 2 its ticket or 0, 3 how long it counts as alive, 4 how long a reservation for it lasts, both in ms; returns {1 if the lock is reserved for it else 0, 1 if it was in the queue else 0, the waiters ahead, its ticket, the holder's ttl}
 local me, ticket, span = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
 local owner = redis.pcall('get', KEYS[1])
 if owner == me then return {1, 0, 0, ticket, -2} end
@@ -101,8 +101,11 @@ return {0, known and 1 or 0, redis.call('zrank', order, me), ticket, redis.call(
 ///
 /// A ticket is the server's time in microseconds, or more. A waiter that was dropped passes its old ticket,
 /// and so returns to its place.
+///
+/// KEYS 3 and 4 are named only for a cluster to see them. In a half-moved slot, the
+/// script would otherwise make them on the target while the source has them, and MIGRATE would fail.
 inline constexpr Script queue_up{
-    {queue_up_text.data(), queue_up_text.size()}, "257d139d30f386aeb69b7fd198b9391953678790", 2};
+    {queue_up_text.data(), queue_up_text.size()}, "6fb5db34164eb1f81c0308c32c092f1a24a0436f", 4};
 
 inline constexpr auto hand_over_text = joined(
     R"lua(-- KEYS: 1 lock key, 2 its mark of waiters; ARGV: 1 token, or a waiter's name; returns 0 if it did not hold the lock, else 2 if the lock is reserved for a waiter now, else 1

@@ -118,8 +118,11 @@ class LockCommands {
     /// Here the token is the name of a waiter. `alive_for`: how long the waiter counts without another poll.
     [[nodiscard]] Command queue_up(scripts::Form form, std::int64_t ticket, Duration alive_for,
                                    Duration reservation) const {
-        Command command = call_with_queue(scripts::queue_up, form);
-        command.add(ticket).add(in_ms(alive_for)).add(in_ms(reservation));
+        Command command = scripts::call(scripts::queue_up, form);
+        command.add_key(key_);
+        for (const std::string_view prefix : {"waiters:", "waiters-order:", "waiters-alive:"})
+            command.add(kunci::detail::companion_key(prefix, key_).view());
+        command.add(token_).add(ticket).add(in_ms(alive_for)).add(in_ms(reservation));
         return command;
     }
 
