@@ -143,6 +143,20 @@ TEST_F(TableSearchTest, asks_all_but_the_suspect_in_turn_while_trouble_lasts) {
     EXPECT_EQ(asked, "a replica seed a ");
 }
 
+TEST_F(TableSearchTest, goes_on_for_two_seconds_after_a_master_has_given_one_sign) {
+    fetch();
+    const HostAndPort suspect = node_named("b");
+    search_.note_trouble(&suspect);
+    const TimePoint begun = now_;
+    while (now_ - begun < 2s) {
+        EXPECT_NE(fetch(), "b");
+        ASSERT_LT(pause_, 110ms);
+    }
+    fetch();
+    fetch();
+    EXPECT_EQ(pause_, 5s);
+}
+
 TEST_F(TableSearchTest, asks_less_often_in_a_long_outage_and_often_again_in_the_next) {
     fetch();
     const auto ask_in_trouble = [this] {

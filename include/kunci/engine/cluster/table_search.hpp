@@ -32,10 +32,13 @@ class TableSearch {
     /// REQUIRES: `seeds` is not empty.
     explicit TableSearch(const std::vector<HostAndPort>& seeds) : seeds_{seeds}, nodes_{seeds} {}
 
-    /// Call it on any sign that the table may be out of date. `suspect` may be null. It is not asked next.
+    /// Call it on any sign that the table may be out of date. `suspect` may be null. It is not asked while the
+    /// trouble lasts.
     void note_trouble(const HostAndPort* suspect) noexcept {
         is_wanted_ = true;
-        if (suspect != nullptr) suspect_ = index_of(*suspect);
+        if (suspect == nullptr) return;
+        suspect_ = index_of(*suspect);
+        has_new_suspect_ = true;
     }
 
     /// Call it after a MOVED that contradicts the table. `owner` is asked next, because it knows best.
@@ -47,7 +50,7 @@ class TableSearch {
 
     [[nodiscard]] TimePoint due_at() const noexcept {
         if (!asked_at_ || !failures_.empty()) return (TimePoint::min)();
-        if (!is_wanted_) return *asked_at_ + usual_pause;
+        if (!is_wanted_ && *asked_at_ >= suspect_until_) return *asked_at_ + usual_pause;
         // A long outage must not be made worse by all clients asking often.
         return *asked_at_ + std::clamp((*asked_at_ - trouble_since_) / 20, shortest_pause, longest_pause);
     }
@@ -56,7 +59,9 @@ class TableSearch {
     [[nodiscard]] Question begin(TimePoint now) {
         const bool was_calm = !asked_at_ || now - *asked_at_ > 2 * longest_pause + timeout_;
         if (was_calm) trouble_since_ = now;
-        if (failures_.empty()) choose(is_wanted_ && !was_calm);
+        if (std::exchange(has_new_suspect_, false)) suspect_until_ = now + suspect_for;
+        if (now >= suspect_until_) suspect_.reset();
+        if (failures_.empty()) choose((is_wanted_ || suspect_) && !was_calm);
         asked_at_ = now;
         is_wanted_ = is_overtaken_ = false;
         // The short timeout only gives other nodes their chance.
@@ -109,6 +114,8 @@ class TableSearch {
     static constexpr Duration usual_pause = std::chrono::seconds{5};
     static constexpr Duration shortest_pause = std::chrono::milliseconds{100};
     static constexpr Duration longest_pause = std::chrono::milliseconds{400};
+    /// A master that hangs gives a sign only when a command times out, so the questions go on in between.
+    static constexpr Duration suspect_for = std::chrono::seconds{2};
     static constexpr Duration shortest_timeout = std::chrono::milliseconds{400};
     static constexpr Duration longest_timeout = std::chrono::seconds{3};
 
@@ -123,7 +130,7 @@ class TableSearch {
         } else if (trouble_lasts && has_table_) {
             next_ = (next_ + 1) % nodes_.size();
         }
-        if (std::exchange(suspect_, std::nullopt) == next_) next_ = (next_ + 1) % nodes_.size();
+        if (suspect_ == next_) next_ = (next_ + 1) % nodes_.size();
     }
 
     /// The seeds stay: their names may lead to the cluster after all its nodes were replaced.
@@ -146,6 +153,8 @@ class TableSearch {
     std::size_t next_ = 0;            // an index in nodes_, as are the next two
     std::optional<std::size_t> suspect_;
     std::optional<std::size_t> owner_;
+    TimePoint suspect_until_ = (TimePoint::min)();
+    bool has_new_suspect_ = false;
     bool has_table_ = false;
     bool is_wanted_ = false;
     bool is_overtaken_ = false;
