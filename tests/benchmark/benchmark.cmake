@@ -1,6 +1,6 @@
 # The benchmarks. As tests they only have to run: what they measure, tests/benchmark/run prints.
 add_custom_target(kunci_benchmarks)
-foreach(name async cluster distance failover handoff held idle lone quorum threads)
+foreach(name async cluster distance failover handoff held idle lone quorum release threads)
     kunci_add_program(kunci_benchmark_${name} 20 benchmark/${name}.cpp)
     add_dependencies(kunci_benchmarks kunci_benchmark_${name})
     kunci_add_test(benchmark.${name} LABEL benchmark COMMAND kunci_benchmark_${name} --quick)
