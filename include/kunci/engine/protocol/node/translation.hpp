@@ -175,8 +175,9 @@ class Translation {
         } else {
             reply = Reply::integer(has_matched ? 1 : 0);
         }
-        if (reply) outcome = Outcome{*std::move(reply), outcome.origin()};
-        return reply.has_value();
+        if (!reply) return false;
+        outcome = Outcome{*std::move(reply), outcome.origin()};
+        return true;
     }
 
     [[nodiscard]] std::optional<Reply> after_take(const Reply& owner) {
