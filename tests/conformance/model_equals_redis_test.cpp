@@ -37,7 +37,7 @@ namespace scripts = kunci::scripts;
 
 using Arguments = std::vector<std::string>;
 
-constexpr std::uint64_t sequences = 500;
+constexpr std::uint64_t sequences = 800;
 constexpr int commands_per_sequence = 60;
 
 // Both servers read the time of this machine, but not in the same instant: what remains of a key's life may

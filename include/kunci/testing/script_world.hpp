@@ -74,10 +74,12 @@ class ScriptWorld {
         return *value;
     }
 
-    /// ARGV[index], as an operand of a sum. REQUIRES: the argument is present.
+    /// ARGV[index], as an operand of a sum.
     [[nodiscard]] double summand(int line, std::size_t index) const {
         const Number value = to_number(argument(index));
-        if (!value) raise_lua_error(line, "attempt to perform arithmetic on field '?' (a string value)");
+        const std::string type = argument(index) ? "string" : "nil";
+        if (!value)
+            raise_lua_error(line, "attempt to perform arithmetic on field '?' (a " + type + " value)");
         return *value;
     }
 
