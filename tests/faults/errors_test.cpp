@@ -163,7 +163,7 @@ TEST_P(Errors, that_pass_are_waited_out_with_few_commands_and_others_are_told_at
     RecordProperty("commands", static_cast<int>(commands));
     if (GetParam().permanent) {
         EXPECT_LT(took, slack);
-        EXPECT_LE(commands, 3U) << "at most the login, and the probe in both of its forms";
+        EXPECT_LE(commands, 7U) << "at most the login, and the probe as two scripts and four other commands";
         return;
     }
     EXPECT_GE(took, 2s);

@@ -98,7 +98,8 @@ TEST_P(ServerErrors, are_told_apart) {
     EXPECT_EQ(verdict.answer, expected.answer);
     EXPECT_EQ(verdict.code, expected.code);
     EXPECT_EQ(verdict.permanent, expected.permanent);
-    EXPECT_EQ(verdict.detail, expected.text);
+    EXPECT_EQ(verdict.detail.str(),
+              std::string{expected.text} + kunci::detail::hint_for(verdict.code_word.view()));
 }
 
 INSTANTIATE_TEST_SUITE_P(
