@@ -247,6 +247,8 @@ class Generator {
         const bool has_spare = (called.name == "fenced_get" || called.name == "fenced_set") && one_in(2);
         const std::string key_count = has_spare ? "4" : called.has_counter ? "2" : "1";
         command.push_back(one_in(12) ? pick({"0", "1", "2", "3", "9", "-1", "x", "1.0"}) : key_count);
+        // With three keys, its fencing number would be read as the ttl. A life that short depends on the time.
+        if (called.name == "fenced_claim" && command.back() == "3") command.back() = "9";
         command.push_back(called.name == "next_number" ? pick(counters) : key());
         if (called.has_counter) command.push_back(pick(counters));
         if (has_spare) command.insert(command.end(), {pick(counters), key()});
