@@ -58,7 +58,7 @@ struct TenureLog {
     Instant called;
     Instant entered;      ///< The acquire had returned.
     Instant last_held;    ///< Read right before a question held() that was answered with yes.
-    Instant valid_until;  /// Read right after that.
+    Instant valid_until;  ///< As it was at that question.
     Instant lost_at;      ///< The stop token fired.
     Instant valid_when_lost;
     std::atomic<int> losses;

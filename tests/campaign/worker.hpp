@@ -205,9 +205,13 @@ class Worker {
         });
     }
 
+    /// A yes is judged by the later of two readings. Meanwhile a refresh may move `valid_until` forward, and
+    /// a loss may move it back to before the question.
     [[nodiscard]] static std::pair<bool, TimePoint> state_of(const LockGuard& guard) {
+        const TimePoint before = guard.valid_until();
         const bool held = guard.held();
-        return {held, guard.valid_until()};
+        const TimePoint after = guard.valid_until();
+        return {held, held ? std::max(before, after) : after};
     }
 
     static void note_loss(TenureLog& tenure, const LockGuard& guard) {
