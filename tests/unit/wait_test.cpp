@@ -182,6 +182,15 @@ TEST(WaitTest, releases_a_split_round_itself_before_the_next_gets_a_new_token) {
     EXPECT_NE(rig.lease.token(), "token");
 }
 
+TEST(WaitTest, does_not_release_a_split_round_for_longer_than_the_wait) {
+    Rig rig{300ms, 3};
+    const TimePoint end = rig.now + 300ms;
+    Lease* round = rig.poll({LeaseScript::ok(), LeaseScript::taken(), LeaseScript::unreachable()});
+    EXPECT_EQ(rig.release(round, LeaseScript::unreachable()), nullptr);
+    EXPECT_EQ(rig.deadline, end);
+    EXPECT_TRUE(rig.given_back.at(0).may_hold_a_key());
+}
+
 TEST(WaitTest, leaves_a_round_to_the_background_if_the_vote_was_not_split) {
     Rig rig{10s, 3};
     EXPECT_EQ(rig.poll({LeaseScript::ok(), LeaseScript::unreachable(), LeaseScript::unreachable()}), nullptr);

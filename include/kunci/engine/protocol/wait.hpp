@@ -137,7 +137,7 @@ class Wait {
     /// background gets to them. Takes at most one operation timeout in total, and ends with the wait.
     [[nodiscard]] Lease* release_unfinished(TimePoint now) {
         if (!acquisition_.refused_at_first()) return nullptr;
-        release_by_ = (std::min)(acquisition_.ends_at(), end_of_operation(now));
+        release_by_ = end_of_operation(now);
         next_unfinished_ = 0;
         may_be_free_ = false;
         return release_next_unfinished(now);
@@ -156,8 +156,9 @@ class Wait {
         return nullptr;
     }
 
+    /// No release may make the wait longer. The background goes on with one that is cut short.
     [[nodiscard]] TimePoint end_of_operation(TimePoint now) const {
-        return saturating_add(now, lease_.terms().operation_timeout);
+        return (std::min)(acquisition_.ends_at(), saturating_add(now, lease_.terms().operation_timeout));
     }
 
     // ---- the rounds of a Redlock -----------------------------------------------------------------------
