@@ -244,7 +244,7 @@ if(NOT KUNCI_SANITIZE)
         include(benchmark/benchmark.cmake)
     endif()
     if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")  # one compiler is enough
-        include(simulation/mutants.cmake)
+        include(mutants/mutants.cmake)
     endif()
     include(released/released.cmake)
     add_subdirectory(usage)

@@ -21,6 +21,12 @@ add_simulation(storm 4000 --storm --servers 1 --threads 2)
 # Seed 16708: a token that was released by hand forgot that its lock had been asked for twice at one of the servers.
 add_simulation(storm_on_three_servers 4000 --storm --servers 3 --seed 16000)
 
+add_simulation(plain 2000 --plain --servers 1)
+add_simulation(far_away 1000 --far --servers 1)
+add_simulation(long_holds 1000 --long-holds --servers 1)
+add_simulation(long_holds_on_three_servers 500 --long-holds --plain --servers 3)
+
+add_simulation(event_loop_long_holds 500 --event-loop --long-holds --plain --far --servers 1)
 add_simulation(event_loop 3000 --event-loop --servers 1)
 add_simulation(event_loop_three_callers_each 1500 --event-loop --servers 1 --threads 3)
 add_simulation(event_loop_three_servers 1500 --event-loop --servers 3 --threads 2)
@@ -31,6 +37,14 @@ add_simulation(event_loop_storm_on_three_servers 2000 --event-loop --storm --ser
 add_simulation(failovers 1500 --failovers --servers 1)
 add_simulation(failovers_with_own_refreshers 500 --failovers --own-refresher --servers 1 --threads 2)
 add_simulation(event_loop_failovers 1000 --event-loop --failovers --servers 1 --threads 2)
+
+foreach(servers 1 3)
+    foreach(workload IN ITEMS "ledger;100" "lone-caller;2000" "turns;500" "upkeep;200")
+        list(POP_FRONT workload name schedules)
+        add_simulation(${name}_${servers} ${schedules} --${name} --servers ${servers})
+        add_simulation(event_loop_${name}_${servers} ${schedules} --${name} --servers ${servers} --event-loop)
+    endforeach()
+endforeach()
 if(NOT KUNCI_SANITIZE)  # a sanitizer is slow with thousands of fibers
     add_simulation(burst 2 --burst --servers 1)
     add_simulation(event_loop_burst 2 --burst --event-loop --servers 1)

@@ -2,9 +2,13 @@
 #include <kunci/testing/simulation.hpp>
 
 #include "simulation/burst.hpp"
+#include "simulation/ledger.hpp"
+#include "simulation/lone_caller.hpp"
+#include "simulation/turns.hpp"
+#include "simulation/upkeep.hpp"
 #include "support/number_of.hpp"
 
-#include <array>
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -12,7 +16,7 @@
 #include <exception>
 #include <functional>
 #include <iostream>
-#include <optional>
+#include <span>
 #include <sstream>
 #include <stdexcept>
 #include <string>
@@ -24,8 +28,9 @@ namespace {
 
 constexpr std::string_view usage =
     R"(usage: kunci_simulate [--servers N] [--clients N] [--threads N] [--seed N] [--schedules N | --seconds N]
-                      [--storm | --burst] [--moving-names | --failovers] [--event-loop] [--own-refresher]
-                      [--trace | --digest | --find RULE[,RULE]]
+                      [--storm] [--plain] [--far] [--long-holds] [--moving-names | --failovers]
+                      [--event-loop] [--own-refresher]
+                      [--burst | --ledger | --lone-caller | --turns | --upkeep] [--trace | --digest | --brief]
 
 Simulates clients that contend for a lock while much goes wrong, one schedule for each seed from N on (1), and looks after
 each event whether the rules of locks hold. If one does not, prints the seed, the command that replays it, and the simplest
@@ -36,28 +41,42 @@ test that shows the same; and exits with 1.
 --threads    of each client, that want the lock (1)
 --schedules  how many (1000); or for how many --seconds of real time
 --storm      in short worlds in which many commands go wrong, without fencing tokens
+--plain      without fencing tokens, so that a lock begins with SET
+--far        messages take from 10 to 100 ms
+--long-holds  a holder needs several refreshes, and cuts and crashes are more frequent
 --moving-names  now and then the name of one server leads to another
 --failovers  now and then a replica takes the place of a server, and may lack its latest writes
 --own-refresher  each guard has a refresher of its own
---burst      one client has thousands of locks on a server that takes its time, and nothing goes wrong
 --event-loop  the clients run the engine of the asynchronous locks, and cancel some waits
 --trace      prints all that happens in the first schedule
 --digest     prints a number for all that happens in all of them: it is the same wherever this is compiled
---find       exits with 0 if one of these rules is the first that does not hold, and with 1 otherwise
+--brief      prints only the seed and the rule that does not hold
+
+Other workloads, with further rules:
+--burst      one client has thousands of locks on a server that takes its time, and nothing goes wrong
+--ledger     holders add to a value in a fenced store, and some are paused between read and write
+--lone-caller  one client asks for a free lock while many commands go wrong
+--turns      five waiters queue up, and one dies, freezes, gives up or misses a message
+--upkeep     one client keeps a lock through short outages
 )";
 
-enum class Mode { search, trace, digest, find };
+enum class Mode { search, trace, digest, brief };
+
+using Simulate = testing::Schedule (*)(const testing::World&, std::uint64_t seed, std::ostream* trace);
+
+template <typename Other>
+testing::Schedule simulate_other(const testing::World& world, std::uint64_t seed, std::ostream* trace) {
+    return Other{world, seed, trace}.run();
+}
 
 struct Settings {
-    std::string_view program;
+    std::string command;  // the program, and the arguments that describe the world
+    Simulate simulate = testing::simulate;
     testing::World world;
     std::uint64_t seed = 1;
     std::uint64_t schedules = 1000;
     std::chrono::seconds time{0};
     Mode mode = Mode::search;
-    bool storm = false;
-    bool burst = false;
-    std::string rules = {};  // one is to be found broken; each has a comma on both sides
 };
 
 /// What takes several mishaps with one command is as rare as a coincidence, unless there are many.
@@ -72,46 +91,79 @@ void raise_storm(testing::World& world) {
     world.likelihoods.late_request = world.likelihoods.broken_link = world.likelihoods.lost_reply = 0.15;
 }
 
+/// A round trip then takes longer than the allowance for drift.
+void move_far_away(testing::World& world) {
+    world.shortest_latency = std::chrono::milliseconds{10};
+    world.longest_latency = std::chrono::milliseconds{100};
+}
+
+/// A hold that is shorter than the TTL outlasts every outage, and never needs its refreshes.
+void hold_for_long(testing::World& world) {
+    world.longest_hold = 3 * world.lock.ttl.value();
+    world.likelihoods.cut = world.likelihoods.crash = 2;
+}
+
 /// The waits are long enough to outlast an outage. A Redlock whose nodes lose data promises no growing tokens.
 void prepare_for_failovers(testing::World& world) {
     world.lock.wait_timeout = std::chrono::seconds{3};
     if (world.servers > 1) world.lock.fencing = false;
 }
 
-Settings parse(std::string_view program, const std::vector<std::string_view>& arguments) {
+struct Option {
+    std::string_view name;
+    std::function<void(std::string_view)> set;
+    bool has_value = false;
+};
+
+std::vector<Option> options_of_world(Settings& settings) {
+    testing::World& world = settings.world;
+    return {{"--servers", [&](auto n) { world.servers = number_of(n); }, true},
+            {"--clients", [&](auto n) { world.clients = number_of(n); }, true},
+            {"--threads", [&](auto n) { world.threads = number_of(n); }, true},
+            {"--storm", [&](auto) { raise_storm(world); }},
+            {"--plain", [&](auto) { world.lock.fencing = false; }},
+            {"--far", [&](auto) { move_far_away(world); }},
+            {"--long-holds", [&](auto) { hold_for_long(world); }},
+            {"--moving-names", [&](auto) { world.likelihoods.moved_name = 1; }},
+            {"--failovers", [&](auto) { world.likelihoods.failover = 4; }},
+            {"--own-refresher", [&](auto) { world.lock.own_refresher = true; }},
+            {"--event-loop", [&](auto) { world.event_loop = true; }},
+            {"--burst", [&](auto) { settings.simulate = simulate_other<Burst>; }},
+            {"--ledger", [&](auto) { settings.simulate = simulate_other<Ledger>; }},
+            {"--lone-caller", [&](auto) { settings.simulate = simulate_other<LoneCaller>; }},
+            {"--turns", [&](auto) { settings.simulate = simulate_other<Turns>; }},
+            {"--upkeep", [&](auto) { settings.simulate = simulate_other<Upkeep>; }}};
+}
+
+std::vector<Option> options_of_search(Settings& settings) {
+    return {{"--seed", [&](auto n) { settings.seed = number_of(n); }, true},
+            {"--schedules", [&](auto n) { settings.schedules = number_of(n); }, true},
+            {"--seconds", [&](auto n) { settings.time = std::chrono::seconds{number_of(n)}; }, true},
+            {"--trace", [&](auto) { settings.mode = Mode::trace; }},
+            {"--digest", [&](auto) { settings.mode = Mode::digest; }},
+            {"--brief", [&](auto) { settings.mode = Mode::brief; }}};
+}
+
+/// Applies the first option of `arguments`, if it is one of `options`. Returns how many arguments that took.
+std::size_t take_option(const std::vector<Option>& options, std::span<const std::string_view> arguments) {
+    const auto option = std::ranges::find(options, arguments[0], &Option::name);
+    if (option == options.end()) return 0;
+    if (option->has_value && arguments.size() == 1)
+        throw std::invalid_argument(std::string{option->name} + " needs a value");
+    option->set(option->has_value ? arguments[1] : "");
+    return option->has_value ? 2 : 1;
+}
+
+Settings parse(std::string_view program, std::span<const std::string_view> arguments) {
     Settings settings;
-    settings.program = program;
-    struct Option {
-        std::string_view name;
-        std::function<void(std::string_view)> set;
-        bool has_value = true;
-    };
-    const std::array<Option, 15> options{
-        {{"--servers", [&](auto n) { settings.world.servers = number_of(n); }},
-         {"--clients", [&](auto n) { settings.world.clients = number_of(n); }},
-         {"--threads", [&](auto n) { settings.world.threads = number_of(n); }},
-         {"--seed", [&](auto n) { settings.seed = number_of(n); }},
-         {"--schedules", [&](auto n) { settings.schedules = number_of(n); }},
-         {"--seconds", [&](auto n) { settings.time = std::chrono::seconds{number_of(n)}; }},
-         {"--find",
-          [&](auto rule) { settings.mode = Mode::find, settings.rules = ',' + std::string{rule} + ','; }},
-         {"--trace", [&](auto) { settings.mode = Mode::trace; }, false},
-         {"--digest", [&](auto) { settings.mode = Mode::digest; }, false},
-         {"--moving-names", [&](auto) { settings.world.likelihoods.moved_name = 1; }, false},
-         {"--failovers", [&](auto) { settings.world.likelihoods.failover = 4; }, false},
-         {"--own-refresher", [&](auto) { settings.world.lock.own_refresher = true; }, false},
-         {"--event-loop", [&](auto) { settings.world.event_loop = true; }, false},
-         {"--burst", [&](auto) { settings.burst = true; }, false},
-         {"--storm", [&](auto) { settings.storm = true; }, false}}};
-    for (std::size_t i = 0; i < arguments.size(); ++i) {
-        const auto option = std::ranges::find(options, arguments[i], &Option::name);
-        if (option == options.end())
-            throw std::invalid_argument("unknown: " + std::string{arguments[i]} + "; see --help");
-        if (option->has_value && ++i == arguments.size())
-            throw std::invalid_argument(std::string{option->name} + " needs a value");
-        option->set(arguments[i]);
+    settings.command = program;
+    while (!arguments.empty()) {
+        std::size_t taken = take_option(options_of_world(settings), arguments);
+        for (const std::string_view each : arguments.first(taken)) settings.command.append(" ").append(each);
+        if (taken == 0) taken = take_option(options_of_search(settings), arguments);
+        if (taken == 0) throw std::invalid_argument("unknown: " + std::string{arguments[0]} + "; see --help");
+        arguments = arguments.subspan(taken);
     }
-    if (settings.storm) raise_storm(settings.world);
     if (settings.world.likelihoods.failover > 0) prepare_for_failovers(settings.world);
     return settings;
 }
@@ -126,28 +178,22 @@ void print_digest(const Settings& settings) {
     std::uint64_t sum = 0xCBF29CE484222325U;
     for (std::uint64_t i = 0; i < settings.schedules; ++i) {
         std::ostringstream trace;
-        static_cast<void>(simulate(settings.world, settings.seed + i, &trace));
+        static_cast<void>(settings.simulate(settings.world, settings.seed + i, &trace));
         sum = digest(trace.str(), sum);
     }
     std::cout << std::hex << sum << '\n';
 }
 
 void tell(const Settings& settings, std::uint64_t seed, const testing::BrokenRule& broken) {
-    const testing::World& world = settings.world;
     std::cout << "seed " << seed << ": " << broken.name << ": " << broken.what << '\n';
-    if (settings.burst) return;
-    std::cout << "\nReplay it with\n    " << settings.program << " --servers " << world.servers
-              << " --clients " << world.clients << " --threads " << world.threads
-              << (settings.storm ? " --storm" : "")
-              << (world.likelihoods.moved_name > 0 ? " --moving-names" : "")
-              << (world.likelihoods.failover > 0 ? " --failovers" : "")
-              << (world.lock.own_refresher ? " --own-refresher" : "")
-              << (world.event_loop ? " --event-loop" : "") << " --seed " << seed << " --trace\n\n";
-    if (const auto simplest = testing::shrink(world, seed)) write_as_test(std::cout, *simplest);
+    if (settings.mode == Mode::brief) return;
+    std::cout << "\nReplay it with\n    " << settings.command << " --seed " << seed << " --trace\n\n";
+    if (settings.simulate != testing::simulate) return;
+    if (const auto simplest = testing::shrink(settings.world, seed)) write_as_test(std::cout, *simplest);
 }
 
-/// Returns the rule that did not hold; nothing if all have.
-std::optional<testing::BrokenRule> search(const Settings& settings) {
+/// Returns true if all rules have held.
+bool search(const Settings& settings) {
     const auto start = std::chrono::steady_clock::now();
     const auto has_time = [&](std::uint64_t done) {
         const bool by_time = settings.time > std::chrono::seconds{0};
@@ -157,12 +203,10 @@ std::optional<testing::BrokenRule> search(const Settings& settings) {
     std::size_t mishaps = 0;
     std::uint64_t done = 0;
     for (; has_time(done); ++done) {
-        const testing::Schedule schedule = settings.burst
-                                               ? simulate_burst(settings.world, settings.seed + done)
-                                               : simulate(settings.world, settings.seed + done);
+        const testing::Schedule schedule = settings.simulate(settings.world, settings.seed + done, nullptr);
         if (schedule.broken) {
             tell(settings, settings.seed + done, *schedule.broken);
-            return schedule.broken;
+            return false;
         }
         all += schedule.experience;
         mishaps += schedule.mishaps.size();
@@ -172,7 +216,7 @@ std::optional<testing::BrokenRule> search(const Settings& settings) {
               << all.busy << " times busy, " << all.failed << " times without an answer, " << all.lost
               << " lost, " << all.refused << " late writes refused, " << mishaps
               << " mishaps; all rules have held\n";
-    return std::nullopt;
+    return true;
 }
 
 int main_of(std::string_view program, const std::vector<std::string_view>& arguments) {
@@ -183,19 +227,16 @@ int main_of(std::string_view program, const std::vector<std::string_view>& argum
     const Settings settings = parse(program, arguments);
     switch (settings.mode) {
         case Mode::trace:
-            static_cast<void>(simulate(settings.world, settings.seed, &std::cout));
+            static_cast<void>(settings.simulate(settings.world, settings.seed, &std::cout));
             return EXIT_SUCCESS;
         case Mode::digest:
             print_digest(settings);
             return EXIT_SUCCESS;
-        case Mode::find:
+        case Mode::brief:
         case Mode::search:
             break;
     }
-    const auto broken = search(settings);
-    const bool as_wanted = broken ? settings.rules.find(',' + broken->name + ',') != std::string::npos
-                                  : settings.mode == Mode::search;
-    return as_wanted ? EXIT_SUCCESS : EXIT_FAILURE;
+    return search(settings) ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
 }  // namespace

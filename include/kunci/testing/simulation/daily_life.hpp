@@ -137,11 +137,25 @@ class DailyLife {
         work(
             [&](Duration pause) {
                 client_.sleep(pause);
-                return guard->held();
+                return is_held(*guard);
             },
             watch.tenure(), guard->fencing_token());
         watch.end();
-        if (!is_impatient()) static_cast<void>(guard->release(error));
+        if (is_impatient()) return;
+        static_cast<void>(guard->release(error));
+        static_cast<void>(is_held(*guard));
+    }
+
+    /// The rules watch `valid_until()`, and a user asks `held()`. So the two must agree.
+    [[nodiscard]] bool is_held(const LockGuard& guard) {
+        const bool is_valid = client_.clock().now() < guard.valid_until();
+        const bool held = guard.held();
+        if (held != is_valid) {
+            simulation_.rules().breaks("held",
+                                       "client " + std::to_string(client_number_) +
+                                           " gets an answer from held() that its lease does not give");
+        }
+        return held;
     }
 
     void keep_token() {

@@ -180,10 +180,14 @@ class Network {
             const Sent message = each.lock();
             if (message && !(keeps_replies && message->reply)) settle(*message, fault);
         }
+        close_subscriptions(link, fault);
+        for (FailoverListener* listener : link.listeners) listener->on_failover();
+    }
+
+    void close_subscriptions(const Link& link, const Fault& fault) {
         for (const auto& each : subscribers_) {
             if (each->link == &link && each->inbox != nullptr) each->inbox->take({0, fault});
         }
-        for (FailoverListener* listener : link.listeners) listener->on_failover();
     }
 
   private:

@@ -98,6 +98,7 @@ class Rules {
         std::uint64_t tenure_ = 0;
         Duration since_ = rules_.timeline_.now();
         std::optional<Duration> refreshed_ttl_;  // set for a guard that refreshes without end
+        bool has_ended_ = false;                 // set for a guard whose lease was seen to be over
         bool is_loss_checked_ = false;
         // The values at the last containment check:
         TimePoint certain_until_;
@@ -155,13 +156,14 @@ class Rules {
             const TimePoint until = each->valid_until_();
             const TimePoint now = each->clock_.now();
             if (until <= now) {
+                each->has_ended_ = each->lost_.stop_possible();
                 if (until < now) check_notified(*each);  // at `until` itself, the notice may be pending
                 if (each->lost_.stop_requested() && !std::exchange(each->is_loss_checked_, true))
                     check_survival(*each, until);
                 continue;
             }
-            if (each->lost_.stop_requested())
-                breaks("no_revival", who(*each) + " has the lock again after it was told of its loss");
+            if (each->has_ended_ || each->lost_.stop_requested())
+                breaks("no_revival", who(*each) + " has the lock again after it had lost it");
             // The passing of time alone can only end an excuse. Skip the check if nothing else has changed.
             if (std::exchange(each->certain_until_, until) == until &&
                 std::exchange(each->changes_, changes) == changes && !each->is_excused_)
@@ -173,7 +175,11 @@ class Rules {
     /// Records a use of the protected resource by a client that held the lock at its last check. Returns
     /// false if the resource rejects the fencing token.
     bool use(std::uint64_t tenure, FencingToken token) {
-        if (token && !gate_.admit(token)) return false;
+        if (token && !gate_.admit(token)) {
+            if (tenure >= last_user_)
+                breaks("fencing", "tenure " + std::to_string(tenure) + " is refused, though none is newer");
+            return false;
+        }
         if (token && tenure < last_user_)
             breaks("fencing", "tenure " + std::to_string(tenure) + " is let in after tenure " +
                                   std::to_string(last_user_));

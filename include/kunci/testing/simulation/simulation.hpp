@@ -97,6 +97,12 @@ class Simulation {
         Duration& until = link(client, server).cut_until;
         until = (std::max)(until, timeline_.after(span));
     }
+    /// Closes the subscriptions of `client` at `server`. The server stops counting them at once. Together with
+    /// `SimulatedClient::pause`, the client looks to the queue of waiters like a killed process.
+    void close_subscriptions(std::size_t client, std::size_t server) {
+        network_.close_subscriptions(link(client, server), Fault::maybe_executed("simulated: closed"));
+    }
+
     /// Delays by `span` every command that `client` sends to `server` from now on.
     void delay(std::size_t client, std::size_t server, TimeSpan span) {
         link(client, server).delay = timeline_.after(span) - now();

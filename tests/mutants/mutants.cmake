@@ -1,0 +1,65 @@
+# A simulation in which nothing is ever found may be blind. So it is compiled over copies of the headers with faults in
+# them, and has to find each. One program has all faults, and KUNCI_MUTANT switches one on. The library itself is unchanged.
+
+set(mutated "${CMAKE_CURRENT_BINARY_DIR}/mutated")
+set(mutated_headers "")
+set(mutant_rows "")
+
+# mutant(<name> <the rule that it breaks> ORACLE <name>... WITHIN <schedules> [DRIVER blocking|event-loop] WORLD <flag>...)
+# Both drivers run the same protocol, so both must show the fault, unless DRIVER names one.
+function(mutant name rule)
+    cmake_parse_arguments(PARSE_ARGV 2 arg "" "WITHIN;DRIVER" "ORACLE;WORLD")
+    if(NOT arg_DRIVER)
+        set(arg_DRIVER "blocking event-loop")
+    endif()
+    list(JOIN arg_ORACLE " " oracles)
+    list(JOIN arg_WORLD " " world)
+    set(mutant_rows "${mutant_rows}${name}|${rule}|${oracles}|${arg_WITHIN}|${arg_DRIVER}|${world}\n" PARENT_SCOPE)
+    set(last_mutant ${name} PARENT_SCOPE)
+endfunction()
+
+# change(<header> <text> <what takes its place>): a part of the last mutant. The header must have the text once.
+# In the replacement, MUTANT is true if this mutant is switched on, and ORIGINAL is the text.
+function(change header text replacement)
+    if(NOT header IN_LIST mutated_headers)
+        set(original "${PROJECT_SOURCE_DIR}/include/kunci/${header}")
+        set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "${original}")
+        file(READ "${original}" text_of_${header})
+        set(mutated_headers ${mutated_headers} ${header} PARENT_SCOPE)
+    endif()
+    string(FIND "${text_of_${header}}" "${text}" first)
+    string(FIND "${text_of_${header}}" "${text}" last REVERSE)
+    if(first EQUAL -1 OR NOT first EQUAL last)
+        message(SEND_ERROR "kunci: the mutant ${last_mutant} needs ${header} to have this text once: ${text}")
+    endif()
+    string(REPLACE MUTANT "::is_mutant(\"${last_mutant}\")" replacement "${replacement}")
+    string(REPLACE ORIGINAL "${text}" replacement "${replacement}")
+    string(REPLACE "${text}" "${replacement}" after "${text_of_${header}}")
+    set(text_of_${header} "${after}" PARENT_SCOPE)
+endfunction()
+
+set(node engine/protocol/node)
+set(lease engine/protocol/lease.hpp)
+set(twins testing/script_twins.hpp)
+set(queue_twins testing/queue_script_twins.hpp)
+foreach(subject lease refreshing redlock fencing waiting failover)
+    include("${CMAKE_CURRENT_LIST_DIR}/${subject}.cmake")
+endforeach()
+
+# A header that no mutant changes any more would hide the original.
+file(GLOB_RECURSE stale RELATIVE "${mutated}/kunci" "${mutated}/kunci/*")
+list(REMOVE_ITEM stale ${mutated_headers})
+foreach(header IN LISTS stale)
+    file(REMOVE "${mutated}/kunci/${header}")
+endforeach()
+foreach(header IN LISTS mutated_headers)
+    set(text "${text_of_${header}}")
+    file(CONFIGURE OUTPUT "${mutated}/kunci/${header}" CONTENT "@text@" @ONLY)
+endforeach()
+file(CONFIGURE OUTPUT "${mutated}/mutants.txt" CONTENT "@mutant_rows@" @ONLY)
+
+kunci_add_program(kunci_mutants 20 HEADER_ONLY simulation/simulate.cpp)
+target_include_directories(kunci_mutants BEFORE PRIVATE "${mutated}")
+target_compile_options(kunci_mutants PRIVATE -Og -w -include "${CMAKE_CURRENT_LIST_DIR}/mutant.hpp")
+kunci_add_test(mutants.table LABEL mutants
+    COMMAND bash "${CMAKE_CURRENT_LIST_DIR}/table" $<TARGET_FILE:kunci_mutants> "${mutated}/mutants.txt")

@@ -1,0 +1,70 @@
+# Mutants of the queue of waiters. mutants.cmake says how they are written.
+
+set(unfair_or_slow ORACLE order hand_off)  # a lock that nobody takes in time goes to a newcomer
+set(entry engine/protocol/queue/queue_entry.hpp)
+set(reservation "call(\"set\", {lua_.key(1), first->name, \"px\", lua_argument(first->ttl)});")
+
+mutant(last_come_first_served "tickets rise" ${unfair_or_slow} WITHIN 10 WORLD --turns)
+change(${queue_twins} "queue.call(\"zadd\", {queue.order, lua_argument(ticket), me});"
+    "MUTANT ? queue.call(\"zadd\", {queue.order, lua_argument(-ticket), me}) : ORIGINAL")
+
+mutant(new_ticket_after_a_drop "a dropped waiter returns to its place" ${unfair_or_slow} WITHIN 100 WORLD --turns)
+change(${queue_twins} "if (ticket == 0) ticket =" "if (MUTANT) ticket = 0; ORIGINAL")
+
+mutant(key_free_between_holders "a release reserves the lock" ${unfair_or_slow} WITHIN 10 WORLD --turns)
+change(${queue_twins} "${reservation}" "if (!MUTANT) ORIGINAL")
+
+mutant(reservation_without_ttl "a reservation expires" ${unfair_or_slow} WITHIN 100 WORLD --turns)
+change(${queue_twins} "${reservation}" "MUTANT ? call(\"set\", {lua_.key(1), first->name}) : ORIGINAL")
+
+mutant(queue_without_ttl "the queue's keys expire" ORACLE left_behind WITHIN 10 WORLD --turns)
+change(${queue_twins} "queue.call(\"pexpire\", {queue.alive, left});" "if (!MUTANT) ORIGINAL")
+
+mutant(waiter_popped_when_dead "a waiter that does not listen is skipped" ${unfair_or_slow} WITHIN 100 WORLD --turns)
+change(${queue_twins} "{channel, message}).integer() > 0" "ORIGINAL || MUTANT")
+
+mutant(waiter_popped_when_overdue "a waiter that does not poll is skipped" ${unfair_or_slow} WITHIN 100 WORLD --turns)
+change(${queue_twins} "const double left = ScriptWorld::to_number(both.substr(0, space)).value_or(0) - now;"
+    "if (MUTANT) return 1000; ORIGINAL")
+
+# The waiter takes the message for the reply to a claim that it never sends.
+mutant(grant_starts_the_lease "a waiter confirms its turn" ORACLE containment WITHIN 10 WORLD --plain)
+change(engine/protocol/poll.hpp "if (queue_.begin_try()) lease_->note_reservation();"
+    "bool skips_claim = MUTANT && queue_.is_due(); ORIGINAL")
+change(engine/protocol/poll.hpp "lease_->begin(limit_.deadline, limit_.is_last);" "ORIGINAL
+    if (const auto claim = skips_claim ? lease_->next_request(now) : std::nullopt)
+        lease_->on_outcome(claim->node, claim->id, Reply::array({Reply::integer(1), Reply::integer(-2)}), now);")
+
+# All waits of a client have one name. A claim then has to accept the reservation for that name.
+mutant(entry_named_by_the_client "each wait has an entry of its own" ${unfair_or_slow} WITHIN 100 WORLD --turns)
+change(engine/protocol/queue/channel.hpp "WaiterName name{id_.view()};" "if (MUTANT) token = \"\"; ORIGINAL")
+change(testing/script_world.hpp "scripts::sha1_hex(*lua.argument(1))" "MUTANT ? scripts::sha1_hex(\"\") : ORIGINAL")
+
+mutant(waiter_that_does_not_leave "a waiter that gives up leaves the queue" ${unfair_or_slow} WITHIN 100 WORLD --turns)
+change(engine/protocol/wait.hpp "client_.leave_queue(*trace);" "if (!MUTANT) ORIGINAL")
+
+mutant(turn_that_is_not_passed_on "a waiter that gives up passes its turn on" ${unfair_or_slow} WITHIN 100 WORLD --turns)
+change(${queue_twins} "(has_released || was_free) &&" "!(MUTANT && is_waiter(me)) && ORIGINAL")
+
+mutant(turn_of_nobody_is_kept "a turn for an unknown waiter is passed on" ${unfair_or_slow} WITHIN 100 WORLD --turns)
+change(engine/driver/subscriber.hpp "on_stray_(*message, node);" "if (!MUTANT) ORIGINAL")
+change(engine/async/subscriber.hpp "on_stray_(message, node_);" "MUTANT ? void() : ORIGINAL")
+
+mutant(no_poll_at_the_expiry "waiters poll when the holder's key expires" ${unfair_or_slow} WITHIN 100 WORLD --turns)
+change(engine/protocol/acquisition.hpp "if (!holder_ttl) return at;" "if (MUTANT) return at; ORIGINAL")
+
+mutant(new_head_not_told "the next waiter hears that it is first" ${unfair_or_slow} WITHIN 500 WORLD --turns)
+change(${queue_twins} "tell_first(\"first\", me);" "if (!MUTANT) ORIGINAL")
+
+mutant(no_slow_poll "every waiter shows that it is alive" ${unfair_or_slow} WITHIN 30 WORLD --turns)
+change(${entry} "const Duration longest = slowest_pause(retry_interval);" "if (MUTANT) return std::chrono::hours{1}; ORIGINAL")
+
+mutant(fast_poll "waiters poll seldom" ORACLE commands WITHIN 10 WORLD --turns)
+change(${entry} "const Duration longest = slowest_pause(retry_interval);"
+    "if (MUTANT) return std::chrono::milliseconds{50}; ORIGINAL")
+
+mutant(no_poll_on_a_new_subscription "a new subscription polls at once" ${unfair_or_slow} WITHIN 100 WORLD --turns)
+change(${entry} "must_join_ |= is_new_session" "if (!MUTANT) ORIGINAL")
+
+mutant(queue_on_any_server "all clients queue on the same server" ${unfair_or_slow} WITHIN 30 WORLD --servers 3 --turns)
+change(engine/protocol/queue/subscription_plan.hpp "addresses[node] < addresses[other]" "MUTANT ? (seed >> node & 1) != 0 : ORIGINAL")

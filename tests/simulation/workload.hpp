@@ -1,0 +1,72 @@
+#pragma once
+
+#include <kunci/detail/split_mix.hpp>
+#include <kunci/testing/simulation.hpp>
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <ostream>
+#include <string>
+#include <string_view>
+#include <utility>
+
+namespace kunci::test {
+
+/// The random choices of a workload. A seed gives the same ones with every compiler.
+class Dice {
+  public:
+    explicit Dice(std::uint64_t seed) : state_{seed} {}
+
+    [[nodiscard]] std::size_t below(std::size_t count) { return kunci::detail::split_mix(state_) % count; }
+    [[nodiscard]] bool toss() { return below(2) == 0; }
+    [[nodiscard]] Duration between(Duration least, Duration most) {
+        const auto choices = static_cast<std::size_t>((most - least).count()) + 1;
+        return least + Duration{static_cast<Duration::rep>(below(choices))};
+    }
+
+  private:
+    std::uint64_t state_;
+};
+
+/// The base of a workload that knows which faults it causes. It can therefore check promises about time and
+/// order, which the random faults of `testing::simulate` would excuse.
+class Workload {
+  public:
+    static constexpr std::string_view name = "job";
+    static constexpr std::string_view key = "lock:job";
+
+  protected:
+    Workload(testing::World world, std::uint64_t seed, std::ostream* trace)
+        : simulation_{std::move(world), seed, trace} {}
+
+    [[nodiscard]] const testing::World& world() const { return simulation_.world(); }
+
+    void require(bool holds, const char* rule, const std::string& otherwise) {
+        if (!holds) simulation_.rules().breaks(rule, otherwise);
+    }
+
+    /// A client may die at any time, so no key may lack an expiry even for a moment.
+    void require_expiries() {
+        for (std::size_t i = 0; i < world().servers; ++i) {
+            const std::string_view lasting = simulation_.server(i).find_lasting("");
+            require(lasting.empty(), "left_behind", std::string{lasting} + " has no expiry");
+        }
+    }
+
+    [[nodiscard]] static std::string in_ms(Duration time) {
+        return std::to_string(time / std::chrono::milliseconds{1}) + " ms";
+    }
+
+    /// Runs the threads that were started.
+    void run_threads() { simulation_.run(std::chrono::minutes{10}); }
+
+    [[nodiscard]] testing::Schedule result() const {
+        return {simulation_.broken(), experience_, simulation_.mishaps()};
+    }
+
+    testing::Simulation simulation_;
+    testing::Experience experience_;
+};
+
+}  // namespace kunci::test
