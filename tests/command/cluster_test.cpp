@@ -4,9 +4,9 @@
 #include "diagnosis.hpp"
 #include "fixtures.hpp"
 #include "program.hpp"
-#include "stand_in.hpp"
 #include "support/redis_server.hpp"
 #include "support/reserved_port.hpp"
+#include "support/stand_in.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 // No reply of a server may end `kunci doctor` with anything but findings.
 #include "fixtures.hpp"
-#include "stand_in.hpp"
+#include "support/stand_in.hpp"
 
 #include <gtest/gtest.h>
 

@@ -2,12 +2,12 @@
 #include "diagnosis.hpp"
 #include "fixtures.hpp"
 #include "program.hpp"
-#include "stand_in.hpp"
 #include "support/child_process.hpp"
 #include "support/cluster.hpp"
 #include "support/redis_server.hpp"
 #include "support/reserved_port.hpp"
 #include "support/resp_framer.hpp"
+#include "support/stand_in.hpp"
 
 #include <gtest/gtest.h>
 #include <nlohmann/json.hpp>

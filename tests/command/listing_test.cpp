@@ -1,8 +1,8 @@
 // `kunci status` without a key, and the names that redis-cli shows.
 #include "fixtures.hpp"
 #include "program.hpp"
-#include "stand_in.hpp"
 #include "support/locks_on_redis.hpp"
+#include "support/stand_in.hpp"
 
 #include <gtest/gtest.h>
 #include <nlohmann/json.hpp>

@@ -5,10 +5,10 @@
 
 #include <kunci/hiredis.hpp>
 
-#include "command/stand_in.hpp"
 #include "support/cluster_load.hpp"
 #include "support/outcomes.hpp"
 #include "support/process_facts.hpp"
+#include "support/stand_in.hpp"
 
 #include <gtest/gtest.h>
 
