@@ -47,6 +47,8 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/this_thread.hpp
     include/kunci/detail/traces.hpp
     include/kunci/detail/transport.hpp
+    include/kunci/detail/trouble.hpp
+    include/kunci/detail/whole_number.hpp
     include/kunci/distributed_lock.hpp
     include/kunci/distributed_mutex.hpp
     include/kunci/driver/submitting.hpp

@@ -2,6 +2,7 @@
 
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
+#include <kunci/detail/trouble.hpp>
 #include <kunci/engine/cluster/slot_ranges.hpp>
 #include <kunci/errc.hpp>
 
@@ -14,11 +15,7 @@
 
 namespace kunci::cluster {
 
-/// Why a node has given no table.
-struct Trouble {
-    Errc code = Errc::unreachable;
-    std::string why = {};
-};
+using kunci::detail::Trouble;
 
 /// What has come of asking one node for the table. A table is never empty.
 using Answer = std::variant<std::vector<SlotRange>, Trouble>;

@@ -122,7 +122,7 @@ class ClusterMap {
     }
 
     [[nodiscard]] Fault fault(Errc code, const std::string& why) const {
-        return Fault::not_sent(code, "redis at " + target_.url.address() + ": " + why);
+        return Fault::not_sent(code, where_of(target_.url) + why);
     }
 
   private:
@@ -131,11 +131,6 @@ class ClusterMap {
     /// REQUIRES: `mutex_` is held.
     [[nodiscard]] Fault without_table(Errc code) const {
         return fault(code, "no node has told where the slots are (" + search_.answers() + ")");
-    }
-
-    static void wait(std::condition_variable& condition, Lock& lock, const Limit& limit) {
-        const std::chrono::milliseconds left{limit.poll_timeout(SteadyClock::now())};
-        condition.wait_until(lock, std::chrono::steady_clock::now() + left);
     }
 
     [[nodiscard]] std::optional<Fault> await_table(Lock& lock, const Limit& limit) {
@@ -151,7 +146,7 @@ class ClusterMap {
         for (const std::uint64_t before = search_.failed_rounds(); !table_.is_known();) {
             if (search_.failed_rounds() != before) return without_table(search_.failure());
             if (limit.has_passed(SteadyClock::now())) return without_table(Errc::connect_timeout);
-            wait(answered_, lock, limit);
+            sleep_on(answered_, lock, limit);
         }
         return std::nullopt;
     }
@@ -162,7 +157,7 @@ class ClusterMap {
         Lock lock{mutex_};
         while (!stop_.stop_requested()) {
             if (SteadyClock::now() < search_.due_at()) {
-                wait(wanted_, lock, search_.due_at());
+                sleep_on(wanted_, lock, search_.due_at());
                 continue;
             }
             try {
@@ -171,7 +166,7 @@ class ClusterMap {
                 link_.close();
                 if (!lock) lock.lock();
                 constexpr Duration pause = std::chrono::milliseconds{100};
-                wait(wanted_, lock, SteadyClock::now() + pause);
+                sleep_on(wanted_, lock, SteadyClock::now() + pause);
             }
         }
     }

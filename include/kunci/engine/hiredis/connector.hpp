@@ -3,6 +3,7 @@
 #include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/trouble.hpp>
 #include <kunci/engine/hiredis/credential_source.hpp>
 #include <kunci/engine/hiredis/endpoint.hpp>
 #include <kunci/engine/hiredis/foreign_protocol.hpp>
@@ -44,7 +45,7 @@ class Connector {
           login_{login_for(url_)},
           credentials_{target.options.credentials},
           plain_{!target.url.tls},
-          where_{where_of(target)} {}
+          where_{where_of(target.url)} {}
 
     /// Leads further sessions to another server. Throws like the constructor.
     /// REQUIRES: `target` differs from the first one only in its hosts.
@@ -52,7 +53,7 @@ class Connector {
         streams_.redirect(target);
         resolver_ = Resolver{target.url};
         served();
-        std::string where = where_of(target);
+        std::string where = where_of(target.url);
         const std::lock_guard lock{where_mutex_};
         where_.swap(where);
     }
@@ -108,6 +109,17 @@ class Connector {
         return last.code == Errc::connection_lost ? tls_wanted(session, *reached_, limit) : std::nullopt;
     }
 
+    /// Returns a fault of this connector without its prefix, for a message that lists several servers.
+    [[nodiscard]] detail::Trouble trouble_of(const Fault& fault) const {
+        return {fault.code, fault.message.substr(where().size())};
+    }
+
+    /// Explains a session that has ended without a reply. The arguments are those of `not_redis`.
+    [[nodiscard]] detail::Trouble trouble_of(const Session& session, const Ending& last, const Limit& limit) {
+        const std::optional<Fault> foreign = not_redis(session, last, limit);
+        return foreign ? trouble_of(*foreign) : detail::Trouble{last.code, last.error};
+    }
+
     /// The fault for the error `text`, with which the server closed a new session.
     [[nodiscard]] Fault refusal(const std::string& text) const {
         return login_.refusal("refused", text, where());
@@ -115,10 +127,6 @@ class Connector {
 
   private:
     enum class Step { name, socket, tls, credentials, login };
-
-    [[nodiscard]] static std::string where_of(const Target& target) {
-        return "redis at " + target.url.address() + ": ";
-    }
 
     [[nodiscard]] std::optional<Fault> try_address(std::unique_ptr<Session>& session,
                                                    const Endpoint& endpoint, const Limit& limit) {

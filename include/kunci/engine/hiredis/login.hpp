@@ -7,12 +7,12 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
 #include <kunci/connection/server_info.hpp>
+#include <kunci/detail/whole_number.hpp>
 #include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
 #include <kunci/error.hpp>
 
 #include <algorithm>
-#include <charconv>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -69,12 +69,10 @@ inline constexpr std::string_view trying_wait = "WAIT for acknowledged_by";
 /// Returns a lower bound of the server's uptime from its INFO reply, or nothing if the reply has no valid
 /// uptime.
 [[nodiscard]] inline std::optional<std::chrono::seconds> least_uptime(std::string_view info) {
-    const std::string_view digits = info_field(info, "uptime_in_seconds").value_or("");
-    std::int64_t told = 0;
-    const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), told);
-    if (error != std::errc{} || end != digits.data() + digits.size()) return std::nullopt;
+    const auto told = detail::whole_number<std::int64_t>(info_field(info, "uptime_in_seconds").value_or(""));
+    if (!told) return std::nullopt;
     // Redis subtracts two times in whole seconds: from 0.9 to 2.0 it counts two.
-    return std::chrono::seconds{(std::max)(told, std::int64_t{1}) - 1};
+    return std::chrono::seconds{(std::max)(*told, std::int64_t{1}) - 1};
 }
 
 /// Returns the role in a reply to ROLE or to HELLO, or an empty view if it has none.

@@ -53,6 +53,13 @@ class SubscribedSockets {
     std::array<SocketMark, 2 * most_masters> marks_;  // a lock client needs one for each master
 };
 
+/// A stop callback that closes a subscription.
+template <typename Closable>
+struct Closer {
+    void operator()() const noexcept { closable->close(); }
+    Closable* closable;
+};
+
 /// One session that only receives messages. Only `close()` is thread-safe.
 class NodeSubscription {
   public:
@@ -65,7 +72,7 @@ class NodeSubscription {
         const Limit limit{deadline, &stop};
         std::unique_ptr<Session> session;
         if (limit.is_stopped() || route_.connect(session, limit, deadline)) return false;
-        on_failover_.emplace(route_.replaced(), Closer{this});
+        on_failover_.emplace(route_.replaced(), Closer<NodeSubscription>{this});
         if (!session->send(Command{"SUBSCRIBE"}.add(channel).wire(), limit).empty()) return false;
         if (session->receive(replies_, limit) || !is_push(replies_[taken_++], "subscribe")) return false;
         mark_ = sockets_.mark(session->fd());
@@ -103,11 +110,6 @@ class NodeSubscription {
     }
 
   private:
-    struct Closer {
-        void operator()() const noexcept { subscription->close(); }
-        NodeSubscription* subscription;
-    };
-
     [[nodiscard]] static bool is_push(const Reply& reply, std::string_view kind) {
         return reply.elements().size() == 3 && reply.elements().front().text() == kind;
     }
@@ -121,7 +123,7 @@ class NodeSubscription {
     std::vector<Reply> replies_;
     std::size_t taken_ = 0;  // how many of replies_
     // The old master stays up after a failover by hand, but no message comes there. Declared last: it uses the rest.
-    std::optional<std::stop_callback<Closer>> on_failover_;
+    std::optional<std::stop_callback<Closer<NodeSubscription>>> on_failover_;
 };
 
 }  // namespace kunci::hiredis_detail

@@ -40,10 +40,8 @@ class LookUp {
     [[nodiscard]] std::optional<Addresses> wait(const Limit& limit) {
         std::unique_lock lock{state_->mutex};
         while (!state_->result) {
-            const TimePoint now = SteadyClock::now();
-            if (limit.has_passed(now)) return std::nullopt;
-            const std::chrono::milliseconds left{limit.poll_timeout(now)};
-            state_->done.wait_until(lock, std::chrono::steady_clock::now() + left);
+            if (limit.has_passed(SteadyClock::now())) return std::nullopt;
+            sleep_on(state_->done, lock, limit);
         }
         return std::move(state_->result);
     }

@@ -115,7 +115,9 @@ class SentinelLink {
             return sentinel::Trouble{Errc::misconfigured, error.what()};
         }
         const std::optional<Fault> fault = connector_->connect(session, limit, limit.deadline());
-        return fault ? std::optional{trouble_of(*fault)} : std::nullopt;
+        if (!fault) return std::nullopt;
+        return fault->code == Errc::password_required ? sentinel::missing_password()
+                                                      : connector_->trouble_of(*fault);
     }
 
     [[nodiscard]] sentinel::Answer ask(Session& session, sentinel::SentinelQuery& query, const Limit& limit) {
@@ -127,9 +129,7 @@ class SentinelLink {
             for (const Reply& each : replies) query.take(each);
             if (const sentinel::Answer* answer = query.answer()) return *answer;
             if (!ending && limit.has_passed(SteadyClock::now())) ending = {"no answer", Errc::no_answer};
-            if (!ending) continue;
-            const std::optional<Fault> foreign = connector_->not_redis(session, *ending, limit);
-            return foreign ? trouble_of(*foreign) : sentinel::Trouble{ending->code, ending->error};
+            if (ending) return connector_->trouble_of(session, *ending, limit);
         }
     }
 
@@ -143,11 +143,6 @@ class SentinelLink {
             if (std::get_if<sentinel::Trouble>(query.answer()) != nullptr) return false;
         }
         return !stop_.stop_requested();
-    }
-
-    [[nodiscard]] sentinel::Trouble trouble_of(const Fault& fault) const {
-        if (fault.code == Errc::password_required) return sentinel::missing_password();
-        return {fault.code, fault.message.substr(connector_->where().size())};
     }
 
     void note_asking() noexcept {

@@ -13,7 +13,6 @@
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
-#include <chrono>
 #include <condition_variable>
 #include <cstddef>
 #include <deque>
@@ -65,8 +64,7 @@ class Sentinels final : public MasterFinder {
             if (choice_.master() != nullptr) break;
             if (const std::optional<Errc> code = choice_.failure(begun)) return without_master(*code);
             if (limit.has_passed(now)) return without_master(Errc::connect_timeout);
-            const std::chrono::milliseconds left{limit.or_at(choice_.wake_at()).poll_timeout(now)};
-            answered_.wait_until(lock, std::chrono::steady_clock::now() + left);
+            sleep_on(answered_, lock, limit.or_at(choice_.wake_at()));
         }
         master = {*choice_.master(), replaced_.get_token()};
         return std::nullopt;
@@ -91,7 +89,7 @@ class Sentinels final : public MasterFinder {
 
   private:
     [[nodiscard]] Fault fault(Errc code, const std::string& why) const {
-        return Fault::not_sent(code, "redis at " + url_.address() + ": " + why);
+        return Fault::not_sent(code, where_of(url_) + why);
     }
     /// REQUIRES: `mutex_` is held.
     [[nodiscard]] Fault without_master(Errc code) const {

@@ -54,12 +54,6 @@ class Subscription {
     void close() noexcept { stop_.request_stop(); }
 
   private:
-    template <typename Closable>
-    struct Closer {
-        void operator()() const noexcept { closable->close(); }
-        Closable* closable;
-    };
-
     struct Part {
         Part(const Target& target, MasterFinder* finder, SubscribedSockets& sockets,
              const std::stop_token& stop)

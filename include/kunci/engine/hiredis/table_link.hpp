@@ -60,7 +60,7 @@ class TableLink {
             return cluster::Trouble{Errc::misconfigured, error.what()};
         }
         if (const std::optional<Fault> fault = connector_.connect(session_, limit, limit.deadline()))
-            return trouble_of(*fault);
+            return connector_.trouble_of(*fault);
         mark_.set(session_->fd());
         return std::nullopt;
     }
@@ -71,12 +71,7 @@ class TableLink {
         std::vector<Reply> replies;
         const std::optional<Ending> ending = session_->receive(replies, limit);
         if (!replies.empty()) return cluster::answer_in(replies.front(), node_.host);
-        const std::optional<Fault> foreign = connector_.not_redis(*session_, *ending, limit);
-        return foreign ? trouble_of(*foreign) : cluster::Trouble{ending->code, ending->error};
-    }
-
-    [[nodiscard]] cluster::Trouble trouble_of(const Fault& fault) const {
-        return {fault.code, fault.message.substr(connector_.where().size())};
+        return connector_.trouble_of(*session_, *ending, limit);
     }
 
     const Target target_;

@@ -7,6 +7,7 @@
 #include <kunci/engine/hiredis/tls_mode.hpp>
 
 #include <stdexcept>
+#include <string>
 #include <string_view>
 #include <utility>
 
@@ -18,6 +19,11 @@ namespace kunci::hiredis_detail {
     url.host = server.host;
     url.port = server.port;
     return url;
+}
+
+/// The prefix of every message about the servers of `url`.
+[[nodiscard]] inline std::string where_of(const RedisUrl& url) {
+    return "redis at " + url.address() + ": ";
 }
 
 /// The URL, the options and the TLS files of a connection, read and checked once. A forked child reuses them,

@@ -8,7 +8,9 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <condition_variable>
 #include <cstddef>
+#include <mutex>
 #include <stop_token>
 
 namespace kunci::hiredis_detail {
@@ -80,6 +82,13 @@ inline void wait_for_either(int one, int other, const Limit& limit) {
         now = SteadyClock::now();
         if (limit.has_passed(now)) return;
     }
+}
+
+/// Sleeps once, until `condition` is notified or for `limit.longest_sleep()`. The caller checks the limit.
+inline void sleep_on(std::condition_variable& condition, std::unique_lock<std::mutex>& lock,
+                     const Limit& limit) {
+    const std::chrono::milliseconds left{limit.poll_timeout(SteadyClock::now())};
+    condition.wait_until(lock, std::chrono::steady_clock::now() + left);
 }
 
 /// Whether the descriptor has one of the events now.

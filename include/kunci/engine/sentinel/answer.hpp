@@ -1,10 +1,10 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
+#include <kunci/detail/trouble.hpp>
 #include <kunci/errc.hpp>
 
 #include <cstdint>
-#include <string>
 #include <variant>
 
 namespace kunci::sentinel {
@@ -15,11 +15,7 @@ struct Report {
     std::uint64_t epoch = 0;  ///< Its `config-epoch`, which grows with each failover.
 };
 
-/// Why one sentinel gave no report.
-struct Trouble {
-    Errc code = Errc::unreachable;
-    std::string why = {};
-};
+using kunci::detail::Trouble;
 
 /// What came of asking one sentinel.
 using Answer = std::variant<Report, Trouble>;

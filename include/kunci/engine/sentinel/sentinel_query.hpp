@@ -5,18 +5,17 @@
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
+#include <kunci/detail/whole_number.hpp>
 #include <kunci/engine/sentinel/answer.hpp>
 #include <kunci/errc.hpp>
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <utility>
 #include <variant>
 
@@ -82,14 +81,6 @@ class SentinelQuery {
         return error.starts_with("DENIED ") || detail::has_phrase_for(Errc::too_many_clients, error);
     }
 
-    template <typename Number>
-    [[nodiscard]] static std::optional<Number> number(const std::string& digits) {
-        Number value = 0;
-        const char* end = digits.data() + digits.size();
-        const auto [stop, error] = std::from_chars(digits.data(), end, value);
-        return error == std::errc{} && stop == end ? std::optional{value} : std::nullopt;
-    }
-
     [[nodiscard]] static bool is_host(std::string_view text) {
         constexpr std::size_t longest = 255;
         return !text.empty() && text.size() <= longest &&
@@ -100,7 +91,7 @@ class SentinelQuery {
         const auto& fields = reply.elements();
         for (std::size_t i = 0; i + 1 < fields.size(); i += 2) {
             if (fields[i].text() != "config-epoch") continue;
-            const auto epoch = number<std::uint64_t>(fields[i + 1].text());
+            const auto epoch = kunci::detail::whole_number<std::uint64_t>(fields[i + 1].text());
             Report* report = std::get_if<Report>(&answer_);
             if (!epoch || report == nullptr) break;
             report->epoch = *epoch;
@@ -112,7 +103,8 @@ class SentinelQuery {
     void take_address(const Reply& reply) {
         if (reply.is(Reply::Kind::nil)) return fail_without_master();
         const auto& parts = reply.elements();
-        const std::uint16_t port = parts.size() == 2 ? number<std::uint16_t>(parts[1].text()).value_or(0) : 0;
+        const std::uint16_t port =
+            parts.size() == 2 ? kunci::detail::whole_number<std::uint16_t>(parts[1].text()).value_or(0) : 0;
         if (port == 0 || !is_host(parts[0].text()))
             return fail(Errc::bad_reply, "it gave no valid address for the master");
         if (Report* report = std::get_if<Report>(&answer_)) report->master = {parts[0].text(), port};
