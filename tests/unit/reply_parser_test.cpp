@@ -75,6 +75,14 @@ TEST(ShortReplies, leave_everything_else_to_hiredis) {
     }
 }
 
+// Otherwise the result would depend on where the network cuts the bytes.
+TEST(ShortReplies, leave_a_number_with_a_leading_zero_to_hiredis) {
+    for (std::string_view each : {":02\r\n", ":00\r\n", ":-0\r\n", ":-02\r\n"}) {
+        EXPECT_EQ(ReplyParser{}.advance(each), Progress::malformed) << each;
+        EXPECT_TRUE(short_replies(each).empty());
+    }
+}
+
 TEST(ShortReplies, are_taken_up_to_the_first_that_is_not) {
     std::string_view bytes = "+OK\r\n:1\r\n$-1\r\n$2\r\nab\r\n:1\r\n";
     EXPECT_EQ(short_replies(bytes),

@@ -149,6 +149,7 @@ struct ReaderCallbacks {
     if (bytes[0] == ':' && text.size() == 1 && text[0] >= '0' && text[0] <= '9') {  // what a release returns
         replies.push_back(Reply::integer(text[0] - '0'));
     } else if (bytes[0] == ':') {
+        if (text.starts_with('0') || text.starts_with("-0")) return false;  // hiredis refuses a leading zero
         std::int64_t number = 0;
         const auto [stop, error] = std::from_chars(text.data(), text.data() + text.size(), number);
         if (error != std::errc{} || stop != text.data() + text.size()) return false;
