@@ -73,7 +73,14 @@ class TimeSpan {
             const long double estimate = static_cast<long double>(d.count()) * Factor::num / Factor::den;
             if (estimate >= most) return (Duration::max)();
             if (estimate <= -most) return (Duration::min)();
-            return std::chrono::ceil<Duration>(d);
+            if constexpr (std::integral<Rep> && Factor::num != 1 && Factor::den != 1) {
+                // Divides first. With a tick such as 1/60 s, count times numerator overflows too early.
+                const std::chrono::duration<Rep, Period> rest{static_cast<Rep>(d.count() % Factor::den)};
+                return Duration{static_cast<Duration::rep>(d.count() / Factor::den) * Factor::num} +
+                       std::chrono::ceil<Duration>(rest);
+            } else {
+                return std::chrono::ceil<Duration>(d);
+            }
         }
     }
 

@@ -37,6 +37,15 @@ TEST(TimeSpan, saturates_where_nanoseconds_would_overflow) {
     EXPECT_EQ(TimeSpan{Duration::max()}, TimeSpan::max());
 }
 
+TEST(TimeSpan, takes_long_spans_whose_tick_is_no_whole_number_of_nanoseconds) {
+    using Frames = std::chrono::duration<std::int64_t, std::ratio<1, 60>>;
+    constexpr std::chrono::hours two_centuries = 24h * 365 * 200;
+    EXPECT_EQ(TimeSpan{Frames{two_centuries} + Frames{1}}.value(), two_centuries + 16'666'667ns);
+    EXPECT_EQ(TimeSpan{-Frames{two_centuries} - Frames{1}}.value(), -two_centuries - 16'666'666ns);
+    using NtpTicks = std::chrono::duration<std::uint64_t, std::ratio<1, std::int64_t{1} << 32U>>;
+    EXPECT_EQ(TimeSpan{NtpTicks{1h}}.value(), 1h);
+}
+
 TEST(TimeSpan, refuses_what_is_not_a_number) {
     const std::chrono::duration<double> nan{std::numeric_limits<double>::quiet_NaN()};
     EXPECT_THROW(TimeSpan{nan}, std::invalid_argument);
