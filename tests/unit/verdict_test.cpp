@@ -223,4 +223,8 @@ TEST(Verdict, never_quotes_the_secret) {
     EXPECT_EQ(repeated.detail, "ERR <token> and <token>");
 }
 
+TEST(Verdict, hides_the_token_if_an_error_begins_with_it) {
+    EXPECT_EQ(interpret(Verb::set, Reply::error("the-secret is unknown")).code_word, "<token>");
+}
+
 }  // namespace

@@ -245,6 +245,9 @@ namespace detail {
     verdict.in_reply = outcome.has_reply();
     if (verdict.in_reply && !verdict.detail.empty()) {
         verdict.detail = detail::without_secret(verdict.detail.str(), secret);
+        // The word of an unknown error is any text that the server has put first.
+        if (verdict.answer == Verdict::Answer::unknown)
+            verdict.code_word = detail::without_secret(verdict.code_word.str(), secret);
     }
     return verdict;
 }
