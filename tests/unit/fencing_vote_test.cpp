@@ -90,6 +90,17 @@ TEST(FencingOnOneNode, number_that_no_server_gives_is_no_grant) {
     }
 }
 
+TEST(Fencing, grant_without_a_number_is_no_grant) {
+    for (const LeaseTerms& terms : {one_node, five_with_fencing}) {
+        LeaseScript s{terms};
+        s.lease.begin(s.now + 1s, true);
+        for (const Request& each : s.requests()) s.answer(each, LeaseScript::claimed());
+        EXPECT_EQ(s.lease.try_state(), Try::failed) << terms.nodes;
+        EXPECT_EQ(s.lease.verdict().code, kunci::Errc::misconfigured);
+        EXPECT_TRUE(s.lease.may_hold_a_key());
+    }
+}
+
 TEST(FencingOnOneNode, bad_counter_is_told_at_once_and_leaves_nothing_to_clean_up) {
     LeaseScript s{one_node};
     s.lease.begin(s.now + 1s, true);

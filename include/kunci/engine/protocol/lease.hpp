@@ -163,6 +163,7 @@ class Lease : public LeaseRecord {
             node.due = now;
             return nullptr;
         }
+        if (terms_.fencing) fencing_steps_.insist_on_number(node.exchange);
         node.exchange.came_from(index);
         node.note_doubt();
         if (hands_over(node) && ReleasePlan::falls_back(node, now)) return nullptr;
