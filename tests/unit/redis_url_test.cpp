@@ -186,6 +186,11 @@ TEST(RedisUrl, refuses_an_ipv6_address_without_brackets_and_brackets_without_one
     EXPECT_REFUSED("redis://[cafe]", "no IPv6 address");
 }
 
+TEST(RedisUrl, refuses_a_space_or_a_control_character_in_the_zone_of_an_ipv6_address) {
+    EXPECT_REFUSED("redis://[fe80::1%25eth 0]", "no IPv6 address");
+    EXPECT_REFUSED("redis://[fe80::1%25eth0%0A]", "no IPv6 address");
+}
+
 TEST(RedisUrl, refuses_a_host_with_characters_that_no_host_has) {
     EXPECT_REFUSED("redis://a b", "no host name contains");
     EXPECT_REFUSED("redis://h\r\n", "no host name contains");

@@ -246,7 +246,8 @@ class RedisUrlParser {
         if (url_.host.empty()) missing_host();
         in6_addr ignored{};
         const std::string without_zone = url_.host.substr(0, url_.host.find('%'));
-        if (::inet_pton(AF_INET6, without_zone.c_str(), &ignored) != 1) {
+        if (::inet_pton(AF_INET6, without_zone.c_str(), &ignored) != 1 ||
+            std::ranges::any_of(url_.host, is_blank)) {
             fail("has a host in brackets that is no IPv6 address");
         }
     }
