@@ -7,6 +7,8 @@
 #include "support/recording_observer.hpp"
 
 #include <gtest/gtest.h>
+#include <sys/types.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <atomic>
@@ -39,6 +41,11 @@ using kunci::testing::InMemoryConnection;
 using kunci::testing::InMemoryServer;
 using kunci::testing::ManualClock;
 
+[[nodiscard]] bool is_refresh(const Command& command) {
+    if (command.size() < 2) return false;
+    return command[1] == kunci::scripts::refresh.sha1 || command[1] == kunci::scripts::refresh.text;
+}
+
 /// What became of commands that were submitted over a `SlowLink`.
 struct Traffic {
     void hold() {
@@ -56,6 +63,14 @@ struct Traffic {
     [[nodiscard]] bool await_under_way(std::size_t count) {
         std::unique_lock lock{mutex};
         return changed.wait_for(lock, 20s, [&] { return under_way >= count; });
+    }
+    /// Counts a command as under way, and returns when it is let go.
+    void pass() {
+        std::unique_lock lock{mutex};
+        ++under_way;
+        changed.notify_all();
+        changed.wait(lock, [&] { return !held; });
+        --under_way;
     }
     [[nodiscard]] std::size_t most() {
         const std::lock_guard lock{mutex};
@@ -83,8 +98,7 @@ class SlowLink {
         void submit(SlowLink& link, const Command& command, Deadline deadline, std::uint64_t tag) {
             link_ = &link;
             ended_.push_back({tag, link.execute(command, deadline)});
-            is_slow_ =
-                command[1] == kunci::scripts::refresh.sha1 || command[1] == kunci::scripts::refresh.text;
+            is_slow_ = is_refresh(command);
             if (!is_slow_) return;
             Traffic& traffic = *link.traffic_;
             const std::lock_guard lock{traffic.mutex};
@@ -126,6 +140,21 @@ class SlowLink {
     Traffic* traffic_;
 };
 static_assert(kunci::SubmittingConnection<SlowLink>);
+
+/// A connection on which a refresh hangs before it is sent, whatever its deadline, until it is let go.
+class StuckLink {
+  public:
+    StuckLink(InMemoryConnection server, Traffic& traffic) : server_{std::move(server)}, traffic_{&traffic} {}
+
+    Outcome execute(const Command& command, Deadline deadline) {
+        if (is_refresh(command)) traffic_->pass();
+        return server_.execute(command, deadline);
+    }
+
+  private:
+    InMemoryConnection server_;
+    Traffic* traffic_;
+};
 
 class RefresherTest : public testing::Test {
   protected:
@@ -206,6 +235,46 @@ TEST_F(RefresherTest, sends_nothing_for_a_lock_whose_release_has_returned) {
     clock_.advance(1s);
     await_refreshes(1);
     for (const auto& command : server_.commands()) EXPECT_EQ(command.at(3), "lock:other");
+}
+
+TEST_F(RefresherTest, lets_no_release_overtake_a_refresh_that_hangs_before_it_is_sent) {
+    kunci::DistributedLock locks{StuckLink{server_.connect(), traffic_}, clock_};
+    auto guard = locks.lock("k", {.ttl = 3s});
+    ASSERT_TRUE(clock_.await_sleepers(2));
+    traffic_.hold();
+    clock_.advance(1s);
+    ASSERT_TRUE(traffic_.await_under_way(1));
+    std::atomic<pid_t> thread = 0;
+    std::size_t sent_at_return = 0;
+    std::jthread releasing{[&] {
+        thread = ::gettid();
+        EXPECT_TRUE(guard.release());
+        sent_at_return = server_.command_count();
+        traffic_.pass();  // sleeps() can throw if the thread ends while it looks
+    }};
+    // A release that does not wait for the refresh has returned by then.
+    while (thread == 0 || !kunci::test::sleeps(thread)) std::this_thread::yield();
+    traffic_.let_go();
+    releasing.join();
+    const auto is_the_refresh = [](const auto& each) { return each.at(1) == kunci::scripts::refresh.sha1; };
+    while (std::ranges::none_of(server_.commands(), is_the_refresh)) std::this_thread::yield();
+    EXPECT_EQ(server_.command_count(), sent_at_return) << "a command was sent after release() had returned";
+}
+
+TEST_F(RefresherTest, delays_no_loss_by_a_refresh_that_hangs_beyond_its_deadline) {
+    kunci::test::RecordingObserver observer;
+    kunci::DistributedLock locks{StuckLink{server_.connect(), traffic_}, clock_, {.observer = &observer}};
+    const auto guard = locks.lock("k", {.ttl = 3s});
+    const std::stop_token lost = guard.stop_token();
+    ASSERT_TRUE(clock_.await_sleepers(2));
+    traffic_.hold();
+    clock_.advance(1s);
+    ASSERT_TRUE(traffic_.await_under_way(1));
+    clock_.advance_to(guard.valid_until());
+    // Without a call of held(), which would notice the loss by itself.
+    EXPECT_TRUE(observer.await(Event::Kind::lost)) << "the loss is not told while the refresh hangs";
+    EXPECT_TRUE(lost.stop_requested());
+    traffic_.let_go();
 }
 
 /// Counts how often somebody goes to sleep.
