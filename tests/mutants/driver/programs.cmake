@@ -1,0 +1,34 @@
+# Adds a program for each test file that a mutant names, because a whole suite compiles for minutes.
+# `run` has CMake include this file after project(). The flags are those of the suites.
+
+# kunci_add_program_for(<folder>/<name>.cpp): the target and program mutated_<folder>_<name>.
+function(kunci_add_program_for file)
+    string(REGEX REPLACE "^(.*)/(.*)\\.cpp$" "mutated_\\1_\\2" target "${file}")
+    cmake_path(GET file PARENT_PATH folder)
+    set(suite kunci_${folder}_tests)
+    kunci_add_program(${target} 20 "tests/${file}")
+    target_link_libraries(${target} PRIVATE GTest::gtest GTest::gtest_main)
+    target_compile_definitions(${target} PRIVATE "$<TARGET_PROPERTY:${suite},COMPILE_DEFINITIONS>")
+    get_target_property(helpers ${suite} MANUALLY_ADDED_DEPENDENCIES)
+    if(helpers)
+        add_dependencies(${target} ${helpers})
+    endif()
+endfunction()
+
+# A mutant then compiles only half of the library: the driver, or the Redis client.
+function(kunci_split_library)
+    set(client "${PROJECT_BINARY_DIR}/redis_client.cpp")
+    file(CONFIGURE OUTPUT "${client}" CONTENT "#include <kunci/engine/hiredis/definitions.hpp>\n")
+    target_sources(kunci_compiled PRIVATE "${client}")
+    target_compile_definitions(kunci_compiled PRIVATE KUNCI_NO_HIREDIS)
+endfunction()
+
+function(kunci_add_mutated_programs)
+    find_package(GTest REQUIRED)  # tests/ has found it only for itself
+    kunci_split_library()
+    foreach(file IN LISTS KUNCI_MUTATED_TEST_FILES)
+        kunci_add_program_for(${file})
+    endforeach()
+endfunction()
+
+cmake_language(DEFER CALL kunci_add_mutated_programs)  # when the suites exist
