@@ -102,6 +102,26 @@ TEST_F(HalfMovedSlot, serves_waiters_that_came_before_it_was_opened_and_after) {
     }
 }
 
+// A second queue at the target would make MIGRATE fail with BUSYKEY.
+TEST_F(HalfMovedSlot, gets_no_second_queue_when_only_the_lock_and_its_mark_have_moved) {
+    const std::string queue = "waiters-order::lock:{t}split";
+    LockGuard guard = locks_.lock("{t}split", lasting);
+    Locks waiter = client(cluster_.url());
+    auto wait = std::async(std::launch::async, [&] {
+        return waiter.lock("{t}split", {.wait_timeout = 30s, .retry_interval = 1s}).release();
+    });
+    ASSERT_TRUE(poll_until([&] { return source_.has_key(queue); }, 10s + slack));
+    open();
+    const std::size_t refusals = cluster_.errors("TRYAGAIN");
+    cluster_.move_key("lock:{t}split");
+    cluster_.move_key("waiters::lock:{t}split");
+    const auto has_polled = [&] { return cluster_.errors("TRYAGAIN") > refusals || target_.has_key(queue); };
+    EXPECT_TRUE(poll_until(has_polled, 10s + slack));
+    EXPECT_FALSE(target_.has_key(queue));
+    EXPECT_TRUE(guard.release());
+    EXPECT_TRUE(wait.get());
+}
+
 TEST_F(HalfMovedSlot, grants_fenced_locks_at_once_with_rising_tokens_wherever_the_counter_is) {
     constexpr std::uint64_t far_ahead = 8'000'000'000'000'000;  // of any clock, so only the counter can help
     for (const char* name : {"{t}source", "{t}target"})
