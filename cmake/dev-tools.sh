@@ -47,6 +47,7 @@ missing_check_tools() { # of the checks of scripts, documents and packages
     has_command dpkg-shlibdeps || echo dpkg-dev
     has_command shellcheck || echo shellcheck
     has_command mandoc || echo mandoc
+    has_command patch || echo patch # applies the mutants
 }
 missing_measuring_tools() { # of the benchmarks, which also run without
     has_command valgrind || echo valgrind

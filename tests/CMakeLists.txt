@@ -233,6 +233,9 @@ if(KUNCI_SANITIZE)
 endif()
 include(simulation/fencing_search.cmake)
 include(simulation/simulate.cmake)
+if(KUNCI_SANITIZE STREQUAL "address" AND CMAKE_CXX_COMPILER_ID MATCHES "Clang")
+    include(fuzz/fuzz.cmake)
+endif()
 
 # What a sanitizer cannot change is left out of its build.
 if(NOT KUNCI_SANITIZE)
