@@ -61,7 +61,8 @@ namespace detail {
 /// Whether a thread of this process sleeps in the kernel (then it waits for something), or has ended.
 [[nodiscard]] inline bool sleeps(pid_t thread) {
     std::ifstream stat{"/proc/self/task/" + std::to_string(thread) + "/stat"};
-    const std::string text{std::istreambuf_iterator<char>{stat}, {}};
+    std::string text;
+    std::getline(stat, text);  // a stream iterator would throw if the thread ends meanwhile
     const auto name_end = text.rfind(')');
     return name_end == std::string::npos || text.substr(name_end + 2, 1) == "S";
 }
