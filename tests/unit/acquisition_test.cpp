@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <functional>
 #include <limits>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -32,9 +33,10 @@ using Result = kunci::protocol::LeaseTry;
 /// A server that answers after `latency`, and a client that is run against it until it is done.
 class Attempt {
   public:
-    explicit Attempt(Duration wait_timeout, Duration retry_interval = 50ms, LeaseTerms terms = {.ttl = 10s})
+    explicit Attempt(Duration wait_timeout, Duration retry_interval = 50ms, LeaseTerms terms = {.ttl = 10s},
+                     std::uint64_t seed = 2)
         : lease{kunci::LockKey{"lock:", "k"}, "token", terms, 1},
-          acquisition{lease, {start, wait_timeout, retry_interval}, 2} {}
+          acquisition{lease, {start, wait_timeout, retry_interval}, seed} {}
 
     using Server = std::function<Outcome(const Request&, TimePoint)>;
 
@@ -584,6 +586,23 @@ TEST(AcquisitionOnFiveNodes, asks_again_after_a_split_vote_though_it_does_not_wa
     EXPECT_EQ(a.run(server), Result::granted);
     EXPECT_EQ(rounds, 4U);
     EXPECT_LT(a.elapsed(), 150ms);
+}
+
+TEST(AcquisitionOnFiveNodes, pauses_for_a_random_time_when_the_vote_stays_split) {
+    constexpr std::size_t clients = 10;
+    std::set<Duration::rep> pauses;
+    for (std::uint64_t seed = 1; seed <= clients; ++seed) {
+        Attempt a{0ms, 50ms, {.nodes = 5, .ttl = 10s}, seed};
+        std::size_t rounds = 0;
+        const auto server = [&](const Request& request, TimePoint now) {
+            rounds += request.node == 0 ? 1 : 0;
+            if (rounds == 1) return request.node < 2 ? LeaseScript::ok() : LeaseScript::taken();
+            return rounds == 2 ? split(request, now) : LeaseScript::claimed();
+        };
+        ASSERT_EQ(a.run(server), Result::granted);
+        pauses.insert(a.elapsed().count());
+    }
+    EXPECT_EQ(pauses.size(), clients) << "clients that retry in step split the vote again";
 }
 
 TEST(AcquisitionOnFiveNodes, does_not_take_its_own_earlier_round_for_a_holder) {
