@@ -517,6 +517,24 @@ TEST(LeaseOnThreeNodes, waits_for_no_dead_node_when_another_has_voted_for_somebo
     EXPECT_EQ(far.lease.try_state(), Try::granted) << "it may only be further away";
 }
 
+TEST(LeaseOnThreeNodes, gives_a_missing_key_back_only_after_a_quorum_has_confirmed_the_lease) {
+    LeaseScript s{{.nodes = 3, .ttl = 30s}};
+    s.acquire();
+    // Node 0 has lost the key. Returns whether it is given the key again by `end`.
+    const auto heals = [&](const kunci::Outcome& of_the_others, kunci::TimePoint end) {
+        while (s.lease.phase() == Phase::held && s.lease.wake_at() < end) {
+            s.now = s.lease.wake_at();
+            for (const Request& each : s.requests()) {
+                if (each.verb == Verb::claim) return true;
+                s.answer(each, each.node == 0 ? LeaseScript::integer(-2) : of_the_others);
+            }
+        }
+        return false;
+    };
+    ASSERT_FALSE(heals(LeaseScript::unreachable(), s.now + 20s)) << "it may have been released everywhere";
+    EXPECT_TRUE(heals(LeaseScript::integer(1000), s.now + 20s));
+}
+
 TEST(LeaseOnThreeNodes, does_not_come_back_to_life_when_its_token_was_released_by_somebody_else) {
     LeaseScript s{{.nodes = 3, .ttl = 30s}};
     s.acquire();
