@@ -7,6 +7,7 @@
 #include "support/recording_observer.hpp"
 #include "support/server_faults.hpp"
 #include "support/signal_storm.hpp"
+#include "support/wall_clock.hpp"
 
 #include <dirent.h>
 #include <gtest/gtest.h>
@@ -97,6 +98,17 @@ TEST(ProcessLife, exit_and_abort_leave_what_other_guards_hold_to_its_ttl) {
         EXPECT_TRUE(actor.wait_for_exit(1s + slack)) << how;
         EXPECT_TRUE(gone(server, "lock:k", 600ms + slack)) << how;
     }
+}
+
+TEST(ProcessLife, holder_whose_machine_was_suspended_beyond_the_ttl_knows_of_its_loss) {
+    const RedisServer server;
+    WallClock clock;
+    Actor holder{server.url(), clock.environment()};
+    ASSERT_EQ(holder.ask("lock k 600000 10000"), "locked");
+    EXPECT_EQ(holder.ask("held k"), "yes");
+    clock.suspend_for(1h);
+    ASSERT_EQ(holder.ask("held k"), "no");
+    EXPECT_TRUE(poll_until([&] { return holder.ask("lost k") == "1"; }, 10s));
 }
 
 // ---- fork ----

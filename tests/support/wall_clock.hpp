@@ -21,18 +21,25 @@ class WallClock {
   public:
     WallClock() {
         const int fd = ::open(path().c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-        if (fd < 0 || ::ftruncate(fd, sizeof(Offset)) != 0) throw std::runtime_error("wall clock: " + path());
-        void* page = ::mmap(nullptr, sizeof(Offset), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+        if (fd < 0 || ::ftruncate(fd, sizeof(Offsets)) != 0)
+            throw std::runtime_error("wall clock: " + path());
+        void* page = ::mmap(nullptr, sizeof(Offsets), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
         ::close(fd);
         if (page == MAP_FAILED) throw std::runtime_error("wall clock: mmap");
-        offset_ = static_cast<Offset*>(page);
+        offsets_ = static_cast<Offsets*>(page);
     }
     WallClock(const WallClock&) = delete;
     WallClock& operator=(const WallClock&) = delete;
-    ~WallClock() { ::munmap(offset_, sizeof(Offset)); }
+    ~WallClock() { ::munmap(offsets_, sizeof(Offsets)); }
 
     /// Sets it forward, or back.
-    void step(std::chrono::nanoseconds by) { *offset_ += by.count(); }
+    void step(std::chrono::nanoseconds by) { offsets_->wall += by.count(); }
+
+    /// Imitates a suspension of the machine: this clock and CLOCK_BOOTTIME jump, and CLOCK_MONOTONIC does not.
+    void suspend_for(std::chrono::nanoseconds span) {
+        step(span);
+        offsets_->boot += span.count();
+    }
 
     [[nodiscard]] std::vector<std::string> environment() const {
         return {std::string{"LD_PRELOAD="} + KUNCI_WALL_CLOCK_SHIM, "KUNCI_WALL_CLOCK=" + path(),
@@ -40,12 +47,15 @@ class WallClock {
     }
 
   private:
-    using Offset = std::atomic<std::int64_t>;
+    struct Offsets {
+        std::atomic<std::int64_t> wall;
+        std::atomic<std::int64_t> boot;
+    };
 
     [[nodiscard]] std::string path() const { return directory_.file("offset"); }
 
     TemporaryDirectory directory_;
-    Offset* offset_;
+    Offsets* offsets_;
 };
 
 }  // namespace kunci::test

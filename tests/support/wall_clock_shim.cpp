@@ -1,5 +1,5 @@
-// Preloaded into a process: shifts its wall clock by what another process writes into a file, and slows its name
-// look-ups down. Clocks that nobody can set are left alone.
+// Preloaded into a process: shifts its wall clock and its boot clock by what another process writes into a file,
+// and slows its name look-ups down. The other clocks are left alone.
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <netdb.h>
@@ -16,17 +16,17 @@ namespace {
 
 using Offset = std::atomic<std::int64_t>;
 
-/// In nanoseconds; lives in the file that KUNCI_WALL_CLOCK names.
-std::int64_t offset() {
+/// In nanoseconds; lives in the file that KUNCI_WALL_CLOCK names. That of the wall clock comes first.
+std::int64_t offset_of(clockid_t id) {
     static const Offset* const shared = []() -> const Offset* {
         const char* path = std::getenv("KUNCI_WALL_CLOCK");
         const int fd = path != nullptr ? ::open(path, O_RDONLY | O_CLOEXEC) : -1;
         if (fd < 0) return nullptr;
-        void* page = ::mmap(nullptr, sizeof(Offset), PROT_READ, MAP_SHARED, fd, 0);
+        void* page = ::mmap(nullptr, 2 * sizeof(Offset), PROT_READ, MAP_SHARED, fd, 0);
         ::close(fd);
         return page != MAP_FAILED ? static_cast<const Offset*>(page) : nullptr;
     }();
-    return shared != nullptr ? shared->load() : 0;
+    return shared != nullptr ? shared[id == CLOCK_BOOTTIME ? 1 : 0].load() : 0;
 }
 
 template <typename Function>
@@ -34,12 +34,12 @@ Function* real(const char* name) {
     return reinterpret_cast<Function*>(::dlsym(RTLD_NEXT, name));
 }
 
-timespec shifted_now() {
+timespec shifted_now(clockid_t id = CLOCK_REALTIME) {
     static auto* const clock = real<int(clockid_t, timespec*)>("clock_gettime");
     timespec now{};
-    clock(CLOCK_REALTIME, &now);
+    clock(id, &now);
     constexpr std::int64_t second = 1'000'000'000;
-    const std::int64_t total = now.tv_sec * second + now.tv_nsec + offset();
+    const std::int64_t total = now.tv_sec * second + now.tv_nsec + offset_of(id);
     return {static_cast<time_t>(total / second), static_cast<long>(total % second)};
 }
 
@@ -49,8 +49,8 @@ extern "C" {
 
 int clock_gettime(clockid_t id, timespec* result) {
     static auto* const clock = real<int(clockid_t, timespec*)>("clock_gettime");
-    if (id != CLOCK_REALTIME && id != CLOCK_REALTIME_COARSE) return clock(id, result);
-    *result = shifted_now();
+    if (id != CLOCK_REALTIME && id != CLOCK_REALTIME_COARSE && id != CLOCK_BOOTTIME) return clock(id, result);
+    *result = shifted_now(id == CLOCK_BOOTTIME ? id : CLOCK_REALTIME);
     return 0;
 }
 
