@@ -99,6 +99,13 @@ TEST_F(HandOff, lets_no_newcomer_overtake_the_waiters) {
     EXPECT_TRUE(!has_overtaken || may_have_missed_a_turn());
 }
 
+TEST_F(HandOff, reserves_a_free_lock_for_the_first_waiter_though_the_second_finds_it) {
+    Queued waiters{server_, 1};
+    waiters.add(client(server_), polling);
+    server_.command({"DEL", "lock:k"});  // sends no message, so only the second waiter notices
+    EXPECT_TRUE(waiters.are_served_in_order());
+}
+
 TEST_F(HandOff, gives_each_tenure_a_larger_fencing_token) {
     LockOptions fenced = sleepy;
     fenced.fencing = true;
@@ -218,6 +225,23 @@ TEST_F(HandOff, has_one_subscription_for_all_locks_and_closes_it_after_the_last_
     ASSERT_TRUE(queue_reaches(server_, 1));
     EXPECT_TRUE(holder_.release(held_));
     EXPECT_TRUE(later.gets_it());
+}
+
+TEST_F(HandOff, has_one_subscription_however_many_threads_wait) {
+    constexpr std::size_t count = 4;
+    auto locks = client(server_);
+    std::vector<LockToken> held;
+    std::deque<Contender> threads;
+    for (std::size_t i = 0; i < count; ++i) {
+        const std::string name = "name" + std::to_string(i);
+        held.push_back(holder_.acquire(name, sleepy));
+        threads.emplace_back(locks, sleepy, name);
+    }
+    const auto queues = [&] { return texts_of(server_.command({"KEYS", "waiters-order*"})).size(); };
+    ASSERT_TRUE(poll_until([&] { return queues() == count; }, in_the_end));
+    EXPECT_EQ(server_.executed("subscribe"), 1U);
+    for (const LockToken& each : held) EXPECT_TRUE(holder_.release(each));
+    for (const Contender& each : threads) EXPECT_TRUE(each.gets_it());
 }
 
 TEST_F(HandOff, costs_a_lone_lock_no_command_and_no_subscription) {
