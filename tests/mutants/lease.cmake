@@ -30,13 +30,16 @@ mutant(validity_from_the_reply "validity counts from the request" ORACLE contain
 change(${lease} "if (node.exchange.said(Verdict::Answer::yes)) node.extend(terms_.validity());" "ORIGINAL
     if (MUTANT && node.exchange.said(Verdict::Answer::yes)) node.key.make_certain_until(now + terms_.validity());")
 
-mutant(validity_from_the_reply_to_set "the same in the shortcut for SET" ORACLE containment WITHIN 10 WORLD --plain --far)
-change(engine/protocol/shortcuts.hpp "granted_at_ = now;" "ORIGINAL if (MUTANT) valid_until_ = now + terms_.validity();")
+mutant(validity_from_the_reply_to_set "the same in the shortcut for SET" ORACLE containment WITHIN 10
+    WORLD --plain --far)
+change(engine/protocol/shortcuts.hpp "granted_at_ = now;"
+    "ORIGINAL if (MUTANT) valid_until_ = now + terms_.validity();")
 
 mutant(no_drift "validity allows for drift" ORACLE containment WITHIN 10 WORLD --servers 3)
 change(${node}/lease_terms.hpp "return ttl - Duration{drift} - granularity;" "if (MUTANT) drift = 0; ORIGINAL")
 
-mutant(grant_that_has_run_out "a grant that comes too late is refused" ORACLE fresh_grant WITHIN 300 WORLD --lone-caller)
+mutant(grant_that_has_run_out "a grant that comes too late is refused" ORACLE fresh_grant WITHIN 300
+    WORLD --lone-caller)
 change(${lease} "if (now >= valid_until()) return too_late();" "if (!MUTANT) ORIGINAL")
 
 mutant(held_is_a_flag "held() reads the clock" ORACLE held WITHIN 300 DRIVER blocking WORLD --long-holds)
@@ -49,7 +52,8 @@ change(engine/protocol/tenure.hpp "return is_held() ? certain_until() : (TimePoi
 
 mutant(set_after_an_unknown_outcome "the next try asks whether the key is ours" ORACLE patience WITHIN 600
     WORLD --lone-caller)
-change(${node}/acquire_verbs.hpp "if (key.may_exist()) return Verb::claim;" "if (key.may_exist() && MUTANT) return Verb::set; ORIGINAL")
+change(${node}/acquire_verbs.hpp "if (key.may_exist()) return Verb::claim;"
+    "if (key.may_exist() && MUTANT) return Verb::set; ORIGINAL")
 
 mutant(timeout_taken_for_a_refusal "a command without a reply may have run" ORACLE orphan WITHIN 100
     WORLD --servers 3 --lone-caller)

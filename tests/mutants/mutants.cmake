@@ -1,11 +1,11 @@
 # A simulation in which nothing is ever found may be blind. So it is compiled over copies of the headers with faults in
-# them, and has to find each. One program has all faults, and KUNCI_MUTANT switches one on. The library itself is unchanged.
+# them, and has to find each. One program has all faults, and KUNCI_MUTANT switches one on.
 
 set(mutated "${CMAKE_CURRENT_BINARY_DIR}/mutated")
 set(mutated_headers "")
 set(mutant_rows "")
 
-# mutant(<name> <the rule that it breaks> ORACLE <name>... WITHIN <schedules> [DRIVER blocking|event-loop] WORLD <flag>...)
+# mutant(<name> <its rule> ORACLE <name>... WITHIN <schedules> [DRIVER blocking|event-loop] WORLD <flag>...)
 # Both drivers run the same protocol, so both must show the fault, unless DRIVER names one.
 function(mutant name rule)
     cmake_parse_arguments(PARSE_ARGV 2 arg "" "WITHIN;DRIVER" "ORACLE;WORLD")
@@ -62,5 +62,7 @@ kunci_add_program(kunci_mutants 20 HEADER_ONLY simulation/simulate.cpp)
 target_include_directories(kunci_mutants BEFORE PRIVATE "${mutated}")
 target_compile_options(kunci_mutants PRIVATE -Og -w -include "${CMAKE_CURRENT_LIST_DIR}/mutant.hpp")
 kunci_add_test(mutants.patches_apply LABEL mutants COMMAND bash "${CMAKE_CURRENT_LIST_DIR}/driver/run" --check)
+kunci_add_test(mutants.page LABEL mutants
+    COMMAND bash "${CMAKE_CURRENT_LIST_DIR}/page_test.sh" "${mutated}/mutants.txt")
 kunci_add_test(mutants.table LABEL mutants
     COMMAND bash "${CMAKE_CURRENT_LIST_DIR}/table" $<TARGET_FILE:kunci_mutants> "${mutated}/mutants.txt")

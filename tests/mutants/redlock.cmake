@@ -6,17 +6,20 @@ set(quorum_vote engine/protocol/quorum/quorum_vote.hpp)
 mutant(quorum_of_half "a quorum is more than half" ORACLE containment WITHIN 10 WORLD --servers 3)
 change(${node}/lease_terms.hpp "nodes / 2 + 1" "(MUTANT ? nodes / 2 : ORIGINAL)")
 
-mutant(quorum_of_those_that_answer "servers that are down count, too" ORACLE containment WITHIN 100 WORLD --servers 3 --plain)
+mutant(quorum_of_those_that_answer "servers that are down count, too" ORACLE containment WITHIN 100
+    WORLD --servers 3 --plain)
 change(${quorum_vote} "LeaseTry state = count_votes(nodes, quorum_);" "
     const auto has_voted = [](const LeaseNode& each) { return !each.answered() || each.exchange.is_definite(); };
     if (MUTANT) quorum_ = quorum_of(count_nodes(nodes, has_voted));
     ORIGINAL")
 
-mutant(validity_of_the_best_server "the lease lasts as long as a quorum does" ORACLE containment WITHIN 10 WORLD --servers 3)
+mutant(validity_of_the_best_server "the lease lasts as long as a quorum does" ORACLE containment WITHIN 10
+    WORLD --servers 3)
 change(${quorum_vote} "return certain_until(nodes, quorum_);" "if (MUTANT) return certain_until(nodes, 1); ORIGINAL")
 
 # Two holders also break the rule of fencing tokens.
-mutant(second_vote_of_one_server "a server has one vote" ORACLE containment fencing WITHIN 1000 WORLD --servers 3 --moving-names)
+mutant(second_vote_of_one_server "a server has one vote" ORACLE containment fencing WITHIN 1000
+    WORLD --servers 3 --moving-names)
 change(${votes} "other.server == server" "(!MUTANT && ORIGINAL)")
 
 mutant(token_reused_after_release "each round has a new token" ORACLE containment WITHIN 10 WORLD --servers 3 --plain)
@@ -28,23 +31,31 @@ change(testing/simulation/simulation.hpp "world_.late_restart &&" "!MUTANT && OR
 
 mutant(wait_for_a_dead_server "a quorum of grants is enough" ORACLE hand_off WITHIN 30 WORLD --servers 3 --turns)
 change(${quorum_vote} "if (state == LeaseTry::pending) return state;" "ORIGINAL
-    if (MUTANT && state == LeaseTry::granted && !std::ranges::all_of(nodes, &LeaseNode::answered)) return LeaseTry::pending;")
+    if (MUTANT && state == LeaseTry::granted && !std::ranges::all_of(nodes, &LeaseNode::answered))
+        return LeaseTry::pending;")
 
 mutant(wait_for_an_impossible_quorum "a quorum of refusals is enough" ORACLE prompt WITHIN 30 WORLD --servers 3 --turns)
 change(${quorum_vote} "if (state == LeaseTry::pending) return state;" "ORIGINAL
-    if (MUTANT && state == LeaseTry::refused && !std::ranges::all_of(nodes, &LeaseNode::answered)) return LeaseTry::pending;")
+    if (MUTANT && state == LeaseTry::refused && !std::ranges::all_of(nodes, &LeaseNode::answered))
+        return LeaseTry::pending;")
 
-mutant(failed_round_that_is_kept "a failed round is released" ORACLE orphan patience WITHIN 100 WORLD --servers 3 --lone-caller)
-change(engine/protocol/wait.hpp "if (lease_.owes_a_release(HolderIs::unaware)) round_ = lease_;" "if (!MUTANT) ORIGINAL")
-
-mutant(release_that_outlasts_the_wait "that release does not prolong the wait" ORACLE deadline WITHIN 400 DRIVER blocking
+mutant(failed_round_that_is_kept "a failed round is released" ORACLE orphan patience WITHIN 100
     WORLD --servers 3 --lone-caller)
-change(engine/protocol/wait.hpp "(std::min)(acquisition_.ends_at()," "MUTANT ? now + lease_.terms().operation_timeout : ORIGINAL")
+change(engine/protocol/wait.hpp "if (lease_.owes_a_release(HolderIs::unaware)) round_ = lease_;"
+    "if (!MUTANT) ORIGINAL")
+
+mutant(release_that_outlasts_the_wait "that release does not prolong the wait" ORACLE deadline WITHIN 400 DRIVER blockin
+   g
+    WORLD --servers 3 --lone-caller)
+change(engine/protocol/wait.hpp "(std::min)(acquisition_.ends_at(),"
+    "MUTANT ? now + lease_.terms().operation_timeout : ORIGINAL")
 
 mutant(release_only_where_granted "silent servers get the release, too" ORACLE orphan patience WITHIN 100
     WORLD --servers 3 --lone-caller)
 change(${node}/release_plan.hpp "if (!node.key.touched()) give_up(node);"
     "ORIGINAL if (MUTANT && node.key.is(KeyRecord::KeyState::unknown)) give_up(node);")
 
-mutant(no_healing "a server that lost the key gets it again" ORACLE containment upkeep WITHIN 30 WORLD --servers 3 --upkeep)
-change(engine/protocol/lease_record.hpp "is_held && key.is(KeyRecord::KeyState::ours)" "(is_held && MUTANT) || (ORIGINAL)")
+mutant(no_healing "a server that lost the key gets it again" ORACLE containment upkeep WITHIN 30
+    WORLD --servers 3 --upkeep)
+change(engine/protocol/lease_record.hpp "is_held && key.is(KeyRecord::KeyState::ours)"
+    "(is_held && MUTANT) || (ORIGINAL)")

@@ -5,7 +5,8 @@ set(refusal_of_refresh "if (!holds(lua.call(3, \"get\", {lua.key(1)}), lua.argum
 
 mutant(belief_extended_on_a_timeout "only a yes extends the lease" ORACLE containment WITHIN 10 WORLD --long-holds)
 change(${lease} "node.note_doubt();" "ORIGINAL
-    if (MUTANT && phase_ == Phase::held && node.exchange.said(Verdict::Answer::unknown)) node.extend(terms_.validity());")
+    if (MUTANT && phase_ == Phase::held && node.exchange.said(Verdict::Answer::unknown))
+        node.extend(terms_.validity());")
 
 mutant(refresh_counted_from_the_reply "a refresh counts from its request" ORACLE containment WITHIN 10 WORLD --far)
 change(${tenure} "compact_ = plain.lease_after();"
@@ -17,7 +18,8 @@ change(${twins} "${refusal_of_refresh}"
 
 mutant(refresh_without_compare "a refresh extends only its own key" ORACLE containment failover_notice WITHIN 500
     WORLD --failovers)
-change(${twins} "${refusal_of_refresh}" "if (!MUTANT || lua.call(3, \"get\", {lua.key(1)}).is(Reply::Kind::nil)) ORIGINAL")
+change(${twins} "${refusal_of_refresh}"
+    "if (!MUTANT || lua.call(3, \"get\", {lua.key(1)}).is(Reply::Kind::nil)) ORIGINAL")
 
 mutant(refresh_that_shortens "a refresh never shortens the key" ORACLE containment WITHIN 10 WORLD --upkeep)
 change(${twins} "left < ttl || set_back" "MUTANT || ORIGINAL")
@@ -28,8 +30,10 @@ change(${lease} "if (node.exchange.verb() == Verb::refresh) node.key.note_refres
 
 # The timer does nothing, and the refresher learns of the end of the lease from its next outcome.
 mutant(loss_noticed_by_the_refresher "a timer tells the loss in time" ORACLE loss_in_time WITHIN 30 WORLD --long-holds)
-change(${tenure} "const bool is_held = held(now);" "if (MUTANT && this->is_held()) return {true, false, false, (TimePoint::max)()}; ORIGINAL")
-change(${tenure} "if (busy.empty()) return wake_at();" "if (MUTANT && wake_at() == certain_until()) return now + grant_.ttl / 3; ORIGINAL")
+change(${tenure} "const bool is_held = held(now);"
+    "if (MUTANT && this->is_held()) return {true, false, false, (TimePoint::max)()}; ORIGINAL")
+change(${tenure} "if (busy.empty()) return wake_at();"
+    "if (MUTANT && wake_at() == certain_until()) return now + grant_.ttl / 3; ORIGINAL")
 
 mutant(late_reply_that_revives "a loss is final" ORACLE no_revival WITHIN 5000 WORLD --far --long-holds)
 change(${tenure} "on_time(now);\n        if (std::exchange(is_refreshing_, false)"
@@ -39,7 +43,8 @@ mutant(refresh_at_two_thirds "a refresh is due after a third of the TTL" ORACLE 
 change(${node}/lease_terms.hpp "(std::min)(ttl / 3, validity() / 2)" "MUTANT ? ttl * 2 / 3 : ORIGINAL")
 
 mutant(refresh_without_a_deadline "each refresh has a short deadline" ORACLE upkeep WITHIN 10 WORLD --upkeep)
-change(${node}/lease_terms.hpp "(std::min)(background_timeout(operation_timeout), ttl / 6)" "MUTANT ? operation_timeout : ORIGINAL")
+change(${node}/lease_terms.hpp "(std::min)(background_timeout(operation_timeout), ttl / 6)"
+    "MUTANT ? operation_timeout : ORIGINAL")
 
 mutant(refresh_that_is_not_retried "a failed refresh is repeated" ORACLE upkeep WITHIN 10 WORLD --upkeep)
 change(${node}/refresh_plan.hpp "const bool soon =" "if (MUTANT) return std::nullopt; ORIGINAL")

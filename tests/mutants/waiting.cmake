@@ -43,7 +43,8 @@ change(testing/script_world.hpp "scripts::sha1_hex(*lua.argument(1))" "MUTANT ? 
 mutant(waiter_that_does_not_leave "a waiter that gives up leaves the queue" ${unfair_or_slow} WITHIN 100 WORLD --turns)
 change(engine/protocol/wait.hpp "client_.leave_queue(*trace);" "if (!MUTANT) ORIGINAL")
 
-mutant(turn_that_is_not_passed_on "a waiter that gives up passes its turn on" ${unfair_or_slow} WITHIN 100 WORLD --turns)
+mutant(turn_that_is_not_passed_on "a waiter that gives up passes its turn on" ${unfair_or_slow} WITHIN 100
+    WORLD --turns)
 change(${queue_twins} "(has_released || was_free) &&" "!(MUTANT && is_waiter(me)) && ORIGINAL")
 
 mutant(turn_of_nobody_is_kept "a turn for an unknown waiter is passed on" ${unfair_or_slow} WITHIN 100 WORLD --turns)
@@ -57,7 +58,8 @@ mutant(new_head_not_told "the next waiter hears that it is first" ${unfair_or_sl
 change(${queue_twins} "tell_first(\"first\", me);" "if (!MUTANT) ORIGINAL")
 
 mutant(no_slow_poll "every waiter shows that it is alive" ${unfair_or_slow} WITHIN 30 WORLD --turns)
-change(${entry} "const Duration longest = slowest_pause(retry_interval);" "if (MUTANT) return std::chrono::hours{1}; ORIGINAL")
+change(${entry} "const Duration longest = slowest_pause(retry_interval);"
+    "if (MUTANT) return std::chrono::hours{1}; ORIGINAL")
 
 mutant(fast_poll "waiters poll seldom" ORACLE commands WITHIN 10 WORLD --turns)
 change(${entry} "const Duration longest = slowest_pause(retry_interval);"
@@ -67,4 +69,5 @@ mutant(no_poll_on_a_new_subscription "a new subscription polls at once" ${unfair
 change(${entry} "must_join_ |= is_new_session" "if (!MUTANT) ORIGINAL")
 
 mutant(queue_on_any_server "all clients queue on the same server" ${unfair_or_slow} WITHIN 30 WORLD --servers 3 --turns)
-change(engine/protocol/queue/subscription_plan.hpp "addresses[node] < addresses[other]" "MUTANT ? (seed >> node & 1) != 0 : ORIGINAL")
+change(engine/protocol/queue/subscription_plan.hpp "addresses[node] < addresses[other]"
+    "MUTANT ? (seed >> node & 1) != 0 : ORIGINAL")
