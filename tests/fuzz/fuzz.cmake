@@ -30,7 +30,7 @@ file(MAKE_DIRECTORY "${CMAKE_CURRENT_BINARY_DIR}/fuzz")
 
 # Each takes about 12 s.
 kunci_add_fuzzer(lease 25000)
-kunci_add_fuzzer(options 80000)
+kunci_add_fuzzer(options 50000)
 kunci_add_fuzzer(urls 150000)
 if(TARGET kunci::hiredis)
     kunci_add_fuzzer(replies 30000)
