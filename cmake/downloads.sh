@@ -1,0 +1,73 @@
+# Gets compilers, headers and sources for the tests from Debian's and conda-forge's packages. Nothing is installed on
+# the system, and root is not needed. To be sourced by bash, after dev-tools.sh.
+# shellcheck shell=bash
+
+# apt_get_from TYPE SUITE FOLDER ARGUMENT...: runs apt-get on a suite of Debian. TYPE is deb or deb-src.
+# apt gets lists of its own, so that those of the system stay as they are. The mirror is the one that the system uses.
+apt_get_from() {
+    local mirror apt
+    has_command apt-get || { echo "there is no apt-get"; return 1; }
+    # shellcheck disable=SC2016 # apt replaces it
+    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | head -n 1)
+    [ -n "$mirror" ] || { echo "apt knows no mirror of Debian; is this Debian, and has apt-get update run?"; return 1; }
+    mkdir -p "$3/lists/partial" "$3/archives/partial"
+    touch "$3/status"
+    echo "$1 [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $2 main" >"$3/sources.list"
+    apt=(apt-get -qq -o Dir::Etc::sourcelist="$3/sources.list" -o Dir::Etc::sourceparts=/dev/null
+        -o Dir::State="$3" -o Dir::State::status="$3/status" -o Dir::Cache="$3" -o Acquire::Languages=none
+        -o Debug::NoLocking=true)
+    "${apt[@]}" update && "${apt[@]}" "${@:4}"
+}
+
+# download_from_debian PACKAGE SUITE FOLDER: puts the package and all that it needs into FOLDER/archives.
+download_from_debian() { apt_get_from deb "$2" "$3" install --yes --download-only --no-install-recommends "$1"; }
+
+# get_sources FOLDER PACKAGE SUITE...: unpacks the original sources from the first suite of Debian that has them into
+# FOLDER, unless that was done before.
+get_sources() {
+    local folder=$1 package=$2 suite
+    if [ -f "$folder/source" ]; then return 0; fi
+    for suite in "${@:3}"; do
+        rm -rf "$folder"
+        mkdir -p "$folder/apt"
+        (cd "$folder/apt" && apt_get_from deb-src "$suite" "$PWD" source --download-only "$package") || continue
+        tar --extract --strip-components 1 --directory "$folder" --file "$folder"/apt/*.orig.tar.?z || continue
+        rm -rf "$folder/apt"
+        echo "$suite:$package" >"$folder/source"
+        return 0
+    done
+    return 1
+}
+
+# get_files FOLDER FILE SOURCE:PACKAGE...: unpacks the first package that has FILE into FOLDER, unless that was
+# done before. For headers and compilers. A source is conda-forge or a suite of Debian.
+get_files() {
+    local folder=$1 file=$2 each source package
+    if [ -f "$folder/source" ] && [ -e "$folder/$file" ]; then return 0; fi
+    for each in "${@:3}"; do
+        source=${each%%:*} package=${each#*:}
+        rm -rf "$folder"
+        if [ "$source" = conda-forge ]; then
+            has_command micromamba || { echo "micromamba is not installed"; continue; }
+            micromamba create --yes --quiet --prefix "$folder" --override-channels --channel conda-forge \
+                "$package" || continue
+        else
+            download_from_debian "$package" "$source" "$folder/apt" || continue
+            dpkg-deb --extract "$folder/apt/archives/$package"_*.deb "$folder" || continue
+            rm -rf "$folder/apt"
+            ln -s usr/include "$folder/include"
+        fi
+        if [ -e "$folder/$file" ]; then
+            echo "$each" >"$folder/source"
+            return 0
+        fi
+        echo "$each has no $file"
+    done
+    return 1
+}
+
+# get_boost FOLDER: puts the headers of Boost 1.90, the oldest that kunci/boost_redis.hpp accepts, into FOLDER/include.
+get_boost() {
+    get_files "$1" include/boost/redis/connection.hpp conda-forge:libboost-headers=1.90 \
+        forky:libboost1.90-dev sid:libboost1.90-dev
+}
