@@ -6,7 +6,8 @@ cd "$1"
 
 # Each layer, the headers in it, and the layers that it may include besides itself.
 layers='
-clock       | clock.hpp detail/cancellation.hpp detail/lock_rounds.hpp detail/start_thread.hpp detail/stop_at_fork.hpp | vocabulary
+vocabulary  | detail/os/system.hpp detail/os/clock.hpp detail/os/random.hpp detail/os/wiped_page.hpp |
+clock       | clock.hpp detail/os/* detail/lock_rounds.hpp detail/start_thread.hpp detail/stop_at_fork.hpp | vocabulary
 seam        | detail/engine.hpp detail/store.hpp | clock vocabulary
 transport   | detail/transport.hpp detail/connections.hpp detail/async_engine.hpp | connection clock vocabulary
 loop_factory | detail/async_factory.hpp engine/async/definitions.hpp | async common transport clock vocabulary
@@ -53,7 +54,14 @@ tuning='std::chrono::|constexpr +(Duration|std::size_t|int|double|auto) '
 
 most_lines=400
 
-standard_or_system='^([a-z0-9_]+|(sys|netinet|arpa|linux)/[a-z0-9_]+\.h|(cxxabi|dlfcn|errno|fcntl|limits|netdb|poll|pthread|sched|setjmp|signal|stdlib|string|strings|time|ucontext|unistd)\.h|sanitizer/[a-z_]+\.h)$'
+# Only this folder asks which system it is compiled for, and uses what some system lacks.
+system_folder=kunci/detail/os/
+system_includes='^(sys/(epoll|event|eventfd|prctl|random|signalfd|syscall|timerfd)|linux/.*|cxxabi|ucontext)\.h$'
+# All that a condition may name elsewhere: kunci's modes, other libraries, and the compiler.
+neutral_words='(KUNCI|ASIO|BOOST|HIREDIS|OPENSSL|REDIS)_.*|openssl|ssl|h|defined|[0-9]+L?'
+neutral_words+='|__(cplusplus|cpp_.*|has_.*|GNUC__|clang__|SANITIZE_.*)|unavailable|.*_sanitizer'
+
+standard_or_system='^([a-z0-9_]+|(sys|netinet|arpa)/[a-z0-9_]+\.h|(cxxabi|dlfcn|errno|fcntl|limits|netdb|poll|pthread|sched|setjmp|signal|stdlib|string|strings|time|ucontext|unistd)\.h|sanitizer/[a-z_]+\.h)$'
 
 offences=0
 offend() {
@@ -82,6 +90,9 @@ check_include() { # WHERE TARGET LAYER ALLOWED
         if [[ ! $target =~ $standard_or_system && $third_party_layers != *" $from "* ]]; then
             offend "$where: <$target> is neither a standard nor a system header; only adapters may include it"
         fi
+        if [[ $where != "$system_folder"* && $target =~ $system_includes ]]; then
+            offend "$where: <$target> differs between systems; only $system_folder may include it"
+        fi
         if [[ $pure_layers == *" $from "* && $target =~ $impure_includes ]]; then
             offend "$where: <$target> does not belong into the layer '$from', which is free of threads and I/O"
         fi
@@ -93,6 +104,28 @@ check_include() { # WHERE TARGET LAYER ALLOWED
     elif [[ $layer != "$from" && " $may " != *" $layer "* ]]; then
         offend "$where: the layer '$from' must not include $target of the layer '$layer'"
     fi
+}
+
+# conditions_of HEADER: prints the line number and the words of each #if, #ifdef, #elif and the like.
+conditions_of() {
+    awk 'continued || sub(/^[ \t]*#[ \t]*(el)?if(n?def)?/, "") {
+        continued = /\\$/
+        sub(/\/\/.*/, "")
+        gsub(/[^A-Za-z0-9_]/, " ")
+        print NR, $0
+    }' "$1"
+}
+
+check_conditions() { # HEADER
+    local line words word
+    while read -r line words; do
+        for word in $words; do
+            if [[ $word == KUNCI_OS_* || ! $word =~ ^($neutral_words)$ ]]; then
+                offend "$1:$line: asks for $word; only $system_folder may ask which system it is"
+                break
+            fi
+        done
+    done < <(conditions_of "$1")
 }
 
 set -f # patterns stay patterns
@@ -112,6 +145,7 @@ for header in $headers; do
             offend "$header:$line: include headers as <...>"
         fi
     done < <(grep -nE '^[[:space:]]*#[[:space:]]*include' "$header" || true)
+    [[ $header == "$system_folder"* ]] || check_conditions "$header"
     if [ "$(wc -l <"$header")" -gt "$most_lines" ]; then
         offend "$header: has more than $most_lines lines; split it"
     fi

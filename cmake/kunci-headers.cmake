@@ -20,7 +20,6 @@ set(KUNCI_CORE_HEADERS
     include/kunci/connection/server_info.hpp
     include/kunci/detail/async_engine.hpp
     include/kunci/detail/async_factory.hpp
-    include/kunci/detail/cancellation.hpp
     include/kunci/detail/companion_key.hpp
     include/kunci/detail/connections.hpp
     include/kunci/detail/engine.hpp
@@ -30,13 +29,29 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/lock_rounds.hpp
     include/kunci/detail/mode.hpp
     include/kunci/detail/one_or_many.hpp
+    include/kunci/detail/os/cancellation.hpp
+    include/kunci/detail/os/clock.hpp
+    include/kunci/detail/os/descriptor.hpp
+    include/kunci/detail/os/futex.hpp
+    include/kunci/detail/os/poll.hpp
+    include/kunci/detail/os/random.hpp
+    include/kunci/detail/os/signals_blocked.hpp
+    include/kunci/detail/os/sleepers.hpp
+    include/kunci/detail/os/socket.hpp
+    include/kunci/detail/os/socket_id.hpp
+    include/kunci/detail/os/stack_switch.hpp
+    include/kunci/detail/os/stop_flag.hpp
+    include/kunci/detail/os/system.hpp
+    include/kunci/detail/os/tcp.hpp
+    include/kunci/detail/os/timespec.hpp
+    include/kunci/detail/os/wake_descriptor.hpp
+    include/kunci/detail/os/wiped_page.hpp
     include/kunci/detail/per_process.hpp
     include/kunci/detail/printable.hpp
     include/kunci/detail/process_mark.hpp
     include/kunci/detail/random_bytes.hpp
     include/kunci/detail/rare_text.hpp
     include/kunci/detail/scheduler.hpp
-    include/kunci/detail/signals_blocked.hpp
     include/kunci/detail/small_bytes.hpp
     include/kunci/detail/small_mutex.hpp
     include/kunci/detail/split_mix.hpp
@@ -265,7 +280,6 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/hiredis/endpoint.hpp
     include/kunci/engine/hiredis/failover_listeners.hpp
     include/kunci/engine/hiredis/foreign_protocol.hpp
-    include/kunci/engine/hiredis/futex.hpp
     include/kunci/engine/hiredis/idle_link.hpp
     include/kunci/engine/hiredis/login.hpp
     include/kunci/engine/hiredis/master_finder.hpp
@@ -287,6 +301,7 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/hiredis/server.hpp
     include/kunci/engine/hiredis/session.hpp
     include/kunci/engine/hiredis/sessions.hpp
+    include/kunci/engine/hiredis/sleep_state.hpp
     include/kunci/engine/hiredis/slot.hpp
     include/kunci/engine/hiredis/socket.hpp
     include/kunci/engine/hiredis/socket_mark.hpp

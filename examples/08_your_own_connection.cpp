@@ -3,6 +3,7 @@
 // call. See include/kunci/connection/connection.hpp for all that is required.
 #include <kunci/kunci.hpp>
 
+#include <fcntl.h>
 #include <netdb.h>
 #include <poll.h>
 #include <sys/socket.h>
@@ -34,7 +35,8 @@ class Socket {
         addrinfo* found = nullptr;
         if (::getaddrinfo(host.c_str(), port.c_str(), &hints, &found) != 0) return;
         const std::unique_ptr<addrinfo, void (*)(addrinfo*)> addresses{found, ::freeaddrinfo};
-        fd_ = ::socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+        fd_ = ::socket(found->ai_family, SOCK_STREAM, 0);
+        ::fcntl(fd_, F_SETFD, FD_CLOEXEC);
         limit_writing(deadline);
         connected_ = ::connect(fd_, found->ai_addr, found->ai_addrlen) == 0;
     }
@@ -69,9 +71,8 @@ class Socket {
     void limit_writing(kunci::Deadline deadline) const {
         const auto left = std::max<kunci::Duration>(
             kunci::saturating_until(kunci::SteadyClock::now(), deadline), std::chrono::microseconds{1});
-        const timeval limit{
-            std::chrono::floor<std::chrono::seconds>(left).count(),
-            std::chrono::ceil<std::chrono::microseconds>(left % std::chrono::seconds{1}).count() % 1'000'000};
+        const auto micros = std::chrono::ceil<std::chrono::microseconds>(left).count();
+        const timeval limit{micros / 1'000'000, static_cast<suseconds_t>(micros % 1'000'000)};
         ::setsockopt(fd_, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
     }
 

@@ -8,11 +8,13 @@
 #include <kunci/kunci.hpp>
 
 #include <signal.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/types.h>
 #include <sys/wait.h>
 #include <unistd.h>
+#ifdef __linux__
+#include <sys/prctl.h>
+#endif
 
 #include <chrono>
 #include <cstdint>
@@ -46,7 +48,7 @@ void send_to(int socket, const Message& message) {
 template <typename Message>
 Message receive_from(int socket) {
     Message message{};
-    if (::recv(socket, &message, sizeof message, 0) != sizeof message) {
+    if (::recv(socket, &message, sizeof message, MSG_WAITALL) != sizeof message) {
         throw std::runtime_error("the other process has ended");
     }
     return message;
@@ -99,12 +101,12 @@ Answer Database::check_and_carry_out(const Request& request) {  // reads, too
 }
 // [/fencing]
 
-/// A shop that sells one piece, in a process that outlives neither this object nor the database.
+/// A shop that sells one piece, in a process that does not outlive this object.
 class Shop {
   public:
     explicit Shop(const char* url) {
         int ends[2];
-        if (::socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
+        if (::socketpair(AF_UNIX, SOCK_STREAM, 0, ends) != 0) {
             throw std::runtime_error("no socket for a shop");
         }
         process_ = ::fork();
@@ -129,7 +131,8 @@ class Shop {
     /// Returns when it stands still.
     void stop() {
         ::kill(process_, SIGSTOP);
-        if (!WIFSTOPPED(await_change())) throw std::runtime_error("a shop has ended too soon");
+        int status = await_change();
+        if (!WIFSTOPPED(status)) throw std::runtime_error("a shop has ended too soon");
     }
     void go_on() const { ::kill(process_, SIGCONT); }
 
@@ -140,7 +143,9 @@ class Shop {
   private:
     // The child's whole life.
     [[nodiscard]] static int run(const char* url, const DatabaseClient& database) {
-        ::prctl(PR_SET_PDEATHSIG, SIGKILL);
+#ifdef __linux__
+        ::prctl(PR_SET_PDEATHSIG, SIGKILL);  // in case the database is killed
+#endif
         try {
             kunci::DistributedLock locks{kunci::HiredisConnection{url}};
             sell_one(locks, database);

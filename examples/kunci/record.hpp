@@ -82,7 +82,7 @@ class Record {
     ///
     /// The holder of the lock writes. The version follows the clock, so that it also rises after a data loss.
     void write(ServerSet& servers, const Json& content, milliseconds ttl, const Haste& haste) {
-        version_ = (std::max)(version_, read_at_.count());
+        version_ = std::max<std::int64_t>(version_, read_at_.count());
         annotate(servers, content, ttl, haste);
     }
 

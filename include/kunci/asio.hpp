@@ -8,7 +8,7 @@
 
 #include <kunci/detail/standard.hpp>
 
-#ifdef KUNCI_HAS_CXX20
+#ifdef KUNCI_CAN_COMPILE
 #include <kunci/adapters/asio/clients.hpp>
 #include <kunci/adapters/asio/net.hpp>
 #include <kunci/kunci.hpp>
@@ -28,4 +28,4 @@ using AsyncLockGuard = BasicAsyncLockGuard<asio_detail::StandaloneAsio>;
 }  // namespace standalone_asio
 }  // namespace kunci
 
-#endif  // KUNCI_HAS_CXX20
+#endif  // KUNCI_CAN_COMPILE

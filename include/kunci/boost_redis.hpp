@@ -7,11 +7,11 @@
 
 #include <kunci/detail/standard.hpp>
 
-#ifdef KUNCI_HAS_CXX20
+#ifdef KUNCI_CAN_COMPILE
 #include <kunci/adapters/boost_redis/connection.hpp>
 
 #if BOOST_VERSION >= 109000  // otherwise the header above has given the only error
 #include <kunci/boost_asio.hpp>
 #endif
 
-#endif  // KUNCI_HAS_CXX20
+#endif  // KUNCI_CAN_COMPILE

@@ -6,7 +6,7 @@
 
 #include <kunci/detail/standard.hpp>
 
-#ifdef KUNCI_HAS_CXX20
+#ifdef KUNCI_CAN_COMPILE
 #include <kunci/adapters/hiredis/connection.hpp>
 #include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/adapters/hiredis/redis_url.hpp>

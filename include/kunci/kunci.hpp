@@ -66,7 +66,7 @@
 
 #include <kunci/detail/standard.hpp>
 
-#ifdef KUNCI_HAS_CXX20
+#ifdef KUNCI_CAN_COMPILE
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>

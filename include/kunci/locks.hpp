@@ -19,7 +19,7 @@
 
 #include <kunci/detail/standard.hpp>
 
-#ifdef KUNCI_HAS_CXX20
+#ifdef KUNCI_CAN_COMPILE
 #include <kunci/distributed_mutex.hpp>
 #include <kunci/error.hpp>
 #include <kunci/fencing_gate.hpp>

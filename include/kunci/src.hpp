@@ -10,7 +10,7 @@
 
 #include <kunci/detail/standard.hpp>
 
-#ifdef KUNCI_HAS_CXX20
+#ifdef KUNCI_CAN_COMPILE
 
 #ifndef KUNCI_COMPILED
 #error "kunci: <kunci/src.hpp> needs -DKUNCI_COMPILED, for every file of the program"
@@ -34,4 +34,4 @@ template std::unique_ptr<AsyncEngine> make_async_engine<>(AsyncNodes&, bool, con
 
 }  // namespace kunci::detail
 
-#endif  // KUNCI_HAS_CXX20
+#endif  // KUNCI_CAN_COMPILE

@@ -11,7 +11,7 @@
 
 #include <kunci/detail/standard.hpp>
 
-#ifdef KUNCI_HAS_CXX20
+#ifdef KUNCI_CAN_COMPILE
 #include <kunci/testing/faulty_connection.hpp>
 #include <kunci/testing/in_memory_server.hpp>
 #include <kunci/testing/manual_clock.hpp>

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <kunci/detail/os/clock.hpp>
+
 #include <time.h>
 
 #include <chrono>
@@ -18,8 +20,8 @@ using Duration = std::chrono::nanoseconds;
 /// A monotonic clock that keeps running while the machine is suspended.
 ///
 /// A lease expires on the server even while this machine sleeps. On Linux, `std::chrono::steady_clock` stops
-/// during a suspension, so it would show an expired lease as valid. This clock uses `CLOCK_BOOTTIME` where
-/// that exists. The epoch is unspecified. Thread-safe.
+/// during a suspension, so it would show an expired lease as valid. This clock uses `CLOCK_BOOTTIME` on Linux,
+/// and `CLOCK_MONOTONIC_RAW` on macOS. The epoch is unspecified. Thread-safe.
 struct SteadyClock {
     using duration = Duration;                                          ///< Nanoseconds.
     using rep = duration::rep;                                          ///< The type of a tick count.
@@ -29,14 +31,9 @@ struct SteadyClock {
 
     /// Returns the current time.
     static time_point now() noexcept {
-#ifdef CLOCK_BOOTTIME
         timespec ts{};
-        ::clock_gettime(CLOCK_BOOTTIME, &ts);
+        ::clock_gettime(detail::os::lease_clock, &ts);
         return time_point{std::chrono::seconds{ts.tv_sec} + std::chrono::nanoseconds{ts.tv_nsec}};
-#else
-        return time_point{
-            std::chrono::duration_cast<duration>(std::chrono::steady_clock::now().time_since_epoch())};
-#endif
     }
 };
 

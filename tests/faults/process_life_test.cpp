@@ -227,7 +227,9 @@ TEST(ProcessLife, signal_handlers_of_the_program_never_run_on_its_threads) {
 // ---- cancelled threads ----
 
 // The sanitizers do not know of cancelled threads: one loses sight of what they lock, the other of their stacks.
-#if !defined(__SANITIZE_THREAD__) && !defined(__SANITIZE_ADDRESS__)
+// Other C and C++ libraries do not unwind them: see os/cancellation.hpp.
+#if defined(__GLIBC__) && defined(__GLIBCXX__) && !defined(__SANITIZE_THREAD__) && \
+    !defined(__SANITIZE_ADDRESS__)
 
 /// Runs `body` on a thread that is cancelled once `ready` says so; it must unwind.
 void cancel_when(const std::function<bool()>& ready, const std::function<void()>& body) {

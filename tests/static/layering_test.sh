@@ -10,7 +10,7 @@ failures=0
 # tree HEADER LINE: a small sound tree, with LINE added to HEADER.
 tree() {
     rm -rf "$work/kunci"
-    mkdir -p "$work"/kunci/{adapters,connection,engine/{driver,protocol/{node,quorum}},testing}
+    mkdir -p "$work"/kunci/{adapters,connection,detail/os,engine/{driver,protocol/{node,quorum}},testing}
     echo '// steady_clock::now()' >"$work/kunci/time.hpp"
     echo '#include <mutex>' >"$work/kunci/clock.hpp"
     echo '#include <kunci/time.hpp>' >"$work/kunci/connection/reply.hpp"
@@ -22,6 +22,8 @@ tree() {
     echo '#include <kunci/distributed_lock.hpp>' >"$work/kunci/kunci.hpp"
     printf '#include <hiredis/hiredis.h>\n#include <sys/socket.h>\n' >"$work/kunci/adapters/client.hpp"
     echo '#include <kunci/clock.hpp>' >"$work/kunci/testing/manual_clock.hpp"
+    printf '#ifdef __linux__\n#include <sys/eventfd.h>\n' >"$work/kunci/detail/os/wake.hpp"
+    echo '#if defined(KUNCI_COMPILED) && __GNUC__ < 13  // also on Linux' >"$work/kunci/detail/mode.hpp"
     if [ $# -gt 0 ]; then
         printf '%s\n' "$2" >>"$work/kunci/$1"
     fi
@@ -70,6 +72,15 @@ refuses kunci.hpp '#include <kunci/nowhere.hpp>' 'there is no kunci/nowhere.hpp'
 refuses distributed_lock.hpp '#include <kunci/engine/protocol/lease.hpp>' 'must not include kunci/engine/protocol/lease.hpp'
 refuses locks.hpp '#include <kunci/engine/protocol/lease.hpp>' 'must not include kunci/engine/protocol/lease.hpp'
 refuses locks.hpp '#include <kunci/distributed_lock.hpp>' 'must not include kunci/distributed_lock.hpp'
+refuses time.hpp '#ifdef __APPLE__' 'asks for __APPLE__'
+refuses time.hpp '#ifndef CLOCK_BOOTTIME' 'asks for CLOCK_BOOTTIME'
+refuses time.hpp '#  elif defined(KUNCI_TLS) && !defined(__GLIBC__)' 'asks for __GLIBC__'
+refuses time.hpp $'#if defined(KUNCI_TLS) || \\\n    __aarch64__' 'asks for __aarch64__'
+refuses time.hpp '#if __has_include(<sys/event.h>)' 'asks for sys'
+refuses adapters/client.hpp '#ifdef KUNCI_OS_LINUX_CALLS' 'asks for KUNCI_OS_LINUX_CALLS'
+refuses adapters/client.hpp '#include <sys/eventfd.h>' 'differs between systems'
+refuses adapters/client.hpp '#include <linux/futex.h>' 'differs between systems'
+refuses detail/os/wake.hpp '#include <linux/futex.h>' 'neither a standard nor a system header'
 refuses stray.hpp '#include <vector>' 'belongs to no layer'
 
 [ "$failures" -eq 0 ] || exit 1

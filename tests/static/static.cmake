@@ -60,10 +60,10 @@ foreach(file IN LISTS compile_fail_tests)
         -P "${PROJECT_SOURCE_DIR}/cmake/check-compile-fail.cmake")
     set_property(TEST static.compile_fail.${name} APPEND PROPERTY LABELS compile_fail)
 endforeach()
-kunci_add_test(static.compile_fail.before_cxx20 LABEL static
-    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/compile_fail/before_cxx20_test.sh" "${CMAKE_CXX_COMPILER}"
+kunci_add_test(static.compile_fail.one_error LABEL static
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/compile_fail/one_error_test.sh" "${CMAKE_CXX_COMPILER}"
         "${PROJECT_SOURCE_DIR}/include")
-set_property(TEST static.compile_fail.before_cxx20 APPEND PROPERTY LABELS compile_fail)
+set_property(TEST static.compile_fail.one_error APPEND PROPERTY LABELS compile_fail)
 
 # What compilers get wrong about coroutines. `tests/run --compilers` tries more of them.
 set(compilers "${CMAKE_CURRENT_SOURCE_DIR}/compilers")

@@ -107,10 +107,14 @@ inline constexpr bool children_can_have_threads = can_fork_among_threads;
 #endif
 
 /// What this process has allocated and not freed. How much of it is resident besides is the allocator's affair, and chance.
-/// A sanitizer has an allocator of its own: under it the number stays as it is.
+/// A sanitizer has an allocator of its own: under it the number stays as it is. So it does with musl, which keeps no count.
 [[nodiscard]] inline std::size_t allocated_bytes() {
+#ifdef __GLIBC__
     const auto usage = ::mallinfo2();
     return usage.uordblks + usage.hblkhd;
+#else
+    return 0;
+#endif
 }
 
 [[nodiscard]] inline std::size_t resident_bytes(pid_t pid = ::getpid()) {

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/detail/signals_blocked.hpp>
+#include <kunci/detail/os/signals_blocked.hpp>
 #include <kunci/time.hpp>
 
 #include <poll.h>
@@ -53,7 +53,7 @@ class StallMeter {
     static constexpr std::size_t most_processors = 8;
 
     StallMeter() {
-        const kunci::detail::SignalsBlocked blocked;  // a storm of signals must not wake them
+        const kunci::detail::os::SignalsBlocked blocked;  // a storm of signals must not wake them
         const std::vector<int> processors = own_processors();
         last_beats_.assign(processors.size(), SteadyClock::now());
         for (std::size_t i = 0; i < processors.size(); ++i) {

@@ -1,8 +1,8 @@
 #pragma once
 
 #include <kunci/detail/immortal.hpp>
+#include <kunci/detail/os/wiped_page.hpp>
 
-#include <sys/mman.h>
 #include <unistd.h>
 
 #include <atomic>
@@ -14,8 +14,8 @@ namespace kunci::detail {
 /// Remembers the process that constructed it. Use it to detect a forked child, which lacks the parent's
 /// threads and connections. Thread-safe.
 ///
-/// A check costs one load. The process's number is stored in a page that the kernel zeroes in the child
-/// (madvise(2), MADV_WIPEONFORK).
+/// A check costs one load. The process's number is stored in a page that the kernel zeroes in the child. Where
+/// the system has no such page, a check calls getpid(2).
 class ProcessMark {
   public:
     ProcessMark() : number_{current()} {}
@@ -26,7 +26,8 @@ class ProcessMark {
     using Number = std::atomic<std::uint32_t>;
 
     struct Page {
-        Number* number = wiped_by_fork();
+        void* memory = os::map_page_wiped_by_fork();
+        Number* number = memory != nullptr ? new (memory) Number{0} : nullptr;
     };
 
     [[nodiscard]] static std::uint32_t current() {
@@ -35,26 +36,12 @@ class ProcessMark {
         return number != 0 ? number : find_current();
     }
 
-    /// For the first check of a process.
+    /// For the first check of a process, or for each if there is no page.
     [[nodiscard, gnu::cold]] static std::uint32_t find_current() {
         Number* const page = immortal<Page>().number;
-        if (page == nullptr) return static_cast<std::uint32_t>(::getpid());  // a kernel before 4.14
+        if (page == nullptr) return static_cast<std::uint32_t>(::getpid());
         known_page.store(page, std::memory_order_release);
         return enter_process(*page);
-    }
-
-    /// Maps a page that is zeroed in a forked child. Returns null if the kernel does not support that. The
-    /// page is never unmapped.
-    [[nodiscard]] static Number* wiped_by_fork() {
-        constexpr std::size_t size = sizeof(Number);  // the kernel rounds it up to a page
-        void* page = ::mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-        if (page == MAP_FAILED) return nullptr;
-        constexpr int wipe_on_fork = 18;  // MADV_WIPEONFORK, which old headers do not define
-        if (::madvise(page, size, wipe_on_fork) != 0) {
-            ::munmap(page, size);
-            return nullptr;
-        }
-        return new (page) Number{0};
     }
 
     /// Assigns a number to a new process at its first check. The number is larger than the parent's.

@@ -1,10 +1,10 @@
 #pragma once
 
+#include <kunci/detail/os/random.hpp>
 #include <kunci/detail/scheduler.hpp>
 #include <kunci/detail/small_bytes.hpp>
 
 #include <errno.h>
-#include <sys/random.h>
 
 #include <array>
 #include <cstddef>
@@ -21,11 +21,11 @@ namespace kunci::detail {
 template <typename T, std::size_t N>
 void fill_random(std::array<T, N>& values) {
     constexpr std::size_t size = N * sizeof(T);
-    static_assert(size <= 256, "up to 256 bytes are delivered whole, whatever signals arrive: getrandom(2)");
+    static_assert(size <= os::most_random_bytes);
     if (Scheduler* const scheduler = Scheduler::current()) [[unlikely]]
         return scheduler->fill_random(values.data(), size);
-    while (::getrandom(values.data(), size, 0) != static_cast<ssize_t>(size)) {
-        if (errno != EINTR) throw std::system_error(errno, std::generic_category(), "kunci: getrandom");
+    while (!os::get_random(values.data(), size)) {
+        if (errno != EINTR) throw std::system_error(errno, std::generic_category(), "kunci: no random bytes");
     }
 }
 

@@ -1,9 +1,9 @@
 #pragma once
 
-// A program compiled for an older standard than C++20 gets this one error instead of hundreds. To that end,
-// the entry headers include nothing else unless KUNCI_HAS_CXX20 is defined.
+// A program for an older standard than C++20, or for an unsupported system, gets one error instead of hundreds.
+// To that end, the entry headers include nothing else unless KUNCI_CAN_COMPILE is defined.
 #if __cplusplus > 201703L
-#define KUNCI_HAS_CXX20
+#include <kunci/detail/os/system.hpp>  // defines KUNCI_CAN_COMPILE
 #else
 #error "kunci needs C++20: compile with -std=c++20 or later, or link the CMake target kunci::kunci"
 #endif

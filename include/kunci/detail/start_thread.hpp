@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/detail/signals_blocked.hpp>
+#include <kunci/detail/os/signals_blocked.hpp>
 
 #include <functional>
 #include <thread>
@@ -12,7 +12,7 @@ namespace kunci::detail {
 /// handlers must not run on a thread that the application does not know. Throws `std::system_error` if the
 /// thread cannot be created.
 [[nodiscard]] inline std::thread start_thread(std::function<void()> body) {
-    const SignalsBlocked blocked;  // the new thread inherits the mask
+    const os::SignalsBlocked blocked;  // the new thread inherits the mask
     return std::thread{std::move(body)};
 }
 

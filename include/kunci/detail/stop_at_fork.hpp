@@ -1,12 +1,10 @@
 #pragma once
 
 #include <kunci/detail/immortal.hpp>
+#include <kunci/detail/os/stop_flag.hpp>
 
 #include <pthread.h>
 
-#include <atomic>
-#include <cstdint>
-#include <cstring>
 #include <mutex>
 #include <stop_token>
 
@@ -49,23 +47,9 @@ class StopAtFork {
 
     static void stop_all() {
         for (const StopAtFork* each = all().first; each != nullptr; each = each->next_) {
-            stop_without_callbacks(each->source_);
+            os::stop_without_callbacks(each->source_);
         }
         all().mutex.unlock();
-    }
-
-    /// Marks `source` as stopped without running its callbacks. The standard offers no way to do that, so
-    /// this sets the flag directly, relying on the ABI of libstdc++. Does nothing with other standard
-    /// libraries.
-    static void stop_without_callbacks([[maybe_unused]] const std::stop_source& source) noexcept {
-#ifdef __GLIBCXX__
-        using Word = std::atomic<std::uint32_t>;
-        constexpr std::uint32_t stop_requested = 1;
-        static_assert(sizeof source == sizeof(void*));
-        void* state = nullptr;  // two words: the number of owners, and the flags
-        std::memcpy(&state, static_cast<const void*>(&source), sizeof state);
-        static_cast<Word*>(state)[1].fetch_or(stop_requested);
-#endif
     }
 
     All& all_ = all();  // a shared library may have a list of its own

@@ -9,7 +9,7 @@
 #include <kunci/testing/simulation/simulation.hpp>  // IWYU pragma: export
 #include <kunci/testing/simulation/world.hpp>       // IWYU pragma: export
 
-// Deterministic simulation of the whole library. Includes all of kunci.hpp, and needs <ucontext.h>.
+// Deterministic simulation of the whole library. Includes all of kunci.hpp.
 //   Simulation   runs your own code in a simulated world
 //   simulate     shows how a lock with your options behaves under faults
 //   shrink       reduces a run that breaks a rule to the faults that cause it

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/detail/cancellation.hpp>
+#include <kunci/detail/os/cancellation.hpp>
 #include <kunci/observer.hpp>
 
 namespace kunci::common {
@@ -8,7 +8,7 @@ namespace kunci::common {
 /// Calls the observer, if there is one, and ignores its exceptions. REQUIRES: no mutex is held.
 inline void notify(Observer* observer, const Event& event) noexcept {
     if (observer == nullptr) return;
-    const kunci::detail::CancellationDeferred deferred;
+    const kunci::detail::os::CancellationDeferred deferred;
     try {
         observer->on_event(event);
     } catch (...) {  // NOLINT(bugprone-empty-catch): an observer must not disturb the lock

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/detail/cancellation.hpp>
+#include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/process_mark.hpp>
 #include <kunci/detail/scheduler.hpp>
 #include <kunci/detail/start_thread.hpp>
@@ -60,7 +60,7 @@ class BackgroundThread {
     /// stop callback drops the last owner. REQUIRES: the thread has been asked to stop.
     void join_unless_self() {
         if (!started()) return;
-        const kunci::detail::CancellationDeferred deferred;
+        const kunci::detail::os::CancellationDeferred deferred;
         if (simulated_ != 0) {
             auto* const scheduler = kunci::detail::Scheduler::current();  // null: the simulation is over
             if (scheduler != nullptr && !is_current()) scheduler->join(simulated_);

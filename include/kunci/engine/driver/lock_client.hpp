@@ -2,7 +2,7 @@
 
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
-#include <kunci/detail/cancellation.hpp>
+#include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/per_process.hpp>
 #include <kunci/engine/common/notify.hpp>
 #include <kunci/engine/common/waiting_room.hpp>
@@ -170,7 +170,7 @@ class LockClient final : common::WatchedNodes::Listener {
     /// `std::call_once`.
     void await_callbacks() {
         if (on_background_thread) return;
-        const kunci::detail::CancellationDeferred deferred;
+        const kunci::detail::os::CancellationDeferred deferred;
         Helpers* helpers = helpers_.find();
         if (helpers == nullptr) return;
         helpers->loss_timer.await_poll();

@@ -1,8 +1,8 @@
 #pragma once
 
 #include <kunci/connection/outcome.hpp>
-#include <kunci/detail/cancellation.hpp>
 #include <kunci/detail/engine.hpp>
+#include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/process_mark.hpp>
 #include <kunci/detail/small_mutex.hpp>
 #include <kunci/detail/traces.hpp>
@@ -112,7 +112,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
     void abandon() noexcept override {
         if (!home_.is_of_this_process()) return leave_to_parent();
         if (tenure_.is_done()) return;
-        const kunci::detail::CancellationDeferred deferred;
+        const kunci::detail::os::CancellationDeferred deferred;
         try {
             static_cast<void>(release_within(grant().terms().destructor_timeout()));
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; left to the releaser or the TTL

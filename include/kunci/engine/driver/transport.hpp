@@ -3,7 +3,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
-#include <kunci/detail/cancellation.hpp>
+#include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/transport.hpp>
 #include <kunci/engine/common/addresses.hpp>
 #include <kunci/time.hpp>
@@ -32,7 +32,7 @@ template <typename Execute>
         } catch (const std::bad_alloc&) {
             return Fault{};
         }
-    } catch (const kunci::detail::ForcedUnwind&) {
+    } catch (const kunci::detail::os::ForcedUnwind&) {
         throw;
     } catch (...) {
         return Fault{};

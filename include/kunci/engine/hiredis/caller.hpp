@@ -3,8 +3,9 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
+#include <kunci/detail/os/futex.hpp>
 #include <kunci/engine/hiredis/adaptive_yield.hpp>
-#include <kunci/engine/hiredis/futex.hpp>
+#include <kunci/engine/hiredis/sleep_state.hpp>
 #include <kunci/engine/hiredis/slot.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
 #include <kunci/time.hpp>
@@ -58,7 +59,7 @@ class Caller final : public Slot {
         lock.unlock();
         {
             const auto wake = [this] {
-                if (mark_notified(state_) == asleep) wake_sleeper(&state_);
+                if (mark_notified(state_) == asleep) detail::os::wake_sleeper(&state_);
             };
             std::optional<std::stop_callback<decltype(wake)>> on_stop;
             if (limit().stop() != nullptr) on_stop.emplace(*limit().stop(), wake);
@@ -87,7 +88,7 @@ class Caller final : public Slot {
         std::uint32_t expected = about_to_sleep;
         state_.compare_exchange_strong(expected, asleep);
         for (update_now(); now_ < until && state_.load() == asleep; update_now()) {
-            sleep_on(state_, asleep, (std::min)(saturating_until(now_, until), longest));
+            detail::os::sleep_on(state_, asleep, (std::min)(saturating_until(now_, until), longest));
             ::pthread_testcancel();
         }
     }

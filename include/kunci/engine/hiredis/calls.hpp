@@ -2,6 +2,7 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
+#include <kunci/detail/os/poll.hpp>
 #include <kunci/engine/hiredis/multiplexer.hpp>
 #include <kunci/engine/hiredis/multiplexers.hpp>
 #include <kunci/engine/hiredis/server.hpp>
@@ -10,11 +11,9 @@
 #include <kunci/time.hpp>
 
 #include <poll.h>
-#include <time.h>
 
 #include <algorithm>
 #include <atomic>
-#include <chrono>
 #include <cstdint>
 #include <optional>
 #include <vector>
@@ -92,16 +91,9 @@ class Calls {
         }
         Duration time = waker_.fall_asleep() ? Limit{until}.longest_sleep(now) : Duration::zero();
         if (polls_.front().fd < 0) time = (std::min)(time, Waker::longest_sleep_without_descriptor);
-        if (poll_for(time) <= 0) return;
+        if (detail::os::poll_for(polls_.data(), polls_.size(), time) <= 0) return;
         if (polls_.front().revents != 0) waker_.clear();
         for (Multiplexer& each : multiplexers_) each.receive(polls_);
-    }
-
-    /// Uses ppoll(2). poll(2) counts whole milliseconds, and many servers reply faster than that.
-    [[nodiscard]] int poll_for(Duration time) {
-        const auto seconds = std::chrono::floor<std::chrono::seconds>(time);
-        const timespec timeout{seconds.count(), (time - seconds).count()};
-        return ::ppoll(polls_.data(), polls_.size(), &timeout, nullptr);
     }
 
     Waker waker_;

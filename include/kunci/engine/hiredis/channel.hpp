@@ -2,7 +2,7 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/reply.hpp>
-#include <kunci/detail/cancellation.hpp>
+#include <kunci/detail/os/cancellation.hpp>
 #include <kunci/engine/hiredis/idle_link.hpp>
 #include <kunci/engine/hiredis/replica_wait.hpp>
 #include <kunci/engine/hiredis/session.hpp>
@@ -46,7 +46,7 @@ class Channel {
     /// Sends the remaining commands as far as the socket has room. Closes the session so that the bytes
     /// already sent are still delivered.
     ~Channel() {
-        const detail::CancellationDeferred deferred;
+        const detail::os::CancellationDeferred deferred;
         try {
             // Two rounds: the rest of the last write, then the commands added since.
             for (int i = 0; i < 2 && !is_broken() && has_unsent(); ++i) {
@@ -82,7 +82,8 @@ class Channel {
     void open(TimePoint now) {
         if (in_flight() == 0) {
             const Duration unused = now - used_at_;
-            maybe_dead_ = unused > sound_for && is_idle_link(session_->fd(), unused, sound_for);
+            maybe_dead_ = unused > sound_for &&
+                          is_idle_link(session_->fd(), unused, quiet_since_ - used_at_, sound_for);
             quiet_since_ = now;
         }
         used_at_ = now;
@@ -367,7 +368,7 @@ class Channel {
     TimePoint used_at_;  // when a command was last added
     TimePoint polled_at_ = (TimePoint::min)();
     TimePoint missed_deadline_at_ = (TimePoint::min)();
-    TimePoint quiet_since_;    // start of the server's silence; valid while commands are in flight
+    TimePoint quiet_since_;    // start of the server's silence; may be too early if nothing is in flight
     bool maybe_dead_ = false;  // the link was idle, and the server has not replied since
 
     std::vector<PendingReply> pending_;  // in command order; the first answered_ entries have their reply

@@ -4,7 +4,7 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
-#include <kunci/detail/cancellation.hpp>
+#include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/hiredis/adaptive_yield.hpp>
 #include <kunci/engine/hiredis/caller.hpp>
@@ -54,7 +54,7 @@ class Client final : public FailoverListener {
     Client(const Client&) = delete;
     Client& operator=(const Client&) = delete;
     ~Client() {
-        const detail::CancellationDeferred deferred;
+        const detail::os::CancellationDeferred deferred;
         stop_.request_stop();
         if (helper_.joinable()) helper_.join();
     }

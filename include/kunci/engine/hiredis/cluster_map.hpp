@@ -2,7 +2,7 @@
 
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/outcome.hpp>
-#include <kunci/detail/cancellation.hpp>
+#include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/cluster/redirect.hpp>
 #include <kunci/engine/cluster/slot_ranges.hpp>
@@ -61,7 +61,7 @@ class ClusterMap {
 
     /// Ends the thread for good.
     void stop() noexcept {
-        const detail::CancellationDeferred deferred;
+        const detail::os::CancellationDeferred deferred;
         {
             const std::lock_guard lock{mutex_};
             stop_.request_stop();

@@ -3,7 +3,7 @@
 #include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/clock.hpp>
 #include <kunci/connection/outcome.hpp>
-#include <kunci/detail/cancellation.hpp>
+#include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
 #include <kunci/errc.hpp>
@@ -72,7 +72,7 @@ class CredentialSource {
     }
 
     void call() {
-        const detail::CancellationDeferred deferred;  // so that the catch below sees only real exceptions
+        const detail::os::CancellationDeferred deferred;  // so that the catch below sees only real exceptions
         try {
             result_ = function_();
         } catch (...) {  // NOLINT(bugprone-empty-catch): the empty result reports the failure
@@ -93,7 +93,7 @@ class CredentialSource {
     }
 
     void join() noexcept {
-        const detail::CancellationDeferred deferred;
+        const detail::os::CancellationDeferred deferred;
         if (thread_.joinable()) thread_.join();
     }
 

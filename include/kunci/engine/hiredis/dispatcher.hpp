@@ -4,6 +4,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/os/tcp.hpp>
 #include <kunci/detail/small_mutex.hpp>
 #include <kunci/engine/hiredis/channel.hpp>
 #include <kunci/engine/hiredis/login.hpp>
@@ -139,7 +140,8 @@ class Dispatcher {
             }
             channel.replies().clear();
             if (replicas_ != 0) channel.add_wait(replicas_);
-            if (channel.in_flight() != 0) channel.note_heard(SteadyClock::now());
+            if (channel.in_flight() != 0 || !detail::os::kernel_times_replies)
+                channel.note_heard(SteadyClock::now());
         }
         if (ending) return end(channel, *ending, limit, lock);
         // A reply may have retired the session. The queued calls then need a thread to connect again.

@@ -1,13 +1,11 @@
 #pragma once
 
+#include <kunci/detail/os/tcp.hpp>
 #include <kunci/time.hpp>
-
-#include <netinet/in.h>
-#include <netinet/tcp.h>
-#include <sys/socket.h>
 
 #include <algorithm>
 #include <chrono>
+#include <optional>
 
 namespace kunci::hiredis_detail {
 
@@ -15,18 +13,8 @@ namespace kunci::hiredis_detail {
 /// drops its packets. With these settings a link is never idle for that long. It is closed after a minute
 /// without a response.
 inline void keep_link_alive(int fd) {
-    const auto set = [fd](int level, int option, int value) {
-        ::setsockopt(fd, level, option, &value, sizeof value);
-    };
-    set(SOL_SOCKET, SO_KEEPALIVE, 1);
-#if defined(TCP_KEEPIDLE) && defined(TCP_KEEPINTVL) && defined(TCP_KEEPCNT)
-    set(IPPROTO_TCP, TCP_KEEPIDLE, 30);   // s
-    set(IPPROTO_TCP, TCP_KEEPINTVL, 10);  // s
-    set(IPPROTO_TCP, TCP_KEEPCNT, 3);
-#endif
-#ifdef TCP_USER_TIMEOUT
-    set(IPPROTO_TCP, TCP_USER_TIMEOUT, 60'000);  // ms
-#endif
+    using std::chrono::seconds;
+    detail::os::set_keepalive(fd, {.idle = seconds{30}, .interval = seconds{10}, .probes = 3});
 }
 
 /// Hardly any network forgets a link that has been idle for less than this.
@@ -36,14 +24,10 @@ inline constexpr Duration forgettable_link_is_sound_for = std::chrono::milliseco
 
 /// Whether a TCP connection has been idle for longer than `sound_for`. `unused` is the time since the last
 /// answered command was sent. The wait for that command's reply does not count as idle.
-[[nodiscard]] inline bool is_idle_link(int fd, Duration unused, Duration sound_for) {
-    tcp_info info{};
-    socklen_t size = sizeof info;
-    if (::getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return false;  // a Unix socket
-    // Only the difference is used, because these clocks stop during suspend.
-    const std::chrono::milliseconds since_request{info.tcpi_last_data_sent};
-    const std::chrono::milliseconds since_reply{info.tcpi_last_data_recv};
-    return unused - std::max<Duration>(since_request - since_reply, Duration::zero()) > sound_for;
+/// `measured_wait`: see `os::last_reply_took`.
+[[nodiscard]] inline bool is_idle_link(int fd, Duration unused, Duration measured_wait, Duration sound_for) {
+    const std::optional<Duration> wait = detail::os::last_reply_took(fd, measured_wait);
+    return wait && unused - (std::max)(*wait, Duration::zero()) > sound_for;
 }
 
 /// Returns the deadline for the first reply on an idle link. The link may be dead, and only silence shows

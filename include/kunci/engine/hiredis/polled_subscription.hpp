@@ -2,7 +2,7 @@
 
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
-#include <kunci/detail/cancellation.hpp>
+#include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/hiredis/server.hpp>
 #include <kunci/engine/hiredis/subscription.hpp>
@@ -35,7 +35,7 @@ class PolledSubscription {
     PolledSubscription& operator=(const PolledSubscription&) = delete;
     /// Blocks for up to 50 ms while `is_connecting()`.
     ~PolledSubscription() {
-        const detail::CancellationDeferred deferred;
+        const detail::os::CancellationDeferred deferred;
         close();
         thread_.join();
     }

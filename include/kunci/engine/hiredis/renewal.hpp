@@ -2,7 +2,7 @@
 
 #include <kunci/clock.hpp>
 #include <kunci/connection/outcome.hpp>
-#include <kunci/detail/cancellation.hpp>
+#include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/hiredis/channel.hpp>
 #include <kunci/engine/hiredis/dispatcher.hpp>
@@ -32,7 +32,7 @@ class Renewal {
     Renewal(const Renewal&) = delete;
     Renewal& operator=(const Renewal&) = delete;
     ~Renewal() {
-        const detail::CancellationDeferred deferred;
+        const detail::os::CancellationDeferred deferred;
         stop_.request_stop();
         wakeup_.signal();
         if (thread_.joinable()) thread_.join();

@@ -2,7 +2,7 @@
 
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
-#include <kunci/detail/cancellation.hpp>
+#include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/hiredis/connector.hpp>
 #include <kunci/engine/hiredis/session.hpp>
@@ -46,7 +46,7 @@ class SentinelLink {
     SentinelLink(const SentinelLink&) = delete;
     SentinelLink& operator=(const SentinelLink&) = delete;
     ~SentinelLink() {
-        const detail::CancellationDeferred deferred;
+        const detail::os::CancellationDeferred deferred;
         request_stop();
         if (thread_.joinable()) thread_.join();
     }

@@ -3,8 +3,9 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
+#include <kunci/detail/os/futex.hpp>
 #include <kunci/detail/small_mutex.hpp>
-#include <kunci/engine/hiredis/futex.hpp>
+#include <kunci/engine/hiredis/sleep_state.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
 #include <kunci/time.hpp>
 
@@ -49,7 +50,7 @@ class ClientLock {
 
   private:
     void wake_all() noexcept {
-        for (std::size_t i = 0; i < count_; ++i) wake_sleeper(sleepers_[i]);
+        for (std::size_t i = 0; i < count_; ++i) detail::os::wake_sleeper(sleepers_[i]);
         count_ = 0;
     }
 

@@ -1,6 +1,7 @@
 #pragma once
 
-#include <kunci/detail/cancellation.hpp>
+#include <kunci/detail/os/descriptor.hpp>
+#include <kunci/detail/os/socket.hpp>
 #include <kunci/detail/rare_text.hpp>
 #include <kunci/engine/hiredis/endpoint.hpp>
 #include <kunci/engine/hiredis/idle_link.hpp>
@@ -9,14 +10,10 @@
 #include <kunci/time.hpp>
 
 #include <errno.h>
-#include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <sys/socket.h>
-#include <sys/syscall.h>
-#include <sys/time.h>
-#include <unistd.h>
 
 #include <array>
 #include <chrono>
@@ -58,23 +55,8 @@ struct Ending {
     Errc code = Errc::connection_lost;
 };
 
-/// Whether the error means that the call would block. EAGAIN and EWOULDBLOCK are usually the same number.
-[[nodiscard]] constexpr bool would_block(int error) {
-#if EAGAIN != EWOULDBLOCK
-    if (error == EWOULDBLOCK) return true;
-#endif
-    return error == EAGAIN;
-}
-
 [[nodiscard]] inline std::string error_text(int error) {
     return std::system_category().message(error);
-}
-
-/// Calls close(2) with cancellation deferred. close(2) is a cancellation point, and a destructor must not be
-/// cancelled.
-inline void close_descriptor(int fd) noexcept {
-    const detail::CancellationDeferred deferred;
-    ::close(fd);
 }
 
 /// Whether `receive()` waits if no input is available.
@@ -84,10 +66,7 @@ enum class Wait { no, briefly };
 inline constexpr std::chrono::milliseconds brief_wait{10};
 
 /// A connected stream socket without TLS. Owns its descriptor, which is close-on-exec. Never raises SIGPIPE.
-/// One thread may send while another receives.
-///
-/// Sends and receives with raw system calls, because the C library's wrappers are cancellation points. A
-/// cancellation there would leave the position in the stream unknown to the other threads that use it.
+/// One thread may send while another receives. Neither is a cancellation point.
 class Socket {
   public:
     Socket() = default;
@@ -98,7 +77,7 @@ class Socket {
         return *this;
     }
     ~Socket() {
-        if (fd_ >= 0) close_descriptor(fd_);
+        if (fd_ >= 0) detail::os::close_descriptor(fd_);
     }
 
     [[nodiscard]] int fd() const noexcept { return fd_; }
@@ -106,22 +85,17 @@ class Socket {
     /// Whether input is buffered outside the kernel, where poll() cannot see it.
     [[nodiscard]] static constexpr bool has_more() noexcept { return false; }
 
-    /// Enables `Wait::briefly`. Without this call, or if the system refuses it, `receive()` never waits.
-    void allow_brief_waits() const {
-        const timeval time{0, static_cast<suseconds_t>(std::chrono::microseconds{brief_wait}.count())};
-        if (::setsockopt(fd_, SOL_SOCKET, SO_RCVTIMEO, &time, sizeof time) != 0) return;
-        ::fcntl(fd_, F_SETFL, ::fcntl(fd_, F_GETFL) & ~O_NONBLOCK);
-    }
+    /// Enables `Wait::briefly`. Without this call, or if the system cannot do it, `receive()` never waits.
+    void allow_brief_waits() const { detail::os::let_receive_wait(fd_, brief_wait); }
 
     /// Sends as many bytes as possible without waiting. REQUIRES: `bytes` is not empty.
     [[nodiscard]] IoResult send(std::string_view bytes) {
         while (true) {
-            const long sent = ::syscall(SYS_sendto, fd_, bytes.data(), bytes.size(),
-                                        MSG_NOSIGNAL | MSG_DONTWAIT, nullptr, 0);
+            const long sent = detail::os::send_bytes(fd_, bytes.data(), bytes.size());
             if (sent > 0) return IoResult::done(static_cast<std::size_t>(sent));
             // A signal interrupts the call only before the first byte, so nothing is sent twice.
             if (sent < 0 && errno == EINTR) continue;
-            if (sent == 0 || would_block(errno)) return IoResult::again();
+            if (sent == 0 || detail::os::would_block(errno)) return IoResult::again();
             return IoResult::failed("send: " + error_text(errno));
         }
     }
@@ -130,11 +104,11 @@ class Socket {
     [[nodiscard]] IoResult receive(char* buffer, std::size_t size, Wait wait = Wait::no) {
         const int flags = wait == Wait::no ? MSG_DONTWAIT : 0;
         while (true) {
-            const long got = ::syscall(SYS_recvfrom, fd_, buffer, size, flags, nullptr, nullptr);
+            const long got = detail::os::receive_bytes(fd_, buffer, size, flags);
             if (got > 0) return IoResult::done(static_cast<std::size_t>(got));
             if (got == 0) return IoResult::closed();
             if (errno == EINTR && wait == Wait::no) continue;
-            if (errno == EINTR || would_block(errno)) return IoResult::again();
+            if (errno == EINTR || detail::os::would_block(errno)) return IoResult::again();
             return IoResult::failed("receive: " + error_text(errno));
         }
     }
@@ -153,7 +127,7 @@ class Socket {
             if (receive(buffer.data(), buffer.size()).status != IoResult::Status::done) break;
         }
         ::shutdown(fd_, SHUT_WR);
-        close_descriptor(std::exchange(fd_, -1));
+        detail::os::close_descriptor(std::exchange(fd_, -1));
     }
 
   private:
@@ -204,7 +178,7 @@ inline void prepare_tcp(int fd) {
 
 /// Connects, and waits no longer than the limit.
 [[nodiscard]] inline Connected connect_to(const Endpoint& endpoint, const Limit& limit) {
-    Socket socket{::socket(endpoint.family(), SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)};
+    Socket socket{detail::os::open_socket(endpoint.family())};
     if (socket.fd() < 0) return {{}, "socket: " + error_text(errno), code_of_connect_error(errno)};
     const bool tcp = endpoint.family() != AF_UNIX;
     if (tcp) prepare_tcp(socket.fd());

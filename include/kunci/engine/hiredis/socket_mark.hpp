@@ -1,10 +1,10 @@
 #pragma once
 
-#include <kunci/engine/hiredis/socket.hpp>
-
-#include <sys/stat.h>
+#include <kunci/detail/os/descriptor.hpp>
+#include <kunci/detail/os/socket_id.hpp>
 
 #include <atomic>
+#include <cstdint>
 #include <memory>
 
 namespace kunci::hiredis_detail {
@@ -15,7 +15,7 @@ class SocketMark {
   public:
     [[nodiscard]] bool is_free() const noexcept { return fd_.load() < 0; }
     void set(int fd) noexcept {
-        socket_.store(number_of_socket(fd));
+        socket_.store(detail::os::socket_id(fd));
         fd_.store(fd);
     }
     /// Call it before the socket is closed.
@@ -26,17 +26,12 @@ class SocketMark {
     void close_inherited() noexcept {
         const int fd = fd_.exchange(-1);
         // The child may have closed all its descriptors and reused this number.
-        if (fd >= 0 && number_of_socket(fd) == socket_.load()) close_descriptor(fd);
+        const std::uint64_t found = fd >= 0 ? detail::os::socket_id(fd) : 0;
+        if (found != 0 && found == socket_.load()) detail::os::close_descriptor(fd);
     }
 
   private:
-    /// Returns the inode number, which is unique among open sockets. Returns 0 if `fd` is not a socket.
-    [[nodiscard]] static ino_t number_of_socket(int fd) noexcept {
-        struct stat status {};
-        return ::fstat(fd, &status) == 0 && S_ISSOCK(status.st_mode) ? status.st_ino : 0;
-    }
-
-    std::atomic<ino_t> socket_{0};
+    std::atomic<std::uint64_t> socket_{0};
     std::atomic<int> fd_{-1};  // set only while the descriptor is open and refers to the marked socket
 };
 

@@ -2,7 +2,7 @@
 
 // Included only if the build has OpenSSL.
 
-#include <kunci/detail/cancellation.hpp>
+#include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/rare_text.hpp>
 #include <kunci/engine/hiredis/foreign_protocol.hpp>
 #include <kunci/engine/hiredis/socket.hpp>
@@ -93,7 +93,7 @@ class TlsSocket {
     /// it.
     /// REQUIRES: after the status `again`, `bytes` starts with all the bytes of the previous call.
     [[nodiscard]] IoResult send(std::string_view bytes) {
-        const detail::CancellationDeferred deferred;
+        const detail::os::CancellationDeferred deferred;
         const std::lock_guard lock{mutex_};
         ::ERR_clear_error();
         std::size_t sent = 0;
@@ -111,7 +111,7 @@ class TlsSocket {
             if (result.status != IoResult::Status::done) return result;
             came = result.bytes;
         }
-        const detail::CancellationDeferred deferred;
+        const detail::os::CancellationDeferred deferred;
         const std::lock_guard lock{mutex_};
         if (came != 0) unread_ = {records_.data(), came};
         return decipher(buffer, size);
@@ -124,7 +124,7 @@ class TlsSocket {
     /// Like `Socket::finish()`, but first sends close_notify if the socket has room.
     void finish() {
         {
-            const detail::CancellationDeferred deferred;
+            const detail::os::CancellationDeferred deferred;
             const std::lock_guard lock{mutex_};
             // A shutdown would first complete a partly sent record. Its commands may have been sent on
             // another session since.
@@ -138,7 +138,7 @@ class TlsSocket {
     using RecordIo = std::unique_ptr<BIO_METHOD, FreedBy<&::BIO_meth_free>>;
 
     [[nodiscard]] int advance_handshake() {
-        const detail::CancellationDeferred deferred;  // OpenSSL may read CA certificates from files
+        const detail::os::CancellationDeferred deferred;  // OpenSSL may read CA certificates from files
         ::ERR_clear_error();
         const int result = ::SSL_do_handshake(session_.get());
         return result == 1 ? SSL_ERROR_NONE : ::SSL_get_error(session_.get(), result);

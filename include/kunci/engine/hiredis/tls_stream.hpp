@@ -2,7 +2,7 @@
 
 // Included by stream.hpp if the build has OpenSSL.
 
-#include <kunci/detail/cancellation.hpp>
+#include <kunci/detail/os/cancellation.hpp>
 #include <kunci/engine/hiredis/backoff.hpp>
 #include <kunci/engine/hiredis/endpoint.hpp>
 #include <kunci/engine/hiredis/foreign_protocol.hpp>
@@ -100,7 +100,7 @@ class StreamFactory {
     /// Reloads the TLS files, because certificates are renewed while a program runs. Keeps the old context if
     /// the files cannot be read or do not match each other yet.
     void renew_context() {
-        const detail::CancellationDeferred deferred;
+        const detail::os::CancellationDeferred deferred;
         try {
             TlsFiles files = read_tls_files(target_.options, O_NONBLOCK);  // a drained pipe must not block
             if (files == target_.tls_files) return;

@@ -1,39 +1,26 @@
 #pragma once
 
-#include <kunci/engine/hiredis/futex.hpp>
-#include <kunci/engine/hiredis/socket.hpp>
+#include <kunci/detail/os/wake_descriptor.hpp>
+#include <kunci/engine/hiredis/sleep_state.hpp>
 #include <kunci/time.hpp>
 
-#include <sys/eventfd.h>
-#include <sys/syscall.h>
-#include <unistd.h>
-
-#include <atomic>
 #include <chrono>
 #include <cstdint>
 
 namespace kunci::hiredis_detail {
 
-/// Wakes a thread that sleeps in poll(2), through an eventfd. `notify()` is thread-safe. Only the sleeping
-/// thread may call the other members.
+/// Wakes a thread that sleeps in poll(2). `notify()` is thread-safe. Only the sleeping thread may call the
+/// other members.
 class Waker {
   public:
     /// The longest sleep of a thread that cannot be woken. See `fd()`.
     static constexpr Duration longest_sleep_without_descriptor = std::chrono::milliseconds{10};
 
-    Waker() = default;
-    Waker(const Waker&) = delete;
-    Waker& operator=(const Waker&) = delete;
-    ~Waker() {
-        if (fd_ >= 0) close_descriptor(fd_);
-    }
-
     /// Wakes the thread so that it checks for work. Returns false if the waker is not armed or was already
     /// notified.
     bool notify() noexcept {
         const std::uint32_t before = mark_notified(state_);
-        // A raw system call, because the C library's write() is a cancellation point.
-        if (before == asleep) ::syscall(SYS_write, fd_.load(), &one, sizeof one);
+        if (before == asleep) descriptor_.set();
         return before == about_to_sleep || before == asleep;
     }
 
@@ -49,21 +36,13 @@ class Waker {
 
     /// The descriptor to poll for input. Returns -1 if no descriptor is available: the thread cannot be woken
     /// then.
-    [[nodiscard]] int fd() noexcept {
-        if (fd_ < 0) fd_ = ::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-        return fd_;
-    }
+    [[nodiscard]] int fd() noexcept { return descriptor_.fd(); }
     /// Resets the descriptor after it was readable.
-    void clear() const noexcept {
-        std::uint64_t calls = 0;
-        ::syscall(SYS_read, fd_.load(), &calls, sizeof calls);
-    }
+    void clear() const noexcept { descriptor_.clear(); }
 
   private:
-    static constexpr std::uint64_t one = 1;
-
     Futex state_{awake};
-    std::atomic<int> fd_{-1};
+    detail::os::WakeDescriptor descriptor_;
 };
 
 }  // namespace kunci::hiredis_detail

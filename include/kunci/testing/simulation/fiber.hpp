@@ -1,14 +1,12 @@
 #pragma once
 
-#include <cxxabi.h>
+#include <kunci/detail/os/stack_switch.hpp>
+
 #include <setjmp.h>
 #include <sys/mman.h>
-#include <ucontext.h>
 
 #include <array>
-#include <bit>
 #include <cstddef>
-#include <cstdint>
 #include <cstring>
 #include <new>
 #include <utility>
@@ -58,8 +56,7 @@ class Stack {
 
 /// A cooperative thread: it runs until it switches to another fiber. All fibers share one system thread.
 ///
-/// `swapcontext` makes a system call for the signal mask at every switch. So ucontext only starts a fiber,
-/// and later switches use `_longjmp`, as in QEMU (util/coroutine-ucontext.c).
+/// Fibers switch by `_longjmp`. `swapcontext` would make a system call for the signal mask each time.
 class Fiber {
   public:
     using Entry = void (*)(void*);
@@ -70,12 +67,6 @@ class Fiber {
     /// `stack` must outlive the fiber.
     Fiber(Stack& stack, Entry entry, void* argument)
         : has_begun_{false}, stack_{stack.bottom()}, entry_{entry}, argument_{argument} {
-        ::getcontext(&context_);
-        context_.uc_stack.ss_sp = stack_;
-        context_.uc_stack.ss_size = Stack::size;
-        const auto self = std::uint64_t{std::bit_cast<std::uintptr_t>(this)};
-        ::makecontext(&context_, reinterpret_cast<void (*)()>(&begin), 2, static_cast<unsigned>(self >> 32U),
-                      static_cast<unsigned>(self));
 #ifdef KUNCI_FIBERS_UNDER_TSAN
         sanitizer_ = __tsan_create_fiber(0);
 #endif
@@ -95,32 +86,26 @@ class Fiber {
     /// REQUIRES: this fiber is running.
     void give_way_to(Fiber& next) {
         exchange_exceptions(next);
-        announce(next);
-#ifdef KUNCI_FIBERS_UNDER_TSAN
-        ::swapcontext(&context_, &next.context_);
-#else
         if (_setjmp(place_) == 0) {
-            if (next.has_begun_) jump(next.place_, 1);
+            announce(next);
+            if (next.has_begun_) kunci::detail::os::jump(next.place_, 1);
             next.has_begun_ = true;
-            ::setcontext(&next.context_);
+            beginning = &next;
+            kunci::detail::os::start_on_stack(next.stack_, Stack::size, &begin);
         }
-#endif
         arrive();
     }
 
   private:
-    // Calls `_longjmp` directly. With _FORTIFY_SOURCE, the C library would reject a jump to another stack.
-    [[noreturn]] static void jump(jmp_buf place, int value) __asm__("_longjmp");
-
-    static void begin(unsigned high, unsigned low) {
-        auto* self = std::bit_cast<Fiber*>(static_cast<std::uintptr_t>(std::uint64_t{high} << 32U | low));
+    static void begin() {
+        Fiber* const self = beginning;
         self->arrive();
         self->entry_(self->argument_);
     }
 
     /// Swaps the exception-handling state. The C++ runtime keeps it per thread, but each fiber needs its own.
     void exchange_exceptions(Fiber& next) {
-        void* const of_thread = abi::__cxa_get_globals();
+        void* const of_thread = kunci::detail::os::exception_state();
         std::memcpy(exceptions_.data(), of_thread, sizeof exceptions_);
         std::memcpy(of_thread, next.exceptions_.data(), sizeof exceptions_);
     }
@@ -151,15 +136,16 @@ class Fiber {
     }
 #endif
 
-    ucontext_t context_{};
+    static inline constinit thread_local Fiber* beginning = nullptr;  // the argument of begin()
+
     jmp_buf place_{};
     bool has_begun_ = true;
     void* stack_ = nullptr;  // null for the thread's own stack, until AddressSanitizer reports its address
-    std::size_t stack_size_ = Stack::size;
+    [[maybe_unused]] std::size_t stack_size_ = Stack::size;
     Entry entry_ = nullptr;
     void* argument_ = nullptr;
     std::array<void*, 2> exceptions_{};
-    void* sanitizer_ = nullptr;
+    [[maybe_unused]] void* sanitizer_ = nullptr;
 };
 
 }  // namespace kunci::testing::detail

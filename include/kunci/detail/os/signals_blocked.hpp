@@ -4,7 +4,7 @@
 
 #include <initializer_list>
 
-namespace kunci::detail {
+namespace kunci::detail::os {
 
 /// Blocks asynchronous signals in the calling thread for the lifetime of this object. A thread started in
 /// that time inherits the mask, so it never runs the program's handlers for these signals.
@@ -15,9 +15,9 @@ class SignalsBlocked {
   public:
     SignalsBlocked() {
         sigset_t sent;
-        ::sigfillset(&sent);
+        sigfillset(&sent);  // without "::", because this and sigdelset are macros on macOS
         for (const int own : {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGSYS, SIGABRT}) {
-            ::sigdelset(&sent, own);
+            sigdelset(&sent, own);
         }
         ::pthread_sigmask(SIG_BLOCK, &sent, &before_);
     }
@@ -29,4 +29,4 @@ class SignalsBlocked {
     sigset_t before_;
 };
 
-}  // namespace kunci::detail
+}  // namespace kunci::detail::os

@@ -11,11 +11,14 @@
 // pthread_cancel(3) unwinds the thread at its next blocking call. With glibc, the unwinding looks like an
 // exception that must be rethrown. A `catch (...)` without `throw;` aborts the process, and so does a
 // `noexcept` function on the stack.
+//
+// musl and macOS end the thread without running its destructors, and libc++ has no name for that exception.
+// So a thread that uses kunci may be cancelled only with glibc and libstdc++.
 
-namespace kunci::detail {
+namespace kunci::detail::os {
 
 /// The exception type that unwinds a cancelled thread. Before each `catch (...)`, write
-/// `catch (const detail::ForcedUnwind&) { throw; }`.
+/// `catch (const detail::os::ForcedUnwind&) { throw; }`.
 #ifdef __GLIBCXX__
 using ForcedUnwind = abi::__forced_unwind;
 #else
@@ -37,4 +40,4 @@ class CancellationDeferred {
     int before_ = PTHREAD_CANCEL_ENABLE;
 };
 
-}  // namespace kunci::detail
+}  // namespace kunci::detail::os

@@ -1,0 +1,18 @@
+#pragma once
+
+#include <time.h>
+
+#include <chrono>
+
+namespace kunci::detail::os {
+
+/// REQUIRES: `time` is not negative.
+[[nodiscard]] inline timespec to_timespec(std::chrono::nanoseconds time) noexcept {
+    const auto seconds = std::chrono::duration_cast<std::chrono::seconds>(time);
+    timespec result{};
+    result.tv_sec = static_cast<time_t>(seconds.count());
+    result.tv_nsec = static_cast<decltype(result.tv_nsec)>((time - seconds).count());
+    return result;
+}
+
+}  // namespace kunci::detail::os
