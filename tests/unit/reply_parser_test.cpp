@@ -54,9 +54,8 @@ std::vector<Reply> short_replies(std::string_view& bytes) {
 }
 
 TEST(ShortReplies, are_read_as_hiredis_reads_them) {
-    for (const std::string_view each :
-         {"+OK\r\n", "+a\nb\r\n", ":0\r\n", ":-2\r\n", ":9223372036854775807\r\n",
-          ":-9223372036854775808\r\n", "$-1\r\n", "*-1\r\n"}) {
+    for (const std::string_view each : {"+OK\r\n", ":0\r\n", ":-2\r\n", ":9223372036854775807\r\n",
+                                        ":-9223372036854775808\r\n", "$-1\r\n", "*-1\r\n"}) {
         std::string_view bytes = each;
         const std::vector<Reply> replies = short_replies(bytes);
         EXPECT_EQ(replies, std::vector<Reply>{parse(each)}) << each;
@@ -66,9 +65,9 @@ TEST(ShortReplies, are_read_as_hiredis_reads_them) {
 
 TEST(ShortReplies, leave_everything_else_to_hiredis) {
     for (const std::string_view each :
-         {"", "+", "+\r\n", "+OK", "+OK\r", "+OK\rx", ":\r\n", ":1x\r\n", ":99999999999999999999\r\n",
-          "-ERR x\r\n", "$1\r\n1\r\n", "*1\r\n:1\r\n", "$-2\r\n", "\r\n", "OK\r\n",
-          "+a status of more than thirty bytes or so\r\n"}) {
+         {"", "+", "+\r\n", "+OK", "+OK\r", "+OK\rx", "+a\nb\r\n", "+a\n\n", ":\r\n", ":1x\r\n",
+          ":99999999999999999999\r\n", "-ERR x\r\n", "$1\r\n1\r\n", "*1\r\n:1\r\n", "$-2\r\n", "\r\n",
+          "OK\r\n", "+a status of more than thirty bytes or so\r\n"}) {
         std::string_view bytes = each;
         EXPECT_TRUE(short_replies(bytes).empty()) << each;
         EXPECT_EQ(bytes, each);

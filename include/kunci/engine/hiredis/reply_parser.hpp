@@ -8,6 +8,7 @@
 #include <charconv>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <memory>
 #include <new>
 #include <optional>
@@ -143,8 +144,10 @@ struct ReaderCallbacks {
 [[nodiscard]] inline bool take_short_reply(std::string_view& bytes, std::vector<Reply>& replies) {
     const std::size_t longest = (std::min)(bytes.size(), std::size_t{32});
     std::size_t end = 0;
-    while (end < longest && bytes[end] != '\r') ++end;  // faster than memchr for three bytes
-    if (end == longest || end < 2 || end + 1 >= bytes.size() || bytes[end + 1] != '\n') return false;
+    // Faster than memchr for three bytes. A lone '\n' ends the loop too, because hiredis 1.2 refuses it.
+    while (end<longest&& static_cast<unsigned char>(bytes[end])> '\r') ++end;
+    if (end == longest || end < 2 || end + 1 >= bytes.size()) return false;
+    if (std::memcmp(bytes.data() + end, "\r\n", 2) != 0) return false;
     const std::string_view text{bytes.data() + 1, end - 1};
     if (bytes[0] == ':' && text.size() == 1 && text[0] >= '0' && text[0] <= '9') {  // what a release returns
         replies.push_back(Reply::integer(text[0] - '0'));
