@@ -146,6 +146,10 @@ for header in $headers; do
         fi
     done < <(grep -nE '^[[:space:]]*#[[:space:]]*include' "$header" || true)
     [[ $header == "$system_folder"* ]] || check_conditions "$header"
+    # No test here can show a wrong order: x86 hides most of them, and so does an emulator on it.
+    if grep -q memory_order_relaxed "$header" && ! grep -q '// Relaxed: ' "$header"; then
+        offend "$header: has a relaxed atomic; give the reason in a comment that begins with 'Relaxed:'"
+    fi
     if [ "$(wc -l <"$header")" -gt "$most_lines" ]; then
         offend "$header: has more than $most_lines lines; split it"
     fi

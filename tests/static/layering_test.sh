@@ -81,6 +81,7 @@ refuses adapters/client.hpp '#ifdef KUNCI_OS_LINUX_CALLS' 'asks for KUNCI_OS_LIN
 refuses adapters/client.hpp '#include <sys/eventfd.h>' 'differs between systems'
 refuses adapters/client.hpp '#include <linux/futex.h>' 'differs between systems'
 refuses detail/os/wake.hpp '#include <linux/futex.h>' 'neither a standard nor a system header'
+refuses clock.hpp 'flag.load(std::memory_order_relaxed);' 'give the reason'
 refuses stray.hpp '#include <vector>' 'belongs to no layer'
 
 [ "$failures" -eq 0 ] || exit 1

@@ -18,18 +18,22 @@ class SmallMutex {
     void lock() noexcept {
         if (try_lock()) return;
         while (state_.exchange(contended, std::memory_order_acquire) != unlocked) {
+            // Relaxed: the wait only delays the next exchange, which acquires.
             state_.wait(contended, std::memory_order_relaxed);
         }
     }
 
     [[nodiscard]] bool try_lock() noexcept {
         int expected = unlocked;
+        // Relaxed: after a failure, the caller reads nothing that the mutex guards.
         return state_.compare_exchange_strong(expected, locked, std::memory_order_acquire,
                                               std::memory_order_relaxed);
     }
 
     void unlock() noexcept {
-        if (state_.exchange(unlocked, std::memory_order_release) == contended) state_.notify_one();
+        // A release is not enough. libstdc++'s notify_one() reads a count of waiters, and skips the wake-up if
+        // that is zero. Only a sequentially consistent exchange is sure to come before that read.
+        if (state_.exchange(unlocked) == contended) state_.notify_one();
     }
 
   private:

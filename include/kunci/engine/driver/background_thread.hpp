@@ -98,6 +98,7 @@ class ThreadOnDemand {
     void start_once(const std::shared_ptr<Work>& work) {
         if (started_.load(std::memory_order_acquire)) return;
         const std::lock_guard lock{mutex_};
+        // Relaxed: the mutex orders this load after the only store.
         if (started_.load(std::memory_order_relaxed)) return;
         thread_.start([work] { work->run(); });
         started_.store(true, std::memory_order_release);

@@ -37,6 +37,7 @@ class AdaptiveYield {
     /// slows all callers at once, and predicts nothing.
     static constexpr int window = 256;
 
+    // Relaxed: these only decide whether a thread yields. No other memory depends on them.
     std::atomic<int> slow_share_{0};  // the share of slow yields among the recent ones; `whole` means all
     std::atomic<Duration> not_before_{Duration::zero()};
 };

@@ -134,6 +134,8 @@ class Cluster {
     /// All masters share one origin, which changes when any of them is reached over a new session. With an
     /// origin for each, every other reply would look like a failover.
     [[nodiscard]] std::uint64_t origin_of(Node& node, std::uint64_t session) noexcept {
+        // Relaxed: an old session number is corrected by the exchange. An old origin misses no new session,
+        // because the thread that wins the exchange reports it. It can cost a needless refresh.
         std::uint64_t newest = node.session.load(std::memory_order_relaxed);
         while (newest < session) {
             if (node.session.compare_exchange_weak(newest, session))

@@ -205,6 +205,7 @@ class Connector {
     std::optional<Endpoint> reached_;       // the address of the latest session
     std::atomic<Step> step_{Step::socket};  // the current step of the running attempt
     // Caches a negative TLS probe, so that a server that is down is not probed on every attempt.
+    // Relaxed: an old value costs one probe, or one error that does not name TLS as its cause.
     std::atomic<bool> known_without_tls_{false};
 };
 

@@ -219,10 +219,14 @@ class ClientState {
     const std::size_t nodes_;
     const std::uint64_t nodes_id_;
     const bool wants_hand_off_;
+    // Relaxed: an old value costs a refused command, or a waiter polls. Exclusion does not depend on the
+    // queue.
     std::atomic<bool> hand_off_{wants_hand_off_};
     RecentHandOvers hand_overs_;
+    // Relaxed: each value was the result of some acquire. An old one costs a probe that was made already.
     std::atomic<kunci::detail::NodeSet> unprobed_;
     std::atomic<bool> has_asked_{false};
+    // Relaxed: it is an estimate. An old one can cost a second round trip for a fencing token.
     std::atomic<Duration> time_of_day_;
 };
 

@@ -58,6 +58,8 @@ class Dialect {
         if (bits != load()) bits_.store(bits, std::memory_order_relaxed);
     }
 
+    // Relaxed: each word is complete in itself. An old value picks another command, and all of them check
+    // the token.
     std::atomic<std::uint64_t> bits_{0};  // the origin, then a byte for "worked", then one for "refused"
     std::atomic<bool> prefers_scripts_{false};
 };

@@ -65,7 +65,10 @@ class ServerFacts {
         }
     }
 
+    // Relaxed: the load only skips the exchange for an origin that was stored before. So the first reply
+    // with a new origin always reaches the exchange.
     std::atomic<std::uint64_t> origin_{0};
+    // Relaxed: an old value costs one refused EVALSHA, or one script sent as text.
     std::atomic<bool> needs_text_{false};
     Dialect dialect_;
 };

@@ -37,6 +37,7 @@ class RecentHandOvers {
         return std::hash<std::string_view>{}(key);
     }
 
+    // Relaxed: a thread may see one of these without the other. That too costs one command at most.
     std::array<std::atomic<std::size_t>, 16> hashes_{};
     std::atomic<TimePoint> until_{(TimePoint::min)()};
 };
