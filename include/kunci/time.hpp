@@ -66,7 +66,10 @@ class TimeSpan {
         if constexpr (std::floating_point<Rep>) {
             return from_floating(static_cast<long double>(d.count()) * Factor::num / Factor::den);
         } else {
-            constexpr auto most = static_cast<long double>((std::numeric_limits<Duration::rep>::max)());
+            // Where long double is only a double, as on Apple's Arm, the estimate can be this much too small.
+            constexpr Duration::rep error = std::numeric_limits<long double>::digits < 64 ? 8192 : 0;
+            constexpr auto most =
+                static_cast<long double>((std::numeric_limits<Duration::rep>::max)() - error);
             const long double estimate = static_cast<long double>(d.count()) * Factor::num / Factor::den;
             if (estimate >= most) return (Duration::max)();
             if (estimate <= -most) return (Duration::min)();
