@@ -25,7 +25,8 @@ inline constexpr Duration forgettable_link_is_sound_for = std::chrono::milliseco
 /// Whether a TCP connection has been idle for longer than `sound_for`. `unused` is the time since the last
 /// answered command was sent. The wait for that command's reply does not count as idle.
 /// `measured_wait`: see `os::last_reply_took`.
-[[nodiscard]] inline bool is_idle_link(int fd, Duration unused, Duration measured_wait, Duration sound_for) {
+[[nodiscard, gnu::cold]] inline bool is_idle_link(int fd, Duration unused, Duration measured_wait,
+                                                  Duration sound_for) {
     const std::optional<Duration> wait = detail::os::last_reply_took(fd, measured_wait);
     return wait && unused - (std::max)(*wait, Duration::zero()) > sound_for;
 }

@@ -28,7 +28,8 @@ class ServerFacts {
 
     /// False if the command must go through a `Translation`. That holds for every script in text form, because
     /// its reply may be the first to show that scripts are refused.
-    [[nodiscard]] bool is_sent_as_it_is(const Command& command) const noexcept {
+    /// Flattened, because g++ stops inlining even string comparisons in a unit as large as the engine.
+    [[nodiscard, gnu::flatten]] bool is_sent_as_it_is(const Command& command) const noexcept {
         if (needs_text() || dialect_.is_refused(Means::script) || is_text(command)) return false;
         constexpr std::string_view release{scripts::release.by_digest.data(),
                                            scripts::release.by_digest.size()};
