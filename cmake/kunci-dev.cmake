@@ -78,6 +78,18 @@ function(kunci_add_program target standard)
         CXX_STANDARD ${standard} CXX_STANDARD_REQUIRED ON CXX_EXTENSIONS OFF)
 endfunction()
 
+# kunci_launcher_of(<target> <variable>): the file that starts a program. In a cross build, that is a script for the emulator.
+function(kunci_launcher_of target variable)
+    set(launcher "$<TARGET_FILE:${target}>")
+    if(CMAKE_CROSSCOMPILING_EMULATOR)
+        list(JOIN CMAKE_CROSSCOMPILING_EMULATOR " " emulator)
+        file(GENERATE OUTPUT "${launcher}.sh" CONTENT "#!/bin/sh\nexec ${emulator} '${launcher}' \"$@\"\n"
+            FILE_PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXECUTE)
+        string(APPEND launcher .sh)
+    endif()
+    set(${variable} "${launcher}" PARENT_SCOPE)
+endfunction()
+
 # Seconds after which a test counts as hung. Far beyond what any needs, since it says nothing of the machine: with
 # both cores taken by others, a compiler that is done after 2 s alone has needed more than 60.
 set(KUNCI_HANG_LIMIT 600)

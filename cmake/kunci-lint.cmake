@@ -28,6 +28,9 @@ foreach(file IN LISTS tidied)
         # The analyzer of clang 14 takes the promise of a coroutine for uninitialised.
         list(APPEND mode --checks=-clang-analyzer-core.CallAndMessage)
     endif()
+    if(file MATCHES "odr/second")
+        list(APPEND mode --extra-arg=-DKUNCI_OS_PORTABLE)  # the others show the calls for Linux
+    endif()
     kunci_add_test(lint.clang_tidy.${file} LABEL lint COMMAND "${KUNCI_CLANG_TIDY}"
         -p "${PROJECT_BINARY_DIR}" --quiet ${mode} "${PROJECT_SOURCE_DIR}/${file}")
 endforeach()

@@ -67,6 +67,7 @@ set(threaded_unit_tests
     lock_guard_test.cpp
     loss_timer_test.cpp
     manual_clock_test.cpp
+    os_test.cpp
     printable_test.cpp
     process_mark_test.cpp
     redlock_test.cpp
@@ -193,14 +194,20 @@ kunci_add_gtest(unit SOURCES ${unit_tests})
 kunci_add_gtest(conformance SOURCES ${conformance_tests})
 if(TARGET kunci::hiredis)
     kunci_add_program(kunci_actor 20 support/actor.cpp)
-    add_library(kunci_wall_clock_shim MODULE support/wall_clock_shim.cpp)
-    target_link_libraries(kunci_wall_clock_shim PRIVATE ${CMAKE_DL_LIBS})
+    kunci_launcher_of(kunci_actor actor)
+    if(KUNCI_WALL_CLOCK_SHIM)  # for a cross build: the servers that load it are this machine's
+        add_library(kunci_wall_clock_shim MODULE IMPORTED)
+        set_target_properties(kunci_wall_clock_shim PROPERTIES IMPORTED_LOCATION "${KUNCI_WALL_CLOCK_SHIM}")
+    else()
+        add_library(kunci_wall_clock_shim MODULE support/wall_clock_shim.cpp)
+        target_link_libraries(kunci_wall_clock_shim PRIVATE ${CMAKE_DL_LIBS})
+    endif()
     kunci_add_gtest(integration SOURCES ${integration_tests})
     kunci_add_gtest(faults SOURCES ${faults_tests})
     set_target_properties(kunci_faults_tests PROPERTIES UNITY_BUILD_BATCH_SIZE 30)  # one batch for all
     foreach(folder integration faults)
         target_compile_definitions(kunci_${folder}_tests PRIVATE
-            KUNCI_ACTOR="$<TARGET_FILE:kunci_actor>"
+            KUNCI_ACTOR="${actor}"
             KUNCI_WALL_CLOCK_SHIM="$<TARGET_FILE:kunci_wall_clock_shim>")
         add_dependencies(kunci_${folder}_tests kunci_actor kunci_wall_clock_shim)
     endforeach()
@@ -233,6 +240,7 @@ if(KUNCI_SANITIZE)
 endif()
 include(simulation/fencing_search.cmake)
 include(simulation/simulate.cmake)
+include(systems/systems.cmake)
 if(KUNCI_SANITIZE STREQUAL "address" AND CMAKE_CXX_COMPILER_ID MATCHES "Clang")
     include(fuzz/fuzz.cmake)
 endif()

@@ -53,7 +53,7 @@ std::vector<Trouble> troubles() {
         {"connect_timeout", Errc::connect_timeout, "SELECT: no answer before the deadline", false, true,
          [](Bench& b) { return disturb(b, [](Relay& relay) { relay.drop(Way::to_client); }); },
          [](const Bench& b) { return b.at_relay("", "/1"); }},
-        {"no_descriptors", Errc::no_descriptors, "Too many open files", false, true,
+        {"no_descriptors", Errc::no_descriptors, std::generic_category().message(EMFILE), false, true,
          [](Bench&) { return std::make_shared<NoDescriptorsLeft>(); }},
         {"no_answer", Errc::no_answer, "no answer before the deadline", false, false,
          [](Bench& b) { return disturb(b, [](Relay& relay) { relay.drop(Way::to_client); }); }},

@@ -275,7 +275,7 @@ TEST(HiredisConnection, lets_nobody_wait_on_its_socket_for_long_in_one_call) {
     socklen_t size = sizeof longest;
     ASSERT_EQ(::getsockopt(sockets[0], SOL_SOCKET, SO_RCVTIMEO, &longest, &size), 0);
     EXPECT_EQ(longest.tv_sec, 0);
-    EXPECT_GT(longest.tv_usec, 0) << "for ever";
+    EXPECT_TRUE(longest.tv_usec > 0 || (::fcntl(sockets[0], F_GETFL) & O_NONBLOCK) != 0) << "for ever";
     EXPECT_LE(longest.tv_usec, 20'000);
 }
 

@@ -144,7 +144,7 @@ class RawClient {
     }
 
     void receive_more(Instant deadline) {
-        char buffer[65536];
+        char buffer[16384];  // small, because callbacks call this while their stack is measured
         while (true) {
             const ssize_t got = ::recv(fd_, buffer, sizeof buffer, 0);
             if (got > 0) {

@@ -1,0 +1,21 @@
+# The calls that macOS uses, run on Linux. `tests/run --systems` runs the other tests with them too.
+kunci_add_program(kunci_portable_tests 20 HEADER_ONLY unit/fiber_test.cpp unit/os_test.cpp unit/process_mark_test.cpp)
+target_compile_definitions(kunci_portable_tests PRIVATE KUNCI_OS_PORTABLE)
+target_link_libraries(kunci_portable_tests PRIVATE GTest::gtest GTest::gtest_main)
+kunci_compile_together(kunci_portable_tests)
+kunci_add_test(systems.portable_calls LABEL systems COMMAND kunci_portable_tests)
+
+if(NOT KUNCI_SANITIZE)  # which calls madvise itself
+    kunci_add_program(kunci_ignored_advice 20 HEADER_ONLY systems/ignored_advice.cpp)
+    kunci_add_test(systems.ignored_advice LABEL systems COMMAND kunci_ignored_advice)
+endif()
+
+# Only for musl: see stack.hpp.
+if(KUNCI_MEASURE_STACKS)
+    kunci_add_program(kunci_stack_budget 20 systems/stack_budget.cpp)
+    add_library(kunci_stack_meter OBJECT systems/stack_meter.cpp)
+    target_link_libraries(kunci_stack_meter PRIVATE kunci::kunci kunci_dev_settings)
+    foreach(folder integration faults async)
+        target_link_libraries(kunci_${folder}_tests PRIVATE kunci_stack_meter)
+    endforeach()
+endif()
