@@ -32,8 +32,11 @@ namespace kunci::detail::os {
 [[nodiscard]] void* exception_state() noexcept KUNCI_OS_SYMBOL("__cxa_get_globals");
 
 /// Leaves the current stack, and calls `entry` on another one. `entry` must never return.
+/// AddressSanitizer must not mark this frame, because it would never remove the marks.
 /// REQUIRES: `bottom` and `size` are multiples of 16.
-[[noreturn, gnu::noinline]] inline void start_on_stack(void* bottom, std::size_t size, void (*entry)()) {
+[[noreturn, gnu::noinline, gnu::no_sanitize_address]] inline void start_on_stack(void* bottom,
+                                                                                 std::size_t size,
+                                                                                 void (*entry)()) {
 #ifdef KUNCI_OS_UCONTEXT
     ucontext_t context{};
     ::getcontext(&context);
