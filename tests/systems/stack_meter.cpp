@@ -33,8 +33,8 @@ struct NoteAtEnd {
 }  // namespace
 
 // Every std::thread deletes its function when that has returned. So this is a hook for all threads.
-void operator delete(
-    void* memory) noexcept {  // NOLINT(misc-new-delete-overloads): the usual new calls malloc
+// NOLINTNEXTLINE(misc-new-delete-overloads): the usual operator new calls malloc
+void operator delete(void* memory) noexcept {
     static thread_local const NoteAtEnd note;
     std::free(memory);
 }

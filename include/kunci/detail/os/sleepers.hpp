@@ -7,7 +7,6 @@
 
 #include <array>
 #include <atomic>
-#include <bit>
 #include <chrono>
 #include <condition_variable>
 #include <cstdint>
@@ -53,7 +52,7 @@ struct SleeperTable {
     void* none = nullptr;
     if (sleeper_table == none) sleeper_table.compare_exchange_strong(none, &immortal<SleeperTable>());
     auto& buckets = static_cast<SleeperTable*>(sleeper_table.load())->buckets;
-    return buckets[std::bit_cast<std::uintptr_t>(address) % buckets.size()];
+    return buckets[reinterpret_cast<std::uintptr_t>(address) % buckets.size()];
 }
 
 }  // namespace kunci::detail::os
