@@ -64,8 +64,8 @@ class KunciConan(ConanFile):
         self.info.requires.clear()
 
     def validate(self):
-        if self.settings.os != "Linux":
-            raise ConanInvalidConfiguration("kunci needs Linux")
+        if str(self.settings.os) not in ("Linux", "Macos"):
+            raise ConanInvalidConfiguration("kunci needs Linux or macOS")
         if self.settings.get_safe("compiler.cppstd"):
             check_min_cppstd(self, 20)
 
