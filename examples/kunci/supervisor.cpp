@@ -193,7 +193,10 @@ void Supervisor::report_end() {
 void Supervisor::follow_stop(int signal) {
     const pid_t group = result_.group;
     const bool wants_terminal = signal == SIGTTIN || signal == SIGTTOU;
-    if (wants_terminal && terminal_.hand_over(::getpgrp(), group)) return watchdog_.pass_on(SIGCONT);
+    // The command may have the terminal already: after `fg`, it can stop twice before the first report is read.
+    if (wants_terminal && (terminal_.is_of(group) || terminal_.hand_over(::getpgrp(), group))) {
+        return watchdog_.pass_on(SIGCONT);
+    }
     const bool was_told = std::exchange(told_to_stop_, false);
     const bool had_terminal = signal != SIGSTOP && terminal_.hand_over(group, ::getpgrp());
     // Another process stopped only the command, and is expected to continue it.

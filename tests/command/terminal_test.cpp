@@ -233,4 +233,12 @@ TEST(Terminal, is_lent_to_a_command_that_reads_from_it) {
     shell.expect("-icanon");
 }
 
+// After `fg`, the news of such a stop can reach kunci when it has already lent the terminal.
+TEST(Terminal, continues_a_command_that_has_stopped_for_it_and_has_it_by_now) {
+    const RedisServer server;
+    Shell shell{server};
+    shell.type("run -- sh -c 'kill -TTIN $$; kill -TTOU $$; exit 7'; echo code $?\n");
+    shell.expect("code 7");
+}
+
 }  // namespace
