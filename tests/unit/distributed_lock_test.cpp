@@ -61,12 +61,14 @@ TEST(DistributedLock, tells_who_holds_it_by_the_label_of_the_client) {
 }
 
 TEST(DistributedLock, keeps_its_label_when_it_asks_again) {
-    kunci::testing::InMemoryServer server{kunci::SystemClock::instance()};
-    kunci::DistributedLock ours{server.connect(), {.label = "web-3"}};
-    kunci::DistributedLock theirs{server.connect()};
-    const auto held = theirs.acquire("k", {.ttl = 30ms});
-    const auto token = ours.acquire("k", {.wait_timeout = 60s, .retry_interval = 5ms});
-    EXPECT_EQ(kunci::label_of(token.token()), "web-3");
+    ModelBench bench{{.label = "web-3"}};
+    const auto held = bench.stranger.acquire("k", {.ttl = 1s});
+    const std::jthread waiter{[&] {
+        const auto token = bench.locks.acquire("k", {.wait_timeout = 60s});
+        EXPECT_EQ(kunci::label_of(token.token()), "web-3");
+    }};
+    EXPECT_TRUE(bench.clock.await_sleepers(1));
+    bench.clock.advance(2s);
 }
 
 TEST(DistributedLock, uses_the_drift_factor_of_the_client) {
