@@ -2,8 +2,8 @@
 
 #include <pthread.h>
 
-#include <algorithm>
 #include <cstddef>
+#include <cstdint>
 #include <span>
 
 namespace kunci::test {
@@ -23,7 +23,11 @@ namespace kunci::test {
 /// the rest is still zero. REQUIRES: this is not the main thread.
 [[nodiscard]] inline std::ptrdiff_t deepest_stack_use() {
     const auto stack = own_stack();
-    return stack.end() - std::ranges::find_if(stack, [](char byte) { return byte != 0; });
+    // A plain loop over words is quick even unoptimized and under qemu. A call with a short deadline may be
+    // waiting for this thread to end.
+    const auto* word = reinterpret_cast<const volatile std::uint64_t*>(stack.data());
+    while (*word == 0) ++word;
+    return stack.data() + stack.size() - reinterpret_cast<const volatile char*>(word);
 }
 
 }  // namespace kunci::test
