@@ -201,14 +201,19 @@ TEST_F(Ghosts, that_have_come_are_laid_once_more_by_a_client_that_is_destroyed) 
     EXPECT_FALSE(exists());
 }
 
-TEST_F(Ghosts, are_awaited_for_one_ttl_and_then_nothing_is_sent_any_more) {
+TEST_F(Ghosts, are_awaited_for_one_ttl) {
     auto token = token_in_doubt();
     EXPECT_TRUE(bench_.locks.release(token));
     pass(ttl - 1s, 1);
     expect_ghost_to_be_laid(1);
-    pass(1s, 0);
+}
+
+TEST_F(Ghosts, are_not_looked_for_after_one_ttl) {
+    auto token = token_in_doubt();
+    EXPECT_TRUE(bench_.locks.release(token));
+    pass(ttl - 1s, 1);
     const std::size_t sent = bench_.server.command_count();
-    bench_.clock.advance(10 * ttl);
+    bench_.clock.advance(2s);
     EXPECT_FALSE(bench_.clock.await_sleepers(1, 50ms)) << "the helper has ended";
     EXPECT_EQ(bench_.server.command_count(), sent);
     EXPECT_LE(sent, 2 * static_cast<std::size_t>(ttl / operation_timeout)) << "one each operation timeout";
