@@ -24,6 +24,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/connections.hpp
     include/kunci/detail/engine.hpp
     include/kunci/detail/factory.hpp
+    include/kunci/detail/fork_deferred.hpp
     include/kunci/detail/immortal.hpp
     include/kunci/detail/jitter.hpp
     include/kunci/detail/lock_rounds.hpp
@@ -318,6 +319,7 @@ set(KUNCI_HIREDIS_HEADERS
 
 # Included only where there is OpenSSL.
 set(KUNCI_HIREDIS_TLS_HEADERS
+    include/kunci/engine/hiredis/tls_call.hpp
     include/kunci/engine/hiredis/tls_context.hpp
     include/kunci/engine/hiredis/tls_refusal.hpp
     include/kunci/engine/hiredis/tls_socket.hpp

@@ -62,6 +62,7 @@ set(threaded_unit_tests
     distributed_mutex_test.cpp
     faulty_connection_test.cpp
     fiber_test.cpp
+    fork_deferred_test.cpp
     ghosts_test.cpp
     in_memory_server_test.cpp
     lock_guard_test.cpp
@@ -99,6 +100,7 @@ set(integration_tests
     released_options_test.cpp
     sentinel_test.cpp
     subscription_test.cpp
+    tls_fork_test.cpp
     tls_test.cpp)
 
 set(faults_tests

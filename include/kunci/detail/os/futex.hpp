@@ -17,7 +17,7 @@
 
 namespace kunci::detail::os {
 
-/// A word on which one thread sleeps until another wakes it: futex(2). A condition variable would make the
+/// A word on which a thread sleeps until another wakes it: futex(2). A condition variable would make the
 /// woken thread lock the client's mutex first, and `std::atomic::wait` takes no deadline.
 using Futex = std::atomic<std::uint32_t>;
 static_assert(sizeof(Futex) == sizeof(std::uint32_t) && Futex::is_always_lock_free);
@@ -50,6 +50,15 @@ inline void sleep_on(const Futex& word, std::uint32_t value, std::chrono::nanose
 inline void wake_sleeper(const Futex* word) noexcept {
 #ifdef KUNCI_OS_LINUX_CALLS
     ::syscall(futex_call, word, futex_wake_private, 1, nullptr, nullptr, 0);
+#else
+    sleepers_at(word).wake_all();
+#endif
+}
+
+/// Like `wake_sleeper()`, for a word on which several threads may sleep.
+inline void wake_all_sleepers(const Futex* word) noexcept {
+#ifdef KUNCI_OS_LINUX_CALLS
+    ::syscall(futex_call, word, futex_wake_private, INT32_MAX, nullptr, nullptr, 0);
 #else
     sleepers_at(word).wake_all();
 #endif

@@ -3,6 +3,7 @@
 // Included only if the build has OpenSSL.
 
 #include <kunci/engine/hiredis/target.hpp>
+#include <kunci/engine/hiredis/tls_call.hpp>
 #include <kunci/engine/hiredis/tls_files.hpp>
 
 #include <arpa/inet.h>
@@ -29,6 +30,7 @@ template <auto function>
 struct FreedBy {
     template <typename T>
     void operator()(T* object) const noexcept {
+        const OpensslCall call;
         function(object);
     }
 };
@@ -56,6 +58,7 @@ class TlsContext {
           is_address_{is_address(name_)},
           accepts_anybody_{accepts_any_certificate(target.options)},
           context_{make()} {
+        const OpensslCall call;
         const HiredisOptions& options = target.options;
         constexpr int oldest = TLS1_2_VERSION;  // the system may require a later version
         if (SSL_CTX_get_min_proto_version(context_.get()) < oldest) {
@@ -77,6 +80,7 @@ class TlsContext {
 
     /// Creates the client side of a TLS connection, with no BIO attached yet.
     [[nodiscard]] OpensslSession start() const {
+        const OpensslCall call;
         OpensslSession session{::SSL_new(context_.get())};
         if (!session) throw std::bad_alloc{};
         // RFC 6066 does not allow an address as the server name.
@@ -89,6 +93,7 @@ class TlsContext {
     /// Creates the context, and disables OpenSSL's clean-up at process exit. Threads that refresh locks may
     /// use OpenSSL until the very end. If other code initialised OpenSSL first, its choice stands.
     [[nodiscard]] static OpensslContext make() {
+        const OpensslCall call;
 #ifdef OPENSSL_INIT_NO_ATEXIT  // OpenSSL 1.1.1 and 1.1.1a lack it
         ::OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, nullptr);
 #endif

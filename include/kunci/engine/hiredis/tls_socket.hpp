@@ -2,10 +2,10 @@
 
 // Included only if the build has OpenSSL.
 
-#include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/rare_text.hpp>
 #include <kunci/engine/hiredis/foreign_protocol.hpp>
 #include <kunci/engine/hiredis/socket.hpp>
+#include <kunci/engine/hiredis/tls_call.hpp>
 #include <kunci/engine/hiredis/tls_context.hpp>
 #include <kunci/engine/hiredis/tls_refusal.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
@@ -46,6 +46,7 @@ class TlsSocket {
           context_{std::move(context)},
           record_io_{make_record_io()},
           session_{context_->start()} {
+        const OpensslCall call;
         BIO* bio = ::BIO_new(record_io_.get());
         if (bio == nullptr) throw std::bad_alloc{};
         ::BIO_set_data(bio, this);
@@ -93,7 +94,7 @@ class TlsSocket {
     /// it.
     /// REQUIRES: after the status `again`, `bytes` starts with all the bytes of the previous call.
     [[nodiscard]] IoResult send(std::string_view bytes) {
-        const detail::os::CancellationDeferred deferred;
+        const OpensslCall call;
         const std::lock_guard lock{mutex_};
         ::ERR_clear_error();
         std::size_t sent = 0;
@@ -111,7 +112,7 @@ class TlsSocket {
             if (result.status != IoResult::Status::done) return result;
             came = result.bytes;
         }
-        const detail::os::CancellationDeferred deferred;
+        const OpensslCall call;
         const std::lock_guard lock{mutex_};
         if (came != 0) unread_ = {records_.data(), came};
         return decipher(buffer, size);
@@ -124,7 +125,7 @@ class TlsSocket {
     /// Like `Socket::finish()`, but first sends close_notify if the socket has room.
     void finish() {
         {
-            const detail::os::CancellationDeferred deferred;
+            const OpensslCall call;
             const std::lock_guard lock{mutex_};
             // A shutdown would first complete a partly sent record. Its commands may have been sent on
             // another session since.
@@ -138,7 +139,7 @@ class TlsSocket {
     using RecordIo = std::unique_ptr<BIO_METHOD, FreedBy<&::BIO_meth_free>>;
 
     [[nodiscard]] int advance_handshake() {
-        const detail::os::CancellationDeferred deferred;  // OpenSSL may read CA certificates from files
+        const OpensslCall call;
         ::ERR_clear_error();
         const int result = ::SSL_do_handshake(session_.get());
         return result == 1 ? SSL_ERROR_NONE : ::SSL_get_error(session_.get(), result);
@@ -180,6 +181,7 @@ class TlsSocket {
     [[nodiscard]] IoResult failure(int state) {
         if (state == SSL_ERROR_WANT_READ || state == SSL_ERROR_WANT_WRITE) return IoResult::again();
         if (state == SSL_ERROR_ZERO_RETURN) return IoResult::closed();
+        const OpensslCall call;
         // Report a socket error only once. The server's last records may still be readable, and explain more.
         if (const auto trouble = std::exchange(trouble_, {}); !trouble.empty()) {
             return IoResult::failed("TLS: " + trouble.str());
@@ -218,6 +220,7 @@ class TlsSocket {
     // ---- BIO callbacks --------------------------------------------------------------------------------
 
     [[nodiscard]] static RecordIo make_record_io() {
+        const OpensslCall call;
         RecordIo io{::BIO_meth_new(record_io_type(), "kunci")};
         if (!io) throw std::bad_alloc{};
         ::BIO_meth_set_read(io.get(), &give_records);
