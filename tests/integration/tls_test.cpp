@@ -12,6 +12,7 @@
 #include <gtest/gtest.h>
 
 #ifdef KUNCI_TLS
+#include <kunci/engine/hiredis/tls_context.hpp>
 
 #include "support/certificate.hpp"
 

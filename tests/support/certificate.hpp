@@ -2,9 +2,8 @@
 
 // Where the build has OpenSSL.
 
-#include <kunci/engine/hiredis/tls_context.hpp>
-
 #include <openssl/bio.h>
+#include <openssl/err.h>
 #include <openssl/evp.h>
 #include <openssl/pem.h>
 #include <openssl/x509.h>
@@ -13,6 +12,7 @@
 #include <atomic>
 #include <chrono>
 #include <iomanip>
+#include <memory>
 #include <sstream>
 #include <stdexcept>
 #include <string>
@@ -51,7 +51,14 @@ class Certificate {
     }
 
   private:
-    using BioFile = hiredis_detail::OpensslBio;
+    // The library has such types too. With them, a change to its sockets would rebuild every suite.
+    struct Free {
+        void operator()(BIO* file) const { ::BIO_free(file); }
+        void operator()(EVP_PKEY* key) const { ::EVP_PKEY_free(key); }
+        void operator()(X509* certificate) const { ::X509_free(certificate); }
+    };
+    using BioFile = std::unique_ptr<BIO, Free>;
+    using Key = std::unique_ptr<EVP_PKEY, Free>;
 
     Certificate(const Content& content, const Certificate* authority)
         : key_{make_key(content.key)}, certificate_{::X509_new()} {
@@ -70,12 +77,12 @@ class Certificate {
         check(::X509_sign(made, signer.key_.get(), nullptr) > 0);  // as ED25519 wants it
     }
 
-    [[nodiscard]] static hiredis_detail::OpensslKey make_key(int kind) {
+    [[nodiscard]] static Key make_key(int kind) {
         EVP_PKEY* key = nullptr;
         EVP_PKEY_CTX* context = ::EVP_PKEY_CTX_new_id(kind, nullptr);
         check(::EVP_PKEY_keygen_init(context) == 1 && ::EVP_PKEY_keygen(context, &key) == 1);
         ::EVP_PKEY_CTX_free(context);
-        return hiredis_detail::OpensslKey{key};
+        return Key{key};
     }
 
     void set_name(const std::string& common_name) {
@@ -91,11 +98,13 @@ class Certificate {
     }
 
     static void check(bool done) {
-        if (!done) throw std::runtime_error("no certificate: " + hiredis_detail::openssl_complaint());
+        if (!done)
+            throw std::runtime_error(std::string{"no certificate: "} +
+                                     ::ERR_error_string(::ERR_get_error(), nullptr));
     }
 
-    hiredis_detail::OpensslKey key_;
-    hiredis_detail::OpensslCertificate certificate_;
+    Key key_;
+    std::unique_ptr<X509, Free> certificate_;
 };
 
 }  // namespace kunci::test
