@@ -90,6 +90,17 @@ function(kunci_launcher_of target variable)
     set(${variable} "${launcher}" PARENT_SCOPE)
 endfunction()
 
+# kunci_needs(<target> <macro> <other target> [<its file>]): the program starts or loads the other one, which it finds by
+# built_file(<macro>). The macro is a relative path, so that ccache hits in another clone.
+function(kunci_needs target macro other)
+    set(file "$<TARGET_FILE:${other}>")
+    if(ARGN)
+        set(file "${ARGN}")
+    endif()
+    target_compile_definitions(${target} PRIVATE "${macro}=\"$<PATH:RELATIVE_PATH,${file},$<TARGET_FILE_DIR:${target}>>\"")
+    add_dependencies(${target} ${other})
+endfunction()
+
 # Seconds after which a test counts as hung. Far beyond what any needs, since it says nothing of the machine: with
 # both cores taken by others, a compiler that is done after 2 s alone has needed more than 60.
 set(KUNCI_HANG_LIMIT 600)

@@ -9,19 +9,16 @@ if(NOT Catch2_FOUND)
 endif()
 include(Catch)
 
-# Many test files at a time, since most of the time goes into what they have in common.
-function(kunci_compile_together target)
-    set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 25)
-endfunction()
+include("${CMAKE_CURRENT_LIST_DIR}/kunci-unity.cmake")
 
-# kunci_add_gtest(<folder> SOURCES <file>...)
+# kunci_add_gtest(<folder> SOURCES <file>... [APART <file>...]). APART: those of the sources that are compiled alone.
 function(kunci_add_gtest folder)
-    cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES")
+    cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;APART")
     if(arg_SOURCES)
         set(target kunci_${folder}_tests)
         kunci_add_program(${target} 20 ${arg_SOURCES})
         target_link_libraries(${target} PRIVATE GTest::gtest GTest::gtest_main)
-        kunci_compile_together(${target})
+        kunci_compile_together(${target} EXCEPT ${arg_APART})
         gtest_discover_tests(${target} TEST_PREFIX ${folder}. NO_PRETTY_VALUES DISCOVERY_TIMEOUT ${KUNCI_HANG_LIMIT}
             PROPERTIES LABELS ${folder} TIMEOUT ${KUNCI_HANG_LIMIT})
     endif()
@@ -42,15 +39,15 @@ function(kunci_add_catch2 folder)
     if(arg_SOURCES)
         set(target kunci_${folder}_tests)
         kunci_add_program(${target} 20 ${arg_SOURCES})
+        kunci_compile_together(${target})
         if(Catch2_VERSION VERSION_GREATER_EQUAL 3)
             target_link_libraries(${target} PRIVATE Catch2::Catch2WithMain)
         else()
             target_link_libraries(${target} PRIVATE Catch2::Catch2)
             target_sources(${target} PRIVATE support/catch_main.cpp)
-            set_source_files_properties(support/catch_main.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
+            set_source_files_properties(support/catch_main.cpp PROPERTIES
                 COMPILE_OPTIONS "-O0;-fno-sanitize=all")  # only Catch2 itself is in it
         endif()
-        kunci_compile_together(${target})
         catch_discover_tests(${target} TEST_PREFIX ${folder}.
             PROPERTIES LABELS ${folder} TIMEOUT ${KUNCI_HANG_LIMIT})
     endif()

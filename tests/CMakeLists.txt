@@ -206,12 +206,9 @@ if(TARGET kunci::hiredis)
     endif()
     kunci_add_gtest(integration SOURCES ${integration_tests})
     kunci_add_gtest(faults SOURCES ${faults_tests})
-    set_target_properties(kunci_faults_tests PROPERTIES UNITY_BUILD_BATCH_SIZE 30)  # one batch for all
     foreach(folder integration faults)
-        target_compile_definitions(kunci_${folder}_tests PRIVATE
-            KUNCI_ACTOR="${actor}"
-            KUNCI_WALL_CLOCK_SHIM="$<TARGET_FILE:kunci_wall_clock_shim>")
-        add_dependencies(kunci_${folder}_tests kunci_actor kunci_wall_clock_shim)
+        kunci_needs(kunci_${folder}_tests KUNCI_ACTOR kunci_actor "${actor}")
+        kunci_needs(kunci_${folder}_tests KUNCI_WALL_CLOCK_SHIM kunci_wall_clock_shim)
     endforeach()
     # Left out: what a test does in place of the first command, the handshake hears first.
     string(JOIN ":" heard_first *.sends_nothing_of_its_own_* *.reports_a_server_that_has_too_many_*
@@ -225,10 +222,8 @@ if(TARGET kunci::hiredis)
     if(TARGET kunci_command)
         kunci_add_gtest(command SOURCES ${command_tests})
         target_link_libraries(kunci_command_tests PRIVATE nlohmann_json::nlohmann_json)
-        target_compile_definitions(kunci_command_tests PRIVATE
-            KUNCI_COMMAND="$<TARGET_FILE:kunci_command>"
-            KUNCI_WALL_CLOCK_SHIM="$<TARGET_FILE:kunci_wall_clock_shim>")
-        add_dependencies(kunci_command_tests kunci_command kunci_wall_clock_shim)
+        kunci_needs(kunci_command_tests KUNCI_COMMAND kunci_command)
+        kunci_needs(kunci_command_tests KUNCI_WALL_CLOCK_SHIM kunci_wall_clock_shim)
         set_property(DIRECTORY APPEND PROPERTY TEST_INCLUDE_FILES "${CMAKE_CURRENT_SOURCE_DIR}/command/alone.cmake")
     endif()
     include(async/async.cmake)

@@ -9,12 +9,9 @@ endforeach()
 target_link_libraries(kunci_benchmark_async PRIVATE kunci_asio)
 
 kunci_add_program(kunci_cycles 20 benchmark/cycles.cpp)
-target_compile_definitions(kunci_benchmark_lone PRIVATE KUNCI_CYCLES="$<TARGET_FILE:kunci_cycles>")
-add_dependencies(kunci_benchmark_lone kunci_cycles)
+kunci_needs(kunci_benchmark_lone KUNCI_CYCLES kunci_cycles)
 
 kunci_add_program(kunci_contender 20 benchmark/contender.cpp)
 kunci_add_program(kunci_contender_by_hand 20 benchmark/contender_by_hand.cpp)
-target_compile_definitions(kunci_benchmark_handoff PRIVATE
-    KUNCI_CONTENDER="$<TARGET_FILE:kunci_contender>"
-    KUNCI_CONTENDER_BY_HAND="$<TARGET_FILE:kunci_contender_by_hand>")
-add_dependencies(kunci_benchmark_handoff kunci_contender kunci_contender_by_hand)
+kunci_needs(kunci_benchmark_handoff KUNCI_CONTENDER kunci_contender)
+kunci_needs(kunci_benchmark_handoff KUNCI_CONTENDER_BY_HAND kunci_contender_by_hand)

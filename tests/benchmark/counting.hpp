@@ -1,5 +1,6 @@
 #pragma once
 
+#include "support/built_file.hpp"
 #include "support/child_process.hpp"
 
 #include <chrono>
@@ -51,7 +52,8 @@ class Counting {
     /// The first line with `label` that it says.
     [[nodiscard]] std::string run(std::vector<std::string> command, std::string_view way, int times,
                                   std::string_view label) const {
-        command.insert(command.end(), {KUNCI_CYCLES, std::string{way}, std::to_string(times), url_});
+        command.insert(command.end(),
+                       {test::built_file(KUNCI_CYCLES), std::string{way}, std::to_string(times), url_});
         test::ChildProcess process{std::move(command), {.piped = true}};
         while (true) {
             std::string line = process.read_line(patience);

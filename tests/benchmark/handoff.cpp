@@ -4,6 +4,7 @@
 #include "judge.hpp"
 #include "one_core.hpp"
 #include "program.hpp"
+#include "support/built_file.hpp"
 #include "support/redis_server.hpp"
 
 #include <array>
@@ -98,7 +99,8 @@ struct Entry {
 /// The first is kunci on one server.
 std::vector<Entry> entries(std::span<const test::RedisServer> servers, const Scale& scale,
                            const std::vector<Beside>& peers) {
-    const std::string kunci = "'" KUNCI_CONTENDER "'";
+    const std::string kunci = "'" + test::built_file(KUNCI_CONTENDER) + "'";
+    const std::string by_hand = "'" + test::built_file(KUNCI_CONTENDER_BY_HAND) + "'";
     const auto on_one = [&](std::string_view name, std::string_view command, bool has_bounds) {
         return Entry{{name, std::string{command}, servers.first(1)},
                      scale.waiters,
@@ -109,8 +111,8 @@ std::vector<Entry> entries(std::span<const test::RedisServer> servers, const Sca
     const std::size_t few = scale.waiters_of_redlock;
     std::vector all{on_one("kunci", kunci, true),
                     Entry{{"kunci, three servers", kunci, servers}, {few}, {few}, few + 1},
-                    on_one("by hand", "'" KUNCI_CONTENDER_BY_HAND "' claim", false),
-                    on_one("by hand, without the claim", "'" KUNCI_CONTENDER_BY_HAND "' message", false)};
+                    on_one("by hand", by_hand + " claim", false),
+                    on_one("by hand, without the claim", by_hand + " message", false)};
     for (const Beside& each : peers) all.push_back(on_one(each.name, each.command, false));
     return all;
 }

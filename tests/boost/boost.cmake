@@ -9,9 +9,8 @@ list(TRANSFORM boost_tests PREPEND boost/)
 
 include("${PROJECT_SOURCE_DIR}/cmake/kunci-find-boost.cmake")
 if(TARGET kunci_boost_redis)
-    kunci_add_gtest(boost SOURCES ${boost_tests})
-    target_link_libraries(kunci_boost_tests PRIVATE kunci_boost_redis kunci_asio)
     # The other files use the short names, which are ambiguous with both Asios.
-    set_source_files_properties(boost/both_asios_test.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+    kunci_add_gtest(boost SOURCES ${boost_tests} APART boost/both_asios_test.cpp)
+    target_link_libraries(kunci_boost_tests PRIVATE kunci_boost_redis kunci_asio)
     add_dependencies(kunci_with_boost kunci_boost_tests)
 endif()

@@ -1,8 +1,6 @@
 # The mutual-exclusion campaign: one test for each class of faults.
 kunci_add_program(kunci_campaign 20 campaign/campaign.cpp)
-target_compile_definitions(kunci_campaign PRIVATE
-    KUNCI_WALL_CLOCK_SHIM="$<TARGET_FILE:kunci_wall_clock_shim>")
-add_dependencies(kunci_campaign kunci_wall_clock_shim)
+kunci_needs(kunci_campaign KUNCI_WALL_CLOCK_SHIM kunci_wall_clock_shim)
 
 # Under a sanitizer what counts is that everything runs once; each class by itself is for the rules of a lock.
 if(KUNCI_SANITIZE)

@@ -54,7 +54,7 @@ TEST(Cron, runs_each_firing_once_on_50_machines) {
         std::vector<std::unique_ptr<ChildProcess>> machines;
         for (int i = 0; i < 50; ++i) {
             machines.push_back(std::make_unique<ChildProcess>(
-                Arguments{KUNCI_COMMAND, "run", "job", "--once-per", "1h", "--", "mkdir", trace},
+                Arguments{kunci::test::command_path, "run", "job", "--once-per", "1h", "--", "mkdir", trace},
                 kunci::test::ChildSettings{.environment = environment}));
         }
         std::vector<int> codes;
@@ -80,7 +80,7 @@ TEST(Cron, takes_less_than_15_ms_more_than_the_command_alone) {
     const bool seen = kunci::test::poll_until(
         [&] {
             alone = (std::min)(alone, time_of({"true"}));
-            locked = (std::min)(locked, time_of({KUNCI_COMMAND, "run", "k", "--", "true"}));
+            locked = (std::min)(locked, time_of({kunci::test::command_path, "run", "k", "--", "true"}));
             return locked - alone < 15ms;
         },
         1min);

@@ -113,7 +113,7 @@ class PseudoTerminal {
 
     /// Starts `kunci` with its output and its errors on this terminal.
     [[nodiscard]] Program run(const std::string& url, const Arguments& arguments) const {
-        Arguments line{"-c", R"(exec "$@" >"$0" 2>&1)", path_, KUNCI_COMMAND};
+        Arguments line{"-c", R"(exec "$@" >"$0" 2>&1)", path_, command_path};
         line.insert(line.end(), arguments.begin(), arguments.end());
         return Program{line, {.url = url, .program = "sh"}};
     }

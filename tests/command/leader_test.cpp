@@ -146,7 +146,7 @@ TEST_F(Leader, passes_a_reload_to_the_daemon_and_ignores_it_while_waiting) {
     // In a session of its own it has no terminal, as under systemd.
     const auto service = [&] {
         return Program{
-            {KUNCI_COMMAND, "run", "--restart", "boss", "--", "sh", "-c",
+            {kunci::test::command_path, "run", "--restart", "boss", "--", "sh", "-c",
              "trap 'echo reloaded' HUP; trap 'exit 7' TERM; echo ready; while :; do sleep 0.01; done"},
             {.url = server.url(), .program = "setsid"}};
     };
@@ -193,7 +193,7 @@ TEST_F(Leader, is_ready_and_feeds_the_watchdog_of_systemd_while_it_waits) {
     const Program program{
         {"-c",
          R"sh(WATCHDOG_PID=$$ exec "$0" run --restart boss sh -c 'echo "for ($WATCHDOG_PID)"; sleep 600')sh",
-         KUNCI_COMMAND},
+         kunci::test::command_path},
         {.url = server.url(),
          .environment = {"NOTIFY_SOCKET=" + systemd.path(), "WATCHDOG_USEC=800000"},
          .program = "sh"}};

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "support/built_file.hpp"
 #include "support/child_process.hpp"
 #include "support/redis_server.hpp"
 
@@ -16,6 +17,9 @@
 #include <vector>
 
 namespace kunci::test {
+
+/// The program `kunci` of this build.
+inline const std::string command_path = built_file(KUNCI_COMMAND);
 
 /// What is in the file; nothing if there is none.
 [[nodiscard]] inline std::string content_of(const std::string& path) {
@@ -51,7 +55,7 @@ class Program {
         std::string url = {};                       ///< Given as KUNCI_REDIS_URL.
         std::vector<std::string> environment = {};  ///< Added to the environment: "NAME=value".
         std::string input = "/dev/null";            ///< The file that it reads.
-        std::string program = KUNCI_COMMAND;
+        std::string program = command_path;
     };
 
     explicit Program(const std::vector<std::string>& arguments, const Settings& settings)

@@ -226,7 +226,8 @@ TEST(Run, leaves_the_streams_to_the_command) {
 
 TEST(Run, lets_the_reader_hear_when_the_command_closes_its_output) {
     const RedisServer server;
-    const std::string early_end = KUNCI_COMMAND
+    const std::string early_end =
+        kunci::test::command_path +
         " run k -- sh -c 'echo first; exec >&-; until redis-cli -u $KUNCI_REDIS_URL get read | grep -q yes; "
         "do sleep 0.01; done'"
         " | { cat; redis-cli -u $KUNCI_REDIS_URL set read yes; }";
@@ -253,8 +254,8 @@ TEST(Run, tells_the_command_its_key_and_a_rising_fencing_token) {
     Program program{server,
                     {"run", "k", "--no-fencing", "--", "sh", "-c", "echo \"token $KUNCI_FENCING_TOKEN\""}};
     EXPECT_EQ(program.line("token "), "");
-    EXPECT_EQ(Program(server, {"run", "outer", "--", KUNCI_COMMAND, "run", "k", "--no-fencing", "--", "sh",
-                               "-c", "test -z \"$KUNCI_FENCING_TOKEN\""})
+    EXPECT_EQ(Program(server, {"run", "outer", "--", kunci::test::command_path, "run", "k", "--no-fencing",
+                               "--", "sh", "-c", "test -z \"$KUNCI_FENCING_TOKEN\""})
                   .exit_code(),
               0);
     EXPECT_EQ(server.cli({"EXISTS", "fence:{lock:k}"}), "0");

@@ -139,7 +139,8 @@ TEST(Supervision, lets_each_process_hear_a_signal_once) {
     const std::string inner =
         "trap 'echo heard' TERM; echo ready; while [ -z \"$(redis-cli -u $KUNCI_REDIS_URL get go)\" ]; do :; "
         "done";
-    Program program{server, {"run", "k", "--", KUNCI_COMMAND, "run", "inner", "--", "sh", "-c", inner}};
+    Program program{server,
+                    {"run", "k", "--", kunci::test::command_path, "run", "inner", "--", "sh", "-c", inner}};
     static_cast<void>(program.line("ready"));
     ::kill(program.pid(), SIGTERM);
     static_cast<void>(program.line("heard"));
@@ -314,7 +315,7 @@ TEST(Supervision, tells_how_it_ended_through_a_storm_of_signals) {
 TEST(Supervision, works_without_standard_streams) {
     const RedisServer server;
     Program program{
-        {"-c", "exec \"$0\" \"$@\" <&- >&- 2>&-", KUNCI_COMMAND, "run", "k", "--", "sh", "-c",
+        {"-c", "exec \"$0\" \"$@\" <&- >&- 2>&-", kunci::test::command_path, "run", "k", "--", "sh", "-c",
          "trap 'exit 7' TERM; redis-cli -u $KUNCI_REDIS_URL set ready 1; while :; do sleep 0.01; done"},
         {.url = server.url(), .program = "sh"}};
     ASSERT_TRUE(poll_until([&] { return server.cli({"EXISTS", "ready"}) == "1"; }, 60s));
@@ -342,7 +343,7 @@ TEST(Supervision, keeps_the_lock_though_nobody_reads_what_it_says) {
         "exec 9<>$1; (yes | timeout 0.2 cat >&9); exec \"$0\" run k --ttl 4s -- sh -c 'sleep 6 & exit 3' "
         "2>&9";
     ASSERT_EQ(::mkfifo(directory.file("pipe").c_str(), 0600), 0);
-    Program program{{"-c", pipe, KUNCI_COMMAND, directory.file("pipe")},
+    Program program{{"-c", pipe, kunci::test::command_path, directory.file("pipe")},
                     {.url = server.url(), .program = "sh"}};
     EXPECT_EQ(program.exit_code(), 3);
 }
@@ -426,8 +427,8 @@ TEST(Supervision, is_fit_for_the_first_process_of_a_container) {
     const std::string command =
         "for i in $(seq 50); do (sleep 0.01 &) ; done; while ps -e -o stat= | grep -q ^Z; do sleep 0.01; "
         "done; exit 5";
-    Program program{{"--user", "--map-root-user", "--pid", "--fork", "--mount-proc", KUNCI_COMMAND, "run",
-                     "k", "--", "sh", "-c", command},
+    Program program{{"--user", "--map-root-user", "--pid", "--fork", "--mount-proc",
+                     kunci::test::command_path, "run", "k", "--", "sh", "-c", command},
                     {.url = server.url(), .program = "unshare"}};
     const int code = program.exit_code();
     if (program.err().starts_with("unshare")) GTEST_SKIP() << "no namespaces here: " << program.err();
@@ -446,7 +447,7 @@ class SupervisionWithoutProc : public ::testing::Test {
     /// The script runs when an empty folder covers `hidden`. In that, $PPID is the watchdog.
     [[nodiscard]] std::unique_ptr<Program> run(const std::string& hidden, const std::string& text,
                                                const Arguments& options = {}) const {
-        Arguments arguments{"--user", "--map-root-user", "--mount", KUNCI_COMMAND};
+        Arguments arguments{"--user", "--map-root-user", "--mount", kunci::test::command_path};
         const Arguments own = script("mount -t tmpfs none " + hidden + " || exit; " + text, options);
         arguments.insert(arguments.end(), own.begin(), own.end());
         return std::make_unique<Program>(arguments,

@@ -38,7 +38,7 @@ class Shell {
             ::execlp("bash", "bash", "--norc", "--noprofile", "--noediting", "-i", nullptr);
             ::_exit(127);
         }
-        type("stty -echo; run() { " KUNCI_COMMAND " run k \"$@\"; }; echo rea\"\"dy\n");
+        type("stty -echo; run() { " + kunci::test::command_path + " run k \"$@\"; }; echo rea\"\"dy\n");
         expect("ready");
     }
     Shell(const Shell&) = delete;

@@ -2,6 +2,8 @@
 
 #include <kunci/kunci.hpp>
 
+#include "support/built_file.hpp"
+
 #include <dlfcn.h>
 
 #include <cstdio>
@@ -17,7 +19,7 @@ struct NoServer {
 }  // namespace
 
 int main() {  // NOLINT(bugprone-exception-escape): that fails the test
-    void* plugin = ::dlopen(KUNCI_PLUGIN, RTLD_NOW);
+    void* plugin = ::dlopen(kunci::test::built_file(KUNCI_PLUGIN).c_str(), RTLD_NOW);
     void* function = plugin != nullptr ? ::dlsym(plugin, "understands_errors") : nullptr;
     if (function == nullptr) {
         std::puts(::dlerror());

@@ -45,7 +45,7 @@ add_library(kunci_plugin MODULE odr/plugin.cpp)
 target_link_libraries(kunci_plugin PRIVATE kunci::kunci kunci_dev_settings)
 set_target_properties(kunci_plugin PROPERTIES CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
 kunci_add_program(kunci_plugin_host 20 odr/plugin_host.cpp)
-target_compile_definitions(kunci_plugin_host PRIVATE KUNCI_PLUGIN="$<TARGET_FILE:kunci_plugin>")
+kunci_needs(kunci_plugin_host KUNCI_PLUGIN kunci_plugin)
 target_link_libraries(kunci_plugin_host PRIVATE ${CMAKE_DL_LIBS})
 kunci_add_test(static.a_plugin_understands_errors LABEL static COMMAND kunci_plugin_host)
 

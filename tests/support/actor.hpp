@@ -1,5 +1,6 @@
 #pragma once
 
+#include "built_file.hpp"
 #include "child_process.hpp"
 
 #include <algorithm>
@@ -16,7 +17,7 @@ namespace kunci::test {
 class Actor {
   public:
     explicit Actor(const std::string& url, std::vector<std::string> environment = {})
-        : process_{{KUNCI_ACTOR, url},
+        : process_{{built_file(KUNCI_ACTOR), url},
                    {.environment = with_sanitizers(std::move(environment)), .piped = true}} {}
 
     /// Its answer:

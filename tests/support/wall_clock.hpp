@@ -1,5 +1,6 @@
 #pragma once
 
+#include "built_file.hpp"
 #include "redis_server.hpp"
 
 #include <fcntl.h>
@@ -42,7 +43,7 @@ class WallClock {
     }
 
     [[nodiscard]] std::vector<std::string> environment() const {
-        return {std::string{"LD_PRELOAD="} + KUNCI_WALL_CLOCK_SHIM, "KUNCI_WALL_CLOCK=" + path(),
+        return {"LD_PRELOAD=" + built_file(KUNCI_WALL_CLOCK_SHIM), "KUNCI_WALL_CLOCK=" + path(),
                 "ASAN_OPTIONS=verify_asan_link_order=0"};
     }
 
