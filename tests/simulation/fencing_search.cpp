@@ -404,7 +404,7 @@ Settings parse(const std::vector<std::string_view>& arguments) {
     Settings settings;
     for (std::size_t i = 0; i + 1 < arguments.size(); i += 2) {
         const std::string_view value = arguments[i + 1];
-        if (arguments[i] == "--tries" && value.size() <= most_clients &&
+        if (arguments[i] == "--tries" && !value.empty() && value.size() <= most_clients &&
             value.find_first_not_of("12") == std::string_view::npos) {
             settings.tries = value;
         } else if (const auto found = std::ranges::find(schemes, value);

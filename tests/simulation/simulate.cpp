@@ -109,6 +109,13 @@ void prepare_for_failovers(testing::World& world) {
     if (world.servers > 1) world.lock.fencing = false;
 }
 
+/// In a run in which nothing happens, every rule holds.
+std::uint64_t count_of(std::string_view text) {
+    const std::uint64_t count = number_of(text);
+    if (count == 0) throw std::invalid_argument("with a count of 0, nothing would be simulated");
+    return count;
+}
+
 struct Option {
     std::string_view name;
     std::function<void(std::string_view)> set;
@@ -137,8 +144,8 @@ std::vector<Option> options_of_world(Settings& settings) {
 
 std::vector<Option> options_of_search(Settings& settings) {
     return {{"--seed", [&](auto n) { settings.seed = number_of(n); }, true},
-            {"--schedules", [&](auto n) { settings.schedules = number_of(n); }, true},
-            {"--seconds", [&](auto n) { settings.time = std::chrono::seconds{number_of(n)}; }, true},
+            {"--schedules", [&](auto n) { settings.schedules = count_of(n); }, true},
+            {"--seconds", [&](auto n) { settings.time = std::chrono::seconds{count_of(n)}; }, true},
             {"--trace", [&](auto) { settings.mode = Mode::trace; }},
             {"--digest", [&](auto) { settings.mode = Mode::digest; }},
             {"--brief", [&](auto) { settings.mode = Mode::brief; }}};
