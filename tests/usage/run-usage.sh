@@ -10,6 +10,13 @@ expect() { # WHAT EXPECTED ACTUAL
     fi
 }
 
+prints() { # EXPECTED COMMAND...
+    local output status=0
+    output=$("${@:2}") || status=$?
+    expect "$name" "$1" "$output"
+    [ "$status" -eq 0 ] || { echo "$name ends with exit code $status"; exit 1; }
+}
+
 # One of two that fire at once runs the job for five seconds, which its TTL of two would not last; the other
 # skips at once.
 cron() {
@@ -29,57 +36,67 @@ cron() {
     expect 'the first' ran "$(cat "$output")"
 }
 
+# With two of five servers down it takes at most 1.5 s, its end included. A wait for them would make every try late.
+# A busy machine makes only some tries late, so a late one is repeated.
+redlock() {
+    local output status
+    for _ in {1..10}; do
+        status=0
+        output=$("$(dirname "$0")/../../examples/with_five_servers" --two-down timeout 1.5 "$program") || status=$?
+        [[ $status -eq 124 || ($status -eq 0 && $output == *'valid for 8'???' ms'*) ]] || break
+    done
+    [ "$status" -eq 0 ] || { echo "redlock ends with exit code $status"; exit 1; }
+    [[ $output =~ ^held\ 1,\ valid\ for\ 9[0-9]{3}\ ms,\ fencing\ token\ [0-9]{16}$ ]] ||
+        expect redlock 'held 1, valid for 9... ms, fencing token <16 digits>' "$output"
+}
+
 case $name in
 cron) cron ;;
 checkout)
-    expect checkout 'checked out
+    prints 'checked out
 already being processed, please wait
-checked out' "$("$program" "$url")"
+checked out' "$program" "$url"
     ;;
 manual)
-    expect manual 'A locks: 1, key lock:daily-recap
+    prints 'A locks: 1, key lock:daily-recap
 B locks: 0
 B releases: 0
 B refreshes: 0
 A refreshes: 1
 A releases: 1
-A releases again: 0' "$("$program" "$url")"
+A releases again: 0' "$program" "$url"
     ;;
 fencing)
-    expect fencing 'newer admitted: 1
+    prints 'newer admitted: 1
 older refused: 1
-rises: 1' "$("$program" "$url")"
+rises: 1' "$program" "$url"
     ;;
 std_mutex)
-    expect std_mutex 'transfer
-timed: 1' "$("$program" "$url")"
+    prints 'transfer
+timed: 1' "$program" "$url"
     ;;
-redlock) # with two of five servers down it takes no longer than this, its end included
-    output=$("$(dirname "$0")/../../examples/with_five_servers" --two-down timeout 1.5 "$program")
-    [[ $output =~ ^held\ 1,\ valid\ for\ 9[0-9]{3}\ ms,\ fencing\ token\ [0-9]{16}$ ]] ||
-        expect redlock 'held 1, valid for 9... ms, fencing token <16 digits>' "$output"
-    ;;
+redlock) redlock ;;
 coroutines) # the one that skips ends first
-    expect coroutines 'skipped
+    prints 'skipped
 ran
 checked out
 already being processed, please wait
-free at once' "$("$program" "$url")"
+free at once' "$program" "$url"
     ;;
 completion_tokens)
-    expect completion_tokens 'use_future: held
+    prints 'use_future: held
 error_code: busy
 as_tuple: busy
 callback: cancelled
 deferred: not begun
-released: 1' "$("$program" "$url")"
+released: 1' "$program" "$url"
     ;;
 boost_redis) # it takes a port, and it spins for ever if a buyer fails
     port=${url##*:}
-    expect boost_redis 'sold 100, left 0' "$(timeout 120 "$program" "${port%/*}")"
+    prints 'sold 100, left 0' timeout 120 "$program" "${port%/*}"
     redis-cli -u "$url" del stock >/dev/null
     ;;
-unit_test_your_app) expect unit_test_your_app '' "$("$program")" ;;
+unit_test_your_app) prints '' "$program" ;;
 *)
     echo "nothing is known of what $name prints"
     exit 1
@@ -87,5 +104,6 @@ unit_test_your_app) expect unit_test_your_app '' "$("$program")" ;;
 esac
 
 if [ -n "$url" ]; then # the counters of fencing tokens outlive their locks
-    expect 'the server afterwards' '' "$(redis-cli -u "$url" keys '*' | sed '/^fence:/d')"
+    left=$(redis-cli -u "$url" keys '*' | sed '/^fence:/d')
+    expect 'the server afterwards' '' "$left"
 fi
