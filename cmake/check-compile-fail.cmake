@@ -22,7 +22,8 @@ execute_process(COMMAND ${COMPILE} -DREJECT -fsyntax-only "${SOURCE}" RESULT_VAR
 if(NOT failed)
     message(FATAL_ERROR "${SOURCE} must not compile with REJECT, and does")
 endif()
-string(REGEX MATCHALL "[^\n]*error: [^\n]*" errors "${said}")
+# The name of the file is left out, since it may have the expected words in it.
+string(REGEX MATCHALL "error: [^\n]*" errors "${said}")
 if(NOT errors MATCHES "${expected}")
     message(FATAL_ERROR "${SOURCE} is refused, but not for '${expected}':\n${said}")
 endif()

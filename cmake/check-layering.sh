@@ -117,7 +117,8 @@ conditions_of() {
 }
 
 check_conditions() { # HEADER
-    local line words word
+    local conditions line words word
+    conditions=$(conditions_of "$1")
     while read -r line words; do
         for word in $words; do
             if [[ $word == KUNCI_OS_* || ! $word =~ ^($neutral_words)$ ]]; then
@@ -125,8 +126,13 @@ check_conditions() { # HEADER
                 break
             fi
         done
-    done < <(conditions_of "$1")
+    done <<<"$conditions"
 }
+
+# A rule for a layer that does not exist would apply to no header.
+for name in $third_party_layers $pure_layers $untuned_layers; do
+    [[ $layers == *$'\n'"$name "* ]] || offend "check-layering.sh: there is no layer '$name'"
+done
 
 set -f # patterns stay patterns
 headers=$(find kunci -type f ! -name README.md | LC_ALL=C sort)

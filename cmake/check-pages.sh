@@ -93,6 +93,7 @@ check_other_code() { # WHERE CODE MARKER
 
 check_code() { # PAGE
     local first last language marker code
+    [ $(($(grep -c '^ *```' "$1") % 2)) -eq 0 ] || offend "$1:$(wc -l <"$1"): a code block is not closed"
     while read -r first last language marker; do
         code=$(sed -n "$first,${last}p" "$1")
         case $language in
@@ -143,10 +144,11 @@ if [ ! -f README.md ]; then
 fi
 check_top_page
 follow_links README.md
+pages=$(find README.md cmake examples include tests -name README.md | sort)
 while read -r page; do
     [ -n "${reached[$page]:-}" ] || offend "$page:1: no link leads here from README.md"
     check_width "$page"
     check_code "$page"
-done < <(find README.md cmake examples include tests -name README.md | sort)
+done <<<"$pages"
 
 [ "$offences" -eq 0 ] || exit 1

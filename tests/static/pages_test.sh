@@ -109,6 +109,8 @@ accepts 'a script of the project' "$good
 ${shell/make/tests/run --all}"
 refuses 'shell code without a test' "$good
 $shell" 'code needs its test'
+refuses 'a block without an end' "$good
+${shell%make*}make" 'is not closed'
 refuses 'a test that is not there' "$good
 <!-- tests/pages/other.sh -->
 $shell" 'there is no test tests/pages/other.sh'
