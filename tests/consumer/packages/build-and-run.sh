@@ -6,7 +6,7 @@ cmake=$1 packages=$2 folder=$3 url=$4
 sources=$(dirname "${BASH_SOURCE[0]}")
 
 prefixes=("$packages/tgz")
-if [ -d "$packages/deb" ]; then prefixes+=("$packages/deb/usr"); fi
+if command -v dpkg >/dev/null; then prefixes+=("$packages/deb/usr"); fi
 
 for prefix in "${prefixes[@]}"; do
     # Each package goes to the same place, so that ccache has the objects for the second.

@@ -33,6 +33,10 @@ check_deb() { # PACKAGE ARCHITECTURE
     gzip --test "deb/usr/share/doc/$1/changelog.gz"
 }
 
+for feature in "${@:5}"; do
+    [[ $feature =~ ^(hiredis|tls|command)$ ]] || fail "there is no feature '$feature'"
+done
+
 rm -rf "$folder"
 mkdir -p "$folder/tgz"
 cd "$folder"
