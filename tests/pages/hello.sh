@@ -8,5 +8,7 @@ paste_hello "$1"
 output=$(run_block README.md)
 # Whether the two processes overlap depends on the machine, so "busy" is checked with a lock that stays.
 [[ $output == *'got the lock'* ]] || fail "no process got the lock: $output"
+# The page's `wait` drops the exit code of the first process.
+[ "$(grep -cxE 'got the lock|busy' <<<"$output")" -eq 2 ] || fail "not both processes have answered: $output"
 [ "$(redis-cli -u "$1" set lock:report another nx)" = OK ] || fail 'the lock was not released'
 expect_output busy ./hello

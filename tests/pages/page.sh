@@ -3,16 +3,30 @@
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+trap finish EXIT
 cd "$work" || exit 1
+touch blocks-taken
+export CCACHE_BASEDIR=$work # the folder has another name in each run
 
 fail() {
     echo "FAILED: $*" >&2
     exit 1
 }
 
+# A block that names this script looks tested, so the script must have taken it.
+finish() {
+    local status=$? marked taken
+    taken=$(sort -u "$work/blocks-taken" | wc -l)
+    rm -rf "$work"
+    [ "$status" -eq 0 ] || exit "$status"
+    marked=$(grep -rxF --include=README.md "<!-- tests/pages/${0##*/} -->" \
+        "$root"/{README.md,cmake,examples,include,tests} | wc -l)
+    [ "$taken" -eq "$marked" ] || fail "$marked blocks name ${0##*/}, but it takes $taken"
+}
+
 # block PAGE LANGUAGE [N]: prints the Nth block in that language among those that name this script in the line before.
 block() {
+    echo "$1 $2 ${3:-1}" >>"$work/blocks-taken"
     awk -v marker="<!-- tests/pages/${0##*/} -->" -v fence="\`\`\`$2" -v wanted="${3:-1}" '
         inside && $0 == "```" { exit }
         inside { print }
@@ -35,10 +49,12 @@ copy_checkout() {
 }
 
 # paste_hello URL: saves the README's program as hello.cpp. Only its URL changes, to the test's own server.
+# The URL comes from the environment, because a new port in the source would make ccache miss.
 paste_hello() {
+    export HELLO_URL=$1
     awk 'inside && $0 == "```" { exit } inside { print } $0 == "```cpp" { inside = 1 }' "$root/README.md" |
-        sed -E "s,\"redis://[^\"]*\",\"$1\"," >hello.cpp
-    grep -qF "\"$1\"" hello.cpp || fail 'the first program of the README has no URL'
+        sed -E 's,"redis://[^"]*",std::getenv("HELLO_URL"),; 1i #include <cstdlib>' >hello.cpp
+    grep -qF HELLO_URL hello.cpp || fail 'the first program of the README has no URL'
 }
 
 # cmake_project PAGE: writes a CMakeLists.txt for hello.cpp that ends with the page's CMake block.

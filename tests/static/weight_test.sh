@@ -3,10 +3,14 @@
 # It checks bytes and headers, since seconds depend on the machine.
 set -euo pipefail
 compiler=$1 include=$2
+IFS=';' read -ra launcher <<<"${CMAKE_CXX_COMPILER_LAUNCHER:-}"
 sources=$(cd "$(dirname "${BASH_SOURCE[0]}")/weight" && pwd)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
+# With relative paths, ccache hits in another clone too.
+ln -s "$include" include
+cp "$sources"/* .
 
 fail() {
     printf 'FAILED: %s\n' "$*"
@@ -14,7 +18,7 @@ fail() {
 }
 
 compile() { # NAME OPTION...: makes NAME.o, and lists its headers in NAME.d
-    "$compiler" -std=c++20 -O0 -I"$include" -MD -c -o "$1.o" "${@:2}"
+    "${launcher[@]}" "$compiler" -std=c++20 -O0 -Iinclude -MD -c -o "$1.o" "${@:2}"
 }
 
 is_light() { # NAME
@@ -31,14 +35,14 @@ sees_none_of() { # NAME PATTERN
     if grep -E "$2" "$1.d"; then fail "$1 includes the headers above"; fi
 }
 
-compile uses "$sources/uses.cpp"
+compile uses uses.cpp
 is_light uses
 sees_none_of uses 'kunci/(engine/|scripts/|connection/|adapters/|detail/factory|detail/mode)'
 
-compile uses_with_everything "$sources/uses.cpp" -include "$sources/engine_stays_shut.hpp"
+compile uses_with_everything uses.cpp -include engine_stays_shut.hpp
 is_light uses_with_everything
 
-compile makes "$sources/makes.cpp" -DKUNCI_COMPILED
+compile makes makes.cpp -DKUNCI_COMPILED
 is_light makes
 sees_none_of makes 'kunci/(engine|scripts)/|hiredis/hiredis\.h|openssl/'
 

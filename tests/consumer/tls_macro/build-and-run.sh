@@ -2,6 +2,7 @@
 # build-and-run.sh COMPILER INCLUDE FOLDER: builds a program by hand, with each macro for TLS and with none.
 set -euo pipefail
 compiler=$1 include=$2 folder=$3
+IFS=';' read -ra launcher <<<"${CMAKE_CXX_COMPILER_LAUNCHER:-}"
 sources=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 mkdir -p "$folder"
 cd "$folder"
@@ -14,7 +15,7 @@ fail() {
 read -ra flags < <(pkg-config --cflags hiredis openssl)
 read -ra libraries < <(pkg-config --libs hiredis openssl)
 compile() { # OBJECT SOURCE FLAG...
-    "$compiler" -std=c++20 -Wall -Wextra -Wpedantic -Werror -fPIC -I"$include" "${flags[@]}" "${@:3}" \
+    "${launcher[@]}" "$compiler" -std=c++20 -Wall -Wextra -Wpedantic -Werror -fPIC -I"$include" "${flags[@]}" "${@:3}" \
         -c "$sources/$2" -o "$1"
 }
 link_program() { "$compiler" -pthread "$@" "${libraries[@]}" -o program; }
