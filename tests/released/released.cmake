@@ -10,11 +10,19 @@ set(released_without_redis
     27c95ef_testing.cpp
     aa1be34_own_clock.cpp
     aa1be34_own_connection.cpp
-    aa1be34_recall.cpp)
+    aa1be34_recall.cpp
+    c5b4313_headers.cpp
+    c5b4313_numbers.cpp
+    c5b4313_options.cpp)
 set(released_with_redis
     27c95ef_storage.cpp
-    aa1be34_locking.cpp)
-# These are compiled alone and without kunci::compiled, as all programs of the releases were.
+    aa1be34_locking.cpp
+    c5b4313_cluster.cpp
+    c5b4313_event_loop.cpp
+    c5b4313_hand_off.cpp
+    c5b4313_sentinel.cpp
+    c5b4313_storage.cpp)
+# These are compiled alone and without kunci::compiled, as all programs of 0.1.0 were.
 set(released_header_only
     27c95ef_headers.cpp)
 kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.cpp" ${released_without_redis} ${released_with_redis}
@@ -31,19 +39,23 @@ set(released_includes "")
 set(released_calls "")
 foreach(file IN LISTS released_without_redis released_with_redis)
     cmake_path(GET file STEM name)
-    if(file IN_LIST released_with_redis)
+    set(redis "")
+    set(launcher "")
+    set(arguments "argc - 1, argv + 1")
+    if(name MATCHES "_(sentinel|cluster)$")
+        set(launcher bash "${PROJECT_SOURCE_DIR}/examples/with_${CMAKE_MATCH_1}")
+    elseif(file IN_LIST released_with_redis)
         set(redis REDIS)
-        set(arguments "argc - 1, argv + 1")
     else()
-        set(redis "")
         set(arguments "")
     endif()
     string(APPEND released_includes "#define main main_${name}\n#include \"released/${file}\"\n#undef main\n")
     string(APPEND released_calls "    if (name == \"${name}\") return main_${name}(${arguments});\n")
-    kunci_add_test(released.${name} LABEL released ${redis} COMMAND $<TARGET_FILE:kunci_released> ${name})
+    kunci_add_test(released.${name} LABEL released ${redis} COMMAND ${launcher} $<TARGET_FILE:kunci_released> ${name})
 endforeach()
 configure_file("${CMAKE_CURRENT_LIST_DIR}/together.cpp.in" released/together.cpp @ONLY)
 kunci_add_program(kunci_released 20 "${CMAKE_CURRENT_BINARY_DIR}/released/together.cpp")
+target_link_libraries(kunci_released PRIVATE kunci_asio)
 
 foreach(file IN LISTS released_header_only)
     cmake_path(GET file STEM name)
@@ -51,3 +63,15 @@ foreach(file IN LISTS released_header_only)
     add_dependencies(kunci_released kunci_released_${name})
     kunci_add_test(released.${name} LABEL released COMMAND $<TARGET_FILE:kunci_released_${name}>)
 endforeach()
+
+kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" c5b4313_command.sh)
+if(TARGET kunci_command)
+    add_dependencies(kunci_released kunci_command)
+    kunci_add_test(released.c5b4313_command LABEL released REDIS
+        COMMAND bash "${CMAKE_CURRENT_LIST_DIR}/c5b4313_command.sh" $<TARGET_FILE:kunci_command>)
+endif()
+
+# The campaigns with a release have the label `released`, too.
+if(TARGET kunci_released_workers)
+    add_dependencies(kunci_released kunci_released_workers)
+endif()
