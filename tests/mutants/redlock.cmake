@@ -44,6 +44,7 @@ mutant(failed_round_that_is_kept "a failed round is released" ORACLE orphan pati
 change(engine/protocol/wait.hpp "if (lease_.owes_a_release(HolderIs::unaware)) round_ = lease_;"
     "if (!MUTANT) ORIGINAL")
 
+# On an event loop, the oracle allows a Redlock one more operation timeout, which hides this fault.
 mutant(release_that_outlasts_the_wait "that release does not prolong the wait" ORACLE deadline WITHIN 400
     DRIVER blocking WORLD --servers 3 --lone-caller)
 change(engine/protocol/wait.hpp "(std::min)(acquisition_.ends_at(),"
