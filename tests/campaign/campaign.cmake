@@ -47,5 +47,5 @@ endforeach()
 
 # One build is enough: the release is the same in all of them.
 if(NOT KUNCI_SANITIZE AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-    include(${CMAKE_CURRENT_LIST_DIR}/last_release.cmake)
+    include(${CMAKE_CURRENT_LIST_DIR}/releases.cmake)
 endif()

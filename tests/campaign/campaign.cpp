@@ -3,6 +3,7 @@
 #include "checker.hpp"
 #include "faults.hpp"
 #include "story.hpp"
+#include "support/built_file.hpp"
 #include "support/number_of.hpp"
 #include "support/slack.hpp"
 #include "versions.hpp"
@@ -16,6 +17,7 @@
 #include <exception>
 #include <filesystem>
 #include <iostream>
+#include <optional>
 #include <set>
 #include <span>
 #include <stdexcept>
@@ -28,7 +30,7 @@ namespace kunci::campaign {
 namespace {
 
 constexpr std::string_view usage =
-    R"(usage: kunci_campaign [--class NAME]... [--servers N] [--seconds N] [--seed S] [--last-release]
+    R"(usage: kunci_campaign [--class NAME]... [--servers N] [--seconds N] [--seed S] [--release COMMIT]
                       [--acknowledged-by N] [--markdown]
 
 Runs a campaign for each class of faults that is named (or for all of them), N seconds each (20), with the
@@ -37,20 +39,16 @@ disturbed at a time. Exits with 1 if a rule of a lock was broken; then it says w
 that client and server have seen of the token in question, and how to run the same campaign again. --markdown
 prints a table.
 
-With --last-release, every second process runs the last release of kunci instead of this tree. That needs a build
-with g++, without a sanitizer, in a clone that has the history.
+A run that has seen too little to prove anything is followed by one that is twice as long. Every run must keep the
+rules. If none has proved anything after four minutes, the campaign fails.
+
+With --release 27c95ef or c5b4313, every second process runs that release of kunci instead of this tree. That needs the
+target kunci_released_workers, built with g++ and without a sanitizer, in a clone that has the history.
 
 The class failover has a master, two replicas and three sentinels. With --acknowledged-by 1, its locks count only
 once a replica has them. The class cluster has three masters with a replica each. It runs until each kind of
 fault has happened, also if that takes longer than N seconds.
 )";
-
-/// The program that is a worker of the last release; empty if this build has none.
-#ifdef KUNCI_RELEASED_WORKER
-constexpr std::string_view released_worker = KUNCI_RELEASED_WORKER;
-#else
-constexpr std::string_view released_worker;
-#endif
 
 struct Settings {
     std::vector<const FaultClass*> classes;
@@ -58,7 +56,7 @@ struct Settings {
     std::uint64_t seed = 1;
     std::size_t servers = 1;
     int acknowledged_by = 0;
-    bool last_release = false;
+    std::optional<std::string> release;
     bool markdown = false;
 };
 
@@ -66,13 +64,11 @@ struct Settings {
 std::string_view obstacle_to(const FaultClass& faults, const Settings& settings) {
     if (!faults.is_for(settings.servers)) return "needs several servers";
     if (faults.scale.sentinels && settings.servers > 1) return "has one master";
-    if (faults.scale.sentinels && settings.last_release)
-        return "needs Sentinel, which the last release lacks";
     if (faults.scale.cluster && settings.servers > 1) return "has one cluster";
-    if (faults.scale.cluster && settings.last_release) return "needs Cluster, which the last release lacks";
+    if ((faults.scale.sentinels || faults.scale.cluster) && settings.release == "27c95ef")
+        return "needs a kind of URL that this release lacks";
     if (!faults.scale.sentinels && settings.acknowledged_by > 0) return "does not take --acknowledged-by";
-    if (settings.last_release && faults.scale.processes == 1)
-        return "has one process, so it cannot mix versions";
+    if (settings.release && faults.scale.processes == 1) return "has one process, so it cannot mix versions";
     return {};
 }
 
@@ -99,10 +95,8 @@ Settings parse(const std::vector<std::string>& arguments) {
             settings.servers = test::number_of(value());
         } else if (arguments[i] == "--acknowledged-by") {
             settings.acknowledged_by = static_cast<int>(test::number_of(value()));
-        } else if (arguments[i] == "--last-release") {
-            if (released_worker.empty())
-                throw std::invalid_argument("built without the last release; see --help");
-            settings.last_release = true;
+        } else if (arguments[i] == "--release") {
+            settings.release = value();
         } else if (arguments[i] == "--markdown") {
             settings.markdown = true;
         } else {
@@ -114,6 +108,7 @@ Settings parse(const std::vector<std::string>& arguments) {
             if (obstacle_to(each, settings).empty()) settings.classes.push_back(&each);
         }
     }
+    if (settings.classes.empty()) throw std::invalid_argument("no class of faults takes these settings");
     for (const auto* each : settings.classes) {
         if (const auto obstacle = obstacle_to(*each, settings); !obstacle.empty()) {
             throw std::invalid_argument(std::string{each->name} + ' ' + std::string{obstacle});
@@ -154,21 +149,24 @@ void judge_second_rounds(const Settings& settings, const FaultClass& faults, con
     }
 }
 
-/// With the last release: the run proves nothing about the two versions unless locks went back and forth between them.
+/// What a run has not put to the test.
+using Gaps = std::vector<std::string>;
+
+/// With a release: the run proves nothing about the two versions unless locks went back and forth between them.
 void judge_handovers(const Settings& settings, const FaultClass& faults, const Handovers& handovers,
-                     std::vector<Violation>& violations) {
+                     Gaps& gaps) {
     const std::string what = "locks went " + std::to_string(handovers.to_release) +
-                             " times to the last release, and " + std::to_string(handovers.to_tree) +
+                             " times to the release, and " + std::to_string(handovers.to_tree) +
                              " times back to this tree";
     if (!settings.markdown) std::cout << faults.name << ": " << what << '\n';
     constexpr std::size_t fewest = 5;
-    if (std::min(handovers.to_release, handovers.to_tree) < fewest) violations.push_back({"campaign", what});
+    if (std::min(handovers.to_release, handovers.to_tree) < fewest) gaps.push_back(what);
 }
 
 /// With sentinels: tells what the failovers have cost. Only contended locks are counted.
 void judge_failovers(const Settings& settings, const FaultClass& faults, const History& history,
-                     const Checker& checker, std::vector<Violation>& violations) {
-    if (history.failovers.empty()) violations.push_back({"campaign", "no failover, so nothing is proved"});
+                     const Checker& checker, Gaps& gaps) {
+    if (history.failovers.empty()) gaps.emplace_back("there was no failover");
     if (settings.markdown) return;
     std::size_t contended = 0;
     std::size_t lost = 0;
@@ -187,10 +185,9 @@ void judge_failovers(const Settings& settings, const FaultClass& faults, const H
 
 /// With a cluster: tells what the faults have cost. The run proves nothing unless they met locks.
 void judge_cluster(const Settings& settings, const FaultClass& faults, const History& history,
-                   const Checker& checker, std::vector<Violation>& violations) {
-    if (history.failovers.empty()) violations.push_back({"campaign", "no failover, so nothing is proved"});
-    for (const std::string& each : untested_in_cluster(history, checker.lost()))
-        violations.push_back({"campaign", each + ", so nothing is proved"});
+                   const Checker& checker, Gaps& gaps) {
+    if (history.failovers.empty()) gaps.emplace_back("there was no failover");
+    for (const std::string& each : untested_in_cluster(history, checker.lost())) gaps.push_back(each);
     if (settings.markdown) return;
     const auto is_lost = [&](const Tenure& each) { return checker.lost().lost_by(each) != nullptr; };
     std::cout << faults.name << ": " << history.moves.size() << " moves, "
@@ -210,10 +207,10 @@ Duration longest_stall_in(const History& history) {
     return longest;
 }
 
-/// Which processes ran the last release, so that the reader knows whose fault a violation is.
+/// Which processes ran the release, so that the reader knows whose fault a violation is.
 void print_released(const std::set<int>& processes) {
     if (processes.empty()) return;
-    std::cout << "  processes of the last release:";
+    std::cout << "  processes of the release:";
     for (const int each : processes) std::cout << ' ' << each;
     std::cout << '\n';
 }
@@ -241,12 +238,21 @@ void note_stalls_of_the_machine(History& history) {
     }
 }
 
-/// Returns whether no rule was broken.
-bool run(const Settings& settings, const FaultClass& faults, const std::string& program) {
+/// The program that is a worker of that release.
+std::string worker_of(const std::string& release) {
+    std::string program = test::built_file("kunci_campaign_worker_" + release);
+    if (std::filesystem::exists(program)) return program;
+    throw std::invalid_argument("no worker of the release '" + release +
+                                "' is built. A tarball or a shallow clone lacks its headers; see --help");
+}
+
+enum class Verdict { proved, unproved, broken };
+
+Verdict run(const Settings& settings, const FaultClass& faults, const std::string& program) {
     Scale scale = faults.scale;
     scale.servers = settings.servers;
     scale.acknowledged_by = settings.acknowledged_by;
-    World world{{program, std::string{settings.last_release ? released_worker : ""}}, scale, settings.seed};
+    World world{{program, settings.release ? worker_of(*settings.release) : ""}, scale, settings.seed};
     auto injected = disturb(world, faults, settings.time, settings.seed);
     world.settle();
     History history = world.history();
@@ -258,17 +264,17 @@ bool run(const Settings& settings, const FaultClass& faults, const std::string& 
     const Tokens tokens = tokens_of(history);
     Checker checker{history, tokens, loss_delay.count()};
     auto violations = checker.check();
-    if (history.tenures.size() < 20) {
-        violations.push_back({"campaign", "hardly a lock was acquired, so nothing is proved"});
-    }
-    if (faults.name == "waiters" && history.server.reservations < history.tenures.size() / 4) {
-        violations.push_back({"campaign", "hardly a lock was handed to a waiter, so nothing is proved"});
-    }
     judge_second_rounds(settings, faults, history, violations);
-    if (scale.sentinels) judge_failovers(settings, faults, history, checker, violations);
-    if (scale.cluster) judge_cluster(settings, faults, history, checker, violations);
-    if (settings.last_release) {
-        judge_handovers(settings, faults, handovers_of(history.tenures, world.released()), violations);
+    Gaps gaps;
+    if (history.tenures.size() < 20) gaps.emplace_back("hardly a lock was acquired");
+    if (faults.name != "none" && history.faults.empty()) gaps.emplace_back("no fault was injected");
+    if (faults.name == "waiters" && history.server.reservations < history.tenures.size() / 4) {
+        gaps.emplace_back("hardly a lock was handed to a waiter");
+    }
+    if (scale.sentinels) judge_failovers(settings, faults, history, checker, gaps);
+    if (scale.cluster) judge_cluster(settings, faults, history, checker, gaps);
+    if (settings.release) {
+        judge_handovers(settings, faults, handovers_of(history.tenures, world.released()), gaps);
     }
     print(settings, faults, history, world.log(), violations.size());
     print(violations, history);
@@ -277,9 +283,22 @@ bool run(const Settings& settings, const FaultClass& faults, const std::string& 
         std::cout << "  again: kunci_campaign --class " << faults.name << " --servers " << settings.servers
                   << " --seconds " << settings.time.count() << " --seed " << settings.seed
                   << (scale.sentinels ? " --acknowledged-by " + std::to_string(scale.acknowledged_by) : "")
-                  << (settings.last_release ? " --last-release\n" : "\n");
+                  << (settings.release ? " --release " + *settings.release : "") << '\n';
+        return Verdict::broken;
     }
-    return violations.empty();
+    for (const std::string& each : gaps) std::cerr << faults.name << ": nothing is proved: " << each << '\n';
+    return gaps.empty() ? Verdict::proved : Verdict::unproved;
+}
+
+/// Returns whether the rules were put to the test, and kept. A slow machine needs longer for the former.
+bool prove(Settings settings, const FaultClass& faults, const std::string& program) {
+    const TimePoint last_start = SteadyClock::now() + std::chrono::minutes{4};
+    Verdict verdict = run(settings, faults, program);
+    while (verdict == Verdict::unproved && SteadyClock::now() < last_start) {
+        settings.time = std::max(2 * settings.time, std::chrono::seconds{1});
+        verdict = run(settings, faults, program);
+    }
+    return verdict == Verdict::proved;
 }
 
 int main_of(std::vector<std::string> arguments) {
@@ -300,7 +319,7 @@ int main_of(std::vector<std::string> arguments) {
                      "|---|---|---|---|---|---|---|---|\n";
     }
     bool sound = true;
-    for (const auto* faults : settings.classes) sound = run(settings, *faults, program) && sound;
+    for (const auto* faults : settings.classes) sound = prove(settings, *faults, program) && sound;
     return sound ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 

@@ -195,7 +195,7 @@ class Checker {
         std::ranges::sort(entered);
         for (std::size_t i = 1; i < entered.size(); ++i) {
             const auto pause =
-                entered[i] - entered[i - 1] - paused(history_, every_process, entered[i - 1], entered[i]);
+                entered[i] - entered[i - 1] - held_up(history_, every_process, entered[i - 1], entered[i]);
             if (pause <= 4 * history_.ttl + history_.longest_stall) continue;
             violate("progress", "nobody got a lock for " + std::to_string(pause / 1'000'000) + " ms");
         }

@@ -56,7 +56,7 @@ class ClusterRule {
         std::int64_t& longest = failover != nullptr ? times_.until_granted : times_.gap;
         longest = std::max(longest, took);
         const std::int64_t limit = failover != nullptr ? failed_master_delay : failover_delay;
-        if (took - paused(history_, tenure.process, from, tenure.entered) <= limit) return;
+        if (took - held_up(history_, tenure.process, from, tenure.entered) <= limit) return;
         violations_.push_back(
             {"gap", name_of(tenure) + " was free, and was granted after " + in_ms(took), tenure.token});
     }
@@ -72,7 +72,7 @@ class ClusterRule {
         const std::int64_t from = tenure.release_begun;
         const auto is_late_refusal = [&](const Sent* each) {
             return each->asked == Asked::release && each->answer.starts_with("TRYAGAIN") &&
-                   each->begun - from - paused(history_, tenure.process, from, each->begun) > failover_delay;
+                   each->begun - from - held_up(history_, tenure.process, from, each->begun) > failover_delay;
         };
         const auto& commands = tokens_.at(tenure.token).commands;
         // What follows a release that was executed only looks for ghosts.
@@ -98,7 +98,7 @@ class ClusterRule {
         const std::int64_t ended = of_token.ended();
         if (key.end != End::expired || ended == 0) return false;
         const std::int64_t gone = by_holders_clock(history_, key.last_expiry);
-        const std::int64_t time = gone - ended - paused(history_, of_token.process(), ended, gone);
+        const std::int64_t time = gone - ended - held_up(history_, of_token.process(), ended, gone);
         if (time <= 2 * history_.operation_timeout) return false;
         const int lock = of_token.held != nullptr ? of_token.held->lock : of_token.commands.front()->lock;
         const std::int64_t made = made_at(history_, key);

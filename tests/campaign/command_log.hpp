@@ -4,7 +4,7 @@
 #include <kunci/kunci.hpp>
 #include <kunci/scripts/fencing_scripts.hpp>
 
-#ifndef KUNCI_TEST_LAST_RELEASE
+#ifndef KUNCI_TEST_27C95EF
 #include <kunci/scripts/queue_scripts.hpp>
 #endif
 
@@ -81,7 +81,7 @@ class RecordingConnection {
         std::map<std::uint64_t, CommandLog*> entries_;  // by tag
     };
 
-#ifndef KUNCI_TEST_LAST_RELEASE
+#ifndef KUNCI_TEST_27C95EF
     class Subscription : public HiredisConnection::Subscription {
       public:
         explicit Subscription(RecordingConnection& to) : HiredisConnection::Subscription{to.connection_} {}
@@ -107,7 +107,7 @@ class RecordingConnection {
         const auto is = [&](const scripts::Script& script) {
             return command[1] == script.sha1 || command[1] == script.text;
         };
-#ifndef KUNCI_TEST_LAST_RELEASE
+#ifndef KUNCI_TEST_27C95EF
         // With the name of a waiter it only leaves the queue.
         if (is(scripts::hand_over))
             return command[5].ends_with(scripts::waiter_suffix) ? Asked::other : Asked::release;
@@ -185,7 +185,7 @@ class RecordingConnection {
 
 static_assert(RecallingConnection<RecordingConnection>);
 static_assert(SubmittingConnection<RecordingConnection>);
-#ifndef KUNCI_TEST_LAST_RELEASE
+#ifndef KUNCI_TEST_27C95EF
 static_assert(FailoverConnection<RecordingConnection>);
 #endif
 

@@ -105,7 +105,7 @@ struct FailoverTimes {
 /// - Any other holder of a lost lock believes in it until its lease ends. The old master neither grants nor
 ///   extends a lease later than `failover_delay` after the switch.
 /// - What the new master has is kept, unless the lease runs out before that master can refresh it.
-/// - Each process gets a lock from the new master within `failover_delay`.
+/// - Each process gets a lock from the new master within `failover_delay`, or later on a slow machine.
 class FailoverRule {
   public:
     FailoverRule(const History& history, const LostLocks& lost, std::vector<Violation>& violations)
@@ -176,7 +176,8 @@ class FailoverRule {
             return;
         }
         times_.until_granted = std::max(times_.until_granted, first->entered - failover.usable);
-        if (!is_late(process, failover.usable, first->entered)) return;
+        const auto lost_time = held_up(history_, process, failover.usable, first->entered);
+        if (first->entered - failover.usable - lost_time <= failover_delay) return;
         violate("granted again", *first,
                 "was the first from a new master, after " + in_ms(first->entered - failover.usable));
     }

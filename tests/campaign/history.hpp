@@ -117,6 +117,13 @@ struct Pause {
     std::int64_t to = 0;
 };
 
+/// More threads wanted to run than the machine has processors.
+struct Overload {
+    std::int64_t from = 0;
+    std::int64_t to = 0;
+    double slowdown = 1;  ///< The threads for each processor.
+};
+
 /// A fault that was injected.
 struct Injected {
     std::string name = {};
@@ -161,6 +168,7 @@ struct History {
     ServerRecord server = {};
     int servers = 1;
     std::vector<Pause> pauses = {};
+    std::vector<Overload> overloads = {};
     std::vector<Injected> faults = {};
     std::vector<int> killed = {};  ///< Processes that were killed.
     ClockRecord server_clock = ClockRecord{};

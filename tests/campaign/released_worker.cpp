@@ -1,4 +1,4 @@
-// The campaign's worker, compiled with the headers of the last release. `kunci_campaign --last-release` starts it.
+// The campaign's worker, compiled with the headers of a release. `kunci_campaign --release` starts it.
 #include "worker_arguments.hpp"
 
 #include <exception>
@@ -9,11 +9,11 @@
 int main(int argc, char** argv) {
     try {
         if (argc < 12 || std::string_view{argv[1]} != "--worker") {
-            throw std::invalid_argument("only kunci_campaign --last-release starts this program");
+            throw std::invalid_argument("only kunci_campaign --release starts this program");
         }
         kunci::campaign::work({argv + 2, argv + argc});
     } catch (const std::exception& e) {
-        std::cerr << "kunci_campaign_released_worker: " << e.what() << '\n';
+        std::cerr << "a released worker of kunci_campaign: " << e.what() << '\n';
         return 2;
     }
 }

@@ -73,6 +73,21 @@ using Tokens = std::map<std::string_view, TokenHistory>;
     return total;
 }
 
+/// How much of that time the process lost because it stood still, or because the machine was slow. Only limits
+/// for progress may use this. A limit on how long a holder believes in its lock must use `paused`.
+[[nodiscard]] inline std::int64_t held_up(const History& history, int process, std::int64_t from,
+                                          std::int64_t to) {
+    std::int64_t total = paused(history, process, from, to);
+    for (const Overload& each : history.overloads) {
+        const std::int64_t begin = std::max(from, each.from);
+        const std::int64_t end = std::min(to, each.to);
+        if (begin >= end) continue;
+        const auto running = std::max<std::int64_t>(0, end - begin - paused(history, process, begin, end));
+        total += running - static_cast<std::int64_t>(static_cast<double>(running) / each.slowdown);
+    }
+    return total;
+}
+
 /// An instant of the server's wall clock, in milliseconds, by the holders' clock.
 [[nodiscard]] inline std::int64_t by_holders_clock(const History& history, std::int64_t wall_ms) {
     return history.server_clock.from_wall(wall_ms * 1'000'000);

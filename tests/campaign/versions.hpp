@@ -16,7 +16,7 @@ struct Handovers {
     std::size_t to_tree = 0;
 };
 
-/// `released`: the processes that ran the last release. All others ran the tree.
+/// `released`: the processes that ran the release. All others ran the tree.
 [[nodiscard]] inline Handovers handovers_of(std::vector<Tenure> tenures, const std::set<int>& released) {
     std::ranges::sort(tenures, {}, &Tenure::entered);
     Handovers handovers;

@@ -31,8 +31,8 @@
 
 namespace kunci::campaign {
 
-// This file is also compiled with the headers of the last release. What only the tree can do needs a switch like this one.
-#ifdef KUNCI_TEST_LAST_RELEASE
+// This file is also compiled with the headers of releases. What one of them lacks needs a switch like this one.
+#ifdef KUNCI_TEST_27C95EF
 inline constexpr bool forks_beside_guards = false;  // that release does not stop a guard's token in the child
 #else
 inline constexpr bool forks_beside_guards = test::children_can_have_threads;
@@ -86,7 +86,7 @@ class Worker {
 
     [[nodiscard]] std::shared_ptr<LockOperations> make_locks() const {
         HiredisOptions how{.min_uptime = settings_.min_uptime};
-#ifndef KUNCI_TEST_LAST_RELEASE
+#ifndef KUNCI_TEST_27C95EF
         how.acknowledged_by = settings_.acknowledged_by;
 #endif
         std::vector<RecordingConnection> connections;

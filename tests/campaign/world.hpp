@@ -6,6 +6,7 @@
 
 #include "clock_record.hpp"
 #include "history.hpp"
+#include "load_watch.hpp"
 #include "log.hpp"
 #include "recorded_cluster.hpp"
 #include "server_record.hpp"
@@ -47,7 +48,7 @@ struct Scale {
 /// The programs that workers run.
 struct Programs {
     std::string tree;
-    std::string last_release = {};  ///< For every second seat. If it is empty, all run the tree.
+    std::string release = {};  ///< For every second seat. If it is empty, all run the tree.
 };
 
 /// What faults are injected into: a server, or several that make a quorum, and worker processes that reach each of them
@@ -87,7 +88,7 @@ class World {
     [[nodiscard]] std::size_t seats() const { return seats_.size(); }
     [[nodiscard]] const Scale& scale() const { return scale_; }
     [[nodiscard]] Log& log() const { return *log_; }
-    /// The numbers of the processes that run the last release, or ran it.
+    /// The numbers of the processes that run the release, or ran it.
     [[nodiscard]] const std::set<int>& released() const { return released_; }
 
     /// Kills a server, and starts it again without its data. Returns when it has a vote again.
@@ -156,6 +157,7 @@ class World {
         }
         if (log_->is_full()) broken_.push_back("the log is full: what is not in it is not checked");
         history.server_clock = clock_watch_.end();
+        history.overloads = load_watch_.end();
         history.without_turn = broken_;
         history.needless_errors = log_->needless_errors;
         for (const auto& seat : seats_) note_turns(seat.number, history);
@@ -205,9 +207,9 @@ class World {
 
     void start_worker(std::size_t seat) {
         const int number = next_number_++;
-        const bool is_released = seat % 2 == 1 && !programs_.last_release.empty();
+        const bool is_released = seat % 2 == 1 && !programs_.release.empty();
         if (is_released) released_.insert(number);
-        std::vector<std::string> arguments{is_released ? programs_.last_release : programs_.tree,
+        std::vector<std::string> arguments{is_released ? programs_.release : programs_.tree,
                                            "--worker",
                                            log_path_,
                                            std::to_string(number),
@@ -261,6 +263,7 @@ class World {
     std::set<int> released_;
     std::vector<std::string> broken_;
     ClockWatch clock_watch_;
+    LoadWatch load_watch_;
 };
 
 }  // namespace kunci::campaign

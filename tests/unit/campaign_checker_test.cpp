@@ -315,6 +315,24 @@ TEST(CampaignChecker, finds_that_nobody_got_a_lock_though_most_servers_were_ther
     EXPECT_EQ(broken(history), Rules{}) << "the only one may be away";
 }
 
+TEST(CampaignChecker, gives_a_slow_machine_more_time_for_progress) {
+    auto history = sound_history_of_three();
+    history.tenures[0].entered -= 1600 * ms;
+    history.overloads = {{0, 400 * ms, 1.1}};
+    EXPECT_EQ(broken(history), Rules{"progress"});
+    history.overloads = {{0, 400 * ms, 2}};
+    EXPECT_EQ(broken(history), Rules{});
+    history.pauses = {{every_process, 0, 100 * ms}};
+    EXPECT_EQ(held_up(history, 0, 0, 1000 * ms), 250 * ms) << "a pause in a slow time counts once";
+}
+
+TEST(CampaignChecker, finds_two_holders_however_slow_the_machine_was) {
+    auto history = sound_history_of_three();
+    history.overloads = {{0, 10'000 * ms, 1000}};
+    history.tenures[1].entered = history.tenures[0].last_held;
+    EXPECT_EQ(broken(history), Rules{"exclusion"});
+}
+
 TEST(CampaignChecker, lets_a_client_take_away_what_it_has_lost) {
     for (auto history : {sound_history(), sound_history_of_three()}) {
         for (ServerTenure& each : history.server.tenures) each.end = End::deleted;
