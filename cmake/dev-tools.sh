@@ -47,6 +47,7 @@ missing_check_tools() { # of the checks of scripts, documents and packages
     has_command dpkg-shlibdeps || echo dpkg-dev
     has_command shellcheck || echo shellcheck
     has_command mandoc || echo mandoc
+    has_command git || echo git
     has_command patch || echo patch # applies the mutants
 }
 missing_measuring_tools() { # of the benchmarks, which also run without
@@ -89,6 +90,16 @@ require_version() {
     [ "$(printf '%s\n%s\n' "$2" "$3" | sort -V | head -n 1)" = "$2" ] ||
         die "$1 $2 or newer is needed, this is $3"
 }
+
+# use_ccache ROOT: for the builds that follow, if there is ccache. Clones share their objects, whatever their ROOT.
+use_ccache() {
+    has_command ccache || return 0
+    export CMAKE_CXX_COMPILER_LAUNCHER=ccache CCACHE_BASEDIR=$1 CCACHE_NOHASHDIR=1
+    export CCACHE_DEPEND=1 CCACHE_SLOPPINESS=include_file_mtime,include_file_ctime
+}
+
+# count_skipped LOG: by the log of ctest, whose summary counts them as passed.
+count_skipped() { grep -cE '^\s.* \((Skipped|Disabled)\)' "$1" || true; }
 
 # count_tests LOG: prints how many tests failed and how many ran, by the log of ctest; "0 0" if it has no summary.
 count_tests() {

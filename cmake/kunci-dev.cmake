@@ -2,6 +2,19 @@
 
 set(KUNCI_SANITIZE "" CACHE STRING "Sanitizer of the tests: empty, address (with undefined behaviour), thread")
 set_property(CACHE KUNCI_SANITIZE PROPERTY STRINGS "" address thread)
+option(KUNCI_BRIEF_TESTS "Shorten the tests that repeat one thing: campaigns, seeds and rounds" OFF)
+
+# kunci_check_arguments(<keyword>...): after cmake_parse_arguments(arg), an error for an unknown word or a missing keyword.
+function(kunci_check_arguments)
+    if(DEFINED arg_UNPARSED_ARGUMENTS)
+        message(SEND_ERROR "kunci: unknown words: ${arg_UNPARSED_ARGUMENTS}")
+    endif()
+    foreach(keyword IN LISTS ARGN)
+        if(NOT DEFINED arg_${keyword})
+            message(SEND_ERROR "kunci: ${keyword} is missing or empty")
+        endif()
+    endforeach()
+endfunction()
 
 # An error if the files of a list are not exactly those on disk: a file that nobody builds looks tested.
 # kunci_check_list(<folder> <pattern> <file>...), the files relative to the folder.
@@ -27,6 +40,8 @@ include("${CMAKE_CURRENT_LIST_DIR}/kunci-find-asio.cmake")
 # The flags of everything that is compiled here, as a target to link privately.
 add_library(kunci_dev_settings INTERFACE)
 target_compile_options(kunci_dev_settings INTERFACE -UNDEBUG)  # a test's assert() is there to be evaluated
+# g++ then collects no garbage below 1 GB, which saves a tenth of its time.
+target_compile_options(kunci_dev_settings INTERFACE $<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=1048576>)
 if(KUNCI_SANITIZE STREQUAL "address")
     set(kunci_sanitizers -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer)
 elseif(KUNCI_SANITIZE STREQUAL "thread")
@@ -109,6 +124,7 @@ set(KUNCI_HANG_LIMIT 600)
 # REDIS: gives it a server of its own, whose URL is added as the last argument.
 function(kunci_add_test name)
     cmake_parse_arguments(PARSE_ARGV 1 arg "REDIS" "LABEL" "COMMAND")
+    kunci_check_arguments(LABEL COMMAND)
     if(arg_REDIS)
         set(with_redis bash "${PROJECT_SOURCE_DIR}/cmake/with-redis.sh")
     endif()

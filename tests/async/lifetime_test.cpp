@@ -57,8 +57,9 @@ TEST_F(AsyncLifetime, the_loop_ends_right_after_the_last_release) {
     }
     report("longest run after a release", std::ranges::max(plain));
     report("longest run after a wait and a release", std::ranges::max(subscribed));
-    EXPECT_LT(std::ranges::min(plain), 10ms + standstill);
-    EXPECT_LT(std::ranges::min(subscribed), 10ms + standstill);
+    // A timer that was left behind would keep it for seconds.
+    EXPECT_LT(std::ranges::min(plain), slack);
+    EXPECT_LT(std::ranges::min(subscribed), slack);
 }
 
 TEST_F(AsyncLifetime, no_thread_stays_while_a_client_holds_and_waits) {

@@ -1,12 +1,19 @@
 # The benchmarks. As tests they only have to run: what they measure, tests/benchmark/run prints.
 add_custom_target(kunci_benchmarks)
-foreach(name async cluster distance failover handoff held idle lone quorum release threads)
+set(benchmarks async cluster distance failover handoff held idle lone quorum release threads)
+if(TARGET kunci_command)
+    list(APPEND benchmarks command)
+endif()
+foreach(name IN LISTS benchmarks)
     kunci_add_program(kunci_benchmark_${name} 20 benchmark/${name}.cpp)
     add_dependencies(kunci_benchmarks kunci_benchmark_${name})
     kunci_add_test(benchmark.${name} LABEL benchmark COMMAND kunci_benchmark_${name} --quick)
 endforeach()
 
 target_link_libraries(kunci_benchmark_async PRIVATE kunci_asio)
+if(TARGET kunci_command)
+    kunci_needs(kunci_benchmark_command KUNCI_COMMAND kunci_command)
+endif()
 
 kunci_add_program(kunci_cycles 20 benchmark/cycles.cpp)
 kunci_needs(kunci_benchmark_lone KUNCI_CYCLES kunci_cycles)

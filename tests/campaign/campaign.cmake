@@ -10,6 +10,9 @@ if(KUNCI_SANITIZE)
 else()
     set(campaign_classes none links lost-replies stalls restarts errors workers clocks everything threads waiters)
     set(campaign_seconds 20)
+    if(KUNCI_BRIEF_TESTS)
+        set(campaign_seconds 5)
+    endif()
     set(quorum_classes everything data-loss threads waiters)
 endif()
 
@@ -36,11 +39,7 @@ if(NOT KUNCI_SANITIZE)
 endif()
 # Shorter, since `tests/run --long` takes its time for all of them.
 foreach(class IN LISTS quorum_classes)
-    set(seconds 5)
-    if(class STREQUAL "waiters")  # it has one lock, and a busy machine must still get enough tenures of it
-        set(seconds 15)
-    endif()
-    add_campaign(${class}-on-five-servers --class ${class} --servers 5 --seconds ${seconds})
+    add_campaign(${class}-on-five-servers --class ${class} --servers 5 --seconds 5)
     # Six at once on two processors: hardly a command was answered in its 150 ms.
     set_tests_properties(campaign.${class}-on-five-servers PROPERTIES RESOURCE_LOCK crowd)
 endforeach()

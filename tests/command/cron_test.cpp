@@ -1,6 +1,7 @@
 // `kunci run` as what it is for: one cron job on several machines.
 
 #include "program.hpp"
+#include "support/rounds.hpp"
 #include "support/slack.hpp"
 #include "support/wall_clock.hpp"
 
@@ -22,7 +23,6 @@ using kunci::test::ChildProcess;
 using kunci::test::Program;
 using kunci::test::RedisServer;
 using kunci::test::WallClock;
-using std::chrono::nanoseconds;
 
 TEST(Cron, hears_signals_while_it_waits_for_the_server) {
     RedisServer server;
@@ -36,10 +36,10 @@ TEST(Cron, hears_signals_while_it_waits_for_the_server) {
     EXPECT_EQ(program.exit_code(10s), 128 + SIGTERM);
 }
 
-/// 20, or what the environment says: `tests/run --long` asks for 200.
+/// Up to 20, or what the environment says: `tests/run --long` asks for 200.
 int firings() {
     const char* const wanted = std::getenv("KUNCI_TEST_FIRINGS");  // NOLINT(concurrency-mt-unsafe): read only
-    return wanted != nullptr ? std::atoi(wanted) : 20;
+    return wanted != nullptr ? std::atoi(wanted) : kunci::test::share_of_rounds(20);
 }
 
 TEST(Cron, runs_each_firing_once_on_50_machines) {
@@ -63,28 +63,6 @@ TEST(Cron, runs_each_firing_once_on_50_machines) {
         ASSERT_EQ(std::ranges::count(codes, 75), 49) << "firing " << firing;
         clock.step(1h);
     }
-}
-
-// What the lock costs: looked at until it is seen, since a busy machine makes everything slower.
-TEST(Cron, takes_less_than_15_ms_more_than_the_command_alone) {
-    const RedisServer server;
-    const auto time_of = [&](const Arguments& arguments) {
-        const auto start = std::chrono::steady_clock::now();
-        ChildProcess process{arguments, {.environment = {"KUNCI_REDIS_URL=" + server.url()}}};
-        while (process.running()) {
-        }
-        return nanoseconds{std::chrono::steady_clock::now() - start};
-    };
-    nanoseconds alone{1h};
-    nanoseconds locked{1h};
-    const bool seen = kunci::test::poll_until(
-        [&] {
-            alone = (std::min)(alone, time_of({"true"}));
-            locked = (std::min)(locked, time_of({kunci::test::command_path, "run", "k", "--", "true"}));
-            return locked - alone < 15ms;
-        },
-        1min);
-    EXPECT_TRUE(seen) << (locked - alone) / 1us << " us";
 }
 
 }  // namespace

@@ -1,5 +1,6 @@
 // No reply of a server may end `kunci doctor` with anything but findings.
 #include "fixtures.hpp"
+#include "support/rounds.hpp"
 #include "support/stand_in.hpp"
 
 #include <gtest/gtest.h>
@@ -122,7 +123,7 @@ void assert_only_findings(const Result& result, const char* first_check) {
 TEST(Doctor, ends_with_findings_whatever_the_server_answers) {
     RandomReplies replies;
     const StandIn server{[&](const std::string& request) { return replies.to(request); }};
-    for (int round = 0; round < 150; ++round)
+    for (int round = 0; round < kunci::test::share_of_rounds(150); ++round)
         ASSERT_NO_FATAL_FAILURE(assert_only_findings(kunci_on(server.url(), {"doctor"}), " reachable "));
 }
 
@@ -134,7 +135,7 @@ TEST(Doctor, ends_with_findings_whatever_a_cluster_answers) {
     // A short timeout, because a trial lock may wait that long for a usable table.
     const Arguments doctor{"doctor", "--operation-timeout", "200ms"};
     const std::string url = "redis+cluster://127.0.0.1:" + std::to_string(node.port());
-    for (int round = 0; round < 60; ++round)
+    for (int round = 0; round < kunci::test::share_of_rounds(60); ++round)
         ASSERT_NO_FATAL_FAILURE(assert_only_findings(result_of(Program{doctor, {.url = url}}), " slots "));
 }
 

@@ -1,6 +1,7 @@
 // `kunci run --once-per`: one run in each period, whatever clocks, machines and servers do.
 #include "fixtures.hpp"
 #include "program.hpp"
+#include "support/rounds.hpp"
 #include "support/stand_in.hpp"
 #include "support/temporary_directory.hpp"
 #include "support/wall_clock.hpp"
@@ -246,7 +247,7 @@ TEST_F(OncePer, survives_records_with_random_damage) {
     std::mt19937 random{44};
     const std::vector<std::string> keys{"lock:job@last-run", "history:{lock:job}"};
     const std::vector<std::string> good{server.cli({"GET", keys[0]}), server.cli({"GET", keys[1]})};
-    for (int round = 0; round < 40; ++round) {
+    for (int round = 0; round < kunci::test::share_of_rounds(40); ++round) {
         std::string shown;
         for (std::size_t i = 0; i < keys.size(); ++i) {
             std::string text = good[i];

@@ -423,6 +423,9 @@ TEST(Supervision, reaps_the_orphans_of_the_command) {
 
 // hashicorp/consul#1503
 TEST(Supervision, is_fit_for_the_first_process_of_a_container) {
+    Program trial{{"--user", "--map-root-user", "--pid", "--fork", "--mount-proc", "true"},
+                  {.program = "unshare"}};
+    if (trial.exit_code() != 0) GTEST_SKIP() << "no namespaces here: " << trial.err();
     const RedisServer server;
     const std::string command =
         "for i in $(seq 50); do (sleep 0.01 &) ; done; while ps -e -o stat= | grep -q ^Z; do sleep 0.01; "
@@ -430,9 +433,7 @@ TEST(Supervision, is_fit_for_the_first_process_of_a_container) {
     Program program{{"--user", "--map-root-user", "--pid", "--fork", "--mount-proc",
                      kunci::test::command_path, "run", "k", "--", "sh", "-c", command},
                     {.url = server.url(), .program = "unshare"}};
-    const int code = program.exit_code();
-    if (program.err().starts_with("unshare")) GTEST_SKIP() << "no namespaces here: " << program.err();
-    EXPECT_EQ(code, 5) << program.err();
+    EXPECT_EQ(program.exit_code(), 5) << program.err();
 }
 
 /// `kunci run` where /proc tells less than usual. It gets namespaces of its own, so that mounts touch nobody else.

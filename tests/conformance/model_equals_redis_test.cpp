@@ -8,6 +8,7 @@
 #include "error_words.hpp"
 #include "support/raw_client.hpp"
 #include "support/redis_server.hpp"
+#include "support/rounds.hpp"
 
 #include <gtest/gtest.h>
 
@@ -394,7 +395,7 @@ TEST(ModelRedis, answers_random_commands_as_a_real_server_does) {
     const kunci::test::RedisServer server;
     kunci::test::RawClient redis = server.control();
     const Age age = age_of(server);
-    for (std::uint64_t seed = 1; seed <= sequences; ++seed) {
+    for (std::uint64_t seed = 1; seed <= kunci::test::share_of_rounds(sequences); ++seed) {
         const std::optional<std::string> difference = Duel{redis, age, seed}.first_difference();
         ASSERT_FALSE(difference) << "seed " << seed << '\n' << *difference;
     }

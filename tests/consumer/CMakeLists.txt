@@ -37,7 +37,8 @@ function(kunci_add_refusal name folder expected)
         -G "${CMAKE_GENERATOR}" -DCMAKE_CXX_COMPILER=${CMAKE_CXX_COMPILER} ${ARGN})
     kunci_consumer_properties(consumer.${name})
     string(REPLACE " " "[ \n]+" expected "${expected}")  # CMake breaks long lines
-    set_tests_properties(consumer.${name} PROPERTIES PASS_REGULAR_EXPRESSION "${expected}")
+    set_tests_properties(consumer.${name} PROPERTIES PASS_REGULAR_EXPRESSION "${expected}"
+        FAIL_REGULAR_EXPRESSION "Build files have been written")  # ctest ignores the exit code here
 endfunction()
 
 kunci_add_consumer(find_package_core -DCMAKE_PREFIX_PATH=${prefix})

@@ -4,6 +4,7 @@
 #include "support/locks_on_redis.hpp"
 #include "support/monitor.hpp"
 #include "support/recording_observer.hpp"
+#include "support/rounds.hpp"
 #include "support/server_faults.hpp"
 #include "support/wall_clock.hpp"
 
@@ -31,6 +32,7 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr std::string_view counter = "fence:{lock:k}";
+const auto enough_tenures = share_of_rounds<std::size_t>(10'000);
 
 /// The tokens of a lock in the order in which it was held; each holder adds its own.
 class Tenures {
@@ -70,27 +72,27 @@ void take_turns(LockOperations& locks, Tenures& tenures, std::size_t enough, Tim
     }
 }
 
-TEST(Fencing, tokens_of_ten_thousand_tenures_rise_on_one_server) {
+TEST(Fencing, tokens_of_thousands_of_tenures_rise_on_one_server) {
     RedisServer server;
     Tenures tenures;
     std::vector<std::jthread> holders;
     for (int i = 0; i < 2; ++i) {
         holders.emplace_back([&] {
             auto locks = client(server);
-            take_turns(locks, tenures, 10'000, 100ms);
+            take_turns(locks, tenures, enough_tenures, 100ms);
         });
     }
     const auto are_done = [&](std::size_t count) {
         return [&tenures, count] { return tenures.count() >= count; };
     };
-    ASSERT_TRUE(poll_until(are_done(5'000), 300s));
+    ASSERT_TRUE(poll_until(are_done(enough_tenures / 2), 300s));
     server.command({"DEL", counter});
     holders.clear();
     EXPECT_EQ(tenures.first_fall(), "");
 }
 
 // A minority of the servers loses all of its data, the counters included, again and again.
-TEST(Fencing, tokens_of_ten_thousand_tenures_rise_on_a_quorum) {
+TEST(Fencing, tokens_of_thousands_of_tenures_rise_on_a_quorum) {
     std::array<RedisServer, 3> servers;
     const auto new_client = [&servers] {
         std::vector<HiredisConnection> connections;
@@ -105,11 +107,11 @@ TEST(Fencing, tokens_of_ten_thousand_tenures_rise_on_a_quorum) {
     for (int i = 0; i < 2; ++i) {
         holders.emplace_back([&] {
             auto locks = new_client();
-            take_turns(locks, tenures, 10'000, 500ms);
+            take_turns(locks, tenures, enough_tenures, 500ms);
         });
     }
     std::size_t restarts = 0;
-    while (tenures.count() < 10'000) {
+    while (tenures.count() < enough_tenures) {
         servers[restarts++ % 3].restart();
         let_pass(2s);  // until it has a vote again: one more would be a majority
     }

@@ -3,6 +3,7 @@
 #include "support/locks_on_redis.hpp"
 #include "support/process_facts.hpp"
 #include "support/recording_observer.hpp"
+#include "support/rounds.hpp"
 #include "support/server_faults.hpp"
 #include "support/troubles.hpp"
 
@@ -277,11 +278,11 @@ TEST(Redlock, leaves_nothing_where_somebody_else_has_a_quorum) {
 
 // antirez/redlock-rb#3
 TEST(Redlock, is_got_by_one_of_eight_who_ask_at_once) {
-    constexpr std::size_t rounds = 3;
+    const auto rounds = share_of_rounds<std::size_t>(3);
     Servers<5> servers;
     std::vector<Quorum> clients;
     for (int i = 0; i < 8; ++i) clients.push_back(servers.client());
-    std::array<std::atomic<int>, rounds> winners{};
+    std::vector<std::atomic<int>> winners(rounds);
     std::barrier together{8};
     {
         std::vector<std::jthread> contenders;

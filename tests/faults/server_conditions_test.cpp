@@ -6,6 +6,7 @@
 #include "support/process_facts.hpp"
 #include "support/recording_observer.hpp"
 #include "support/reserved_port.hpp"
+#include "support/rounds.hpp"
 #include "support/server_faults.hpp"
 
 #include <gtest/gtest.h>
@@ -37,7 +38,7 @@ TEST(ServerConditions, forgotten_scripts_are_sent_again_in_every_operation) {
     auto locks = client(server, {.observer = &observer});
     auto others = client(server);
     // Each acquire waits: the last release may have reserved the lock for a waiter that was still leaving.
-    for (int i = 0; i < 100; ++i) {
+    for (int i = 0; i < share_of_rounds(100); ++i) {
         auto token = locks.acquire("k", {.ttl = 30s, .wait_timeout = 20s});
         forget_scripts(server);
         ASSERT_TRUE(locks.refresh(token, 60s));

@@ -68,17 +68,17 @@ class FiveLinks : public ::testing::Test {
 
 TEST_F(FiveLinks, are_asked_at_once) {
     connect_all();
-    for (auto& relay : relays_) relay.delay(Way::to_client, 50ms, 50ms);
-    Duration shortest = 1h;
-    for (int round = 0; round < 5; ++round) {
-        Calls calls;
-        shortest = std::min(shortest, time_of([&] {
-                                ask_all(calls, 10s);
-                                for (std::size_t i = 0; i < count; ++i)
-                                    EXPECT_EQ(told(calls.next(within(10s))), "PONG");
-                            }));
-    }
-    EXPECT_LT(shortest, 100ms + standstill) << "one after the other takes 250 ms";
+    for (auto& relay : relays_) relay.hold(Way::to_client);
+    const std::size_t before = server_.executed("ping");
+    Calls calls;
+    ask_all(calls, 60s);
+    const auto all_are_asked = [&] {
+        EXPECT_FALSE(calls.next(within(1ms))) << "the replies are held back";
+        return server_.executed("ping") >= before + count;
+    };
+    EXPECT_TRUE(poll_until(all_are_asked, 20s));
+    for (auto& relay : relays_) relay.heal();
+    for (std::size_t i = 0; i < count; ++i) EXPECT_EQ(told(calls.next(within(10s))), "PONG");
 }
 
 TEST_F(FiveLinks, hold_each_other_up_neither_connected_nor_not) {

@@ -5,6 +5,8 @@ kunci_optimise(kunci_simulate)
 function(add_simulation name schedules)
     if(KUNCI_SANITIZE)
         math(EXPR schedules "${schedules} / 50")
+    elseif(KUNCI_BRIEF_TESTS)
+        math(EXPR schedules "(${schedules} + 4) / 5")
     endif()
     kunci_add_test(simulation.${name} LABEL search
         COMMAND kunci_simulate --schedules ${schedules} ${ARGN})

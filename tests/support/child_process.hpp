@@ -35,13 +35,14 @@ namespace kunci::test {
 /// Asks `done` again every millisecond, for what the system offers no event for; false if `longest_wait` passed
 /// first.
 template <typename Predicate>
-bool poll_until(Predicate done, const Patience& longest_wait) {
+bool poll_until(Predicate done, const Patience& longest_wait,
+                std::chrono::milliseconds pause = std::chrono::milliseconds{1}) {
     const auto start = std::chrono::steady_clock::now();
     while (true) {
         const bool last = std::chrono::steady_clock::now() - start >= longest_wait.now();
         if (done()) return true;
         if (last) return false;
-        ::poll(nullptr, 0, 1);
+        ::poll(nullptr, 0, static_cast<int>(pause.count()));
     }
 }
 

@@ -156,13 +156,17 @@ class Cluster {
     /// Waits until all nodes agree on every slot and role, and the replicas are in sync. REQUIRES: all are up.
     void await_healthy() const {
         detail::require_soon("all nodes agree", [&] {
-            if (poll_until([&] { return all_agree(); }, std::chrono::milliseconds{200})) return true;
+            if (poll_until([&] { return all_agree(); }, std::chrono::milliseconds{200}, detail::unhurried))
+                return true;
             let_all_meet();
             return false;
         });
-        detail::require_soon("all nodes serve keys", [&] {
-            return std::ranges::all_of(nodes_, [](const auto& each) { return each->sees_no_trouble(); });
-        });
+        detail::require_soon(
+            "all nodes serve keys",
+            [&] {
+                return std::ranges::all_of(nodes_, [](const auto& each) { return each->sees_no_trouble(); });
+            },
+            detail::unhurried);
         await_sync();
     }
 

@@ -72,9 +72,7 @@ class RedisServer {
 
     RedisServer(const RedisServer&) = delete;
     RedisServer& operator=(const RedisServer&) = delete;
-    ~RedisServer() {
-        if (process_) process_->terminate();
-    }
+    ~RedisServer() = default;  // kills it: SIGTERM would wait for its next tick, and for its replicas
 
     /// Where it keeps its files.
     [[nodiscard]] std::string directory() const { return directory_.path(); }

@@ -26,10 +26,15 @@ namespace kunci::test {
 
 namespace detail {
 
+/// The pause of a wait that lasts for seconds, asks many servers, and whose end is not timed.
+inline constexpr std::chrono::milliseconds unhurried{20};
+
 /// Throws if `condition` does not come true.
 template <typename Condition>
-void require_soon(const std::string& what, Condition condition) {
-    if (!poll_until(condition, std::chrono::seconds{40})) throw std::runtime_error("not in time: " + what);
+void require_soon(const std::string& what, Condition condition,
+                  std::chrono::milliseconds pause = std::chrono::milliseconds{1}) {
+    if (!poll_until(condition, std::chrono::seconds{40}, pause))
+        throw std::runtime_error("not in time: " + what);
 }
 
 }  // namespace detail
@@ -213,10 +218,13 @@ class SentinelGroup {
     /// Waits until each sentinel knows both replicas and both other sentinels. REQUIRES: all are running.
     void await_ready() const {
         for (const Sentinel& each : sentinels_) {
-            detail::require_soon("the sentinels know the group", [&] {
-                return each.healthy("REPLICAS", name) == size - 1 &&
-                       each.healthy("SENTINELS", name) == size - 1;
-            });
+            detail::require_soon(
+                "the sentinels know the group",
+                [&] {
+                    return each.healthy("REPLICAS", name) == size - 1 &&
+                           each.healthy("SENTINELS", name) == size - 1;
+                },
+                detail::unhurried);
         }
     }
 

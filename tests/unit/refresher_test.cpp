@@ -5,6 +5,7 @@
 
 #include "support/process_facts.hpp"
 #include "support/recording_observer.hpp"
+#include "support/rounds.hpp"
 
 #include <gtest/gtest.h>
 #include <sys/types.h>
@@ -185,7 +186,7 @@ class RefresherTest : public testing::Test {
 };
 
 TEST_F(RefresherTest, keeps_many_locks_alive_on_one_thread) {
-    constexpr std::size_t count = 1000;
+    const auto count = kunci::test::share_of_rounds<std::size_t>(1000);
     auto locks = this->locks();
     const auto first = locks.lock("first", {.ttl = 3s});
     ASSERT_TRUE(clock_.await_sleepers(2));

@@ -9,6 +9,8 @@ function(kunci_add_program_for file)
     kunci_add_program(${target} 20 "tests/${file}")
     target_link_libraries(${target} PRIVATE GTest::gtest GTest::gtest_main)
     target_compile_definitions(${target} PRIVATE "$<TARGET_PROPERTY:${suite},COMPILE_DEFINITIONS>")
+    # Those macros are paths from the folder of the suites.
+    set_target_properties(${target} PROPERTIES RUNTIME_OUTPUT_DIRECTORY "${PROJECT_BINARY_DIR}/tests")
     get_target_property(helpers ${suite} MANUALLY_ADDED_DEPENDENCIES)
     if(helpers)
         add_dependencies(${target} ${helpers})
