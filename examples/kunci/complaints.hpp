@@ -63,9 +63,9 @@ namespace kunci::command {
     const Moment now = this_moment();
     History history = lock.history;
     const std::optional<History::Holder> known = lock.recorded_holder();
-    History::Holder holder =
-        known.value_or(History::Holder{scripts::holder_digest(lock.value.value_or("")), now});
+    History::Holder holder{scripts::holder_digest(lock.value.value_or("")), now};
     if (known) {
+        holder = *known;
         // Less than a day, so that each firing of a daily job reports.
         const bool is_reported = holder.reported_at && now - *holder.reported_at < std::chrono::hours{22};
         if (holder.leads || is_reported || now - holder.since <= longest_tenure(history, options))
