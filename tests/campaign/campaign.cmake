@@ -39,7 +39,11 @@ if(NOT KUNCI_SANITIZE)
 endif()
 # Shorter, since `tests/run --long` takes its time for all of them.
 foreach(class IN LISTS quorum_classes)
-    add_campaign(${class}-on-five-servers --class ${class} --servers 5 --seconds 5)
+    set(seconds 5)
+    if(class STREQUAL "waiters" AND NOT KUNCI_BRIEF_TESTS)  # it has only one lock
+        set(seconds 15)
+    endif()
+    add_campaign(${class}-on-five-servers --class ${class} --servers 5 --seconds ${seconds})
     # Six at once on two processors: hardly a command was answered in its 150 ms.
     set_tests_properties(campaign.${class}-on-five-servers PROPERTIES RESOURCE_LOCK crowd)
 endforeach()

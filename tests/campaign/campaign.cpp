@@ -44,6 +44,7 @@ rules. If none has proved anything after four minutes, the campaign fails.
 
 With --release 27c95ef or c5b4313, every second process runs that release of kunci instead of this tree. That needs the
 target kunci_released_workers, built with g++ and without a sanitizer, in a clone that has the history.
+--last-release means --release c5b4313.
 
 The class failover has a master, two replicas and three sentinels. With --acknowledged-by 1, its locks count only
 once a replica has them. The class cluster has three masters with a replica each. It runs until each kind of
@@ -97,6 +98,8 @@ Settings parse(const std::vector<std::string>& arguments) {
             settings.acknowledged_by = static_cast<int>(test::number_of(value()));
         } else if (arguments[i] == "--release") {
             settings.release = value();
+        } else if (arguments[i] == "--last-release") {
+            settings.release = "c5b4313";
         } else if (arguments[i] == "--markdown") {
             settings.markdown = true;
         } else {

@@ -98,7 +98,7 @@ class ClusterRule {
         const std::int64_t ended = of_token.ended();
         if (key.end != End::expired || ended == 0) return false;
         const std::int64_t gone = by_holders_clock(history_, key.last_expiry);
-        const std::int64_t time = gone - ended - held_up(history_, of_token.process(), ended, gone);
+        const std::int64_t time = gone - ended - paused(history_, of_token.process(), ended, gone);
         if (time <= 2 * history_.operation_timeout) return false;
         const int lock = of_token.held != nullptr ? of_token.held->lock : of_token.commands.front()->lock;
         const std::int64_t made = made_at(history_, key);

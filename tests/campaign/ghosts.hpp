@@ -16,7 +16,7 @@ namespace kunci::campaign {
 /// The rule for keys that nobody holds: a command without an answer may be executed when its tenure has ended, and make
 /// the key again. That is no fault, but its client has to take such a ghost away soon.
 ///
-/// Soon is within two operation timeouts, longer only by as much as the process was held up meanwhile.
+/// Soon is within two operation timeouts, longer only by as much as the process or the machine stood still meanwhile.
 /// Whether that was so is judged by the server's record: the ghost was deleted, and not left to expire. It may be left
 /// to expire if its client asked for an end in time and could not get through, or was answered with an error; if the
 /// client was killed, or destroyed its locks; or if the ghost came more than one TTL after the end of its tenure.
@@ -58,7 +58,7 @@ class GhostRule {
         const std::int64_t seen = std::max(made_at(history_, key), of_token.ended());
         const std::int64_t gone = by_holders_clock(history_, key.last_expiry);
         const std::int64_t soon =
-            seen + 2 * history_.operation_timeout + held_up(history_, process, seen, seen + history_.ttl);
+            seen + 2 * history_.operation_timeout + paused(history_, process, seen, seen + history_.ttl);
         if (gone <= soon || seen > of_token.ended() + history_.ttl) return true;
         const auto ended = history_.clients_ended.find(process);
         if (ended != history_.clients_ended.end() && ended->second <= soon) return true;
