@@ -1,5 +1,4 @@
-# clang-format over all sources; clang-tidy over the library, as the programs that instantiate it show it. The
-# test suites are left out: the frameworks' macros make each of them take a minute.
+# clang-format and clang-tidy over all sources. clang-tidy sees the library in the programs that instantiate it.
 
 find_program(KUNCI_CLANG_FORMAT clang-format REQUIRED)
 find_program(KUNCI_CLANG_TIDY clang-tidy REQUIRED)
@@ -11,26 +10,75 @@ file(GLOB_RECURSE formatted CONFIGURE_DEPENDS
 list(FILTER formatted EXCLUDE REGEX "/tests/usage/")  # given from outside, to be compiled unchanged
 kunci_add_test(lint.clang_format LABEL lint COMMAND "${KUNCI_CLANG_FORMAT}" --dry-run -Werror ${formatted})
 
+# kunci_add_tidy(<unit> <kind> <option>...). tests/landing/lint-tests chooses among these tests by their kind:
+#   engine   all checks, on paths through the library that no other unit shows
+#   program  all checks
+#   test     fewer checks, and only for the files in tests/
+set(tidy_list "${PROJECT_BINARY_DIR}/tidied.txt")
+file(WRITE "${tidy_list}" "")
+function(kunci_add_tidy unit kind)
+    cmake_path(RELATIVE_PATH unit BASE_DIRECTORY "${PROJECT_SOURCE_DIR}" OUTPUT_VARIABLE name)
+    kunci_add_test(lint.clang_tidy.${name} LABEL lint
+        COMMAND bash "${PROJECT_SOURCE_DIR}/cmake/cached-tidy.sh" "${KUNCI_CLANG_TIDY}" "${PROJECT_BINARY_DIR}" "${unit}" ${ARGN})
+    file(APPEND "${tidy_list}" "${unit}\t${kind}\tlint.clang_tidy.${name}\n")
+endfunction()
+
+# ---- the library, the examples and the command ----
+
 file(GLOB_RECURSE tidied CONFIGURE_DEPENDS RELATIVE "${PROJECT_SOURCE_DIR}" "${PROJECT_SOURCE_DIR}/examples/*.cpp")
-# Asio is slow to analyse, and 18 shows the same headers as 19.
-list(FILTER tidied EXCLUDE REGEX "^examples/19_")
 if(NOT TARGET kunci_boost_redis)
     list(FILTER tidied EXCLUDE REGEX "^examples/20_")
 endif()
-list(APPEND tidied tests/odr/second.cpp tests/odr/plugin.cpp tests/odr/plugin_host.cpp)
+list(APPEND tidied cmake/kunci.cpp tests/odr/second.cpp tests/odr/plugin.cpp tests/odr/plugin_host.cpp
+    tests/static/unincluded_headers.cpp)
 foreach(file IN LISTS tidied)
     # The analyzer follows calls only into code that it sees, so some programs are checked header-only.
     set(mode "")
+    set(kind program)
     if(file MATCHES "examples/(02|11|18)_")
         set(mode --extra-arg=-UKUNCI_COMPILED)
+        set(kind engine)
     endif()
-    if(file MATCHES "examples/(18|20)_")
+    if(file MATCHES "examples/18_")
         # The analyzer of clang 14 takes the promise of a coroutine for uninitialised.
         list(APPEND mode --checks=-clang-analyzer-core.CallAndMessage)
+    elseif(file MATCHES "examples/(19|20)_")
+        list(APPEND mode --checks=-clang-analyzer-*)  # Asio is slow to analyse, and 18 shows the same code
     endif()
-    if(file MATCHES "odr/second")
+    if(file STREQUAL "cmake/kunci.cpp")
+        list(APPEND mode --checks=-misc-definitions-in-headers)  # those definitions are its purpose
+    elseif(file MATCHES "odr/second")
         list(APPEND mode --extra-arg=-DKUNCI_OS_PORTABLE)  # the others show the calls for Linux
+        set(kind engine)
     endif()
-    kunci_add_test(lint.clang_tidy.${file} LABEL lint COMMAND "${KUNCI_CLANG_TIDY}"
-        -p "${PROJECT_BINARY_DIR}" --quiet ${mode} "${PROJECT_SOURCE_DIR}/${file}")
+    kunci_add_tidy("${PROJECT_SOURCE_DIR}/${file}" ${kind} ${mode})
 endforeach()
+
+# ---- the tests ----
+
+# These are compiled by scripts or by other builds. The target only gives clang-tidy their flags.
+file(GLOB built_elsewhere CONFIGURE_DEPENDS benchmark/lone_path.cpp campaign/released_worker.cpp compile_fail/*.cpp
+    compilers/*.cpp consumer/*.cpp consumer/*/*.cpp fuzz/*.cpp static/weight/*.cpp systems/header_only.cpp
+    systems/stack_*.cpp static/unincluded_headers.cpp)
+add_library(kunci_lint_only OBJECT EXCLUDE_FROM_ALL ${built_elsewhere})
+target_link_libraries(kunci_lint_only PRIVATE kunci::compiled kunci::hiredis kunci_asio kunci_dev_settings)
+set_source_files_properties(consumer/main.cpp PROPERTIES COMPILE_OPTIONS "-UKUNCI_TLS;-DCONSUMER_WITH_HIREDIS")
+set_source_files_properties(static/weight/uses.cpp PROPERTIES
+    COMPILE_OPTIONS "-UKUNCI_COMPILED;-include;${CMAKE_CURRENT_SOURCE_DIR}/static/weight/engine_stays_shut.hpp")
+
+get_directory_property(targets BUILDSYSTEM_TARGETS)
+list(REMOVE_ITEM targets kunci_boost_redis kunci_own_refresher_tests kunci_portable_tests)  # no files of their own
+list(TRANSFORM tidied PREPEND "${PROJECT_SOURCE_DIR}/")
+foreach(target IN LISTS targets)
+    get_target_property(units ${target} SOURCES)
+    list(FILTER units INCLUDE REGEX "\\.cpp$")
+    foreach(unit IN LISTS units)
+        cmake_path(ABSOLUTE_PATH unit)
+        if(NOT unit IN_LIST tidied)
+            kunci_add_tidy("${unit}" test "--config-file=${CMAKE_CURRENT_SOURCE_DIR}/static/clang-tidy.yaml")
+        endif()
+    endforeach()
+endforeach()
+
+kunci_add_test(lint.sees_every_file LABEL lint
+    COMMAND "${CMAKE_CURRENT_SOURCE_DIR}/landing/lint-tests" "${PROJECT_BINARY_DIR}" ${formatted})

@@ -159,7 +159,7 @@ void Supervisor::take(const Watchdog::Report& report) {
         case Kind::ending:
             report_end();
             break;
-        case Kind::protected_:
+        case Kind::unkillable:
             say("the command runs as another user, and cannot be ended: let that one run kunci");
             break;
         case Kind::hidden:

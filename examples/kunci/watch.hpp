@@ -280,7 +280,7 @@ class Watch {
 
     void deliver(pid_t group, int signal) {
         const bool failed = ::kill(-group, signal) != 0 && errno == EPERM;
-        if (failed && !std::exchange(protected_, true)) send_report(Report::Kind::protected_, 0);
+        if (failed && !std::exchange(unkillable_, true)) send_report(Report::Kind::unkillable, 0);
     }
 
     /// True if no process that needs the lock is left.
@@ -313,7 +313,7 @@ class Watch {
     std::optional<std::set<pid_t>> sessions_at_hangup_;  // pinned if the command dies of that signal
     bool is_told_to_end_ = false;                        // by any means
     bool asked_to_end_ = false;                          // by the watchdog, which then also kills
-    bool protected_ = false;
+    bool unkillable_ = false;
     bool hidden_reported_ = false;
     TimePoint valid_until_ = (TimePoint::max)();
     TimePoint last_chance_ = (TimePoint::max)();

@@ -31,7 +31,7 @@ class Watchdog {
             not_started,  ///< value: the errno of fork or exec. Cancels an earlier `started`.
             stopped,      ///< value: the signal that has stopped the command.
             ending,       ///< The command was asked to end, because its lease is ending.
-            protected_,   ///< The command cannot be ended: it runs as another user.
+            unkillable,   ///< The command cannot be ended: it runs as another user.
             hidden,       ///< Processes of the command cannot be ended: /proc does not show them.
             ended,        ///< value: the command's wait status, as from waitpid(2).
             over,         ///< No process of the job is left. Only with `Plan::repeats`.

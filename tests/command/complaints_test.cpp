@@ -98,6 +98,7 @@ TEST_F(Complaint, is_made_once_a_day_about_a_holder_of_more_than_a_day) {
 TEST_F(Complaint, is_made_about_a_holder_that_takes_ten_times_as_long_as_usual) {
     // Three runs of a minute, one of which was slow.
     server.command({"SET", "history:{lock:job}",
+                    // NOLINTNEXTLINE(bugprone-suspicious-missing-comma): one long text
                     R"({"version":1,"written_at":0,"ttl_ms":172800000,)"
                     R"("runs":[{"took_ms":60000},{"took_ms":3600000},{"took_ms":59000}]})",
                     "PX", "172800000"});

@@ -242,6 +242,7 @@ TEST(Submissions, go_on_when_the_thread_that_was_sending_them_leaves) {
     const RedisServer server;
     HiredisConnection connection{server.url()};
     Command large{"SET"};
+    // NOLINTNEXTLINE(bugprone-string-constructor): it must not fit into the socket
     large.add("k").add(std::string(60'000'000, 'x')).make_urgent();
     const Duration whole = time_of([&] { EXPECT_TRUE(connection.execute(large, within(60s)).has_reply()); });
     std::vector<Duration> times;

@@ -67,6 +67,7 @@ class Replicas {
         };
         // Twice: a replica that has just loaded the data confirms the first write, but may get no further one
         // for a second.
+        // NOLINTNEXTLINE(misc-redundant-expression)
         detail::require_soon("the replicas are in sync", [&] { return is_confirmed() && is_confirmed(); });
     }
 

@@ -90,8 +90,8 @@ TEST(ShortReplies, are_taken_up_to_the_first_that_is_not) {
 }
 
 TEST(ReplyParser, reads_any_bytes_in_a_string) {
-    const std::string bytes{"a\0\r\n$3\r\n\xff", 10};
-    EXPECT_EQ(parse("$10\r\n" + bytes + "\r\n"), Reply::string(bytes));
+    const std::string bytes{"a\0\r\n$3\r\n\xff", 9};
+    EXPECT_EQ(parse("$9\r\n" + bytes + "\r\n"), Reply::string(bytes));
 }
 
 TEST(ReplyParser, reads_arrays_with_arrays_nils_and_errors_inside) {
