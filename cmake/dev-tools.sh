@@ -99,7 +99,7 @@ use_ccache() {
 }
 
 # count_skipped LOG: by the log of ctest, whose summary counts them as passed.
-count_skipped() { grep -cE '^\s.* \((Skipped|Disabled)\)' "$1" || true; }
+count_skipped() { grep -cE '[0-9]+ - .* \((Skipped|Disabled)\)' "$1" || true; }
 
 # count_tests LOG: prints how many tests failed and how many ran, by the log of ctest; "0 0" if it has no summary.
 count_tests() {

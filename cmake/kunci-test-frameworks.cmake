@@ -14,7 +14,7 @@ include("${CMAKE_CURRENT_LIST_DIR}/kunci-unity.cmake")
 # kunci_discover(<folder> <prefix> [<property> <value>]... <option of gtest_discover_tests>...)
 function(kunci_discover folder prefix)
     set(brief unset:)
-    if(KUNCI_BRIEF_TESTS OR KUNCI_SANITIZE)
+    if(KUNCI_BRIEF_TESTS)
         set(brief set:1)
     endif()
     gtest_discover_tests(kunci_${folder}_tests TEST_PREFIX ${prefix}. NO_PRETTY_VALUES DISCOVERY_TIMEOUT ${KUNCI_HANG_LIMIT}

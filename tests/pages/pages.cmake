@@ -2,7 +2,7 @@
 
 # kunci_add_page_test(<name> [<argument>...] [REDIS]). kunci_add_test reads the word REDIS.
 function(kunci_add_page_test name)
-    kunci_add_test(pages.${name} LABEL static COMMAND bash "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/${name}.sh" ${ARGN})
+    kunci_add_test(pages.${name} LABEL pages COMMAND bash "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/${name}.sh" ${ARGN})
 endfunction()
 
 kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" cmake.sh crontab.sh fencing_sql.sh hello.sh installed.sh

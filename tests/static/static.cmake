@@ -102,22 +102,23 @@ endif()
 # Each check is first tested itself.
 set(layering "${PROJECT_SOURCE_DIR}/cmake/check-layering.sh")
 set(pages "${PROJECT_SOURCE_DIR}/cmake/check-pages.sh")
-kunci_add_test(static.layering_check_works LABEL static
+kunci_add_test(static.layering_check_works LABEL sources
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/layering_test.sh" "${layering}")
-kunci_add_test(static.layering LABEL static COMMAND bash "${layering}" "${PROJECT_SOURCE_DIR}/include")
-kunci_add_test(static.pages_check_works LABEL static
+kunci_add_test(static.layering LABEL sources COMMAND bash "${layering}" "${PROJECT_SOURCE_DIR}/include")
+kunci_add_test(static.pages_check_works LABEL sources
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/pages_test.sh" "${pages}")
-kunci_add_test(static.pages LABEL static COMMAND bash "${pages}" "${PROJECT_SOURCE_DIR}")
+kunci_add_test(static.pages LABEL sources COMMAND bash "${pages}" "${PROJECT_SOURCE_DIR}")
 kunci_add_test(static.reference_builds LABEL static
     COMMAND "${CMAKE_COMMAND}" --build "${PROJECT_BINARY_DIR}" --target kunci_reference)
 # Two builds must not run in one folder at once.
 set_tests_properties(static.headers_compile_alone static.reference_builds PROPERTIES RESOURCE_LOCK build_folder)
-kunci_add_test(static.every_report_is_answered LABEL static
+kunci_add_test(static.every_report_is_answered LABEL sources
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/reports_test.sh" "${CMAKE_CURRENT_SOURCE_DIR}")
-kunci_add_test(static.shellcheck LABEL static
+kunci_add_test(static.landing_plan LABEL sources COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/landing/plan_test.sh")
+kunci_add_test(static.shellcheck LABEL sources
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/shellcheck_test.sh" "${PROJECT_SOURCE_DIR}")
 if(TARGET kunci_command)
-    kunci_add_test(static.command_docs LABEL static
+    kunci_add_test(static.command_docs LABEL sources
         COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/command_docs_test.sh" $<TARGET_FILE:kunci_command>
             "${PROJECT_SOURCE_DIR}/examples/kunci")
 endif()
