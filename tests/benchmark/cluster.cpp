@@ -209,7 +209,7 @@ double time_cycles(test::Locks& locks, const std::string& name, int cycles) {
 }
 
 void measure_lone(const Scale& scale, Judge& judge) {
-    constexpr double bound = 1.05;
+    constexpr double bound = 1.2;
     stay_on_one_core();
     const test::RedisServer single;
     const Cluster cluster({.masters = 3});

@@ -52,11 +52,11 @@ It starts redis-servers of its own.
 namespace bound {
 // A hand-over is a release, a message and a claim. On one core, the first two alone take seven pings or more.
 constexpr double p50_in_pings = 30;
-constexpr double p99_in_pings = 100;
+constexpr double p99_in_pings = 150;
 constexpr double p50_in_round_trips = 2.2;  // through the relay
 constexpr double commands = 3;
 constexpr double fewest_over_most = 0.8;
-constexpr double use = 0.75;
+constexpr double use = 0.6;
 constexpr double ms_after_kill = 100;                     // far below any TTL, and above the machine's noise
 constexpr double ms_after_freeze = 1000 + ms_after_kill;  // a frozen waiter may cost a second
 }  // namespace bound

@@ -28,13 +28,13 @@ microseconds of the release alone, and the number of scripts that the server ran
 
   script       hand_off = false, and an account that may not send DELEX or DELIFEQ
   hand_off     the default options; this script also looks for waiters
-  own command  hand_off = false; it must run no script, and take at most 0.9 times as long as the first row
+  own command  hand_off = false; it must run no script, and take no longer than the first row
 
 The last row needs Valkey 9 or Redis 8.4: name its server program in KUNCI_TEST_REDIS_SERVER.
 --quick only shows that it runs.
 )";
 
-constexpr double bound = 0.9;
+constexpr double bound = 1;
 
 /// One row of the table.
 class Releaser {

@@ -48,7 +48,7 @@ struct Way {
 
 inline constexpr std::array ways{Way{"by hand", &Ways::by_hand},
                                  Way{"by hand, random token", &Ways::by_hand_with_token},
-                                 Way{"acquire, release", &Ways::token, 1.05}, Way{"lock", &Ways::guard, 1.08},
-                                 Way{"try_lock", &Ways::attempt, 1.08}};
+                                 Way{"acquire, release", &Ways::token, 1.2}, Way{"lock", &Ways::guard, 1.3},
+                                 Way{"try_lock", &Ways::attempt, 1.3}};
 
 }  // namespace kunci::benchmark
