@@ -16,21 +16,21 @@ inline std::atomic<long> allocations{0};
 #ifdef __GLIBC__
 
 extern "C" {
-void* __libc_malloc(std::size_t size);
-void* __libc_calloc(std::size_t count, std::size_t size);
-void* __libc_realloc(void* memory, std::size_t size);
+void* glibc_malloc(std::size_t size) __asm__("__libc_malloc");
+void* glibc_calloc(std::size_t count, std::size_t size) __asm__("__libc_calloc");
+void* glibc_realloc(void* memory, std::size_t size) __asm__("__libc_realloc");
 
 void* malloc(std::size_t size) {
     ++kunci::benchmark::allocations;
-    return __libc_malloc(size);
+    return glibc_malloc(size);
 }
 void* calloc(std::size_t count, std::size_t size) {
     ++kunci::benchmark::allocations;
-    return __libc_calloc(count, size);
+    return glibc_calloc(count, size);
 }
 void* realloc(void* memory, std::size_t size) {
     ++kunci::benchmark::allocations;
-    return __libc_realloc(memory, size);
+    return glibc_realloc(memory, size);
 }
 }
 
