@@ -75,6 +75,7 @@ foreach(target IN LISTS targets)
     foreach(unit IN LISTS units)
         cmake_path(ABSOLUTE_PATH unit)
         if(NOT unit IN_LIST tidied)
+            list(APPEND tidied "${unit}")  # with g++, some units belong to several targets
             kunci_add_tidy("${unit}" test "--config-file=${CMAKE_CURRENT_SOURCE_DIR}/static/clang-tidy.yaml")
         endif()
     endforeach()
