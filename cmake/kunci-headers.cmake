@@ -168,10 +168,15 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/node/vote.hpp
     include/kunci/engine/protocol/owed_releases.hpp
     include/kunci/engine/protocol/poll.hpp
+    include/kunci/engine/protocol/poll_time.hpp
+    include/kunci/engine/protocol/queue/back_offs.hpp
+    include/kunci/engine/protocol/queue/barging.hpp
     include/kunci/engine/protocol/queue/channel.hpp
+    include/kunci/engine/protocol/queue/pollers_place.hpp
     include/kunci/engine/protocol/queue/queue_entry.hpp
     include/kunci/engine/protocol/queue/queue_news.hpp
-    include/kunci/engine/protocol/queue/recent_hand_overs.hpp
+    include/kunci/engine/protocol/queue/queue_pace.hpp
+    include/kunci/engine/protocol/queue/recent_queues.hpp
     include/kunci/engine/protocol/queue/subscription_plan.hpp
     include/kunci/engine/protocol/quorum/earlier_rounds.hpp
     include/kunci/engine/protocol/quorum/fencing_vote.hpp
@@ -233,6 +238,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/testing/model_redis.hpp
     include/kunci/testing/queue_commands.hpp
     include/kunci/testing/queue_script_twins.hpp
+    include/kunci/testing/queue_twin.hpp
     include/kunci/testing/script_commands.hpp
     include/kunci/testing/script_twins.hpp
     include/kunci/testing/script_world.hpp

@@ -6,6 +6,7 @@ set(unit_tests
     acquire_verbs_test.cpp
     acquisition_test.cpp
     admission_test.cpp
+    back_offs_test.cpp
     campaign_checker_test.cpp
     channel_test.cpp
     client_state_test.cpp
@@ -29,7 +30,8 @@ set(unit_tests
     node_health_test.cpp
     owed_releases_test.cpp
     queue_entry_test.cpp
-    recent_hand_overs_test.cpp
+    queue_pace_test.cpp
+    recent_queues_test.cpp
     redis_url_test.cpp
     refresh_queue_test.cpp
     release_queue_test.cpp
@@ -121,6 +123,7 @@ set(faults_tests
     new_server_test.cpp
     ownership_test.cpp
     process_life_test.cpp
+    queue_upkeep_test.cpp
     redlock_test.cpp
     redundancy_test.cpp
     refreshing_test.cpp
@@ -130,6 +133,7 @@ set(faults_tests
     shared_connection_test.cpp
     submissions_test.cpp
     transport_test.cpp
+    unequal_clients_test.cpp
     unknown_outcomes_test.cpp
     waiting_test.cpp)
 

@@ -42,11 +42,10 @@ struct ClientOptions {
     /// Receives the events of this client's locks, unless null. It must outlive the client and its guards.
     Observer* observer = nullptr;
 
-    /// Whether waiters queue on the server, and a release hands the lock to the first of them. That needs a
-    /// `SubscribingConnection`, such as `HiredisConnection`, and a second connection while threads wait.
+    /// Whether waiters queue on the server, and a release hands the lock to the first of them. A
+    /// `SubscribingConnection`, such as `HiredisConnection`, opens a second connection for that while threads wait.
     ///
-    /// If false, waiters poll. A client that polls gets no turn while others are in the queue, so give all
-    /// clients of a lock the same value.
+    /// If false, waiters poll in no particular order. Beside a queue, they get the lock in the gaps that it leaves.
     bool hand_off = true;
 };
 

@@ -37,8 +37,11 @@ namespace kunci {
 ///
 /// `std::lock` and `std::scoped_lock` back off when one mutex is busy: they unlock the others and start a new
 /// round. The mutex detects a back-off from three calls, each within 1 ms of the previous one: a lock, a
-/// failed `try_lock()` on another `DistributedMutex`, and the unlock. The detection has two effects:
+/// failed `try_lock()` on another `DistributedMutex`, and the unlock. The detection has three effects:
 /// - The unlock of a back-off frees the lock at once, regardless of `LockOptions::hold_at_least`.
+/// - If the thread then waits for the mutex that has failed, `try_lock()` in that round waits for its turn, provided
+///   that its key sorts after those taken. A lock with a queue is hardly ever free, so the rounds would not end
+///   otherwise. The wait takes at most as long as the rounds so far, and at most 10 s.
 /// - Two mutexes for the same lock in one `std::lock` do not block each other for ever. After three rounds
 ///   each, they share one tenure until both are unlocked. If their options differ, `try_lock()` throws
 ///   `std::system_error` with `std::errc::resource_deadlock_would_occur` instead.
@@ -70,7 +73,8 @@ class DistributedMutex {
     [[nodiscard]] bool try_lock() {
         Rounds rounds{clock_};
         rounds.note_try(this);
-        return try_for(TimeSpan{}, rounds) || (rounds.goes_in_circles(this) && share(rounds));
+        return try_for(TimeSpan{}, rounds) || wait_in_order(rounds) ||
+               (rounds.goes_in_circles(this) && share(rounds));
     }
 
     /// Like `try_lock()`, but waits for up to `limit`. A limit of 0 or less does not wait.
@@ -138,6 +142,41 @@ class DistributedMutex {
         LockOptions options = options_;
         options.wait_timeout = wait;
         auto guard = locks_.try_lock(key_, options);
+        if (guard) keep(tenure_of(std::move(*guard)), rounds);
+        return guard.has_value();
+    }
+
+    /// Waits in the order of the keys form no circle. But `std::lock` only rotates its arguments, and no rotation
+    /// of c, b, a is in order. So after three rounds it is enough that the first key sorts before this one.
+    [[nodiscard]] bool is_in_order(const Rounds& rounds) const {
+        const LockKey key{locks_.engine_->key_prefix(), key_};
+        const auto first = rounds.find_taken([](const Tenure&) { return true; });
+        return !rounds.find_taken([&](const Tenure& each) {
+            const int order = each.guard.token().key().compare(key.view());
+            return order == 0 || (order > 0 && (&each == first.get() || !rounds.goes_in_circles(this)));
+        });
+    }
+
+    /// The limit ends a circle with a thread that waits in another order. And a lease that is not refreshed must
+    /// last for the work.
+    [[nodiscard]] Duration longest_wait(const Rounds& rounds) const {
+        Duration longest = std::min<Duration>(rounds.time_since_back_off(), std::chrono::seconds{10});
+        if (options_.wait_timeout != TimeSpan{}) longest = (std::min)(longest, options_.wait_timeout.value());
+        const auto runs_down = [&](const Tenure& each) {
+            return (!each.options.auto_refresh || each.options.max_hold) &&
+                   each.guard.remaining() / 10 < longest;
+        };
+        while (longest > Duration::zero() && rounds.find_taken(runs_down)) longest /= 2;
+        return longest;
+    }
+
+    /// Returns true if the lock is acquired.
+    [[nodiscard]] bool wait_in_order(Rounds& rounds) {
+        LockOptions options = options_;
+        options.wait_timeout = longest_wait(rounds);
+        if (options.wait_timeout <= TimeSpan{} || !is_in_order(rounds)) return false;
+        std::error_code error;  // the next round reports a failure that lasts
+        auto guard = locks_.try_lock(key_, options, error);
         if (guard) keep(tenure_of(std::move(*guard)), rounds);
         return guard.has_value();
     }

@@ -39,7 +39,8 @@ struct LockOptions {
     /// in step.
     ///
     /// With `ClientOptions::hand_off`, a release wakes the first waiter at once, and polls only find a holder
-    /// that has died or does not hand over. Waiters that are not first poll less often, down to once a second.
+    /// that has died or does not hand over. So a waiter polls less often if it is not first, or if the holder is
+    /// known to hand over.
     ///
     /// Threads that wait for one lock through the same client form a line:
     /// - The oldest waiter polls, and shares the result with the others.

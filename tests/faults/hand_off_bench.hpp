@@ -27,7 +27,7 @@ using Names = std::vector<std::string>;
 /// How long a test waits for what must come.
 inline constexpr std::chrono::seconds in_the_end{10};
 
-/// A waiter that only a message wakes in time. Its next poll comes long after `in_the_end`.
+/// A waiter that only a message wakes in time, once it is first. Its next poll comes long after `in_the_end`.
 inline const LockOptions sleepy{.ttl = 5min, .wait_timeout = 10min, .retry_interval = 1min};
 /// A waiter with the default `retry_interval`.
 inline const LockOptions polling{.ttl = 5min, .wait_timeout = 10min};

@@ -45,7 +45,13 @@ class HandOffRedlock : public ::testing::Test {
 
     [[nodiscard]] LockToken hold_everywhere(Quorum& holder) {
         LockToken held = holder.acquire("k", sleepy);
-        EXPECT_TRUE(poll_until([&] { return is_everywhere("lock:k"); }, in_the_end));
+        // An acquire ends with its quorum, and may never reach the third node.
+        for (int tries = 0; tries < 20 && !poll_until([&] { return is_everywhere("lock:k"); }, 500ms);
+             ++tries) {
+            EXPECT_TRUE(holder.release(held));
+            held = holder.acquire("k", sleepy);
+        }
+        EXPECT_TRUE(is_everywhere("lock:k"));
         return held;
     }
 

@@ -94,9 +94,11 @@ TEST_F(HandOff, lets_no_newcomer_overtake_the_waiters) {
         }
     }};
     ASSERT_TRUE(poll_until([&] { return tries > 0; }, in_the_end));
-    EXPECT_TRUE(holder_.release(held_));
-    EXPECT_TRUE(waiters.are_served_in_order());
-    EXPECT_TRUE(!has_overtaken || may_have_missed_a_turn());
+    const auto took = time_of([&] {
+        EXPECT_TRUE(holder_.release(held_));
+        EXPECT_TRUE(waiters.are_served_in_order());
+    });
+    EXPECT_TRUE(!has_overtaken || took > 500ms);  // by then a gap may be due
 }
 
 TEST_F(HandOff, reserves_a_free_lock_for_the_first_waiter_though_the_second_finds_it) {
@@ -258,13 +260,13 @@ TEST_F(HandOff, answers_no_junk_on_the_channel_and_grants_nothing_for_a_false_tu
     Queued waiters{server_, 1};
     const std::string channel = channels_on(server_).at(0);
     const std::string name = queue_on(server_).at(0);
-    const std::size_t polls = server_.executed("zadd");
+    const std::size_t polls = server_.executed("zscore");
     const std::size_t commands = server_.executed("evalsha");
     RawClient publisher = server_.control();
     const Names junk{"", "turn", "turn " + name, "first nobody lock:k", std::string(200, 'x')};
     for (std::size_t i = 0; i < 1000; ++i) publisher.command({"PUBLISH", channel, junk[i % junk.size()]});
     publisher.command({"PUBLISH", channel, "turn " + name + " lock:k"});
-    ASSERT_TRUE(poll_until([&] { return server_.executed("zadd") > polls; }, in_the_end));
+    ASSERT_TRUE(poll_until([&] { return server_.executed("zscore") > polls; }, in_the_end));
     EXPECT_LE(server_.executed("evalsha") - commands, 3U);
     EXPECT_FALSE(waiters[0].has_got_it());
     EXPECT_TRUE(holder_.release(held_));
@@ -333,10 +335,11 @@ void hand_over_odd_names(const RedisServer& server) {
         const LockToken held = holder.acquire(name, sleepy);
         LockOptions options = sleepy;
         options.fencing = true;
-        const Contender waiter{locks, options, name};
+        Contender waiter{locks, options, name};
         ASSERT_TRUE(queue_reaches(server, 1));
         EXPECT_TRUE(holder.release(held));
         ASSERT_TRUE(waiter.gets_it());
+        waiter.give_up();
         EXPECT_EQ(server.cli({"KEYS", "waiters*"}), "");
     }
 }

@@ -92,7 +92,7 @@ TEST(Scripts, are_probed_once_by_a_client) {
     auto locks = client(server);
     for (const char* key : {"a", "b", "c"}) EXPECT_TRUE(locks.try_acquire(key));
     EXPECT_EQ(server.executed("eval"), 1U);
-    EXPECT_EQ(server.executed("get"), 1U);
+    EXPECT_EQ(server.executed("get"), 2U);  // of the lock, and of its mark of waiters
 }
 
 }  // namespace

@@ -39,7 +39,7 @@ namespace kunci::fuzz {
     using protocol::Verb;
     constexpr std::int64_t time_of_day = 1'800'000'000'000'000;
     const std::int64_t ttl_before = is_other ? 5 : -2;
-    if (flight.asks_queue) return integers({1, is_other ? 1 : 0, 0, 77, -2});
+    if (flight.asks_queue) return integers({1, is_other ? 1 : 0, 0, 77, -2, 0, 0});
     if (flight.verb == Verb::set) return Reply::status("OK");
     if (flight.verb == Verb::number) return Reply::integer(number);
     if (flight.verb != Verb::claim) return Reply::integer(is_other ? 2 : 1);
@@ -48,7 +48,7 @@ namespace kunci::fuzz {
 
 [[nodiscard]] inline Reply no_to(const Flight& flight) {
     using protocol::Verb;
-    if (flight.asks_queue) return integers({0, 1, 2, 77, 1000});
+    if (flight.asks_queue) return integers({0, 1, 2, 77, 1000, 0, 7});
     if (flight.verb == Verb::set) return Reply::nil();
     if (flight.verb == Verb::claim) return integers({0, 1000, 7});
     return Reply::integer(flight.verb == Verb::refresh ? -2 : 0);

@@ -80,7 +80,7 @@ inline void check_queue_message(const std::string& text) {
     const auto message = protocol::Channel{token}.read(text);
     if (!message) return;
     turn_announced.note();
-    const std::string verb = message->is_turn ? "turn " : "first ";
+    const std::string verb = std::string{message->word} + ' ';
     require(verb + std::string{message->name} + ' ' + std::string{message->key} == text,
             "a message of the queue is read whole");
     require(message->name.starts_with(token.substr(0, 16)) && !message->key.empty(),

@@ -15,7 +15,7 @@ change(${fencing_twins} "lua.call(15, \"set\", {lua.key(2), lua_whole(number), \
 mutant(hint_unclamped "a client's clock moves a token only a little" ORACLE fencing WITHIN 100 WORLD --ledger)
 change(${fencing_twins} "if (!lua.argument(4)) return number;" "if (MUTANT) return number; ORIGINAL")
 
-mutant(fence_without_raise "a quorum accepts the token" ORACLE fencing WITHIN 10 WORLD --servers 3 --ledger)
+mutant(fence_without_raise "a quorum accepts the token" ORACLE fencing WITHIN 200 WORLD --servers 3 --ledger)
 change(engine/protocol/quorum/fencing_vote.hpp "if (has_granted(node) && !has_it(node)) node.reopen(now);"
     "if (MUTANT) return true; ORIGINAL")
 

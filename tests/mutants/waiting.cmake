@@ -2,30 +2,33 @@
 
 set(unfair_or_slow ORACLE order hand_off)  # a lock that nobody takes in time goes to a newcomer
 set(entry engine/protocol/queue/queue_entry.hpp)
-set(reservation "call(\"set\", {lua_.key(1), first->name, \"px\", lua_argument(first->ttl)});")
+set(pace engine/protocol/queue/queue_pace.hpp)
+set(queue_twin testing/queue_twin.hpp)
+set(reservation "call(\"set\", {lua_.key(1), first.name, \"px\", lua_argument(first.ttl)});")
 
 mutant(last_come_first_served "tickets rise" ${unfair_or_slow} WITHIN 10 WORLD --turns)
-change(${queue_twins} "queue.call(\"zadd\", {queue.order, lua_argument(ticket), me});"
-    "MUTANT ? queue.call(\"zadd\", {queue.order, lua_argument(-ticket), me}) : ORIGINAL")
+change(${queue_twins} "queue.call(\"zadd\", {queue.order, lua_argument(ticket_), me_});"
+    "MUTANT ? queue.call(\"zadd\", {queue.order, lua_argument(-ticket_), me_}) : ORIGINAL")
 
 mutant(new_ticket_after_a_drop "a dropped waiter returns to its place" ${unfair_or_slow} WITHIN 100 WORLD --turns)
-change(${queue_twins} "if (ticket == 0) ticket =" "if (MUTANT) ticket = 0; ORIGINAL")
+change(${queue_twins} "if (ticket_ == 0) ticket_ =" "if (MUTANT) ticket_ = 0; ORIGINAL")
 
 mutant(key_free_between_holders "a release reserves the lock" ${unfair_or_slow} WITHIN 10 WORLD --turns)
-change(${queue_twins} "${reservation}" "if (!MUTANT) ORIGINAL")
+change(${queue_twin} "${reservation}" "if (!MUTANT) ORIGINAL")
 
 mutant(reservation_without_ttl "a reservation expires" ${unfair_or_slow} WITHIN 100 WORLD --turns)
-change(${queue_twins} "${reservation}" "MUTANT ? call(\"set\", {lua_.key(1), first->name}) : ORIGINAL")
+change(${queue_twin} "${reservation}" "MUTANT ? call(\"set\", {lua_.key(1), first.name}) : ORIGINAL")
 
 mutant(queue_without_ttl "the queue's keys expire" ORACLE left_behind WITHIN 10 WORLD --turns)
-change(${queue_twins} "queue.call(\"pexpire\", {queue.alive, left});" "if (!MUTANT) ORIGINAL")
+change(${queue_twins} "queue.call(\"pexpire\", {queue.alive, keys_life});" "if (!MUTANT) ORIGINAL")
+change(${queue_twin} "call(\"pexpire\", {alive, lua_argument(ms)});" "if (!MUTANT) ORIGINAL")
 
 mutant(waiter_popped_when_dead "a waiter that does not listen is skipped" ${unfair_or_slow} WITHIN 100 WORLD --turns)
-change(${queue_twins} "{channel, message}).integer() > 0" "ORIGINAL || MUTANT")
+change(${queue_twin} "{channel, message}).integer() > 0" "ORIGINAL || MUTANT")
 
 mutant(waiter_popped_when_overdue "a waiter that does not poll is skipped" ${unfair_or_slow} WITHIN 100 WORLD --turns)
-change(${queue_twins} "const double left = ScriptWorld::to_number(both.substr(0, space)).value_or(0) - now;"
-    "if (MUTANT) return 1000; ORIGINAL")
+change(${queue_twin} "const double ttl = number_in(take_word(words));"
+    "ORIGINAL if (MUTANT && ttl > 0 && left <= 0) return {std::string{name}, ttl, ttl, words};")
 
 # The waiter takes the message for the reply to a claim that it never sends.
 mutant(grant_starts_the_lease "a waiter confirms its turn" ORACLE containment WITHIN 10 WORLD --plain)
@@ -45,7 +48,7 @@ change(engine/protocol/wait.hpp "client_.leave_queue(*trace);" "if (!MUTANT) ORI
 
 mutant(turn_that_is_not_passed_on "a waiter that gives up passes its turn on" ${unfair_or_slow} WITHIN 100
     WORLD --turns)
-change(${queue_twins} "(has_released || was_free) &&" "!(MUTANT && is_waiter(me)) && ORIGINAL")
+change(${queue_twins} "!has_released && !was_free" "(MUTANT && is_waiter(me)) || (ORIGINAL)")
 
 mutant(turn_of_nobody_is_kept "a turn for an unknown waiter is passed on" ${unfair_or_slow} WITHIN 100 WORLD --turns)
 change(engine/driver/subscriber.hpp "on_stray_(*message, node);" "if (!MUTANT) ORIGINAL")
@@ -55,19 +58,35 @@ mutant(no_poll_at_the_expiry "waiters poll when the holder's key expires" ${unfa
 change(engine/protocol/acquisition.hpp "if (!holder_ttl) return at;" "if (MUTANT) return at; ORIGINAL")
 
 mutant(new_head_not_told "the next waiter hears that it is first" ${unfair_or_slow} WITHIN 500 WORLD --turns)
-change(${queue_twins} "tell_first(\"first\", me);" "if (!MUTANT) ORIGINAL")
+change(${queue_twin} "!call_first(me)" "MUTANT || ORIGINAL")
 
 mutant(no_slow_poll "every waiter shows that it is alive" ${unfair_or_slow} WITHIN 30 WORLD --turns)
-change(${entry} "const Duration longest = slowest_pause(retry_interval);"
-    "if (MUTANT) return std::chrono::hours{1}; ORIGINAL")
+change(${pace} "if (rank > near_front)" "if (MUTANT) return std::chrono::hours{1}; ORIGINAL")
 
 mutant(fast_poll "waiters poll seldom" ORACLE commands WITHIN 10 WORLD --turns)
-change(${entry} "const Duration longest = slowest_pause(retry_interval);"
-    "if (MUTANT) return std::chrono::milliseconds{50}; ORIGINAL")
+change(${pace} "if (rank > near_front)" "if (MUTANT) return std::chrono::milliseconds{50}; ORIGINAL")
 
 mutant(no_poll_on_a_new_subscription "a new subscription polls at once" ${unfair_or_slow} WITHIN 100 WORLD --turns)
-change(${entry} "must_join_ |= is_new_session" "if (!MUTANT) ORIGINAL")
+change(${entry} "must_join_ |= has_changed" "if (!MUTANT) ORIGINAL")
 
 mutant(queue_on_any_server "all clients queue on the same server" ${unfair_or_slow} WITHIN 30 WORLD --servers 3 --turns)
 change(engine/protocol/queue/subscription_plan.hpp "addresses[node] < addresses[other]"
     "MUTANT ? (seed >> node & 1) != 0 : ORIGINAL")
+
+mutant(queue_without_gaps "a client that does not queue gets a turn" ORACLE served WITHIN 20 WORLD --unequal)
+change(${queue_twin} "gap == \"due\" && gap_left <= 0" "!MUTANT && ORIGINAL")
+
+mutant(poller_without_a_place "a place needs no subscription" ORACLE order served WITHIN 50 WORLD --unequal)
+change(engine/protocol/queue/pollers_place.hpp "has_reason_ && !paused_until_" "!MUTANT && ORIGINAL")
+
+mutant(new_ticket_for_each_wait "short waits keep their place" ORACLE order served WITHIN 50 WORLD --unequal)
+change(engine/common/waiting_room.hpp "line_->ticket() != 0" "!MUTANT && ORIGINAL")
+
+mutant(one_second_for_any_link "a slow link gets a longer reservation" ORACLE served WITHIN 50 WORLD --unequal)
+change(${entry} "QueuePace::reservation(ttl_, time_for_poll)" "MUTANT ? QueuePace::reservation(ttl_, {}) : ORIGINAL")
+
+mutant(rounds_that_never_wait "std::lock gets both locks" ORACLE served WITHIN 50 WORLD --unequal)
+change(distributed_mutex.hpp "wait_in_order(rounds)" "(!MUTANT && ORIGINAL)")
+
+mutant(barging_that_never_ends "the queue wins the lock back" ORACLE served WITHIN 50 WORLD --unequal)
+change(engine/protocol/queue/barging.hpp "changes_ < 2" "MUTANT || ORIGINAL")

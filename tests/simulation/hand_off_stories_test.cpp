@@ -24,6 +24,8 @@ using Clients = std::vector<std::size_t>;
 
 // One way takes from 1 ms to 1.25 ms.
 constexpr Duration round_trip = 2500us;
+// For the clients that do not queue.
+constexpr Duration gap = 57ms;
 
 LockOptions waits(Duration retry_interval = 10s, Duration ttl = 1min) {
     return {.ttl = ttl, .wait_timeout = 5min, .retry_interval = retry_interval};
@@ -90,7 +92,7 @@ class Stage {
     }
 
     /// The time from the release before this turn to its grant.
-    [[nodiscard]] Duration gap_before(std::size_t turn) const {
+    [[nodiscard]] Duration idle_before(std::size_t turn) const {
         return turns.at(turn).from - turns.at(turn - 1).until;
     }
 
@@ -129,9 +131,9 @@ TEST_CASE("waiters get the lock in the order of their arrival, two round trips a
     stage.line_up({4, 2, 5, 1, 3}, 1s, options);
     REQUIRE(stage.run() == Clients{0, 4, 2, 5, 1, 3});
     // The first hand-over also loads the scripts.
-    CHECK(stage.gap_before(1) <= 4 * round_trip);
+    CHECK(stage.idle_before(1) <= 4 * round_trip);
     for (std::size_t turn = 2; turn < 6; ++turn) {
-        CHECK(stage.gap_before(turn) <= 2 * round_trip);
+        CHECK(stage.idle_before(turn) <= 2 * round_trip);
         if (options.fencing) CHECK(stage.turns[turn].fence > stage.turns[turn - 1].fence);
     }
 }
@@ -186,7 +188,7 @@ TEST_CASE("the first waiter gets the lock of a holder that is paused for good as
     stage.world.at(500ms, [&] { stage.world.client(0).pause(1min); });
     REQUIRE(stage.run() == Clients{0, 1, 2});
     CHECK(stage.turns[1].from <= stage.turns[0].from + 3s + 4 * round_trip);
-    CHECK(stage.gap_before(2) <= 3 * round_trip);
+    CHECK(stage.idle_before(2) <= 3 * round_trip);
 }
 
 TEST_CASE("a paused waiter costs the next one a second, or its TTL if that is shorter") {
@@ -196,8 +198,38 @@ TEST_CASE("a paused waiter costs the next one a second, or its TTL if that is sh
     stage.world.at(500ms, [&] { stage.world.client(1).pause(5s); });
     REQUIRE(stage.run() == Clients{0, 2, 1});
     const Duration reservation = std::min<Duration>(ttl, 1s);
-    CHECK(stage.gap_before(1) >= reservation);
-    CHECK(stage.gap_before(1) <= reservation + 6 * round_trip);
+    CHECK(stage.idle_before(1) >= reservation);
+    CHECK(stage.idle_before(1) <= reservation + gap + 8 * round_trip);
+}
+
+TEST_CASE("each of several paused waiters costs a second, however seldom the others poll") {
+    const std::size_t paused = GENERATE(2U, 4U);
+    Stage stage;
+    stage.line_up({1, 2, 3, 4, 5}, 1s, waits(1min));
+    for (std::size_t i = 1; i <= paused; ++i)
+        stage.world.at(800ms, [&, i] { stage.world.client(i).pause(1min); });
+    REQUIRE(stage.run().at(1) == paused + 1);
+    CHECK(stage.idle_before(1) <= static_cast<int>(paused) * (1s + gap + 12 * round_trip));
+}
+
+TEST_CASE("a waiter polls seldom behind a holder that has come through the queue") {
+    Stage stage;
+    stage.visit(0, 0s, 1s);
+    stage.visit(1, 100ms, 20s, waits(50ms));
+    stage.visit(2, 200ms, 0s, waits(50ms));
+    REQUIRE(stage.run() == Clients{0, 1, 2});
+    CHECK(stage.count("client 2  asks", 5s, 15s) <= 40);
+    CHECK(stage.idle_before(2) <= gap + 4 * round_trip);
+}
+
+TEST_CASE("two clients that relieve each other leave a gap, though nobody waits for most of the time") {
+    Stage stage;
+    stage.visit(0, 0s, 1s);
+    stage.visit(1, 500ms, 1min, waits(50ms));
+    stage.visit(0, 1min, 0s, waits(50ms));
+    REQUIRE(stage.run() == Clients{0, 1, 0});
+    CHECK(stage.idle_before(1) <= 4 * round_trip);
+    CHECK(stage.idle_before(2) >= gap);
 }
 
 TEST_CASE("a waiter that gives up in the instant of its turn passes it on") {
@@ -239,9 +271,9 @@ TEST_CASE("a lost message costs the others one reservation, and its client subsc
     // Client 1 polls while client 3 holds the lock, and so learns that it has missed its turn.
     stage.visit(3, 3s, 15s);
     REQUIRE(stage.run() == Clients{0, 2, 3, 1});
-    CHECK(stage.gap_before(1) <= 1s + 6 * round_trip);
+    CHECK(stage.idle_before(1) <= 1s + gap + 8 * round_trip);
     CHECK(stage.count("client 1  asks server 0: PUBLISH") == 2);
-    CHECK(stage.gap_before(3) <= 2 * round_trip);
+    CHECK(stage.idle_before(3) <= gap + 4 * round_trip);
 }
 
 TEST_CASE("a message that comes after the reservation has ended gives nobody the lock") {
@@ -252,7 +284,7 @@ TEST_CASE("a message that comes after the reservation has ended gives nobody the
     stage.visit(2, 200ms, 5s);
     REQUIRE(stage.run() == Clients{0, 2, 1});
     CHECK(stage.count("client 1  hears from server 0: turn", stage.turns[1].from, stage.turns[1].until) == 1);
-    CHECK(stage.gap_before(2) <= 2 * round_trip);
+    CHECK(stage.idle_before(2) <= gap + 4 * round_trip);
 }
 
 TEST_CASE("a waiter whose subscription breaks with the message subscribes again and has its turn") {
@@ -260,7 +292,7 @@ TEST_CASE("a waiter whose subscription breaks with the message subscribes again 
     stage.line_up({1, 2});
     REQUIRE(stage.run() == Clients{0, 1, 2});
     CHECK(stage.count("client 1  hears from server 0: turn") == 0);
-    CHECK(stage.gap_before(1) <= 6 * round_trip);
+    CHECK(stage.idle_before(1) <= 6 * round_trip);
 }
 
 TEST_CASE("a script flush costs each script one round trip, and nobody their place") {
@@ -269,7 +301,7 @@ TEST_CASE("a script flush costs each script one round trip, and nobody their pla
     for (Duration at = 50ms; at < 1100ms; at += 7ms)
         stage.world.at(at, [&] { stage.world.server(0).command({"SCRIPT", "FLUSH"}); });
     REQUIRE(stage.run() == Clients{0, 3, 1, 2});
-    for (std::size_t turn = 1; turn < 4; ++turn) CHECK(stage.gap_before(turn) <= 4 * round_trip);
+    for (std::size_t turn = 1; turn < 4; ++turn) CHECK(stage.idle_before(turn) <= 4 * round_trip);
 }
 
 TEST_CASE("waiters return to their places after a restart that has lost the queue") {
@@ -284,7 +316,17 @@ TEST_CASE("waiters return to their places after a restart that has lost the queu
         server.command({"SET", "lock:k", token, "PX", "60000"});
     });
     REQUIRE(stage.run() == Clients{0, 3, 1, 2});
-    for (std::size_t turn = 1; turn < 4; ++turn) CHECK(stage.gap_before(turn) <= 4 * round_trip);
+    for (std::size_t turn = 1; turn < 4; ++turn) CHECK(stage.idle_before(turn) <= 4 * round_trip);
+}
+
+TEST_CASE("waiters keep their order after an outage that has lost the queue and the lock") {
+    Stage stage;
+    SimulatedServer& server = stage.world.server(0);
+    server.command({"SET", "lock:k", "foreign"});
+    for (std::size_t i = 1; i < 6; ++i) stage.visit(6 - i, static_cast<int>(i) * 100ms, 100ms, waits(50ms));
+    stage.world.at(1s, [&] { server.stop(); });
+    stage.world.at(6s, [&] { server.start(false); });
+    CHECK(stage.run() == Clients{5, 4, 3, 2, 1});
 }
 
 TEST_CASE("waiters keep their order when the server's clock jumps") {
@@ -296,7 +338,7 @@ TEST_CASE("waiters keep their order when the server's clock jumps") {
     stage.visit(2, 501ms, 10ms, waits(50ms));
     // A jump ahead also shortens the holder's key, which no lock can help.
     REQUIRE(stage.run(jump > 0s ? "containment" : "") == Clients{0, 3, 1, 2});
-    for (std::size_t turn = 1; turn < 4; ++turn) CHECK(stage.gap_before(turn) <= 4 * round_trip);
+    for (std::size_t turn = 1; turn < 4; ++turn) CHECK(stage.idle_before(turn) <= 4 * round_trip);
 }
 
 TEST_CASE("a holder that knows nothing of the queue delays the waiters no more than polling would") {
@@ -323,7 +365,7 @@ TEST_CASE("clients without hand-off poll, and leave the queue alone") {
     Stage stage{1, {}, false};
     stage.line_up({1}, 1s, waits(50ms));
     REQUIRE(stage.run() == Clients{0, 1});
-    CHECK(stage.gap_before(1) <= 50ms + 3 * round_trip);
+    CHECK(stage.idle_before(1) <= 50ms + 3 * round_trip);
     CHECK(stage.count("waiters:") + stage.count("PUBLISH") == 0);
 }
 
@@ -354,8 +396,8 @@ TEST_CASE("max_hold counts from the grant, and the next waiter follows when the 
 TEST_CASE("the keys of the queue vanish when nobody waits") {
     Stage stage;
     LockOptions options = waits(50ms);
-    Duration gone_by = 1100ms;
-    SECTION("with the last turn") {}
+    Duration gone_by = 2100ms;
+    SECTION("with the last release") {}
     SECTION("when the last waiter gives up") {
         std::stop_source stop;
         options.cancel = stop.get_token();
@@ -397,7 +439,7 @@ TEST_CASE("the waiters of a Redlock move to the next node when that of the queue
     stage.line_up({3, 1, 2}, 4s, waits(500ms));
     REQUIRE(stage.run().size() == 4);
     CHECK(stage.count("hears from server 1: turn") == 3);
-    for (std::size_t turn = 1; turn < 4; ++turn) CHECK(stage.gap_before(turn) <= 4 * round_trip);
+    for (std::size_t turn = 1; turn < 4; ++turn) CHECK(stage.idle_before(turn) <= 4 * round_trip);
 }
 
 TEST_CASE("a holder of a Redlock that lacks the node of the queue causes no storm of commands") {
@@ -406,7 +448,7 @@ TEST_CASE("a holder of a Redlock that lacks the node of the queue causes no stor
         stage.world.cut(0, 0, 1min);
         stage.line_up({1, 2, 3, 4, 5}, 2s, waits(50ms));
         REQUIRE(stage.run().size() == 6);
-        CHECK(stage.gap_before(1) <= 50ms + 4 * round_trip);
+        CHECK(stage.idle_before(1) <= 50ms + 4 * round_trip);
         return stage.count(" asks ", 1s, 2s);
     };
     // A round of plain polling has four commands. The queue adds one.
@@ -418,7 +460,7 @@ TEST_CASE("a leftover key on the node of the queue does not block a Redlock") {
     stage.world.server(0).command({"SET", "lock:k", "leftover", "PX", "60000"});
     stage.line_up({1, 2, 3}, 1s, waits(50ms));
     REQUIRE(stage.run().size() == 4);
-    for (std::size_t turn = 1; turn < 4; ++turn) CHECK(stage.gap_before(turn) <= 250ms);
+    for (std::size_t turn = 1; turn < 4; ++turn) CHECK(stage.idle_before(turn) <= 250ms);
 }
 
 TEST_CASE("the second waiter notices the end of the TTL if the first has frozen with the holder") {

@@ -41,7 +41,7 @@ add_simulation(failovers_with_own_refreshers 500 --failovers --own-refresher --s
 add_simulation(event_loop_failovers 1000 --event-loop --failovers --servers 1 --threads 2)
 
 foreach(servers 1 3)
-    foreach(workload IN ITEMS "ledger;100" "lone-caller;2000" "turns;500" "upkeep;200")
+    foreach(workload IN ITEMS "ledger;100" "lone-caller;2000" "turns;500" "unequal;80" "upkeep;200")
         list(POP_FRONT workload name schedules)
         add_simulation(${name}_${servers} ${schedules} --${name} --servers ${servers})
         add_simulation(event_loop_${name}_${servers} ${schedules} --${name} --servers ${servers} --event-loop)

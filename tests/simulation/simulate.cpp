@@ -5,6 +5,7 @@
 #include "simulation/ledger.hpp"
 #include "simulation/lone_caller.hpp"
 #include "simulation/turns.hpp"
+#include "simulation/unequal.hpp"
 #include "simulation/upkeep.hpp"
 #include "support/number_of.hpp"
 
@@ -30,7 +31,8 @@ constexpr std::string_view usage =
     R"(usage: kunci_simulate [--servers N] [--clients N] [--threads N] [--seed N] [--schedules N | --seconds N]
                       [--storm] [--plain] [--far] [--long-holds] [--moving-names | --failovers]
                       [--event-loop] [--own-refresher]
-                      [--burst | --ledger | --lone-caller | --turns | --upkeep] [--trace | --digest | --brief]
+                      [--burst | --ledger | --lone-caller | --turns | --unequal | --upkeep]
+                      [--trace | --digest | --brief]
 
 Simulates clients that contend for a lock while much goes wrong, one schedule for each seed from N on (1), and looks after
 each event whether the rules of locks hold. If one does not, prints the seed, the command that replays it, and the simplest
@@ -57,6 +59,7 @@ Other workloads, with further rules:
 --ledger     holders add to a value in a fenced store, and some are paused between read and write
 --lone-caller  one client asks for a free lock while many commands go wrong
 --turns      five waiters queue up, and one dies, freezes, gives up or misses a message
+--unequal    beside a queue that never empties, a client tries once, polls, is slow or needs two keys
 --upkeep     one client keeps a lock through short outages
 )";
 
@@ -139,6 +142,7 @@ std::vector<Option> options_of_world(Settings& settings) {
             {"--ledger", [&](auto) { settings.simulate = simulate_other<Ledger>; }},
             {"--lone-caller", [&](auto) { settings.simulate = simulate_other<LoneCaller>; }},
             {"--turns", [&](auto) { settings.simulate = simulate_other<Turns>; }},
+            {"--unequal", [&](auto) { settings.simulate = simulate_other<Unequal>; }},
             {"--upkeep", [&](auto) { settings.simulate = simulate_other<Upkeep>; }}};
 }
 

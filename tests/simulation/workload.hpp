@@ -54,6 +54,13 @@ class Workload {
         }
     }
 
+    /// What the queue has noted about its next gap. It changes with each gap.
+    [[nodiscard]] std::string plan_of_gap() {
+        return simulation_.server(0).command({"HGET", "waiters-alive:{lock:job}", "gap"}).text();
+    }
+    /// Whether no waiter has had a turn since a gap began.
+    [[nodiscard]] bool is_in_gap() { return !plan_of_gap().empty() && !plan_of_gap().starts_with("due"); }
+
     [[nodiscard]] static std::string in_ms(Duration time) {
         return std::to_string(time / std::chrono::milliseconds{1}) + " ms";
     }

@@ -552,7 +552,7 @@ TEST(Acquisition, looks_again_within_a_second_after_a_look_that_failed) {
 
 TEST(Acquisition, begins_no_look_that_would_take_too_long_by_what_others_have_seen) {
     Attempt a{1s};
-    a.acquisition.hear(others_were_refused(9s), 1, 200ms);
+    for (int i = 0; i < 2; ++i) a.acquisition.hear(others_were_refused(9s), 1, 200ms);
     a.acquisition.schedule_poll(a.start + 850ms);
     EXPECT_FALSE(a.acquisition.polls_at());
     EXPECT_EQ(a.run(busy), Result::refused);

@@ -40,14 +40,14 @@ TEST(ChannelTest, is_heard_only_if_its_check_has_a_receiver) {
         EXPECT_FALSE(Channel::is_heard(outcome));
 }
 
-TEST(ChannelTest, reads_both_messages_with_any_key) {
+TEST(ChannelTest, reads_all_messages_with_any_key) {
     const std::vector<std::string> keys{"k", " ", "a b {c}", std::string{"\0\n", 2},
                                         message("turn", waiter, "k")};
     for (const std::string& key : keys) {
-        for (const std::string_view word : {"turn", "first"}) {
+        for (const std::string_view word : {"turn", "gap", "first", "near"}) {
             const std::string text = message(word, waiter, key);
             const QueueMessage read = Channel{id}.read(text).value();
-            EXPECT_EQ(read.is_turn, word == "turn");
+            EXPECT_EQ(read.word, word);
             EXPECT_EQ(read.name, waiter);
             EXPECT_EQ(read.key, key);
         }
@@ -84,7 +84,7 @@ TEST(ChannelTest, accepts_a_damaged_text_only_if_it_is_still_a_message) {
         const auto read = channel.read({exact.data(), exact.size()});
         if (!read) continue;
         ++accepted;
-        ASSERT_EQ(message(read->is_turn ? "turn" : "first", read->name, read->key), text);
+        ASSERT_EQ(message(read->word, read->name, read->key), text);
         ASSERT_EQ(read->name.size(), waiter.size()) << text;
         ASSERT_TRUE(read->name.starts_with(id) && read->name.ends_with("/next waiter")) << text;
         ASSERT_FALSE(read->key.empty()) << text;

@@ -203,14 +203,28 @@ TEST_F(HandOffTest, learns_when_the_lock_expires_soon_after_it_has_become_the_fi
 }
 
 TEST_F(HandOffTest, starts_in_the_queue_if_it_expects_others_and_never_sends_set_to_its_reservation) {
-    waiter_.acquisition.expect_other_waiters();
+    waiter_.acquisition.start_in_queue({});
     EXPECT_EQ(waiter_.poll({reserved(), LeaseScript::claimed()}), (Words{"queue_up", "claim"}));
 
     Process other;
     Waiter unsubscribed{other};
     unsubscribed.node.reset();
-    unsubscribed.acquisition.expect_other_waiters();
-    EXPECT_EQ(unsubscribed.poll({LeaseScript::ok()}), Words{"SET"});
+    unsubscribed.acquisition.start_in_queue({});
+    EXPECT_EQ(unsubscribed.poll({queued(-1, 0), LeaseScript::ok()}), (Words{"queue_up", "SET"}));
+}
+
+TEST_F(HandOffTest, stays_out_of_the_queue_for_the_pause_after_a_back_off) {
+    waiter_.acquisition.start_in_queue({.ticket = 0, .away_for = 0s, .pause = 100ms});
+    EXPECT_TRUE(waiter_.pause() >= 50ms && waiter_.pause() <= 100ms);
+    EXPECT_EQ(waiter_.poll({queued(0)}), Words{"queue_up"});
+}
+
+TEST_F(HandOffTest, asks_for_a_place_at_its_second_poll_if_the_subscription_is_late) {
+    waiter_.node.reset();
+    waiter_.poll({LeaseScript::taken()});
+    EXPECT_GE(waiter_.pause(), 25ms);
+    EXPECT_EQ(waiter_.poll({queued(1000)}), Words{"queue_up"});
+    EXPECT_GE(waiter_.pause(), 250ms);
 }
 
 TEST_F(HandOffTest, goes_on_with_tries_when_the_queue_fails_even_for_good) {
@@ -225,11 +239,46 @@ TEST_F(HandOffTest, goes_on_with_tries_when_the_queue_fails_even_for_good) {
     EXPECT_TRUE(waiter_.left);
 }
 
-TEST_F(HandOffTest, polls_soon_when_its_client_has_lost_the_queue) {
+TEST_F(HandOffTest, keeps_its_place_by_polling_when_its_client_has_lost_the_subscription) {
     waiter_.queue_up(queued(5));
     waiter_.node.reset();
+    EXPECT_EQ(waiter_.pause(), 0s);
+    EXPECT_EQ(waiter_.poll({queued(5)}), Words{"queue_up"});
+    EXPECT_EQ(waiter_.sent.at(0).command[12], "polls");
     EXPECT_LE(waiter_.pause(), 50ms);
-    EXPECT_EQ(waiter_.poll({LeaseScript::claimed()}), Words{"claim"});
+}
+
+TEST_F(HandOffTest, returns_to_its_place_on_a_new_master_and_does_not_try_the_lock_there) {
+    for (const Outcome& failure : {LeaseScript::error("READONLY replica"), LeaseScript::unreachable()}) {
+        Process process;
+        Waiter waiter{process};
+        waiter.queue_up(queued(5, 1234));
+        EXPECT_EQ(waiter.poll({2, failure}), Words(2, "queue_up"));
+        EXPECT_GE(waiter.pause(), 25ms);
+        EXPECT_EQ(waiter.poll({queued(5)}), Words{"queue_up"});
+        EXPECT_EQ(waiter.ticket_sent(), "1234");
+        EXPECT_EQ(waiter.sent.at(0).command[13], "2");
+    }
+}
+
+TEST_F(HandOffTest, goes_on_polling_after_one_slow_poll_and_takes_its_turn_after_any_number) {
+    Waiter waiter{process_, Waiter::one_node, 2s};
+    waiter.queue_up(queued(0));
+    waiter.poll({queued(0)}, 800ms);
+    EXPECT_LE(waiter.pause(), 50ms);
+    waiter.poll({queued(0)}, 800ms);
+    waiter.is_turn = true;
+    EXPECT_EQ(waiter.pause(), 0s);
+    EXPECT_EQ(waiter.poll({LeaseScript::claimed()}), Words{"claim"});
+}
+
+TEST_F(HandOffTest, polls_within_a_second_once_it_has_come_near_the_front) {
+    waiter_.queue_up(queued(1280));
+    EXPECT_GE(waiter_.pause(), 10s);
+    QueueNews news = waiter_.queue_news("token");
+    news.is_near = true;
+    waiter_.acquisition.hear_from_queue(news, process_.now);
+    EXPECT_LE(waiter_.pause(), 1s);
 }
 
 TEST_F(HandOffTest, does_not_wait_twice_in_one_poll_for_a_silent_server) {
@@ -253,7 +302,7 @@ TEST_F(HandOffTest, passes_on_a_turn_that_comes_too_late_for_a_claim) {
     Waiter hasty{process_, Waiter::one_node, 200ms};
     hasty.queue_up(queued(5));
     // The entry ends one poll before the wait does.
-    EXPECT_EQ(hasty.sent.at(0).command[9], "199");
+    EXPECT_EQ(hasty.sent.at(0).command[11], "199");
     process_.now += 199500us;
     hasty.is_turn = true;
     process_.now += hasty.pause();
@@ -463,7 +512,7 @@ struct Releasing : LeaseScript {
             answer(*next, replies.at(names.size()));
             names.push_back(name_of(next->command));
         }
-        client.learn_from_release(lease, now);
+        client.learn_from_release(lease);
         return names;
     }
 
@@ -476,12 +525,12 @@ TEST(HandOverTest, needs_the_option_and_a_connection_that_can_subscribe) {
     EXPECT_FALSE((ClientState{{.hand_off = false}, {"a"}, 100h, true}.terms_of({}).hand_off));
 }
 
-TEST(HandOverTest, counts_as_a_release_and_makes_the_next_wait_expect_others) {
+TEST(HandOverTest, counts_as_a_release_and_tells_whether_others_wait) {
     for (const int reply : {1, 2}) {
         Releasing rig;
         EXPECT_EQ(rig.run({LeaseScript::integer(reply)}), Words{"hand_over"});
         EXPECT_EQ(rig.lease.release_state(), LeaseRelease::released);
-        EXPECT_EQ(rig.client.take_hand_over("lock:k", rig.now), reply == 2);
+        EXPECT_EQ(rig.lease.has_handed_over(), reply == 2);
     }
 }
 
@@ -539,7 +588,8 @@ TEST(HandOverTest, takes_a_waiter_out_of_the_queue_on_one_node_even_after_hand_o
     const Request request = lease.next_request(origin).value();
     EXPECT_EQ(request.node, 1U);
     EXPECT_EQ(test::line_of(request.command),
-              "EVALSHA " + std::string{scripts::hand_over.sha1} + " 2 lock:k waiters:{lock:k} name");
+              "EVALSHA " + std::string{scripts::hand_over.sha1} +
+                  " 4 lock:k waiters:{lock:k} waiters-order:{lock:k} waiters-alive:{lock:k} name");
     EXPECT_FALSE(lease.next_request(origin));
     EXPECT_TRUE(lease.owes_a_release(HolderIs::gone));
     lease.on_outcome(request.node, request.id, LeaseScript::integer(0), origin);

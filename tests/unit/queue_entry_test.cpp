@@ -24,15 +24,15 @@ QueueNews news_of(std::uint64_t session = 1) {
 
 /// The entry of a waiter whose client has subscribed.
 struct Rig {
-    Rig() { std::ignore = entry.hear(news_of()); }
+    explicit Rig(const LeaseTerms& terms = {}) : entry{terms} { std::ignore = entry.hear(news_of()); }
 
-    Request request(Duration ttl = 30s) { return entry.next_request("k", ttl, now, now + 1s).value(); }
+    Request request() { return entry.next_request("k", now, now + 1s).value(); }
 
     Answer poll(const Outcome& outcome) {
         now += 10ms;
-        entry.begin_poll(50ms, 1h);
+        entry.begin_poll(50ms, 1h, 1ms);
         request();
-        return entry.on_outcome(outcome);
+        return entry.on_outcome(outcome, now);
     }
 
     bool hear(bool QueueNews::*message) {
@@ -42,9 +42,9 @@ struct Rig {
     }
 
     /// Returns whether the try expected a reservation. In rounds, the queue's node does not refuse it.
-    bool try_lock(LeaseTry result, bool in_rounds = false) {
+    bool try_lock(LeaseTry result) {
         const bool is_turn = entry.begin_try();
-        entry.end_try(result, in_rounds ? 3 : 1, {});
+        entry.end_try(result, {});
         return is_turn;
     }
 
@@ -53,15 +53,15 @@ struct Rig {
 };
 
 TEST(QueueEntryTest, joins_after_a_refusal_as_soon_as_it_has_a_subscription_and_leads_its_line) {
-    QueueEntry entry;
-    entry.end_try(LeaseTry::refused, 1, {});
+    QueueEntry entry{LeaseTerms{}};
+    entry.end_try(LeaseTry::refused, {});
     EXPECT_FALSE(entry.can_poll() || entry.is_due());
     entry.set_lead(false, 0);
     std::ignore = entry.hear(news_of());
     EXPECT_FALSE(entry.can_poll() || entry.is_due());
     entry.set_lead(true, 0);
     EXPECT_TRUE(entry.can_poll() && entry.is_due());
-    entry.begin_poll(50ms, 1h);
+    entry.begin_poll(50ms, 1h, 1ms);
     EXPECT_FALSE(entry.is_due());
 }
 
@@ -70,53 +70,73 @@ TEST(QueueEntryTest, sends_one_request_for_each_poll_with_the_ticket_of_the_last
     EXPECT_EQ(rig.poll(queued(2, 1234, 700)), Answer::queued);
     EXPECT_EQ(rig.entry.verdict().code, Errc::lock_held);
     EXPECT_EQ(rig.entry.verdict().holder_ttl, 700ms);
-    rig.entry.begin_poll(50ms, 1h);
+    rig.entry.begin_poll(50ms, 1h, 1ms);
     const Request request = rig.request();
     EXPECT_EQ(test::line_of(request.command),
               "EVALSHA " + std::string{scripts::queue_up.sha1} +
-                  " 4 k waiters:{k} waiters-order:{k} waiters-alive:{k} me 1234 3000 1000");
+                  " 4 k waiters:{k} waiters-order:{k} waiters-alive:{k} me 1234 3000 1000 3600000 tells 0");
     EXPECT_EQ(request.node, 2U);
     EXPECT_EQ(request.deadline, rig.now + 1s);
     EXPECT_FALSE(request.recall);
-    EXPECT_FALSE(rig.entry.next_request("k", 30s, rig.now, rig.now + 1s));
+    EXPECT_FALSE(rig.entry.next_request("k", rig.now, rig.now + 1s));
 }
 
 TEST(QueueEntryTest, asks_for_no_longer_an_entry_or_reservation_than_is_of_use) {
     const auto times = [](Duration retry_interval, Duration useful_for, Duration ttl) {
-        Rig rig;
-        rig.entry.begin_poll(retry_interval, useful_for);
-        const Command command = rig.request(ttl).command;
-        return std::string{command[9]}.append(" ").append(command[10]);
+        Rig rig{{.ttl = ttl}};
+        rig.entry.begin_poll(retry_interval, useful_for, 1ms);
+        const Command command = rig.request().command;
+        return std::string{command[9]}.append(" ").append(command[10]).append(" ").append(command[11]);
     };
-    EXPECT_EQ(times(10s, 1h, 200ms), "30000 200");
-    EXPECT_EQ(times((Duration::max)(), (Duration::max)(), 1h), "180000 1000");
-    EXPECT_EQ(times(50ms, 70ms, 1h), "70 1000");
-    EXPECT_EQ(times(50ms, -5ms, 1h), "1 1000");
+    EXPECT_EQ(times(10s, 1h, 200ms), "30000 200 3600000");
+    EXPECT_EQ(times((Duration::max)(), (Duration::max)(), 1h), "180000 1000 9223372036854");
+    EXPECT_EQ(times(50ms, 70ms, 1h), "3000 1000 70");
+    EXPECT_EQ(times(50ms, -5ms, 1h), "3000 1000 1");
 }
 
-TEST(QueueEntryTest, polls_half_as_often_for_each_waiter_ahead_down_to_once_a_second) {
-    const auto pause = [](std::int64_t ahead, Duration retry_interval) {
-        Rig rig;
-        rig.poll(queued(ahead));
-        return rig.entry.pause(retry_interval);
-    };
-    EXPECT_EQ(pause(0, 50ms), 50ms);
-    EXPECT_EQ(pause(3, 50ms), 400ms);
-    EXPECT_EQ(pause(INT64_MAX, 50ms), 1s);
-    EXPECT_EQ(pause(3, 10s), 10s);
-    // The server would drop a waiter that polled more rarely.
-    EXPECT_EQ(pause(0, 1h), 1min);
-    EXPECT_EQ(QueueEntry{}.pause(1h), 1h);
-}
-
-TEST(QueueEntryTest, hurries_once_when_it_becomes_the_first_or_loses_its_queue) {
+TEST(QueueEntryTest, polls_as_often_as_its_rank_and_the_holder_call_for) {
     Rig rig;
+    EXPECT_EQ(rig.entry.pause(1h), 1h);
+    rig.poll(queued(3));
+    EXPECT_EQ(rig.entry.pause(50ms), 400ms);
+    rig.poll(queued(0, 77, 1000, true, 1));
+    EXPECT_EQ(rig.entry.pause(50ms), 500ms);
+}
+
+TEST(QueueEntryTest, polls_faster_as_the_first_while_the_lock_goes_to_others) {
+    Rig rig;
+    const auto pause_behind = [&](std::int64_t holder, std::int64_t ahead = 0) {
+        rig.poll(queued(ahead, 77, 1000, true, 0, holder));
+        return rig.entry.pause(64ms);
+    };
+    for (const int holder : {7, 8, 9}) EXPECT_EQ(pause_behind(holder, 1), 128ms);
+    for (const int holder : {1, 2, 2}) EXPECT_EQ(pause_behind(holder), 64ms);
+    EXPECT_EQ(pause_behind(3), 4ms);
+    EXPECT_EQ(pause_behind(4), 250us);
+    for (int holder = 5; holder <= 50; ++holder) EXPECT_EQ(pause_behind(holder), 50us);
+    rig.now += 5s;
+    EXPECT_EQ(pause_behind(50), 64ms);
+}
+
+TEST(QueueEntryTest, promises_a_message_only_for_a_guard_that_frees_one_server) {
+    const auto kind = [](const LeaseTerms& terms) {
+        Rig rig{terms};
+        rig.entry.begin_poll(50ms, 1h, 1ms);
+        return std::string{rig.request().command[12]};
+    };
+    EXPECT_EQ(kind({}), "tells");
+    EXPECT_EQ(kind({.nodes = 3}), "listens");
+    EXPECT_EQ(kind({.auto_refresh = false}), "listens");
+    EXPECT_EQ(kind({.hold_at_least = 1s}), "listens");
+}
+
+TEST(QueueEntryTest, hurries_when_it_becomes_the_first_or_loses_its_queue) {
+    Rig rig{{.nodes = 3}};
     rig.poll(queued(3));
     EXPECT_FALSE(rig.entry.hear(news_of()));
     EXPECT_EQ(rig.entry.head_start_of_others(), 3 * 5ms);
     EXPECT_TRUE(rig.hear(&QueueNews::is_first));
     EXPECT_EQ(rig.entry.head_start_of_others(), 0ms);
-    EXPECT_FALSE(rig.hear(&QueueNews::is_first));
     rig.poll(queued(3));
     EXPECT_TRUE(rig.entry.hear({.session = 1}));
     EXPECT_FALSE(rig.entry.is_queued() || rig.entry.can_poll());
@@ -157,9 +177,9 @@ TEST(QueueEntryTest, keeps_its_ticket_until_it_has_the_lock) {
 
 TEST(QueueEntryTest, rejoins_at_once_after_a_missed_turn_except_in_rounds) {
     for (const bool in_rounds : {false, true}) {
-        Rig rig;
+        Rig rig{{.nodes = in_rounds ? 3U : 1U}};
         rig.poll(reserved());
-        rig.try_lock(LeaseTry::refused, in_rounds);
+        rig.try_lock(LeaseTry::refused);
         EXPECT_EQ(rig.entry.is_due(), !in_rounds);
     }
 }
@@ -180,8 +200,8 @@ TEST(QueueEntryTest, leaves_a_trace_unless_the_try_in_its_turn_got_an_answer) {
 
 TEST(QueueEntryTest, has_a_trace_from_the_moment_its_poll_is_sent) {
     Rig rig;
-    rig.entry.begin_poll(50ms, 1h);
-    EXPECT_FALSE(rig.entry.leave());
+    rig.entry.begin_poll(50ms, 1h, 1ms);
+    EXPECT_FALSE(QueueEntry{rig.entry}.leave());
     rig.request();
     const QueueEntry::Trace trace = rig.entry.leave().value();
     EXPECT_EQ(trace.node, 2U);
@@ -193,14 +213,14 @@ TEST(QueueEntryTest, sends_the_text_of_the_script_once) {
     Rig rig;
     EXPECT_EQ(rig.poll(LeaseScript::no_script()), Answer::again);
     EXPECT_EQ(rig.request().command[1], scripts::queue_up.text);
-    EXPECT_EQ(rig.entry.on_outcome(LeaseScript::no_script()), Answer::failed);
+    EXPECT_EQ(rig.entry.on_outcome(LeaseScript::no_script(), rig.now), Answer::failed);
 }
 
 TEST(QueueEntryTest, stops_using_a_queue_that_fails_and_reports_that_once) {
     const Reply one = Reply::integer(1);
     for (const Outcome& outcome :
          {LeaseScript::error("NOPERM no"), LeaseScript::unreachable(), LeaseScript::ok(),
-          LeaseScript::claimed(), Outcome{Reply::array({one, one, one, one, Reply::nil()})}}) {
+          LeaseScript::claimed(), Outcome{Reply::array({one, one, one, one, one, one, Reply::nil()})}}) {
         Rig rig;
         EXPECT_EQ(rig.poll(outcome), Answer::failed);
         EXPECT_FALSE(rig.entry.can_poll());
@@ -236,9 +256,10 @@ TEST(QueueEntryTest, reports_a_missing_message_if_it_has_left_the_queue_without_
 }
 
 TEST(QueueEntryTest, waits_only_briefly_for_one_node_of_several) {
-    EXPECT_EQ(QueueEntry::poll_timeout({.nodes = 1}), 1s);
-    EXPECT_EQ(QueueEntry::poll_timeout({.nodes = 3}), 250ms);
-    EXPECT_EQ(QueueEntry::poll_timeout({.nodes = 3, .operation_timeout = 20ms}), 20ms);
+    EXPECT_EQ(QueueEntry::poll_timeout({.nodes = 1}, 1ms), 1s);
+    EXPECT_EQ(QueueEntry::poll_timeout({.nodes = 3}, 1ms), 250ms);
+    EXPECT_EQ(QueueEntry::poll_timeout({.nodes = 3}, 300ms), 600ms);
+    EXPECT_EQ(QueueEntry::poll_timeout({.nodes = 3, .operation_timeout = 20ms}, 1ms), 20ms);
 }
 
 }  // namespace kunci::protocol::queue_entry_test

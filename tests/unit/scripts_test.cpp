@@ -38,9 +38,11 @@ TEST(Sha1, pads_right_at_every_length_around_a_block) {
 
 class EveryScript : public testing::TestWithParam<Script> {};
 
-TEST_P(EveryScript, states_its_contract_in_the_first_line) {
+TEST_P(EveryScript, states_its_contract_in_its_first_comment) {
     const auto text = GetParam().text;
-    const auto first = text.substr(0, text.find('\n'));
+    auto end = text.find('\n');
+    while (text.substr(end).starts_with("\n--")) end = text.find('\n', end + 1);
+    const auto first = text.substr(0, end);
     EXPECT_TRUE(first.starts_with("-- KEYS: ")) << first;
     EXPECT_NE(first.find("ARGV: "), std::string_view::npos) << first;
     EXPECT_NE(first.find("returns "), std::string_view::npos) << first;

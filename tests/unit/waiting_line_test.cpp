@@ -89,10 +89,10 @@ TEST_F(WaitingLineTest, hands_the_duty_to_look_and_a_call_on_to_who_has_time_for
     Waiter& first = join(50ms, beginning, 2500ms);
     Waiter& next = join(50ms);
     EXPECT_GT(next.acquisition.wake_at(), first.acquisition.wake_at());
+    look(first, beginning + 50ms, LeaseScript::claim_refused(60'000), 600ms);
     next.woken = false;
-    look(first, beginning + 50ms, LeaseScript::claim_refused(60'000),
-         900ms);  // so another one may take 1.8 s
-    const TimePoint now = beginning + 950ms;
+    look(first, beginning + 700ms, LeaseScript::claim_refused(60'000), 700ms);
+    const TimePoint now = beginning + 1400ms;  // another look may take 1.2 s
     EXPECT_EQ(first.acquisition.wake_at(), beginning + 2500ms);
     ASSERT_TRUE(next.woken);
     line_.brief(next, next.acquisition, now);

@@ -48,7 +48,7 @@ namespace kunci {
 /// | `SubmittingConnection`   | many commands in flight from one thread       |
 /// | `AddressedConnection`    | the server's address in messages              |
 /// | `ReconnectingConnection` | switching to a new connection on request      |
-/// | `SubscribingConnection`  | waiting in a fair queue, instead of polling   |
+/// | `SubscribingConnection`  | a message for each turn, instead of polling   |
 /// | `FailoverConnection`     | telling holders of a failover at once         |
 template <typename C>
 concept Connection = std::movable<C> && requires(C& c, const Command& command, Deadline deadline) {

@@ -48,6 +48,7 @@ class LockRounds {
     void note_wait(const void* mutex) {
         const bool has_backed_off = state_.failed == mutex && !holds_any();
         if (!has_backed_off) state_.waited_for.clear();
+        if (state_.waited_for.empty()) state_.began_at = clock_.now();
         if (has_backed_off && !goes_in_circles(mutex)) state_.waited_for.push_back(mutex);
         state_.taken.clear();
         state_.failed = nullptr;
@@ -78,6 +79,11 @@ class LockRounds {
         return std::count(state_.waited_for.begin(), state_.waited_for.end(), mutex) >= circles;
     }
 
+    /// The time since the first back-off, or 0 if there was none.
+    [[nodiscard]] Duration time_since_back_off() const {
+        return state_.waited_for.empty() ? Duration::zero() : saturating_until(state_.began_at, clock_.now());
+    }
+
     /// Returns a tenure taken in this round that satisfies `is_wanted`, or null.
     template <typename Predicate>
     [[nodiscard]] std::shared_ptr<Tenure> find_taken(Predicate is_wanted) const {
@@ -93,6 +99,7 @@ class LockRounds {
 
     struct State {
         ThreadId thread = 0;
+        TimePoint began_at;  // of the first back-off
         TimePoint ended_at;
         std::vector<std::weak_ptr<Tenure>> taken;  // in this round
         const void* failed = nullptr;              // the mutex whose failed try ended this round

@@ -68,7 +68,8 @@ struct KnownToken {
     Duration first_ttl{0};            ///< The ttl of the acquire. 0 if unknown.
     std::uint64_t fencing_token = 0;  ///< Its `FencingToken::value()`.
     bool release_in_doubt = false;    ///< An earlier release got no reply.
-    bool is_spent = false;  ///< A release was attempted, so the token must never hold the lock again.
+    bool is_spent = false;    ///< A release was attempted, so the token must never hold the lock again.
+    bool was_queued = false;  ///< The acquire has had a place in the queue of waiters.
 
     [[nodiscard]] bool knows_validity() const noexcept { return valid_until != (TimePoint::min)(); }
 

@@ -6,7 +6,7 @@
 #include <cstdint>
 #include <string_view>
 
-// Each script states its contract in its first line and receives every key in KEYS. Its one decisive write
+// Each script states its contract in its first comment and receives every key in KEYS. Its one decisive write
 // comes last, because Redis does not roll back a script that fails halfway.
 //
 // A script that grants or extends a lock writes even if the TTL is long enough already. From Redis 7.2 on, a

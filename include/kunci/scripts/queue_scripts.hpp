@@ -16,12 +16,25 @@
 //     key                      type        content
 //     waiters:{LOCK}           string      the mark: it exists while the queue is not empty
 //     waiters-order:{LOCK}     sorted set  the name of each waiter, with its ticket as the score
-//     waiters-alive:{LOCK}     hash        for each name, the server's time until which the waiter counts,
-//                                          in microseconds, and how long a reservation for it lasts, in ms
+//     waiters-alive:{LOCK}     hash        the fields below; a TIME is the server's, in microseconds
+//
+//     field       value
+//     each name   its entry: the TIME until which it counts, the TTL of its reservation in ms, and its kind
+//     gap         "due TIME", "open TIME" until then, or "used TIME" if the lock was seen taken in that gap
+//     teller      the name of the last waiter of the kind "tells" that has had its turn
+//     grace       the TIME until which a waiter that does not listen keeps its turn
+//
+//     kind        the waiter
+//     polls       has no subscription
+//     listens     has one
+//     tells       has one, and its release will send a message
+//     none        is of version 0.2.0; it has one, and would not wake at the end of a gap
 //
 // The mark makes a release without waiters cheap: one DEL removes the lock and finds the mark. That adds
-// 0.6 % to the time of a lone lock, where an EXISTS adds 2 %. Each key in KEYS costs as much again, so the
-// scripts derive the last two keys from the mark. All three are in the slot of the lock.
+// 0.6 % to the time of a lone lock, where an EXISTS adds 2 %. Each key in KEYS costs as much again, so such a
+// release names only the mark. All three are in the slot of the lock.
+//
+// The scripts run on Lua 5.1 and 5.4. The newer one does not convert a string for `math.min` or `math.max`.
 
 namespace kunci::scripts {
 
@@ -29,8 +42,8 @@ namespace kunci::scripts {
 /// and the digest have 16 hexadecimal digits each. So a name looks like a token with a label, and every version
 /// of kunci shows a reserved lock as held by "next waiter".
 inline constexpr std::string_view waiter_suffix = "/next waiter";
-/// A client's channel is this prefix and its id. A message is "turn" or "first", the waiter's name, and the
-/// lock key, with a space between them.
+/// A client's channel is this prefix and its id. A message is "turn", "gap", "first" or "near", the waiter's
+/// name, and the lock key, with a space between them.
 inline constexpr std::string_view channel_prefix = "kunci:";
 
 /// Returns the string literals as one text, without their final zeros.
@@ -42,96 +55,248 @@ template <std::size_t... sizes>
     return text;
 }
 
-// The part that both scripts have. `tell_first` drops the waiters that are overdue or do not listen. PUBLISH
-// counts its receivers, so a killed process is skipped at once. `me` needs no message.
-inline constexpr char queue_functions[] =  // NOLINT(*-avoid-c-arrays): `joined` needs its size
-    R"lua(local order, alive = 'waiters-order' .. KEYS[2]:sub(8), 'waiters-alive' .. KEYS[2]:sub(8)
+// `call_first` sends a message to the first waiter that is alive, and drops those ahead of it. `me` needs no
+// message. PUBLISH counts its receivers, so a killed process is skipped at once.
+//
+// A waiter that polls may lack the right to publish. So the first one that listens counts as first, too.
+//
+// After a change of master nobody is counted, though the messages may still arrive through the old master. So
+// only one such waiter is told that it has the turn. And they keep their places if nobody else is found.
+inline constexpr char entry_functions[] =  // NOLINT(*-avoid-c-arrays): `joined` needs its size
+    R"lua(local lock, mark = KEYS[1], KEYS[2]
+local order, alive = 'waiters-order' .. mark:sub(8), 'waiters-alive' .. mark:sub(8)
 local time = redis.call('time')
 local now = time[1] * 1000000 + time[2]
+local grace = 2000
+local function ms_until(at) return math.ceil((at - now) / 1000) end
+local function time_in(ms) return string.format('%.0f', now + ms * 1000) end
+local function name_at(rank) return redis.call('zrange', order, rank, rank)[1] end
+local function entry_of(name)
+  local ends, ttl, kind = (redis.call('hget', alive, name) or '0 0'):match('(%d+) (%d+) ?(%a*)')
+  return ms_until(ends), tonumber(ttl), kind
+end
 local function drop(name)
   redis.call('zrem', order, name)
   redis.call('hdel', alive, name)
 end
-local function tell_first(word, me)
-  while true do
-    local name = redis.call('zrange', order, 0, 0)[1]
-    if not name or name == me then return name, ARGV[4] end
-    local ends, ttl = (redis.call('hget', alive, name) or '0 0'):match('(%d+) (%d+)')
-    if ends - now > 0 and (not word or redis.call('publish', 'kunci:' .. name:sub(1, 16), word .. ' ' .. name .. ' ' .. KEYS[1]) > 0) then
-      return name, math.min(ttl, math.ceil((ends - now) / 1000))
-    end
-    drop(name)
+local function tell(word, name)
+  return redis.pcall('publish', 'kunci:' .. name:sub(1, 16), word .. ' ' .. name .. ' ' .. lock) ~= 0
+end
+local function has_grace()
+  local left = ms_until(redis.call('hget', alive, 'grace') or 0)
+  return left > 0 and left <= grace
+end
+local function first_listener()
+  for _, name in ipairs(redis.call('zrange', order, 0, 15)) do
+    local left, _, kind = entry_of(name)
+    if left > 0 and kind ~= 'polls' then return name end
   end
 end
-local function reserve(me)
-  local name, ttl = tell_first('turn', me)
-  if not name then return end
-  redis.call('set', KEYS[1], name, 'px', ttl)
-  drop(name)
-  tell_first('first', me)
-  return name
+local function call_first(me, word, word_for_old)
+  local deaf = 0
+  while true do
+    local name = name_at(deaf)
+    if not name then return end
+    local left, ttl, kind = entry_of(name)
+    if left <= 0 then
+      drop(name)
+    elseif name == me or (deaf == 0 or tell('first', name)) and tell(kind == '' and word_for_old or word, name)
+        or kind == 'polls' or has_grace() then
+      for _ = 1, deaf do drop(name_at(0)) end
+      local listener = kind == 'polls' and first_listener()
+      if listener and listener ~= me then tell('first', listener) end
+      return name, math.min(ttl, left), kind
+    else
+      deaf = deaf + 1
+    end
+  end
 end
-local function mark()
+local function set_mark()
   local left = redis.call('pttl', order)
-  if left > 0 then redis.call('set', KEYS[2], 1, 'px', left) else redis.call('del', KEYS[2]) end
+  if left > 0 then redis.call('set', mark, 1, 'px', left) else redis.call('del', mark) end
+end
+)lua";
+
+// `pass_on` reserves a free lock for the first waiter, or leaves it free for a gap. It returns that waiter, and
+// whether the lock is reserved.
+//
+// A gap is for the clients that do not queue. They may leave no trace, so it comes whether or not they exist.
+// - It lasts 57 ms, for a client that asks every 50 ms. The next is due 970 ms later, so gaps take 6 % of the time.
+// - The first waiter looks at it every 10 ms. If the lock is taken, other such clients may miss the gap. The next
+//   is then due after 250 ms, or when the queue has had the lock for as long as they had.
+// - These times vary. A client that holds one lock and tries another needs their gaps at different times.
+// - A reservation after a gap counts from the gap's end, so that a frozen waiter does not cost twice.
+inline constexpr char turn_functions[] =  // NOLINT(*-avoid-c-arrays): `joined` needs its size
+    R"lua(local gap, gap_at = (redis.call('hget', alive, 'gap') or 'none 0'):match('(%a+) (%d+)')
+local gap_left = ms_until(gap_at)
+if gap_left > 1000 then gap = 'none' end -- the clock was set back
+local function set_gap(state, ms)
+  gap, gap_left = state, ms
+  redis.call('hset', alive, 'gap', state .. ' ' .. time_in(ms))
+  if ms > 0 and redis.call('pttl', alive) < ms then redis.call('pexpire', alive, ms) end
+end
+local function is_in_gap() return (gap == 'open' or gap == 'used') and gap_left > 0 end
+local function note_holder()
+  if gap == 'open' then set_gap('used', gap_left) end
+end
+local function pass_on(me)
+  local stays_free = is_in_gap() or gap == 'due' and gap_left <= 0
+  local name, ttl, kind = call_first(me, stays_free and 'gap' or 'turn', 'turn')
+  if not name then return end
+  if stays_free and kind ~= '' then
+    if gap == 'due' then set_gap('open', 57) end
+    return name
+  end
+  if gap == 'open' and name ~= me then ttl = math.min(ttl, math.max(100, ttl + gap_left)) end
+  if gap == 'none' then set_gap('due', 970 - now % 397) end
+  if gap == 'open' then set_gap('due', 970 - now % 23) end
+  if gap == 'used' then set_gap('due', math.min(970, math.max(250, -gap_left)) - now % 97) end
+  redis.call('set', lock, name, 'px', ttl)
+  if kind == 'tells' then redis.call('hset', alive, 'teller', name) end
+  drop(name)
+  local near = call_first(me, 'first') and name_at(64)
+  if near then tell('near', near) end
+  return name, true
 end
 )lua";
 
 inline constexpr auto queue_up_text = joined(
-    R"lua(-- KEYS: 1 lock key, 2 its mark of waiters, 3 and 4 the other keys of its queue; ARGV: 1 the waiter's name, 2 its ticket or 0, 3 how long it counts as alive, 4 how long a reservation for it lasts, both in ms; returns {1 if the lock is reserved for it else 0, 1 if it was in the queue else 0, the waiters ahead, its ticket, the holder's ttl}
-local me, ticket, span = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
+    R"lua(-- KEYS: 1 lock key, 2 its mark of waiters, 3 and 4 the other keys of its queue
+-- ARGV: 1 the waiter's name, 2 its ticket or 0, 3 the life of its entry, 4 the TTL of its reservation,
+--   5 the rest of its wait, all in ms, 6 its kind,
+--   7 if the master may have changed, 1 for the first waiter and 2 for the others, else 0 (5 to 7 may be missing)
+-- returns {1 if the lock is reserved for it else 0, 1 if it was in the queue else 0,
+--   the waiters ahead or -1 if it has no place, its ticket, the holder's TTL or when to look at the gap,
+--   1 if the holder's release will send a message, else 2 for a gap or a reservation, else 0,
+--   a digest of the holder's token}
+local me, ticket, life, ttl = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])
+local rest, kind = tonumber(ARGV[5] or life), ARGV[6] or ''
 local owner = redis.pcall('get', KEYS[1])
-if owner == me then return {1, 0, 0, ticket, -2} end
+if owner == me then
+  redis.call('pexpire', KEYS[1], ttl)
+  return {1, 0, 0, ticket, -2, 0, 0}
+end
 )lua",
-    queue_functions, R"lua(local known = redis.call('zscore', order, me)
-if ticket == 0 then ticket = tonumber(known) or math.max(now, (redis.call('zrange', order, -1, -1, 'withscores')[2] or 0) + 1) end
-local left = math.max(span, redis.call('pttl', order))
-redis.call('hset', alive, me, string.format('%.0f %d', now + span * 1000, ARGV[4]))
-redis.call('pexpire', alive, left)
-redis.call('zadd', order, ticket, me)
-redis.call('pexpire', order, left)
-if owner then tell_first(nil, me) else owner = reserve(me) end
-mark()
-if owner == me then return {1, known and 1 or 0, 0, ticket, -2} end
-return {0, known and 1 or 0, redis.call('zrank', order, me), ticket, redis.call('pttl', KEYS[1])}
+    entry_functions, turn_functions, R"lua(local function drop_overdue(rank)
+  local name = rank >= 0 and name_at(rank)
+  if not name or entry_of(name) > 0 then return false end
+  drop(name)
+  return true
+end
+
+local rank, known = redis.call('zrank', order, me), redis.call('zscore', order, me)
+local was_queued = known and 1 or 0
+if known then
+  ticket = tonumber(known)
+else
+  if kind == 'polls' and ticket == 0 and not first_listener() then return {0, 0, -1, 0, -2, 0, 0} end
+  local last = redis.call('zrange', order, -1, -1, 'withscores')[2]
+  if not last and not owner then gap = 'none' end
+  if ticket == 0 then ticket = math.max(now, (last or 0) + 1) end
+  redis.call('zadd', order, ticket, me)
+  rank = redis.call('zrank', order, me)
+end
+
+life = math.max(life, 47 * math.min(rank, 1280))
+local left, old_ttl, old_kind = entry_of(me)
+local renews = left <= 0 or left < math.min(life * (rank == 0 and 0.5 or 0.6), rest - 20) or left > 2 * life
+  or ttl > old_ttl or 2 * ttl < old_ttl or kind ~= old_kind
+local has_lost_place = left <= 0
+if renews then left = math.min(life, rest) end
+local function ends_soon(key) return redis.call('pttl', key) < (renews and left or left / 2) end
+local keys_life = math.min(known and left + 12000 or left, rest)
+if ends_soon(order) then redis.call('pexpire', order, keys_life) end
+if renews then
+  redis.call('hset', alive, me, time_in(left) .. ' ' .. ARGV[4] .. ' ' .. kind)
+else
+  redis.call('hdel', alive, '') -- changes nothing, but fails on a replica
+end
+if ends_soon(alive) then redis.call('pexpire', alive, keys_life) end
+if ends_soon(mark) then set_mark() end
+if ARGV[7] == '2' and has_lost_place and not owner and not has_grace() then set_gap('open', 300) end
+if ARGV[7] and ARGV[7] ~= '0' then redis.call('hset', alive, 'grace', time_in(grace)) end
+
+for _ = 1, 100 do
+  if drop_overdue(rank - 1) then rank = rank - 1 elseif not drop_overdue(rank + 1) then break end
+end
+if owner then
+  note_holder()
+elseif not is_in_gap() then
+  local name, is_reserved = pass_on(me)
+  set_mark()
+  if is_reserved and name == me then return {1, was_queued, 0, ticket, -2, 0, 0} end
+  owner, rank = name, redis.call('zrank', order, me)
+end
+if rank > 0 and rank < 16 and first_listener() == me then rank = 0 end
+if is_in_gap() then return {0, was_queued, rank, ticket, rank == 0 and math.min(gap_left, 9) or gap_left, 2, 0} end
+if type(owner) ~= 'string' then owner = '' end
+local teller, digest = redis.call('hget', alive, 'teller'), redis.sha1hex(owner)
+local tells = teller and (teller == owner or teller:sub(17, 32) == digest:sub(1, 16))
+local outlook = tells and 1 or owner:sub(33) == '/next waiter' and 2 or 0
+return {0, was_queued, rank, ticket, redis.call('pttl', lock), outlook, tonumber(digest:sub(1, 8), 16)}
 )lua");
 
-/// Puts a waiter into the queue, or keeps it there. Reserves a free lock for the first waiter, which may be
+/// Puts a waiter into the queue, or keeps it there. Passes a free lock on to the first waiter, which may be
 /// the caller. Safe to repeat.
 ///
-/// A ticket is the server's time in microseconds, or more. A waiter that was dropped passes its old ticket,
-/// and so returns to its place.
+/// - A ticket is the server's time in microseconds, or more. A waiter that was dropped passes its old ticket,
+///   and so returns to its place.
+/// - If a new master has lost the entries and the lock is free, a longer gap lets those ahead return.
+/// - A waiter that polls gets a new place only beside one that listens. Among themselves such waiters are faster
+///   without a queue.
+/// - Most calls write nothing. An entry is renewed when about half of its life is over, and the keys every 13 s.
+///   Far back in the queue, an entry lives for three of the pauses of `protocol::QueuePace`.
+/// - Each call drops the overdue waiters next to the caller. So they leave from any place, at a constant cost.
 ///
-/// KEYS 3 and 4 are named only for a cluster to see them. In a half-moved slot, the
-/// script would otherwise make them on the target while the source has them, and MIGRATE would fail.
+/// KEYS 3 and 4 are named only for the server to see them. In a half-moved slot, the script would otherwise make
+/// them on the target while the source has them, and MIGRATE would fail.
 inline constexpr Script queue_up{
-    {queue_up_text.data(), queue_up_text.size()}, "6fb5db34164eb1f81c0308c32c092f1a24a0436f", 4};
+    {queue_up_text.data(), queue_up_text.size()}, "c64f83b331442cba105bcdf2892f1b60dad7dd2f", 4};
 
 inline constexpr auto hand_over_text = joined(
-    R"lua(-- KEYS: 1 lock key, 2 its mark of waiters; ARGV: 1 token, or a waiter's name; returns 0 if it did not hold the lock, else 2 if the lock is reserved for a waiter now, else 1
+    R"lua(-- KEYS: 1 lock key, 2 its mark of waiters, 3 and 4 the other keys of its queue (or both missing)
+-- ARGV: 1 token, or a waiter's name
+-- returns 0 if it did not hold the lock, else 2 if the lock has a waiter, else 1; for a probe, 2 in a gap
 local owner = redis.call('get', KEYS[1])
 if owner == ARGV[1] then
-  if redis.call('del', KEYS[1], KEYS[2]) == 1 then return 1 end
+  if redis.call('del', KEYS[1], KEYS[2]) == 1 and not KEYS[3] then return 1 end
+elseif not owner and ARGV[1]:sub(1, 6) == 'probe:' then return redis.pcall('get', KEYS[2]) == '1' and 2 or 0
 elseif ARGV[1]:sub(33) ~= '/next waiter' then return 0 end
-local _, is_reserved = pcall(function()
+local _, has_waiter = pcall(function()
 )lua",
-    queue_functions, R"lua(local was_first = owner ~= ARGV[1] and redis.call('zrank', order, ARGV[1]) == 0
-if owner ~= ARGV[1] then drop(ARGV[1]) end
-local name = (owner == ARGV[1] or not owner) and reserve()
-if was_first and owner then tell_first('first') end
-mark()
-return type(name) == 'string'
+    entry_functions, turn_functions, R"lua(if owner == ARGV[1] then
+  if not is_in_gap() then note_holder() end
+  if KEYS[3] and gap == 'none' then gap, gap_left = 'due', 0 end
+else
+  local was_first = redis.call('zrank', order, ARGV[1]) == 0
+  drop(ARGV[1])
+  if owner and was_first then call_first(nil, 'first') end
+  if owner then return set_mark() end
+end
+if pass_on() then
+  set_mark()
+  return true
+end
+local left = name_at(1) and grace or 0
+redis.call('pexpire', order, left)
+redis.call('pexpire', alive, left)
+redis.call('del', mark)
 end)
 if owner ~= ARGV[1] then return 0 end
-return is_reserved == true and 2 or 1
+return has_waiter == true and 2 or 1
 )lua");
 
-/// Like `release`, but reserves the lock for the first waiter. So the key is never free between two holders.
-/// A failure in the queue does not fail the release: the waiters then find the lock free when they poll.
+/// Like `release`, but passes the lock on to the first waiter. A failure in the queue does not fail the release:
+/// the waiters then find the lock free when they poll.
+inline constexpr Script hand_over{
+    {hand_over_text.data(), hand_over_text.size()}, "e3d67d6e5c3701ea7754281131096d58daddd6f0", 2};
+
+/// The same script for a caller that has been in the queue. It names the keys of `queue_up`, because some servers
+/// refuse a key that is not named. If the field `gap` has expired during its tenure, a gap is due. If nobody
+/// waits, it removes the hash.
 ///
 /// With a waiter's name for a token, takes that waiter out of the queue, and passes on its reservation. So a
 /// waiter may give up in the instant of its turn.
-inline constexpr Script hand_over{
-    {hand_over_text.data(), hand_over_text.size()}, "19a75856e15561c72d64428c468f16bf02b9b770", 2};
+inline constexpr Script hand_over_in_queue{hand_over.text, hand_over.sha1, 4};
 
 }  // namespace kunci::scripts

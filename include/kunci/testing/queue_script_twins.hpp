@@ -1,15 +1,14 @@
 #pragma once
 
 #include <kunci/connection/reply.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
+#include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/scripts/sha1.hpp>
 #include <kunci/testing/fencing_script_twins.hpp>
+#include <kunci/testing/queue_twin.hpp>
 #include <kunci/testing/script_world.hpp>
 
 #include <algorithm>
-#include <cmath>
-#include <cstddef>
 #include <cstdint>
-#include <initializer_list>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -19,141 +18,186 @@
 
 namespace kunci::testing::detail {
 
-/// The part that both scripts have.
-class QueueTwin {
+/// One run of `queue_up`. Each step is a paragraph of the script.
+class QueueUpTwin {
   public:
-    struct First {
-        std::string name;
-        double ttl;  // of a reservation for it
-    };
+    explicit QueueUpTwin(const ScriptWorld& lua) : lua_{lua} {}
 
-    explicit QueueTwin(const ScriptWorld& lua)
-        : order{"waiters-order" + std::string{slot_part(lua)}},
-          alive{"waiters-alive" + std::string{slot_part(lua)}},
-          now{time_of_server(lua)},
-          lua_{lua} {}
-
-    Reply call(std::string_view name, std::initializer_list<ScriptWorld::Value> values) const {
-        return lua_.call(0, name, values);
+    [[nodiscard]] Reply run() {
+        if (holds(owner_, me_)) {
+            lua_.call(0, "pexpire", {lua_.key(1), lua_.argument(4)});
+            return reply(true, 0);
+        }
+        QueueTwin queue{lua_};
+        if (!find_place(queue)) return reply(false, -1);
+        keep_alive(queue);
+        drop_overdue_neighbours(queue);
+        if (!is_free_) {
+            queue.note_holder();
+        } else if (!queue.is_in_gap()) {
+            const auto first = queue.pass_on(me_);
+            queue.set_mark();
+            if (first && first->is_reserved && first->name == me_) return reply(true, 0);
+            rank_ = queue.call("zrank", {queue.order, me_}).integer();
+        }
+        return reply_to_waiter(queue);
     }
 
-    void drop(std::string_view name) const {
-        call("zrem", {order, name});
-        call("hdel", {alive, name});
+  private:
+    [[nodiscard]] Reply reply_to_waiter(const QueueTwin& queue) {
+        if (rank_ > 0 && rank_ < 16 && queue.first_listener() == me_) rank_ = 0;
+        if (queue.is_in_gap())
+            return reply(false, rank_, rank_ == 0 ? (std::min)(queue.gap_left, 9.0) : queue.gap_left, 2);
+        const Reply value = lua_.try_call("get", {lua_.key(1)});
+        const std::string owner = value.is(Reply::Kind::string) ? value.text() : "";
+        return reply(false, rank_, lua_.call_number(0, "pttl", {lua_.key(1)}), outlook_of(queue, owner),
+                     scripts::holder_digest(owner));
     }
 
-    std::optional<First> tell_first(ScriptWorld::Value word, ScriptWorld::Value me) const {
-        while (true) {
-            const Reply first = call("zrange", {order, "0", "0"});
-            if (first.elements().empty()) return std::nullopt;
-            const std::string& name = first.elements().front().text();
-            if (name == me) return First{name, lua_.number(0, 4)};
-            const double ttl = reservation_ttl(name);
-            if (ttl > 0 && (!word || is_told(*word, name))) return First{name, ttl};
-            drop(name);
+    [[nodiscard]] Reply reply(bool is_turn, std::int64_t ahead, double ttl = -2, std::int64_t outlook = 0,
+                              std::int64_t holder = 0) const {
+        return Reply::array({Reply::integer(is_turn ? 1 : 0), Reply::integer(is_known_ ? 1 : 0),
+                             Reply::integer(ahead), lua_integer(ticket_), lua_integer(ttl),
+                             Reply::integer(outlook), Reply::integer(holder)});
+    }
+
+    [[nodiscard]] bool find_place(QueueTwin& queue) {
+        const Reply known = queue.call("zscore", {queue.order, me_});
+        is_known_ = !known.is(Reply::Kind::nil);
+        if (is_known_) {
+            ticket_ = QueueTwin::number_in(known.text());
+        } else {
+            if (kind_ == "polls" && ticket_ == 0 && !queue.first_listener()) return false;
+            join(queue);
+        }
+        rank_ = queue.call("zrank", {queue.order, me_}).integer();
+        return true;
+    }
+
+    void join(QueueTwin& queue) {
+        const Reply last = queue.call("zrange", {queue.order, "-1", "-1", "withscores"});
+        const bool is_empty = last.elements().empty();
+        if (is_empty && is_free_) queue.gap = "none";
+        const double last_ticket = is_empty ? 0 : QueueTwin::number_in(last.elements()[1].text());
+        if (ticket_ == 0) ticket_ = (std::max)(queue.now, last_ticket + 1);
+        queue.call("zadd", {queue.order, lua_argument(ticket_), me_});
+    }
+
+    [[nodiscard]] bool must_renew(const QueueTwin::Entry& old, double life) const {
+        const double least = (std::min)(life * (rank_ == 0 ? 0.5 : 0.6), rest_ - 20);
+        return old.left <= 0 || old.left < least || old.left > 2 * life || ttl_ > old.ttl ||
+               2 * ttl_ < old.ttl || kind_ != old.kind;
+    }
+
+    void keep_alive(QueueTwin& queue) const {
+        const double life = (std::max)(life_, 47 * (std::min)(static_cast<double>(rank_), 1280.0));
+        const QueueTwin::Entry old = queue.entry_of(me_);
+        const bool renews = must_renew(old, life);
+        const double left = renews ? (std::min)(life, rest_) : old.left;
+        const double needed = renews ? left : left / 2;
+        const auto ends_soon = [&](ScriptWorld::Value key) {
+            return lua_.call_number(0, "pttl", {key}) < needed;
+        };
+        const std::string keys_life = lua_argument((std::min)(is_known_ ? left + 12000 : left, rest_));
+        if (ends_soon(queue.order)) queue.call("pexpire", {queue.order, keys_life});
+        if (renews)
+            queue.call("hset", {queue.alive, me_, queue.time_in(left) + ' ' + lua_whole(ttl_) + ' ' + kind_});
+        if (ends_soon(queue.alive)) queue.call("pexpire", {queue.alive, keys_life});
+        if (ends_soon(lua_.key(2))) queue.set_mark();
+        if (lua_.argument(7).value_or("0") != "0") give_grace(queue, old.left <= 0);
+    }
+
+    void give_grace(QueueTwin& queue, bool has_lost_place) const {
+        if (lua_.argument(7) == "2" && has_lost_place && is_free_ && !queue.has_grace())
+            queue.set_gap("open", 300);
+        queue.call("hset", {queue.alive, "grace", queue.time_in(QueueTwin::grace)});
+    }
+
+    [[nodiscard]] static bool drop_overdue(const QueueTwin& queue, std::int64_t rank) {
+        if (rank < 0) return false;
+        const auto name = queue.name_at(rank);
+        if (!name || queue.entry_of(*name).left > 0) return false;
+        queue.drop(*name);
+        return true;
+    }
+
+    void drop_overdue_neighbours(const QueueTwin& queue) {
+        for (int i = 0; i < 100; ++i) {
+            if (drop_overdue(queue, rank_ - 1)) {
+                --rank_;
+            } else if (!drop_overdue(queue, rank_ + 1)) {
+                return;
+            }
         }
     }
 
-    std::optional<First> reserve(ScriptWorld::Value me) const {
-        std::optional<First> first = tell_first("turn", me);
-        if (!first) return first;
-        call("set", {lua_.key(1), first->name, "px", lua_argument(first->ttl)});
-        drop(first->name);
-        tell_first("first", me);
-        return first;
-    }
-
-    void mark() const {
-        const std::int64_t left = call("pttl", {order}).integer();
-        left > 0 ? call("set", {lua_.key(2), "1", "px", std::to_string(left)}) : call("del", {lua_.key(2)});
-    }
-
-    [[nodiscard]] double new_ticket() const {
-        const Reply last = call("zrange", {order, "-1", "-1", "withscores"});
-        return (std::max)(now, (last.elements().empty() ? 0 : number_in(last.elements()[1])) + 1);
-    }
-
-    [[nodiscard]] static double number_in(const Reply& reply) {
-        return ScriptWorld::to_number(reply.text()).value_or(0);
-    }
-
-    const std::string order;
-    const std::string alive;
-    const double now;
-
-  private:
-    [[nodiscard]] static std::string_view slot_part(const ScriptWorld& lua) {
-        const std::string_view mark = lua.key(2).value_or("");
-        return mark.substr(std::min<std::size_t>(7, mark.size()));
-    }
-
-    /// Zero or less if the waiter is overdue.
-    [[nodiscard]] double reservation_ttl(const std::string& name) const {
-        const std::string both = call("hget", {alive, name}).text();
-        const std::size_t space = (std::min)(both.find(' '), both.size());
-        const double left = ScriptWorld::to_number(both.substr(0, space)).value_or(0) - now;
-        return (std::min)(ScriptWorld::to_number(both.substr(space)).value_or(0), std::ceil(left / 1000));
-    }
-    [[nodiscard]] bool is_told(std::string_view word, const std::string& name) const {
-        const std::string channel = "kunci:" + name.substr(0, 16);
-        const std::string message = std::string{word} + ' ' + name + ' ' + std::string{*lua_.key(1)};
-        return call("publish", {channel, message}).integer() > 0;
+    [[nodiscard]] static std::int64_t outlook_of(const QueueTwin& queue, const std::string& owner) {
+        const std::string teller = queue.field("teller");
+        const bool tells =
+            is_waiter(teller) &&
+            (teller == owner || teller.compare(16, 16, scripts::sha1_hex(owner).data(), 16) == 0);
+        if (tells) return 1;
+        return is_waiter(owner) ? 2 : 0;
     }
 
     const ScriptWorld& lua_;
+    const std::string_view me_ = lua_.argument(1).value_or("");
+    double ticket_ = lua_.number(0, 2);
+    const double life_ = lua_.number(0, 3);
+    const double ttl_ = lua_.number(0, 4);
+    const double rest_ = ScriptWorld::to_number(lua_.argument(5)).value_or(life_);
+    const std::string kind_{lua_.argument(6).value_or("")};
+    const Reply owner_ = lua_.try_call("get", {lua_.key(1)});
+    const bool is_free_ = owner_.is(Reply::Kind::nil);
+    bool is_known_ = false;
+    std::int64_t rank_ = 0;
 };
 
 inline Reply queue_up_twin(const ScriptWorld& lua) {
-    const ScriptWorld::Value me = lua.argument(1);
-    double ticket = lua.number(2, 2);
-    const double span = lua.number(2, 3);
-    const auto reply = [&](bool is_turn, bool was_queued, std::int64_t ahead, std::int64_t ttl) {
-        return Reply::array({Reply::integer(is_turn), Reply::integer(was_queued), Reply::integer(ahead),
-                             lua_integer(ticket), Reply::integer(ttl)});
-    };
-    const Reply owner = lua.try_call("get", {lua.key(1)});
-    if (holds(owner, me)) return reply(true, false, 0, -2);
-    const QueueTwin queue{lua};
-    const Reply known = queue.call("zscore", {queue.order, me});
-    const bool was_queued = !known.is(Reply::Kind::nil);
-    if (ticket == 0) ticket = was_queued ? QueueTwin::number_in(known) : queue.new_ticket();
-    const std::string left = lua_argument((std::max)(span, lua.call_number(0, "pttl", {queue.order})));
-    queue.call("hset",
-               {queue.alive, me, lua_whole(queue.now + span * 1000) + ' ' + lua_whole(lua.number(0, 4))});
-    queue.call("pexpire", {queue.alive, left});
-    queue.call("zadd", {queue.order, lua_argument(ticket), me});
-    queue.call("pexpire", {queue.order, left});
-    const bool is_free = owner.is(Reply::Kind::nil);
-    const auto first = is_free ? queue.reserve(me) : queue.tell_first(std::nullopt, me);
-    queue.mark();
-    if (is_free && first->name == me) return reply(true, was_queued, 0, -2);
-    return reply(false, was_queued, queue.call("zrank", {queue.order, me}).integer(),
-                 queue.call("pttl", {lua.key(1)}).integer());
+    return QueueUpTwin{lua}.run();
 }
 
-/// The function that `hand_over` runs with `pcall`. Returns whether it has reserved the lock.
-[[nodiscard]] inline bool pass_on(const ScriptWorld& lua, bool has_released, bool was_free) {
-    const QueueTwin queue{lua};
+/// The function that `hand_over` runs with `pcall`. Returns whether it has passed the lock on.
+[[nodiscard]] inline bool move_queue(const ScriptWorld& lua, bool has_released, bool was_free) {
+    QueueTwin queue{lua};
     const std::string_view me = *lua.argument(1);
     const bool was_first = !has_released && queue.call("zrank", {queue.order, me}) == Reply::integer(0);
     if (!has_released) queue.drop(me);
-    const bool is_reserved = (has_released || was_free) && queue.reserve(std::nullopt);
-    if (was_first && !was_free) queue.tell_first("first", std::nullopt);
-    queue.mark();
-    return is_reserved;
+    if (has_released && !queue.is_in_gap()) queue.note_holder();
+    if (!has_released && !was_free) {
+        if (was_first) queue.call_first(std::nullopt);
+        queue.set_mark();
+        return false;
+    }
+    if (has_released && lua.key(3) && queue.gap == "none") {
+        queue.gap = "due";
+        queue.gap_left = 0;
+    }
+    if (queue.pass_on(std::nullopt)) {
+        queue.set_mark();
+        return true;
+    }
+    const std::string left = lua_argument(queue.name_at(1) ? QueueTwin::grace : 0);
+    queue.call("pexpire", {queue.order, left});
+    queue.call("pexpire", {queue.alive, left});
+    queue.call("del", {lua.key(2)});
+    return false;
 }
 
 inline Reply hand_over_twin(const ScriptWorld& lua) {
-    const Reply owner = lua.call(2, "get", {lua.key(1)});
+    const Reply owner = lua.call(4, "get", {lua.key(1)});
     const bool is_ours = holds(owner, lua.argument(1));
-    if (is_ours && lua.call(4, "del", {lua.key(1), lua.key(2)}).integer() == 1) return Reply::integer(1);
+    if (is_ours && lua.call(6, "del", {lua.key(1), lua.key(2)}).integer() == 1 && !lua.key(3))
+        return Reply::integer(1);
+    if (owner.is(Reply::Kind::nil) && lua.argument(1).value_or("").starts_with("probe:"))
+        return Reply::integer(holds(lua.try_call("get", {lua.key(2)}), "1") ? 2 : 0);
     if (!is_ours && !is_waiter(lua.argument(1).value_or(""))) return Reply::integer(0);
-    bool is_reserved = false;
+    bool has_waiter = false;
     try {
-        is_reserved = pass_on(lua, is_ours, owner.is(Reply::Kind::nil));
+        has_waiter = move_queue(lua, is_ours, owner.is(Reply::Kind::nil));
     } catch (const ScriptError&) {  // NOLINT(bugprone-empty-catch): the script ignores it
     }
-    return Reply::integer(!is_ours ? 0 : is_reserved ? 2 : 1);
+    return Reply::integer(!is_ours ? 0 : has_waiter ? 2 : 1);
 }
 
 }  // namespace kunci::testing::detail

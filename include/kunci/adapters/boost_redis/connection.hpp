@@ -39,7 +39,7 @@ namespace kunci {
 /// - Boost.Redis tells only its logger why it cannot connect. An acquire then fails with
 ///   `Errc::not_sent_in_time`, or with `Errc::connection_lost` if the password is wrong.
 /// - Boost.Redis does not tell when it has reconnected. So replies have no `Outcome::origin()`.
-/// - Waiters poll, and do not queue on the server.
+/// - Waiters get no messages, and poll for their turn.
 class BoostRedisConnection {
   public:
     /// Shares the ownership of `connection`, which need not run yet. Throws `std::invalid_argument` if it is null.

@@ -56,6 +56,7 @@ class Acquire final : public Operation {
         if (const std::optional<TimePoint> next = waiter_->advance()) return next;
         waiter_->end();
         client_.state.learn_from(waiter_->lease());
+        client_.room.note_end(waiter_->acquisition());
         return has_caller() ? conclude() : std::nullopt;
     }
 
@@ -81,11 +82,10 @@ class Acquire final : public Operation {
     void begin() {
         protocol::LeaseTerms& terms = start_.emplace(client_, client_.state.terms_of(options_)).terms;
         terms.auto_refresh &= !purpose_.token;
-        const bool has_waiters =
-            !policy_.once() && client_.state.take_hand_over(key_.view(), policy_.started);
-        if (!has_waiters && has_shortcut(terms)) return take_shortcut();
+        const auto queue = client_.room.take_recent_queue(key_.view(), policy_);
+        if (!queue && has_shortcut(terms)) return take_shortcut();
         terms.first_contact = client_.state.take_first_contact(!client_.nodes.misfit().empty());
-        make_waiter().begin(has_waiters);
+        make_waiter().begin(queue);
     }
 
     /// The shortcut is not taken if `protocol::Wait::begin` may have something to do.

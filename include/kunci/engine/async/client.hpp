@@ -82,7 +82,7 @@ class Client final : common::WatchedNodes::Listener {
 
     /// Call when a release has ended. Returns its result.
     [[nodiscard]] protocol::Result end_release(const protocol::Lease& lease) {
-        state.learn_from_release(lease, clock.now());
+        state.learn_from_release(lease);
         room.call_after_release(lease);
         return protocol::result_of_release(lease, address_of());
     }

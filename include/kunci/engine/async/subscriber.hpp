@@ -52,8 +52,8 @@ class Subscriber final : public Task {
         [[nodiscard]] std::string_view token() const { return token_.view(); }
 
         [[nodiscard]] protocol::QueueNews take_news() {
-            return {subscriber_.plan_.queue_node(), subscriber_.plan_.session(), name_,
-                    std::exchange(is_turn_, false), std::exchange(is_first_, false)};
+            if (subscriber_.plan_.note_new_server(subscriber_.watched_.new_server_at())) subscriber_.signal();
+            return subscriber_.plan_.take_news(name_, heard_);
         }
 
         void report(const protocol::QueueTrouble& trouble) {
@@ -68,8 +68,7 @@ class Subscriber final : public Task {
         Task& waiter_;
         const kunci::detail::SmallBytes<40> token_;
         const protocol::WaiterName name_;
-        bool is_turn_ = false;
-        bool is_first_ = false;
+        protocol::QueueNews heard_;
     };
 
     /// `timeout`: for one command. All references must outlive this.
@@ -155,7 +154,7 @@ class Subscriber final : public Task {
         const auto found = mailboxes_.find(message.name);
         if (found == mailboxes_.end()) return on_stray_(message, node_);
         Mailbox& mailbox = *found->second;
-        (message.is_turn ? mailbox.is_turn_ : mailbox.is_first_) = true;
+        mailbox.heard_.add(message);
         mailbox.waiter_.signal();
     }
 

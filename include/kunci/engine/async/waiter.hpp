@@ -10,6 +10,7 @@
 #include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/queue/recent_queues.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>
 #include <kunci/engine/protocol/wait.hpp>
 #include <kunci/lock_key.hpp>
@@ -51,9 +52,9 @@ class Waiter final : protocol::Wait::Client {
     Waiter& operator=(const Waiter&) = delete;
     ~Waiter() = default;
 
-    /// `has_waiters`: other clients are known to wait.
-    void begin(bool has_waiters) {
-        if (has_waiters) acquisition_.expect_other_waiters();
+    /// `queue`: see `WaitingRoom::take_recent_queue`.
+    void begin(const std::optional<protocol::RecentQueue>& queue) {
+        if (queue) acquisition_.start_in_queue(*queue);
         wait_.begin();
     }
 

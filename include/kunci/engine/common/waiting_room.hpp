@@ -4,6 +4,8 @@
 #include <kunci/detail/per_process.hpp>
 #include <kunci/engine/protocol/acquisition.hpp>
 #include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/queue/back_offs.hpp>
+#include <kunci/engine/protocol/queue/recent_queues.hpp>
 #include <kunci/engine/protocol/waiting_line.hpp>
 #include <kunci/time.hpp>
 
@@ -13,6 +15,7 @@
 #include <functional>
 #include <map>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -126,8 +129,10 @@ class WaitingRoom {
 
         void leave() noexcept {
             const std::lock_guard lock{lines_->mutex};
-            line_->leave(*this, room_.clock_.now());
+            const TimePoint now = room_.clock_.now();
+            line_->leave(*this, now);
             if (!line_->empty()) return;
+            if (line_->ticket() != 0) room_.recent_.note(key_, line_->ticket(), now);
             lines_->of_key.erase(lines_->of_key.find(key_));
             room_.size_ = lines_->of_key.size();
         }
@@ -145,6 +150,23 @@ class WaitingRoom {
     /// Whether anybody waits in a line, for whatever lock.
     [[nodiscard]] bool has_lines() const { return size_ != 0; }
 
+    /// Returns nothing unless an acquire with this policy starts in the queue. See `protocol::RecentQueues`.
+    [[nodiscard]] std::optional<protocol::RecentQueue> take_recent_queue(
+        std::string_view key, const protocol::RetryPolicy& policy) {
+        if (policy.once()) return std::nullopt;
+        std::optional<protocol::RecentQueue> queue = recent_.take(key, policy.started);
+        if (queue) queue->pause = back_offs_.take_pause(policy.started);
+        return queue;
+    }
+
+    /// Call when an acquire has ended, unless by its shortcut.
+    void note_end(const protocol::Acquisition& acquisition) {
+        if (!acquisition.once() && acquisition.result() == protocol::LeaseTry::granted)
+            back_offs_.note_grant(clock_.now());
+        if (acquisition.once() && acquisition.result() == protocol::LeaseTry::refused)
+            back_offs_.note_refusal(acquisition.retry_policy().started, clock_.now());
+    }
+
     /// Wakes the oldest waiter for this lock, which may have just been released. Costs one atomic load if no
     /// thread is acquiring any lock of this client. `handed_over`: see `WaitingLine::call`.
     void call(std::string_view key, bool handed_over = false) {
@@ -160,6 +182,11 @@ class WaitingRoom {
 
     /// Calls the oldest waiter, if the release that `lease` has ended may have freed the lock.
     void call_after_release(const protocol::Lease& lease) {
+        if (lease.has_handed_over()) {
+            const TimePoint now = clock_.now();
+            recent_.note(lease.key().view(), 0, now);
+            back_offs_.note_hand_over(now);
+        }
         if (lease.release_state() != protocol::LeaseRelease::not_ours)
             call(lease.key().view(), lease.has_handed_over());
     }
@@ -171,6 +198,8 @@ class WaitingRoom {
     std::atomic<std::size_t> size_{0};        // lines; written with their mutex held
     std::atomic<std::uint64_t> releases_{0};  // counted only during a visit
     kunci::detail::PerProcess<Lines> lines_;
+    protocol::RecentQueues recent_;
+    protocol::BackOffs back_offs_;
 };
 
 }  // namespace kunci::common

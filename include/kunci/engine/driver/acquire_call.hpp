@@ -13,6 +13,7 @@
 #include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
+#include <kunci/engine/protocol/queue/recent_queues.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>
 #include <kunci/engine/protocol/ttl_query.hpp>
 #include <kunci/lock_key.hpp>
@@ -62,9 +63,8 @@ class AcquireCall {
 
     /// Runs the acquire to its end. Returns whether the lock is granted. Notifies the observer of a failure.
     [[nodiscard]] bool run() {
-        const bool has_waiters =
-            !policy_.once() && client_.state().take_hand_over(key_.view(), policy_.started);
-        return (!has_waiters && take_shortcut()) || wait(has_waiters);
+        const auto queue = client_.waiting_room().take_recent_queue(key_.view(), policy_);
+        return (!queue && take_shortcut()) || wait(queue);
     }
 
     /// REQUIRES: `run` has returned false.
@@ -132,15 +132,16 @@ class AcquireCall {
         has_caught_up_ = true;
     }
 
-    [[nodiscard, gnu::noinline]] bool wait(bool has_waiters) {
+    [[nodiscard, gnu::noinline]] bool wait(const std::optional<protocol::RecentQueue>& queue) {
         if (!machines_) {
             terms_.first_contact = client_.state().take_first_contact(!client_.transport().misfit().empty());
             machines_.emplace(*this);
         }
         auto& [lease, acquisition, failure] = *machines_;
-        if (has_waiters) acquisition.expect_other_waiters();
+        if (queue) acquisition.start_in_queue(*queue);
         const auto misfit = Waiter{client_, visit_, acquisition, lease}.run(options_.cancel);
         client_.state().learn_from(lease);
+        client_.waiting_room().note_end(acquisition);
         if (acquisition.result() == protocol::LeaseTry::granted && misfit.empty()) return true;
         failure =
             misfit.empty() ? explain(acquisition) : protocol::failure_of_misfit(key_.view(), misfit.str());

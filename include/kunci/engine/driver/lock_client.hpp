@@ -115,7 +115,7 @@ class LockClient final : common::WatchedNodes::Listener {
     /// process.
     [[nodiscard, gnu::noinline]] Result run_release(protocol::Lease& lease) {
         Pump{*transport_, clock_}.run(lease);
-        state_.learn_from_release(lease, clock_.now());
+        state_.learn_from_release(lease);
         waiting_room_.call_after_release(lease);
         return protocol::result_of_release(lease, address_in(*transport_));
     }

@@ -46,8 +46,8 @@ class Subscriber {
         [[nodiscard]] protocol::QueueNews take_news(Subscriber& subscriber, std::string_view token) {
             if (&subscriber != subscriber_ || token != token_.view()) open(subscriber, token);
             const std::lock_guard lock{subscriber.mutex_};
-            return {subscriber.plan_.queue_node(), subscriber.plan_.session(), name_,
-                    std::exchange(is_turn_, false), std::exchange(is_first_, false)};
+            if (subscriber.plan_.note_new_server(subscriber.nodes_.new_server_at())) subscriber.interrupt();
+            return subscriber.plan_.take_news(name_, heard_);
         }
 
         void report(const protocol::QueueTrouble& trouble) {
@@ -66,7 +66,7 @@ class Subscriber {
             close();
             token_ = kunci::detail::SmallBytes<40>{token};
             name_ = subscriber.channel_.name_of_waiter(token);
-            is_turn_ = is_first_ = false;
+            heard_ = {};
             subscriber.add(*this);
             subscriber_ = &subscriber;
         }
@@ -80,8 +80,7 @@ class Subscriber {
         Subscriber* subscriber_ = nullptr;
         kunci::detail::SmallBytes<40> token_;
         protocol::WaiterName name_;
-        bool is_turn_ = false;  // guarded by the subscriber's mutex, as is is_first_
-        bool is_first_ = false;
+        protocol::QueueNews heard_;  // guarded by the subscriber's mutex
     };
 
     /// `timeout`: for one command. `nodes` and `clock` must outlive this.
@@ -222,7 +221,7 @@ class Subscriber {
         const auto found = mailboxes_.find(message.name);
         if (found == mailboxes_.end()) return false;
         Mailbox& mailbox = *found->second;
-        (message.is_turn ? mailbox.is_turn_ : mailbox.is_first_) = true;
+        mailbox.heard_.add(message);
         mailbox.wakeup_.signal();
         return true;
     }

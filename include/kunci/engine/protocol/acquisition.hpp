@@ -5,8 +5,11 @@
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/poll.hpp>
+#include <kunci/engine/protocol/poll_time.hpp>
 #include <kunci/engine/protocol/queue/queue_entry.hpp>
 #include <kunci/engine/protocol/queue/queue_news.hpp>
+#include <kunci/engine/protocol/queue/queue_pace.hpp>
+#include <kunci/engine/protocol/queue/recent_queues.hpp>
 #include <kunci/engine/protocol/quorum/split_votes.hpp>
 #include <kunci/engine/protocol/trouble_throttle.hpp>
 #include <kunci/engine/protocol/try_constraints.hpp>
@@ -111,20 +114,28 @@ class Acquisition {
 
     // ---- waiting in the server's queue; call these only between two polls -----------------------------
 
-    /// Makes the first poll ask the queue. Call it if other clients are known to wait.
-    void expect_other_waiters() {
+    /// Makes the first poll ask the queue. The exception is a brief wait after a pause. Such a client misses most
+    /// of its turns, so it needs the gaps.
+    void start_in_queue(const RecentQueue& recent) {
+        expects_free_lock_ = policy_.wait_timeout <= (std::min)(longest_brief_wait, 4 * recent.away_for);
         expects_others_ = true;
-        poll_.queue().join_soon();
+        poll_.queue().join_soon(recent.ticket);
+        if (recent.pause == Duration::zero()) return;
+        not_before_ = after(policy_.started, (std::min)(recent.pause, policy_.wait_timeout / 4));
+        schedule_poll(not_before_);
     }
 
     /// Whether the waiter needs `hear_from_queue`, and so a subscription.
     [[nodiscard]] bool wants_queue() const {
-        const bool may_queue = terms().hand_off && !lease_->hand_over_is_forbidden() && !once() &&
+        const bool may_queue = (terms().hand_off || terms().lacks_messages) &&
+                               !lease_->hand_over_is_forbidden() && !once() &&
                                LockCommands::has_queue(lease_->key().view());
         return may_queue && (report_.refused() || expects_others_);
     }
 
     void hear_from_queue(QueueNews news, TimePoint now) {
+        if (news.is_near)
+            schedule_poll((std::min)(poll_at_, after(now, QueuePace::longest_pause_near_front)));
         if (poll_.queue().hear(std::move(news))) schedule_poll((std::min)(poll_at_, soon(now)));
         // Without the queue, a round would take the nodes that are not reserved. So wait for the subscription.
         if (expects_others_ && poll_at_ == (TimePoint::min)() && lease_->tries_in_rounds())
@@ -141,7 +152,7 @@ class Acquisition {
     /// Call when the waiter is asked to poll at once, because this client has released the lock. Returns false
     /// if it need not: the release has `handed_over`, and the queue will send a message.
     [[nodiscard]] bool note_call(bool handed_over) {
-        if (poll_.queue().is_queued()) return !handed_over;
+        if (poll_.queue().is_queued()) return !handed_over || !poll_.queue().listens();
         expects_free_lock_ = !handed_over;
         return true;
     }
@@ -172,13 +183,13 @@ class Acquisition {
         const bool failed = poll_.state() == LeaseTry::failed;
         const auto constraints = failed ? TryConstraints::of(verdict, lease_->terms()) : std::nullopt;
         if (result_ != LeaseTry::granted && verdict.code != Errc::lease_lost) {
-            return PollResult{polled_at_,     poll_.state(), verdict,
-                              time_for_poll_, constraints,   poll_.queue().ticket()};
+            return PollResult{polled_at_,  poll_.state(),         verdict, time_for_poll_.last(),
+                              constraints, poll_.queue().ticket()};
         }
         // The lock was granted, perhaps too late to be used. For the other waiters it is taken either way.
         return PollResult{.at = polled_at_,
                           .verdict = {.answer = Verdict::Answer::no, .holder_ttl = lease_->terms().ttl},
-                          .time_for_next = time_for_poll_,
+                          .time_for_next = time_for_poll_.last(),
                           .constraints = constraints};
     }
 
@@ -187,7 +198,7 @@ class Acquisition {
     void hear(const WaitReport& others, std::size_t polls, Duration time_for_poll) {
         attempts_ += polls;
         report_.hear(others, polls);
-        time_for_poll_ = time_for_poll;
+        if (polls > 0 || attempts_ == 0) time_for_poll_.note(time_for_poll);
         if (polls > 0 && failed_permanently()) give_up();
     }
 
@@ -210,9 +221,11 @@ class Acquisition {
     }
 
     /// Schedules the next poll for `at`, unless the reply would come after the end of the wait. Such a poll
-    /// could only turn a definite result into an unknown one.
+    /// could only turn a definite result into an unknown one. But a turn is worth that risk.
     void schedule_poll(TimePoint at) {
-        const bool in_time = saturating_add(at, time_for_poll_) < give_up_at_;
+        at = (std::max)(at, not_before_);
+        const Duration needed = poll_.queue().has_turn() ? PollTime::margin : time_for_poll_.least();
+        const bool in_time = saturating_add(at, needed) < give_up_at_;
         poll_at_ = in_time ? (std::min)(at, last_chance()) : last_chance();
     }
 
@@ -248,13 +261,13 @@ class Acquisition {
 
   private:
     static constexpr Duration longest_first_pause = std::chrono::milliseconds{50};
+    static constexpr Duration longest_brief_wait = std::chrono::milliseconds{100};
     // A failed poll does not show when the lock becomes free.
     static constexpr Duration longest_pause_after_failure = std::chrono::seconds{1};
-    // The next try is expected to take twice as long as the last one, plus this margin.
-    static constexpr Duration margin_of_last_try = std::chrono::milliseconds{1};
 
     void start_poll(TimePoint now) {
-        const bool was_taken = report_.refused() || (expects_others_ && tries_ == 0);
+        const bool was_taken =
+            report_.refused() || (expects_others_ && tries_ == 0) || poll_.queue().has_place();
         const bool may_be_free = std::exchange(expects_free_lock_, false) || may_own_it_;
         poll_.start(now, attempts_ == 0, was_taken && !may_be_free, time_for_poll_);
         has_poll_result_ = false;
@@ -270,7 +283,7 @@ class Acquisition {
         const bool cut_off = poll_.was_cut_off(now);
         has_poll_result_ = !cut_off;
         polled_at_ = now;
-        time_for_poll_ = 2 * poll_.time_taken(now).value_or(Duration::zero()) + margin_of_last_try;
+        time_for_poll_.note(2 * poll_.time_taken(now).value_or(Duration::zero()) + PollTime::margin);
         may_own_it_ = state == LeaseTry::failed && !lease_->tries_in_rounds() && lease_->may_hold_a_key();
         if (state == LeaseTry::granted) {
             result_ = LeaseTry::granted;
@@ -286,8 +299,8 @@ class Acquisition {
         ttl_is_unknown_ = has_tried && (tries_ <= 1 || lease_->set_was_refused());
         std::optional<Duration> pause = poll_.queue().pause_in_turn(policy_.retry_interval);
         if (!pause && has_tried)
-            pause =
-                split_votes_.note(lease_->vote_was_split(), time_for_poll_, policy_.retry_interval, jitter_);
+            pause = split_votes_.note(lease_->vote_was_split(), time_for_poll_.last(), policy_.retry_interval,
+                                      jitter_);
         if (pause) return schedule_poll(saturating_add(now, *pause));
         if (once() || failed_permanently() || now >= give_up_at_) return give_up();
         in_trouble_ = !report_.refused() && trouble_throttle_.is_news(report_.verdict().code, now);
@@ -334,8 +347,9 @@ class Acquisition {
     Poll poll_;
     bool may_own_it_ = false;
     bool ttl_is_unknown_ = true;  // a refused SET does not return the TTL of the holder's key
-    Duration time_for_poll_ = margin_of_last_try;  // estimate for the next poll, based on the last
+    PollTime time_for_poll_;
     TimePoint poll_at_ = (TimePoint::min)();
+    TimePoint not_before_ = (TimePoint::min)();  // for the first poll
     TimePoint polled_at_;
     bool has_ended_ = false;
     bool has_poll_result_ = false;

@@ -4,7 +4,6 @@
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
-#include <kunci/engine/protocol/queue/recent_hand_overs.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>
 #include <kunci/lock_key.hpp>
@@ -79,6 +78,7 @@ class ClientState {
           nodes_{addresses.size()},
           nodes_id_{id_of_nodes(addresses)},
           wants_hand_off_{options.hand_off && can_subscribe},
+          lacks_messages_{options.hand_off && !can_subscribe && nodes_ == 1},
           unprobed_{nodes_to_probe(addresses)},
           time_of_day_{time_of_day} {}
 
@@ -88,6 +88,7 @@ class ClientState {
         LeaseTerms terms = terms_for(checked_ttl(options.ttl, drift_factor_));
         terms.auto_refresh = options.auto_refresh;
         terms.fencing = options.fencing;
+        terms.lacks_messages = lacks_messages_;
         terms.hold_at_least = options.hold_at_least;
         if (options.max_hold) terms.max_hold = options.max_hold->value();
         terms.time_of_day = time_of_day();
@@ -103,37 +104,33 @@ class ClientState {
     void learn_from(const Lease& lease) {
         if (!lease.terms().unprobed.empty()) note_unprobed(lease.unprobed());
         if (lease.terms().fencing) time_of_day_.store(lease.time_of_day(), std::memory_order_relaxed);
+        if (lacks_messages_ && lease.terms().was_queued) hand_off_.store(true, std::memory_order_relaxed);
         note_rights(lease);
     }
 
     /// Call when a release has ended.
-    void learn_from_release(const Lease& lease, TimePoint now) {
-        if (lease.has_handed_over()) hand_overs_.note(lease.key().view(), now);
-        note_rights(lease);
-    }
+    void learn_from_release(const Lease& lease) { note_rights(lease); }
     /// Call when a node may be another server. That one may allow what the last one has forbidden.
     void note_new_server() noexcept { hand_off_.store(wants_hand_off_, std::memory_order_relaxed); }
 
     /// See `LeaseTerms::hand_off`.
     [[nodiscard]] bool hand_off() const { return hand_off_.load(std::memory_order_relaxed); }
-    /// Whether a wait for `key` that begins `now` should expect other waiters. See `RecentHandOvers`.
-    [[nodiscard]] bool take_hand_over(std::string_view key, TimePoint now) {
-        return hand_overs_.take(key, now);
-    }
 
     [[nodiscard]] Duration time_of_day() const { return time_of_day_.load(std::memory_order_relaxed); }
 
     /// Whether the release of `token` may begin with a `PlainRelease`.
     [[nodiscard]] bool has_plain_release(const LockToken& token, TimePoint now) const {
         const KnownToken& known = kunci::detail::TokenAccess::known(token);
-        return nodes_ == 1 && PlainRelease::fits(known.traces, known.taken_until, now);
+        return nodes_ == 1 && !known.was_queued && PlainRelease::fits(known.traces, known.taken_until, now);
     }
 
     /// Returns a lease that has begun to release `token`.
     [[nodiscard]] Lease start_release(const LockToken& token, TimePoint now) const {
         const KnownToken known = for_these_nodes(token);
         const bool knows_ttl = known.traces.ttl > Duration::zero();
-        Lease lease = lease_of(token, terms_for(knows_ttl ? known.traces.ttl : most_of_unknown_ttl));
+        LeaseTerms terms = terms_for(knows_ttl ? known.traces.ttl : most_of_unknown_ttl);
+        terms.was_queued = known.was_queued;
+        Lease lease = lease_of(token, terms);
         lease.release_known(now, saturating_add(now, operation_timeout_), known);
         // A lost Redlock may still have keys on a few of its nodes. They must not block other clients.
         if (nodes_ > 1 && known.knows_validity() && now >= known.valid_until) lease.give_up_least_hold();
@@ -145,7 +142,7 @@ class ClientState {
     [[nodiscard]] Lease start_leaving(std::string_view key, std::string_view name, NodeIndex node,
                                       TimePoint now) const {
         LeaseTerms terms = terms_for(longest_leaving);
-        terms.hand_off = true;
+        terms.hand_off = terms.was_queued = true;
         Lease lease{LockKey::from_complete(key), name, terms, 0};
         KnownToken known{.traces = {.absent = kunci::detail::NodeSet::all()}};
         known.traces.absent.remove(node);
@@ -219,10 +216,10 @@ class ClientState {
     const std::size_t nodes_;
     const std::uint64_t nodes_id_;
     const bool wants_hand_off_;
+    const bool lacks_messages_;
     // Relaxed: an old value costs a refused command, or a waiter polls. Exclusion does not depend on the
     // queue.
     std::atomic<bool> hand_off_{wants_hand_off_};
-    RecentHandOvers hand_overs_;
     // Relaxed: each value was the result of some acquire. An old one costs a probe that was made already.
     std::atomic<kunci::detail::NodeSet> unprobed_;
     std::atomic<bool> has_asked_{false};

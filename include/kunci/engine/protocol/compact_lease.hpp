@@ -40,7 +40,8 @@ class LeaseName {
 /// The part of a lease's state that stays constant while the lease is held.
 struct Grant {
     [[no_unique_address]] LeaseName name;
-    bool hand_off;  // fits into the padding of the name
+    bool hand_off : 1;  // both fit into the padding of the name
+    bool was_queued : 1;
     Duration ttl;
     double drift_factor;
     Duration operation_timeout;
@@ -53,6 +54,7 @@ struct Grant {
                                   const RefreshPlan& refreshes, TimePoint taken_until, FencingToken fencing) {
         return {.name = {key, token},
                 .hand_off = terms.hand_off,
+                .was_queued = terms.was_queued,
                 .ttl = terms.ttl,
                 .drift_factor = terms.drift_factor,
                 .operation_timeout = terms.operation_timeout,
@@ -69,7 +71,8 @@ struct Grant {
                 .drift_factor = drift_factor,
                 .operation_timeout = operation_timeout,
                 .auto_refresh = auto_refresh(),
-                .hand_off = hand_off};
+                .hand_off = hand_off,
+                .was_queued = was_queued};
     }
 };
 

@@ -21,7 +21,8 @@ using kunci::detail::KnownToken;
             .taken_until = lease.taken_until(),
             .traces = lease.traces(),
             .first_ttl = lease.terms().ttl,
-            .fencing_token = lease.fencing_token().value()};
+            .fencing_token = lease.fencing_token().value(),
+            .was_queued = lease.terms().was_queued};
 }
 
 /// The token of a guard. It leaves out what may change while the lease is held.
@@ -31,6 +32,7 @@ using kunci::detail::KnownToken;
     known.fencing_token = grant.fencing_token.value();
     known.taken_until = grant.taken_until;
     known.first_ttl = grant.ttl;
+    known.was_queued = grant.was_queued;
     return token;
 }
 

@@ -60,6 +60,12 @@ class Lease : public LeaseRecord {
     /// Call before a try if the lock may be reserved for this lease. See `QueueEntry`.
     void note_reservation() { verbs_.note_reservation(); }
 
+    /// See `AcquireVerbs`.
+    void leave_gaps_to_others() { verbs_.leave_gaps_to_others(); }
+
+    /// Call when the wait has got a place in the queue. The release then hands over.
+    void note_queue() { terms_.hand_off = terms_.was_queued = true; }
+
     /// Call after a try that was not granted. The next try uses `token`. It prefers a claim to SET, because
     /// the reply to a claim identifies the holder. REQUIRES: tries_in_rounds().
     void renew(std::string_view token) {
@@ -246,9 +252,13 @@ class Lease : public LeaseRecord {
         return request;
     }
 
-    /// Returns true if the node gets the acquire next. The reply to a probe is not a vote.
+    /// Returns true if the node gets the acquire next. The reply to a probe is not a vote, except in a gap.
     [[nodiscard]] bool go_on_after_probe(LeaseNode& node, TimePoint now) {
         if (!node.exchange.is_definite()) return false;
+        if (verbs_.leaves_gaps() && node.exchange.verdict().handed_over) {
+            node.exchange.overrule({.answer = Verdict::Answer::no, .code = Errc::lock_held});
+            return false;
+        }
         node.exchange.overrule({.answer = Verdict::Answer::failed,
                                 .code = Errc::not_sent_in_time,
                                 .node = node.exchange.verdict().node});

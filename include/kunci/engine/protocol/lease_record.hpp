@@ -52,7 +52,7 @@ class LeaseRecord {
         return release_state_ == Release::released || release_state_ == Release::not_ours;
     }
 
-    /// Whether the release has reserved the lock for a waiter.
+    /// Whether the release has passed the lock on to the queue.
     [[nodiscard]] bool has_handed_over() const {
         return std::ranges::any_of(nodes_,
                                    [](const LeaseNode& node) { return node.exchange.verdict().handed_over; });
@@ -237,7 +237,8 @@ class LeaseRecord {
                 return commands.refresh(form, terms_.ttl, expected_end(node), terms_.has_one_ttl);
             case Verb::release:
                 if (const auto keep_for = release_.keep_for(now)) return commands.release(form, keep_for);
-                return hands_over(node) ? commands.hand_over(form) : commands.release(form, std::nullopt);
+                return hands_over(node) ? commands.hand_over(form, terms_.was_queued)
+                                        : commands.release(form, std::nullopt);
             case Verb::probe:
                 return commands.probe(hands_over(node));
             case Verb::number:
@@ -266,7 +267,8 @@ class LeaseRecord {
         const KeyRecord& key = nodes_[index].key;
         const bool is_held = phase_ == Phase::held;
         if (is_held && key.is(KeyRecord::KeyState::ours)) return Verb::refresh;
-        if (terms_.fencing) return fencing_steps_.next();
+        if (terms_.fencing)
+            return !is_held && verbs_.looks_for_gap(index) ? Verb::probe : fencing_steps_.next();
         const Verb verb = verbs_.next(index, key, !is_held && !key.touched() && vote().has_first_token());
         return is_held && verb == Verb::probe ? Verb::claim : verb;
     }

@@ -6,6 +6,7 @@
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/poll_time.hpp>
 #include <kunci/engine/protocol/queue/queue_entry.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
@@ -21,41 +22,48 @@ namespace kunci::protocol {
 class Poll {
   public:
     /// REQUIRES: `lease` is idle, and outlives this.
-    Poll(Lease& lease, RetryPolicy policy) : lease_{&lease}, policy_{policy} {}
+    Poll(Lease& lease, RetryPolicy policy) : lease_{&lease}, policy_{policy}, queue_{lease.terms()} {
+        const bool can_queue = lease.terms().hand_off && !lease.tries_in_rounds();
+        if (can_queue && policy.wait_timeout >= 2 * RetryPolicy::shortest_first_try)
+            lease.leave_gaps_to_others();
+    }
 
     /// `is_first`: no poll result is known yet. `is_taken`: the lock is thought to be taken, so the poll asks the
     /// queue if it can. `estimate`: how long a poll takes.
-    void start(TimePoint now, bool is_first, bool is_taken, Duration estimate) {
+    void start(TimePoint now, bool is_first, bool is_taken, const PollTime& estimate) {
         const LeaseTerms& terms = lease_->terms();
         limits_ = policy_;
         if (is_first && !policy_.once())  // for both steps together
             limits_.wait_timeout =
                 (std::max)(policy_.wait_timeout, now - policy_.started + RetryPolicy::shortest_first_try);
         is_running_ = true;
-        if (!is_taken || !queue_.takes_next_poll(terms.nodes, lease_->may_hold_a_key()))
-            return start_try(now);
+        // The queue paces a crowd whose subscriptions are late. Its tries would make them later still.
+        if (is_taken && terms.hand_off) queue_.do_without_messages();
+        if (!is_taken || !queue_.takes_next_poll(lease_->may_hold_a_key())) return start_try(now);
         // The first poll of a Redlock must leave time for a try, in case the queue's node hangs.
         const Duration part =
             is_first && terms.nodes > 1 ? saturating_until(now, limits_.ends_at()) / 2 : (Duration::max)();
-        start_step(now, (std::min)(QueueEntry::poll_timeout(terms), part));
+        start_step(now, (std::min)(QueueEntry::poll_timeout(terms, estimate.last()), part));
         // The entry ends before the wait does, so that the lock is not reserved for a waiter that has gone.
-        queue_.begin_poll(policy_.retry_interval, saturating_until(now, policy_.ends_at()) - estimate);
+        queue_.begin_poll(policy_.retry_interval,
+                          saturating_until(now, policy_.ends_at()) -
+                              (std::min)(estimate.least(), RetryPolicy::shortest_first_try),
+                          estimate.last());
         asks_queue_ = true;
     }
 
     /// REQUIRES: is_running().
     [[nodiscard]] std::optional<Request> next_request(TimePoint now) {
-        if (asks_queue_)
-            return queue_.next_request(lease_->key().view(), lease_->terms().ttl, now, limit_.deadline);
+        if (asks_queue_) return queue_.next_request(lease_->key().view(), now, limit_.deadline);
         std::optional<Request> request = lease_->next_request(now);
-        if (!request) note_end_of_try();
+        if (!request) note_end_of_try(now);
         return request;
     }
 
     void on_outcome(NodeIndex node, std::uint64_t id, const Outcome& outcome, TimePoint now) {
         if (asks_queue_) return on_outcome_of_queue(outcome, now);
         lease_->on_outcome(node, id, outcome, now);
-        note_end_of_try();
+        note_end_of_try(now);
     }
 
     /// Ends the poll without a result.
@@ -105,23 +113,25 @@ class Poll {
         began_ = now;
     }
 
-    void note_end_of_try() {
+    void note_end_of_try(TimePoint now) {
         if (!is_running_ || lease_->try_state() == LeaseTry::pending) return;
         is_running_ = false;
-        queue_.end_try(lease_->try_state(), lease_->terms().nodes, lease_->refusing_nodes());
+        queue_.end_try(lease_->try_state(), lease_->refusing_nodes());
+        if (lease_->try_state() == LeaseTry::refused) queue_.note_holder(lease_->verdict().holder, now);
     }
 
     /// A turn goes on with a try. So does a failure of the queue, because only a try shows what is wrong with
     /// the lock. The exception is a timeout, if no time or no other node is left.
     void on_outcome_of_queue(const Outcome& outcome, TimePoint now) {
-        const QueueEntry::Answer answer = queue_.on_outcome(outcome);
+        const QueueEntry::Answer answer = queue_.on_outcome(outcome, now);
+        if (queue_.ticket() != 0) lease_->note_queue();
         if (!is_running_ || answer == QueueEntry::Answer::again) return;
         const bool has_timed_out = !outcome.has_reply() && now >= limit_.deadline;
         // A poll that the end of the wait has cut off says nothing about the queue.
         if (has_timed_out && limit_.ends_with_wait) static_cast<void>(queue_.take_trouble());
         const bool is_hopeless = has_timed_out && (lease_->terms().nodes == 1 || limit_.ends_with_wait);
-        is_running_ =
-            answer != QueueEntry::Answer::queued && !is_hopeless && verdict().code != Errc::cancelled;
+        const bool needs_try = answer == QueueEntry::Answer::turn || answer == QueueEntry::Answer::failed;
+        is_running_ = needs_try && !is_hopeless && verdict().code != Errc::cancelled;
         if (is_running_) start_try(now);
     }
 

@@ -182,7 +182,8 @@ class Tenure {
     /// Returns true if the holder may send a `PlainRelease` now. It must then call `end_plain_release`, unless
     /// it goes on with `begin_release`. REQUIRES: `end` was called.
     [[nodiscard]] bool begin_plain_release(TimePoint now) {
-        is_releasing_ = !lease_ && PlainRelease::fits(traces(), grant_.taken_until, now);
+        is_releasing_ =
+            !lease_ && !grant_.was_queued && PlainRelease::fits(traces(), grant_.taken_until, now);
         return is_releasing_;
     }
 

@@ -5,6 +5,7 @@
 #include <kunci/engine/protocol/acquisition.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
+#include <kunci/engine/protocol/queue/channel.hpp>
 #include <kunci/engine/protocol/queue/queue_entry.hpp>
 #include <kunci/engine/protocol/queue/queue_news.hpp>
 #include <kunci/time.hpp>
@@ -72,7 +73,7 @@ class Wait {
 
     void hear_from_queue(TimePoint now) {
         is_listening_ = is_listening_ || acquisition_.wants_queue();
-        if (is_listening_) acquisition_.hear_from_queue(client_.queue_news(lease_.token()), now);
+        if (is_listening_) acquisition_.hear_from_queue(news(), now);
     }
 
     /// Gives up the waiter's place in the server's queue.
@@ -122,6 +123,11 @@ class Wait {
     [[nodiscard]] const kunci::detail::RareText& misfit() const { return misfit_; }
 
   private:
+    [[nodiscard]] QueueNews news() {
+        if (!lease_.terms().lacks_messages) return client_.queue_news(lease_.token());
+        return {.name = Channel::of_nobody().name_of_waiter(lease_.token())};
+    }
+
     // ---- this client's own unfinished releases ---------------------------------------------------------
 
     /// Adds the leases that were given back since the wait began.

@@ -73,6 +73,8 @@ class WaitingLine {
     };
 
     [[nodiscard]] bool empty() const { return first_ == nullptr; }
+    /// The place of the line in the server's queue, or 0.
+    [[nodiscard]] std::int64_t ticket() const { return ticket_; }
 
     /// Whether the line has waiters that may still get the lock. After a permanent error they are all about
     /// to return it to their callers.
@@ -126,7 +128,7 @@ class WaitingLine {
     }
 
     /// Asks the oldest waiter to poll at once, because the lock may just have been released. `handed_over`:
-    /// that release has reserved the lock for a waiter.
+    /// that release has passed the lock on to the queue.
     void call(TimePoint now, bool handed_over = false) {
         is_handed_over_ = handed_over;
         call(first_, now);
@@ -249,7 +251,7 @@ class WaitingLine {
     std::array<std::optional<TryConstraints>, 2> constraints_;  // without fencing, and with it
     Duration time_for_poll_{0};
     std::size_t polls_ = 0;
-    std::int64_t ticket_ = 0;      // the place of the line in the server's queue
+    std::int64_t ticket_ = 0;
     bool is_handed_over_ = false;  // see call()
 };
 

@@ -53,7 +53,7 @@ class Ghosts final : public Network::Observer {
             return arguments[1] == each.sha1 || arguments[1] == each.text;
         };
         if (!is(scripts::release) && !is(scripts::hand_over)) return;
-        const std::string_view token = arguments[is(scripts::release) ? 4 : 5];
+        const std::string_view token = arguments[is(scripts::release) ? 4 : command.size() - 1];
         if (token.ends_with(scripts::waiter_suffix)) return;  // a reservation is short-lived anyway
         if (released_.find(token) != released_.end()) return;
         // A client that was paused until just now may have started this release long ago.

@@ -52,6 +52,7 @@ class Network {
         Duration last_arrival{0};    // keeps commands in order, except late and lost ones
         Duration last_reply{0};
         Duration cut_until{0};
+        bool refuses_subscriptions = false;
         std::uint64_t session = 1;  // incremented when the link moves to another server
         Duration troubled_at{0};    // when a fault last hit a command, or a delayed command arrives
         // For failovers:

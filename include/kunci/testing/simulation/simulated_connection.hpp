@@ -173,6 +173,7 @@ class SimulatedConnection::Subscription final : detail::Network::Inbox {
         while (!end && !is_closed_) end = calls_.next(deadline);
         if (is_closed_ || !end->outcome.has_reply() || end->outcome.reply().is(Reply::Kind::error))
             return false;
+        if (connection_.link_->refuses_subscriptions) return false;
         subscriber_ = connection_.network_->subscribe(*connection_.link_, channel, *this);
         return true;
     }

@@ -103,6 +103,17 @@ class Simulation {
         network_.close_subscriptions(link(client, server), Fault::maybe_executed("simulated: closed"));
     }
 
+    /// Makes every later attempt of `client` to subscribe at `server` fail.
+    void refuse_subscriptions(std::size_t client, std::size_t server) {
+        link(client, server).refuses_subscriptions = true;
+    }
+    /// Gives one client other options than `World::client`. REQUIRES: the simulation has not run yet.
+    void set_options(std::size_t number, const ClientOptions& options) {
+        std::vector<detail::Network::Link*> links;
+        for (std::size_t i = 0; i < world_.servers; ++i) links.push_back(&link(number, i));
+        client(number).connect(network_, links, options, world_.event_loop);
+    }
+
     /// Delays by `span` every command that `client` sends to `server` from now on.
     void delay(std::size_t client, std::size_t server, TimeSpan span) {
         link(client, server).delay = timeline_.after(span) - now();
@@ -214,16 +225,14 @@ class Simulation {
     void add_client(std::uint32_t number) {
         const std::uint64_t id = world_.servers + number;
         clients_->emplace_back(number, timeline_, threads_, rate_of(id), ahead_of_time(id));
-        std::vector<detail::Network::Link*> links;
         for (std::uint32_t i = 0; i < world_.servers; ++i) {
             links_.push_back({.machine = &clients_->back().machine_,
                               .client = number,
                               .server = &servers_[i],
                               .server_number = i,
                               .latency = latency_between(number, i)});
-            links.push_back(&links_.back());
         }
-        clients_->back().connect(network_, links, world_.client, world_.event_loop);
+        set_options(number, world_.client);
     }
     [[nodiscard]] detail::Network::Link& link(std::size_t client, std::size_t server) {
         if (server >= world_.servers) throw std::out_of_range("kunci: the simulation has no such server");

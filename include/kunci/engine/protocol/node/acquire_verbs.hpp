@@ -33,6 +33,15 @@ class AcquireVerbs {
     /// Call when the lock may be reserved for this waiter. SET would be refused then.
     void note_reservation() { is_reserved_ = true; }
 
+    /// Call if the caller can wait in the queue. A probe that finds a gap then counts as a refusal. Otherwise
+    /// short-lived processes that follow each other would take every gap.
+    void leave_gaps_to_others() { leaves_gaps_ = true; }
+    [[nodiscard]] bool leaves_gaps() const { return leaves_gaps_; }
+    /// Whether a fenced acquire begins with a probe, too.
+    [[nodiscard]] bool looks_for_gap(std::size_t node) const {
+        return leaves_gaps_ && !is_reserved_ && unprobed_.has(node);
+    }
+
     /// Records an outcome other than a grant.
     void note(std::size_t node, const Exchange& exchange) {
         if (exchange.verb() == Verb::probe) {
@@ -50,6 +59,7 @@ class AcquireVerbs {
     kunci::detail::NodeSet unprobed_;
     kunci::detail::NodeSet refusing_;
     bool is_reserved_ = false;
+    bool leaves_gaps_ = false;
 };
 
 }  // namespace kunci::protocol

@@ -39,6 +39,17 @@ struct Request {
     bool recall;
 };
 
+/// What a waiter tells the queue about itself. These are the arguments of `scripts::queue_up`.
+struct QueueTerms {
+    std::int64_t ticket = 0;
+    Duration life{0};
+    Duration reservation{0};
+    Duration rest_of_wait{0};
+    std::string_view kind;
+    bool master_may_be_new = false;
+    bool was_first = false;
+};
+
 /// Builds the commands that acquire, refresh and release a lock.
 /// REQUIRES: every duration is whole milliseconds, at least one.
 class LockCommands {
@@ -108,21 +119,20 @@ class LockCommands {
     [[nodiscard]] static bool has_queue(std::string_view key) { return key.size() <= longest_key_with_queue; }
 
     /// A release that reserves the lock for the first waiter, if the lock can have a queue.
-    [[nodiscard]] Command hand_over(scripts::Form form) const {
+    [[nodiscard]] Command hand_over(scripts::Form form, bool was_queued = false) const {
         if (!has_queue(key_)) return release(form, std::nullopt);
-        Command command = call_with_queue(scripts::hand_over, form);
+        Command command = was_queued ? call_with_queue(scripts::hand_over_in_queue, form)
+                                     : call_with_mark(scripts::hand_over, form);
         command.make_urgent();
         return command;
     }
 
-    /// Here the token is the name of a waiter. `alive_for`: how long the waiter counts without another poll.
-    [[nodiscard]] Command queue_up(scripts::Form form, std::int64_t ticket, Duration alive_for,
-                                   Duration reservation) const {
-        Command command = scripts::call(scripts::queue_up, form);
-        command.add_key(key_);
-        for (const std::string_view prefix : {"waiters:", "waiters-order:", "waiters-alive:"})
-            command.add(kunci::detail::companion_key(prefix, key_).view());
-        command.add(token_).add(ticket).add(in_ms(alive_for)).add(in_ms(reservation));
+    /// Here the token is the name of a waiter.
+    [[nodiscard]] Command queue_up(scripts::Form form, const QueueTerms& terms) const {
+        Command command = call_with_queue(scripts::queue_up, form);
+        command.add(terms.ticket).add(in_ms(terms.life)).add(in_ms(terms.reservation));
+        command.add(in_ms(terms.rest_of_wait)).add(terms.kind);
+        command.add(!terms.master_may_be_new ? "0" : terms.was_first ? "1" : "2");
         return command;
     }
 
@@ -136,7 +146,7 @@ class LockCommands {
         const std::string token = "probe:" + std::string{token_};
         const LockCommands of_nobody{key_, token};
         return hands_over && has_queue(key_)
-                   ? of_nobody.call_with_queue(scripts::hand_over, scripts::Form::text)
+                   ? of_nobody.call_with_mark(scripts::hand_over, scripts::Form::text)
                    : of_nobody.call(scripts::release, scripts::Form::text);
     }
 
@@ -151,7 +161,17 @@ class LockCommands {
         return command;
     }
 
-    [[nodiscard]] Command call_with_queue(const scripts::Script& script, scripts::Form form) const {
+    [[nodiscard, gnu::noinline]] Command call_with_queue(const scripts::Script& script,
+                                                         scripts::Form form) const {
+        Command command = scripts::call(script, form);
+        command.add_key(key_);
+        for (const std::string_view prefix : {"waiters:", "waiters-order:", "waiters-alive:"})
+            command.add(kunci::detail::companion_key(prefix, key_).view());
+        command.add(token_);
+        return command;
+    }
+
+    [[nodiscard]] Command call_with_mark(const scripts::Script& script, scripts::Form form) const {
         Command command = scripts::call(script, form);
         command.add_key(key_);
         // Most keys need no more than braces. Writing those in place saves 5 % of a lone lock's instructions.

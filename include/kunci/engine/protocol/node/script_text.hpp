@@ -18,7 +18,8 @@ namespace kunci::protocol {
          {&scripts::claim, &scripts::refresh, &scripts::release, &scripts::fenced_claim,
           &scripts::next_number, &scripts::queue_up, &scripts::hand_over}) {
         if (arguments[1] != script->sha1) continue;
-        Command by_text = scripts::call(*script, scripts::Form::text);
+        Command by_text{"EVAL"};
+        by_text.add(script->text).add(arguments[2]);
         by_text.set_grant_test(command.grant_test()).add_key(arguments[3]);
         for (std::size_t i = 4; i < command.size(); ++i) by_text.add(arguments[i]);
         if (command.is_urgent()) by_text.make_urgent();

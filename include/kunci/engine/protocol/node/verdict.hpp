@@ -62,7 +62,7 @@ struct Verdict {
     std::optional<Duration> time_of_day = std::nullopt;
     /// With `yes` to a claim: the key was ours already.
     bool was_ours = false;
-    /// With `yes` to a release: the lock is now reserved for a waiter.
+    /// With `yes` to a release: the lock goes to a waiter, now or after a gap.
     bool handed_over = false;
     /// The index of the node that this verdict is about, from 0.
     std::size_t node = 0;

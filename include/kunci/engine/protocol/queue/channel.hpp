@@ -19,8 +19,7 @@ using WaiterName = kunci::detail::SmallBytes<48>;
 
 /// A message from the queue of a lock to one waiter. It refers to the text that it was read from.
 struct QueueMessage {
-    /// True: the lock is reserved for the waiter. False: the waiter is first in the queue now.
-    bool is_turn;
+    std::string_view word;  ///< See `QueueNews`.
     std::string_view name;
     std::string_view key;
 };
@@ -30,6 +29,9 @@ class Channel {
   public:
     /// REQUIRES: `random_digits` begins with 16 random hexadecimal digits.
     explicit Channel(std::string_view random_digits) : id_{random_digits.substr(0, digits)} {}
+
+    /// For a client that cannot subscribe.
+    [[nodiscard]] static Channel of_nobody() { return Channel{"0000000000000000"}; }
 
     [[nodiscard]] std::string name() const { return std::string{scripts::channel_prefix}.append(id_.view()); }
 
@@ -48,14 +50,15 @@ class Channel {
 
     /// Returns nothing unless `text` is a message to a waiter of this client.
     [[nodiscard]] std::optional<QueueMessage> read(std::string_view text) const {
-        const bool is_turn = text.starts_with("turn ");
-        if (!is_turn && !text.starts_with("first ")) return std::nullopt;
-        text.remove_prefix(text.find(' ') + 1);
+        const std::string_view word = text.substr(0, text.find(' '));
+        const bool is_known = word == "turn" || word == "gap" || word == "first" || word == "near";
+        if (!is_known || word == text) return std::nullopt;
+        text.remove_prefix(word.size() + 1);
         constexpr std::size_t size = 2 * digits + scripts::waiter_suffix.size();
         if (text.size() < size + 2 || text[size] != ' ') return std::nullopt;
         const std::string_view name = text.substr(0, size);
         if (!name.starts_with(id_.view()) || !name.ends_with(scripts::waiter_suffix)) return std::nullopt;
-        return QueueMessage{is_turn, name, text.substr(size + 1)};
+        return QueueMessage{word, name, text.substr(size + 1)};
     }
 
   private:

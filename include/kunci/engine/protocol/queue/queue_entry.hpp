@@ -6,14 +6,17 @@
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/queue/barging.hpp>
 #include <kunci/engine/protocol/queue/channel.hpp>
+#include <kunci/engine/protocol/queue/pollers_place.hpp>
 #include <kunci/engine/protocol/queue/queue_news.hpp>
+#include <kunci/engine/protocol/queue/queue_pace.hpp>
+#include <kunci/errc.hpp>
 #include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
 #include <chrono>
-#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string_view>
@@ -27,22 +30,22 @@ namespace kunci::protocol {
 /// No guarantee of the lock depends on this class. A turn only means that the next try is likely to succeed.
 /// The lease counts from that try, as always.
 ///
-/// Messages can be lost, and holders can die or know nothing of the queue. So every waiter still polls. The
-/// first one polls as if there were no queue. Each one behind it polls half as often, down to once a second.
+/// On one server, a waiter keeps its place without a subscription, and through a change of master.
 ///
 /// In a Redlock, the queue sees only one node. That has two consequences:
 /// - A leftover key there may keep the queue from moving, though a quorum is free. So the first waiter also
 ///   tries all nodes at its polls. The poll just after the queue has moved is an exception: it could overtake
-///   the waiter whose turn it is.
+///   the waiter whose turn it is. So are the polls during a reservation or a gap.
 /// - A turn may come before the release has reached the other nodes. So the waiter keeps its keys for a
 ///   few more tries. Otherwise the turn would go from waiter to waiter, and fail for each.
 class QueueEntry {
   public:
     enum class Answer {
-        again,   ///< The request must be sent again at once.
-        turn,    ///< The lock is reserved for this waiter.
-        queued,  ///< The lock is taken. See `verdict()`.
-        failed,  ///< The queue cannot be used. See `verdict()`.
+        again,      ///< The request must be sent again at once.
+        turn,       ///< The lock is reserved for this waiter.
+        queued,     ///< The lock is taken. See `verdict()`.
+        failed,     ///< The queue cannot be used. See `verdict()`.
+        no_master,  ///< See `verdict()`. A try could overtake the others on the next master.
     };
 
     /// Where an entry or a reservation may be left on a server.
@@ -51,59 +54,75 @@ class QueueEntry {
         WaiterName name;
     };
 
+    /// Only a guard is sure to be released by its own client, and `hold_at_least` sends no message.
+    explicit QueueEntry(const LeaseTerms& terms)
+        : ttl_{terms.ttl},
+          is_redlock_{terms.nodes > 1},
+          will_tell_{!is_redlock_ && terms.auto_refresh && terms.hold_at_least == Duration::zero()} {}
+
     // ---- between two polls -----------------------------------------------------------------------------
 
-    /// Returns true if the waiter must poll sooner than it has planned: it is first now, or has no queue.
+    /// Returns true if the waiter must poll sooner than it has planned: it is first now, or no longer listens.
     [[nodiscard]] bool hear(QueueNews news) {
-        const bool is_new_session = news.session != news_.session;
+        const bool has_listened = listens();
+        const bool has_changed = news.session != news_.session || (has_listened && !news.node);
         news_ = std::move(news);
         has_turn_ |= news_.is_turn;
         queue_has_moved_ |= news_.is_first;
-        must_join_ |= is_new_session && trace_.has_value();
-        const bool is_ahead = news_.is_first || !news_.node;
-        return is_ahead && std::exchange(rank_, 0) != 0;
+        if (!trace_) return false;
+        must_join_ |= has_changed;
+        must_join_ |= news_.is_gap;
+        queue_terms_.master_may_be_new |= has_changed && has_listened && !is_redlock_;
+        if (news_.is_first) pace_.rank = 0;
+        return news_.is_first || (has_listened && !listens());
     }
 
     /// Of the waiters in a `WaitingLine`, only the one that `leads` it joins the queue. It takes over the
     /// `ticket` of the line, and so the place of a waiter that has given up.
     void set_lead(bool leads, std::int64_t ticket) {
         leads_ = leads;
-        if (!leads || ticket_ != 0 || ticket == 0) return;
-        ticket_ = ticket;
-        join_soon();
+        if (leads && queue_terms_.ticket == 0 && ticket != 0) join_soon(ticket);
     }
 
-    /// Makes a poll due as soon as the queue can be used.
-    void join_soon() { must_join_ = true; }
+    /// Makes a poll due as soon as the queue can be used. `ticket`: 0 for a new place.
+    void join_soon(std::int64_t ticket) {
+        queue_terms_.ticket = ticket;
+        must_join_ = true;
+        pollers_place_.note_queue();
+    }
 
-    [[nodiscard]] bool is_queued() const { return news_.node && trace_; }
+    /// Lets the waiter ask for a place although its client has not subscribed.
+    void do_without_messages() { pollers_place_.note_queue(); }
+
+    [[nodiscard]] bool listens() const { return news_.node.has_value(); }
+    [[nodiscard]] bool is_queued() const { return uses_queue() && trace_; }
+    /// Whether the waiter has a place that it keeps without a subscription.
+    [[nodiscard]] bool has_place() const { return !is_redlock_ && ticket() != 0; }
+    [[nodiscard]] bool has_turn() const { return has_turn_; }
     [[nodiscard]] bool can_poll() const {
-        return news_.node && (leads_ || trace_) && !has_turn_ && !keeps_turn_;
+        return uses_queue() && (leads_ || trace_) && !has_turn_ && !keeps_turn_;
     }
-    /// Whether the next poll of a lock that is taken asks the queue. `nodes`: of the lock. `may_own_it`: a late
-    /// command may give the key this waiter's token. Only a try would find that out.
-    [[nodiscard]] bool takes_next_poll(std::size_t nodes, bool may_own_it) const {
-        const bool tries_too = may_own_it || (nodes > 1 && rank_ == 0 && !queue_has_moved_);
+    /// Whether the next poll of a lock that is taken asks the queue. `may_own_it`: a late command may give the key
+    /// this waiter's token. Only a try would find that out.
+    [[nodiscard]] bool takes_next_poll(bool may_own_it) const {
+        const bool tries_too = may_own_it || (is_redlock_ && pace_.rank == 0 && !queue_has_moved_);
         return can_poll() && (must_join_ || !is_queued() || !tries_too);
     }
     /// Whether a poll is due now, whatever the schedule says.
     [[nodiscard]] bool is_due() const { return has_turn_ || (must_join_ && can_poll()); }
     /// 0 if the waiter has none.
-    [[nodiscard]] std::int64_t ticket() const { return ticket_; }
+    [[nodiscard]] std::int64_t ticket() const { return queue_terms_.ticket; }
 
     /// The longest pause before the next poll.
     [[nodiscard]] Duration pause(Duration retry_interval) const {
         if (!is_queued()) return retry_interval;
-        const Duration longest = slowest_pause(retry_interval);
-        Duration pause = (std::min)(retry_interval, longest);
-        for (std::int64_t ahead = rank_; ahead > 0 && pause < longest; --ahead) pause *= 2;
-        return (std::min)(pause, longest);
+        return barging_.shortened(listens() ? pace_.pause_of_listener(retry_interval)
+                                            : pace_.pause_of_poller(retry_interval, ttl_));
     }
 
-    /// How much later than the first waiter this one polls when the holder's key expires. It must poll too,
-    /// because the waiters ahead may have died with the holder.
+    /// See `QueuePace`.
     [[nodiscard]] Duration head_start_of_others() const {
-        return is_queued() ? rank_ * head_start : Duration::zero();
+        return is_queued() ? pace_.head_start_of_others() : Duration::zero();
     }
 
     // ---- a try of the lock -----------------------------------------------------------------------------
@@ -115,20 +134,23 @@ class QueueEntry {
         return tries_in_turn_ || trace_;
     }
 
-    /// `nodes`: of the lock. `refusing`: those that have replied that the key is taken.
-    void end_try(LeaseTry state, std::size_t nodes, kunci::detail::NodeSet refusing) {
+    /// `refusing`: the nodes that have replied that the key is taken.
+    void end_try(LeaseTry state, kunci::detail::NodeSet refusing) {
         const bool is_refused = state == LeaseTry::refused;
-        const bool had_its_node = tries_in_turn_ && nodes > 1 && trace_ && !refusing.has(trace_->node);
-        rank_ = 0;
+        const bool had_its_node = tries_in_turn_ && is_redlock_ && trace_ && !refusing.has(trace_->node);
+        pace_.rank = 0;
         keeps_turn_ = is_refused && had_its_node && ++retries_ <= most_retries;
         // In a Redlock, the claim on the queue's node may have failed. Then the reservation is still there.
-        const bool used_reservation = state == LeaseTry::granted || (is_refused && nodes == 1);
+        const bool used_reservation = state == LeaseTry::granted || (is_refused && !is_redlock_);
         if (tries_in_turn_ && used_reservation) trace_.reset();
-        if (state == LeaseTry::granted) ticket_ = 0;
+        if (state == LeaseTry::granted) queue_terms_.ticket = 0;
         // A holder may have a quorum without the queue's node. Each failed round then gives the turn to the next
         // waiter. Without a pause, the waiters would pass it around as fast as they can.
         must_join_ = is_refused && !had_its_node;
     }
+
+    /// See `PollersPlace`.
+    void note_holder(std::int64_t holder, TimePoint now) { pollers_place_.note_holder(holder, now); }
 
     /// The pause before the next try, if the waiter keeps its turn and its keys after a refused round.
     [[nodiscard]] std::optional<Duration> pause_in_turn(Duration retry_interval) const {
@@ -140,43 +162,52 @@ class QueueEntry {
     // ---- a poll of the queue ---------------------------------------------------------------------------
 
     /// `useful_for`: how long a turn is still of use to the waiter. REQUIRES: can_poll().
-    void begin_poll(Duration retry_interval, Duration useful_for) {
+    void begin_poll(Duration retry_interval, Duration useful_for, Duration time_for_poll) {
         must_join_ = queue_has_moved_ = false;
         form_ = scripts::Form::digest;
         is_unsent_ = true;
-        const Duration alive_for = (std::min)(polls_to_miss * slowest_pause(retry_interval), useful_for);
-        alive_for_ = (std::max<Duration>)(alive_for, std::chrono::milliseconds{1});
+        ++pace_.polls;
+        queue_terms_.was_first = pace_.rank == 0;
+        queue_terms_.life = QueuePace::life(retry_interval, time_for_poll);
+        queue_terms_.reservation = QueuePace::reservation(ttl_, time_for_poll);
+        queue_terms_.rest_of_wait = (std::max<Duration>)(useful_for, std::chrono::milliseconds{1});
     }
 
     /// The longest that a poll may take. In a Redlock, one node that hangs must not hold up the waiter.
-    [[nodiscard]] static Duration poll_timeout(const LeaseTerms& terms) {
-        return terms.nodes == 1 ? terms.try_timeout() : (std::min)(terms.try_timeout(), longest_poll_of_node);
+    [[nodiscard]] static Duration poll_timeout(const LeaseTerms& terms, Duration time_for_poll) {
+        if (terms.nodes == 1) return terms.try_timeout();
+        return (std::min)(terms.try_timeout(), (std::max)(longest_poll_of_node, 2 * time_for_poll));
     }
 
-    [[nodiscard]] std::optional<Request> next_request(std::string_view key, Duration ttl, TimePoint now,
+    [[nodiscard]] std::optional<Request> next_request(std::string_view key, TimePoint now,
                                                       Deadline deadline) {
         if (!is_unsent_) return std::nullopt;
-        const auto make = [&] {
-            return LockCommands{key, news_.name.view()}.queue_up(form_, ticket_, alive_for_,
-                                                                 (std::min)(ttl, longest_reservation));
-        };
-        std::optional<Request> request{std::in_place, *news_.node, request_id, Verb::claim,
-                                       make,          deadline,    false};
+        const NodeIndex node = news_.node.value_or(0);
+        queue_terms_.kind = !listens() ? "polls" : will_tell_ ? "tells" : "listens";
+        const auto make = [&] { return LockCommands{key, news_.name.view()}.queue_up(form_, queue_terms_); };
+        std::optional<Request> request{std::in_place, node, request_id, Verb::claim, make, deadline, false};
         is_unsent_ = false;
         sent_at_ = now;
-        trace_ = Trace{*news_.node, news_.name};
+        deadline_ = deadline;
+        trace_ = Trace{node, news_.name};
         return request;
     }
 
-    [[nodiscard]] Answer on_outcome(const Outcome& outcome) {
-        if (is_answer(outcome)) return on_answer(outcome.reply());
+    [[nodiscard]] Answer on_outcome(const Outcome& outcome, TimePoint now) {
+        if (is_answer(outcome)) return on_answer(outcome.reply(), now);
         verdict_ = interpret(Verb::probe, outcome, news_.name.view());
         is_unsent_ = verdict_.answer == Verdict::Answer::no_script &&
                      std::exchange(form_, scripts::Form::text) == scripts::Form::digest;
         if (is_unsent_) return Answer::again;
-        if (verdict_.code != Errc::cancelled) trouble_ = QueueTrouble{news_.session};
+        if (listens() && verdict_.code != Errc::cancelled) trouble_ = QueueTrouble{news_.session};
         news_.node.reset();
-        return Answer::failed;
+        if (!has_place() || !has_lost_master(verdict_)) {
+            pollers_place_.note_failure(now);
+            return Answer::failed;
+        }
+        // The next connection may lead to the new master already.
+        is_unsent_ = !std::exchange(queue_terms_.master_may_be_new, true) && now < deadline_;
+        return is_unsent_ ? Answer::again : Answer::no_master;
     }
 
     /// The result of the last poll, as if it had been a try.
@@ -189,56 +220,81 @@ class QueueEntry {
     [[nodiscard]] std::optional<Trace> leave() {
         has_turn_ = keeps_turn_ = false;
         queued_at_.reset();
-        news_.node.reset();  // the next news has the new name
+        news_ = {.session = news_.session};  // the next news has the new name
         return std::exchange(trace_, std::nullopt);
     }
 
   private:
-    // The most that a frozen waiter can delay the others. With a shorter TTL, it is that.
-    static constexpr Duration longest_reservation = std::chrono::seconds{1};
-    static constexpr Duration slowest_pause_from = std::chrono::seconds{1};
-    // Bounds how long the entry of a dead waiter stays on the server.
-    static constexpr Duration slowest_pause_up_to = std::chrono::minutes{1};
+    // The reply of `scripts::queue_up`.
+    enum Part : std::uint8_t {
+        is_reserved,
+        was_queued,
+        ahead,
+        own_ticket,
+        holder_ttl,
+        outlook,
+        holder_digest,
+        parts
+    };
+    enum Outlook : std::uint8_t { no_message, holder_tells, between_holders };
+
     static constexpr Duration longest_poll_of_node = std::chrono::milliseconds{250};
     static constexpr Duration first_pause_in_turn = std::chrono::milliseconds{1};
     static constexpr int most_retries = 9;  // in one wait; their pauses add up to at most 511 ms
-    static constexpr Duration head_start = std::chrono::milliseconds{5};
-    static constexpr std::int64_t most_ahead = 1000;  // more make no difference
-    // The server drops a waiter that has missed this many of its slowest polls.
-    static constexpr int polls_to_miss = 3;
     static constexpr std::uint64_t request_id = 1;
 
-    [[nodiscard]] static Duration slowest_pause(Duration retry_interval) {
-        return std::clamp(retry_interval, slowest_pause_from, slowest_pause_up_to);
+    /// In a Redlock, only the subscription knows which node has the queue.
+    [[nodiscard]] bool uses_queue() const {
+        return listens() || (!is_redlock_ && pollers_place_.is_wanted() && !news_.name.view().empty());
+    }
+
+    [[nodiscard]] static bool has_lost_master(const Verdict& verdict) {
+        if (verdict.in_reply) return verdict.code == Errc::read_only || verdict.code == Errc::master_down;
+        return !verdict.permanent && verdict.code != Errc::cancelled;
     }
 
     [[nodiscard]] static bool is_answer(const Outcome& outcome) {
         const auto is_integer = [](const Reply& part) { return part.is(Reply::Kind::integer); };
-        return outcome.has_reply() && outcome.reply().elements().size() == 5 &&
+        return outcome.has_reply() && outcome.reply().elements().size() == parts &&
                std::ranges::all_of(outcome.reply().elements(), is_integer);
     }
 
-    [[nodiscard]] Answer on_answer(const Reply& reply) {
-        const auto part = [&](std::size_t index) { return reply.elements()[index].integer(); };
-        const bool was_still_queued = part(1) == 1;
-        if (queued_at_ && !was_still_queued && !tries_in_turn_)
+    [[nodiscard]] Answer on_answer(const Reply& reply, TimePoint now) {
+        const auto part = [&](Part index) { return reply.elements()[index].integer(); };
+        verdict_ = {.answer = Verdict::Answer::no,
+                    .code = Errc::lock_held,
+                    .holder_ttl = holder_ttl_of(part(holder_ttl))};
+        if (part(ahead) < 0 && !listens()) {
+            trace_.reset();
+            pollers_place_.note_refusal(now);
+            return Answer::failed;
+        }
+        if (listens() && queued_at_ && part(was_queued) != 1 && !tries_in_turn_)
             trouble_ = QueueTrouble{news_.session, queued_at_};
-        tries_in_turn_ = false;
-        has_turn_ = part(0) == 1;
-        queued_at_ = has_turn_ ? std::nullopt : std::optional{sent_at_};
-        rank_ = std::clamp<std::int64_t>(part(2), 0, most_ahead);
-        ticket_ = part(3);
-        verdict_ = {
-            .answer = Verdict::Answer::no, .code = Errc::lock_held, .holder_ttl = holder_ttl_of(part(4))};
+        tries_in_turn_ = queue_terms_.master_may_be_new = false;
+        has_turn_ = part(is_reserved) == 1;
+        queued_at_ = has_turn_ || !listens() ? std::nullopt : std::optional{sent_at_};
+        pace_.rank = std::max<std::int64_t>(part(ahead), 0);
+        pace_.holder_tells = part(outlook) == holder_tells;
+        queue_has_moved_ = part(outlook) == between_holders;
+        const bool can_be_barged = !is_redlock_ && pace_.rank == 0 && part(outlook) == no_message;
+        barging_.note(can_be_barged ? part(holder_digest) : 0, now);
+        queue_terms_.ticket = part(own_ticket);
+        pollers_place_.note_queue();
         return has_turn_ ? Answer::turn : Answer::queued;
     }
 
+    Duration ttl_;
+    bool is_redlock_;
+    bool will_tell_;  // as a holder, by a message at its release
     QueueNews news_;
+    QueueTerms queue_terms_;
+    QueuePace pace_;
+    Barging barging_;
+    PollersPlace pollers_place_;
     std::optional<Trace> trace_;
-    // When the last poll was sent, if it has left the waiter in the queue.
+    // When the last poll was sent, if it has left the waiter listening in the queue.
     std::optional<TimePoint> queued_at_;
-    std::int64_t ticket_ = 0;
-    std::int64_t rank_ = 0;  // how many waiters were ahead at the last poll
     bool leads_ = true;
     bool must_join_ = false;
     bool queue_has_moved_ = false;  // since the last poll
@@ -249,8 +305,8 @@ class QueueEntry {
 
     bool is_unsent_ = false;
     scripts::Form form_ = scripts::Form::digest;
-    Duration alive_for_{0};
     TimePoint sent_at_;
+    Deadline deadline_;
     Verdict verdict_;
     std::optional<QueueTrouble> trouble_;
 };

@@ -13,14 +13,23 @@ namespace kunci::protocol {
 
 /// From the subscription to a waiter.
 struct QueueNews {
-    /// The node whose queue to use. Empty if the client cannot hear from any queue.
+    /// The node from whose queue the client hears, if any.
     std::optional<NodeIndex> node = std::nullopt;
     /// Grows with each new subscription. Messages may have been lost before it.
     std::uint64_t session = 0;
     WaiterName name = {};
     // The messages since the last news:
-    bool is_turn = false;
-    bool is_first = false;
+    bool is_turn = false;   ///< The lock is reserved for the waiter.
+    bool is_first = false;  ///< The waiter is first in the queue.
+    bool is_gap = false;    ///< Its turn comes after the gap that has begun.
+    bool is_near = false;   ///< The waiter has come near the front.
+
+    void add(const QueueMessage& message) {
+        is_turn |= message.word == "turn";
+        is_gap |= message.word == "gap";
+        is_first |= is_gap || message.word == "first";
+        is_near |= message.word == "near";
+    }
 };
 
 /// From a waiter to the subscription.

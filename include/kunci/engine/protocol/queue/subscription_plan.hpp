@@ -16,11 +16,11 @@
 
 namespace kunci::protocol {
 
-/// Decides when a client subscribes and on which node, and whether its waiters use the queue. It uses no
+/// Decides when a client subscribes and on which node, and whether its waiters listen. It uses no
 /// clock, thread or socket. Not thread-safe.
 ///
-/// The waiters use the queue from the first subscription that works, until something fails. Then they poll
-/// the lock as if there were no queue. A subscription that the server has closed is no failure yet: the
+/// The waiters count on messages from the first subscription that works, until something fails. Then they poll
+/// like a client that cannot subscribe. A subscription that the server has closed is no failure yet: the
 /// waiters keep their places while it is made again.
 ///
 /// A Redlock has its queue on one node. That is the working node with the lowest address, so that all clients
@@ -57,6 +57,15 @@ class SubscriptionPlan {
     }
     [[nodiscard]] std::uint64_t session() const { return session_; }
 
+    /// Returns the news for a waiter, and empties `heard`, which has the messages for it.
+    [[nodiscard]] QueueNews take_news(const WaiterName& name, QueueNews& heard) const {
+        QueueNews news = std::exchange(heard, {});
+        news.node = queue_node();
+        news.session = session_;
+        news.name = name;
+        return news;
+    }
+
     /// Returns true if the subscription must be dropped now.
     [[nodiscard]] bool note(const QueueTrouble& trouble, TimePoint now) {
         if (trouble.session != session_ || !is_usable_) return false;
@@ -70,14 +79,16 @@ class SubscriptionPlan {
         return false;
     }
 
-    // ---- for the thread that subscribes ----------------------------------------------------------------
-
     /// `at`: when the commands last went over a new connection. Behind a proxy or a name, a failover leaves the
     /// subscription on the old master, where the new one does not count it. Only a single server is expected to
-    /// be replaced that way.
-    void note_new_server(TimePoint at) {
-        if (nodes_.size() == 1 && state_ == State::listening && at > opened_at_) stop_using();
+    /// be replaced that way. Returns true if the subscription must be dropped now.
+    bool note_new_server(TimePoint at) {
+        const bool is_stale = nodes_.size() == 1 && state_ == State::listening && at > opened_at_;
+        if (is_stale) stop_using();
+        return is_stale;
     }
+
+    // ---- for the thread that subscribes ----------------------------------------------------------------
 
     [[nodiscard]] Step next(TimePoint now) {
         const bool is_idle = waiters_ == 0 && now >= saturating_add(waited_at_, linger);

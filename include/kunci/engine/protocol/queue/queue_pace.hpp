@@ -1,0 +1,78 @@
+#pragma once
+
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+
+namespace kunci::protocol {
+
+/// How often a waiter in the queue polls, and how long the server waits for it. Value type.
+///
+/// Messages can be lost, holders can die or send none, and the waiters ahead can freeze. So every waiter polls.
+///
+/// | waiter                     | pause                                                                      |
+/// |----------------------------|----------------------------------------------------------------------------|
+/// | the first                  | `retry_interval`; at least 0.5 s if the holder will send a message         |
+/// | the next 64                | twice that of the one ahead, up to 1 s: the time that a frozen one may cost |
+/// | those behind               | 1 s for each 64 ahead, up to 20 s; a message says when it comes near       |
+/// | one without a subscription | `retry_interval`, or 5 ms for each one ahead; up to half of its reservation |
+struct QueuePace {
+    static constexpr Duration longest_pause_near_front = std::chrono::seconds{1};
+
+    std::int64_t rank = 0;      ///< How many waiters were ahead at the last poll.
+    bool holder_tells = false;  ///< The holder's release will send a message.
+    std::int64_t polls = 0;     ///< Of the queue, in this wait.
+
+    [[nodiscard]] Duration pause_of_listener(Duration retry_interval) const {
+        if (rank > near_front) return longest_pause_near_front * (std::min)(rank, far_back) / near_front;
+        const Duration of_first = std::clamp(
+            retry_interval, holder_tells ? shortest_pause_if_told : Duration::zero(), longest_pause);
+        return rank == 0 ? of_first : doubled(of_first, rank, longest_pause_near_front);
+    }
+
+    /// The lock stands idle from the reservation to the next poll. Growing pauses keep that short in a fast queue.
+    [[nodiscard]] Duration pause_of_poller(Duration retry_interval, Duration ttl) const {
+        const Duration of_first =
+            doubled(std::chrono::milliseconds{2}, polls, (std::min)(retry_interval, longest_pause));
+        return (std::min)((std::max)(of_first, head_start_of_others()), reservation(ttl, {}) / 2);
+    }
+
+    /// How much later than the first waiter this one polls when the holder's key expires. It must poll too,
+    /// because the waiters ahead may have died with the holder.
+    [[nodiscard]] Duration head_start_of_others() const {
+        return (std::min)(rank, 4 * far_back) * head_start;
+    }
+
+    /// How long an entry counts. `time_for_poll`: two round trips.
+    [[nodiscard]] static Duration life(Duration retry_interval, Duration time_for_poll) {
+        return polls_to_miss *
+               std::clamp((std::max)(retry_interval, time_for_poll), longest_pause_near_front, longest_pause);
+    }
+
+    /// The most that the waiter can delay the others. On a slow link, that is four round trips: the message and
+    /// the claim, a poll in flight, the text of a script, and one to spare.
+    [[nodiscard]] static Duration reservation(Duration ttl, Duration time_for_poll) {
+        return (std::min)(ttl,
+                          (std::max)(longest_pause_near_front, 2 * (std::min)(time_for_poll, longest_pause)));
+    }
+
+  private:
+    // The scripts have these two ranks, too.
+    static constexpr std::int64_t near_front = 64;
+    static constexpr std::int64_t far_back = 1280;
+    // Half of a reservation, so that a lost message costs no turn.
+    static constexpr Duration shortest_pause_if_told = std::chrono::milliseconds{500};
+    // Bounds how long the entry of a dead waiter stays on the server.
+    static constexpr Duration longest_pause = std::chrono::minutes{1};
+    static constexpr Duration head_start = std::chrono::milliseconds{5};
+    static constexpr int polls_to_miss = 3;
+
+    [[nodiscard]] static Duration doubled(Duration pause, std::int64_t times, Duration longest) {
+        for (; times > 0 && pause < longest; --times) pause *= 2;
+        return (std::min)(pause, longest);
+    }
+};
+
+}  // namespace kunci::protocol

@@ -1,0 +1,85 @@
+#pragma once
+
+#include <kunci/time.hpp>
+
+#include <array>
+#include <atomic>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string_view>
+
+namespace kunci::protocol {
+
+/// What a wait knows of the queue in which it starts.
+struct RecentQueue {
+    std::int64_t ticket;  ///< The place that an earlier wait has not used, or 0.
+    Duration away_for;    ///< Since the client has left the queue.
+    Duration pause{0};    ///< The longest before the first poll. See `BackOffs`.
+};
+
+/// Remembers the locks whose queue a client has just left, by a hand-over or at the end of a wait. The next wait
+/// for such a lock starts in the queue. A try would be refused, or would overtake the others in a gap. Thread-safe.
+///
+/// The memory is fixed. A lock that is forgotten, or mistaken for another, costs one command or one place.
+class RecentQueues {
+  public:
+    /// `ticket`: see `RecentQueue`.
+    void note(std::string_view key, std::int64_t ticket, TimePoint now) {
+        const std::size_t hash = hash_of(key);
+        Note* note = find(hash, now);
+        if (note != nullptr && ticket == 0) ticket = note->ticket;
+        if (note == nullptr) note = &oldest();
+        note->hash = hash;
+        note->ticket = ticket;
+        until_ = note->until = saturating_add(now, recent_for);
+    }
+
+    /// Returns each note of `key` once. Two waits with one ticket could pass it to and fro for ever.
+    [[nodiscard]] std::optional<RecentQueue> take(std::string_view key, TimePoint now) {
+        if (now >= until_.load()) return std::nullopt;
+        Note* note = find(hash_of(key), now);
+        if (note == nullptr) return std::nullopt;
+        const std::int64_t ticket = note->ticket;
+        const TimePoint until = note->until.exchange((TimePoint::min)());
+        if (now >= until) return std::nullopt;
+        return RecentQueue{ticket, recent_for - (until - now)};
+    }
+
+  private:
+    // There is no mutex, because a forked child could find it locked.
+    struct Note {
+        std::atomic<std::size_t> hash{0};
+        std::atomic<std::int64_t> ticket{0};
+        std::atomic<TimePoint> until{(TimePoint::min)()};
+    };
+
+    // The subscription stays open for as long.
+    static constexpr Duration recent_for = std::chrono::seconds{5};
+
+    [[nodiscard]] static std::size_t hash_of(std::string_view key) {
+        return std::hash<std::string_view>{}(key);
+    }
+
+    [[nodiscard]] Note* find(std::size_t hash, TimePoint now) {
+        for (Note& each : notes_) {
+            if (each.hash == hash && now < each.until.load()) return &each;
+        }
+        return nullptr;
+    }
+
+    [[nodiscard]] Note& oldest() {
+        Note* found = notes_.data();
+        for (Note& each : notes_) {
+            if (each.until.load() < found->until.load()) found = &each;
+        }
+        return *found;
+    }
+
+    std::atomic<TimePoint> until_{(TimePoint::min)()};  // of the last note
+    std::array<Note, 64> notes_;
+};
+
+}  // namespace kunci::protocol

@@ -1,0 +1,188 @@
+#pragma once
+
+#include <kunci/connection/reply.hpp>
+#include <kunci/testing/fencing_script_twins.hpp>
+#include <kunci/testing/script_world.hpp>
+
+#include <algorithm>
+#include <cmath>
+#include <cstddef>
+#include <cstdint>
+#include <initializer_list>
+#include <optional>
+#include <string>
+#include <string_view>
+
+namespace kunci::testing::detail {
+
+/// The Lua functions that both scripts of the queue have, translated into C++.
+class QueueTwin {
+  public:
+    struct Entry {
+        std::string name;
+        double left;
+        double ttl;  // of a reservation for it
+        std::string kind;
+        bool is_reserved = false;
+    };
+
+    static constexpr double grace = 2000;
+
+    explicit QueueTwin(const ScriptWorld& lua)
+        : order{"waiters-order" + std::string{slot_part(lua)}},
+          alive{"waiters-alive" + std::string{slot_part(lua)}},
+          now{time_of_server(lua)},
+          lua_{lua} {
+        std::string words = field("gap");
+        const std::string state = take_word(words);
+        gap_left = ms_until(words);
+        if (!state.empty() && gap_left <= 1000) gap = state;
+    }
+
+    Reply call(std::string_view name, std::initializer_list<ScriptWorld::Value> values) const {
+        return lua_.call(0, name, values);
+    }
+
+    [[nodiscard]] static double number_in(std::string_view text) {
+        return ScriptWorld::to_number(text).value_or(0);
+    }
+    [[nodiscard]] std::string time_in(double ms) const { return lua_whole(now + ms * 1000); }
+    [[nodiscard]] std::string field(std::string_view name) const {
+        return call("hget", {alive, name}).text();
+    }
+
+    [[nodiscard]] std::optional<std::string> name_at(std::int64_t rank) const {
+        const std::string index = std::to_string(rank);
+        const Reply found = call("zrange", {order, index, index});
+        return found.elements().empty() ? std::nullopt : std::optional{found.elements().front().text()};
+    }
+
+    [[nodiscard]] Entry entry_of(std::string_view name) const {
+        std::string words = field(name);
+        const double left = ms_until(take_word(words));
+        const double ttl = number_in(take_word(words));
+        return {std::string{name}, left, ttl, words};
+    }
+
+    void drop(std::string_view name) const {
+        call("zrem", {order, name});
+        call("hdel", {alive, name});
+    }
+
+    [[nodiscard]] bool has_grace() const {
+        const double left = ms_until(field("grace"));
+        return left > 0 && left <= grace;
+    }
+
+    [[nodiscard]] std::optional<std::string> first_listener() const {
+        const Reply names = call("zrange", {order, "0", "15"});
+        for (const Reply& name : names.elements()) {
+            const Entry entry = entry_of(name.text());
+            if (entry.left > 0 && entry.kind != "polls") return entry.name;
+        }
+        return std::nullopt;
+    }
+
+    std::optional<Entry> call_first(ScriptWorld::Value me, std::string_view word = "first",
+                                    std::string_view word_for_old = "first") const {
+        std::int64_t deaf = 0;
+        while (const auto name = name_at(deaf)) {
+            Entry entry = entry_of(*name);
+            if (entry.left <= 0) {
+                drop(*name);
+            } else if (*name == me || is_called(entry, entry.kind.empty() ? word_for_old : word, deaf)) {
+                for (; deaf > 0; --deaf) drop(name_at(0).value_or(""));
+                if (entry.kind == "polls") tell_first_listener(me);
+                entry.ttl = (std::min)(entry.ttl, entry.left);
+                return entry;
+            } else {
+                ++deaf;
+            }
+        }
+        return std::nullopt;
+    }
+
+    void set_mark() const {
+        const std::int64_t left = call("pttl", {order}).integer();
+        left > 0 ? call("set", {lua_.key(2), "1", "px", std::to_string(left)}) : call("del", {lua_.key(2)});
+    }
+
+    void set_gap(std::string_view state, double ms) {
+        gap = state;
+        gap_left = ms;
+        call("hset", {alive, "gap", gap + ' ' + time_in(ms)});
+        if (ms > 0 && lua_.call_number(0, "pttl", {alive}) < ms) call("pexpire", {alive, lua_argument(ms)});
+    }
+
+    [[nodiscard]] bool is_in_gap() const { return (gap == "open" || gap == "used") && gap_left > 0; }
+    void note_holder() {
+        if (gap == "open") set_gap("used", gap_left);
+    }
+
+    std::optional<Entry> pass_on(ScriptWorld::Value me) {
+        const bool stays_free = is_in_gap() || (gap == "due" && gap_left <= 0);
+        std::optional<Entry> first = call_first(me, stays_free ? "gap" : "turn", "turn");
+        if (!first) return first;
+        if (!stays_free || first->kind.empty()) {
+            reserve(*first, me);
+        } else if (gap == "due") {
+            set_gap("open", 57);
+        }
+        return first;
+    }
+
+    const std::string order;
+    const std::string alive;
+    const double now;
+    std::string gap = "none";
+    double gap_left = 0;
+
+  private:
+    [[nodiscard]] static std::string_view slot_part(const ScriptWorld& lua) {
+        const std::string_view mark = lua.key(2).value_or("");
+        return mark.substr(std::min<std::size_t>(7, mark.size()));
+    }
+
+    [[nodiscard]] static std::string take_word(std::string& words) {
+        std::string word = words.substr(0, words.find(' '));
+        words.erase(0, word.size() + 1);
+        return word;
+    }
+
+    [[nodiscard]] double ms_until(std::string_view at) const {
+        return std::ceil((number_in(at) - now) / 1000);
+    }
+
+    bool tell(std::string_view word, const std::string& name) const {
+        const std::string channel = "kunci:" + name.substr(0, 16);
+        const std::string message = std::string{word} + ' ' + name + ' ' + std::string{*lua_.key(1)};
+        return call("publish", {channel, message}).integer() > 0;
+    }
+
+    [[nodiscard]] bool is_called(const Entry& entry, std::string_view word, std::int64_t deaf) const {
+        if ((deaf == 0 || tell("first", entry.name)) && tell(word, entry.name)) return true;
+        return entry.kind == "polls" || has_grace();
+    }
+
+    void tell_first_listener(ScriptWorld::Value me) const {
+        if (const auto name = first_listener(); name && *name != me) tell("first", *name);
+    }
+
+    void reserve(Entry& first, ScriptWorld::Value me) {
+        if (gap == "open" && first.name != me)
+            first.ttl = (std::min)(first.ttl, (std::max)(100.0, first.ttl + gap_left));
+        if (gap == "none") set_gap("due", 970 - std::fmod(now, 397));
+        if (gap == "open") set_gap("due", 970 - std::fmod(now, 23));
+        if (gap == "used") set_gap("due", std::clamp(-gap_left, 250.0, 970.0) - std::fmod(now, 97));
+        call("set", {lua_.key(1), first.name, "px", lua_argument(first.ttl)});
+        first.is_reserved = true;
+        if (first.kind == "tells") call("hset", {alive, "teller", first.name});
+        drop(first.name);
+        if (!call_first(me)) return;
+        if (const auto name = name_at(64)) tell("near", *name);
+    }
+
+    const ScriptWorld& lua_;
+};
+
+}  // namespace kunci::testing::detail
