@@ -243,6 +243,42 @@ TEST_F(Tls, uses_renewed_certificates_without_a_restart) {
     EXPECT_EQ(insist(connection, {"PING"}), Reply::status("PONG"));
 }
 
+TEST_F(Tls, subscriptions_use_the_authorities_that_the_connection_has_loaded) {
+    const RedisServer server{showing("server")};
+    std::filesystem::create_directory(file("trusted"));
+    std::filesystem::copy_file(file("authority.crt"), file("trusted/" + authority_.hash() + ".0"));
+    HiredisConnection connection{url(), {.tls_ca_directory = file("trusted")}};
+    EXPECT_EQ(text(run(connection, {"PING"})), "PONG");
+    std::filesystem::remove(file("trusted/" + authority_.hash() + ".0"));
+    for (const char* channel : {"one", "two"})
+        EXPECT_TRUE(HiredisConnection::Subscription{connection}.subscribe(channel, within(patience)));
+}
+
+TEST_F(Tls, subscription_loads_a_renewed_file_for_all_that_follow) {
+    const RedisServer server{showing("server")};
+    HiredisConnection connection{url(), trusting("stranger")};
+    const auto subscribes = [&] {
+        return HiredisConnection::Subscription{connection}.subscribe("news", within(patience));
+    };
+    EXPECT_FALSE(subscribes());
+    authority_.write(file("stranger"));
+    EXPECT_TRUE(subscribes());
+    std::filesystem::remove(file("stranger.crt"));
+    EXPECT_TRUE(subscribes());
+    EXPECT_EQ(text(run(connection, {"PING"})), "PONG");
+}
+
+TEST_F(Tls, checks_the_name_of_each_node_though_they_share_the_authorities) {
+    issue("named", {.names = "DNS:localhost"});
+    const RedisServer server{showing("named")};
+    const std::string port = std::to_string(port_);
+    HiredisConnection connection{"rediss+cluster://localhost:" + port + ",127.0.0.1:" + port,
+                                 trusting("authority")};
+    const std::string told = text(run(connection, {"PING"}));
+    EXPECT_FALSE(contains(told, "localhost:" + port + ": TLS")) << told;
+    EXPECT_TRUE(contains(told, "127.0.0.1:" + port + ": TLS")) << told;
+}
+
 TEST_F(Tls, forked_child_connects_though_it_may_not_read_the_files_any_more) {
     const RedisServer server{showing("server", {"--tls-auth-clients", "yes"})};
     HiredisConnection connection{url(), showing_to_server("client")};

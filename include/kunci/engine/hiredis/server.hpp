@@ -41,7 +41,7 @@ namespace kunci::hiredis_detail {
 
 /// What a `HiredisConnection` has in one process. Thread-safe.
 struct Server {
-    explicit Server(const Target& given) : target{with_serial_credentials(given)} {
+    explicit Server(const Target& given) : target{with_serial_credentials(given.for_this_process())} {
         if (target.url.is_cluster()) {
             cluster = std::make_unique<Cluster>(target, listeners);
             return;

@@ -6,6 +6,8 @@
 #include <kunci/engine/hiredis/tls_files.hpp>
 #include <kunci/engine/hiredis/tls_mode.hpp>
 
+#include <memory>
+#include <mutex>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -26,6 +28,15 @@ namespace kunci::hiredis_detail {
     return "redis at " + url.address() + ": ";
 }
 
+class TlsContext;
+
+/// The certificates that were loaded last. Sessions share them, because loading the system's takes about 50 ms.
+struct LoadedTls {
+    std::mutex mutex;                           ///< Guards what follows.
+    TlsFiles files;                             ///< The source of `context`.
+    std::shared_ptr<const TlsContext> context;  ///< Null until the first use.
+};
+
 /// The URL, the options and the TLS files of a connection, read and checked once. A forked child reuses them,
 /// because it may have dropped the right to read the key file. Value type.
 struct Target {
@@ -45,9 +56,17 @@ struct Target {
             throw std::invalid_argument("kunci: acknowledged_by must not be negative");
         if (url.tls) {
             tls_files = read_tls_files(options);
+            loaded_tls = std::make_shared<LoadedTls>();
         } else {
             reject_tls_options(options);
         }
+    }
+
+    /// Returns a target that loads the certificates anew. A forked child may find the parent's mutex locked.
+    [[nodiscard]] Target for_this_process() const {
+        Target one = *this;
+        if (url.tls) one.loaded_tls = std::make_shared<LoadedTls>();
+        return one;
     }
 
     /// Returns the target for one server behind this one, with the same login.
@@ -87,6 +106,7 @@ struct Target {
     RedisUrl url;
     HiredisOptions options;
     TlsFiles tls_files;
+    std::shared_ptr<LoadedTls> loaded_tls;  ///< Shared by all copies. Null without TLS.
     /// If true, a `Connector` must be redirected before it connects. Only then does it load certificates, which
     /// takes too long for a thread that must not block.
     bool is_placeholder = false;

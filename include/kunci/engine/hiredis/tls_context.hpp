@@ -48,8 +48,8 @@ using OpensslSession = std::unique_ptr<SSL, FreedBy<&::SSL_free>>;
     return reason != nullptr ? reason : "OpenSSL's error " + std::to_string(error);
 }
 
-/// The TLS settings that all connections of one client share: how to verify the server, and which certificate
-/// to present. Each process makes its own. Immutable, and therefore thread-safe.
+/// The TLS settings for one server: how to verify it, and which certificate to present. Each process makes its
+/// own. Immutable, and therefore thread-safe.
 class TlsContext {
   public:
     /// Throws `std::invalid_argument` if a certificate or the key is unusable.
@@ -66,11 +66,18 @@ class TlsContext {
         }
         ::SSL_CTX_set_options(context_.get(), SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);
         SSL_CTX_set_mode(context_.get(), SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
-        require_name();
         trust(options, target.tls_files.authorities);
         show_certificate(options, target.tls_files);
         ::ERR_clear_error();
     }
+
+    /// Shares the certificates of `loaded`. Throws `std::invalid_argument` if the server's name is unusable.
+    /// REQUIRES: `loaded` was made with the same TLS options.
+    TlsContext(const Target& target, const TlsContext& loaded)
+        : name_{name_of(target)},
+          is_address_{is_address(name_)},
+          accepts_anybody_{loaded.accepts_anybody_},
+          context_{loaded.context_} {}
 
     /// The name or address that the server's certificate must match.
     [[nodiscard]] const std::string& name() const noexcept { return name_; }
@@ -83,6 +90,7 @@ class TlsContext {
         const OpensslCall call;
         OpensslSession session{::SSL_new(context_.get())};
         if (!session) throw std::bad_alloc{};
+        require_name(session.get());
         // RFC 6066 does not allow an address as the server name.
         if (!is_address_) SSL_set_tlsext_host_name(session.get(), name_.c_str());
         ::SSL_set_connect_state(session.get());
@@ -124,8 +132,8 @@ class TlsContext {
                ::inet_pton(AF_INET6, name.c_str(), &ignored) == 1;
     }
 
-    void require_name() {
-        X509_VERIFY_PARAM* rules = ::SSL_CTX_get0_param(context_.get());
+    void require_name(SSL* session) const {
+        X509_VERIFY_PARAM* rules = ::SSL_get0_param(session);
         ::X509_VERIFY_PARAM_set_hostflags(rules, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
         const int accepted = is_address_ ? ::X509_VERIFY_PARAM_set1_ip_asc(rules, name_.c_str())
                                          : ::X509_VERIFY_PARAM_set1_host(rules, name_.c_str(), name_.size());
@@ -216,7 +224,7 @@ class TlsContext {
     std::string name_;
     bool is_address_;
     bool accepts_anybody_;
-    OpensslContext context_;
+    std::shared_ptr<SSL_CTX> context_;  // holds nothing that depends on the server
 };
 
 }  // namespace kunci::hiredis_detail

@@ -19,6 +19,7 @@
 
 #include <cstddef>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <stdexcept>
 #include <string>
@@ -56,16 +57,12 @@ class Stream {
 class StreamFactory {
   public:
     /// Throws `std::invalid_argument` if a certificate or the key is unusable.
-    explicit StreamFactory(const Target& target) : target_{target} {
-        if (target.url.tls && !target.is_placeholder) context_ = std::make_shared<const TlsContext>(target_);
+    explicit StreamFactory(Target target) : target_{std::move(target)} {
+        if (target_.url.tls && !target_.is_placeholder) static_cast<void>(context());
     }
 
-    /// Makes further streams for another server, with the TLS files that were read last. Throws like the
-    /// constructor.
-    void redirect(Target target) {
-        target.tls_files = target_.tls_files;
-        *this = StreamFactory{target};
-    }
+    /// Makes further streams for another server. Throws like the constructor.
+    void redirect(const Target& target) { *this = StreamFactory{target}; }
 
     /// Sets `stream`, or returns why the handshake failed. `endpoint` is the socket's peer.
     /// REQUIRES: the target is no placeholder.
@@ -76,7 +73,7 @@ class StreamFactory {
             return std::nullopt;
         }
         renew_context();
-        auto tls = std::make_unique<TlsSocket>(std::move(socket), context_);
+        auto tls = std::make_unique<TlsSocket>(std::move(socket), context());
         std::optional<Ending> ending = tls->handshake(soon(limit));
         if (ending && ending->code == Errc::connect_timeout && !limit.has_passed(SteadyClock::now())) {
             // A Redis without TLS waits forever for the end of a line. Only a probe distinguishes it from a
@@ -97,24 +94,38 @@ class StreamFactory {
         return limit.or_after_part(limit.deadline(), 2).or_at(SteadyClock::now() + Backoff::longest);
     }
 
+    /// Loads the certificates, unless a copy of the target has done that.
+    [[nodiscard]] std::shared_ptr<const TlsContext> context() const {
+        LoadedTls& loaded = *target_.loaded_tls;
+        const std::lock_guard lock{loaded.mutex};
+        if (!loaded.context) load(target_, loaded);
+        return std::make_shared<const TlsContext>(target_, *loaded.context);
+    }
+
+    /// REQUIRES: the mutex of `loaded` is held.
+    static void load(Target source, LoadedTls& loaded) {
+        loaded.context = std::make_shared<const TlsContext>(source);
+        loaded.files = std::move(source.tls_files);
+    }
+
     /// Reloads the TLS files, because certificates are renewed while a program runs. Keeps the old context if
     /// the files cannot be read or do not match each other yet.
-    void renew_context() {
+    void renew_context() const {
         const detail::os::CancellationDeferred deferred;
         try {
             TlsFiles files = read_tls_files(target_.options, O_NONBLOCK);  // a drained pipe must not block
-            if (files == target_.tls_files) return;
+            LoadedTls& loaded = *target_.loaded_tls;
+            const std::lock_guard lock{loaded.mutex};
+            if (files == loaded.files) return;
             Target now = target_;
             now.tls_files = std::move(files);
-            context_ = std::make_shared<const TlsContext>(now);
-            target_ = std::move(now);
+            load(std::move(now), loaded);
         } catch (const std::invalid_argument&) {  // NOLINT(bugprone-empty-catch): see above
         }
     }
 
-    Target target_;                              // the source of context_
-    std::shared_ptr<const TlsContext> context_;  // null without TLS
-    bool knows_tls_ = false;                     // a handshake with this server has succeeded
+    Target target_;
+    bool knows_tls_ = false;  // a handshake with this server has succeeded
 };
 
 }  // namespace kunci::hiredis_detail
