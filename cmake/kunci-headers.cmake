@@ -288,6 +288,7 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/hiredis/failover_listeners.hpp
     include/kunci/engine/hiredis/foreign_protocol.hpp
     include/kunci/engine/hiredis/idle_link.hpp
+    include/kunci/engine/hiredis/late_subscription.hpp
     include/kunci/engine/hiredis/login.hpp
     include/kunci/engine/hiredis/master_finder.hpp
     include/kunci/engine/hiredis/multiplexer.hpp

@@ -2,6 +2,7 @@
 #include <kunci/connection/async_connection.hpp>
 #include <kunci/hiredis.hpp>
 
+#include "support/cluster.hpp"
 #include "support/locks_on_redis.hpp"
 
 #include <gtest/gtest.h>
@@ -23,7 +24,8 @@ using namespace std::chrono_literals;
 
 static_assert(PollableConnection<HiredisConnection>);
 
-class Poller : public ::testing::Test {
+template <typename Servers>
+class PollerOn : public ::testing::Test {
   protected:
     /// Calls `poll()` only when the contract says so. A missed wake-up therefore fails the test.
     template <typename Take>
@@ -47,7 +49,7 @@ class Poller : public ::testing::Test {
         return completion().outcome;
     }
 
-    RedisServer server_;
+    Servers server_;
     HiredisConnection connection_{server_.url()};
     HiredisConnection::Poller poller_{connection_};
     std::vector<Descriptor> descriptors_;
@@ -68,6 +70,9 @@ class Poller : public ::testing::Test {
         }
     }
 };
+
+using Poller = PollerOn<RedisServer>;
+using PollerInCluster = PollerOn<Cluster>;
 
 TEST_F(Poller, returns_each_reply_with_its_tag) {
     EXPECT_FALSE(poller_.next());
@@ -147,6 +152,33 @@ TEST_F(Poller, ends_a_subscription_that_is_not_confirmed_in_time) {
     poller_.subscribe("news", within(100ms));
     EXPECT_LT(time_of([&] { EXPECT_FALSE(message().has_reply()); }), 100ms + slack);
     server_.resume();
+}
+
+TEST_F(PollerInCluster, subscribes_on_a_master_that_has_hung_and_ends_with_any_master) {
+    ClusterNode& hung = server_.second();
+    ASSERT_TRUE(execute(Command{"PING"}).has_reply());
+    hung.pause();
+    poller_.subscribe("news", within(1s));
+    ASSERT_TRUE(message().has_reply());
+    server_.first().require({"PUBLISH", "news", "meanwhile"});
+    EXPECT_EQ(message().reply().text(), "meanwhile");
+
+    hung.resume();
+    // The abandoned attempt may count as a listener, until the server has read its end.
+    ASSERT_TRUE(poll_until([&] { return hung.executed("subscribe") >= (over_tls() ? 1U : 2U); }, 10s));
+    ASSERT_TRUE(poll_until([&] { return hung.cli({"PUBSUB", "NUMSUB", "news"}) == "news\n1"; }, 10s));
+    hung.require({"PUBLISH", "news", "once"});
+    EXPECT_EQ(message().reply().text(), "once");
+    EXPECT_EQ(server_.first().executed("subscribe"), 1U);
+    hung.require({"CLIENT", "KILL", "TYPE", "pubsub"});
+    EXPECT_FALSE(message().has_reply());
+
+    for (const ClusterNode* master : {&server_.first(), &server_.second()}) {
+        poller_.subscribe("news", within(1min));
+        ASSERT_TRUE(message().has_reply());
+        master->require({"CLIENT", "KILL", "TYPE", "pubsub"});
+        EXPECT_FALSE(message().has_reply());
+    }
 }
 
 }  // namespace kunci::test::polled

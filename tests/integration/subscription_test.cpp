@@ -2,6 +2,7 @@
 
 #include <kunci/hiredis.hpp>
 
+#include "support/cluster.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/outcomes.hpp"
 #include "support/over_tls.hpp"
@@ -150,6 +151,32 @@ TEST_F(Subscription, fails_at_once_if_nobody_listens_or_the_server_refuses) {
     relay_.accept();
     server_.command({"ACL", "SETUSER", "default", "-subscribe"});
     EXPECT_LT(time_of(fails), Bound{slack});
+}
+
+TEST(SubscriptionInCluster, tries_a_master_again_until_it_confirms_and_ends_with_any_master) {
+    const Cluster cluster;
+    HiredisConnection connection{cluster.url()};
+    Listener listener{connection};
+    cluster.first().require({"ACL", "SETUSER", "default", "-subscribe"});
+    ASSERT_TRUE(listener.subscribe("news", within(patience)));
+    ASSERT_TRUE(poll_until([&] { return cluster.errors("NOPERM") >= 3; }, patience));
+    EXPECT_EQ(cluster.second().cli({"PUBLISH", "news", "meanwhile"}), "1");
+    EXPECT_EQ(text(listener.next(within(patience)).value()), "meanwhile");
+
+    cluster.first().require({"ACL", "SETUSER", "default", "+subscribe"});
+    ASSERT_TRUE(listeners_reach(cluster.first(), 1));
+    EXPECT_EQ(cluster.first().cli({"PUBLISH", "news", "once"}), "1");
+    EXPECT_EQ(text(listener.next(within(patience)).value()), "once");
+    EXPECT_EQ(cluster.second().executed("subscribe"), 1U);
+    cluster.first().require({"CLIENT", "KILL", "TYPE", "pubsub"});
+    EXPECT_TRUE(has_ended(listener));
+
+    for (const ClusterNode* master : {&cluster.first(), &cluster.second()}) {
+        Listener complete{connection};
+        ASSERT_TRUE(complete.subscribe("news", within(patience)));
+        master->require({"CLIENT", "KILL", "TYPE", "pubsub"});
+        EXPECT_TRUE(has_ended(complete));
+    }
 }
 
 TEST(SubscriptionLogin, uses_the_password_of_the_url) {

@@ -16,6 +16,9 @@ class Backoff {
     static constexpr Duration shortest = std::chrono::milliseconds{10};
     static constexpr Duration longest = std::chrono::milliseconds{250};
 
+    Backoff() = default;
+    Backoff(Duration first, Duration most) : first_{first}, most_{most} {}
+
     /// The earliest time for the next attempt.
     [[nodiscard]] TimePoint retry_at() const noexcept { return retry_at_; }
 
@@ -23,16 +26,18 @@ class Backoff {
     /// an attempt that was itself slow.
     void failed(TimePoint at) {
         retry_at_ = saturating_add(at, delay_ - jitter_.up_to(delay_ / 2));
-        delay_ = (std::min)(delay_ * 2, longest);
+        delay_ = (std::min)(delay_ * 2, most_);
     }
 
     void succeeded() noexcept {
-        delay_ = shortest;
+        delay_ = first_;
         retry_at_ = (TimePoint::min)();
     }
 
   private:
-    Duration delay_ = shortest;
+    Duration first_ = shortest;
+    Duration most_ = longest;
+    Duration delay_ = first_;
     TimePoint retry_at_ = (TimePoint::min)();
     // The jitter need not be secret. The clock gives each client a different seed.
     detail::Jitter jitter_{static_cast<std::uint64_t>(SteadyClock::now().time_since_epoch().count())};

@@ -13,6 +13,7 @@
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
+#include <poll.h>
 #include <sys/socket.h>
 
 #include <algorithm>
@@ -67,9 +68,12 @@ class NodeSubscription {
     NodeSubscription(const Target& target, MasterFinder* finder, SubscribedSockets& sockets)
         : route_{target, finder}, sockets_{sockets} {}
 
+    /// It may be called again after a failure.
     [[nodiscard]] bool subscribe(std::string_view channel, Deadline deadline) {
         const std::stop_token stop = stop_.get_token();
         const Limit limit{deadline, &stop};
+        replies_.clear();
+        taken_ = 0;
         std::unique_ptr<Session> session;
         if (limit.is_stopped() || route_.connect(session, limit, deadline)) return false;
         on_failover_.emplace(route_.replaced(), Closer<NodeSubscription>{this});
@@ -90,13 +94,22 @@ class NodeSubscription {
             }
             replies_.clear();
             taken_ = 0;
-            const std::optional<Ending> ending = session_->receive(replies_, Limit{until});
-            if (ending && ending->code == Errc::no_answer) return std::nullopt;
-            if (ending && replies_.empty()) break;
+            pollfd interest{fd(), POLLIN, 0};
+            if (!wait_idly({&interest, 1}, until)) return std::nullopt;
+            if (session_->receive(replies_) && replies_.empty()) break;
+            if (replies_.empty() && SteadyClock::now() >= until) return std::nullopt;
         }
         close();
         return Fault::maybe_executed(route_.connector().where() + "the subscription has ended",
                                      Errc::connection_lost);
+    }
+
+    /// Discards messages. Returns false as soon as the subscription has ended.
+    bool discard_until(Deadline until) {
+        while (const std::optional<Outcome> message = next(until)) {
+            if (!message->has_reply()) return false;
+        }
+        return true;
     }
 
     /// REQUIRES: `subscribe` has succeeded.

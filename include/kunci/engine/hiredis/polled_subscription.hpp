@@ -10,10 +10,13 @@
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
+#include <poll.h>
+
 #include <atomic>
 #include <exception>
 #include <list>
 #include <optional>
+#include <span>
 #include <string>
 #include <thread>
 #include <utility>
@@ -33,7 +36,7 @@ class PolledSubscription {
           })} {}
     PolledSubscription(const PolledSubscription&) = delete;
     PolledSubscription& operator=(const PolledSubscription&) = delete;
-    /// Blocks for up to 50 ms while `is_connecting()`.
+    /// Blocks for up to 50 ms while `has_thread()`.
     ~PolledSubscription() {
         const detail::os::CancellationDeferred deferred;
         close();
@@ -41,12 +44,16 @@ class PolledSubscription {
     }
 
     void close() noexcept { subscription_.close(); }
-    [[nodiscard]] bool is_connecting() const { return state_ == State::connecting; }
+    [[nodiscard]] bool has_thread() const {
+        return state_ == State::connecting || subscription_.has_thread();
+    }
 
-    /// The socket to wait for, or -1.
-    [[nodiscard]] int fd() const { return state_ == State::listening ? subscription_.fd() : -1; }
+    /// The sockets to wait for.
+    [[nodiscard]] std::span<const pollfd> sockets() const {
+        return state_ == State::listening ? subscription_.sockets() : std::span<const pollfd>{};
+    }
 
-    /// Appends the confirmation, the messages and the end, as they come. `has_input`: the socket is readable.
+    /// Appends the confirmation, the messages and the end, as they come. `has_input`: a socket is readable.
     void receive(bool has_input, std::list<Outcome>& received) {
         const State state = state_;
         if (state == State::failed) {

@@ -8,6 +8,7 @@
 #include <kunci/engine/hiredis/failover_listeners.hpp>
 #include <kunci/engine/hiredis/multiplexer.hpp>
 #include <kunci/engine/hiredis/multiplexers.hpp>
+#include <kunci/engine/hiredis/node_subscription.hpp>
 #include <kunci/engine/hiredis/polled_subscription.hpp>
 #include <kunci/engine/hiredis/server.hpp>
 #include <kunci/engine/hiredis/waker.hpp>
@@ -62,7 +63,7 @@ class Poller {
             for (Multiplexer& each : multiplexers_) until_ = (std::min)(until_, each.prepare_poll(polls_));
         } while (may_be_notified() && !waker_.fall_asleep());
         if (!closed_.empty())
-            closed_.remove_if([](const PolledSubscription& each) { return !each.is_connecting(); });
+            closed_.remove_if([](const PolledSubscription& each) { return !each.has_thread(); });
         list(descriptors);
         if (!multiplexers_.has_calls()) until_ = (Deadline::max)();
         return can_be_woken ? until_ : (std::min)(until_, now + Waker::longest_sleep_without_descriptor);
@@ -123,7 +124,9 @@ class Poller {
     [[nodiscard]] static std::uint64_t id_of_session(std::uint64_t client, std::uint64_t number) {
         return 2 * (number * cluster::most_places + client);
     }
-    [[nodiscard]] std::uint64_t id_of_subscription() const { return 2 * subscriptions_ + 1; }
+    [[nodiscard]] std::uint64_t id_of_subscription(std::uint64_t part) const {
+        return 2 * (subscriptions_ * SubscribedSockets::most_masters + part) + 1;
+    }
 
     /// Reads the replies that have arrived. Returns whether the subscription has input.
     [[nodiscard]] bool receive(const std::vector<Descriptor>& descriptors, TimePoint now) {
@@ -133,7 +136,7 @@ class Poller {
         waker_.disarm();
         for (const Descriptor& each : descriptors) {
             if (each.id == 0 && each.has_input) waker_.clear();
-            has_message |= each.id == id_of_subscription() && each.has_input;
+            has_message |= each.id % 2 == 1 && each.has_input;
             const auto polled = std::ranges::find(polls_, each.fd, &pollfd::fd);
             if (polled == polls_.end()) continue;
             const int ready = (each.has_input || is_late ? POLLIN : 0) | (each.has_room ? POLLOUT : 0);
@@ -146,10 +149,15 @@ class Poller {
     void list(std::vector<Descriptor>& descriptors) {
         descriptors.clear();
         if (waker_.fd() >= 0) descriptors.push_back({.id = 0, .fd = waker_.fd(), .wants_input = true});
-        if (const int fd = subscription_.empty() ? -1 : subscription_.front().fd(); fd >= 0)
-            descriptors.push_back({.id = id_of_subscription(), .fd = fd, .wants_input = true});
+        if (!subscription_.empty()) list_subscription(descriptors);
         std::uint64_t client = 0;
         for (Multiplexer& each : multiplexers_) list_sessions(each, client++, descriptors);
+    }
+
+    void list_subscription(std::vector<Descriptor>& descriptors) const {
+        std::uint64_t part = 0;
+        for (const pollfd& each : subscription_.front().sockets())
+            descriptors.push_back({.id = id_of_subscription(part++), .fd = each.fd, .wants_input = true});
     }
 
     void list_sessions(Multiplexer& multiplexer, std::uint64_t client, std::vector<Descriptor>& descriptors) {
@@ -171,7 +179,7 @@ class Poller {
     std::vector<pollfd> polls_;
     Deadline until_ = (Deadline::max)();
     std::list<PolledSubscription> subscription_;  // at most one
-    std::list<PolledSubscription> closed_;        // their threads may still be connecting
+    std::list<PolledSubscription> closed_;        // their threads may still run
     std::uint64_t subscriptions_ = 0;
     std::list<Outcome> messages_;
 };

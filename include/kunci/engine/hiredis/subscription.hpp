@@ -3,6 +3,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/engine/hiredis/cluster.hpp>
 #include <kunci/engine/hiredis/cluster_map.hpp>
+#include <kunci/engine/hiredis/late_subscription.hpp>
 #include <kunci/engine/hiredis/master_finder.hpp>
 #include <kunci/engine/hiredis/node_subscription.hpp>
 #include <kunci/engine/hiredis/server.hpp>
@@ -11,13 +12,18 @@
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
+#include <poll.h>
+
 #include <algorithm>
 #include <cstddef>
 #include <iterator>
 #include <list>
 #include <optional>
+#include <span>
 #include <stop_token>
 #include <string_view>
+#include <system_error>
+#include <vector>
 
 namespace kunci::hiredis_detail {
 
@@ -25,7 +31,7 @@ namespace kunci::hiredis_detail {
 ///
 /// In a cluster it subscribes on every master. PUBLISH reaches the subscribers of all nodes, but counts only
 /// those of its own, and the queue drops a waiter that is not counted. Messages are taken from the first master.
-/// The copies from the others are discarded.
+/// The copies from the others are discarded. When the subscription ends on one master, it ends on all.
 class Subscription {
   public:
     /// `server` must outlive this.
@@ -42,14 +48,24 @@ class Subscription {
 
     [[nodiscard]] std::optional<Outcome> next(Deadline until) {
         if (parts_.empty()) return Fault::maybe_executed("there is no subscription", Errc::connection_lost);
-        std::optional<Outcome> next = parts_.front().node.next(until);
-        std::for_each(std::next(parts_.begin()), parts_.end(),
-                      [this](Part& each) { discard_copies(each.node); });
-        return next;
+        NodeSubscription& first = parts_.front().node;
+        if (parts_.size() == 1) return first.next(until);
+        while (true) {
+            std::optional<Outcome> next = first.next((Deadline::min)());
+            const bool has_input = wait_idly(sockets_, next ? (Deadline::min)() : until);
+            if (has_input) discard_copies();
+            if (next || !has_input) return next;
+            if (SteadyClock::now() >= until) return first.next(until);
+        }
     }
 
-    /// REQUIRES: `subscribe` has succeeded.
-    [[nodiscard]] int fd() const noexcept { return parts_.front().node.fd(); }
+    /// Input on any of these calls for `next()`. They do not change after `subscribe()`.
+    [[nodiscard]] std::span<const pollfd> sockets() const noexcept { return sockets_; }
+
+    /// Whether the destructor would have to wait for a thread.
+    [[nodiscard]] bool has_thread() const {
+        return std::ranges::any_of(late_, &LateSubscription::is_running);
+    }
 
     void close() noexcept { stop_.request_stop(); }
 
@@ -63,37 +79,52 @@ class Subscription {
         std::stop_callback<Closer<NodeSubscription>> on_close;
     };
 
-    void add(const Target& target, MasterFinder* finder, std::string_view channel, Deadline deadline) {
+    bool add(const Target& target, MasterFinder* finder, std::string_view channel, Deadline deadline) {
         std::list<Part> one;
         one.emplace_back(target, finder, server_.subscribed, stop_.get_token());
-        if (one.front().node.subscribe(channel, deadline)) parts_.splice(parts_.end(), one);
+        if (!one.front().node.subscribe(channel, deadline)) return false;
+        sockets_.push_back({one.front().node.fd(), POLLIN, 0});
+        parts_.splice(parts_.end(), one);
+        return true;
     }
 
-    /// A master that fails is left out, so that the locks of the others keep their queues.
+    /// A master that fails joins later, so that the locks of the others keep their queues.
     void subscribe_on_masters(Cluster& cluster, std::string_view channel, Deadline deadline) {
         const std::stop_token stop = stop_.get_token();
         const Limit limit{deadline, &stop};
+        const Duration timeout = saturating_until(SteadyClock::now(), deadline);
         const ClusterMap::Masters masters = cluster.await_masters(limit);
         std::size_t left = masters.places.size();
         if (left > SubscribedSockets::most_masters) return;
         on_change_.emplace(masters.changed, Closer<Subscription>{this});
+        std::vector<Cluster::Place> failed;
         for (const Cluster::Place each : masters.places) {
             // One that hangs must not use up the time of the rest.
             const Deadline until =
                 limit.or_after_part(deadline, (std::min<std::size_t>)(left--, 2)).deadline();
-            add(cluster.placeholder(), &cluster.finder_of(each), channel, until);
+            if (!add(cluster.placeholder(), &cluster.finder_of(each), channel, until)) failed.push_back(each);
+        }
+        if (parts_.empty() || limit.is_stopped()) return;
+        try {
+            for (const Cluster::Place each : failed)
+                late_.emplace_back(server_, each, channel, timeout, stop_);
+        } catch (const std::system_error&) {
+            close();
         }
     }
 
-    void discard_copies(NodeSubscription& node) {
-        while (const std::optional<Outcome> copy = node.next((Deadline::min)())) {
-            if (!copy->has_reply()) return close();
+    void discard_copies() {
+        std::size_t index = 1;
+        for (auto each = std::next(parts_.begin()); each != parts_.end(); ++each, ++index) {
+            if (sockets_[index].revents != 0 && !each->node.discard_until((Deadline::min)())) close();
         }
     }
 
     Server& server_;
     std::stop_source stop_;
-    std::list<Part> parts_;  // those that the server has confirmed
+    std::list<Part> parts_;        // those that the server has confirmed in time
+    std::vector<pollfd> sockets_;  // one for each of parts_
+    std::list<LateSubscription> late_;
     std::optional<std::stop_callback<Closer<Subscription>>> on_change_;
 };
 

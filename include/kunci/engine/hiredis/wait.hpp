@@ -11,6 +11,7 @@
 #include <condition_variable>
 #include <cstddef>
 #include <mutex>
+#include <span>
 #include <stop_token>
 
 namespace kunci::hiredis_detail {
@@ -81,6 +82,21 @@ inline void wait_for_either(int one, int other, const Limit& limit) {
         if (::poll(interests.data(), interests.size(), limit.poll_timeout(now)) > 0) return;
         now = SteadyClock::now();
         if (limit.has_passed(now)) return;
+    }
+}
+
+/// Waits until a descriptor has an event, and sets all `revents`. Returns false if `until` passes first. Polls
+/// once even if it has already passed. It does not wake to read the clock, so a suspend makes it late.
+[[nodiscard]] inline bool wait_idly(std::span<pollfd> interests, Deadline until) {
+    constexpr Duration longest = std::chrono::hours{1};  // the timeout must fit into an int
+    for (TimePoint now = SteadyClock::now(); true;) {
+        const auto left =
+            std::chrono::ceil<std::chrono::milliseconds>((std::min)(saturating_until(now, until), longest));
+        if (::poll(interests.data(), static_cast<nfds_t>(interests.size()), static_cast<int>(left.count())) >
+            0)
+            return true;
+        now = SteadyClock::now();
+        if (now >= until) return false;
     }
 }
 
