@@ -110,7 +110,8 @@ class RecordingConnection {
 #ifndef KUNCI_TEST_27C95EF
         // With the name of a waiter it only leaves the queue.
         if (is(scripts::hand_over))
-            return command[5].ends_with(scripts::waiter_suffix) ? Asked::other : Asked::release;
+            return command[place_of_token(command)].ends_with(scripts::waiter_suffix) ? Asked::other
+                                                                                      : Asked::release;
 #endif
         return is(scripts::claim) || is(scripts::fenced_claim) ? Asked::claim
                : is(scripts::refresh)                          ? Asked::refresh
@@ -118,11 +119,11 @@ class RecordingConnection {
                                                                : Asked::other;
     }
 
-    /// Behind the keys, of which a script may have two.
+    /// Behind the keys, of which a script may have up to four.
     [[nodiscard]] static std::size_t place_of_token(const Command& command) {
         if (command.name() == "SET" || command.name() == "DELIFEQ") return 2;
         if (command.name() == "DELEX") return 3;
-        return command[2] == "2" ? 5 : 4;
+        return 3 + static_cast<std::size_t>(command[2].front() - '0');
     }
 
     [[nodiscard]] CommandLog* begin(const Command& command) const {

@@ -49,6 +49,10 @@ namespace kunci::campaign {
     return key.starts_with("fence:");
 }
 
+[[nodiscard]] inline bool is_of_a_queue(std::string_view key) {
+    return key.starts_with("waiters");
+}
+
 /// A node of a cluster also writes when slots come and go.
 enum class Role { server, cluster_node };
 
@@ -80,7 +84,7 @@ class RecordReader {
   private:
     /// `test::Cluster` writes the last kind to see whether its replicas are in sync.
     [[nodiscard]] static bool is_no_lock(std::string_view key) {
-        return is_fencing_counter(key) || key.starts_with("waiters") || key.starts_with("lock:in-sync");
+        return is_fencing_counter(key) || is_of_a_queue(key) || key.starts_with("lock:in-sync");
     }
 
     [[nodiscard]] static std::string upper(std::string text) {
@@ -153,6 +157,7 @@ class RecordReader {
     }
 
     void expire(const std::vector<std::string>& write) {
+        if (reserved_.contains(write.at(1))) return;  // a waiter on a slow link extends its reservation
         auto* current = find(write.at(1));
         if (current == nullptr) return odd("a refresh of what is not there", write);
         const auto expiry = std::atoll(write.at(2).c_str());

@@ -187,19 +187,25 @@ class World {
 
     [[nodiscard]] static std::int64_t now() { return SteadyClock::now().time_since_epoch().count(); }
 
-    /// All of them but the fencing counters.
+    /// A queue remembers a killed waiter for 15 s. Its keys' TTL shows that they go, so no run has to wait for that.
+    [[nodiscard]] static bool may_stay(test::RedisServer& server, const std::string& key) {
+        if (!is_of_a_queue(key)) return is_fencing_counter(key);
+        const std::chrono::milliseconds left{server.command({"PTTL", key}).integer()};
+        return left.count() >= 0 && left <= std::chrono::seconds{15};
+    }
+
+    /// All but those that may stay.
     [[nodiscard]] static std::string keys_on(test::RedisServer& server) {
         const Reply all = server.command({"KEYS", "*"});
         std::string keys;
         for (const Reply& key : all.elements()) {
-            if (!is_fencing_counter(key.text())) keys += (keys.empty() ? "" : ", ") + key.text();
+            if (!may_stay(server, key.text())) keys += (keys.empty() ? "" : ", ") + key.text();
         }
         return keys;
     }
 
     void note_keys_left(test::RedisServer& server, History& history) const {
         const auto empty = [&server] { return keys_on(server).empty(); };
-        // The queue remembers a killed waiter for 3 s.
         if (!test::poll_until(empty, scale_.ttl + std::chrono::seconds{4})) {
             history.keys_left.push_back(keys_on(server));
         }

@@ -800,6 +800,13 @@ TEST(ServerRecordReader, leaves_out_the_counters_of_fencing_tokens) {
     EXPECT_TRUE(record.oddities.empty());
 }
 
+TEST(ServerRecordReader, lets_a_reservation_be_extended_while_it_lasts) {
+    const std::vector<std::string> reserve{"SET", "lock:k", "a/next waiter", "PXAT", "1000"};
+    const std::vector<std::string> extend{"PEXPIREAT", "lock:k", "2000"};
+    EXPECT_TRUE(record_of({reserve, extend}).oddities.empty());
+    EXPECT_EQ(record_of({reserve, {"UNLINK", "lock:k"}, extend}).oddities.size(), 1U);
+}
+
 TEST(ServerRecordReader, goes_on_from_a_snapshot) {
     RecordReader reader;
     reader.restore({"SELECT", "0"});
