@@ -2,6 +2,7 @@
 // they have seen, and what the server has recorded, is checked against the rules of a lock. See --help.
 #include "checker.hpp"
 #include "faults.hpp"
+#include "service.hpp"
 #include "story.hpp"
 #include "support/built_file.hpp"
 #include "support/number_of.hpp"
@@ -49,6 +50,9 @@ target kunci_released_workers, built with g++ and without a sanitizer, in a clon
 The class failover has a master, two replicas and three sentinels. With --acknowledged-by 1, its locks count only
 once a replica has them. The class cluster has three masters with a replica each. It runs until each kind of
 fault has happened, also if that takes longer than N seconds.
+
+In the class unequal, four processes keep the queues from emptying, and seven ask in other ways. Each must be served
+within 10 s, and the one on a slow link within 19 s. With --release, only the one with a plain wait runs the release.
 )";
 
 struct Settings {
@@ -66,6 +70,7 @@ std::string_view obstacle_to(const FaultClass& faults, const Settings& settings)
     if (!faults.is_for(settings.servers)) return "needs several servers";
     if (faults.scale.sentinels && settings.servers > 1) return "has one master";
     if (faults.scale.cluster && settings.servers > 1) return "has one cluster";
+    if (faults.scale.unequal && settings.servers > 1) return "has one server";
     if ((faults.scale.sentinels || faults.scale.cluster) && settings.release == "27c95ef")
         return "needs a kind of URL that this release lacks";
     if (!faults.scale.sentinels && settings.acknowledged_by > 0) return "does not take --acknowledged-by";
@@ -202,6 +207,19 @@ void judge_cluster(const Settings& settings, const FaultClass& faults, const His
               << in_ms(checker.cluster_times().until_granted) << '\n';
 }
 
+/// With unequal clients: tells how one regular and each guest have fared.
+void judge_service(const Settings& settings, const FaultClass& faults, const History& history, Gaps& gaps) {
+    for (const std::string& each : untested_in_service(history, settings.release != "27c95ef"))
+        gaps.push_back(each);
+    if (settings.markdown) return;
+    for (int process = regulars - 1; process < faults.scale.processes; ++process) {
+        const Part& part = part_of(process);
+        const Service service = service_of(history, process, part.lock);
+        std::cout << faults.name << ": " << part.name << ": " << service.turns << " turns, longest wait "
+                  << in_ms(service.longest_wait) << '\n';
+    }
+}
+
 /// How much later than it was sent a command may be executed. A master hangs for as long as its failover takes.
 Duration longest_stall_in(const History& history) {
     Duration longest = longest_stall;
@@ -270,12 +288,13 @@ Verdict run(const Settings& settings, const FaultClass& faults, const std::strin
     judge_second_rounds(settings, faults, history, violations);
     Gaps gaps;
     if (history.tenures.size() < 20) gaps.emplace_back("hardly a lock was acquired");
-    if (faults.name != "none" && history.faults.empty()) gaps.emplace_back("no fault was injected");
+    if (faults.kinds != no_kind && history.faults.empty()) gaps.emplace_back("no fault was injected");
     if (faults.name == "waiters" && history.server.reservations < history.tenures.size() / 4) {
         gaps.emplace_back("hardly a lock was handed to a waiter");
     }
     if (scale.sentinels) judge_failovers(settings, faults, history, checker, gaps);
     if (scale.cluster) judge_cluster(settings, faults, history, checker, gaps);
+    if (scale.unequal) judge_service(settings, faults, history, gaps);
     if (settings.release) {
         judge_handovers(settings, faults, handovers_of(history.tenures, world.released()), gaps);
     }

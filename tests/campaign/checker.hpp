@@ -5,6 +5,7 @@
 #include "fencing.hpp"
 #include "ghosts.hpp"
 #include "history.hpp"
+#include "service.hpp"
 #include "tokens.hpp"
 #include "violation.hpp"
 
@@ -35,6 +36,7 @@ class Checker {
         }
         check_server();
         check_progress();
+        check_service(history_, violations_);
         FencingRule{history_, lost_, violations_}.check();
         failover_times_ = FailoverRule{history_, lost_, violations_}.check();
         cluster_times_ = ClusterRule{history_, tokens_, violations_}.check();

@@ -271,6 +271,10 @@ struct FaultClass {
     }
 };
 
+inline std::vector<FaultSchedule::Action> no_kind(FaultSchedule& /*schedule*/) {
+    return {};
+}
+
 inline std::vector<FaultSchedule::Action> every_kind(FaultSchedule& schedule) {
     std::vector<FaultSchedule::Action> all;
     for (auto kinds : {schedule.links(), schedule.lost_replies(), schedule.stalls(), schedule.restarts(),
@@ -294,8 +298,7 @@ inline std::vector<FaultSchedule::Action> links_and_data_losses(FaultSchedule& s
 }
 
 inline constexpr std::array fault_classes{
-    FaultClass{"none", "contention alone", false,
-               [](FaultSchedule&) { return std::vector<FaultSchedule::Action>{}; }},
+    FaultClass{"none", "contention alone", false, no_kind},
     FaultClass{"links", "links delayed, trickling, held, cut at any byte, refused", true,
                [](FaultSchedule& schedule) { return schedule.links(); }},
     FaultClass{"lost-replies", "replies lost after execution, black holes", true,
@@ -315,6 +318,14 @@ inline constexpr std::array fault_classes{
                true, links_and_stalls, Scale{.processes = 1, .threads = 64, .locks = 12}},
     FaultClass{"waiters", "all of these, for 12 processes of two threads that wait for one lock", true,
                every_kind, Scale{.processes = 12, .threads = 2, .locks = 1}},
+    // A release gets a sixth of the TTL, which must be enough for the slow link.
+    FaultClass{"unequal",
+               "clients that try, poll, wait briefly, are far away or need two keys, beside full queues",
+               false, no_kind,
+               Scale{.processes = static_cast<int>(cast.size()),
+                     .locks = locks_of_cast,
+                     .ttl = std::chrono::seconds{12},
+                     .unequal = true}},
     FaultClass{"data-loss", "links, and servers restarted without their data, which first have no vote", true,
                links_and_data_losses, Scale{.min_uptime = std::chrono::seconds{1}}},
     // The TTL outlasts a failover. It also puts the refreshes so far apart that they cannot tell a holder in time.

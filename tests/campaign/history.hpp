@@ -184,6 +184,7 @@ struct History {
     bool cluster = false;  ///< Then `servers` is 1, too, and `server` has the records of all nodes.
     std::vector<Move> moves = {};
     std::uint64_t needless_errors = 0;  ///< See `Log`.
+    std::vector<Wait> waits = {};       ///< Only of unequal clients.
 
     /// Whether a key can go from one server to another.
     [[nodiscard]] bool has_replicas() const { return cluster || !failovers.empty(); }

@@ -97,11 +97,22 @@ struct CommandLog {
     [[nodiscard]] std::string_view token_view() const { return {token.data(), token.size()}; }
 };
 
+/// For how long one of the unequal clients asked for a turn, in however many calls.
+struct Wait {
+    int process = 0;
+    int lock = 0;
+    std::int64_t from = 0;
+    std::int64_t to = 0;
+    bool served = false;  ///< Before the end of the run, which empties the queues.
+};
+
 /// The part of a file that all processes see.
 struct Log {
     std::atomic<Phase> phase;
     std::atomic<std::size_t> tenures_taken;
     std::atomic<std::size_t> commands_taken;
+    std::atomic<std::size_t> waits_taken;
+    std::atomic<int> regulars_at_work;  ///< Their threads that have had a turn.
     std::atomic<std::uint64_t> refused;
     std::atomic<std::uint64_t> failed;
     std::atomic<std::uint64_t> cancelled;
@@ -111,6 +122,12 @@ struct Log {
     std::array<Instant, max_processes> clients_ended;  ///< When the locks of each process were destroyed.
     std::array<TenureLog, max_tenures> tenures;
     std::array<CommandLog, max_commands> commands;
+    std::array<Wait, max_tenures> waits;
+
+    void add(const Wait& wait) {
+        if (const std::size_t index = waits_taken.fetch_add(1); index < max_tenures) waits[index] = wait;
+    }
+    [[nodiscard]] std::size_t wait_count() const { return std::min(waits_taken.load(), max_tenures); }
 
     /// A place for a new tenure, or null if there is no more room.
     [[nodiscard]] TenureLog* take() {
@@ -125,7 +142,8 @@ struct Log {
     }
     [[nodiscard]] std::size_t command_count() const { return std::min(commands_taken.load(), max_commands); }
     [[nodiscard]] bool is_full() const {
-        return tenures_taken.load() > max_tenures || commands_taken.load() > max_commands;
+        return tenures_taken.load() > max_tenures || commands_taken.load() > max_commands ||
+               waits_taken.load() > max_tenures;
     }
 };
 

@@ -8,7 +8,7 @@
 
 int main(int argc, char** argv) {
     try {
-        if (argc < 12 || std::string_view{argv[1]} != "--worker") {
+        if (argc < 13 || std::string_view{argv[1]} != "--worker") {
             throw std::invalid_argument("only kunci_campaign --release starts this program");
         }
         kunci::campaign::work({argv + 2, argv + argc});

@@ -7,14 +7,13 @@
 #include "lock_names.hpp"
 #include "log.hpp"
 #include "support/process_facts.hpp"
+#include "tenure_notes.hpp"
 
 #include <poll.h>
 
-#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <cstdlib>
-#include <cstring>
 #include <functional>
 #include <iostream>
 #include <list>
@@ -52,10 +51,13 @@ struct WorkerSettings {
 };
 
 /// The threads of one process: they take locks, hold them for a while, and write down what they are told.
-class Worker {
+class Worker : TenureNotes {
   public:
     Worker(WorkerSettings settings, Log& log)
-        : settings_{std::move(settings)}, log_{log}, locks_{make_locks()} {}
+        : TenureNotes{settings.process, log},
+          settings_{std::move(settings)},
+          log_{log},
+          locks_{make_locks()} {}
 
     void run() {
         {
@@ -73,7 +75,6 @@ class Worker {
   private:
     using Random = std::mt19937_64;
 
-    [[nodiscard]] static std::int64_t now() { return SteadyClock::now().time_since_epoch().count(); }
     [[nodiscard]] static std::chrono::milliseconds up_to(std::chrono::milliseconds most, Random& random) {
         return std::chrono::milliseconds{random() % static_cast<std::uint64_t>(most.count() + 1)};
     }
@@ -205,15 +206,6 @@ class Worker {
         });
     }
 
-    /// A yes is judged by the later of two readings. Meanwhile a refresh may move `valid_until` forward, and
-    /// a loss may move it back to before the question.
-    [[nodiscard]] static std::pair<bool, TimePoint> state_of(const LockGuard& guard) {
-        const TimePoint before = guard.valid_until();
-        const bool held = guard.held();
-        const TimePoint after = guard.valid_until();
-        return {held, held ? std::max(before, after) : after};
-    }
-
     static void note_loss(TenureLog& tenure, const LockGuard& guard) {
         tenure.valid_when_lost = guard.valid_until().time_since_epoch().count();
         tenure.lost_at = now();
@@ -326,34 +318,6 @@ class Worker {
         std::abort();
     }
 
-    /// How a lock was asked for.
-    struct Asking {
-        int lock;
-        int thread;
-        std::int64_t called;
-        bool guarded;
-        const LockOptions& how;
-    };
-
-    [[nodiscard]] TenureLog* enter(const Asking& asking, const LockToken& got) {
-        const auto entered = now();
-        TenureLog* tenure = log_.take();
-        if (tenure == nullptr) return nullptr;
-        tenure->lock = asking.lock;
-        tenure->process = settings_.process;
-        tenure->thread = asking.thread;
-        tenure->guarded = asking.guarded;
-        tenure->fenced = asking.how.fencing;
-        tenure->auto_refresh = asking.how.auto_refresh;
-        const std::string_view token = got.token();
-        std::memcpy(tenure->token.data(), token.data(), std::min(token.size(), tenure->token.size()));
-        tenure->fencing_token = got.fencing_token().value();
-        tenure->called = asking.called;
-        tenure->entered = entered;
-        tenure->complete = true;
-        return tenure;
-    }
-
     /// Inside the critical section: asks again and again whether the lock is held, and notes each yes.
     template <typename Ask>
     void stay(TenureLog& tenure, Random& random, Ask ask) const {
@@ -370,33 +334,9 @@ class Worker {
             ::poll(nullptr, 0, 1);
     }
 
-    /// Asks once whether the lock is held, and notes a yes.
-    template <typename Ask>
-    static bool look(TenureLog& tenure, Ask ask) {
-        const auto before = now();
-        const auto [held, valid_until] = ask();
-        // Noted also if it was over before the first look: from then on the loss is due to be told.
-        if (held || tenure.last_held == 0) tenure.valid_until = valid_until.time_since_epoch().count();
-        if (held) tenure.last_held = before;
-        return held;
-    }
-
-    /// Ends the tenure by `release`, which returns how that went.
-    template <typename Release>
-    static void leave(TenureLog& tenure, Release release) {
-        tenure.release_begun = now();
-        tenure.release_result = release();
-        tenure.release_ended = now();
-    }
-
     [[nodiscard]] static ReleaseResult end_scope(std::optional<LockGuard>& guard) {
         guard.reset();
         return ReleaseResult::scope_end;
-    }
-
-    [[nodiscard]] static ReleaseResult result_of(bool released, const std::error_code& error) {
-        if (error) return ReleaseResult::unknown;
-        return released ? ReleaseResult::yes : ReleaseResult::no;
     }
 
     void count(const std::error_code& error) {

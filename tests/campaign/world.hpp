@@ -4,6 +4,7 @@
 #include <kunci/hiredis.hpp>
 #include <kunci/time.hpp>
 
+#include "cast.hpp"
 #include "clock_record.hpp"
 #include "history.hpp"
 #include "load_watch.hpp"
@@ -43,12 +44,13 @@ struct Scale {
     bool sentinels = false;  ///< The one server is a master with replicas and sentinels.
     int acknowledged_by = 0;
     bool cluster = false;  ///< The one server is a cluster.
+    bool unequal = false;  ///< The processes are those of the `cast`.
 };
 
 /// The programs that workers run.
 struct Programs {
     std::string tree;
-    std::string release = {};  ///< For every second seat. If it is empty, all run the tree.
+    std::string release = {};  ///< For every second seat, or one of the `cast`. If empty, all run the tree.
 };
 
 /// What faults are injected into: a server, or several that make a quorum, and worker processes that reach each of them
@@ -70,6 +72,8 @@ class World {
             auto& relays = relays_.emplace_back();
             for (const auto& server : servers_)
                 relays.push_back(std::make_unique<test::Relay>(server->port()));
+            if (scale.unequal && part_of(i).manner == Manner::slow_link)
+                relays.front()->delay(test::Relay::Way::both, slow_round_trip / 2, slow_round_trip / 2);
             clocks_.push_back(std::make_unique<test::WallClock>());
             seats_.emplace_back();
             start_worker(static_cast<std::size_t>(i));
@@ -150,7 +154,8 @@ class World {
                         .pauses = pauses_,
                         .killed = killed_};
         history.ttl = std::chrono::nanoseconds{scale_.ttl}.count();
-        history.operation_timeout = std::chrono::nanoseconds{operation_timeout}.count();
+        history.operation_timeout =
+            std::chrono::nanoseconds{scale_.unequal ? operation_timeout_of_cast : operation_timeout}.count();
         for (int number = 0; number < next_number_; ++number) {
             const std::int64_t ended = log_->clients_ended.at(static_cast<std::size_t>(number));
             if (ended != 0) history.clients_ended[number] = ended;
@@ -160,7 +165,11 @@ class World {
         history.overloads = load_watch_.end();
         history.without_turn = broken_;
         history.needless_errors = log_->needless_errors;
-        for (const auto& seat : seats_) note_turns(seat.number, history);
+        if (scale_.unequal) {
+            history.waits.assign(log_->waits.data(), log_->waits.data() + log_->wait_count());
+        } else {
+            for (const auto& seat : seats_) note_turns(seat.number, history);
+        }
         for (std::size_t i = 0; i < servers_.size(); ++i) {
             test::RedisServer& server = *servers_[i];
             note_keys_left(server, history);
@@ -213,7 +222,9 @@ class World {
 
     void start_worker(std::size_t seat) {
         const int number = next_number_++;
-        const bool is_released = seat % 2 == 1 && !programs_.release.empty();
+        const bool is_for_release =
+            scale_.unequal ? part_of(number).manner == Manner::any_release : seat % 2 == 1;
+        const bool is_released = is_for_release && !programs_.release.empty();
         if (is_released) released_.insert(number);
         std::vector<std::string> arguments{is_released ? programs_.release : programs_.tree,
                                            "--worker",
@@ -225,7 +236,8 @@ class World {
                                            std::to_string(seed_ * 131 + static_cast<std::uint64_t>(number)),
                                            std::to_string(scale_.min_uptime.count()),
                                            std::to_string(scale_.longest_stay.count()),
-                                           std::to_string(scale_.acknowledged_by)};
+                                           std::to_string(scale_.acknowledged_by),
+                                           scale_.unequal ? "unequal" : "equal"};
         if (watched_) arguments.push_back(watched_->group().url());
         if (cluster_) arguments.push_back(cluster_->cluster().url());
         for (const auto& relay : relays_[seat]) arguments.push_back(relay->url());

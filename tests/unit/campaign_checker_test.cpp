@@ -2,10 +2,12 @@
 #include "campaign/checker.hpp"
 #include "campaign/fencing.hpp"
 #include "campaign/server_record.hpp"
+#include "campaign/service.hpp"
 #include "campaign/story.hpp"
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <set>
@@ -762,6 +764,46 @@ TEST(CampaignChecker, says_which_faults_of_a_cluster_have_met_no_lock) {
     EXPECT_EQ(untested(), std::vector<std::string>{"a replica that was cut off lacked no lock"});
     history.tenures[0].lock = 2;
     EXPECT_EQ(untested().size(), 5U);
+}
+
+// ---- unequal clients ----
+
+int process_with(Manner manner) {
+    return static_cast<int>(std::ranges::find(cast, manner, &Part::manner) - cast.begin());
+}
+
+TEST(CampaignChecker, finds_a_client_that_was_served_late_or_never) {
+    History history{.waits = {{process_with(Manner::tries), 0, 1000 * ms, 11'000 * ms, true}}};
+    EXPECT_EQ(broken(history), Rules{});
+    history.waits[0].to += ms;
+    EXPECT_EQ(broken(history), Rules{"each is served"});
+    history.waits[0].served = false;
+    EXPECT_EQ(broken(history), Rules{"each is served"});
+    history.waits[0].process = process_with(Manner::slow_link);
+    EXPECT_EQ(broken(history), Rules{});
+    history.waits[0].to = 20'000 * ms;
+    EXPECT_EQ(broken(history), Rules{"each is served"});
+}
+
+TEST(CampaignChecker, lets_a_client_wait_longer_on_a_slow_machine) {
+    History history{.waits = {{process_with(Manner::polls), 0, 0, 15'000 * ms, true}}};
+    history.overloads = {{0, 8000 * ms, 2}};
+    EXPECT_EQ(broken(history), Rules{"each is served"});
+    history.pauses = {{every_process, 9000 * ms, 10'000 * ms}};
+    EXPECT_EQ(broken(history), Rules{});
+}
+
+TEST(CampaignChecker, takes_no_run_for_a_proof_in_which_a_client_had_hardly_a_turn) {
+    History history;
+    for (int process = 0; process < static_cast<int>(cast.size()); ++process)
+        history.waits.insert(history.waits.end(), 4, {process, part_of(process).lock, 0, ms, true});
+    using Lines = std::vector<std::string>;
+    EXPECT_EQ(untested_in_service(history, true), Lines{});
+    history.waits.insert(history.waits.begin(), 40, {0, cast.back().lock, 0, ms, true});
+    EXPECT_EQ(untested_in_service(history, true), Lines{"a plain wait: only 4 turns"});
+    EXPECT_EQ(untested_in_service(history, false), Lines{});
+    history.waits.back().served = false;
+    EXPECT_EQ(untested_in_service(history, false), Lines{"a plain wait: only 3 turns"});
 }
 
 // ---- the server's record ----

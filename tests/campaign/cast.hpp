@@ -1,0 +1,58 @@
+#pragma once
+
+#include <array>
+#include <chrono>
+#include <cstddef>
+#include <string_view>
+
+// Who is who in the class `unequal`. The regulars keep the queue of each lock from emptying. Each of the others is
+// a guest, who asks in a manner of its own.
+namespace kunci::campaign {
+
+enum class Manner {
+    regular,
+    tries,
+    polls,
+    cannot_subscribe,
+    waits_briefly,
+    two_keys,
+    slow_link,
+    any_release
+};
+
+/// What one process does.
+struct Part {
+    Manner manner = Manner::regular;
+    std::string_view name = "a regular";
+    int lock = 0;  ///< A regular has a thread for each lock.
+};
+
+inline constexpr int regulars = 4;
+inline constexpr int locks_of_cast = 4;
+
+/// By process. The last two have locks of their own: a turn over the slow link takes seconds, and a waiter of
+/// c5b4313 ends the gaps on which other guests depend.
+inline constexpr std::array cast{
+    Part{},
+    Part{},
+    Part{},
+    Part{},
+    Part{Manner::tries, "one try every 50 ms", 0},
+    Part{Manner::polls, "hand_off = false", 0},
+    Part{Manner::cannot_subscribe, "no subscription", 1},
+    Part{Manner::waits_briefly, "short waits", 1},
+    Part{Manner::two_keys, "two keys", 0},
+    Part{Manner::slow_link, "a slow link", 2},
+    Part{Manner::any_release, "a plain wait", 3},
+};
+
+[[nodiscard]] inline const Part& part_of(int process) {
+    return cast.at(static_cast<std::size_t>(process));
+}
+
+/// Longer than a usual reservation, which is a second.
+inline constexpr std::chrono::milliseconds slow_round_trip{1100};
+/// The first command over the slow link has to connect, too.
+inline constexpr std::chrono::milliseconds operation_timeout_of_cast{5000};
+
+}  // namespace kunci::campaign
