@@ -1,6 +1,6 @@
 # The benchmarks. As tests they only have to run: what they measure, tests/benchmark/run prints.
 add_custom_target(kunci_benchmarks)
-set(benchmarks async cluster distance failover handoff held idle lone quorum release threads)
+set(benchmarks async cluster distance failover handoff held idle lone quorum release threads waiting)
 if(TARGET kunci_command)
     list(APPEND benchmarks command)
 endif()

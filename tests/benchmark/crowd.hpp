@@ -1,0 +1,65 @@
+#pragma once
+
+#include <kunci/hiredis.hpp>
+#include <kunci/kunci.hpp>
+
+#include <chrono>
+#include <cstddef>
+#include <functional>
+#include <future>
+#include <stop_token>
+#include <string>
+#include <thread>
+#include <utility>
+#include <vector>
+
+namespace kunci::benchmark {
+
+/// Threads that each repeat a step with a client of their own. To the server they are like as many processes.
+class Crowd {
+  public:
+    /// Gets the client, its number, and options that wait until the crowd ends.
+    using Step = std::function<void(LockOperations&, std::size_t, const LockOptions&)>;
+
+    Crowd(std::size_t clients, const std::string& url, const ClientOptions& options, Step step)
+        : Crowd{clients, std::move(step)} {
+        for (std::size_t i = 0; i < clients; ++i) {
+            threads_.push_back(std::async(std::launch::async, &Crowd::repeat, this, i, url, options));
+            // A thousand that start at once take the processors from the server.
+            std::this_thread::sleep_for(std::chrono::milliseconds{3});
+        }
+    }
+    Crowd(const Crowd&) = delete;
+    Crowd& operator=(const Crowd&) = delete;
+    ~Crowd() { stop(); }
+
+    /// Throws what a step has thrown. Call it once.
+    void end() {
+        stop();
+        for (auto& each : threads_) each.get();
+    }
+
+  private:
+    // After this one, the destructor runs even if a thread cannot be started.
+    Crowd(std::size_t clients, Step step) : step_{std::move(step)}, stops_(clients) {}
+
+    void stop() {
+        for (std::stop_source& each : stops_) each.request_stop();
+    }
+
+    void repeat(std::size_t number, const std::string& url, const ClientOptions& options) const {
+        DistributedLock locks{HiredisConnection{url}, options};
+        const LockOptions how{.wait_timeout = TimeSpan::max(), .cancel = stops_[number].get_token()};
+        try {
+            while (!how.cancel.stop_requested()) step_(locks, number, how);
+        } catch (const Error& error) {
+            if (error.code() != Errc::cancelled) throw;
+        }
+    }
+
+    const Step step_;
+    std::vector<std::stop_source> stops_;  // one each, or all would contend for its spin lock
+    std::vector<std::future<void>> threads_;
+};
+
+}  // namespace kunci::benchmark
