@@ -1,5 +1,6 @@
 // The least that a hand-off can cost, as a contender of kunci_benchmark_handoff: see take_turns.hpp. It runs
 // kunci's scripts with hiredis on one thread. It has no timer and no guard, and survives no fault.
+// Without a timer it would not wake at the end of a gap. So it names no kind of waiter, and gets no gaps.
 //
 // usage: kunci_contender_by_hand claim|message KEY URL
 //

@@ -39,7 +39,8 @@ processes and servers run on one core. The tables show:
 5. The longest hand-over after waiters were killed or frozen.
 
 "By hand" runs kunci's scripts with hiredis on one thread. "Without the claim" is no lock: it stops at the
-message, and so shows the least that any hand-over can cost.
+message, and so shows the least that any hand-over can cost. Neither leaves the lock free for clients that
+do not queue, as kunci does for 57 ms about once a second.
 
 The bounds are for kunci on one server. The result is 1 if one is missed; on a busy machine that may be the
 machine. --quick only shows that everything runs.
@@ -54,10 +55,11 @@ namespace bound {
 constexpr double p50_in_pings = 30;
 constexpr double p99_in_pings = 150;
 constexpr double p50_in_round_trips = 2.2;  // through the relay
-constexpr double commands = 3;
+constexpr double commands = 3;              // a gap adds about seven in 400 turns, which the rounding hides
 constexpr double fewest_over_most = 0.8;
-constexpr double use = 0.6;
-constexpr double ms_after_kill = 100;                     // far below any TTL, and above the machine's noise
+constexpr double use = 0.56;                              // 0.6, less the 6 % for gaps
+constexpr double ms_of_gap = 57;                          // one can fall on any hand-over
+constexpr double ms_after_kill = ms_of_gap + 100;         // far below any TTL, and above the machine's noise
 constexpr double ms_after_freeze = 1000 + ms_after_kill;  // a frozen waiter may cost a second
 }  // namespace bound
 
