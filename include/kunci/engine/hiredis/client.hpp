@@ -274,27 +274,28 @@ class Client final : public FailoverListener {
         const auto events = static_cast<short>(wants_room ? POLLIN | POLLOUT : POLLIN);
         const bool broken = channel.is_broken();  // if so, read what is left, but do not wait
         const Limit limit = wait_limit(caller);
+        const bool reads_first = !is_slow_ && limit.longest_sleep(caller.now()) >= 2 * brief_wait;
         short ready = 0;
         {
             const ScopedRole role{channel.reading, lock};
             if (broken) {
                 channel.receive();
             } else {
-                ready = listen(channel, events, limit, caller.now());
+                ready = listen(channel, events, limit, reads_first);
             }
         }
         if ((ready & POLLOUT) != 0) channel.note_room();
         dispatcher_.deliver(channel, caller.limit(), lock);
         if (!caller.is_settled()) caller.update_now();
+        is_slow_ = caller.now() >= limit.deadline();
     }
 
     /// Waits until `limit` for one of `events`, and reads the available input. Returns the events that
     /// poll(2) reported, or 0 if it was not needed.
-    [[nodiscard]] static short listen(Channel& channel, short events, const Limit& limit, TimePoint now) {
+    [[nodiscard]] static short listen(Channel& channel, short events, const Limit& limit, bool reads_first) {
         ::pthread_testcancel();  // with prompt replies, this is the only cancellation point
         // Most replies arrive soon. A brief blocking read then takes one system call instead of two.
-        const bool has_time = events == POLLIN && limit.longest_sleep(now) >= 2 * brief_wait;
-        if (has_time && channel.receive(Wait::briefly)) return 0;
+        if (reads_first && events == POLLIN && channel.receive(Wait::briefly)) return 0;
         const short ready = wait_ready(channel.session().fd(), events, limit);
         if ((ready & ~POLLOUT) != 0) channel.receive();
         return ready;
@@ -302,13 +303,14 @@ class Client final : public FailoverListener {
 
     /// How long a thread waits on the socket before it checks for other work.
     [[nodiscard]] static Limit wait_limit(const Caller& caller) {
-        constexpr Duration longest = std::chrono::milliseconds{50};
-        return caller.limit().or_at((std::min)(caller.reply_deadline(), caller.now() + longest));
+        return caller.limit().or_at(
+            (std::min)(caller.reply_deadline(), caller.now() + Limit::longest_without_wakeup));
     }
 
     Dispatcher dispatcher_;
     AdaptiveYield yielder_;
     std::stop_source stop_;
+    bool is_slow_ = false;  // the last read has timed out; guarded by the mutex
     bool helping_ = false;  // guarded by the mutex, as is the thread until the destructor
     std::thread helper_;
     Renewal renewal_;

@@ -20,6 +20,10 @@ namespace kunci::hiredis_detail {
 /// stop token must outlive it.
 class Limit {
   public:
+    /// A stop must take effect within 50 ms. With shorter sleeps, a thousand clients that await a slow server
+    /// keep their machine overloaded.
+    static constexpr Duration longest_without_wakeup = std::chrono::milliseconds{40};
+
     Limit(Deadline deadline, const std::stop_token* stop = nullptr) noexcept  // NOLINT: implicit
         : deadline_{deadline}, stop_{stop != nullptr && stop->stop_possible() ? stop : nullptr} {}
 
@@ -48,7 +52,6 @@ class Limit {
     [[nodiscard]] Duration longest_sleep(TimePoint now) const {
         if (is_stopped()) return Duration::zero();
         constexpr Duration longest = std::chrono::seconds{1};
-        constexpr Duration longest_without_wakeup = std::chrono::milliseconds{20};
         return (std::min)(saturating_until(now, deadline_),
                           stop_ == nullptr ? longest : longest_without_wakeup);
     }
