@@ -157,7 +157,8 @@ class Rules {
             const TimePoint now = each->clock_.now();
             if (until <= now) {
                 each->has_ended_ = each->lost_.stop_possible();
-                if (until < now) check_notified(*each);  // at `until` itself, the notice may be pending
+                // In the instant of `until`, the notice may be pending. A fast clock can skip that reading.
+                if (until < now - Duration{1}) check_notified(*each);
                 if (each->lost_.stop_requested() && !std::exchange(each->is_loss_checked_, true))
                     check_survival(*each, until);
                 continue;
