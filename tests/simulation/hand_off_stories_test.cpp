@@ -427,6 +427,16 @@ TEST_CASE("the clients of a Redlock take turns") {
     for (std::size_t turn = 0; turn < 16; ++turn) CHECK(order[turn + 1] == turn % 4);
 }
 
+TEST_CASE("a client of a Redlock queues again though the node of the queue is the last to answer") {
+    Stage stage{3};
+    stage.visit(4, 0s, 500ms);
+    for (std::size_t i = 0; i < 3; ++i) {
+        stage.world.delay(i, 0, 10ms);
+        stage.visit(i, static_cast<int>(i + 1) * 100ms, 100ms, waits(), 3);
+    }
+    CHECK(stage.run() == Clients{4, 0, 1, 2, 0, 1, 2, 0, 1, 2});
+}
+
 TEST_CASE("the waiters of a Redlock move to the next node when that of the queue is down") {
     const Duration down_at = GENERATE(as<Duration>{}, 0s, 500ms);
     const bool is_silent = GENERATE(false, true);

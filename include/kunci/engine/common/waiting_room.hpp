@@ -182,7 +182,7 @@ class WaitingRoom {
 
     /// Calls the oldest waiter, if the release that `lease` has ended may have freed the lock.
     void call_after_release(const protocol::Lease& lease) {
-        if (lease.has_handed_over()) {
+        if (lease.may_have_handed_over()) {
             const TimePoint now = clock_.now();
             recent_.note(lease.key().view(), 0, now);
             back_offs_.note_hand_over(now);

@@ -57,6 +57,10 @@ class LeaseRecord {
         return std::ranges::any_of(nodes_,
                                    [](const LeaseNode& node) { return node.exchange.verdict().handed_over; });
     }
+    /// The release of a Redlock ends with its quorum, often before the node of the queue has replied.
+    [[nodiscard]] bool may_have_handed_over() const {
+        return has_handed_over() || (quorum_ && terms_.was_queued);
+    }
     /// Whether a node has refused a release that hands over, and then accepted a plain one.
     [[nodiscard]] bool hand_over_is_forbidden() const {
         return std::ranges::any_of(nodes_, [](const LeaseNode& node) {

@@ -124,7 +124,7 @@ class Poll {
     /// the lock. The exception is a timeout, if no time or no other node is left.
     void on_outcome_of_queue(const Outcome& outcome, TimePoint now) {
         const QueueEntry::Answer answer = queue_.on_outcome(outcome, now);
-        if (queue_.ticket() != 0) lease_->note_queue();
+        if (queue_.has_place() || answer == QueueEntry::Answer::queued) lease_->note_queue();
         if (!is_running_ || answer == QueueEntry::Answer::again) return;
         const bool has_timed_out = !outcome.has_reply() && now >= limit_.deadline;
         // A poll that the end of the wait has cut off says nothing about the queue.

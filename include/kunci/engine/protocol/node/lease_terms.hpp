@@ -66,7 +66,7 @@ struct LeaseTerms {
     kunci::detail::NodeSet unprobed = {};
     /// Whether the client takes part in the queue of waiters: it waits there, and its release hands over.
     bool hand_off = false;
-    /// Whether this lease has had a place in that queue.
+    /// Whether this lease has had a place in that queue. In a Redlock, only if it had to wait there.
     bool was_queued = false;
     /// Whether the client would take part, but cannot subscribe. It does so once it has had a `PollersPlace`.
     bool lacks_messages = false;
