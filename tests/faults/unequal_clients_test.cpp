@@ -102,7 +102,6 @@ class UnequalClients : public ::testing::Test {
     std::vector<std::jthread> threads_;
 };
 
-// redisson/redisson#1104
 TEST_F(UnequalClients, one_that_tries_once_gets_the_lock) {
     start_workers();
     auto locks = client(server_);
@@ -151,7 +150,6 @@ TEST_F(UnequalClients, those_that_cannot_subscribe_form_no_queue_among_themselve
     EXPECT_EQ(server_.executed("zadd"), 0U);
 }
 
-// ionelmc/python-redis-lock#104
 TEST_F(UnequalClients, one_that_waits_again_has_its_old_place) {
     auto holder = client(server_);
     const LockToken held = holder.acquire("k", sleepy);
