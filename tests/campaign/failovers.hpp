@@ -163,7 +163,18 @@ class FailoverRule {
         violate("kept", tenure, "ran out, though a master was there to refresh it");
     }
 
+    /// On a busy machine the sentinels fail over unasked, also right after another failover or at the end of a run.
+    [[nodiscard]] bool had_time_for_a_grant(const Failover& failover, int process) const {
+        const std::int64_t due = failover.usable + failover_delay;
+        const auto ended = history_.clients_ended.find(process);
+        if (ended != history_.clients_ended.end() && ended->second < due) return false;
+        return std::ranges::none_of(history_.failovers, [&](const Failover& next) {
+            return next.switched > failover.switched && next.switched < due;
+        });
+    }
+
     void check_granted_again(const Failover& failover, int process) {
+        if (!had_time_for_a_grant(failover, process)) return;
         const Tenure* first = nullptr;
         for (const Tenure& each : history_.tenures) {
             if (each.process != process || each.entered < failover.switched) continue;

@@ -619,6 +619,23 @@ TEST(CampaignChecker, finds_a_process_that_gets_no_lock_soon_after_a_failover) {
     EXPECT_EQ(broken(history), Rules{"granted again"}) << "the other process has got none";
 }
 
+TEST(CampaignChecker, asks_for_no_lock_from_a_master_that_had_no_time_for_one) {
+    auto history = history_with_failover();
+    const auto add_failover = [&](int from, int to, std::int64_t at) {
+        history.failovers.push_back({from, to, at * ms, at * ms, at * ms});
+    };
+    const auto end_clients = [&](std::int64_t at) {
+        for (const auto& each : history.tenures) history.clients_ended[each.process] = at * ms;
+    };
+    add_failover(1, 2, 60'000);
+    end_clients(60'299);
+    EXPECT_EQ(broken(history), Rules{});
+    end_clients(60'400);
+    EXPECT_EQ(broken(history), Rules{"granted again"});
+    add_failover(2, 1, 60'200);
+    EXPECT_EQ(broken(history), Rules{});
+}
+
 TEST(CampaignChecker, asks_of_the_fencing_token_of_a_lost_lock_only_what_the_clock_ensures) {
     auto history = history_with_failover();
     Tenure& lost = history.tenures[0];
