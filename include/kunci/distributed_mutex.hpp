@@ -39,9 +39,10 @@ namespace kunci {
 /// round. The mutex detects a back-off from three calls, each within 1 ms of the previous one: a lock, a
 /// failed `try_lock()` on another `DistributedMutex`, and the unlock. The detection has three effects:
 /// - The unlock of a back-off frees the lock at once, regardless of `LockOptions::hold_at_least`.
-/// - If the thread then waits for the mutex that has failed, `try_lock()` in that round waits for its turn, provided
-///   that its key sorts after those taken. A lock with a queue is hardly ever free, so the rounds would not end
-///   otherwise. The wait takes at most as long as the rounds so far, and at most 10 s.
+/// - A mutex keeps the turn that it has waited for and not used. Its `try_lock()` in a later round waits at the front
+///   of the queue, provided that its key sorts after those taken. A lock with a queue is hardly ever free, so the
+///   rounds would not end otherwise. The other mutexes stay locked meanwhile, for the rest of one turn. The wait
+///   takes at most as long as the rounds so far, 10 s, and a tenth of a `max_hold` or of a `ttl` without refresh.
 /// - Two mutexes for the same lock in one `std::lock` do not block each other for ever. After three rounds
 ///   each, they share one tenure until both are unlocked. If their options differ, `try_lock()` throws
 ///   `std::system_error` with `std::errc::resource_deadlock_would_occur` instead.
@@ -163,8 +164,8 @@ class DistributedMutex {
         Duration longest = std::min<Duration>(rounds.time_since_back_off(), std::chrono::seconds{10});
         if (options_.wait_timeout != TimeSpan{}) longest = (std::min)(longest, options_.wait_timeout.value());
         const auto runs_down = [&](const Tenure& each) {
-            return (!each.options.auto_refresh || each.options.max_hold) &&
-                   each.guard.remaining() / 10 < longest;
+            if (!each.options.auto_refresh) return each.guard.remaining() / 10 < longest;
+            return each.options.max_hold && each.options.max_hold->value() / 10 < longest;
         };
         while (longest > Duration::zero() && rounds.find_taken(runs_down)) longest /= 2;
         return longest;
@@ -174,7 +175,9 @@ class DistributedMutex {
     [[nodiscard]] bool wait_in_order(Rounds& rounds) {
         LockOptions options = options_;
         options.wait_timeout = longest_wait(rounds);
-        if (options.wait_timeout <= TimeSpan{} || !is_in_order(rounds)) return false;
+        if (options.wait_timeout <= TimeSpan{} || !rounds.has_waited_for(this) || !is_in_order(rounds))
+            return false;
+        locks_.engine_->give_first_place(key_);
         std::error_code error;  // the next round reports a failure that lasts
         auto guard = locks_.try_lock(key_, options, error);
         if (guard) keep(tenure_of(std::move(*guard)), rounds);

@@ -48,6 +48,7 @@ class LockRounds {
     void note_wait(const void* mutex) {
         const bool has_backed_off = state_.failed == mutex && !holds_any();
         if (!has_backed_off) state_.waited_for.clear();
+        if (!has_backed_off) state_.first = mutex;
         if (state_.waited_for.empty()) state_.began_at = clock_.now();
         if (has_backed_off && !goes_in_circles(mutex)) state_.waited_for.push_back(mutex);
         state_.taken.clear();
@@ -79,6 +80,12 @@ class LockRounds {
         return std::count(state_.waited_for.begin(), state_.waited_for.end(), mutex) >= circles;
     }
 
+    /// True if a round of this sequence has begun with a wait for `mutex`.
+    [[nodiscard]] bool has_waited_for(const void* mutex) const {
+        return mutex == state_.first ||
+               std::ranges::find(state_.waited_for, mutex) != state_.waited_for.end();
+    }
+
     /// The time since the first back-off, or 0 if there was none.
     [[nodiscard]] Duration time_since_back_off() const {
         return state_.waited_for.empty() ? Duration::zero() : saturating_until(state_.began_at, clock_.now());
@@ -102,6 +109,7 @@ class LockRounds {
         TimePoint began_at;  // of the first back-off
         TimePoint ended_at;
         std::vector<std::weak_ptr<Tenure>> taken;  // in this round
+        const void* first = nullptr;               // the mutex of the first round
         const void* failed = nullptr;              // the mutex whose failed try ended this round
         std::vector<const void*> waited_for;       // the mutex of each back-off
     };

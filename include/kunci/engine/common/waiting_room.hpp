@@ -159,12 +159,15 @@ class WaitingRoom {
         return queue;
     }
 
-    /// Call when an acquire has ended, unless by its shortcut.
-    void note_end(const protocol::Acquisition& acquisition) {
+    /// Makes the next wait for this lock start at the front of its queue.
+    void give_first_place(std::string_view key) { recent_.note(key, protocol::first_ticket, clock_.now()); }
+
+    /// Call when an acquire has ended, unless by its shortcut. `thread`: the caller's, or 0 on an event loop.
+    void note_end(const protocol::Acquisition& acquisition, std::uint64_t thread = 0) {
         if (!acquisition.once() && acquisition.result() == protocol::LeaseTry::granted)
-            back_offs_.note_grant(clock_.now());
+            back_offs_.note_grant(thread, clock_.now());
         if (acquisition.once() && acquisition.result() == protocol::LeaseTry::refused)
-            back_offs_.note_refusal(acquisition.retry_policy().started, clock_.now());
+            back_offs_.note_refusal(thread, acquisition.retry_policy().started, clock_.now());
     }
 
     /// Wakes the oldest waiter for this lock, which may have just been released. Costs one atomic load if no

@@ -2,6 +2,7 @@
 
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/random_bytes.hpp>
+#include <kunci/detail/this_thread.hpp>
 #include <kunci/engine/common/waiting_room.hpp>
 #include <kunci/engine/driver/lock_client.hpp>
 #include <kunci/engine/driver/pump.hpp>
@@ -141,7 +142,7 @@ class AcquireCall {
         if (queue) acquisition.start_in_queue(*queue);
         const auto misfit = Waiter{client_, visit_, acquisition, lease}.run(options_.cancel);
         client_.state().learn_from(lease);
-        client_.waiting_room().note_end(acquisition);
+        client_.waiting_room().note_end(acquisition, kunci::detail::this_thread());
         if (acquisition.result() == protocol::LeaseTry::granted && misfit.empty()) return true;
         failure =
             misfit.empty() ? explain(acquisition) : protocol::failure_of_misfit(key_.view(), misfit.str());

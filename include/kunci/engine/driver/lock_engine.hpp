@@ -77,6 +77,10 @@ class LockEngine final : public kunci::detail::Engine {
         return refresh(copy, ttl, error);
     }
 
+    void give_first_place(std::string_view key) override {
+        client_->waiting_room().give_first_place(LockKey{key_prefix(), key}.view());
+    }
+
     void validate(std::string_view key, const LockOptions& options) const override {
         static_cast<void>(LockKey{key_prefix(), key});
         static_cast<void>(client_->state().terms_of(options));

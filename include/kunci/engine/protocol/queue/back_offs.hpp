@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <cstdint>
 
 namespace kunci::protocol {
 
@@ -16,16 +17,17 @@ namespace kunci::protocol {
 /// The threads of a client may overwrite each other's notes. That costs or saves one pause.
 class BackOffs {
   public:
-    /// Call when a wait has got its lock.
-    void note_grant(TimePoint now) {
+    /// Call when a wait has got its lock. `caller` tells the threads of a blocking client apart.
+    void note_grant(std::uint64_t caller, TimePoint now) {
+        holder_ = caller;
         const bool has_used_last_grant =
             tries_by_.exchange(saturating_add(now, at_once)) != (TimePoint::min)();
         if (has_used_last_grant) in_a_row_ = 0;
     }
 
     /// Call when a single try was refused.
-    void note_refusal(TimePoint started, TimePoint now) {
-        if (started > tries_by_.load()) return;
+    void note_refusal(std::uint64_t caller, TimePoint started, TimePoint now) {
+        if (started > tries_by_.load() || caller != holder_) return;
         tries_by_ = (TimePoint::min)();
         // The release of the first lock takes about as long as the try.
         hands_over_by_ = saturating_add(now, 2 * (now - started) + at_once);
@@ -47,6 +49,7 @@ class BackOffs {
   private:
     static constexpr Duration at_once = std::chrono::milliseconds{2};
 
+    std::atomic<std::uint64_t> holder_{0};  // the caller that got the last grant
     std::atomic<TimePoint> tries_by_{(TimePoint::min)()};
     std::atomic<TimePoint> hands_over_by_{(TimePoint::min)()};
     std::atomic<TimePoint> starts_over_by_{(TimePoint::min)()};

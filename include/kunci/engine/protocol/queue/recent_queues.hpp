@@ -13,6 +13,9 @@
 
 namespace kunci::protocol {
 
+/// Sorts before every ticket that the server gives.
+inline constexpr std::int64_t first_ticket = 1;
+
 /// What a wait knows of the queue in which it starts.
 struct RecentQueue {
     std::int64_t ticket;  ///< The place that an earlier wait has not used, or 0.
