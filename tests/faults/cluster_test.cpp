@@ -84,6 +84,20 @@ TEST(ClusterFaults, waiters_get_their_turn_on_each_master_also_after_a_failover_
     Queued{cluster, holder, waiter, cluster.name_on(promoted, "after")}.expect_handed_over();
 }
 
+TEST(ClusterFaults, new_waiter_gets_its_message_while_the_master_of_other_slots_is_dead) {
+    const Cluster cluster({.node_timeout = 5min});
+    const std::string name = cluster.name_on(cluster.second());
+    cluster.first().kill();
+    Locks holder = client(Cluster::url_of({cluster.second().port()}));
+    Locks waiter = client(Cluster::url_of({cluster.second().port()}));
+    Queued queued{cluster, holder, waiter, name};
+    const auto listens = [&] {
+        return cluster.second().cli({"HVALS", "waiters-alive:{lock:" + name + "}"}).ends_with("tells");
+    };
+    EXPECT_TRUE(poll_until(listens, 10s + slack));
+    queued.expect_handed_over();
+}
+
 TEST(ClusterFaults, failover_by_hand_and_resharding_go_unnoticed) {
     Cluster cluster({.replicas = 1});
     const int slot = slot_of_key("lock:busy");

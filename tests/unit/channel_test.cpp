@@ -32,8 +32,9 @@ TEST(ChannelTest, names_a_waiter_by_the_client_and_the_digest_of_the_token) {
 
 TEST(ChannelTest, is_heard_only_if_its_check_has_a_receiver) {
     const Channel channel{id};
-    EXPECT_EQ(test::line_of(channel.check()), "PUBLISH kunci:0123456789abcdef check");
-    EXPECT_FALSE(channel.read("check"));
+    EXPECT_EQ(test::line_of(channel.check("lock:k")), "PUBLISH kunci:0123456789abcdef lock:k");
+    EXPECT_EQ(channel.check("lock:k").routing_key(), "lock:k");
+    EXPECT_FALSE(channel.read("lock:k"));
     EXPECT_TRUE(Channel::is_heard(LeaseScript::integer(1)));
     for (const Outcome& outcome : {LeaseScript::integer(0), LeaseScript::ok(), LeaseScript::error("NOPERM"),
                                    LeaseScript::unreachable()})

@@ -33,11 +33,12 @@ class Subscriber final : public Task {
     class Mailbox {
       public:
         /// `waiter` is signalled when there is news. It and `subscriber` must outlive the mailbox.
-        Mailbox(Subscriber& subscriber, Task& waiter, std::string_view token)
+        Mailbox(Subscriber& subscriber, Task& waiter, std::string_view key, std::string_view token)
             : subscriber_{subscriber},
               waiter_{waiter},
               token_{token},
               name_{subscriber.channel_.name_of_waiter(token)} {
+            subscriber_.plan_.note_key(key);
             subscriber_.mailboxes_.emplace(name_.view(), this);
             subscriber_.plan_.add_waiter();
             subscriber_.signal();
@@ -135,7 +136,8 @@ class Subscriber final : public Task {
     }
 
     [[nodiscard]] bool check_is_pending() {
-        if (!check_) pump_.send({node_, clock_.now(), deadline()}, channel_.check(), check_.emplace());
+        if (!check_)
+            pump_.send({node_, clock_.now(), deadline()}, channel_.check(plan_.last_key()), check_.emplace());
         if (pump_.has_requests()) return true;
         plan_.note_checked(protocol::Channel::is_heard(check_->outcome), clock_.now());
         check_.reset();

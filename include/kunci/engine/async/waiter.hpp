@@ -149,7 +149,8 @@ class Waiter final : protocol::Wait::Client {
     void share(const protocol::PollResult& poll) override { seat_->share(poll); }
     void call_first_in_line() override { client_.room.call(key()); }
     protocol::QueueNews queue_news(std::string_view token) override {
-        if (!mailbox_ || mailbox_->token() != token) mailbox_.emplace(client_.subscriber(), task_, token);
+        if (!mailbox_ || mailbox_->token() != token)
+            mailbox_.emplace(client_.subscriber(), task_, key(), token);
         return mailbox_->take_news();
     }
     void report(const protocol::QueueTrouble& trouble) override {

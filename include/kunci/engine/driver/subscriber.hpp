@@ -42,9 +42,10 @@ class Subscriber {
         Mailbox& operator=(const Mailbox&) = delete;
         ~Mailbox() { close(); }
 
-        /// From this call on, the messages for the waiter with `token` come here.
-        [[nodiscard]] protocol::QueueNews take_news(Subscriber& subscriber, std::string_view token) {
-            if (&subscriber != subscriber_ || token != token_.view()) open(subscriber, token);
+        /// From this call on, the messages for the waiter with `token` come here. `key`: its lock.
+        [[nodiscard]] protocol::QueueNews take_news(Subscriber& subscriber, std::string_view key,
+                                                    std::string_view token) {
+            if (&subscriber != subscriber_ || token != token_.view()) open(subscriber, key, token);
             const std::lock_guard lock{subscriber.mutex_};
             if (subscriber.plan_.note_new_server(subscriber.nodes_.new_server_at())) subscriber.interrupt();
             return subscriber.plan_.take_news(name_, heard_);
@@ -62,12 +63,12 @@ class Subscriber {
             return subscriber_ != nullptr && subscriber_->thread_.is_of_this_process();
         }
 
-        void open(Subscriber& subscriber, std::string_view token) {
+        void open(Subscriber& subscriber, std::string_view key, std::string_view token) {
             close();
             token_ = kunci::detail::SmallBytes<40>{token};
             name_ = subscriber.channel_.name_of_waiter(token);
             heard_ = {};
-            subscriber.add(*this);
+            subscriber.add(*this, key);
             subscriber_ = &subscriber;
         }
 
@@ -114,13 +115,14 @@ class Subscriber {
 
     // ---- called by the waiters -------------------------------------------------------------------------
 
-    void add(Mailbox& mailbox) {
+    void add(Mailbox& mailbox, std::string_view key) {
         const std::lock_guard lock{mutex_};
         try {
             if (!is_running_) thread_.start([this] { run(); });
             is_running_ = true;
         } catch (const std::system_error&) {  // NOLINT(bugprone-empty-catch): the waiter polls
         }
+        plan_.note_key(key);
         mailboxes_.emplace(mailbox.name_.view(), &mailbox);
         plan_.add_waiter();
     }
@@ -198,9 +200,14 @@ class Subscriber {
                without(lock, [&] { return subscription_->subscribe(channel_.name(), deadline()); });
     }
 
+    /// REQUIRES: `mutex_` is not held.
     [[nodiscard]] bool is_heard(protocol::NodeIndex node) {
         const std::stop_token stop = stop_.get_token();
-        return protocol::Channel::is_heard(execute(transport_, node, channel_.check(), deadline(), &stop));
+        const Command check = [this] {
+            const std::lock_guard lock{mutex_};
+            return channel_.check(plan_.last_key());
+        }();
+        return protocol::Channel::is_heard(execute(transport_, node, check, deadline(), &stop));
     }
 
     void listen(protocol::NodeIndex node, TimePoint until, Lock& lock) {

@@ -105,7 +105,7 @@ class Waiter final : protocol::Wait::Client {
     void share(const protocol::PollResult& poll) override { seat_.share(poll); }
     void call_first_in_line() override { client_.waiting_room().call(lease_.key().view()); }
     protocol::QueueNews queue_news(std::string_view token) override {
-        return mailbox_.take_news(client_.subscriber(), token);
+        return mailbox_.take_news(client_.subscriber(), lease_.key().view(), token);
     }
     void report(const protocol::QueueTrouble& trouble) override { mailbox_.report(trouble); }
     void leave_queue(const protocol::QueueEntry::Trace& trace) noexcept override {

@@ -35,8 +35,11 @@ class Channel {
 
     [[nodiscard]] std::string name() const { return std::string{scripts::channel_prefix}.append(id_.view()); }
 
-    /// A command that tests whether a message reaches this channel. `read` ignores that message.
-    [[nodiscard]] Command check() const { return Command{"PUBLISH"}.add(name()).add("check"); }
+    /// A command that tests whether a message reaches this channel. `read` ignores that message. In a cluster it
+    /// goes to the master of `key`, because another one may be down.
+    [[nodiscard]] Command check(std::string_view key) const {
+        return Command{"PUBLISH"}.add(name()).add_key(key);
+    }
     [[nodiscard]] static bool is_heard(const Outcome& of_check) {
         return of_check.has_reply() && of_check.reply().integer() > 0;
     }

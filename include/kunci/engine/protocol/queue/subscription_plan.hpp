@@ -11,6 +11,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -45,6 +47,8 @@ class SubscriptionPlan {
 
     // ---- for the waiters -------------------------------------------------------------------------------
 
+    /// Call before `add_waiter`, with the key of its lock.
+    void note_key(std::string_view key) { last_key_ = key; }
     void add_waiter() { ++waiters_; }
     void remove_waiter(TimePoint now) {
         --waiters_;
@@ -116,6 +120,8 @@ class SubscriptionPlan {
     }
 
     [[nodiscard]] NodeIndex node() const { return nodes_[position_]; }
+    /// The lock of the newest waiter, for the check.
+    [[nodiscard]] std::string_view last_key() const { return last_key_; }
     [[nodiscard]] TimePoint wake_at(TimePoint now) const {
         return (std::min)(saturating_add(now, longest_sleep), state_ == State::closed ? retry_at_ : hear_by_);
     }
@@ -203,6 +209,7 @@ class SubscriptionPlan {
     std::uint64_t session_ = 0;
     std::uint64_t announced_ = 0;  // see take_change()
     std::size_t waiters_ = 0;
+    std::string last_key_;
     TimePoint waited_at_ = (TimePoint::min)();
     TimePoint opened_at_;
     TimePoint heard_at_ = (TimePoint::min)();
