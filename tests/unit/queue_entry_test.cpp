@@ -118,6 +118,22 @@ TEST(QueueEntryTest, polls_faster_as_the_first_while_the_lock_goes_to_others) {
     EXPECT_EQ(pause_behind(50), 64ms);
 }
 
+TEST(QueueEntryTest, rests_ever_longer_from_fast_polls_that_do_not_win_the_lock) {
+    Rig rig;
+    auto fast_seconds_of = [&, holder = 0](int seconds) mutable {
+        int fast = 0;
+        for (int i = 0; i < seconds; ++i) {
+            rig.now += 1s;
+            rig.poll(queued(0, 77, 1000, true, 0, ++holder));
+            fast += rig.entry.pause(64ms) < 64ms ? 1 : 0;
+        }
+        return fast;
+    };
+    EXPECT_GE(fast_seconds_of(30), 10);
+    const int later = fast_seconds_of(1000);
+    EXPECT_TRUE(later > 0 && later <= 20) << later;
+}
+
 TEST(QueueEntryTest, promises_a_message_only_for_a_guard_that_frees_one_server) {
     const auto kind = [](const LeaseTerms& terms) {
         Rig rig{terms};
