@@ -50,6 +50,20 @@ TEST(QueueUpkeep, overdue_entries_leave_from_any_place) {
     EXPECT_EQ(server.cli({"HLEN", "waiters-alive:{lock:k}"}), "2");
 }
 
+TEST(QueueUpkeep, order_survives_a_master_that_takes_no_writes_for_a_while) {
+    const RedisServer server;
+    auto holder = client(server);
+    const LockToken held = holder.acquire("k", sleepy);
+    Queued waiters{server, 4, polling};
+    ASSERT_TRUE(channels_reach(server, 4));
+    server.command({"CONFIG", "SET", "min-replicas-to-write", "1"});
+    EXPECT_TRUE(poll_until([&] { return queue_on(server).empty(); }, 3 * in_the_end));  // the keys expire
+    server.command({"CONFIG", "SET", "min-replicas-to-write", "0"});
+    EXPECT_TRUE(queue_reaches(server, 4));
+    EXPECT_TRUE(holder.release(held));
+    EXPECT_TRUE(waiters.are_served_in_order());
+}
+
 /// A load balancer leads to the master. It leaves the open connections where they are.
 class QueueBehindBalancer : public ::testing::Test {
   protected:

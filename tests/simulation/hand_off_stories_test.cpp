@@ -1,5 +1,6 @@
 // The races of the queue of waiters, one story for each. Most waiters here poll only every ten seconds. So a
 // lock that they get within milliseconds has come by a message.
+#include <kunci/distributed_mutex.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/testing/simulation.hpp>
 
@@ -9,6 +10,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <mutex>
 #include <sstream>
 #include <stop_token>
 #include <string>
@@ -210,6 +212,54 @@ TEST_CASE("each of several paused waiters costs a second, however seldom the oth
         stage.world.at(800ms, [&, i] { stage.world.client(i).pause(1min); });
     REQUIRE(stage.run().at(1) == paused + 1);
     CHECK(stage.idle_before(1) <= static_cast<int>(paused) * (1s + gap + 12 * round_trip));
+}
+
+TEST_CASE("each of a hundred frozen waiters costs a second, though the next one stands far back") {
+    constexpr int frozen = 100;
+    Stage stage;
+    SimulatedServer& server = stage.world.server(0);
+    stage.visit(0, 0s, 1s);
+    stage.visit(1, 100ms, 0s, waits(1min));
+    stage.world.at(500ms, [&] {
+        const std::string seconds = server.command({"TIME"}).elements().at(0).text();
+        const std::string lasting = std::to_string(std::stoll(seconds) + 170) + "000000 1000 polls";
+        for (int i = 1; i <= frozen; ++i) {
+            const std::string name = std::string(29, '0') + std::to_string(100 + i) + "/next waiter";
+            server.command({"ZADD", "waiters-order:{lock:k}", std::to_string(i), name});
+            server.command({"HSET", "waiters-alive:{lock:k}", name, lasting});
+        }
+        stage.world.close_subscriptions(1, 0);  // so the waiter polls, and learns its rank
+    });
+    REQUIRE(stage.run() == Clients{0, 1});
+    CHECK(stage.idle_before(1) >= frozen * 1s);
+    CHECK(stage.idle_before(1) <= frozen * (1s + gap + 4 * round_trip));
+}
+
+TEST_CASE("std::lock keeps its first mutex for one turn of the second, however long that queue is") {
+    Stage stage;
+    if (stage.world.world().event_loop) return;  // it has no mutex
+    for (std::size_t i = 0; i < 2; ++i) stage.visit(i, 0s, 20ms, waits(), 200);
+    for (std::size_t i = 2; i < 5; ++i) {
+        stage.world.client(i).start([&client = stage.world.client(i)] {
+            for (int turn = 0; turn < 6; ++turn) {
+                const LockGuard guard = client.locks().lock("other", waits());
+                client.sleep(400ms);
+            }
+        });
+    }
+    Duration has_both_at = 1h;
+    stage.world.client(5).start([&] {
+        stage.world.client(5).sleep(1s);
+        DistributedMutex first{stage.world.client(5).locks(), "k", waits()};
+        DistributedMutex second{stage.world.client(5).locks(), "other", waits()};
+        const std::scoped_lock both{first, second};
+        has_both_at = stage.world.now();
+    });
+    REQUIRE(stage.run().size() == 400);
+    CHECK(has_both_at <= 4s);
+    Duration longest{0};
+    for (std::size_t turn = 1; turn < 400; ++turn) longest = std::max(longest, stage.idle_before(turn));
+    CHECK(longest <= 400ms + 2 * gap + 12 * round_trip);
 }
 
 TEST_CASE("a waiter polls seldom behind a holder that has come through the queue") {
@@ -463,6 +513,29 @@ TEST_CASE("a holder of a Redlock that lacks the node of the queue causes no stor
     };
     // A round of plain polling has four commands. The queue adds one.
     CHECK(commands(true) <= commands(false) * 3 / 2);
+}
+
+TEST_CASE("the standby of a Redlock keeps its entry though one node answers late, or never") {
+    const bool is_silent = GENERATE(false, true);
+    Stage stage{3};
+    stage.line_up({1}, 2min, waits(50ms, 5min));
+    stage.world.at(1s, [&] { stage.world.delay(1, 2, is_silent ? 1h : 10ms); });
+    REQUIRE(stage.run() == Clients{0, 1});
+    const std::string leaves = "client 1  asks server 0: EVALSHA hand_over";
+    CHECK(stage.count(leaves, 2s, 1min) <= (is_silent ? 16U : 0U));
+    CHECK((stage.count(leaves, 0s, 2s) > 0) == is_silent);
+}
+
+TEST_CASE("a Redlock whose turns end by expiry leaves gaps") {
+    Stage stage{3};
+    LockOptions options = waits(50ms);
+    options.hold_at_least = 200ms;
+    for (std::size_t i = 0; i < 3; ++i) stage.visit(i, 0s, 10ms, options, 10);
+    REQUIRE(stage.run().size() == 30);
+    int gaps = 0;
+    for (std::size_t turn = 1; turn < 30; ++turn)
+        gaps += stage.turns[turn].from - stage.turns[turn - 1].from >= 200ms + gap ? 1 : 0;
+    CHECK(gaps >= 5);
 }
 
 TEST_CASE("a leftover key on the node of the queue does not block a Redlock") {

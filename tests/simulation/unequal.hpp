@@ -161,9 +161,11 @@ class Unequal : Workload {
         simulation_.client(number).sleep(span);
     }
 
-    /// The slow client needs some round trips to subscribe, to join, to claim and to release.
+    /// The slow client needs some round trips to subscribe, to join, to claim and to release. In a Redlock it needs
+    /// one more for the fencing token.
     [[nodiscard]] Duration longest_wait(std::size_t number) const {
-        if (way_ == Way::slow_link) return (number == guest ? 9 : 5) * slow_trip;
+        if (way_ == Way::slow_link)
+            return ((number == guest ? 9 : 5) + (world().servers > 1 ? 1 : 0)) * slow_trip;
         return std::chrono::seconds{way_ == Way::barges ? 4 : 2};
     }
 

@@ -58,7 +58,7 @@ struct Waiter final : Wait::Client, WaitingLine::Place {
     static constexpr LeaseTerms one_node{.hand_off = true};
     static constexpr LeaseTerms three_nodes{.nodes = 3, .hand_off = true};
 
-    std::vector<Lease> unfinished_releases() override { return {}; }
+    std::vector<Lease> unfinished_releases() override { return unfinished; }
     void give_back(Lease&) override { ++given_back; }
     void join_line_behind_others() override {
         if (process.line.empty()) return;
@@ -82,7 +82,7 @@ struct Waiter final : Wait::Client, WaitingLine::Place {
     void leave_queue(const QueueEntry::Trace& trace) noexcept override { left = trace; }
     std::string misfit() override { return {}; }
     kunci::detail::RandomToken new_token() override { return kunci::detail::RandomToken{}; }
-    void wake() noexcept override {}
+    void wake() noexcept override { ++wakes; }
 
     void join() {
         if (!std::exchange(in_line, true)) process.line.join(*this);
@@ -114,7 +114,8 @@ struct Waiter final : Wait::Client, WaitingLine::Place {
             if (!acquisition.is_polling() && answered + 1 == sent.size()) break;
         }
         EXPECT_TRUE(acquisition.take_end_of_poll());
-        EXPECT_EQ(wait.end_poll(process.now), nullptr);
+        const Lease* due = wait.end_poll(process.now);
+        EXPECT_EQ(due == nullptr ? "" : due->token(), must_release);
         return names;
     }
 
@@ -134,8 +135,11 @@ struct Waiter final : Wait::Client, WaitingLine::Place {
     Wait wait;
     std::optional<NodeIndex> node = 0;
     std::vector<Request> sent;  // in the last poll
+    std::vector<Lease> unfinished;
+    std::string_view must_release;  // the token that the wait is expected to release first, after a poll
     std::optional<QueueEntry::Trace> left;
     int troubles = 0;
+    int wakes = 0;
     int given_back = 0;
     bool is_turn = false;
     bool is_first = false;
@@ -261,6 +265,37 @@ TEST_F(HandOffTest, returns_to_its_place_on_a_new_master_and_does_not_try_the_lo
     }
 }
 
+TEST_F(HandOffTest, keeps_its_place_and_its_subscription_while_the_master_takes_no_writes) {
+    waiter_.queue_up(queued(5, 1234));
+    for (const char* error : {"NOREPLICAS few", "OOM full", "MISCONF disk", "LOADING data", "BUSY script"})
+        EXPECT_EQ(waiter_.poll({LeaseScript::error(error)}), Words{"queue_up"}) << error;
+    EXPECT_EQ(waiter_.poll({queued(5)}), Words{"queue_up"});
+    EXPECT_EQ(waiter_.ticket_sent(), "1234");
+    EXPECT_EQ(waiter_.troubles, 0);
+}
+
+TEST_F(HandOffTest, releases_only_the_leftover_that_the_queue_names_as_the_holder) {
+    for (const std::string_view holder : {"second", "foreign"}) {
+        Process process;
+        Waiter waiter{process};
+        for (const char* token : {"first", "second"})
+            waiter.unfinished.emplace_back(LockKey{"lock:", "k"}, token, Waiter::one_node, 1);
+        if (holder == "second") waiter.must_release = holder;
+        waiter.acquisition.start_in_queue({});
+        EXPECT_EQ(waiter.poll({queued(0, 77, 1000, false, 0, scripts::holder_digest(holder))}),
+                  Words{"queue_up"});
+    }
+}
+
+TEST_F(HandOffTest, claims_without_asking_if_a_slow_link_leaves_time_for_one_round_trip) {
+    Waiter far{process_, Waiter::one_node, 500ms};
+    far.node.reset();
+    far.acquisition.start_in_queue({.ticket = 77, .away_for = 0s});
+    EXPECT_EQ(far.poll({queued(0)}, 200ms), Words{"queue_up"});
+    EXPECT_EQ(far.poll({LeaseScript::claimed()}, 200ms), Words{"claim"});
+    EXPECT_EQ(far.acquisition.result(), LeaseTry::granted);
+}
+
 TEST_F(HandOffTest, goes_on_polling_after_one_slow_poll_and_takes_its_turn_after_any_number) {
     Waiter waiter{process_, Waiter::one_node, 2s};
     waiter.queue_up(queued(0));
@@ -323,6 +358,19 @@ TEST_F(HandOffTest, the_next_in_line_inherits_the_ticket_of_a_waiter_that_gives_
     waiter_.leave();
     EXPECT_EQ(next.poll({queued(5)}), Words{"queue_up"});
     EXPECT_EQ(next.ticket_sent(), "1234");
+}
+
+TEST_F(HandOffTest, the_next_in_line_is_woken_for_that_ticket_though_it_has_polled_itself) {
+    waiter_.queue_up(queued(5, 1234));
+    Waiter next{process_};
+    next.wait.begin();
+    next.pause();
+    process_.now += 10s;
+    EXPECT_EQ(next.poll({LeaseScript::taken()}), Words{"SET"});
+    next.wakes = 0;
+    waiter_.leave();
+    EXPECT_EQ(next.wakes, 1);
+    EXPECT_EQ(next.pause(), 0s);
 }
 
 TEST_F(HandOffTest, the_line_goes_to_the_end_of_the_queue_after_its_turn) {
@@ -393,7 +441,7 @@ TEST_F(HandOffTest, a_redlock_polls_one_node_under_one_name_and_claims_all_in_it
     waiter.node = 1;
     waiter.queue_up(queued(1));
     const std::string name{waiter.sent.at(0).command[7]};
-    EXPECT_EQ(waiter.poll({queued(0)}), Words{"queue_up"});
+    EXPECT_EQ(waiter.poll({queued(1)}), Words{"queue_up"});
     EXPECT_EQ(waiter.sent.at(0).node, 1U);
     EXPECT_EQ(waiter.sent.at(0).command[7], name);
     waiter.is_turn = true;
@@ -442,7 +490,7 @@ TEST_F(HandOffTest, a_redlock_gives_back_a_failed_turn_and_returns_later_with_a_
     for (int round = 0; round < 10; ++round) waiter.poll(only_queue_node);
     EXPECT_EQ(waiter.given_back, 1);
     EXPECT_GE(waiter.pause(), 25ms);
-    EXPECT_EQ(waiter.poll({queued(0)}), Words{"queue_up"});
+    EXPECT_EQ(waiter.poll({queued(0, 1234, 9000, false)}), Words{"queue_up"});
     EXPECT_NE(waiter.sent.at(0).command[7], name);
     EXPECT_EQ(waiter.ticket_sent(), "1234");
 
@@ -455,23 +503,27 @@ TEST_F(HandOffTest, the_first_waiter_of_a_redlock_tries_all_nodes_and_keeps_its_
     Waiter waiter{process_, Waiter::three_nodes};
     waiter.queue_up(queued(0));
     const std::string name{waiter.sent.at(0).command[7]};
-    EXPECT_EQ(waiter.poll({3, LeaseScript::claim_refused(9000)}), Words(3, "claim"));
-    EXPECT_EQ(waiter.poll({queued(0)}), Words{"queue_up"});
-    EXPECT_EQ(waiter.sent.at(0).command[7], name);
+    const Outcome refusal = LeaseScript::claim_refused(9000);
+    for (int i = 0; i < 2; ++i) {
+        EXPECT_EQ(waiter.poll({queued(0), refusal, refusal, refusal}),
+                  (Words{"queue_up", "claim", "claim", "claim"}));
+        EXPECT_EQ(waiter.sent.at(0).command[7], name);
+        EXPECT_GE(waiter.pause(), 25ms);
+    }
     EXPECT_FALSE(waiter.left);
 
-    waiter.poll({LeaseScript::claim_refused(9000), LeaseScript::claimed(), LeaseScript::claimed()});
+    waiter.poll({queued(0), refusal, LeaseScript::claimed(), LeaseScript::claimed()});
     EXPECT_EQ(waiter.acquisition.result(), LeaseTry::granted);
     waiter.wait.end();
     EXPECT_EQ(waiter.left.value().name.view(), name);
 }
 
-TEST_F(HandOffTest, a_waiter_of_a_redlock_that_has_just_become_first_asks_only_the_queue) {
+TEST_F(HandOffTest, a_waiter_of_a_redlock_asks_only_the_queue_between_two_holders_and_behind_a_new_one) {
     Waiter waiter{process_, Waiter::three_nodes};
-    waiter.queue_up(queued(1));
-    waiter.is_first = true;
-    EXPECT_EQ(waiter.poll({queued(0)}), Words{"queue_up"});
-    EXPECT_EQ(waiter.poll({3, LeaseScript::claim_refused(9000)}), Words(3, "claim"));
+    waiter.queue_up(queued(0));
+    const Outcome behind_reservation = queued(0, 77, 1000, true, 2, 8);
+    for (const Outcome& reply : {behind_reservation, behind_reservation, queued(0, 77, 9000, true, 0, 9)})
+        EXPECT_EQ(waiter.poll({reply}), Words{"queue_up"});
 }
 
 TEST_F(HandOffTest, a_redlock_tries_all_nodes_when_that_of_the_queue_is_silent) {
@@ -479,10 +531,20 @@ TEST_F(HandOffTest, a_redlock_tries_all_nodes_when_that_of_the_queue_is_silent) 
     waiter.queue_up(queued(1));
     const std::string name{waiter.sent.at(0).command[7]};
     const Outcome refusal = LeaseScript::claim_refused(9000);
-    EXPECT_EQ(waiter.poll({LeaseScript::maybe_executed(), refusal, refusal, refusal}, 250ms),
-              (Words{"queue_up", "claim", "claim", "claim"}));
+    EXPECT_EQ(
+        waiter.poll({LeaseScript::maybe_executed(), LeaseScript::unreachable(), refusal, refusal}, 250ms),
+        (Words{"queue_up", "claim", "claim", "claim"}));
     EXPECT_EQ(waiter.troubles, 1);
     EXPECT_EQ(waiter.left.value().name.view(), name);
+}
+
+TEST_F(HandOffTest, a_redlock_stays_with_the_node_of_the_queue_if_all_nodes_are_as_slow) {
+    Waiter waiter{process_, Waiter::three_nodes};
+    waiter.queue_up(queued(1));
+    const Outcome refusal = LeaseScript::claim_refused(9000);
+    waiter.poll({LeaseScript::maybe_executed(), refusal, refusal, refusal}, 250ms);
+    EXPECT_EQ(waiter.troubles, 0);
+    EXPECT_EQ(waiter.poll({queued(1)}), Words{"queue_up"});
 }
 
 // ---- the release -----------------------------------------------------------------------------------------

@@ -167,7 +167,7 @@ inline constexpr auto queue_up_text = joined(
 --   7 if the master may have changed, 1 for the first waiter and 2 for the others, else 0 (5 to 7 may be missing)
 -- returns {1 if the lock is reserved for it else 0, 1 if it was in the queue else 0,
 --   the waiters ahead or -1 if it has no place, its ticket, the holder's TTL or when to look at the gap,
---   1 if the holder's release will send a message, else 2 for a gap or a reservation, else 0,
+--   1 if the holder's release will send a message, else 2 for a gap or a reservation, 3 if this call began it, or 0,
 --   a digest of the holder's token}
 local me, ticket, life, ttl = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])
 local rest, kind = tonumber(ARGV[5] or life), ARGV[6] or ''
@@ -219,6 +219,7 @@ if ARGV[7] and ARGV[7] ~= '0' then redis.call('hset', alive, 'grace', time_in(gr
 for _ = 1, 100 do
   if drop_overdue(rank - 1) then rank = rank - 1 elseif not drop_overdue(rank + 1) then break end
 end
+local between = (owner or is_in_gap()) and 2 or 3
 if owner then
   note_holder()
 elseif not is_in_gap() then
@@ -228,11 +229,13 @@ elseif not is_in_gap() then
   owner, rank = name, redis.call('zrank', order, me)
 end
 if rank > 0 and rank < 16 and first_listener() == me then rank = 0 end
-if is_in_gap() then return {0, was_queued, rank, ticket, rank == 0 and math.min(gap_left, 9) or gap_left, 2, 0} end
+if is_in_gap() then
+  return {0, was_queued, rank, ticket, rank == 0 and math.min(gap_left, 9) or gap_left, between, 0}
+end
 if type(owner) ~= 'string' then owner = '' end
 local teller, digest = redis.call('hget', alive, 'teller'), redis.sha1hex(owner)
 local tells = teller and (teller == owner or teller:sub(17, 32) == digest:sub(1, 16))
-local outlook = tells and 1 or owner:sub(33) == '/next waiter' and 2 or 0
+local outlook = between == 3 and 3 or tells and 1 or owner:sub(33) == '/next waiter' and 2 or 0
 return {0, was_queued, rank, ticket, redis.call('pttl', lock), outlook, tonumber(digest:sub(1, 8), 16)}
 )lua");
 
@@ -251,7 +254,7 @@ return {0, was_queued, rank, ticket, redis.call('pttl', lock), outlook, tonumber
 /// KEYS 3 and 4 are named only for the server to see them. In a half-moved slot, the script would otherwise make
 /// them on the target while the source has them, and MIGRATE would fail.
 inline constexpr Script queue_up{
-    {queue_up_text.data(), queue_up_text.size()}, "c64f83b331442cba105bcdf2892f1b60dad7dd2f", 4};
+    {queue_up_text.data(), queue_up_text.size()}, "0b5fcba2ded99632e433bbcfb5bf820ec941a7c3", 4};
 
 inline constexpr auto hand_over_text = joined(
     R"lua(-- KEYS: 1 lock key, 2 its mark of waiters, 3 and 4 the other keys of its queue (or both missing)

@@ -32,6 +32,7 @@ class QueueUpTwin {
         if (!find_place(queue)) return reply(false, -1);
         keep_alive(queue);
         drop_overdue_neighbours(queue);
+        between_ = !is_free_ || queue.is_in_gap() ? 2 : 3;
         if (!is_free_) {
             queue.note_holder();
         } else if (!queue.is_in_gap()) {
@@ -47,7 +48,8 @@ class QueueUpTwin {
     [[nodiscard]] Reply reply_to_waiter(const QueueTwin& queue) {
         if (rank_ > 0 && rank_ < 16 && queue.first_listener() == me_) rank_ = 0;
         if (queue.is_in_gap())
-            return reply(false, rank_, rank_ == 0 ? (std::min)(queue.gap_left, 9.0) : queue.gap_left, 2);
+            return reply(false, rank_, rank_ == 0 ? (std::min)(queue.gap_left, 9.0) : queue.gap_left,
+                         between_);
         const Reply value = lua_.try_call("get", {lua_.key(1)});
         const std::string owner = value.is(Reply::Kind::string) ? value.text() : "";
         return reply(false, rank_, lua_.call_number(0, "pttl", {lua_.key(1)}), outlook_of(queue, owner),
@@ -131,7 +133,8 @@ class QueueUpTwin {
         }
     }
 
-    [[nodiscard]] static std::int64_t outlook_of(const QueueTwin& queue, const std::string& owner) {
+    [[nodiscard]] std::int64_t outlook_of(const QueueTwin& queue, const std::string& owner) const {
+        if (between_ == 3) return 3;
         const std::string teller = queue.field("teller");
         const bool tells =
             is_waiter(teller) &&
@@ -151,6 +154,7 @@ class QueueUpTwin {
     const bool is_free_ = owner_.is(Reply::Kind::nil);
     bool is_known_ = false;
     std::int64_t rank_ = 0;
+    std::int64_t between_ = 2;
 };
 
 inline Reply queue_up_twin(const ScriptWorld& lua) {

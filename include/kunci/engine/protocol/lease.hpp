@@ -66,6 +66,9 @@ class Lease : public LeaseRecord {
     /// Call when the wait has got a place in the queue. The release then hands over.
     void note_queue() { terms_.hand_off = terms_.was_queued = true; }
 
+    /// Makes the next try wait longer for slow nodes if it is refused. REQUIRES: tries_in_rounds().
+    void await_every_refusal() { quorum_->await_every_refusal(); }
+
     /// Call after a try that was not granted. The next try uses `token`. It prefers a claim to SET, because
     /// the reply to a claim identifies the holder. REQUIRES: tries_in_rounds().
     void renew(std::string_view token) {

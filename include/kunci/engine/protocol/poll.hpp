@@ -39,7 +39,9 @@ class Poll {
         is_running_ = true;
         // The queue paces a crowd whose subscriptions are late. Its tries would make them later still.
         if (is_taken && terms.hand_off) queue_.do_without_messages();
-        if (!is_taken || !queue_.takes_next_poll(lease_->may_hold_a_key())) return start_try(now);
+        if (!is_taken || !queue_.takes_next_poll(lease_->may_hold_a_key()) ||
+            has_one_trip_left(now, estimate))
+            return start_try(now);
         // The first poll of a Redlock must leave time for a try, in case the queue's node hangs.
         const Duration part =
             is_first && terms.nodes > 1 ? saturating_until(now, limits_.ends_at()) / 2 : (Duration::max)();
@@ -101,6 +103,13 @@ class Poll {
     }
 
   private:
+    /// Whether a slow link leaves no time to ask for the turn and then to take it. A try takes it, if it has come.
+    [[nodiscard]] bool has_one_trip_left(TimePoint now, const PollTime& estimate) const {
+        return queue_.is_queued() && !lease_->tries_in_rounds() &&
+               estimate.least() >= RetryPolicy::shortest_first_try &&
+               estimate.last() > saturating_until(now, policy_.ends_at());
+    }
+
     void start_try(TimePoint now) {
         start_step(now, lease_->terms().try_timeout());
         if (queue_.begin_try()) lease_->note_reservation();
@@ -120,8 +129,8 @@ class Poll {
         if (lease_->try_state() == LeaseTry::refused) queue_.note_holder(lease_->verdict().holder, now);
     }
 
-    /// A turn goes on with a try. So does a failure of the queue, because only a try shows what is wrong with
-    /// the lock. The exception is a timeout, if no time or no other node is left.
+    /// A turn or a check goes on with a try. So does a failure of the queue, because only a try shows what is wrong
+    /// with the lock. The exception is a timeout, if no time or no other node is left.
     void on_outcome_of_queue(const Outcome& outcome, TimePoint now) {
         const QueueEntry::Answer answer = queue_.on_outcome(outcome, now);
         if (queue_.has_place() || answer == QueueEntry::Answer::queued) lease_->note_queue();
@@ -130,9 +139,12 @@ class Poll {
         // A poll that the end of the wait has cut off says nothing about the queue.
         if (has_timed_out && limit_.ends_with_wait) static_cast<void>(queue_.take_trouble());
         const bool is_hopeless = has_timed_out && (lease_->terms().nodes == 1 || limit_.ends_with_wait);
-        const bool needs_try = answer == QueueEntry::Answer::turn || answer == QueueEntry::Answer::failed;
+        const bool needs_try =
+            answer != QueueEntry::Answer::queued && answer != QueueEntry::Answer::unavailable;
         is_running_ = needs_try && !is_hopeless && verdict().code != Errc::cancelled;
-        if (is_running_) start_try(now);
+        if (!is_running_) return;
+        if (answer == QueueEntry::Answer::check) lease_->await_every_refusal();
+        start_try(now);
     }
 
     Lease* lease_;

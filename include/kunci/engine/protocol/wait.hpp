@@ -8,6 +8,7 @@
 #include <kunci/engine/protocol/queue/channel.hpp>
 #include <kunci/engine/protocol/queue/queue_entry.hpp>
 #include <kunci/engine/protocol/queue/queue_news.hpp>
+#include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -143,6 +144,11 @@ class Wait {
     /// background gets to them. Takes at most one operation timeout in total, and ends with the wait.
     [[nodiscard]] Lease* release_unfinished(TimePoint now) {
         if (!acquisition_.refused_at_first()) return nullptr;
+        // The queue has named the holder. On a slow link, the other releases would use up a short wait.
+        if (const auto holder = acquisition_.queue_entry().holder()) {
+            std::erase_if(unfinished_,
+                          [&](const Lease& each) { return scripts::holder_digest(each.token()) != *holder; });
+        }
         release_by_ = end_of_operation(now);
         next_unfinished_ = 0;
         may_be_free_ = false;

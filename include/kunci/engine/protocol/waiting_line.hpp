@@ -106,6 +106,9 @@ class WaitingLine {
         (place.before_ != nullptr ? place.before_->behind_ : first_) = place.behind_;
         (place.behind_ != nullptr ? place.behind_->before_ : last_) = place.before_;
         wake_behind(place);
+        // The new first must take over the place in the server's queue, even if it has a schedule of its own.
+        if (ticket_ != 0 && place.before_ == nullptr && first_ != nullptr && !first_->is_passive())
+            first_->wake();
         if (place.poll_requested_ || place.serves_request_) call(first_, now);
     }
 

@@ -11,6 +11,7 @@
 #include <kunci/engine/protocol/queue/pollers_place.hpp>
 #include <kunci/engine/protocol/queue/queue_news.hpp>
 #include <kunci/engine/protocol/queue/queue_pace.hpp>
+#include <kunci/engine/protocol/queue/quorum_checks.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
@@ -34,18 +35,18 @@ namespace kunci::protocol {
 ///
 /// In a Redlock, the queue sees only one node. That has two consequences:
 /// - A leftover key there may keep the queue from moving, though a quorum is free. So the first waiter also
-///   tries all nodes at its polls. The poll just after the queue has moved is an exception: it could overtake
-///   the waiter whose turn it is. So are the polls during a reservation or a gap.
+///   tries all nodes (`QuorumChecks`). It asks the queue first, or it would take a free lock in place of a gap.
 /// - A turn may come before the release has reached the other nodes. So the waiter keeps its keys for a
 ///   few more tries. Otherwise the turn would go from waiter to waiter, and fail for each.
 class QueueEntry {
   public:
     enum class Answer {
-        again,      ///< The request must be sent again at once.
-        turn,       ///< The lock is reserved for this waiter.
-        queued,     ///< The lock is taken. See `verdict()`.
-        failed,     ///< The queue cannot be used. See `verdict()`.
-        no_master,  ///< See `verdict()`. A try could overtake the others on the next master.
+        again,        ///< The request must be sent again at once.
+        turn,         ///< The lock is reserved for this waiter.
+        queued,       ///< The lock is taken. See `verdict()`.
+        check,        ///< The same, but a try of all nodes must confirm it.
+        failed,       ///< The queue cannot be used. See `verdict()`.
+        unavailable,  ///< The server takes no writes. See `verdict()`. A try could overtake the others later.
     };
 
     /// Where an entry or a reservation may be left on a server.
@@ -68,7 +69,6 @@ class QueueEntry {
         const bool has_changed = news.session != news_.session || (has_listened && !news.node);
         news_ = std::move(news);
         has_turn_ |= news_.is_turn;
-        queue_has_moved_ |= news_.is_first;
         if (!trace_) return false;
         must_join_ |= has_changed;
         must_join_ |= news_.is_gap;
@@ -99,14 +99,17 @@ class QueueEntry {
     /// Whether the waiter has a place that it keeps without a subscription.
     [[nodiscard]] bool has_place() const { return !is_redlock_ && ticket() != 0; }
     [[nodiscard]] bool has_turn() const { return has_turn_; }
+    /// A digest of the holder's token, if the queue knows it for the whole lock. 0 in a gap.
+    [[nodiscard]] std::optional<std::int64_t> holder() const {
+        return is_queued() && !is_redlock_ ? std::optional{verdict_.holder} : std::nullopt;
+    }
     [[nodiscard]] bool can_poll() const {
         return uses_queue() && (leads_ || trace_) && !has_turn_ && !keeps_turn_;
     }
     /// Whether the next poll of a lock that is taken asks the queue. `may_own_it`: a late command may give the key
     /// this waiter's token. Only a try would find that out.
     [[nodiscard]] bool takes_next_poll(bool may_own_it) const {
-        const bool tries_too = may_own_it || (is_redlock_ && pace_.rank == 0 && !queue_has_moved_);
-        return can_poll() && (must_join_ || !is_queued() || !tries_too);
+        return can_poll() && (must_join_ || !is_queued() || !may_own_it);
     }
     /// Whether a poll is due now, whatever the schedule says.
     [[nodiscard]] bool is_due() const { return has_turn_ || (must_join_ && can_poll()); }
@@ -131,6 +134,7 @@ class QueueEntry {
     [[nodiscard]] bool begin_try() {
         must_join_ = false;
         tries_in_turn_ = std::exchange(has_turn_, false) || keeps_turn_;
+        is_check_ &= !tries_in_turn_;
         return tries_in_turn_ || trace_;
     }
 
@@ -138,6 +142,8 @@ class QueueEntry {
     void end_try(LeaseTry state, kunci::detail::NodeSet refusing) {
         const bool is_refused = state == LeaseTry::refused;
         const bool had_its_node = tries_in_turn_ && is_redlock_ && trace_ && !refusing.has(trace_->node);
+        // A node that keeps up with the others does not hang. The whole link is slow.
+        if (std::exchange(has_timed_out_, false) && trace_ && refusing.has(trace_->node)) trouble_.reset();
         pace_.rank = 0;
         keeps_turn_ = is_refused && had_its_node && ++retries_ <= most_retries;
         // In a Redlock, the claim on the queue's node may have failed. Then the reservation is still there.
@@ -146,7 +152,7 @@ class QueueEntry {
         if (state == LeaseTry::granted) queue_terms_.ticket = 0;
         // A holder may have a quorum without the queue's node. Each failed round then gives the turn to the next
         // waiter. Without a pause, the waiters would pass it around as fast as they can.
-        must_join_ = is_refused && !had_its_node;
+        must_join_ = is_refused && !had_its_node && !is_check_;
     }
 
     /// See `PollersPlace`.
@@ -163,7 +169,7 @@ class QueueEntry {
 
     /// `useful_for`: how long a turn is still of use to the waiter. REQUIRES: can_poll().
     void begin_poll(Duration retry_interval, Duration useful_for, Duration time_for_poll) {
-        must_join_ = queue_has_moved_ = false;
+        must_join_ = is_check_ = false;
         form_ = scripts::Form::digest;
         is_unsent_ = true;
         ++pace_.polls;
@@ -194,11 +200,16 @@ class QueueEntry {
     }
 
     [[nodiscard]] Answer on_outcome(const Outcome& outcome, TimePoint now) {
+        has_timed_out_ = !outcome.has_reply() && now >= deadline_;
         if (is_answer(outcome)) return on_answer(outcome.reply(), now);
         verdict_ = interpret(Verb::probe, outcome, news_.name.view());
         is_unsent_ = verdict_.answer == Verdict::Answer::no_script &&
                      std::exchange(form_, scripts::Form::text) == scripts::Form::digest;
         if (is_unsent_) return Answer::again;
+        if (has_place() && pauses_writes(verdict_)) {
+            queue_terms_.master_may_be_new = true;  // entries may have expired, as they do in a failover
+            return Answer::unavailable;
+        }
         if (listens() && verdict_.code != Errc::cancelled) trouble_ = QueueTrouble{news_.session};
         news_.node.reset();
         if (!has_place() || !has_lost_master(verdict_)) {
@@ -207,7 +218,7 @@ class QueueEntry {
         }
         // The next connection may lead to the new master already.
         is_unsent_ = !std::exchange(queue_terms_.master_may_be_new, true) && now < deadline_;
-        return is_unsent_ ? Answer::again : Answer::no_master;
+        return is_unsent_ ? Answer::again : Answer::unavailable;
     }
 
     /// The result of the last poll, as if it had been a try.
@@ -219,6 +230,8 @@ class QueueEntry {
     /// Call when the wait ends, or gets a new token. Returns what must be removed from the server.
     [[nodiscard]] std::optional<Trace> leave() {
         has_turn_ = keeps_turn_ = false;
+        must_join_ |= is_check_;
+        if (std::exchange(is_check_, false)) checks_.note_cost(sent_at_);
         queued_at_.reset();
         news_ = {.session = news_.session};  // the next news has the new name
         return std::exchange(trace_, std::nullopt);
@@ -236,7 +249,7 @@ class QueueEntry {
         holder_digest,
         parts
     };
-    enum Outlook : std::uint8_t { no_message, holder_tells, between_holders };
+    enum Outlook : std::uint8_t { no_message, holder_tells, between_holders, passed_on };
 
     static constexpr Duration longest_poll_of_node = std::chrono::milliseconds{250};
     static constexpr Duration first_pause_in_turn = std::chrono::milliseconds{1};
@@ -249,8 +262,17 @@ class QueueEntry {
     }
 
     [[nodiscard]] static bool has_lost_master(const Verdict& verdict) {
-        if (verdict.in_reply) return verdict.code == Errc::read_only || verdict.code == Errc::master_down;
-        return !verdict.permanent && verdict.code != Errc::cancelled;
+        if (!verdict.in_reply) return !verdict.permanent && verdict.code != Errc::cancelled;
+        return verdict.code == Errc::read_only || verdict.code == Errc::master_down ||
+               (verdict.code == Errc::cluster_down && !verdict.is_slot_moving());
+    }
+
+    /// Whether a master refuses every write for a while. The subscription is not to blame then.
+    [[nodiscard]] static bool pauses_writes(const Verdict& verdict) {
+        const Errc code = verdict.code;
+        return verdict.in_reply &&
+               (code == Errc::too_few_replicas || code == Errc::out_of_memory || code == Errc::disk_failing ||
+                code == Errc::loading || code == Errc::script_running);
     }
 
     [[nodiscard]] static bool is_answer(const Outcome& outcome) {
@@ -263,7 +285,8 @@ class QueueEntry {
         const auto part = [&](Part index) { return reply.elements()[index].integer(); };
         verdict_ = {.answer = Verdict::Answer::no,
                     .code = Errc::lock_held,
-                    .holder_ttl = holder_ttl_of(part(holder_ttl))};
+                    .holder_ttl = holder_ttl_of(part(holder_ttl)),
+                    .holder = part(holder_digest)};
         if (part(ahead) < 0 && !listens()) {
             trace_.reset();
             pollers_place_.note_refusal(now);
@@ -276,12 +299,14 @@ class QueueEntry {
         queued_at_ = has_turn_ || !listens() ? std::nullopt : std::optional{sent_at_};
         pace_.rank = std::max<std::int64_t>(part(ahead), 0);
         pace_.holder_tells = part(outlook) == holder_tells;
-        queue_has_moved_ = part(outlook) == between_holders;
+        pace_.note_holder(part(holder_digest), part(outlook) == passed_on);
         const bool can_be_barged = !is_redlock_ && pace_.rank == 0 && part(outlook) == no_message;
         barging_.note(can_be_barged ? part(holder_digest) : 0, now);
         queue_terms_.ticket = part(own_ticket);
         pollers_place_.note_queue();
-        return has_turn_ ? Answer::turn : Answer::queued;
+        checks_.note_holder(part(outlook) < between_holders ? part(holder_digest) : 0, now);
+        is_check_ = is_redlock_ && pace_.rank == 0 && part(was_queued) == 1 && checks_.is_due(now);
+        return has_turn_ ? Answer::turn : is_check_ ? Answer::check : Answer::queued;
     }
 
     Duration ttl_;
@@ -292,18 +317,20 @@ class QueueEntry {
     QueuePace pace_;
     Barging barging_;
     PollersPlace pollers_place_;
+    QuorumChecks checks_;
     std::optional<Trace> trace_;
     // When the last poll was sent, if it has left the waiter listening in the queue.
     std::optional<TimePoint> queued_at_;
     bool leads_ = true;
     bool must_join_ = false;
-    bool queue_has_moved_ = false;  // since the last poll
+    bool is_check_ = false;  // the last poll has gone on with a try of all nodes
     bool has_turn_ = false;
     bool keeps_turn_ = false;
     int retries_ = 0;
     bool tries_in_turn_ = false;  // the last try began with a turn, and no poll has followed
 
     bool is_unsent_ = false;
+    bool has_timed_out_ = false;
     scripts::Form form_ = scripts::Form::digest;
     TimePoint sent_at_;
     Deadline deadline_;

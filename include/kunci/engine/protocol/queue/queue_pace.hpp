@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
+#include <optional>
 
 namespace kunci::protocol {
 
@@ -24,6 +25,14 @@ struct QueuePace {
     std::int64_t rank = 0;      ///< How many waiters were ahead at the last poll.
     bool holder_tells = false;  ///< The holder's release will send a message.
     std::int64_t polls = 0;     ///< Of the queue, in this wait.
+    /// The digest of the reservation that this waiter's own poll has made for another, or 0 for such a gap.
+    std::optional<std::int64_t> own_move = std::nullopt;
+
+    /// Call after each poll. `is_own_move`: it has found the lock free, and passed it on.
+    void note_holder(std::int64_t digest, bool is_own_move) {
+        if (is_own_move) own_move = digest;
+        if (own_move != digest) own_move.reset();
+    }
 
     [[nodiscard]] Duration pause_of_listener(Duration retry_interval) const {
         if (rank > near_front) return longest_pause_near_front * (std::min)(rank, far_back) / near_front;
@@ -40,9 +49,9 @@ struct QueuePace {
     }
 
     /// How much later than the first waiter this one polls when the holder's key expires. It must poll too,
-    /// because the waiters ahead may have died with the holder.
+    /// because the waiters ahead may have died with the holder. Once it had to act for them, they get no head start.
     [[nodiscard]] Duration head_start_of_others() const {
-        return (std::min)(rank, 4 * far_back) * head_start;
+        return own_move ? Duration::zero() : (std::min)(rank, 4 * far_back) * head_start;
     }
 
     /// How long an entry counts. `time_for_poll`: two round trips.

@@ -47,6 +47,9 @@ class QuorumVote final : public Vote {
         common_verdict_.reset();
     }
 
+    /// For the next try, whose caller is in no hurry. A node that has not replied would be owed a release.
+    void await_every_refusal() { awaits_refusals_ = true; }
+
     [[nodiscard]] TimePoint valid_until(const LeaseNodes& nodes) const override {
         return certain_until(nodes, quorum_);
     }
@@ -68,6 +71,7 @@ class QuorumVote final : public Vote {
         stragglers_.note_end(contended);
         stragglers_.forget();
         first_contact_ = false;  // only the first try waits to identify the servers
+        awaits_refusals_ = false;
         return state;
     }
 
@@ -161,6 +165,11 @@ class QuorumVote final : public Vote {
                                                         bool contended) const {
         if (contended) return Stragglers::Worth::votes;
         if (state == LeaseTry::failed) return Stragglers::Worth::reasons;
+        const auto may_grant = [](const LeaseNode& node) {
+            return !node.answered() && node.exchange.is_acquire();
+        };
+        if (awaits_refusals_ && state == LeaseTry::refused && count_nodes(nodes, may_grant) > 0)
+            return Stragglers::Worth::refusals;
         if (first_contact_) return Stragglers::Worth::identities;
         // A node that has granted the lock may have a second claim in flight, for the fencing token. Without
         // the reply to that claim, the release would have to be repeated many times.
@@ -194,6 +203,7 @@ class QuorumVote final : public Vote {
     std::shared_ptr<const Verdict> common_verdict_;
     bool fencing_;
     bool first_contact_;
+    bool awaits_refusals_ = false;
     bool was_granted_ = true;  // false if the release began while acquiring
 };
 

@@ -21,6 +21,7 @@ class Stragglers {
         nothing,      ///< They are just as useful when they come later.
         identities,   ///< This is the first contact, and two nodes may be the same server.
         cleaning_up,  ///< A node that replies in time needs no cleanup in the background.
+        refusals,     ///< The same, for a caller that is in no hurry.
         votes,        ///< The other nodes disagree, so these replies may decide the vote.
         reasons,      ///< Too many nodes have failed, and the error lists each node's reply.
     };
@@ -61,6 +62,8 @@ class Stragglers {
     // configuration must not depend on luck.
     static constexpr Duration wait_for_identities = std::chrono::milliseconds{50};
     static constexpr Duration wait_for_reasons = std::chrono::milliseconds{50};
+    // After twice this time, the other waiters of the process would take the poll for overdue.
+    static constexpr Duration wait_for_refusals = std::chrono::milliseconds{25};
     static constexpr Duration least_wait_for_votes = std::chrono::milliseconds{1};
     static constexpr int most_doublings = 7;
 
@@ -72,6 +75,8 @@ class Stragglers {
                 return (std::min)(wait_for_identities, ttl_ / 10);  // the TTL is already running
             case Worth::cleaning_up:
                 return begun_ ? (now - *begun_) / 4 : Duration::zero();
+            case Worth::refusals:
+                return (std::min)(wait_for_refusals, ttl_ / 10);
             case Worth::votes:
                 return least_wait_for_votes * (1 << doublings_);
             case Worth::reasons:

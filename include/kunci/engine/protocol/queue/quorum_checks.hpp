@@ -1,0 +1,44 @@
+#pragma once
+
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <utility>
+
+namespace kunci::protocol {
+
+/// Decides when the first waiter of a Redlock tries all nodes, though the node of the queue is taken. Value type.
+///
+/// The key there may be a leftover, with a quorum free. A check that every node refuses writes nothing. Any other
+/// must be given back, and the waiter joins again under a new name. So those checks become rarer.
+class QuorumChecks {
+  public:
+    /// Call after each poll of the queue. `holder`: a digest of the token there, or 0 in a gap or a reservation.
+    void note_holder(std::int64_t holder, TimePoint now) {
+        if (std::exchange(holder_, holder) == holder) return;
+        pause_ = Duration::zero();
+        due_at_ = saturating_add(now, time_to_claim);
+    }
+
+    /// Call when a check must be given back. `at`: when it began.
+    void note_cost(TimePoint at) {
+        pause_ = std::clamp(2 * pause_, shortest_pause, longest_pause);
+        due_at_ = saturating_add(at, pause_);
+    }
+
+    [[nodiscard]] bool is_due(TimePoint now) const { return holder_ != 0 && now >= due_at_; }
+
+  private:
+    // A new holder may still be claiming the other nodes.
+    static constexpr Duration time_to_claim = std::chrono::milliseconds{10};
+    static constexpr Duration shortest_pause = std::chrono::milliseconds{100};
+    static constexpr Duration longest_pause = std::chrono::seconds{30};
+
+    std::int64_t holder_ = 0;
+    Duration pause_{0};
+    TimePoint due_at_;
+};
+
+}  // namespace kunci::protocol
