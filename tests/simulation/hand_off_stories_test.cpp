@@ -519,7 +519,7 @@ TEST_CASE("the standby of a Redlock keeps its entry though one node answers late
     const bool is_silent = GENERATE(false, true);
     Stage stage{3};
     stage.line_up({1}, 2min, waits(50ms, 5min));
-    stage.world.at(1s, [&] { stage.world.delay(1, 2, is_silent ? 1h : 10ms); });
+    stage.world.at(1s, [&] { stage.world.delay(1, 2, is_silent ? 1h : 5ms); });
     REQUIRE(stage.run() == Clients{0, 1});
     const std::string leaves = "client 1  asks server 0: EVALSHA hand_over";
     CHECK(stage.count(leaves, 2s, 1min) <= (is_silent ? 16U : 0U));

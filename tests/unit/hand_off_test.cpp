@@ -526,6 +526,13 @@ TEST_F(HandOffTest, a_waiter_of_a_redlock_asks_only_the_queue_between_two_holder
         EXPECT_EQ(waiter.poll({reply}), Words{"queue_up"});
 }
 
+TEST_F(HandOffTest, a_waiter_of_a_redlock_awaits_a_key_that_is_about_to_expire_on_the_node_of_the_queue) {
+    Waiter waiter{process_, Waiter::three_nodes};
+    waiter.queue_up(queued(0));
+    EXPECT_EQ(waiter.poll({queued(0, 77, 5)}), Words{"queue_up"});
+    EXPECT_EQ(waiter.pause(), 6ms);
+}
+
 TEST_F(HandOffTest, a_redlock_tries_all_nodes_when_that_of_the_queue_is_silent) {
     Waiter waiter{process_, Waiter::three_nodes};
     waiter.queue_up(queued(1));

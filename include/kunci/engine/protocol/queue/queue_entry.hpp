@@ -305,7 +305,8 @@ class QueueEntry {
         queue_terms_.ticket = part(own_ticket);
         pollers_place_.note_queue();
         checks_.note_holder(part(outlook) < between_holders ? part(holder_digest) : 0, now);
-        is_check_ = is_redlock_ && pace_.rank == 0 && part(was_queued) == 1 && checks_.is_due(now);
+        is_check_ = is_redlock_ && pace_.rank == 0 && part(was_queued) == 1 &&
+                    checks_.is_due(verdict_.holder_ttl, now);
         return has_turn_ ? Answer::turn : is_check_ ? Answer::check : Answer::queued;
     }
 

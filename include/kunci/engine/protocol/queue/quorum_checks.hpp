@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
+#include <optional>
 #include <utility>
 
 namespace kunci::protocol {
@@ -28,11 +29,16 @@ class QuorumChecks {
         due_at_ = saturating_add(at, pause_);
     }
 
-    [[nodiscard]] bool is_due(TimePoint now) const { return holder_ != 0 && now >= due_at_; }
+    /// `holder_ttl`: of the key on the queue's node, if it has one.
+    [[nodiscard]] bool is_due(std::optional<Duration> holder_ttl, TimePoint now) const {
+        return holder_ != 0 && now >= due_at_ && !(holder_ttl && *holder_ttl < worth_awaiting);
+    }
 
   private:
     // A new holder may still be claiming the other nodes.
     static constexpr Duration time_to_claim = std::chrono::milliseconds{10};
+    // The keys of one holder expire at slightly different times. A winner should get the queue's node, too.
+    static constexpr Duration worth_awaiting = std::chrono::milliseconds{40};
     static constexpr Duration shortest_pause = std::chrono::milliseconds{100};
     static constexpr Duration longest_pause = std::chrono::seconds{30};
 

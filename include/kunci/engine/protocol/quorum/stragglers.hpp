@@ -62,8 +62,8 @@ class Stragglers {
     // configuration must not depend on luck.
     static constexpr Duration wait_for_identities = std::chrono::milliseconds{50};
     static constexpr Duration wait_for_reasons = std::chrono::milliseconds{50};
-    // After twice this time, the other waiters of the process would take the poll for overdue.
-    static constexpr Duration wait_for_refusals = std::chrono::milliseconds{25};
+    // Enough for the zones of one region. If a node hangs, a turn that comes meanwhile is this much late.
+    static constexpr Duration wait_for_refusals = std::chrono::milliseconds{10};
     static constexpr Duration least_wait_for_votes = std::chrono::milliseconds{1};
     static constexpr int most_doublings = 7;
 
