@@ -247,6 +247,13 @@ TEST_CASE("std::lock keeps its first mutex for one turn of the second, however l
             }
         });
     }
+    // Other threads of the same process may wait for the second, too.
+    for (int threads = GENERATE(0, 3); threads > 0; --threads) {
+        stage.world.client(5).start([&client = stage.world.client(5)] {
+            client.sleep(1500ms);
+            const LockGuard guard = client.locks().lock("other", waits());
+        });
+    }
     Duration has_both_at = 1h;
     stage.world.client(5).start([&] {
         stage.world.client(5).sleep(1s);

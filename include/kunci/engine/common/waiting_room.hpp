@@ -84,7 +84,7 @@ class WaitingRoom {
             const std::lock_guard lock{lines.mutex};
             const auto line = lines.of_key.find(key_);
             if (line == lines.of_key.end() || !line->second.has_live_waiters()) return;
-            join(lines, line->second);
+            join(lines, line->second, acquisition.queue_entry().ticket());
             line->second.welcome(acquisition, acquisition.retry_policy().started);
         }
 
@@ -94,7 +94,7 @@ class WaitingRoom {
             const std::lock_guard lock{lines.mutex};
             if (lines_ != &lines) {
                 const auto [line, is_first] = lines.of_key.try_emplace(std::string{key_});
-                join(lines, line->second);
+                join(lines, line->second, poll.ticket);
                 room_.size_ = lines.of_key.size();
                 // A release right after the poll found no waiter to wake. It may have been a release of
                 // another lock, which costs one needless poll.
@@ -121,8 +121,8 @@ class WaitingRoom {
       private:
         void wake() noexcept override { wakeup_.signal(); }
 
-        void join(Lines& lines, protocol::WaitingLine& line) noexcept {
-            line.join(*this);
+        void join(Lines& lines, protocol::WaitingLine& line, std::int64_t ticket) noexcept {
+            line.join(*this, ticket == protocol::first_ticket);
             line_ = &line;
             lines_ = &lines;
         }
@@ -159,7 +159,7 @@ class WaitingRoom {
         return queue;
     }
 
-    /// Makes the next wait for this lock start at the front of its queue.
+    /// Makes the next wait for this lock start at the front of its line and of its queue.
     void give_first_place(std::string_view key) { recent_.note(key, protocol::first_ticket, clock_.now()); }
 
     /// Call when an acquire has ended, unless by its shortcut. `thread`: the caller's, or 0 on an event loop.

@@ -82,16 +82,16 @@ class WaitingLine {
         return !empty() && (report_.refused() || !report_.verdict().permanent);
     }
 
-    /// Appends `place` to the line. `place` must stay at its address until `leave`.
+    /// Appends `place` to the line, or puts it `in_front`. `place` must stay at its address until `leave`.
     /// REQUIRES: the waiter has polled, or `has_live_waiters()`.
-    void join(Place& place) {
+    void join(Place& place, bool in_front = false) {
         place.polls_seen_ = polls_;
         place.reliable_until_ = (TimePoint::max)();
         place.poll_requested_ = place.serves_request_ = false;
-        place.behind_ = nullptr;
-        place.before_ = last_;
-        (last_ != nullptr ? last_->behind_ : first_) = &place;
-        last_ = &place;
+        place.behind_ = in_front ? first_ : nullptr;
+        place.before_ = in_front ? nullptr : last_;
+        (place.before_ != nullptr ? place.before_->behind_ : first_) = &place;
+        (place.behind_ != nullptr ? place.behind_->before_ : last_) = &place;
     }
 
     /// Gives the current report to a new waiter that has not polled. If no waiter has polled recently, the
