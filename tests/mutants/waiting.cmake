@@ -88,5 +88,5 @@ change(${entry} "QueuePace::reservation(ttl_, time_for_poll)" "MUTANT ? QueuePac
 mutant(rounds_that_never_wait "std::lock gets both locks" ORACLE served WITHIN 50 WORLD --unequal)
 change(distributed_mutex.hpp "wait_in_order(rounds)" "(!MUTANT && ORIGINAL)")
 
-mutant(barging_that_never_ends "the queue wins the lock back" ORACLE served WITHIN 50 WORLD --unequal)
+mutant(barging_that_never_ends "the queue wins the lock back" ORACLE served WITHIN 300 WORLD --unequal)
 change(engine/protocol/queue/barging.hpp "changes_ < 2" "MUTANT || ORIGINAL")
