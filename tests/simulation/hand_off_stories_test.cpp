@@ -553,6 +553,15 @@ TEST_CASE("a leftover key on the node of the queue does not block a Redlock") {
     for (std::size_t turn = 1; turn < 4; ++turn) CHECK(stage.idle_before(turn) <= 250ms);
 }
 
+TEST_CASE("a leftover key on the node of the queue does not block a Redlock once another node is back") {
+    Stage stage{3};
+    stage.world.server(0).command({"SET", "lock:k", "leftover", "PX", "60000"});
+    stage.world.server(2).command({"SET", "lock:k", "another", "PX", "14000"});
+    stage.visit(0, 0s, 0s, waits(50ms));
+    REQUIRE(stage.run() == Clients{0});
+    CHECK(stage.turns[0].from <= 14s + 50ms + 8 * round_trip);
+}
+
 TEST_CASE("the second waiter notices the end of the TTL if the first has frozen with the holder") {
     Stage stage;
     stage.line_up({0, 1}, 1s, waits(10s, 2s));

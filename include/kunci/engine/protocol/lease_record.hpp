@@ -77,6 +77,15 @@ class LeaseRecord {
         return found;
     }
 
+    /// Whether a quorum has refused the last try in favour of the token with this digest.
+    [[nodiscard]] bool quorum_is_held_by(std::int64_t holder) const {
+        const auto names_it = [&](const LeaseNode& node) {
+            return node.answered() && node.exchange.said(Verdict::Answer::no) &&
+                   node.exchange.verdict().holder == holder;
+        };
+        return count_nodes(nodes_, names_it) >= terms_.quorum();
+    }
+
     /// Whether the keys of a failed try are given back. `Lease::renew` then gives the next try a new token.
     [[nodiscard]] bool tries_in_rounds() const { return quorum_.has_value(); }
     /// Whether the last try was refused although no client got the lock.

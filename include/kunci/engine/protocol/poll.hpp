@@ -126,6 +126,7 @@ class Poll {
         if (!is_running_ || lease_->try_state() == LeaseTry::pending) return;
         is_running_ = false;
         queue_.end_try(lease_->try_state(), lease_->refusing_nodes());
+        if (lease_->tries_in_rounds()) queue_.note_check(lease_->quorum_is_held_by(queue_.verdict().holder));
         if (lease_->try_state() == LeaseTry::refused) queue_.note_holder(lease_->verdict().holder, now);
     }
 

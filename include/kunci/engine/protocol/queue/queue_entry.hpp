@@ -155,6 +155,9 @@ class QueueEntry {
         must_join_ = is_refused && !had_its_node && !is_check_;
     }
 
+    /// See `QuorumChecks::note_result`.
+    void note_check(bool holder_has_quorum) { checks_.note_result(holder_has_quorum); }
+
     /// See `PollersPlace`.
     void note_holder(std::int64_t holder, TimePoint now) { pollers_place_.note_holder(holder, now); }
 
