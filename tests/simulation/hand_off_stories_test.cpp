@@ -251,14 +251,14 @@ TEST_CASE("std::lock keeps its first mutex for one turn of the second, however l
     for (int threads = GENERATE(0, 3); threads > 0; --threads) {
         stage.world.client(5).start([&client = stage.world.client(5)] {
             client.sleep(1500ms);
-            const LockGuard guard = client.locks().lock("other", waits());
+            const LockGuard guard = client.locks().lock("other", waits(50ms));
         });
     }
     Duration has_both_at = 1h;
     stage.world.client(5).start([&] {
         stage.world.client(5).sleep(1s);
         DistributedMutex first{stage.world.client(5).locks(), "k", waits()};
-        DistributedMutex second{stage.world.client(5).locks(), "other", waits()};
+        DistributedMutex second{stage.world.client(5).locks(), "other", waits(50ms)};
         const std::scoped_lock both{first, second};
         has_both_at = stage.world.now();
     });
