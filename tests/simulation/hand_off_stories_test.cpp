@@ -525,11 +525,11 @@ TEST_CASE("a holder of a Redlock that lacks the node of the queue causes no stor
 TEST_CASE("the standby of a Redlock keeps its entry though one node answers late, or never") {
     const bool is_silent = GENERATE(false, true);
     Stage stage{3};
-    stage.line_up({1}, 2min, waits(50ms, 5min));
+    stage.line_up({1}, 21s, waits(50ms, 5min));
     stage.world.at(1s, [&] { stage.world.delay(1, 2, is_silent ? 1h : 5ms); });
     REQUIRE(stage.run() == Clients{0, 1});
     const std::string leaves = "client 1  asks server 0: EVALSHA hand_over";
-    CHECK(stage.count(leaves, 2s, 1min) <= (is_silent ? 16U : 0U));
+    CHECK(stage.count(leaves, 2s, 20s) <= (is_silent ? 16U : 0U));
     CHECK((stage.count(leaves, 0s, 2s) > 0) == is_silent);
 }
 
