@@ -83,7 +83,7 @@ void check_hosts(const RedisUrl& url) {
 void check_parts(const RedisUrl& url) {
     require(url.is_unix_socket() + url.is_sentinel() + url.is_cluster() <= 1, "a URL has one form");
     require(url.is_unix_socket() == url.host.empty(), "a URL has either a path or a host");
-    require(url.database >= 0 && (!url.is_cluster() || url.database == 0), "the db can exist");
+    require(url.database >= 0, "the db can exist");
     require(!has_blank(url.master_name), "a master's name has no space and no control character");
     require((url.socket_path + url.user + url.password).find('\0') == std::string::npos, "no part has a NUL");
     if (!url.is_unix_socket()) check_host({url.host, url.port});

@@ -256,6 +256,7 @@ TEST(RedisUrl, gives_every_part_of_a_cluster_url) {
     EXPECT_EQ(url.hosts, (std::vector<kunci::HostAndPort>{{"n1", 6379}, {"10.0.0.2", 7000}, {"::1", 6379}}));
     EXPECT_EQ(url.address(), "n1:6379,10.0.0.2:7000,[::1]:6379 (cluster)");
     EXPECT_EQ(parse_redis_url("valkey+cluster://n").address(), "n:6379 (cluster)");
+    EXPECT_EQ(parse_redis_url("valkey+cluster://n/2").address(), "n:6379/2 (cluster)");
     EXPECT_FALSE(parse_redis_url("redis://n").is_cluster());
 }
 
@@ -263,7 +264,6 @@ TEST(RedisUrl, refuses_a_bad_cluster_url_and_says_why) {
     EXPECT_REFUSED("redis+cluster://", "expected redis+cluster://");
     EXPECT_REFUSED("redis+cluster://n1,,n2", "an empty place");
     EXPECT_REFUSED("redis+cluster://n1,n1:6379", "a host twice");
-    EXPECT_REFUSED("redis+cluster://n1/1", "a db other than 0");
     EXPECT_REFUSED("redis+cluster://n1?addr=n2", "expected redis+cluster://");
     EXPECT_REFUSED("redis-cluster://n1", "redis+cluster://");
 }

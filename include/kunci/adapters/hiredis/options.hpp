@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/connection/host_and_port.hpp>
 #include <kunci/time.hpp>
 
 #include <chrono>
@@ -127,6 +128,18 @@ struct HiredisOptions {
     /// With too few replicas, no lock is granted and held locks expire. A failover uses up one replica, so
     /// keep this below their number. The user needs the right to WAIT.
     int acknowledged_by = 0;
+
+    /// A function that returns the address to dial for one that sentinels or a cluster have announced, for
+    /// clients behind NAT or a port forward. It returns its argument for an address that needs no change. The
+    /// hosts of the URL are dialled as they are. With TLS, the certificate must match the host that it returns.
+    ///
+    /// It is called before each attempt to connect, by several threads at once. It must not block. If it
+    /// throws, the attempt fails with `Errc::unreachable`.
+    std::function<HostAndPort(const HostAndPort& announced)> map_address = {};
+
+    /// Whether the sentinels of a `rediss+sentinel://` URL are reached without TLS. The master still needs it.
+    /// `sentinel_password` then crosses the network as plain text.
+    bool sentinel_without_tls = false;
 };
 
 namespace hiredis_detail {

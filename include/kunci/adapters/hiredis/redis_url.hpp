@@ -45,13 +45,14 @@ struct RedisUrl {
     [[nodiscard]] bool has_credentials() const noexcept { return !user.empty() || !password.empty(); }
 
     /// Returns `host:port/db`, or the socket's path, for messages. It contains neither user nor password. A
-    /// Sentinel URL gives `host:port,host:port/db (master-name)`, and a cluster URL `host:port,host:port (cluster)`.
+    /// Sentinel URL gives `host:port,host:port/db (master-name)`, and a cluster URL `host:port,host:port (cluster)`,
+    /// with `/db` unless that is 0.
     [[nodiscard]] std::string address() const {
         if (is_unix_socket()) return socket_path;
         std::string text = HostAndPort{host, port}.text();
         for (std::size_t i = 1; i < hosts.size(); ++i) text += "," + hosts[i].text();
+        if (!cluster || database != 0) text += "/" + std::to_string(database);
         if (cluster) return text + " (cluster)";
-        text += "/" + std::to_string(database);
         return is_sentinel() ? text + " (" + master_name + ")" : text;
     }
 };
@@ -89,7 +90,7 @@ class RedisUrlParser {
     static constexpr std::string_view sentinel_form =
         "redis+sentinel://[user[:password]@]host[:port][,host...]/master-name[/db]";
     static constexpr std::string_view cluster_form =
-        "redis+cluster://[user[:password]@]host[:port][,host...]";
+        "redis+cluster://[user[:password]@]host[:port][,host...][/db]";
     static constexpr std::uint16_t sentinel_port = 26379;
     static constexpr std::size_t most_hosts = 16;  // each sentinel gets a thread
 
@@ -140,7 +141,6 @@ class RedisUrlParser {
         url_.cluster = true;
         parse_hosts(url_.port);
         parse_end();
-        if (url_.database != 0) fail("names a db other than 0, which a cluster does not have");
     }
 
     /// The form of a URL that has a list of hosts.
@@ -349,7 +349,7 @@ class RedisUrlParser {
 ///     unix://[user[:password]@]/path[?db=n]
 ///     redis+sentinel://[user[:password]@]host[:port][,host...]/master-name[/db]
 ///     rediss+sentinel://...                           with TLS, to the sentinels and to the master
-///     redis+cluster://[user[:password]@]host[:port][,host...]
+///     redis+cluster://[user[:password]@]host[:port][,host...][/db]
 ///     rediss+cluster://...                            with TLS
 ///
 /// `valkey://` is the same as `redis://`, and `valkeys://` is the same as `rediss://`. The default port is
@@ -359,7 +359,8 @@ class RedisUrlParser {
 /// The hosts of a Sentinel URL are the sentinels: at most 16, with the default port 26379. User and password
 /// are for the master. See `HiredisOptions::sentinel_password`.
 ///
-/// The hosts of a cluster URL are nodes that can be asked for the others: at most 16, masters or replicas.
+/// The hosts of a cluster URL are nodes that can be asked for the others: at most 16, masters or replicas. A
+/// cluster has a db other than 0 only from Valkey 9 on, with `cluster-databases`.
 ///
 /// Throws `std::invalid_argument` for an invalid URL. The message says which part is wrong and what was
 /// expected. It never contains the password.

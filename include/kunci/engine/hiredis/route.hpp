@@ -64,11 +64,14 @@ class Route {
     [[nodiscard]] std::optional<Fault> find_master(const Limit& limit) {
         master_ = {};
         if (std::optional<Fault> fault = finder_->await_master(master_, limit)) return fault;
-        if (master_.address == connector_leads_to_) return std::nullopt;
+        const std::optional<HostAndPort> address = target_.to_dial(master_.address);
+        if (!address)
+            return Fault::not_sent(Errc::unreachable, where_of(target_.url) + unmapped(master_.address));
+        if (*address == connector_leads_to_) return std::nullopt;
         try {
             connector_leads_to_ = {};
-            connector_.redirect(target_.at(master_.address));
-            connector_leads_to_ = master_.address;
+            connector_.redirect(target_.at(*address));
+            connector_leads_to_ = *address;
         } catch (const std::invalid_argument& error) {
             return Fault::not_sent(Errc::misconfigured, connector_.where() + error.what());
         }

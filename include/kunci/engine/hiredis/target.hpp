@@ -3,11 +3,13 @@
 #include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/connection/host_and_port.hpp>
+#include <kunci/detail/os/cancellation.hpp>
 #include <kunci/engine/hiredis/tls_files.hpp>
 #include <kunci/engine/hiredis/tls_mode.hpp>
 
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -26,6 +28,11 @@ namespace kunci::hiredis_detail {
 /// The prefix of every message about the servers of `url`.
 [[nodiscard]] inline std::string where_of(const RedisUrl& url) {
     return "redis at " + url.address() + ": ";
+}
+
+/// Why a server was not dialled, if `Target::to_dial` has returned nothing.
+[[nodiscard]] inline std::string unmapped(const HostAndPort& announced) {
+    return "map_address has thrown for " + announced.text();
 }
 
 class TlsContext;
@@ -48,7 +55,8 @@ struct Target {
             throw std::invalid_argument(
                 "kunci: the URL has a password, and the option credentials is set: give only one of them");
         }
-        if (!url.is_sentinel() && !(options.sentinel_user.empty() && options.sentinel_password.empty())) {
+        if (!url.is_sentinel() && (!options.sentinel_user.empty() || !options.sentinel_password.empty() ||
+                                   options.sentinel_without_tls)) {
             throw std::invalid_argument(
                 "kunci: a sentinel_ option is set, but the URL does not begin with redis+sentinel://");
         }
@@ -77,6 +85,17 @@ struct Target {
         return one;
     }
 
+    /// Returns the address to dial for one that a server has announced. Returns nothing if `map_address` throws.
+    [[nodiscard]] std::optional<HostAndPort> to_dial(const HostAndPort& announced) const {
+        if (!options.map_address) return announced;
+        const detail::os::CancellationDeferred deferred;
+        try {
+            return options.map_address(announced);
+        } catch (...) {
+            return std::nullopt;
+        }
+    }
+
     /// Returns the target for a server that is not known yet. See `is_placeholder`.
     [[nodiscard]] Target placeholder() const {
         Target one = *this;
@@ -97,6 +116,7 @@ struct Target {
         Target one = for_asking().at(sentinel);
         one.url.master_name.clear();
         one.url.database = 0;
+        one.url.tls = url.tls && !options.sentinel_without_tls;
         one.url.user = options.sentinel_user;
         one.url.password = options.sentinel_password;
         one.options.credentials = nullptr;
