@@ -18,6 +18,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/connection/reply.hpp
     include/kunci/connection/server_error.hpp
     include/kunci/connection/server_info.hpp
+    include/kunci/detail/announced_address.hpp
     include/kunci/detail/async_engine.hpp
     include/kunci/detail/async_factory.hpp
     include/kunci/detail/companion_key.hpp
@@ -64,6 +65,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/traces.hpp
     include/kunci/detail/transport.hpp
     include/kunci/detail/trouble.hpp
+    include/kunci/detail/url_hosts.hpp
     include/kunci/detail/whole_number.hpp
     include/kunci/distributed_lock.hpp
     include/kunci/distributed_mutex.hpp
@@ -97,8 +99,11 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/async/token_operations.hpp
     include/kunci/engine/async/unawaited_releases.hpp
     include/kunci/engine/async/waiter.hpp
-    include/kunci/engine/cluster/node_address.hpp
+    include/kunci/engine/cluster/layout.hpp
+    include/kunci/engine/cluster/layout_vote.hpp
+    include/kunci/engine/cluster/node_order.hpp
     include/kunci/engine/cluster/redirect.hpp
+    include/kunci/engine/cluster/search_round.hpp
     include/kunci/engine/cluster/slot_ranges.hpp
     include/kunci/engine/cluster/slot_table.hpp
     include/kunci/engine/cluster/table_answer.hpp
@@ -205,7 +210,10 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/waiting_line.hpp
     include/kunci/engine/sentinel/answer.hpp
     include/kunci/engine/sentinel/master_choice.hpp
+    include/kunci/engine/sentinel/master_vote.hpp
     include/kunci/engine/sentinel/sentinel_query.hpp
+    include/kunci/engine/sentinel/sentinel_replies.hpp
+    include/kunci/engine/sentinel/sentinel_roster.hpp
     include/kunci/errc.hpp
     include/kunci/error.hpp
     include/kunci/fenced_store.hpp
@@ -284,10 +292,12 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/hiredis/connector.hpp
     include/kunci/engine/hiredis/credential_source.hpp
     include/kunci/engine/hiredis/definitions.hpp
+    include/kunci/engine/hiredis/dialer.hpp
     include/kunci/engine/hiredis/dispatcher.hpp
     include/kunci/engine/hiredis/endpoint.hpp
     include/kunci/engine/hiredis/failover_listeners.hpp
     include/kunci/engine/hiredis/foreign_protocol.hpp
+    include/kunci/engine/hiredis/host_names.hpp
     include/kunci/engine/hiredis/idle_link.hpp
     include/kunci/engine/hiredis/late_subscription.hpp
     include/kunci/engine/hiredis/login.hpp
@@ -304,12 +314,14 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/hiredis/replica_wait.hpp
     include/kunci/engine/hiredis/reply_parser.hpp
     include/kunci/engine/hiredis/resolver.hpp
+    include/kunci/engine/hiredis/role_probe.hpp
     include/kunci/engine/hiredis/route.hpp
     include/kunci/engine/hiredis/sentinel_link.hpp
     include/kunci/engine/hiredis/sentinels.hpp
     include/kunci/engine/hiredis/server.hpp
     include/kunci/engine/hiredis/session.hpp
     include/kunci/engine/hiredis/sessions.hpp
+    include/kunci/engine/hiredis/shared_look_ups.hpp
     include/kunci/engine/hiredis/sleep_state.hpp
     include/kunci/engine/hiredis/slot.hpp
     include/kunci/engine/hiredis/socket.hpp

@@ -35,6 +35,8 @@ enum class Errc {
     name_not_found,      ///< The host name could not be resolved.
     no_descriptors,      ///< The process or the system is out of file descriptors.
     not_sent_in_time,    ///< The deadline passed before the command could be sent.
+    /// Sentinels, or nodes of a cluster, name different masters, and none has a majority.
+    witnesses_disagree,
 
     /// Group: the command was sent, but no valid reply arrived. It may or may not have been executed.
     maybe_executed = 20,
@@ -107,6 +109,8 @@ namespace detail {
             return "no further descriptor can be opened; nothing was executed";
         case Errc::not_sent_in_time:
             return "the deadline came before the command could be sent; nothing was executed";
+        case Errc::witnesses_disagree:
+            return "the sentinels or nodes disagree on the master; nothing was executed";
         case Errc::maybe_executed:
             return "no answer came; the command may have been executed";
         case Errc::connection_lost:

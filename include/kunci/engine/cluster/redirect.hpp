@@ -1,9 +1,9 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
+#include <kunci/detail/announced_address.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/whole_number.hpp>
-#include <kunci/engine/cluster/node_address.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -26,7 +26,7 @@ struct Redirect {
 }
 
 /// Reads an error such as "MOVED 3999 127.0.0.1:6381". An IPv6 address has no brackets there. Returns nothing
-/// for any other text. `asked_host`: see `node_address`.
+/// for any other text. `asked_host`: see `announced_address`.
 [[nodiscard]] inline std::optional<Redirect> parse_redirect(std::string_view error,
                                                             std::string_view asked_host) {
     if (!is_redirect(error)) return std::nullopt;
@@ -38,7 +38,7 @@ struct Redirect {
     const auto port = kunci::detail::whole_number<std::uint16_t>(rest.substr(colon + 1));
     if (!slot || !port || *slot >= kunci::detail::hash_slots) return std::nullopt;
     std::optional<HostAndPort> node =
-        node_address(rest.substr(space + 1, colon - space - 1), *port, asked_host);
+        kunci::detail::announced_address(rest.substr(space + 1, colon - space - 1), *port, asked_host);
     if (!node) return std::nullopt;
     return Redirect{error.starts_with("ASK "), *slot, *std::move(node)};
 }

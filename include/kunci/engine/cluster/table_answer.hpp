@@ -3,13 +3,14 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
 #include <kunci/detail/trouble.hpp>
+#include <kunci/engine/cluster/layout.hpp>
 #include <kunci/engine/cluster/slot_ranges.hpp>
 #include <kunci/errc.hpp>
 
+#include <cstddef>
 #include <optional>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <variant>
 #include <vector>
 
@@ -17,26 +18,47 @@ namespace kunci::cluster {
 
 using kunci::detail::Trouble;
 
-/// What has come of asking one node for the table. A table is never empty.
-using Answer = std::variant<std::vector<SlotRange>, Trouble>;
+/// A cluster is made for 1000 nodes.
+inline constexpr std::size_t most_masters = 2000;
+inline constexpr std::size_t most_nodes = 8000;
 
-/// Interprets the reply to CLUSTER SLOTS. `asked_host`: see `node_address`.
+/// What has come of asking one node for the table. A layout has a master with an address.
+using Answer = std::variant<Layout, Trouble>;
+
+[[nodiscard]] inline Trouble trouble_in(const std::string& error) {
+    const std::string text{without_arguments(error)};
+    const std::optional<Errc> code = not_executed_error(server_error_word(text));
+    if (code == Errc::acl_denied) return {*code, text + " (a cluster URL needs +cluster|slots +asking)"};
+    if (code) return {*code, text};
+    if (text.starts_with("ERR max ")) return {Errc::too_many_clients, text};
+    if (text.starts_with("DENIED ")) return {Errc::not_permitted, text};
+    return {Errc::misconfigured, text + " (if this is no cluster, leave +cluster out of the URL)"};
+}
+
+/// Interprets the reply to CLUSTER SLOTS. `asked_host`: see `announced_address`.
 [[nodiscard]] inline Answer answer_in(const Reply& reply, std::string_view asked_host) {
-    if (reply.is(Reply::Kind::error)) {
-        const std::string text{without_arguments(reply.text())};
-        const std::optional<Errc> code = not_executed_error(server_error_word(text));
-        if (code == Errc::acl_denied)
-            return Trouble{*code, text + " (a cluster URL needs +cluster|slots +asking)"};
-        if (code) return Trouble{*code, text};
-        if (text.starts_with("ERR max ")) return Trouble{Errc::too_many_clients, text};
-        if (text.starts_with("DENIED ")) return Trouble{Errc::not_permitted, text};
-        return Trouble{Errc::misconfigured, text + " (if this is no cluster, leave +cluster out of the URL)"};
-    }
-    std::optional<std::vector<SlotRange>> ranges = parse_slots(reply, asked_host);
-    if (!ranges)
-        return Trouble{Errc::misconfigured, "its reply to CLUSTER SLOTS is malformed, or lacks a port"};
+    if (reply.is(Reply::Kind::error)) return trouble_in(reply.text());
+    const std::optional<std::vector<SlotRange>> ranges = parse_slots(reply, asked_host);
+    if (!ranges) return Trouble{Errc::misconfigured, "its reply to CLUSTER SLOTS is malformed"};
     if (ranges->empty()) return Trouble{Errc::cluster_down, "it knows no master that has a slot"};
-    return *std::move(ranges);
+    Layout layout{*ranges};
+    std::size_t masters = 0;
+    bool has_address = false;
+    for (const auto& [key, each] : layout.members) {
+        masters += each.is_master() ? 1U : 0U;
+        has_address |= each.is_master() && each.node.has_address();
+    }
+    if (masters > most_masters || layout.members.size() > most_nodes) {
+        return Trouble{Errc::misconfigured, "its table has more than " + std::to_string(most_masters) +
+                                                " masters or " + std::to_string(most_nodes) + " nodes"};
+    }
+    if (!has_address) {
+        return Trouble{
+            Errc::cluster_down,
+            "it gives no address for any master (if cluster-preferred-endpoint-type is hostname, each "
+            "node needs cluster-announce-hostname)"};
+    }
+    return layout;
 }
 
 }  // namespace kunci::cluster

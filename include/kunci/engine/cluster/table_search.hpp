@@ -1,7 +1,11 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
-#include <kunci/engine/cluster/slot_ranges.hpp>
+#include <kunci/detail/url_hosts.hpp>
+#include <kunci/engine/cluster/layout.hpp>
+#include <kunci/engine/cluster/layout_vote.hpp>
+#include <kunci/engine/cluster/node_order.hpp>
+#include <kunci/engine/cluster/search_round.hpp>
 #include <kunci/engine/cluster/table_answer.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
@@ -13,157 +17,264 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <variant>
 #include <vector>
 
 namespace kunci::cluster {
 
-/// Decides when the table of a cluster is fetched, and from which node. It uses no clock, thread or socket. Not
-/// thread-safe.
+/// Decides when the nodes of a cluster are asked for the table, which ones, and what is believed. It uses no clock,
+/// thread or socket. Not thread-safe.
 ///
-/// One node is asked at a time. After a failure the next one is asked at once, until all have failed: that is a
-/// round. While trouble lasts the nodes also take turns, because some learn of a failover later than others.
+/// One node is asked at a time. A round goes on at once until it has a result, or all nodes have been asked.
+/// - The first table comes from the cluster that most hosts of the URL belong to. If only one host has said so,
+///   they are polled again from time to time.
+/// - An answer that repeats the table ends the round. A change goes to a `LayoutVote`.
+/// - A table that shares no node with the current one is foreign. It is taken only from the hosts of the URL, and
+///   only if no known node answers any more.
 class TableSearch {
   public:
+    /// How long no known node must have answered before another cluster is taken. The longer time holds if only one
+    /// of several hosts of the URL belongs to that cluster.
+    static constexpr Duration patience = std::chrono::seconds{5};
+    static constexpr Duration patience_with_one = std::chrono::seconds{20};
+    /// How long the first table waits for the other hosts of the URL, unless the first one was slow itself.
+    static constexpr Duration grace = std::chrono::milliseconds{250};
+
     struct Question {
-        HostAndPort node;
+        Contact node;
         Duration timeout;
     };
 
-    /// REQUIRES: `seeds` is not empty.
-    explicit TableSearch(const std::vector<HostAndPort>& seeds) : seeds_{seeds}, nodes_{seeds} {}
+    /// `random` decides which nodes this client asks while all is calm.
+    explicit TableSearch(std::size_t random) : random_{random} {}
 
-    /// Call it on any sign that the table may be out of date. `suspect` may be null. It is not asked while the
-    /// trouble lasts.
+    /// Null until the first table.
+    [[nodiscard]] const Layout* layout() const noexcept { return has_table_ ? &layout_ : nullptr; }
+
+    void note_hosts(UrlHosts hosts) {
+        order_.update(layout_, hosts);
+        hosts_ = std::move(hosts);
+    }
+
+    /// Call it on any sign that the table may be out of date. `suspect` may be null. It is asked last for a while.
     void note_trouble(const HostAndPort* suspect) noexcept {
         is_wanted_ = true;
-        if (suspect == nullptr) return;
-        suspect_ = index_of(*suspect);
-        has_new_suspect_ = true;
+        if (suspect != nullptr) order_.suspect(*suspect);
     }
 
-    /// Call it after a MOVED that contradicts the table. `owner` is asked next, because it knows best.
-    void note_moved(const HostAndPort& owner) {
-        if (index_of(owner) == nodes_.size()) nodes_.push_back(owner);
-        owner_ = index_of(owner);
-        is_wanted_ = is_overtaken_ = true;
-    }
+    [[nodiscard]] bool is_in_trouble() const noexcept { return is_wanted_ || began_at_ < suspect_until_; }
 
+    /// When to call `next`.
     [[nodiscard]] TimePoint due_at() const noexcept {
-        if (!asked_at_ || !failures_.empty()) return (TimePoint::min)();
-        if (!is_wanted_ && *asked_at_ >= suspect_until_) return *asked_at_ + usual_pause;
+        if (round_) return awaits_names() ? round_->ends_at : (TimePoint::min)();
+        if (began_at_ == (TimePoint::min)()) return began_at_;
+        // A large table is fetched less often, because it costs the node more.
+        const auto size = static_cast<Duration::rep>(layout_.spans.size() + layout_.members.size());
+        if (!has_table_ && !is_wanted_) return began_at_ + rare_pause;
+        if (!is_in_trouble()) return began_at_ + (std::min)(usual_pause * (1 + size / 500), rare_pause);
         // A long outage must not be made worse by all clients asking often.
-        return *asked_at_ + std::clamp((*asked_at_ - trouble_since_) / 20, shortest_pause, longest_pause);
+        return began_at_ + std::clamp((began_at_ - trouble_since_) / 20, shortest_pause, usual_pause);
     }
 
-    /// Call `note_table` or `note_failure` next.
-    [[nodiscard]] Question begin(TimePoint now) {
-        const bool was_calm = !asked_at_ || now - *asked_at_ > 2 * longest_pause + timeout_;
-        if (was_calm) trouble_since_ = now;
-        if (std::exchange(has_new_suspect_, false)) suspect_until_ = now + suspect_for;
-        if (now >= suspect_until_) suspect_.reset();
-        if (failures_.empty()) choose((is_wanted_ || suspect_) && !was_calm);
+    /// Returns the question to ask now, whose answer must go to `note`. Returns nothing if the round has ended, or
+    /// waits for a name.
+    [[nodiscard]] std::optional<Question> next(TimePoint now) {
+        if (!round_) begin_round(now);
+        const NodeOrder::Entry* entry = round_->is_poll ? next_of_poll(now) : nullptr;
+        if (entry == nullptr && round_->is_poll && awaits_names() && now < round_->ends_at)
+            return std::nullopt;
+        if (entry == nullptr && round_->is_poll) end_poll();
+        if (entry == nullptr && needs_more(now)) entry = order_.next(false, now);
+        if (entry == nullptr) {
+            end_round(now);
+            return std::nullopt;
+        }
+        asked_ = entry->contact;
         asked_at_ = now;
-        is_wanted_ = is_overtaken_ = false;
-        // The short timeout only gives other nodes their chance.
-        const bool is_last = failures_.size() + 1 >= nodes_.size();
-        return {nodes_[next_], is_last ? longest_timeout : timeout_};
+        order_.note_asked(asked_.address);
+        return Question{asked_, timeout_at(now)};
     }
 
-    /// Returns false if the table must be ignored, because a MOVED that came meanwhile may be newer.
-    [[nodiscard]] bool note_table(const std::vector<SlotRange>& ranges, TimePoint now) {
-        failures_.clear();
-        timeout_ = std::clamp(8 * (now - asked_at_.value_or(now)), shortest_timeout, longest_timeout);
-        if (is_overtaken_) return false;
-        learn_nodes(ranges);
-        return true;
+    void note(Answer answer, TimePoint now) {
+        if (!round_) return;
+        Layout* layout = std::get_if<Layout>(&answer);
+        if (layout == nullptr) {
+            order_.note_failure(asked_.address, now);
+            return round_->note_failure(asked_, std::get<Trouble>(std::move(answer)));
+        }
+        const Duration took = now - asked_at_;
+        if (!round_->has_table()) {
+            timeout_ = std::clamp(8 * took, shortest_timeout, longest_timeout);
+            if (!has_table_) round_->ends_at = now + (std::max)(grace, (std::min)(8 * took, longest_timeout));
+        }
+        if (has_table_ && layout->is_same_cluster(layout_))
+            return round_->note_ours(asked_, std::move(*layout));
+        if (has_table_) order_.note_failure(asked_.address, now);
+        round_->note_other(asked_, std::move(*layout));
     }
 
-    void note_failure(Trouble trouble) {
-        trouble.why = nodes_[next_].text() + ": " + trouble.why;
-        failures_.push_back(std::move(trouble));
-        next_ = (next_ + 1) % nodes_.size();
-        if (failures_.size() < nodes_.size()) return;
-        last_round_ = std::exchange(failures_, {});
-        ++failed_rounds_;
-    }
-
+    /// How many rounds have ended with a table, and without one.
+    [[nodiscard]] std::uint64_t sound_rounds() const noexcept { return sound_rounds_; }
     [[nodiscard]] std::uint64_t failed_rounds() const noexcept { return failed_rounds_; }
 
-    /// Why the last round has failed. A node that has answered tells more than one that was not reached.
-    [[nodiscard]] Errc failure() const {
-        const auto has_answered = [](const Trouble& each) {
-            return group_of(each.code) != Errc::unreachable && group_of(each.code) != Errc::maybe_executed;
-        };
-        const auto found = std::ranges::find_if(last_round_, has_answered);
-        if (found != last_round_.end()) return found->code;
-        const bool is_plain = last_round_.size() == 1 && group_of(last_round_[0].code) == Errc::unreachable;
-        return is_plain ? last_round_[0].code : Errc::unreachable;
-    }
+    /// Why the last round has failed.
+    [[nodiscard]] Errc failure() const { return failed_.failure(hosts_); }
 
     /// Returns what the nodes have said, for messages.
     [[nodiscard]] std::string answers() const {
-        std::string text;
-        for (const Trouble& each : failures_.empty() ? last_round_ : failures_)
-            text += (text.empty() ? "" : "; ") + each.why;
-        if (failures_.empty() && !last_round_.empty()) return text;
-        return text + (text.empty() ? "" : "; ") + nodes_[next_].text() + ": no answer yet";
+        const bool is_begun = round_ && (round_->has_answers() || !failed_.has_answers());
+        return is_begun ? round_->answers(hosts_, asked_) : failed_.answers(hosts_, {});
     }
 
   private:
-    /// The regular question finds a failover that no command has run into.
-    static constexpr Duration usual_pause = std::chrono::seconds{5};
+    /// Two nodes take turns. So a failover is found within a second, even if one of them knows nothing of it.
+    static constexpr Duration usual_pause = std::chrono::milliseconds{400};
     static constexpr Duration shortest_pause = std::chrono::milliseconds{100};
-    static constexpr Duration longest_pause = std::chrono::milliseconds{400};
-    /// A master that hangs gives a sign only when a command times out, so the questions go on in between.
-    static constexpr Duration suspect_for = std::chrono::seconds{2};
+    static constexpr Duration rare_pause = std::chrono::seconds{5};
     static constexpr Duration shortest_timeout = std::chrono::milliseconds{400};
     static constexpr Duration longest_timeout = std::chrono::seconds{3};
+    static constexpr std::size_t most_opinions = 3;
 
-    /// `nodes_.size()` if the node is unknown.
-    [[nodiscard]] std::size_t index_of(const HostAndPort& node) const noexcept {
-        return static_cast<std::size_t>(std::ranges::find(nodes_, node) - nodes_.begin());
+    void begin_round(TimePoint now) {
+        if (!was_in_trouble_) trouble_since_ = now;
+        if (order_.begin_round(now)) suspect_until_ = now + NodeOrder::doubt_lasts;
+        began_at_ = now;
+        was_in_trouble_ = is_in_trouble();
+        is_wanted_ = false;
+        asked_ = {};
+        round_.emplace();
+        round_->is_poll = !has_table_ || (!is_confirmed_ && now >= poll_at_);
+        if (has_table_ && round_->is_poll) poll_at_ = now + rare_pause;
     }
 
-    void choose(bool trouble_lasts) {
-        if (owner_) {
-            next_ = *std::exchange(owner_, std::nullopt);
-        } else if (trouble_lasts && has_table_) {
-            next_ = (next_ + 1) % nodes_.size();
-        }
-        if (suspect_ == next_) next_ = (next_ + 1) % nodes_.size();
+    [[nodiscard]] Duration timeout_at(TimePoint now) const {
+        // One host that hangs must leave time for another.
+        if (round_->is_poll && round_->ends_at != (TimePoint::max)())
+            return (std::min)(round_->ends_at - now, (std::max)(grace, timeout_ - grace) / 2);
+        // The short timeout only gives other nodes their chance.
+        return round_->has_table() || order_.next(false, now) != nullptr ? timeout_ : longest_timeout;
     }
 
-    /// The seeds stay: their names may lead to the cluster after all its nodes were replaced.
-    void learn_nodes(const std::vector<SlotRange>& ranges) {
-        std::vector<HostAndPort> nodes;
-        const auto add = [&nodes](const HostAndPort& node) {
-            if (std::ranges::find(nodes, node) == nodes.end()) nodes.push_back(node);
+    // ---- the poll of the URL's hosts --------------------------------------------------------------------
+
+    [[nodiscard]] bool is_poll_decided() const { return round_->lead() >= 2; }
+
+    [[nodiscard]] const NodeOrder::Entry* next_of_poll(TimePoint now) const {
+        return is_poll_decided() || now >= round_->ends_at ? nullptr : order_.next(true, now);
+    }
+
+    [[nodiscard]] bool awaits_names() const noexcept {
+        return !has_table_ && hosts_.is_pending && round_->is_poll && !is_poll_decided() &&
+               order_.next(true, (TimePoint::max)()) == nullptr;
+    }
+
+    void end_poll() {
+        round_->is_poll = false;
+        is_confirmed_ |= round_->ours.size() >= 2;
+        std::vector<Opinion>* other = round_->strongest_other();
+        if (other == nullptr) return;
+        const bool is_better = (other->size() >= 2 && other->size() > round_->ours.size()) ||
+                               (other->front().layout.is_complete() && !layout_.is_complete());
+        if (!has_table_ || (!is_confirmed_ && is_better)) adopt(*other);
+    }
+
+    /// Makes another cluster ours. Its table counts from the end of the round on.
+    void adopt(std::vector<Opinion>& opinions) {
+        const bool is_only_host = hosts_.contacts.size() == 1 && hosts_.failures.empty();
+        order_.update(opinions.front().layout, hosts_);
+        Layout layout = opinions.front().layout;
+        has_table_ = false;
+        layout_ = std::move(layout);
+        is_confirmed_ = opinions.size() >= 2 || is_only_host;
+        is_wanted_ = opinions.size() < 2;  // a second node must confirm it soon
+        round_->adopt(opinions);
+    }
+
+    // ---- the vote ---------------------------------------------------------------------------------------
+
+    [[nodiscard]] LayoutVote vote(LayoutVote::Lone lone, TimePoint now) const {
+        const LayoutVote::IsFailing is_failing = [&](const HostAndPort& node) {
+            return order_.is_doubted(node, now);
         };
-        for (const SlotRange& each : ranges) add(each.master);
-        for (const SlotRange& each : ranges) std::ranges::for_each(each.replicas, add);
-        std::ranges::for_each(seeds_, add);
-        nodes_.swap(nodes);
-        next_ = index_of(nodes[next_]) % nodes_.size();
-        if (suspect_) suspect_ = *suspect_ < nodes.size() ? index_of(nodes[*suspect_]) : nodes_.size();
-        has_table_ = true;
+        return {layout_, round_->ours, lone, is_failing};
     }
 
-    std::vector<HostAndPort> seeds_;
-    std::vector<HostAndPort> nodes_;  // all that can be asked
-    std::size_t next_ = 0;            // an index in nodes_, as are the next two
-    std::optional<std::size_t> suspect_;
-    std::optional<std::size_t> owner_;
-    TimePoint suspect_until_ = (TimePoint::min)();
-    bool has_new_suspect_ = false;
+    /// A node in doubt may hang, so a promotion does not wait for it.
+    [[nodiscard]] LayoutVote::Lone lone_at(TimePoint now) const {
+        const NodeOrder::Entry* entry = order_.next(false, now);
+        if (entry == nullptr || round_->ours.size() >= most_opinions) return LayoutVote::Lone::anything;
+        return now < entry->doubted_until ? LayoutVote::Lone::promotion : LayoutVote::Lone::nothing;
+    }
+
+    [[nodiscard]] bool needs_more(TimePoint now) const {
+        if (round_->ours.empty()) return has_table_;
+        return round_->ours.size() < most_opinions && !vote(lone_at(now), now).is_settled;
+    }
+
+    /// Whether the cluster that we knew has gone, and `other` has taken its place.
+    [[nodiscard]] bool has_replaced_ours(const std::vector<Opinion>& other, TimePoint now) const {
+        const bool is_firm = other.size() >= 2 || hosts_.count == 1;
+        if (is_firm && other.size() == order_.entries().size()) return true;  // it has all known addresses
+        return now - silent_since_.value_or(now) >= (is_firm ? patience : patience_with_one);
+    }
+
+    void end_round(TimePoint now) {
+        if (round_->ours.empty() && has_table_) {
+            if (!silent_since_) silent_since_ = began_at_;
+            std::vector<Opinion>* other = round_->strongest_other();
+            if (other != nullptr && has_replaced_ours(*other, now)) adopt(*other);
+        }
+        if (round_->ours.empty()) {
+            failed_ = *std::move(round_);
+            ++failed_rounds_;
+        } else {
+            take_vote(now);
+        }
+        round_.reset();
+    }
+
+    void take_vote(TimePoint now) {
+        Layout result = vote(lone_at(now), now).result;
+        if (result != layout_) order_.update(result, hosts_);
+        const auto names_master = [](const auto& each) {
+            return each.second.is_master() && each.second.node.has_address();
+        };
+        if (std::ranges::any_of(result.members, names_master)) layout_ = std::move(result);
+        if (!std::exchange(has_table_, true)) order_.spread(random_);
+        for (const Opinion& each : round_->ours) {
+            // While trouble lasts all nodes take turns, because some learn of a failover later than others.
+            if (was_in_trouble_ || each.layout.spans != layout_.spans) {
+                order_.send_back(each.asked);
+            } else {
+                order_.swap_with_next(each.asked);
+            }
+        }
+        silent_since_.reset();
+        ++sound_rounds_;
+    }
+
+    std::size_t random_;
+    UrlHosts hosts_;
+    NodeOrder order_;
+    Layout layout_;
     bool has_table_ = false;
-    bool is_wanted_ = false;
-    bool is_overtaken_ = false;
-    std::optional<TimePoint> asked_at_;
-    TimePoint trouble_since_;
-    Duration timeout_ = shortest_timeout;
-    std::vector<Trouble> failures_;  // of the round that is going on
-    std::vector<Trouble> last_round_;
+    bool is_confirmed_ = false;  // two hosts of the URL belong to this cluster, or its only one does
+    TimePoint poll_at_ = (TimePoint::min)();
+    std::optional<TimePoint> silent_since_;  // no known node has answered since
+
+    std::optional<SearchRound> round_;
+    SearchRound failed_;  // the last one that has failed
+    std::uint64_t sound_rounds_ = 0;
     std::uint64_t failed_rounds_ = 0;
+    Contact asked_;
+    TimePoint asked_at_;
+    Duration timeout_ = shortest_timeout;
+
+    TimePoint began_at_ = (TimePoint::min)();  // of the latest round
+    bool is_wanted_ = false;
+    bool was_in_trouble_ = false;  // when the latest round began
+    TimePoint trouble_since_;
+    TimePoint suspect_until_ = (TimePoint::min)();
 };
 
 }  // namespace kunci::cluster

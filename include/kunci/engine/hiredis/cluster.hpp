@@ -103,6 +103,9 @@ class Cluster {
             return map.await_master(place, master, limit);
         }
         [[nodiscard]] std::optional<Fault> not_yet() const override { return map.not_yet(); }
+        std::optional<Fault> check(Session& fresh, Connector& connector, const Limit& limit) override {
+            return map.check(fresh, connector, limit);
+        }
         void look_again() noexcept override { map.look_again(place); }
 
         ClusterMap& map;
@@ -156,7 +159,12 @@ class Cluster {
 
     [[nodiscard]] bool follows(Way& way, Outcome& outcome) {
         const auto redirect = map_.follow(outcome.reply().text(), way.place, way.place);
-        if (!redirect) return false;
+        if (!redirect) {
+            map_.look_again(cluster::nowhere);
+            outcome = map_.fault(Errc::cluster_down, "the master of this slot has no known address (" +
+                                                         outcome.reply().text() + ")");
+            return false;
+        }
         if (way.is_withdrawn) {
             outcome = map_.fault(Errc::not_sent_in_time, "it was not needed any more when it was redirected");
             return false;

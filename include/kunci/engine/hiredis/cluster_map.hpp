@@ -4,12 +4,15 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
+#include <kunci/engine/cluster/layout.hpp>
 #include <kunci/engine/cluster/redirect.hpp>
-#include <kunci/engine/cluster/slot_ranges.hpp>
 #include <kunci/engine/cluster/slot_table.hpp>
 #include <kunci/engine/cluster/table_answer.hpp>
 #include <kunci/engine/cluster/table_search.hpp>
+#include <kunci/engine/hiredis/connector.hpp>
+#include <kunci/engine/hiredis/host_names.hpp>
 #include <kunci/engine/hiredis/master_finder.hpp>
+#include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/table_link.hpp>
 #include <kunci/engine/hiredis/target.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
@@ -18,6 +21,7 @@
 
 #include <chrono>
 #include <condition_variable>
+#include <cstddef>
 #include <cstdint>
 #include <exception>
 #include <functional>
@@ -51,7 +55,9 @@ class ClusterMap {
 
     /// `target` must outlive this.
     ClusterMap(const Target& target, OnChange on_change)
-        : target_{target}, on_change_{std::move(on_change)}, link_{target}, search_{target.url.hosts} {}
+        : target_{target}, on_change_{std::move(on_change)}, link_{target}, names_{target, [this] {
+                                                                                       on_addresses();
+                                                                                   }} {}
     ClusterMap(const ClusterMap&) = delete;
     ClusterMap& operator=(const ClusterMap&) = delete;
     ~ClusterMap() { stop(); }
@@ -68,6 +74,7 @@ class ClusterMap {
         }
         wanted_.notify_one();
         if (thread_.joinable()) thread_.join();
+        names_.stop();
     }
 
     [[nodiscard]] Place place_of(std::uint16_t slot) const {
@@ -83,8 +90,8 @@ class ClusterMap {
         if (!redirect) return redirect;
         to = table_.place_for(redirect->node);
         if (!redirect->is_once && to != cluster::nowhere && table_.place_of(redirect->slot) != to) {
-            search_.note_moved(redirect->node);
-            table_.note_moved(redirect->slot, to);
+            table_.note_moved(redirect->slot, to, SteadyClock::now());
+            search_.note_trouble(nullptr);
             wanted_.notify_one();
         }
         return redirect;
@@ -115,6 +122,26 @@ class ClusterMap {
         return table_.is_known() ? std::nullopt : std::optional{without_table(Errc::connect_timeout)};
     }
 
+    /// Another cluster may have the address of a master by now, and would grant its locks again.
+    [[nodiscard]] std::optional<Fault> check(Session& session, Connector& connector,
+                                             const Limit& limit) const {
+        const cluster::Answer answer = ask_for_table(session, connector, target_.url.host, limit);
+        if (const auto* layout = std::get_if<cluster::Layout>(&answer)) {
+            const std::lock_guard lock{mutex_};
+            if (search_.layout() != nullptr && layout->is_same_cluster(*search_.layout()))
+                return std::nullopt;
+            return Fault::not_sent(Errc::cluster_down,
+                                   connector.where() + "a node of another cluster has this address");
+        }
+        const auto& [code, why] = std::get<cluster::Trouble>(answer);
+        if (code == Errc::no_answer) return Fault::not_sent(Errc::connect_timeout, connector.where() + why);
+        if (group_of(code) == Errc::maybe_executed)
+            return Fault::not_sent(Errc::unreachable, connector.where() + why);
+        // A server that is no node of a cluster has taken the address, and the cluster may yet replace that master.
+        return Fault::not_sent(code == Errc::misconfigured ? Errc::cluster_down : code,
+                               connector.where() + why);
+    }
+
     void look_again(Place suspect) noexcept {
         const std::lock_guard lock{mutex_};
         search_.note_trouble(table_.master_at(suspect));
@@ -130,14 +157,19 @@ class ClusterMap {
 
     /// REQUIRES: `mutex_` is held.
     [[nodiscard]] Fault without_table(Errc code) const {
-        return fault(code, "no node has told where the slots are (" + search_.answers() + ")");
+        const char* what = code == Errc::witnesses_disagree
+                               ? "the hosts of the URL are in different clusters ("
+                               : "no node has told where the slots are (";
+        return fault(code, what + search_.answers() + ")");
     }
 
     [[nodiscard]] std::optional<Fault> await_table(Lock& lock, const Limit& limit) {
         if (table_.is_known()) return std::nullopt;
         try {
-            if (!stop_.stop_requested() && !thread_.joinable())
-                thread_ = detail::start_thread([this] { run(); });
+            if (stop_.stop_requested()) return without_table(Errc::unreachable);
+            names_.refresh(HostNames::Urgency::awaited);
+            search_.note_hosts(names_.hosts());
+            if (!thread_.joinable()) thread_ = detail::start_thread([this] { run(); });
         } catch (const std::system_error& error) {
             return fault(Errc::unreachable, std::string{"no thread to ask for the slots: "} + error.what());
         }
@@ -149,6 +181,15 @@ class ClusterMap {
             sleep_on(answered_, lock, limit);
         }
         return std::nullopt;
+    }
+
+    void on_addresses() noexcept {
+        const std::lock_guard lock{mutex_};
+        try {
+            search_.note_hosts(names_.hosts());
+        } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): the next look-up makes up for it
+        }
+        wanted_.notify_one();
     }
 
     // ---- the thread -----------------------------------------------------------------------------------
@@ -174,23 +215,28 @@ class ClusterMap {
     void fetch(Lock& lock) {
         const std::stop_token stop = stop_.get_token();
         const TimePoint begun = SteadyClock::now();
-        const cluster::TableSearch::Question question = search_.begin(begun);
-        lock.unlock();
-        cluster::Answer answer = link_.ask(question.node, {begun + question.timeout, &stop});
-        lock.lock();
+        const std::uint64_t sound_rounds = search_.sound_rounds();
+        if (const auto question = search_.next(begun)) {
+            lock.unlock();
+            cluster::Answer answer = link_.ask(question->node, {begun + question->timeout, &stop});
+            lock.lock();
+            return search_.note(std::move(answer), SteadyClock::now());
+        }
         answered_.notify_all();
-        if (auto* trouble = std::get_if<cluster::Trouble>(&answer))
-            return search_.note_failure(std::move(*trouble));
-        const auto& ranges = std::get<std::vector<cluster::SlotRange>>(answer);
-        if (search_.note_table(ranges, SteadyClock::now())) install(ranges, lock);
+        const bool is_sound = search_.sound_rounds() != sound_rounds;
+        if (is_sound && (*search_.layout() != installed_ || table_.has_moves()))
+            install(*search_.layout(), lock);
+        if (!table_.is_known() || stop.stop_requested()) return;
+        names_.refresh(is_sound ? HostNames::Urgency::calm : HostNames::Urgency::trouble);
     }
 
-    void install(const std::vector<cluster::SlotRange>& ranges, Lock& lock) {
+    void install(cluster::Layout layout, Lock& lock) {
         // All that can run out of memory comes first, so that no change goes unannounced.
         cluster::SlotTable table = table_;
-        const std::vector<Place> left = table.replace(ranges);
+        const std::vector<Place> left = table.replace(layout, SteadyClock::now());
         std::vector<Place> masters = table.masters();
         std::stop_source for_new_masters;
+        installed_ = std::move(layout);
         const bool is_first = !std::exchange(table_, std::move(table)).is_known();
         for (const Place each : left) {
             if (auto entry = replaced_.extract(each)) entry.mapped().request_stop();
@@ -214,10 +260,13 @@ class ClusterMap {
     std::condition_variable wanted_;
     std::condition_variable answered_;
     cluster::SlotTable table_;
-    cluster::TableSearch search_;
+    cluster::TableSearch search_{
+        static_cast<std::size_t>(SteadyClock::now().time_since_epoch().count() / 1000)};
+    cluster::Layout installed_;  // the source of table_
     std::map<Place, std::stop_source> replaced_;
     std::vector<Place> announced_;  // the masters when `masters_changed_` was made
     std::stop_source masters_changed_;
+    HostNames names_;
     std::thread thread_;
 };
 

@@ -37,7 +37,7 @@ class Connector {
     /// Does not block. Throws `std::invalid_argument` if the target is unusable.
     explicit Connector(const Target& target)
         : streams_{target},
-          resolver_{target.url},
+          resolver_{target.url, target.look_up},
           url_{target.url},
           min_uptime_{checked_min_uptime(target.options)},
           is_renewed_{target.options.max_connection_age != TimeSpan{}},
@@ -51,7 +51,7 @@ class Connector {
     /// REQUIRES: `target` differs from the first one only in its hosts.
     void redirect(const Target& target) {
         streams_.redirect(target);
-        resolver_ = Resolver{target.url};
+        resolver_ = Resolver{target.url, target.look_up};
         served();
         std::string where = where_of(target.url);
         const std::lock_guard lock{where_mutex_};

@@ -5,7 +5,9 @@
 #include <sys/socket.h>
 #include <sys/un.h>
 
+#include <array>
 #include <cerrno>
+#include <cstddef>
 #include <cstdint>
 #include <cstring>
 #include <memory>
@@ -39,6 +41,21 @@ class Endpoint {
         return reinterpret_cast<const sockaddr*>(&storage_);
     }
     [[nodiscard]] socklen_t size() const noexcept { return size_; }
+
+    /// Returns the IP address as text. REQUIRES: it is no Unix socket.
+    [[nodiscard]] std::string numeric_host() const {
+        std::array<char, 128> text{};  // enough for IPv6 with a zone
+        ::getnameinfo(address(), size_, text.data(), text.size(), nullptr, 0, NI_NUMERICHOST);
+        return text.data();
+    }
+
+    /// REQUIRES: it is no Unix socket.
+    void set_port(std::uint16_t port) noexcept {
+        const in_port_t on_wire = htons(port);
+        const std::size_t offset =
+            family() == AF_INET6 ? offsetof(sockaddr_in6, sin6_port) : offsetof(sockaddr_in, sin_port);
+        std::memcpy(reinterpret_cast<char*>(&storage_) + offset, &on_wire, sizeof on_wire);
+    }
 
   private:
     sockaddr_storage storage_{};

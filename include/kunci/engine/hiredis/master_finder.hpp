@@ -9,6 +9,9 @@
 
 namespace kunci::hiredis_detail {
 
+class Connector;
+class Session;
+
 /// Tells a client where its server is, if the URL does not say that. Thread-safe.
 class MasterFinder {
   public:
@@ -23,6 +26,12 @@ class MasterFinder {
 
     /// The fault for a call that ends during `await_master()`. Empty if a master is known.
     [[nodiscard]] virtual std::optional<Fault> not_yet() const = 0;
+
+    /// Returns a `not_sent` fault if the server of a new session is not the one that was announced.
+    [[nodiscard]] virtual std::optional<Fault> check(Session& /*session*/, Connector& /*connector*/,
+                                                     const Limit& /*limit*/) {
+        return std::nullopt;
+    }
 
     /// Asks for the master soon. Call it on any sign that the master may have changed.
     virtual void look_again() noexcept = 0;

@@ -3,6 +3,7 @@
 #include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/hiredis/endpoint.hpp>
+#include <kunci/engine/hiredis/shared_look_ups.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
 #include <kunci/time.hpp>
 
@@ -75,7 +76,7 @@ class Resolver {
 
     /// Does not block. Throws `std::invalid_argument` if the path of a Unix socket is too long.
     /// `look_up` is called for host names, on a separate thread that may outlive the resolver.
-    explicit Resolver(const RedisUrl& url, NameLookUp look_up = system_look_up)
+    explicit Resolver(const RedisUrl& url, NameLookUp look_up = SharedLookUps{})
         : host_{url.host}, port_{url.port}, look_up_{std::move(look_up)} {
         if (url.is_unix_socket()) {
             fixed_.endpoints.push_back(Endpoint::unix_socket(url.socket_path));
@@ -106,10 +107,6 @@ class Resolver {
     }
 
   private:
-    static Addresses system_look_up(const std::string& host, std::uint16_t port) {
-        return get_addresses(host, port, 0);
-    }
-
     [[nodiscard]] Addresses or_last_good(Addresses failure) const {
         if (failure.error.empty()) failure.error = "name look-up: failed";
         return failure.temporary && !last_good_.endpoints.empty() ? last_good_ : failure;

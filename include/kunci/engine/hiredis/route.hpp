@@ -42,7 +42,10 @@ class Route {
                                          end_attempt};
         const std::stop_token stop = either.get_token();
         std::optional<Fault> fault = connector_.connect(session, {limit.deadline(), &stop}, wanted_by);
-        if (fault) look_again();
+        if (!fault) fault = finder_->check(*session, connector_, {limit.deadline(), &stop});
+        if (!fault) return fault;
+        session.reset();
+        look_again();
         return fault;
     }
 
@@ -64,14 +67,15 @@ class Route {
     [[nodiscard]] std::optional<Fault> find_master(const Limit& limit) {
         master_ = {};
         if (std::optional<Fault> fault = finder_->await_master(master_, limit)) return fault;
-        const std::optional<HostAndPort> address = target_.to_dial(master_.address);
-        if (!address)
+        const std::optional<Target> master = target_.reaching({master_.address});
+        if (!master)
             return Fault::not_sent(Errc::unreachable, where_of(target_.url) + unmapped(master_.address));
-        if (*address == connector_leads_to_) return std::nullopt;
+        const HostAndPort address{master->url.host, master->url.port};
+        if (address == connector_leads_to_) return std::nullopt;
         try {
             connector_leads_to_ = {};
-            connector_.redirect(target_.at(*address));
-            connector_leads_to_ = *address;
+            connector_.redirect(*master);
+            connector_leads_to_ = address;
         } catch (const std::invalid_argument& error) {
             return Fault::not_sent(Errc::misconfigured, connector_.where() + error.what());
         }

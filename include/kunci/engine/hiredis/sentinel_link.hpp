@@ -4,7 +4,9 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
-#include <kunci/engine/hiredis/connector.hpp>
+#include <kunci/detail/url_hosts.hpp>
+#include <kunci/engine/hiredis/dialer.hpp>
+#include <kunci/engine/hiredis/role_probe.hpp>
 #include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/socket_mark.hpp>
 #include <kunci/engine/hiredis/target.hpp>
@@ -19,12 +21,9 @@
 #include <atomic>
 #include <chrono>
 #include <exception>
-#include <functional>
 #include <memory>
 #include <optional>
-#include <stdexcept>
 #include <stop_token>
-#include <string>
 #include <thread>
 #include <utility>
 #include <variant>
@@ -33,31 +32,39 @@
 namespace kunci::hiredis_detail {
 
 /// Keeps asking one sentinel for the master: each second, after its events, and on request. It has its own
-/// thread, so a sentinel that hangs delays no other. Only `ask_soon()` is thread-safe.
+/// thread, so a sentinel that hangs delays no other. Thread-safe.
 class SentinelLink {
   public:
-    using OnAnswer = std::function<void(sentinel::Answer)>;
+    /// Is called on the link's thread.
+    class Owner {
+      public:
+        /// Returns true if the server that the sentinel names should be asked for its role.
+        virtual bool on_answer(const detail::Contact& sentinel, sentinel::Answer answer) = 0;
+        virtual void on_role(const detail::Contact& sentinel, sentinel::Role role) = 0;
 
-    /// Does not start yet. `on_answer` is called on the link's thread.
-    SentinelLink(Target sentinel, std::string master_name, OnAnswer on_answer)
-        : target_{std::move(sentinel)},
-          master_name_{std::move(master_name)},
-          on_answer_{std::move(on_answer)} {}
+      protected:
+        ~Owner() = default;
+    };
+
+    /// Starts the thread, and throws `std::system_error` if that fails. `target` is that of the Sentinel URL. It,
+    /// `owner` and `mark` must outlive this.
+    SentinelLink(const Target& target, detail::Contact sentinel, Owner& owner, SocketMark& mark)
+        : target_{target},
+          contact_{std::move(sentinel)},
+          owner_{owner},
+          mark_{mark},
+          thread_{detail::start_thread([this] { run(); })} {}
     SentinelLink(const SentinelLink&) = delete;
     SentinelLink& operator=(const SentinelLink&) = delete;
     ~SentinelLink() {
         const detail::os::CancellationDeferred deferred;
         request_stop();
-        if (thread_.joinable()) thread_.join();
+        thread_.join();
     }
 
-    /// Called in a forked child instead of the destructor.
-    void leave_to_parent() noexcept { mark_.close_inherited(); }
-
-    /// Starts the thread unless it is running. Throws `std::system_error` if that fails.
-    void start() {
-        if (!thread_.joinable()) thread_ = detail::start_thread([this] { run(); });
-    }
+    [[nodiscard]] const detail::Contact& contact() const noexcept { return contact_; }
+    /// Whether the destructor would return at once.
+    [[nodiscard]] bool has_ended() const noexcept { return has_ended_; }
 
     void ask_soon() noexcept {
         is_wanted_ = true;
@@ -85,6 +92,7 @@ class SentinelLink {
             }
             while (!is_due()) sleep(-1);
         }
+        has_ended_ = true;
     }
 
     /// Uses one connection until it fails.
@@ -92,32 +100,29 @@ class SentinelLink {
         const std::stop_token stop = stop_.get_token();
         note_asking();
         std::unique_ptr<Session> session;
-        if (auto trouble = connect(session, {asked_at_ + timeout, &stop}))
-            return on_answer_(*std::move(trouble));
+        if (auto trouble = connect(session, {asked_at_ + timeout, &stop})) {
+            owner_.on_answer(contact_, *std::move(trouble));
+            return;
+        }
         mark_.set(session->fd());
         const HeldMark marked{&mark_};
-        sentinel::SentinelQuery query{master_name_};
+        sentinel::SentinelQuery query{target_.url.master_name};
+        RoleProbe probe{target_};
         do {
             note_asking();
-            sentinel::Answer answer = ask(*session, query, {asked_at_ + timeout, &stop});
-            const bool has_failed = std::holds_alternative<sentinel::Trouble>(answer);
-            on_answer_(std::move(answer));
-            if (has_failed) return;
+            const sentinel::Answer answer = ask(*session, query, {asked_at_ + timeout, &stop});
+            const bool wants_role = owner_.on_answer(contact_, answer);
+            const auto* report = std::get_if<sentinel::Report>(&answer);
+            if (report == nullptr) return;
+            if (wants_role) owner_.on_role(contact_, probe.role_of(report->master, stop));
         } while (listen(*session, query));
         is_wanted_ = true;  // an event may be lost with the connection
     }
 
     [[nodiscard]] std::optional<sentinel::Trouble> connect(std::unique_ptr<Session>& session,
                                                            const Limit& limit) {
-        try {
-            if (!connector_) connector_.emplace(target_);  // only now: loading certificates takes time
-        } catch (const std::invalid_argument& error) {
-            return sentinel::Trouble{Errc::misconfigured, error.what()};
-        }
-        const std::optional<Fault> fault = connector_->connect(session, limit, limit.deadline());
-        if (!fault) return std::nullopt;
-        return fault->code == Errc::password_required ? sentinel::missing_password()
-                                                      : connector_->trouble_of(*fault);
+        std::optional<sentinel::Trouble> trouble = dialer_.connect(contact_, session, limit);
+        return trouble && trouble->code == Errc::password_required ? sentinel::missing_password() : trouble;
     }
 
     [[nodiscard]] sentinel::Answer ask(Session& session, sentinel::SentinelQuery& query, const Limit& limit) {
@@ -129,13 +134,13 @@ class SentinelLink {
             for (const Reply& each : replies) query.take(each);
             if (const sentinel::Answer* answer = query.answer()) return *answer;
             if (!ending && limit.has_passed(SteadyClock::now())) ending = {"no answer", Errc::no_answer};
-            if (ending) return connector_->trouble_of(session, *ending, limit);
+            if (ending) return dialer_.connector().trouble_of(session, *ending, limit);
         }
     }
 
     /// Waits until the next question is due. Returns false if the connection has ended, or must end.
     [[nodiscard]] bool listen(Session& session, sentinel::SentinelQuery& query) {
-        while (!query.has_event() && !is_due()) {
+        while (!query.has_news() && !is_due()) {
             sleep(session.fd());
             std::vector<Reply> replies;
             if (session.receive(replies)) return false;
@@ -168,16 +173,17 @@ class SentinelLink {
         waker_.clear();
     }
 
-    const Target target_;
-    const std::string master_name_;
-    const OnAnswer on_answer_;
-    std::optional<Connector> connector_;  // owned by the thread, as is asked_at_
+    const Target& target_;
+    const detail::Contact contact_;
+    Owner& owner_;
+    SocketMark& mark_;
+    Dialer dialer_{target_.of_sentinels()};  // owned by the thread, as is asked_at_
     TimePoint asked_at_;
     std::atomic<bool> is_wanted_{false};
+    std::atomic<bool> has_ended_{false};
     Waker waker_;
-    SocketMark mark_;
     std::stop_source stop_;
-    std::thread thread_;
+    std::thread thread_;  // declared last: it uses the rest
 };
 
 }  // namespace kunci::hiredis_detail

@@ -1,84 +1,104 @@
 #pragma once
 
 #include <kunci/connection/command.hpp>
-#include <kunci/connection/host_and_port.hpp>
-#include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/url_hosts.hpp>
 #include <kunci/engine/cluster/table_answer.hpp>
 #include <kunci/engine/hiredis/connector.hpp>
+#include <kunci/engine/hiredis/dialer.hpp>
 #include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/socket_mark.hpp>
 #include <kunci/engine/hiredis/target.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
-#include <kunci/errc.hpp>
 
 #include <poll.h>
 
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <list>
 #include <memory>
 #include <optional>
-#include <stdexcept>
+#include <string_view>
+#include <utility>
 #include <variant>
 #include <vector>
 
 namespace kunci::hiredis_detail {
 
-/// Asks a node of a cluster for the table of slots. The connection stays open until another node is asked. Not
-/// thread-safe.
+/// Sends CLUSTER SLOTS on a session that `connector` has made. `asked_host`: see `announced_address`.
+[[nodiscard]] inline cluster::Answer ask_for_table(Session& session, Connector& connector,
+                                                   std::string_view asked_host, const Limit& limit) {
+    // Read even if sending fails: a server that refuses a connection says why before it closes.
+    static_cast<void>(session.send(Command{"CLUSTER"}.add("SLOTS").wire(), limit));
+    std::vector<Reply> replies;
+    const std::optional<Ending> ending = session.receive(replies, limit);
+    if (!replies.empty()) return cluster::answer_in(replies.front(), asked_host);
+    return connector.trouble_of(session, *ending, limit);
+}
+
+/// Asks the nodes of a cluster for the table of slots. The connections to the last two stay open. Not thread-safe.
 class TableLink {
   public:
-    explicit TableLink(const Target& cluster)
-        : target_{cluster.for_asking().placeholder()}, connector_{target_} {}
+    explicit TableLink(const Target& cluster) : target_{cluster.for_asking()} {}
 
     /// Called in a forked child instead of the destructor.
-    void leave_to_parent() noexcept { mark_.close_inherited(); }
+    void leave_to_parent() noexcept {
+        for (Open& each : open_) each.mark.close_inherited();
+    }
 
-    [[nodiscard]] cluster::Answer ask(const HostAndPort& node, const Limit& limit) {
+    [[nodiscard]] cluster::Answer ask(const detail::Contact& node, const Limit& limit) {
+        if (open_[last_].node != node) last_ = 1 - last_;
+        Open& open = open_[last_];
         // A session that has input was closed by the server.
-        if (session_ && (node != node_ || is_ready(session_->fd(), POLLIN))) close();
-        if (!session_) {
-            if (std::optional<cluster::Trouble> trouble = connect(node, limit)) return *trouble;
+        if (open.session && (open.node != node || is_ready(open.session->fd(), POLLIN))) open.close();
+        Dialer& dialer = dialer_for(node);
+        if (!open.session) {
+            open.node = node;
+            if (std::optional<cluster::Trouble> trouble = dialer.connect(node, open.session, limit)) {
+                last_ = 1 - last_;  // the next node takes this place, and not that of a working session
+                return *trouble;
+            }
+            open.mark.set(open.session->fd());
         }
-        cluster::Answer answer = exchange(limit);
-        if (std::holds_alternative<cluster::Trouble>(answer)) close();
+        cluster::Answer answer = ask_for_table(*open.session, dialer.connector(), node.name(), limit);
+        if (std::holds_alternative<cluster::Trouble>(answer)) open.close();
         return answer;
     }
 
     void close() noexcept {
-        mark_.clear();
-        session_.reset();
+        for (Open& each : open_) each.close();
     }
 
   private:
-    [[nodiscard]] std::optional<cluster::Trouble> connect(const HostAndPort& node, const Limit& limit) {
-        try {
-            if (node != node_) {
-                node_ = {};
-                connector_.redirect(target_.at(node));
-                node_ = node;
-            }
-        } catch (const std::invalid_argument& error) {
-            return cluster::Trouble{Errc::misconfigured, error.what()};
+    struct Open {
+        void close() noexcept {
+            mark.clear();
+            session.reset();
         }
-        if (const std::optional<Fault> fault = connector_.connect(session_, limit, limit.deadline()))
-            return connector_.trouble_of(*fault);
-        mark_.set(session_->fd());
-        return std::nullopt;
-    }
 
-    [[nodiscard]] cluster::Answer exchange(const Limit& limit) {
-        // Read even if sending fails: a server that refuses a connection says why before it closes.
-        static_cast<void>(session_->send(Command{"CLUSTER"}.add("SLOTS").wire(), limit));
-        std::vector<Reply> replies;
-        const std::optional<Ending> ending = session_->receive(replies, limit);
-        if (!replies.empty()) return cluster::answer_in(replies.front(), node_.host);
-        return connector_.trouble_of(*session_, *ending, limit);
+        detail::Contact node;
+        std::unique_ptr<Session> session;
+        SocketMark mark;
+    };
+
+    /// A node keeps its dialer, and so a look-up that was too slow for the last question.
+    [[nodiscard]] Dialer& dialer_for(const detail::Contact& node) {
+        constexpr std::size_t most = 32;
+        const auto found = std::ranges::find(dialers_, node, &std::pair<detail::Contact, Dialer>::first);
+        if (found != dialers_.end()) {
+            dialers_.splice(dialers_.begin(), dialers_, found);
+        } else {
+            dialers_.emplace_front(node, target_);
+        }
+        if (dialers_.size() > most) dialers_.pop_back();
+        return dialers_.front().second;
     }
 
     const Target target_;
-    Connector connector_;
-    HostAndPort node_;  // where the connector leads
-    std::unique_ptr<Session> session_;
-    SocketMark mark_;
+    std::list<std::pair<detail::Contact, Dialer>> dialers_;  // the last one used comes first
+    std::array<Open, 2> open_;
+    std::size_t last_ = 0;  // the index of the one that was used last
 };
 
 }  // namespace kunci::hiredis_detail

@@ -4,6 +4,8 @@
 #include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/detail/os/cancellation.hpp>
+#include <kunci/detail/url_hosts.hpp>
+#include <kunci/engine/hiredis/shared_look_ups.hpp>
 #include <kunci/engine/hiredis/tls_files.hpp>
 #include <kunci/engine/hiredis/tls_mode.hpp>
 
@@ -30,7 +32,7 @@ namespace kunci::hiredis_detail {
     return "redis at " + url.address() + ": ";
 }
 
-/// Why a server was not dialled, if `Target::to_dial` has returned nothing.
+/// Why a server was not dialled, if `Target::reaching` has returned nothing.
 [[nodiscard]] inline std::string unmapped(const HostAndPort& announced) {
     return "map_address has thrown for " + announced.text();
 }
@@ -70,10 +72,11 @@ struct Target {
         }
     }
 
-    /// Returns a target that loads the certificates anew. A forked child may find the parent's mutex locked.
+    /// Returns a target that shares nothing with this one. A forked child may find the parent's mutexes locked.
     [[nodiscard]] Target for_this_process() const {
         Target one = *this;
         if (url.tls) one.loaded_tls = std::make_shared<LoadedTls>();
+        one.look_up = {};
         return one;
     }
 
@@ -85,12 +88,18 @@ struct Target {
         return one;
     }
 
-    /// Returns the address to dial for one that a server has announced. Returns nothing if `map_address` throws.
-    [[nodiscard]] std::optional<HostAndPort> to_dial(const HostAndPort& announced) const {
-        if (!options.map_address) return announced;
+    /// Returns the target for an address of the URL, or for one that a server has announced. Returns nothing if
+    /// `map_address` throws.
+    [[nodiscard]] std::optional<Target> reaching(const detail::Contact& server) const {
+        if (server.is_listed()) {
+            Target one = at(server.address);
+            if (options.tls_server_name.empty()) one.options.tls_server_name = server.listed_as;
+            return one;
+        }
+        if (!options.map_address) return at(server.address);
         const detail::os::CancellationDeferred deferred;
         try {
-            return options.map_address(announced);
+            return at(options.map_address(server.address));
         } catch (...) {
             return std::nullopt;
         }
@@ -111,9 +120,9 @@ struct Target {
         return one;
     }
 
-    /// Returns the target for one of the sentinels. It shares only the TLS settings with the master.
-    [[nodiscard]] Target of_sentinel(const HostAndPort& sentinel) const {
-        Target one = for_asking().at(sentinel);
+    /// Returns the target for the sentinels. It shares only the TLS settings with the master.
+    [[nodiscard]] Target of_sentinels() const {
+        Target one = for_asking();
         one.url.master_name.clear();
         one.url.database = 0;
         one.url.tls = url.tls && !options.sentinel_without_tls;
@@ -127,6 +136,7 @@ struct Target {
     HiredisOptions options;
     TlsFiles tls_files;
     std::shared_ptr<LoadedTls> loaded_tls;  ///< Shared by all copies. Null without TLS.
+    SharedLookUps look_up;
     /// If true, a `Connector` must be redirected before it connects. Only then does it load certificates, which
     /// takes too long for a thread that must not block.
     bool is_placeholder = false;

@@ -5,20 +5,38 @@
 #include <kunci/errc.hpp>
 
 #include <cstdint>
+#include <optional>
+#include <string>
 #include <variant>
+#include <vector>
 
 namespace kunci::sentinel {
 
-/// Which server one sentinel takes for the master.
+/// Another sentinel of the same master.
+struct Peer {
+    HostAndPort address = {};
+    std::string id = {};
+    bool is_down = false;
+};
+
+/// Which server one sentinel takes for the master. The members after `epoch` are empty if it does not tell them.
 struct Report {
     HostAndPort master = {};
-    std::uint64_t epoch = 0;  ///< Its `config-epoch`, which grows with each failover.
+    /// Its `config-epoch`, which grows with each failover. A service that only imitates Sentinel has none.
+    std::optional<std::uint64_t> epoch = std::nullopt;
+    std::string id = {};                     ///< Of the sentinel.
+    HostAndPort former = {};                 ///< The master that it has named before this one.
+    std::vector<HostAndPort> replicas = {};  ///< Also those that are down, such as former masters.
+    std::vector<Peer> peers = {};
 };
 
 using kunci::detail::Trouble;
 
 /// What came of asking one sentinel.
 using Answer = std::variant<Report, Trouble>;
+
+/// What the server that a sentinel names has said of itself.
+enum class Role { not_asked, master, replica, silent };
 
 /// The answer of a sentinel that has replied NOAUTH.
 [[nodiscard]] inline Trouble missing_password() {

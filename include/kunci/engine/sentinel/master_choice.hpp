@@ -2,166 +2,192 @@
 
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/engine/sentinel/answer.hpp>
+#include <kunci/engine/sentinel/master_vote.hpp>
+#include <kunci/engine/sentinel/sentinel_roster.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
+#include <iterator>
 #include <optional>
-#include <string>
 #include <utility>
-#include <variant>
 #include <vector>
 
 namespace kunci::sentinel {
 
-/// Decides which server is the master, by what each sentinel has said and when. It uses no clock, thread or
-/// socket. Not thread-safe.
+/// Decides which server is the master, by the vote of the sentinels and by what they have said before. It uses no
+/// clock, thread or socket. Not thread-safe.
 ///
-/// - The first choice waits for a majority, because the fastest sentinel may lag behind.
-/// - A greater epoch wins at once, whichever sentinel reports it.
-/// - A master is never forgotten. If no sentinel answers, it stays the master.
-/// - Epochs start again at 0 when the sentinels are set up anew. So a majority can also lead to a smaller one,
-///   once no sentinel names the old master any more.
+/// - The first choice waits for a majority, because the fastest sentinel may lag behind, or be foreign.
+/// - A failover is followed at once. One sentinel is enough for that, if it names a known replica.
+/// - Any other change needs a majority of at least two, unless the URL has only one host. Without a greater
+///   epoch, that majority must last for `patience`.
+/// - While no sentinel answers, the master stays.
+/// - While they disagree, the master stays only if it has won the last vote that had a result.
 class MasterChoice {
   public:
     /// How long the first choice waits for a majority, from the first report on.
     static constexpr Duration grace = std::chrono::milliseconds{250};
-    /// How long no sentinel must have named the master before a smaller epoch replaces it. Sentinels tell each
-    /// other every 2 s, so one that only lags behind has caught up by then.
+    /// Sentinels tell each other every 2 s, so those that only lag behind have caught up by then.
     static constexpr Duration patience = std::chrono::seconds{5};
 
-    explicit MasterChoice(const std::vector<HostAndPort>& sentinels) {
-        for (const HostAndPort& each : sentinels) sentinels_.push_back({each.text()});
-    }
-
-    /// Null until the first choice.
+    /// Null until the first choice, and while the sentinels disagree.
     [[nodiscard]] const HostAndPort* master() const { return chosen_ ? &chosen_->master : nullptr; }
+    [[nodiscard]] const SentinelRoster& roster() const { return roster_; }
 
-    /// Records the latest answer of a sentinel. Returns true if another server has replaced the master.
-    [[nodiscard]] bool note(std::size_t sentinel, Answer answer, TimePoint now) {
-        sentinels_[sentinel].answer = std::move(answer);
-        sentinels_[sentinel].answered_at = now;
-        const Report* report = sentinels_[sentinel].report();
-        if (!chosen_) {
-            if (report != nullptr) choose_by_ = (std::min)(choose_by_, saturating_add(now, grace));
-            on_time(now);
-            return false;
-        }
-        if (report != nullptr && report->master == chosen_->master) named_at_ = now;
-        const Report* best = newest();
-        if (best == nullptr || !outranks_choice(*best)) return false;
-        const bool is_another = best->master != chosen_->master;
-        choose(*best, now);
-        return is_another;
+    void note_hosts(UrlHosts hosts) { roster_.note_hosts(std::move(hosts)); }
+
+    /// Records the latest answer of a sentinel. Call `decide` next.
+    void note(const Contact& sentinel, Answer answer, TimePoint now) {
+        roster_.note(sentinel, std::move(answer), now);
+        const SentinelRoster::Member* member = roster_.find(sentinel);
+        has_heard_learned_ |= member != nullptr && !sentinel.is_listed() && member->report() != nullptr;
     }
 
-    /// Makes the first choice if it is due.
-    void on_time(TimePoint now) {
-        if (chosen_) return;
-        const Report* best = newest();
-        if (best == nullptr) {
-            choose_by_ = (TimePoint::max)();
-        } else if (now >= choose_by_ ||
-                   is_majority(count([](const Sentinel& each) { return each.report(); })) ||
-                   count([](const Sentinel& each) { return !each.answer; }) == 0) {
-            choose(*best, now);
-        }
-    }
-    /// When to call `on_time`.
-    [[nodiscard]] TimePoint wake_at() const { return chosen_ ? (TimePoint::max)() : choose_by_; }
+    /// Records what the server that `sentinel` names has said. Call `decide` next.
+    void note_role(const Contact& sentinel, Role role) { roster_.note_role(sentinel, role); }
 
-    /// Returns why there is no master, or nothing if an answer may still come. Only answers from `since` on
-    /// count. An error of the setup needs half of the sentinels: a single one may just have been restarted.
-    [[nodiscard]] std::optional<Errc> failure(TimePoint since) const {
-        if (chosen_ || newest() != nullptr) return std::nullopt;
-        const auto code_of = [since](const Sentinel& each) {
-            const Trouble* trouble = each.answered_at >= since ? each.trouble() : nullptr;
-            return trouble != nullptr ? std::optional{trouble->code} : std::nullopt;
-        };
-        for (const Sentinel& one : sentinels_) {
-            const std::optional<Errc> code = code_of(one);
-            if (!code || (group_of(*code) != Errc::misconfigured && group_of(*code) != Errc::not_permitted))
-                continue;
-            const std::size_t same = count([&](const Sentinel& each) { return code_of(each) == code; });
-            if (2 * same >= sentinels_.size()) return code;
-        }
-        return count(code_of) == sentinels_.size() ? std::optional{Errc::unreachable} : std::nullopt;
+    /// Returns true if the master was replaced, or has been given up.
+    [[nodiscard]] bool decide(TimePoint now) {
+        if (is_unanimous(roster_.voices(now))) roster_.forget_roles();
+        const std::vector<Voice> voices = roster_.voices(now);
+        const std::optional<HostAndPort> before = chosen_ ? std::optional{chosen_->master} : std::nullopt;
+        chosen_ ? reconsider(voices, now) : choose_first(voices, now);
+        return before && (!chosen_ || chosen_->master != *before);
     }
 
-    /// Returns what each sentinel has said last, for messages.
-    [[nodiscard]] std::string answers() const {
-        std::string text;
-        for (const Sentinel& each : sentinels_) {
-            text += (text.empty() ? "sentinel " : "; sentinel ") + each.address + ": ";
-            if (const Report* report = each.report()) {
-                text += "it names " + report->master.text();
-            } else {
-                text += each.answer ? each.trouble()->why : "no answer yet";
-            }
+    /// Keeps what the sentinels of the master know, for the time when they are gone. Call it after `decide`.
+    void remember(TimePoint now) {
+        if (!chosen_) return;
+        Report known{chosen_->master, chosen_->epoch};
+        std::vector<Peer> to_ask;
+        bool is_named = false;
+        for (const Voice& voice : roster_.voices(now)) {
+            const Report& each = *voice.report;
+            if (each.master != known.master) continue;
+            is_named = true;
+            known.epoch = (std::max)(known.epoch, each.epoch);
+            known.replicas.insert(known.replicas.end(), each.replicas.begin(), each.replicas.end());
+            known.peers.insert(known.peers.end(), each.peers.begin(), each.peers.end());
+            if (!each.id.empty()) known.peers.push_back({.id = each.id});
+            // Without IDs, a foreign sentinel at the address of a dead one would pass for it.
+            std::ranges::copy_if(each.peers, std::back_inserter(to_ask),
+                                 [&](const Peer& peer) { return !peer.is_down || !each.id.empty(); });
         }
-        return text;
+        if (!is_named) return;
+        chosen_ = std::move(known);
+        roster_.learn(chosen_->master, to_ask);
+    }
+
+    /// When to call `decide` even without an answer.
+    [[nodiscard]] TimePoint wake_at() const {
+        return chosen_ || is_overdue_ ? (TimePoint::max)() : choose_by_;
+    }
+
+    /// Whether the vote may depend on what the server that `sentinel` names says of itself.
+    [[nodiscard]] bool wants_role(const Contact& sentinel, TimePoint now) const {
+        const SentinelRoster::Member* member = roster_.find(sentinel);
+        const std::vector<Voice> voices = roster_.voices(now);
+        if (member == nullptr || member->report() == nullptr || is_unanimous(voices)) return false;
+        const HostAndPort& named = member->report()->master;
+        const Winner winner = count_votes(voices);
+        if (winner.report == nullptr || !Voice{.role = member->role}.may_name_master()) return true;
+        return named == winner.report->master && std::ranges::any_of(voices, [&](const Voice& each) {
+                   return each.report->master != named && has_replica(*each.report, named);
+               });
+    }
+
+    /// Returns why there is no master, or nothing if an answer may still come. See `SentinelRoster::failure`.
+    [[nodiscard]] std::optional<Errc> failure(TimePoint since, TimePoint now) const {
+        if (chosen_) return std::nullopt;
+        const std::vector<Voice> voices = roster_.voices(now);
+        if (voices.empty()) return roster_.failure(since);
+        const bool is_complete = (is_overdue_ || roster_.pending() == 0) &&
+                                 std::ranges::find(voices, Role::not_asked, &Voice::role) == voices.end();
+        return is_complete ? std::optional{Errc::witnesses_disagree} : std::nullopt;
     }
 
   private:
-    struct Sentinel {
-        [[nodiscard]] const Report* report() const {
-            return answer ? std::get_if<Report>(&*answer) : nullptr;
-        }
-        [[nodiscard]] const Trouble* trouble() const {
-            return answer ? std::get_if<Trouble>(&*answer) : nullptr;
-        }
+    enum class Standing { provisional, confirmed, outvoted };
 
-        std::string address;
-        std::optional<Answer> answer = std::nullopt;
-        TimePoint answered_at = (TimePoint::min)();
-    };
-
-    template <typename Predicate>
-    [[nodiscard]] std::size_t count(Predicate matches) const {
-        std::size_t found = 0;
-        for (const Sentinel& each : sentinels_) found += matches(each) ? 1U : 0U;
-        return found;
-    }
-    [[nodiscard]] bool is_majority(std::size_t votes) const { return 2 * votes > sentinels_.size(); }
-    [[nodiscard]] std::size_t votes_for(const HostAndPort& master,
-                                        TimePoint since = (TimePoint::min)()) const {
-        return count([&](const Sentinel& each) {
-            return each.answered_at >= since && each.report() && each.report()->master == master;
-        });
+    [[nodiscard]] static bool is_unanimous(const std::vector<Voice>& voices) {
+        return std::ranges::all_of(
+            voices, [&](const Voice& each) { return each.report->master == voices.front().report->master; });
     }
 
-    /// Returns the report with the greatest epoch, and among those the one with the most votes. Null if there is
-    /// none.
-    [[nodiscard]] const Report* newest() const {
-        const auto rank = [this](const Report& report) {
-            return std::pair{report.epoch, votes_for(report.master)};
+    /// Whether the result rests on more than one sentinel, or the URL offers no more.
+    [[nodiscard]] bool is_firm(const Winner& winner) const {
+        return winner.report != nullptr && (winner.votes >= 2 || roster_.hosts().count == 1);
+    }
+
+    void choose_first(const std::vector<Voice>& voices, TimePoint now) {
+        choose_by_ = voices.empty() ? (TimePoint::max)() : (std::min)(choose_by_, saturating_add(now, grace));
+        is_overdue_ = now >= choose_by_;
+        const Winner winner = count_votes(voices);
+        if (winner.report == nullptr) return;
+        const std::size_t pending = roster_.pending();
+        if (!is_overdue_ && 2 * winner.votes <= winner.voters + pending) return;
+        const bool is_confirmed = winner.votes >= 2 || (is_firm(winner) && pending == 0);
+        choose(*winner.report, is_confirmed ? Standing::confirmed : Standing::provisional);
+    }
+
+    void reconsider(const std::vector<Voice>& voices, TimePoint now) {
+        const Winner winner = count_votes(voices);
+        if (is_firm(winner) && winner.report->master != chosen_->master) {
+            if (!outvoted_since_) outvoted_since_ = now;
+            if (now - *outvoted_since_ >= patience || needs_no_patience(winner, voices))
+                return choose(*winner.report, Standing::confirmed);
+            standing_ = Standing::outvoted;
+            return;
+        }
+        outvoted_since_.reset();
+        if (is_firm(winner)) {
+            if (winner.votes >= 2 || roster_.pending() == 0) standing_ = Standing::confirmed;
+            chosen_->epoch = winner.report->epoch;  // it falls when the sentinels are set up anew
+        } else if (const Report* successor = successor_among(voices)) {
+            choose(*successor, standing_);
+        } else if (winner.report == nullptr && !voices.empty() && standing_ != Standing::confirmed) {
+            chosen_.reset();
+            choose_by_ = now;
+            is_overdue_ = true;
+        }
+    }
+
+    [[nodiscard]] bool needs_no_patience(const Winner& winner, const std::vector<Voice>& voices) const {
+        const Report& report = *winner.report;
+        const auto shows_replica = [this](const Voice& each) {
+            return each.report->master == chosen_->master && each.role == Role::replica;
         };
+        if (standing_ == Standing::provisional || !report.epoch || std::ranges::any_of(voices, shows_replica))
+            return true;
+        return report.epoch > chosen_->epoch &&
+               (winner.votes >= 2 || !has_heard_learned_ || succeeds(report, *chosen_));
+    }
+
+    [[nodiscard]] const Report* successor_among(const std::vector<Voice>& voices) const {
         const Report* best = nullptr;
-        for (const Sentinel& each : sentinels_) {
-            const Report* report = each.report();
-            if (report != nullptr && (best == nullptr || rank(*report) > rank(*best))) best = report;
+        for (const Voice& each : voices) {
+            if (!each.may_name_master() || !succeeds(*each.report, *chosen_)) continue;
+            if (best == nullptr || each.report->epoch > best->epoch) best = each.report;
         }
         return best;
     }
 
-    [[nodiscard]] bool outranks_choice(const Report& best) const {
-        if (best.epoch > chosen_->epoch) return true;
-        if (best.master == chosen_->master) return is_majority(votes_for(best.master));
-        // Only fresh reports count. After a pause of this process, old ones would lead back to an old master.
-        return is_majority(votes_for(best.master, saturating_add(named_at_, patience)));
-    }
-
-    void choose(const Report& report, TimePoint now) {
+    void choose(const Report& report, Standing standing) {
         chosen_ = Report{report};  // copied first, so that running out of memory changes nothing
-        named_at_ = now;
+        standing_ = standing;
+        outvoted_since_.reset();
     }
 
-    std::vector<Sentinel> sentinels_;
-    std::optional<Report> chosen_;
-    TimePoint named_at_;  // when a sentinel last named the chosen master
+    SentinelRoster roster_;
+    std::optional<Report> chosen_;  // with the replicas and peers of all sentinels that name it
+    Standing standing_ = Standing::provisional;
+    std::optional<TimePoint> outvoted_since_;
     TimePoint choose_by_ = (TimePoint::max)();
+    bool is_overdue_ = false;  // choose_by_ has passed
+    bool has_heard_learned_ = false;
 };
 
 }  // namespace kunci::sentinel
