@@ -47,6 +47,7 @@ set(unit_tests
     slot_table_test.cpp
     small_bytes_test.cpp
     subscription_plan_test.cpp
+    table_search_test.cpp
     tenure_test.cpp
     time_test.cpp
     timers_test.cpp
@@ -54,7 +55,9 @@ set(unit_tests
     verdict_test.cpp
     wait_report_test.cpp
     wait_test.cpp
-    waiting_line_test.cpp)
+    waiting_line_test.cpp
+    wrong_node_test.cpp
+    wrong_sentinel_test.cpp)
 
 # Those that start threads.
 set(threaded_unit_tests
@@ -94,6 +97,7 @@ set(integration_tests
     fault_bench_test.cpp
     fenced_store_test.cpp
     hiredis_connection_test.cpp
+    host_names_test.cpp
     lock_test.cpp
     lone_master_test.cpp
     pem_files_test.cpp
@@ -108,6 +112,7 @@ set(integration_tests
 set(faults_tests
     burst_test.cpp
     cluster_test.cpp
+    cluster_witnesses_test.cpp
     crowds_test.cpp
     durations_test.cpp
     errors_test.cpp
@@ -128,6 +133,7 @@ set(faults_tests
     redundancy_test.cpp
     refreshing_test.cpp
     scripts_test.cpp
+    sentinel_witnesses_test.cpp
     server_conditions_test.cpp
     sessions_test.cpp
     shared_connection_test.cpp

@@ -18,8 +18,8 @@ using namespace std::chrono_literals;
 
 constexpr auto step = 25ms;
 const Bound soon = 500ms + slack;
-/// A client that sends nothing fetches the table every five seconds.
-const Bound next_table = 5s + 500ms + slack;
+/// A client that sends nothing learns of a failover within a second.
+const Bound next_table = 1s + slack;
 
 /// A held lock with a waiter in its queue. The waiter polls so seldom that only a message wakes it in time.
 class Queued {
@@ -159,7 +159,7 @@ TEST(ClusterFaults, hung_master_delays_no_other_and_is_left_when_its_replica_tak
     // A hung master gives a sign of trouble only once in each operation timeout.
     expect_waited_through(load.finish(change), 1s + 500ms + slack);
     EXPECT_TRUE(stuck.get());
-    EXPECT_LE(now() - change.at, next_table);
+    EXPECT_LE(now() - change.at, 1s + 500ms + slack);
     expect_told(cluster, idle);
     old.resume();
 }

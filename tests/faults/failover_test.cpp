@@ -201,6 +201,7 @@ TEST_F(Failover, needs_no_sentinel_while_the_master_lives_and_is_followed_when_t
 TEST_F(Failover, whose_event_was_missed_is_found_by_asking) {
     group_.fail_over_only_by_hand();
     Relay relay{port_of(0)};
+    group_.sentinel(0).command({"ACL", "SETUSER", "default", "-sentinel|sentinels"});
     const std::string url = SentinelGroup::url_of({relay.port()});
     const IdleHolder idle{group_, url};
     auto locks = client(url);

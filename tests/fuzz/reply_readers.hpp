@@ -105,7 +105,7 @@ class ClusterReader {
     void take(const Reply& reply) {
         if (const auto redirect = cluster::parse_redirect(reply.text(), "asked")) follow(*redirect);
         const cluster::Answer answer = cluster::answer_in(reply, "asked");
-        if (const auto* ranges = std::get_if<std::vector<cluster::SlotRange>>(&answer)) replace(*ranges);
+        if (const auto* layout = std::get_if<cluster::Layout>(&answer)) replace(*layout);
     }
 
   private:
@@ -116,25 +116,26 @@ class ClusterReader {
         if (!table_) return;
         const cluster::Place place = table_->place_for(redirect.node);
         if (redirect.is_once || place == cluster::nowhere) return;
-        table_->note_moved(redirect.slot, place);
+        table_->note_moved(redirect.slot, place, TimePoint{});
         check_owner(*table_, redirect.slot, redirect.node);
     }
 
-    void replace(const std::vector<cluster::SlotRange>& ranges) {
+    void replace(const cluster::Layout& layout) {
         slots_known.note();
-        require(!ranges.empty(), "a table is never empty");
-        for (const cluster::SlotRange& each : ranges) {
-            require(each.first <= each.last && each.last < detail::hash_slots,
-                    "a range has slots that exist");
-            check_address(each.master);
-            std::ranges::for_each(each.replicas, check_address);
+        require(!layout.spans.empty(), "a table is never empty");
+        for (const auto& [key, each] : layout.members) {
+            if (each.node.has_address()) check_address(each.node.address);
         }
         if (!table_) table_.emplace();
-        static_cast<void>(table_->replace(ranges));
-        check_owner(*table_, ranges.back().first, ranges.back().master);
-        check_owner(*table_, ranges.back().last, ranges.back().master);
+        static_cast<void>(table_->replace(layout, (TimePoint::max)()));
+        for (const cluster::Layout::Span& each : layout.spans) {
+            require(each.first <= each.last && each.last < detail::hash_slots,
+                    "a range has slots that exist");
+            const cluster::Node& master = layout.find(each.master)->node;
+            if (master.has_address()) check_owner(*table_, each.last, master.address);
+        }
         require(table_->master_at(table_->place_of(0)) != nullptr, "a slot without an owner has a route");
-        require(table_->masters().size() <= ranges.size(), "masters that have left are forgotten");
+        require(table_->masters().size() <= layout.spans.size(), "masters that have left are forgotten");
     }
 
     std::optional<cluster::SlotTable> table_;  // made late, because it is large
@@ -152,6 +153,8 @@ inline void check_sentinel(const std::vector<Reply>& replies) {
         if (report == nullptr) return;
         master_named.note();
         check_address(report->master);
+        std::ranges::for_each(report->replicas, check_address);
+        for (const sentinel::Peer& peer : report->peers) check_address(peer.address);
         static_cast<void>(query.ask());
     }
 }

@@ -7,6 +7,7 @@
 #include "support/relay.hpp"
 #include "support/reserved_port.hpp"
 #include "support/scripted_server.hpp"
+#include "support/sentinel_group.hpp"
 #include "support/slack.hpp"
 
 #include <gtest/gtest.h>
@@ -106,6 +107,25 @@ TEST_F(Tls, carries_any_bytes_both_ways_for_a_user_with_a_password) {
     raw.command({"SELECT", "2"});
     EXPECT_EQ(raw.command({"EXISTS", "k"}), Reply::integer(1));
     EXPECT_EQ(tcp_clients(server), 1);
+}
+
+TEST_F(Tls, can_be_for_the_master_alone_and_not_for_its_sentinel) {
+    const RedisServer master{showing("server")};
+    const Sentinel sentinel{"sentinel monitor m 127.0.0.1 " + std::to_string(port_) + " 2"};
+    HiredisOptions options = trusting("authority");
+    options.sentinel_without_tls = true;
+    HiredisConnection connection{"rediss+sentinel://" + sentinel.address() + "/m", options};
+    EXPECT_EQ(text(run(connection, {"PING"})), "PONG");
+    EXPECT_TRUE(contains(refusal(url(), options), "redis+sentinel://"));
+}
+
+TEST_F(Tls, checks_the_name_in_a_cluster_url_though_its_addresses_are_dialled) {
+    issue("named", {.names = "DNS:localhost"});
+    const RedisServer server{showing("named")};
+    HiredisConnection connection{"rediss+cluster://localhost:" + std::to_string(port_),
+                                 trusting("authority")};
+    const Outcome outcome = run(connection, {"PING"});
+    EXPECT_TRUE(contains(text(outcome), "cluster support disabled")) << text(outcome);
 }
 
 // ---- who the server is ------------------------------------------------------------------------------------

@@ -19,7 +19,7 @@ namespace kunci::test {
 namespace {
 
 Reply announced(Reply host, std::int64_t port) {
-    return Reply::array({std::move(host), Reply::integer(port), Reply::string("id")});
+    return Reply::array({std::move(host), Reply::integer(port), Reply::string("id" + std::to_string(port))});
 }
 
 Reply slots_at(std::int64_t first, std::int64_t last, std::vector<Reply> nodes) {
@@ -65,11 +65,11 @@ TEST(SlotRanges, have_the_asked_host_where_none_is_announced) {
                                       slots_at(10, 16383, {announced(Reply::string("b"), 3)})});
     const auto ranges = cluster::parse_slots(reply, "asked").value();
     ASSERT_EQ(ranges.size(), 2U);
-    EXPECT_EQ(ranges[0].master, (HostAndPort{"asked", 1}));
-    EXPECT_EQ(ranges[0].replicas, (std::vector<HostAndPort>{{"asked", 2}}));
+    EXPECT_EQ(ranges[0].master.address, (HostAndPort{"asked", 1}));
+    EXPECT_EQ(ranges[0].replicas, (std::vector<cluster::Node>{{{"asked", 2}, "id2"}, {{}, "id0"}}));
     EXPECT_EQ(ranges[1].first, 10);
     EXPECT_EQ(ranges[1].last, 16383);
-    EXPECT_EQ(ranges[1].master, (HostAndPort{"b", 3}));
+    EXPECT_EQ(ranges[1].master.address, (HostAndPort{"b", 3}));
 }
 
 TEST(SlotRanges, are_refused_with_a_reason) {
@@ -88,6 +88,35 @@ TEST(SlotRanges, are_refused_with_a_reason) {
     EXPECT_EQ(code_of(Reply::array({slots_at(2, 1, {node})})), Errc::misconfigured);
     EXPECT_EQ(code_of(Reply::array({slots_at(0, 16384, {node})})), Errc::misconfigured);
     EXPECT_EQ(code_of(Reply::array({slots_at(0, 1, {})})), Errc::misconfigured);
+    EXPECT_EQ(code_of(Reply::array({slots_at(5, 9, {node}), slots_at(0, 5, {node})})), Errc::misconfigured);
+}
+
+TEST(SlotRanges, keep_a_master_without_an_address_unless_none_has_one) {
+    const Reply unknown = slots_at(0, 9, {announced(Reply::string("?"), 1)});
+    const Reply sound = slots_at(10, 19, {announced(Reply::string("b"), 2)});
+    const auto layout = std::get<cluster::Layout>(cluster::answer_in(Reply::array({unknown, sound}), "h"));
+    EXPECT_FALSE(layout.find("id1")->node.has_address());
+    EXPECT_TRUE(layout.find("id2")->node.has_address());
+    const auto trouble = std::get<cluster::Trouble>(cluster::answer_in(Reply::array({unknown}), "h"));
+    EXPECT_NE(trouble.why.find("cluster-announce-hostname"), std::string::npos) << trouble.why;
+}
+
+TEST(SlotRanges, may_have_each_slot_apart_and_a_limited_number_of_nodes) {
+    const auto answer_with = [](std::int64_t masters, std::int64_t replicas) {
+        std::vector<Reply> ranges;
+        for (std::int64_t slot = 0; slot < 16384; ++slot) {
+            ranges.push_back(slots_at(slot, slot,
+                                      {announced(Reply::string("m"), 1 + slot % masters),
+                                       announced(Reply::string("r"), 20000 + slot % replicas)}));
+        }
+        return cluster::answer_in(Reply::array(std::move(ranges)), "h");
+    };
+    cluster::SlotTable table;
+    EXPECT_TRUE(table.replace(std::get<cluster::Layout>(answer_with(2000, 6000)), {}).empty());
+    EXPECT_EQ(table.masters().size(), 2000U);
+    EXPECT_EQ(std::get<cluster::Trouble>(answer_with(2001, 1)).why,
+              "its table has more than 2000 masters or 8000 nodes");
+    EXPECT_EQ(std::get<cluster::Trouble>(answer_with(2000, 6001)).code, Errc::misconfigured);
 }
 
 TEST(ClusterReplies, damaged_at_random_give_only_usable_addresses_and_slots) {
@@ -108,9 +137,10 @@ TEST(ClusterReplies, damaged_at_random_give_only_usable_addresses_and_slots) {
         const Reply node = or_damaged(Reply::array({or_damaged(parts[6]), or_damaged(parts[3])}));
         const Reply reply =
             Reply::array({or_damaged(Reply::array({or_damaged(parts[2]), or_damaged(parts[4]), node}))});
-        if (const auto ranges = cluster::parse_slots(reply, "asked")) {
+        const cluster::Answer answer = cluster::answer_in(reply, "asked");
+        if (const auto* layout = std::get_if<cluster::Layout>(&answer)) {
             ++tables;
-            static_cast<void>(table.replace(*ranges));
+            static_cast<void>(table.replace(*layout, {}));
             const HostAndPort* master = table.master_at(table.place_of(0));
             ASSERT_TRUE(master != nullptr && is_usable(*master));
         }

@@ -2,11 +2,10 @@
 
 #include <gtest/gtest.h>
 
-#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <random>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -15,37 +14,95 @@ namespace {
 
 using namespace std::chrono_literals;
 
+/// The group has the sentinels s0 to s2, and servers whose names have one letter. All else is foreign.
 class ChoiceOfMaster : public ::testing::Test {
   protected:
-    /// Both return whether the master was replaced.
+    ChoiceOfMaster() { list(3); }
+
+    static Contact listed(std::size_t sentinel) {
+        const std::string host = "s" + std::to_string(sentinel);
+        return {{host, 26379}, host};
+    }
+    static Contact learned(std::size_t sentinel) { return {listed(sentinel).address}; }
+
+    void list(std::size_t sentinels) {
+        std::vector<HostAndPort> hosts;
+        for (std::size_t i = 0; i < sentinels; ++i) hosts.push_back(listed(i).address);
+        choice.note_hosts(UrlHosts::of(hosts));
+    }
+
+    [[nodiscard]] Report report_of(std::size_t sentinel, const std::string& host, std::uint64_t epoch) const {
+        Report report{{host, 6379}, epoch, "id" + std::to_string(sentinel)};
+        for (const char* each : {"a", "b", "c"}) {
+            if (are_replicated && each != host) report.replicas.push_back({each, 6379});
+        }
+        for (std::size_t i = 0; i < group_size; ++i) {
+            if (i != sentinel) report.peers.push_back({listed(i).address, "id" + std::to_string(i)});
+        }
+        return report;
+    }
+    static Report foreign(const std::string& host = "theirs") {
+        return {
+            {host, 6379}, 99, "stranger", {}, {{"their-replica", 6379}}, {{{"their-peer", 26379}, "peer"}}};
+    }
+
+    /// These return whether the master was replaced or given up.
+    bool decide() {
+        const bool has_changed = choice.decide(now);
+        choice.remember(now);
+        return has_changed;
+    }
+    bool says(const Contact& sentinel, const Answer& answer) {
+        choice.note(sentinel, answer, now);
+        return decide();
+    }
     bool names(std::size_t sentinel, const std::string& host, std::uint64_t epoch) {
-        return choice.note(sentinel, Report{{host, 6379}, epoch}, now);
+        return says(listed(sentinel), report_of(sentinel, host, epoch));
     }
     bool fails(std::size_t sentinel, Errc code = Errc::connection_refused) {
-        return choice.note(sentinel, Trouble{code, "it failed"}, now);
+        return says(listed(sentinel), Trouble{code, "it failed"});
     }
+    bool finds(std::size_t sentinel, Role role) {
+        EXPECT_TRUE(choice.wants_role(listed(sentinel), now)) << sentinel;
+        choice.note_role(choice.roster().find(listed(sentinel))->report()->master, role);
+        return decide();
+    }
+
     void all_name(const std::string& host, std::uint64_t epoch) {
         for (std::size_t sentinel = 0; sentinel < 3; ++sentinel) names(sentinel, host, epoch);
+    }
+    /// Repeats `answers` each second, and returns the seconds until the master has changed, at most 60.
+    int seconds_until_change(const std::function<bool()>& answers) {
+        int seconds = 0;
+        for (; seconds < 60 && !answers(); ++seconds) now += 1s;
+        return seconds;
     }
     [[nodiscard]] std::string master() const {
         return choice.master() != nullptr ? choice.master()->host : "none";
     }
+    [[nodiscard]] std::string asked() const {
+        std::string hosts;
+        for (const auto& each : choice.roster().members()) hosts += each.contact.address.host + " ";
+        return hosts;
+    }
 
-    MasterChoice choice{{{"s0", 26379}, {"s1", 26379}, {"s2", 26379}}};
+    MasterChoice choice;
     TimePoint now{1h};
+    std::size_t group_size = 3;
+    bool are_replicated = true;
 };
 
 TEST_F(ChoiceOfMaster, waits_for_a_majority_so_that_a_quick_sentinel_that_lags_does_not_decide) {
-    EXPECT_FALSE(names(0, "old", 4));
+    EXPECT_FALSE(names(0, "a", 4));
     EXPECT_EQ(master(), "none");
-    EXPECT_FALSE(names(1, "new", 5)) << "the first choice replaces nothing";
-    EXPECT_EQ(master(), "new");
+    EXPECT_FALSE(names(1, "b", 5)) << "the first choice replaces nothing";
+    EXPECT_EQ(master(), "b");
     EXPECT_EQ(choice.wake_at(), (TimePoint::max)());
 }
 
 TEST_F(ChoiceOfMaster, does_not_count_a_dead_sentinel_towards_that_majority) {
     fails(0);
-    names(1, "old", 4);
+    names(1, "a", 4);
     EXPECT_EQ(master(), "none");
 }
 
@@ -60,10 +117,12 @@ TEST_F(ChoiceOfMaster, takes_the_word_of_one_after_the_grace_if_the_others_hang)
     EXPECT_EQ(choice.wake_at(), (TimePoint::max)());
     names(0, "a", 0);
     EXPECT_EQ(choice.wake_at(), now + MasterChoice::grace);
-    choice.on_time(choice.wake_at() - 1ns);
+    now = choice.wake_at() - 1ns;
+    decide();
     EXPECT_EQ(master(), "none");
-    EXPECT_FALSE(choice.failure(now));
-    choice.on_time(choice.wake_at());
+    EXPECT_FALSE(choice.failure(now, now));
+    now += 1ns;
+    decide();
     EXPECT_EQ(master(), "a");
 }
 
@@ -94,7 +153,7 @@ TEST_F(ChoiceOfMaster, keeps_the_master_while_no_sentinel_answers) {
     for (std::size_t sentinel = 0; sentinel < 3; ++sentinel)
         EXPECT_FALSE(fails(sentinel, Errc::no_such_master));
     EXPECT_EQ(master(), "a");
-    EXPECT_FALSE(choice.failure(now));
+    EXPECT_FALSE(choice.failure(now, now));
 }
 
 TEST_F(ChoiceOfMaster, never_goes_back_for_a_minority) {
@@ -109,19 +168,16 @@ TEST_F(ChoiceOfMaster, never_goes_back_for_a_minority) {
 TEST_F(ChoiceOfMaster, never_goes_back_while_one_sentinel_has_the_greater_epoch) {
     all_name("a", 1);
     names(0, "b", 2);
-    now += 1h;
-    EXPECT_FALSE(names(1, "a", 1));
-    EXPECT_EQ(master(), "b");
+    EXPECT_EQ(seconds_until_change([&] { return names(1, "a", 1) || names(2, "a", 1) || names(0, "b", 2); }),
+              60);
 }
 
-TEST_F(ChoiceOfMaster, follows_sentinels_that_were_set_up_anew_after_the_patience) {
+TEST_F(ChoiceOfMaster, follows_sentinels_that_were_set_up_anew_after_the_patience_even_if_half_are_dead) {
+    list(group_size = 4);
     all_name("a", 7);
-    all_name("b", 0);
-    now += MasterChoice::patience - 1ns;
-    EXPECT_FALSE(names(0, "b", 0));
-    now += 1ns;
-    EXPECT_FALSE(names(0, "b", 0));
-    EXPECT_TRUE(names(1, "b", 0));
+    fails(2);
+    fails(3);
+    EXPECT_EQ(seconds_until_change([&] { return names(0, "b", 0) || names(1, "b", 0); }), 5);
     EXPECT_EQ(master(), "b");
 }
 
@@ -142,52 +198,152 @@ TEST_F(ChoiceOfMaster, follows_the_first_failover_at_once_after_the_epochs_have_
     EXPECT_TRUE(names(0, "b", 1));
 }
 
-TEST_F(ChoiceOfMaster, stays_between_equal_epochs_while_one_sentinel_names_the_master) {
+TEST_F(ChoiceOfMaster, joins_the_majority_at_an_equal_epoch_as_a_new_client_would) {
     all_name("a", 0);
-    for (int second = 0; second < 60; ++second) {
-        now += 1s;
-        EXPECT_FALSE(names(0, "b", 0) || names(1, "b", 0) || names(2, "a", 0));
-    }
-    now += MasterChoice::patience;
-    EXPECT_FALSE(names(0, "b", 0));
-    EXPECT_TRUE(names(1, "b", 0));
+    EXPECT_EQ(seconds_until_change([&] { return names(0, "b", 0) || names(1, "b", 0) || names(2, "a", 0); }),
+              5);
+    EXPECT_EQ(master(), "b");
+}
+
+TEST_F(ChoiceOfMaster, ignores_a_foreign_sentinel_with_a_greater_epoch_whoever_else_answers) {
+    all_name("a", 1);
+    const auto intrudes = [&] { return says(listed(2), foreign()); };
+    EXPECT_EQ(seconds_until_change([&] { return intrudes() || names(0, "a", 1) || names(1, "a", 1); }), 60);
+    EXPECT_EQ(seconds_until_change([&] { return intrudes() || names(0, "a", 1) || fails(1); }), 60);
+    EXPECT_EQ(seconds_until_change([&] { return intrudes() || fails(0); }), 60);
+    EXPECT_EQ(asked(), "s0 s1 s2 ");
+    EXPECT_TRUE(names(0, "b", 2)) << "a failover";
+}
+
+TEST_F(ChoiceOfMaster, ignores_a_foreign_sentinel_whose_master_has_the_address_of_a_replica) {
+    all_name("a", 1);
+    EXPECT_FALSE(says(listed(2), foreign("b")));
+}
+
+TEST_F(ChoiceOfMaster, leaves_a_choice_on_one_word_as_soon_as_two_contradict_it) {
+    says(listed(2), foreign());
+    now += MasterChoice::grace;
+    decide();
+    EXPECT_EQ(master(), "theirs");
+    EXPECT_TRUE(names(0, "a", 1));
+    EXPECT_EQ(master(), "none");
+    names(1, "a", 1);
+    EXPECT_EQ(master(), "a");
+    EXPECT_EQ(asked(), "s0 s1 s2 ");
+}
+
+TEST_F(ChoiceOfMaster, refuses_between_masters_of_one_epoch_and_says_who_names_which) {
+    are_replicated = false;
+    for (std::size_t i = 0; i < 3; ++i) names(i, std::string(1, "abc"[i]), 0);
+    EXPECT_FALSE(choice.failure(now, now)) << "two of them may be replicas";
+    for (std::size_t i = 0; i < 3; ++i) finds(i, Role::master);
+    EXPECT_EQ(choice.failure(now, now), Errc::witnesses_disagree);
+    EXPECT_TRUE(choice.roster().answers().starts_with(
+        "sentinel s0:26379: it names a:6379 at epoch 0; sentinel s1:26379: it names b:6379 at epoch 0"));
+
+    finds(0, Role::replica);
+    finds(2, Role::replica);
+    EXPECT_EQ(master(), "b");
+}
+
+TEST_F(ChoiceOfMaster, takes_the_master_of_a_replica_that_most_sentinels_name) {
+    names(0, "b", 0);
+    names(1, "b", 0);
+    names(2, "a", 0);
+    EXPECT_TRUE(finds(0, Role::replica));
+    EXPECT_EQ(master(), "a");
+}
+
+TEST_F(ChoiceOfMaster, returns_at_once_from_a_promotion_that_the_replica_denies) {
+    all_name("a", 1);
+    EXPECT_TRUE(names(0, "b", 2));
+    EXPECT_TRUE(finds(0, Role::replica));
+    EXPECT_FALSE(names(0, "b", 3));
+    EXPECT_EQ(master(), "a");
+}
+
+TEST_F(ChoiceOfMaster, asks_no_server_for_its_role_because_of_a_sentinel_that_lags) {
+    all_name("b", 2);
+    names(0, "a", 1);
+    EXPECT_FALSE(choice.wants_role(listed(0), now));
+}
+
+TEST_F(ChoiceOfMaster, follows_the_leader_of_a_failover_without_the_right_to_the_lists) {
+    const auto bare = [](const char* host, std::uint64_t epoch, const char* former) {
+        return Report{{host, 6379}, epoch, {}, {former, 6379}};
+    };
+    for (std::size_t i = 0; i < 3; ++i) says(listed(i), bare("a", 1, ""));
+    EXPECT_FALSE(says(listed(0), bare("theirs", 9, "")));
+    EXPECT_TRUE(says(listed(1), bare("b", 2, "a")));
+}
+
+TEST_F(ChoiceOfMaster, follows_a_service_without_epochs_at_once) {
+    list(1);
+    says(listed(0), Report{{"a", 6379}});
+    EXPECT_TRUE(says(listed(0), Report{{"b", 6379}}));
+}
+
+TEST_F(ChoiceOfMaster, counts_a_sentinel_with_two_addresses_once) {
+    all_name("a", 1);
+    const auto answers = [&] {
+        return says(listed(1), foreign()) || says(listed(2), foreign()) || names(0, "a", 1);
+    };
+    EXPECT_EQ(seconds_until_change(answers), 60);
+}
+
+TEST_F(ChoiceOfMaster, learns_the_other_sentinels_and_follows_them_when_those_of_the_url_are_gone) {
+    list(1);
+    names(0, "a", 1);
+    EXPECT_EQ(asked(), "s0 s1 s2 ");
+    for (std::size_t i = 1; i < 3; ++i) says(learned(i), report_of(i, "a", 1));
+    const auto answers = [&] {
+        return says(listed(0), foreign()) || says(learned(1), report_of(1, "a", 1)) ||
+               says(learned(2), report_of(2, "a", 1));
+    };
+    EXPECT_EQ(seconds_until_change(answers), 60);
+    fails(0);
+    EXPECT_TRUE(says(learned(2), report_of(2, "b", 2)));
+}
+
+TEST_F(ChoiceOfMaster, does_not_take_strangers_at_the_addresses_of_learned_sentinels_for_those) {
+    list(1);
+    names(0, "a", 1);
+    Report second = foreign();
+    second.id = "another stranger";
+    const auto answers = [&] {
+        return says(learned(1), foreign()) || says(learned(2), second) || names(0, "a", 1);
+    };
+    EXPECT_EQ(seconds_until_change(answers), 60);
+}
+
+TEST_F(ChoiceOfMaster, learns_a_limited_number_of_sentinels_the_living_first_and_forgets_them) {
+    list(1);
+    group_size = 20;
+    Report report = report_of(0, "a", 1);
+    for (std::size_t i = 0; i < 17; ++i) report.peers[i].is_down = true;
+    says(listed(0), report);
+    EXPECT_EQ(asked(), "s0 s18 s19 s1 s2 s3 s4 s5 s6 ");
+    group_size = 2;
+    names(0, "a", 1);
+    EXPECT_EQ(asked(), "s0 s1 ");
 }
 
 TEST_F(ChoiceOfMaster, is_unreachable_once_all_have_failed_and_says_what_each_said) {
     fails(0);
     fails(1, Errc::no_such_master);
-    EXPECT_FALSE(choice.failure(now));
-    EXPECT_EQ(choice.answers(),
+    EXPECT_FALSE(choice.failure(now, now));
+    EXPECT_EQ(choice.roster().answers(),
               "sentinel s0:26379: it failed; sentinel s1:26379: it failed; sentinel s2:26379: no answer yet");
     fails(2, Errc::connect_timeout);
-    EXPECT_EQ(choice.failure(now), Errc::unreachable);
-    EXPECT_FALSE(choice.failure(now + 1ns)) << "a later call deserves a new attempt";
+    EXPECT_EQ(choice.failure(now, now), Errc::unreachable);
+    EXPECT_FALSE(choice.failure(now + 1ns, now)) << "a later call deserves a new attempt";
 }
 
 TEST_F(ChoiceOfMaster, reports_an_error_of_the_setup_without_waiting_for_a_sentinel_that_hangs) {
     fails(0, Errc::wrong_password);
-    EXPECT_FALSE(choice.failure(now));
+    EXPECT_FALSE(choice.failure(now, now));
     fails(2, Errc::wrong_password);
-    EXPECT_EQ(choice.failure(now), Errc::wrong_password);
-}
-
-TEST_F(ChoiceOfMaster, has_the_greatest_epoch_it_has_heard_whatever_the_order_of_answers) {
-    const auto host_of = [](std::uint64_t epoch) { return "h" + std::to_string(epoch % 3); };
-    all_name(host_of(0), 0);
-    std::mt19937 random{48};  // NOLINT(cert-msc32-c,cert-msc51-cpp): the same cases in each run
-    std::vector<std::uint64_t> known(3, 0);
-    std::uint64_t greatest_heard = 0;
-    for (int step = 0; step < 10'000; ++step) {
-        const std::size_t sentinel = random() % 3;
-        const std::string before = master();
-        if (random() % 4 == 0) known[sentinel] = *std::ranges::max_element(known) + random() % 2;
-        const bool answers = random() % 3 != 0;
-        const bool replaced =
-            answers ? names(sentinel, host_of(known[sentinel]), known[sentinel]) : fails(sentinel);
-        if (answers) greatest_heard = (std::max)(greatest_heard, known[sentinel]);
-        ASSERT_EQ(master(), host_of(greatest_heard)) << step;
-        ASSERT_EQ(replaced, master() != before) << step;
-    }
+    EXPECT_EQ(choice.failure(now, now), Errc::wrong_password);
 }
 
 }  // namespace

@@ -22,14 +22,18 @@ class QueryToSentinel : public ::testing::Test {
     }
     static Reply event(const std::string& text) { return strings({"message", "+switch-master", text}); }
 
-    /// Asks, and answers with these replies to the two SENTINEL commands. `around` answers the four others.
+    /// Asks, and answers with these replies to the two main commands. `around` answers those that subscribe.
     Answer exchange(const Reply& to_master, const Reply& to_address,
                     const Reply& around = strings({"subscribe"})) {
-        static_cast<void>(query.ask());
-        for (const Reply* each : {&around, &around, &to_master, &to_address, &around, &around})
-            query.take(*each);
+        wire = query.ask();
+        for (const Reply* each : {&around, &around, &to_master, &to_address}) query.take(*each);
+        if (asks("MYID")) query.take(id);
+        if (asks("REPLICAS")) query.take(replicas);
+        if (asks("SENTINELS")) query.take(peers);
+        for (int i = 0; i < 2; ++i) query.take(around);
         return query.answer() != nullptr ? *query.answer() : Trouble{Errc::no_answer};
     }
+    [[nodiscard]] bool asks(const std::string& word) const { return wire.find(word) != std::string::npos; }
     Errc code_for(const Reply& to_master, const Reply& to_address) {
         return std::get<Trouble>(exchange(to_master, to_address)).code;
     }
@@ -37,10 +41,15 @@ class QueryToSentinel : public ::testing::Test {
     SentinelQuery query{"m"};
     const Reply facts = strings({"name", "m", "ip", "10.0.0.1", "port", "6379", "config-epoch", "12"});
     const Reply address = strings({"10.0.0.2", "7000"});
+    Reply id = Reply::string("me");
+    Reply replicas = Reply::array({strings({"ip", "10.0.0.3", "port", "7000"}), strings({"ip", "no port"})});
+    Reply peers =
+        Reply::array({strings({"ip", "s", "port", "1", "runid", "peer", "flags", "s_down,sentinel"})});
+    std::string wire;
 };
 
 TEST_F(QueryToSentinel, asks_for_the_epoch_before_the_address_and_ends_subscribed) {
-    const std::string wire{query.ask()};
+    wire = query.ask();
     EXPECT_LT(wire.rfind("UNSUBSCRIBE"), wire.find("\nMASTER"));
     EXPECT_LT(wire.find("\nMASTER"), wire.find("GET-MASTER-ADDR-BY-NAME"));
     EXPECT_TRUE(wire.ends_with(Command{"SUBSCRIBE"}.add("+promoted-slave").wire()));
@@ -60,13 +69,13 @@ TEST_F(QueryToSentinel, gets_its_report_from_a_sentinel_that_forbids_subscribing
 TEST_F(QueryToSentinel, notices_only_the_events_of_its_own_master) {
     exchange(facts, address);
     query.take(event("m2 10.0.0.1 6379 10.0.0.2 6379"));
-    EXPECT_FALSE(query.has_event());
+    EXPECT_FALSE(query.has_news());
     query.take(event("m 10.0.0.1 6379 10.0.0.2 6379"));
-    EXPECT_TRUE(query.has_event());
+    EXPECT_TRUE(query.has_news());
     static_cast<void>(query.ask());
-    EXPECT_FALSE(query.has_event());
+    EXPECT_FALSE(query.has_news());
     query.take(event("slave 10.0.0.2:6379 10.0.0.2 6379 @ m 10.0.0.1 6379"));
-    EXPECT_TRUE(query.has_event());
+    EXPECT_TRUE(query.has_news());
     for (const Reply& each : {Reply::nil(), Reply::nil(), facts, address, Reply::nil(), Reply::nil()})
         query.take(each);
     EXPECT_TRUE(std::holds_alternative<Report>(*query.answer())) << "an event is no reply";
@@ -74,7 +83,7 @@ TEST_F(QueryToSentinel, notices_only_the_events_of_its_own_master) {
 
 TEST_F(QueryToSentinel, tells_the_refusals_apart) {
     const auto code_of = [&](const std::string& error) {
-        return code_for(Reply::error(error), Reply::nil());
+        return code_for(Reply::error(error), Reply::error(error));
     };
     EXPECT_EQ(code_of("ERR No such master with that name"), Errc::no_such_master);
     EXPECT_EQ(code_for(facts, Reply::nil()), Errc::no_such_master);
@@ -97,9 +106,38 @@ TEST_F(QueryToSentinel, refuses_what_is_no_address_and_no_epoch) {
           strings({"h", "65536"}), strings({"h", "1x"}), strings({std::string(256, 'h'), "1"})}) {
         EXPECT_EQ(code_for(facts, bad), Errc::bad_reply);
     }
-    for (const Reply& bad :
-         {strings({}), strings({"config-epoch"}), strings({"config-epoch", "-1"}), Reply::integer(1)})
-        EXPECT_EQ(code_for(bad, address), Errc::bad_reply);
+    EXPECT_EQ(code_for(strings({"config-epoch", "-1"}), address), Errc::bad_reply);
+}
+
+TEST_F(QueryToSentinel, gets_a_report_without_an_epoch_from_a_service_that_only_imitates_sentinel) {
+    id = replicas = peers = Reply::error("ERR unknown sentinel subcommand");
+    for (const Reply& description : {strings({"name", "m"}), id}) {
+        const auto report = std::get<Report>(exchange(description, address));
+        EXPECT_EQ(report.master.text(), "10.0.0.2:7000");
+        EXPECT_FALSE(report.epoch);
+    }
+    for (int i = 0; i < 20; ++i) {
+        exchange(id, address);
+        ASSERT_FALSE(asks("MYID") || asks("REPLICAS") || asks("SENTINELS"))
+            << "each refusal fills the ACL log";
+    }
+}
+
+TEST_F(QueryToSentinel, asks_for_the_lists_at_first_after_a_change_and_every_tenth_time) {
+    int lists = 0;
+    for (int i = 0; i < 15; ++i) {
+        const auto report = std::get<Report>(exchange(facts, address));
+        ASSERT_EQ(report.replicas, (std::vector<HostAndPort>{{"10.0.0.3", 7000}}));
+        ASSERT_TRUE(report.id == "me" && report.peers.at(0).id == "peer" && report.peers.at(0).is_down);
+        ASSERT_FALSE(query.has_news());
+        lists += asks("SENTINELS") ? 1 : 0;
+    }
+    EXPECT_EQ(lists, 2);
+    const Reply changed = strings({"num-other-sentinels", "3"});
+    exchange(changed, address);
+    EXPECT_TRUE(query.has_news());
+    EXPECT_EQ(std::get<Report>(exchange(changed, strings({"new", "1"}))).former.text(), "10.0.0.2:7000");
+    EXPECT_TRUE(asks("SENTINELS") && !query.has_news());
 }
 
 TEST_F(QueryToSentinel, reports_no_other_master_whatever_comes_in_whatever_order) {
@@ -112,7 +150,7 @@ TEST_F(QueryToSentinel, reports_no_other_master_whatever_comes_in_whatever_order
         while (query.answer() == nullptr) query.take(pieces[random() % pieces.size()]);
         if (const auto* report = std::get_if<Report>(query.answer())) {
             ASSERT_EQ(report->master.text(), "10.0.0.2:7000");
-            ASSERT_EQ(report->epoch, 12U);
+            ASSERT_EQ(report->epoch.value_or(12), 12U);
             ++reports;
         }
     }

@@ -107,9 +107,10 @@ class TableSearch {
             timeout_ = std::clamp(8 * took, shortest_timeout, longest_timeout);
             if (!has_table_) round_->ends_at = now + (std::max)(grace, (std::min)(8 * took, longest_timeout));
         }
-        if (has_table_ && layout->is_same_cluster(layout_))
+        const bool knows_cluster = !layout_.spans.empty();
+        if (knows_cluster && layout->is_same_cluster(layout_))
             return round_->note_ours(asked_, std::move(*layout));
-        if (has_table_) order_.note_failure(asked_.address, now);
+        if (knows_cluster) order_.note_failure(asked_.address, now);
         round_->note_other(asked_, std::move(*layout));
     }
 
@@ -136,10 +137,9 @@ class TableSearch {
     static constexpr std::size_t most_opinions = 3;
 
     void begin_round(TimePoint now) {
-        if (!was_in_trouble_) trouble_since_ = now;
         if (order_.begin_round(now)) suspect_until_ = now + NodeOrder::doubt_lasts;
         began_at_ = now;
-        was_in_trouble_ = is_in_trouble();
+        if (!std::exchange(was_in_trouble_, is_in_trouble()) || !was_in_trouble_) trouble_since_ = now;
         is_wanted_ = false;
         asked_ = {};
         round_.emplace();
@@ -185,7 +185,7 @@ class TableSearch {
         Layout layout = opinions.front().layout;
         has_table_ = false;
         layout_ = std::move(layout);
-        is_confirmed_ = opinions.size() >= 2 || is_only_host;
+        is_confirmed_ = opinions.size() >= 2 || (is_only_host && layout_.is_complete());
         is_wanted_ = opinions.size() < 2;  // a second node must confirm it soon
         round_->adopt(opinions);
     }

@@ -10,6 +10,7 @@
 
 #include <chrono>
 #include <memory>
+#include <optional>
 #include <stop_token>
 
 namespace kunci::hiredis_detail {
@@ -20,26 +21,24 @@ class RoleProbe {
     /// `target` is that of a Sentinel URL.
     explicit RoleProbe(const Target& target) : dialer_{target.for_asking()} {}
 
-    /// Repeats its last result for half a second, because a sentinel in trouble is asked twenty times a second.
-    [[nodiscard]] sentinel::Role role_of(const HostAndPort& server, const std::stop_token& stop) {
-        using sentinel::Role;
+    /// Returns nothing if it has just asked that server. A sentinel in trouble is asked twenty times a second.
+    [[nodiscard]] std::optional<sentinel::Role> role_of(const HostAndPort& server,
+                                                        const std::stop_token& stop) {
         constexpr Duration timeout = std::chrono::seconds{1};
         const TimePoint now = SteadyClock::now();
-        if (server == asked_ && now < answered_at_ + timeout / 2) return role_;
+        if (server == asked_ && now < answered_at_ + timeout / 2) return std::nullopt;
         std::unique_ptr<Session> session;
         const auto trouble = dialer_.connect({server}, session, {now + timeout, &stop});
-        role_ = Role::master;
-        if (trouble) role_ = trouble->code == Errc::read_only ? Role::replica : Role::silent;
         answered_at_ = SteadyClock::now();
         asked_ = server;
-        return role_;
+        if (!trouble) return sentinel::Role::master;
+        return trouble->code == Errc::read_only ? sentinel::Role::replica : sentinel::Role::silent;
     }
 
   private:
     Dialer dialer_;
     HostAndPort asked_;
     TimePoint answered_at_;
-    sentinel::Role role_ = sentinel::Role::not_asked;
 };
 
 }  // namespace kunci::hiredis_detail

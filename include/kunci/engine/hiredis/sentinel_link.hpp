@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/connection/outcome.hpp>
+#include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
@@ -40,7 +40,7 @@ class SentinelLink {
       public:
         /// Returns true if the server that the sentinel names should be asked for its role.
         virtual bool on_answer(const detail::Contact& sentinel, sentinel::Answer answer) = 0;
-        virtual void on_role(const detail::Contact& sentinel, sentinel::Role role) = 0;
+        virtual void on_role(const HostAndPort& server, sentinel::Role role) = 0;
 
       protected:
         ~Owner() = default;
@@ -82,6 +82,8 @@ class SentinelLink {
     /// Protects the sentinel while every command of a client fails.
     static constexpr Duration shortest_pause = std::chrono::milliseconds{50};
     static constexpr Duration timeout = std::chrono::seconds{3};
+    /// A learned sentinel may be dead for good, or out of reach behind NAT. Its pause doubles with each failure.
+    static constexpr Duration longest_pause = std::chrono::seconds{30};
 
     void run() noexcept {
         while (!stop_.stop_requested()) {
@@ -90,6 +92,7 @@ class SentinelLink {
             } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch)
                 // Memory or threads have run out. The next connection starts afresh.
             }
+            if (!contact_.is_listed()) rest_ = std::clamp(2 * rest_, shortest_pause, longest_pause);
             while (!is_due()) sleep(-1);
         }
         has_ended_ = true;
@@ -114,7 +117,9 @@ class SentinelLink {
             const bool wants_role = owner_.on_answer(contact_, answer);
             const auto* report = std::get_if<sentinel::Report>(&answer);
             if (report == nullptr) return;
-            if (wants_role) owner_.on_role(contact_, probe.role_of(report->master, stop));
+            rest_ = {};
+            if (const auto role = wants_role ? probe.role_of(report->master, stop) : std::nullopt)
+                owner_.on_role(report->master, *role);
         } while (listen(*session, query));
         is_wanted_ = true;  // an event may be lost with the connection
     }
@@ -155,7 +160,7 @@ class SentinelLink {
         asked_at_ = SteadyClock::now();
     }
     [[nodiscard]] TimePoint due_at() const noexcept {
-        return asked_at_ + (is_wanted_ ? shortest_pause : usual_pause);
+        return asked_at_ + (std::max)(rest_, is_wanted_ ? shortest_pause : usual_pause);
     }
     [[nodiscard]] bool is_due() const noexcept {
         return stop_.stop_requested() || SteadyClock::now() >= due_at();
@@ -177,8 +182,9 @@ class SentinelLink {
     const detail::Contact contact_;
     Owner& owner_;
     SocketMark& mark_;
-    Dialer dialer_{target_.of_sentinels()};  // owned by the thread, as is asked_at_
+    Dialer dialer_{target_.of_sentinels()};  // owned by the thread, as are the next two
     TimePoint asked_at_;
+    Duration rest_{};
     std::atomic<bool> is_wanted_{false};
     std::atomic<bool> has_ended_{false};
     Waker waker_;

@@ -121,8 +121,8 @@ class Sentinels final : public MasterFinder, SentinelLink::Owner {
         return wants_role;
     }
 
-    void on_role(const detail::Contact& sentinel, sentinel::Role role) override {
-        change([&](TimePoint /*now*/) { choice_.note_role(sentinel, role); });
+    void on_role(const HostAndPort& server, sentinel::Role role) override {
+        change([&](TimePoint /*now*/) { choice_.note_role(server, role); });
     }
 
     void on_addresses() noexcept {

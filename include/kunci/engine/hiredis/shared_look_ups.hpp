@@ -18,6 +18,11 @@ namespace kunci::hiredis_detail {
 /// that. Thread-safe.
 class SharedLookUps {
   public:
+    using Function = Addresses (*)(const std::string& host, std::uint16_t port, int flags);
+
+    SharedLookUps() = default;
+    explicit SharedLookUps(Function function) : function_{function} {}
+
     /// May block for any time.
     [[nodiscard]] Addresses operator()(const std::string& host, std::uint16_t port) const {
         std::unique_lock lock{state_->mutex};
@@ -46,14 +51,15 @@ class SharedLookUps {
         std::map<std::string, std::shared_ptr<Result>> in_flight;
     };
 
-    [[nodiscard]] static Addresses look_up(const std::string& host, std::uint16_t port) noexcept {
+    [[nodiscard]] Addresses look_up(const std::string& host, std::uint16_t port) const noexcept {
         try {
-            return get_addresses(host, port, 0);
+            return function_(host, port, 0);
         } catch (const std::exception&) {
             return {{}, {}, true};  // out of memory: an error text might not fit either
         }
     }
 
+    Function function_ = get_addresses;
     std::shared_ptr<State> state_ = std::make_shared<State>();
 };
 

@@ -46,8 +46,8 @@ class MasterChoice {
         has_heard_learned_ |= member != nullptr && !sentinel.is_listed() && member->report() != nullptr;
     }
 
-    /// Records what the server that `sentinel` names has said. Call `decide` next.
-    void note_role(const Contact& sentinel, Role role) { roster_.note_role(sentinel, role); }
+    /// Records what a server that a sentinel names has said of itself. Call `decide` next.
+    void note_role(const HostAndPort& server, Role role) { roster_.note_role(server, role); }
 
     /// Returns true if the master was replaced, or has been given up.
     [[nodiscard]] bool decide(TimePoint now) {

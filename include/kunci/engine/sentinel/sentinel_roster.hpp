@@ -37,6 +37,9 @@ class SentinelRoster {
         [[nodiscard]] const Trouble* trouble() const {
             return answer ? std::get_if<Trouble>(&*answer) : nullptr;
         }
+        [[nodiscard]] bool names(const HostAndPort& server) const {
+            return report() != nullptr && report()->master == server;
+        }
 
         Contact contact;
         std::string expected_id = {};  ///< Of a learned one.
@@ -72,8 +75,7 @@ class SentinelRoster {
         const auto member = std::ranges::find(members_, sentinel, &Member::contact);
         if (member == members_.end()) return;
         const Report* report = std::get_if<Report>(&answer);
-        if (report == nullptr || member->report() == nullptr || member->report()->master != report->master)
-            member->role = Role::not_asked;
+        member->role = report != nullptr ? role_of(report->master) : Role::not_asked;
         // Sentinels keep the addresses of dead ones, and other installations reuse these.
         if (report != nullptr && !sentinel.is_listed() && !report->id.empty() &&
             report->id != member->expected_id)
@@ -82,9 +84,10 @@ class SentinelRoster {
         member->answered_at = now;
     }
 
-    void note_role(const Contact& sentinel, Role role) {
-        const auto member = std::ranges::find(members_, sentinel, &Member::contact);
-        if (member != members_.end() && member->report() != nullptr) member->role = role;
+    void note_role(const HostAndPort& server, Role role) {
+        for (Member& each : members_) {
+            if (each.names(server)) each.role = role;
+        }
     }
     void forget_roles() {
         for (Member& each : members_) each.role = Role::not_asked;
@@ -131,7 +134,7 @@ class SentinelRoster {
         for (const Member& each : members_) {
             if (each.contact.is_listed()) {
                 members.push_back(each);
-            } else if (each.report() != nullptr && each.report()->master == master) {
+            } else if (each.names(master)) {
                 add(each, each.expected_id);
             }
         }
@@ -172,6 +175,12 @@ class SentinelRoster {
     }
 
   private:
+    [[nodiscard]] Role role_of(const HostAndPort& server) const {
+        const auto found =
+            std::ranges::find_if(members_, [&](const Member& each) { return each.names(server); });
+        return found != members_.end() ? found->role : Role::not_asked;
+    }
+
     [[nodiscard]] static std::string answer_of(const Member& member) {
         const Report* report = member.report();
         if (report == nullptr) return member.answer ? member.trouble()->why : "no answer yet";

@@ -1,0 +1,232 @@
+// When and where the table of a cluster is fetched, and which answers are believed.
+#include <kunci/engine/cluster/table_search.hpp>
+
+#include "support/model_cluster.hpp"
+
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+
+namespace kunci::test {
+namespace {
+
+using namespace std::chrono_literals;
+using cluster::Trouble;
+
+class TableSearchTest : public ::testing::Test {
+  protected:
+    TableSearchTest() { let("AaBb", layout_of("Aa Bb")); }
+
+    /// `answer`: nothing lets them hang. A node that was never named refuses connections.
+    void let(std::string_view nodes, const std::optional<cluster::Answer>& answer) {
+        for (const char each : nodes) answers_.insert_or_assign(each, answer);
+    }
+    void kill(std::string_view nodes) {
+        for (const char each : nodes) answers_.erase(each);
+    }
+
+    ModelSearch client(std::string_view seeds) {
+        return {
+            seeds, [this](char node) {
+                const auto found = answers_.find(node);
+                return found != answers_.end() ? found->second : Trouble{Errc::connection_refused, "refused"};
+            }};
+    }
+    /// Returns a client that has had its table for a while.
+    ModelSearch running(std::string_view seeds) {
+        ModelSearch model = client(seeds);
+        for (int i = 0; i < 10; ++i) model.round();
+        return model;
+    }
+
+    /// Returns the time until the masters change, at most a minute. Every node gets its turn meanwhile.
+    static Duration time_until_change(ModelSearch& model) {
+        const std::string before = model.masters();
+        const TimePoint begun = model.now;
+        while (model.masters() == before && model.now - begun < 1min) {
+            model.search.note_trouble(nullptr);
+            model.round();
+        }
+        return std::chrono::floor<std::chrono::seconds>(model.now - begun);
+    }
+
+  private:
+    std::map<char, std::optional<cluster::Answer>> answers_;
+};
+
+TEST_F(TableSearchTest, tries_each_seed_at_once_and_gives_the_last_one_more_time) {
+    let("x", std::nullopt);
+    let("y", Trouble{Errc::wrong_password, "WRONGPASS"});
+    let("z", std::nullopt);
+    ModelSearch model = client("xyz");
+    const TimePoint begun = model.now;
+    EXPECT_EQ(model.round(), "xyz");
+    EXPECT_EQ(model.now - begun, 400ms + ModelSearch::round_trip + 3s);
+    EXPECT_EQ(model.search.failed_rounds(), 1U);
+    EXPECT_EQ(model.search.failure(), Errc::wrong_password);
+    EXPECT_EQ(model.search.answers(), "x:1: no answer; y:1: WRONGPASS; z:1: no answer");
+}
+
+TEST_F(TableSearchTest, never_reports_that_a_lock_command_may_have_been_executed) {
+    let("x", std::nullopt);
+    ModelSearch model = client("x");
+    model.round();
+    EXPECT_EQ(model.search.failure(), Errc::unreachable);
+}
+
+TEST_F(TableSearchTest, takes_the_first_table_from_two_hosts_and_does_not_wait_long_for_one_that_hangs) {
+    EXPECT_EQ(client("ABab").round(), "AB");
+    let("B", std::nullopt);
+    ModelSearch model = client("ABab");
+    const TimePoint begun = model.now;
+    EXPECT_EQ(model.round(), "ABa");
+    EXPECT_LT(model.now - begun, cluster::TableSearch::grace);
+    EXPECT_EQ(model.masters(), "AB");
+}
+
+TEST_F(TableSearchTest, waits_for_a_name_only_until_the_grace_has_passed) {
+    ModelSearch model = client("");
+    model.search.note_hosts({.count = 2, .is_pending = true});
+    EXPECT_EQ(model.round(), "");
+    EXPECT_EQ(model.search.due_at(), (TimePoint::max)());
+    model.search.note_hosts(
+        {.count = 2, .contacts = ModelSearch::hosts_of("A").contacts, .is_pending = true});
+    EXPECT_EQ(model.round(), "A");
+    EXPECT_EQ(model.masters(), "");
+    model.round();
+    EXPECT_EQ(model.pause, cluster::TableSearch::grace);
+    EXPECT_EQ(model.masters(), "AB");
+}
+
+TEST_F(TableSearchTest, refuses_between_two_clusters_unless_one_is_half_set_up) {
+    let("X", layout_of("X"));
+    ModelSearch model = client("XA");
+    model.round();
+    EXPECT_EQ(model.search.failure(), Errc::witnesses_disagree);
+    EXPECT_EQ(model.search.answers(), "X:1: it is in the cluster of X:1; A:1: it is in the cluster of A:1");
+    let("X", layout_of("X -"));
+    model.round();
+    EXPECT_EQ(model.masters(), "AB");
+}
+
+TEST_F(TableSearchTest, leaves_the_cluster_of_one_host_once_two_others_answer) {
+    kill("AaBb");
+    let("X", layout_of("X"));
+    ModelSearch model = running("XAB");
+    EXPECT_EQ(model.masters(), "X");
+    let("AaBb", layout_of("Aa Bb"));
+    EXPECT_LE(time_until_change(model), 5s);
+    EXPECT_EQ(model.masters(), "AB");
+}
+
+TEST_F(TableSearchTest, stays_with_its_cluster_while_one_known_node_answers) {
+    ModelSearch model = running("ABa");
+    let("ABa", layout_of("X"));
+    EXPECT_EQ(time_until_change(model), 1min);
+    kill("b");
+    EXPECT_EQ(time_until_change(model), 5s);
+    EXPECT_EQ(model.masters(), "X");
+}
+
+TEST_F(TableSearchTest, takes_a_new_cluster_late_from_one_of_several_hosts_and_never_from_a_learned_node) {
+    ModelSearch model = running("AB");
+    kill("AB");
+    let("ab", layout_of("X"));
+    EXPECT_EQ(time_until_change(model), 1min);
+    let("AaBb", layout_of("Aa Bb"));
+    model.round();
+    kill("aBb");
+    let("A", layout_of("X"));
+    EXPECT_EQ(time_until_change(model), 20s);
+}
+
+TEST_F(TableSearchTest, takes_a_new_cluster_at_once_if_that_has_all_known_addresses) {
+    let("A", layout_of("A"));
+    ModelSearch model = running("A");
+    let("A", layout_of("X"));
+    model.round();
+    EXPECT_EQ(model.masters(), "X");
+}
+
+TEST_F(TableSearchTest, takes_turns_between_two_nodes_while_all_is_calm) {
+    ModelSearch model = running("AB");
+    std::multiset<std::string> asked;
+    for (int i = 0; i < 10; ++i) {
+        asked.insert(model.round());
+        ASSERT_EQ(model.pause + ModelSearch::round_trip, 400ms);
+    }
+    EXPECT_EQ(asked.count(*asked.begin()), 5U);
+    EXPECT_EQ(asked.count(*asked.rbegin()), 5U);
+}
+
+TEST_F(TableSearchTest, asks_all_but_the_suspect_in_turn_for_two_seconds_after_one_sign) {
+    ModelSearch model = running("AB");
+    const HostAndPort suspect{"B", 1};
+    model.search.note_trouble(&suspect);
+    std::set<std::string> asked;
+    for (int i = 0; i < 20; ++i) {
+        asked.insert(model.round());
+        ASSERT_LT(model.pause, 100ms);
+    }
+    EXPECT_EQ(asked, (std::set<std::string>{"A", "a", "b"}));
+    model.round();
+    model.round();
+    EXPECT_GT(model.pause, 390ms);
+}
+
+TEST_F(TableSearchTest, asks_less_often_in_a_long_outage_and_often_again_in_the_next) {
+    ModelSearch model = running("AB");
+    time_until_change(model);
+    EXPECT_GT(model.pause, 390ms);
+    model.round();
+    model.search.note_trouble(nullptr);
+    model.round();
+    EXPECT_LT(model.pause, 100ms);
+}
+
+TEST_F(TableSearchTest,
+       follows_the_promotion_of_the_only_other_node_without_waiting_for_a_master_that_hangs) {
+    let("Aa", layout_of("Aa"));
+    ModelSearch model = running("Aa");
+    let("A", std::nullopt);
+    let("a", layout_of("a"));
+    const HostAndPort suspect{"A", 1};
+    model.search.note_trouble(&suspect);
+    EXPECT_EQ(model.round(), "a");
+    EXPECT_EQ(model.masters(), "a");
+
+    let("A", layout_of("Aa"));
+    EXPECT_EQ(time_until_change(model), 1min) << "the old master has woken up, and knows nothing";
+    EXPECT_EQ(running("Aa").masters() + running("aA").masters(), "aa");
+}
+
+TEST_F(TableSearchTest, takes_each_slot_that_two_nodes_agree_on_though_they_differ_in_others) {
+    ModelSearch model = running("AB");
+    let("A", layout_of("aA aA aA Bb"));
+    let("a", layout_of("aA Bb Bb Bb"));
+    let("B", layout_of("aA aA Bb aA"));
+    kill("b");
+    model.round();
+    EXPECT_EQ(model.masters(), "aB");
+    EXPECT_EQ(model.search.layout()->spans.front().last, 8191);
+}
+
+TEST_F(TableSearchTest, keeps_the_address_of_a_master_that_one_node_spells_differently) {
+    ModelSearch model = running("AB");
+    cluster::Layout layout = layout_of("Aa Bb");
+    layout.members.at("B").node.address.host = "Z";
+    let("B", layout);
+    EXPECT_EQ(time_until_change(model), 1min);
+    EXPECT_EQ(running("B").masters() + running("BA").masters(), "ABAB");
+    let("Aab", layout);
+    EXPECT_EQ(time_until_change(model), 0s);
+    EXPECT_EQ(model.masters(), "AZ");
+}
+
+}  // namespace
+}  // namespace kunci::test
