@@ -246,6 +246,14 @@ TEST(QueueEntryTest, stops_using_a_queue_that_fails_and_reports_that_once) {
     }
 }
 
+TEST(QueueEntryTest, keeps_its_place_while_the_server_behind_a_proxy_is_away) {
+    Rig rig;
+    EXPECT_EQ(rig.poll(queued(2, 1234, 700)), Answer::queued);
+    EXPECT_EQ(rig.poll(LeaseScript::error("upstream failure")), Answer::again);
+    EXPECT_EQ(rig.poll(LeaseScript::error("ERR Connection refused")), Answer::unavailable);
+    EXPECT_TRUE(rig.entry.has_place() && rig.entry.can_poll());
+}
+
 TEST(QueueEntryTest, does_not_blame_the_queue_for_a_cancelled_poll) {
     Rig rig;
     EXPECT_EQ(rig.poll(Fault::not_sent(Errc::cancelled, "cancelled")), Answer::failed);

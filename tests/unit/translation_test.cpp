@@ -116,6 +116,24 @@ TEST_F(TranslationTest, stays_with_scripts_behind_a_proxy_that_hangs_up_on_other
     EXPECT_TRUE(facts_.is_sent_as_it_is(release_));
 }
 
+TEST_F(TranslationTest, goes_on_after_the_words_of_envoy_for_a_command_that_it_lacks) {
+    reply("DELEX", Reply::error("unsupported command 'DELEX'"));
+    reply("DELIFEQ", Reply::integer(1));
+    EXPECT_EQ(run(release_), "DELEX k IFEQ T, DELIFEQ k T");
+}
+
+TEST_F(TranslationTest, sends_nothing_after_an_error_that_may_follow_a_change) {
+    for (const char* error : {"upstream failure", "ERR nobody has seen this before"}) {
+        reply("DELEX", Reply::error(error));
+        EXPECT_EQ(run(release_), "DELEX k IFEQ T");
+        EXPECT_EQ(verdict(Verb::release).answer, Answer::unknown);
+        reply("IFEQ", Reply::error(error));
+        EXPECT_EQ(run(refresh_), "EVAL, SET k T IFEQ T PX 2000");
+        EXPECT_EQ(verdict(Verb::refresh).answer, Answer::unknown);
+        facts_.dialect().forget();
+    }
+}
+
 TEST_F(TranslationTest, refreshes_and_releases_with_set_alone) {
     reply("EVAL", Reply::error("NOPERM User a has no permissions to run the 'eval' command"));
     reply("IFEQ", Reply::status("OK"));

@@ -160,6 +160,33 @@ INSTANTIATE_TEST_SUITE_P(
         ErrorCase{"ERR Error running script (call to f_ab12): @user_script:4: @user_script: 4: something",
                   Answer::unknown, Errc::server_refused, true}));
 
+void expect_passing(Answer answer, const std::vector<std::string>& errors) {
+    for (const std::string& text : errors) {
+        const Verdict verdict = interpret(Verb::set, Reply::error(text));
+        EXPECT_EQ(verdict.answer, answer) << text;
+        EXPECT_EQ(group_of(verdict.code),
+                  answer == Answer::failed ? Errc::unreachable : Errc::maybe_executed);
+        EXPECT_FALSE(verdict.permanent) << text;
+    }
+}
+
+TEST(Verdict, knows_when_a_proxy_has_not_passed_a_command_on) {
+    expect_passing(Answer::failed, {"ERR Connection refused", "no upstream host", "ERR no server avaliable",
+                                    "ERR handle request, slot is not ready, may be offline"});
+}
+
+TEST(Verdict, leaves_the_outcome_open_where_a_proxy_has_lost_its_server) {
+    expect_passing(Answer::unknown, {"ERR Connection timed out", "ERR Broken pipe", "ERR No route to host",
+                                     "ERR unknown", "upstream failure", "upstream protocol error",
+                                     "ERR handle response, backend conn reset"});
+}
+
+TEST(Verdict, does_not_take_an_error_for_a_proxys_because_it_has_the_same_words) {
+    for (const char* text :
+         {"ERR unknown subcommand", "ERR key 'no upstream host'", "ERR Connection refused it"})
+        EXPECT_EQ(interpret(Verb::set, Reply::error(text)).code, Errc::server_refused) << text;
+}
+
 TEST(Verdict, asks_for_the_text_of_a_script_the_server_has_forgotten) {
     const auto error = Reply::error("NOSCRIPT No matching script. Please use EVAL.");
     EXPECT_EQ(interpret(Verb::release, error).answer, Answer::no_script);

@@ -4,9 +4,10 @@
 #include <kunci/errc.hpp>
 
 #include <array>
+#include <optional>
 #include <string_view>
 
-// Classifies server errors that begin with the generic word ERR, by a phrase in their text.
+// Classifies errors that have no code word of their own, by their text.
 
 namespace kunci::detail {
 
@@ -55,6 +56,70 @@ inline constexpr std::array error_phrases{
 [[nodiscard]] inline bool has_phrase_for(Errc code, std::string_view error) {
     const ErrorPhrase* known = find_phrase(error);
     return known != nullptr && known->code == code;
+}
+
+/// An error with which a proxy says that its server is away. `code` is what a client without the proxy would
+/// get. It is in the group `Errc::unreachable` only if the words prove that the command was not passed on.
+struct ProxyError {
+    std::string_view text;  ///< The whole error. If it ends with a space, only the beginning.
+    Errc code;
+};
+
+inline constexpr std::array proxy_errors{
+    // twemproxy passes on strerror(), in the words of glibc, musl or BSD. Only a refusal proves that there was no
+    // connection: the system also reports a missing route for one that has carried the command.
+    ProxyError{"ERR Connection refused", Errc::connection_refused},
+    ProxyError{"ERR Connection timed out", Errc::no_answer},
+    ProxyError{"ERR Operation timed out", Errc::no_answer},
+    ProxyError{"ERR Connection reset by peer", Errc::connection_lost},
+    ProxyError{"ERR Connection reset by network", Errc::connection_lost},
+    ProxyError{"ERR Connection aborted", Errc::connection_lost},
+    ProxyError{"ERR Software caused connection abort", Errc::connection_lost},
+    ProxyError{"ERR Broken pipe", Errc::connection_lost},
+    ProxyError{"ERR No route to host", Errc::connection_lost},
+    ProxyError{"ERR Host is down", Errc::connection_lost},
+    ProxyError{"ERR Host is unreachable", Errc::connection_lost},
+    ProxyError{"ERR Network is down", Errc::connection_lost},
+    ProxyError{"ERR Network is unreachable", Errc::connection_lost},
+    ProxyError{"ERR Network unreachable", Errc::connection_lost},
+    ProxyError{"ERR Network dropped connection on reset", Errc::connection_lost},
+    ProxyError{"ERR Transport endpoint is not connected", Errc::connection_lost},
+    ProxyError{"ERR Socket not connected", Errc::connection_lost},
+    ProxyError{"ERR Socket is not connected", Errc::connection_lost},
+    ProxyError{"ERR Cannot assign requested address", Errc::maybe_executed},
+    ProxyError{"ERR Address not available", Errc::maybe_executed},
+    ProxyError{"ERR Too many open files", Errc::maybe_executed},
+    ProxyError{"ERR Resource temporarily unavailable", Errc::maybe_executed},
+    ProxyError{"ERR No such file or directory", Errc::maybe_executed},  // the server's Unix socket is gone
+    ProxyError{"ERR unknown",
+               Errc::connection_lost},  // the server has closed the connection without an error
+    // Envoy
+    ProxyError{"no upstream host", Errc::unreachable},
+    ProxyError{"upstream failure", Errc::maybe_executed},
+    ProxyError{"upstream protocol error", Errc::bad_reply},
+    // Predixy, in its own spelling
+    ProxyError{"ERR no server avaliable", Errc::unreachable},
+    ProxyError{"ERR no server connection avaliable", Errc::unreachable},
+    ProxyError{"ERR server connection close", Errc::connection_lost},
+    ProxyError{"ERR deliver request fail", Errc::maybe_executed},
+    // Codis
+    ProxyError{"ERR handle request, slot is not ready, ", Errc::unreachable},
+    ProxyError{"ERR handle response, ", Errc::maybe_executed},
+    // Redis Cluster Proxy
+    ProxyError{"ERR Cluster node disconnected: ", Errc::connection_lost},
+    ProxyError{"ERR Failed to read from cluster", Errc::connection_lost},
+    ProxyError{"ERR Failed to write to cluster", Errc::connection_lost},
+    // Alibaba's Tair
+    ProxyError{"ERR redis temporary failure", Errc::maybe_executed},
+    ProxyError{"ERR redis temporary failure ", Errc::maybe_executed},
+};
+
+/// Returns the code for an error with which a proxy says that its server is away, and nothing for any other.
+[[nodiscard]] inline std::optional<Errc> proxy_error(std::string_view error) {
+    for (const ProxyError& each : proxy_errors) {
+        if (each.text.ends_with(' ') ? error.starts_with(each.text) : error == each.text) return each.code;
+    }
+    return std::nullopt;
 }
 
 }  // namespace kunci::detail

@@ -39,6 +39,9 @@ inline constexpr std::string_view trying_wait = "WAIT for acknowledged_by";
 [[nodiscard]] inline Errc classify_refusal(std::string_view step, std::string_view text) {
     const std::string_view word = server_error_word(text);
     if (const auto known = not_executed_error(word)) return *known;
+    // The login changes no key, so it does not matter whether the proxy has passed it on.
+    if (const auto away = kunci::detail::proxy_error(text))
+        return group_of(*away) == Errc::unreachable ? *away : Errc::unreachable;
     if (word == "DENIED") return Errc::not_permitted;  // protected mode
     if (is_max_clients_error(text)) return Errc::too_many_clients;
     if (text.starts_with("ERR WAIT cannot be used with ")) return Errc::read_only;  // "... replica instances"

@@ -36,6 +36,8 @@ struct Failure {
 /// The result of a release or a refresh.
 struct Result {
     bool was_ours = false;  ///< False after a failure.
+    bool may_have_released =
+        false;  ///< After a failure of a release: one of its commands may have been executed.
     std::optional<Failure> failure = std::nullopt;
 };
 
@@ -136,7 +138,8 @@ struct Result {
 /// The result of a release that has ended.
 [[nodiscard]] inline Result result_of_release(const LeaseRecord& lease, const AddressOf& address_of) {
     if (lease.release_is_certain()) return {.was_ours = lease.release_state() == LeaseRelease::released};
-    return {.failure = failure_of_release(lease, address_of)};
+    return {.may_have_released = lease.release_is_in_doubt(),
+            .failure = failure_of_release(lease, address_of)};
 }
 
 /// The result of a token's refresh that has ended.

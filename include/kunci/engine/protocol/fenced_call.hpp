@@ -66,7 +66,8 @@ class FencedCall {
     /// `has_time`: the deadline of the call has not passed.
     void on_outcome(Outcome outcome, bool has_time) {
         if (std::exchange(pings_, false)) return;
-        if (std::exchange(form_, scripts::Form::digest) == scripts::Form::digest && wants_text(outcome)) {
+        if (std::exchange(form_, scripts::Form::digest) == scripts::Form::digest &&
+            may_work_as_text(outcome)) {
             form_ = scripts::Form::text;
         } else if (is_lost(outcome) && !value_ && has_time && !is_repeated_) {
             is_repeated_ = true;
@@ -124,7 +125,12 @@ class FencedCall {
     }
 
     [[nodiscard]] static bool is_lost(const Outcome& outcome) {
-        return !outcome.has_reply() && outcome.fault().delivery == Fault::Delivery::maybe_executed;
+        if (!outcome.has_reply()) return outcome.fault().delivery == Fault::Delivery::maybe_executed;
+        return detail::is_error(outcome) && group_of(verdict_of(outcome).code) == Errc::maybe_executed;
+    }
+    [[nodiscard]] static bool may_work_as_text(const Outcome& outcome) {
+        return wants_text(outcome) ||
+               (detail::is_error(outcome) && may_refuse_evalsha(outcome.reply().text()));
     }
     [[nodiscard]] static bool wants_text(const Outcome& outcome) {
         return detail::is_error(outcome) && wants_script_text(outcome.reply().text());

@@ -52,6 +52,11 @@ class LeaseRecord {
         return release_state_ == Release::released || release_state_ == Release::not_ours;
     }
 
+    /// Whether a release with an unknown outcome may have removed a key.
+    [[nodiscard]] bool release_is_in_doubt() const {
+        return std::ranges::any_of(nodes_, [](const LeaseNode& node) { return node.key.release_pending(); });
+    }
+
     /// Whether the release has passed the lock on to the queue.
     [[nodiscard]] bool has_handed_over() const {
         return std::ranges::any_of(nodes_,

@@ -38,12 +38,13 @@ class Exchange {
         // Constructed in place: moving a verdict would add one percent to the work of a lock.
         std::destroy_at(&verdict_);
         ::new (&verdict_) Verdict(read(outcome, secret));
-        if (!said(Verdict::Answer::no_script)) {
+        if (!verdict_.asks_for_text()) {
             form_ = scripts::Form::digest;
             return true;
         }
         if (std::exchange(form_, scripts::Form::text) == scripts::Form::digest) return false;
         form_ = scripts::Form::digest;
+        if (!said(Verdict::Answer::no_script)) return true;
         verdict_ = {.answer = Verdict::Answer::failed,
                     .code = Errc::misconfigured,
                     .permanent = true,

@@ -4,7 +4,7 @@
 
 #include <string_view>
 
-// Recognises the server errors after which a script must be sent as text, or cannot be sent at all.
+// Recognises the server errors after which a script must be sent as text, or a command cannot be sent at all.
 
 namespace kunci::protocol {
 
@@ -13,6 +13,11 @@ namespace kunci::protocol {
     if (error.starts_with("NOPERM ")) return error.find("'evalsha' command") != std::string_view::npos;
     return error.starts_with("ERR unknown command") &&
            without_arguments(error).find("EVALSHA") != std::string_view::npos;
+}
+
+/// Whether the error is Dragonfly's NOPERM. It does not say what is forbidden, so EVAL may still work.
+[[nodiscard]] inline bool may_refuse_evalsha(std::string_view error) {
+    return error.starts_with("NOPERM ") && error.ends_with(" has no ACL permissions");
 }
 
 /// Whether the server does not know EVAL or has no Lua, or this user may not send EVAL.
@@ -25,6 +30,12 @@ namespace kunci::protocol {
 /// Whether a script that was called by its digest should be sent as text.
 [[nodiscard]] inline bool wants_script_text(std::string_view error) {
     return server_error_word(error) == "NOSCRIPT" || refuses_evalsha(error);
+}
+
+/// Whether the error says that the command was not understood. Nothing was executed then.
+[[nodiscard]] inline bool rejects_the_form(std::string_view error) {
+    return error.starts_with("ERR syntax error") || error.starts_with("ERR wrong number of arguments") ||
+           error.starts_with("unsupported command '") || error == "invalid request";  // both by Envoy
 }
 
 }  // namespace kunci::protocol

@@ -72,7 +72,14 @@ class Translation {
             outcome = Outcome{Reply::integer(0), outcome.origin()};
             return true;
         }
-        return !is_refusal(error) || !goes_on_after_refusal(outcome);
+        if (is_refusal(error)) return !goes_on_after_refusal(outcome);
+        if (may_be_refusal(error)) {
+            // As a lost reply, it makes the lease repeat the release and remember that the key may be gone.
+            dialect().prefer_scripts();
+            outcome =
+                Fault::maybe_executed("an unknown error has answered " + std::string{own_command().name()});
+        }
+        return true;
     }
 
   private:
@@ -138,13 +145,20 @@ class Translation {
         if (is_lost && means_ != Means::script && !dialect().has_worked(means_)) dialect().prefer_scripts();
     }
 
-    /// Whether the error is about the command itself, so that another one may work.
+    /// Whether the error is known to be about the command itself. Nothing has changed then, and another command
+    /// may work.
     [[nodiscard]] bool is_refusal(const std::string& error) const {
         if (means_ == Means::script) return refuses_eval(error);
-        const Verdict verdict = detail::interpret_error(error);
-        return verdict.permanent &&
-               (verdict.code == Errc::acl_denied || verdict.code == Errc::misconfigured ||
-                verdict.code == Errc::server_refused);
+        const Errc code = detail::interpret_error(error).code;
+        return code == Errc::acl_denied || code == Errc::misconfigured || rejects_the_form(error);
+    }
+
+    /// Whether an unknown error has answered a delete that has never worked, while the script is left to try.
+    /// Proxies have many words for a command that they do not know.
+    [[nodiscard]] bool may_be_refusal(const std::string& error) const {
+        return job_ == Job::release && means_ != Means::script && !dialect().has_worked(means_) &&
+               !dialect().is_refused(Means::script) &&
+               detail::interpret_error(error).code == Errc::server_refused;
     }
 
     [[nodiscard]] bool goes_on_after_refusal(Outcome& outcome) {

@@ -72,6 +72,14 @@ struct Verdict {
     std::shared_ptr<const std::vector<Verdict>> nodes = nullptr;
 
     [[nodiscard]] bool is_definite() const { return answer == Answer::yes || answer == Answer::no; }
+    /// With `failed` and `unknown`: whether the server itself has replied, and not a proxy in its place.
+    [[nodiscard]] bool is_from_server() const {
+        return in_reply && group_of(code) != Errc::unreachable && group_of(code) != Errc::maybe_executed;
+    }
+    /// Whether a script that was called by its digest should be sent as text.
+    [[nodiscard]] bool asks_for_text() const {
+        return answer == Answer::no_script || (code == Errc::acl_denied && may_refuse_evalsha(detail.view()));
+    }
     /// Whether a cluster has refused a command with several keys, because their slot is being moved.
     [[nodiscard]] bool is_slot_moving() const {
         return code == Errc::cluster_down && code_word.view() == "TRYAGAIN";
@@ -146,6 +154,13 @@ namespace detail {
                 .detail = std::string{without_arguments(text)}.append(known->hint),
                 .code_word = std::string{known->code_word}};
     }
+    if (const auto code = kunci::detail::proxy_error(text)) {
+        const bool is_unsent = group_of(*code) == Errc::unreachable;
+        return {.answer = is_unsent ? Verdict::Answer::failed : Verdict::Answer::unknown,
+                .code = *code,
+                .detail = text + " (from a proxy, about the server behind it)"};
+    }
+    // Any other error may follow a write. It ends a wait, because nothing says that it will pass.
     return {Verdict::Answer::unknown, Errc::server_refused, true, text, std::string{word}, {}};
 }
 
@@ -230,7 +245,10 @@ namespace detail {
     Verdict verdict{.code = fault.code, .detail = fault.message, .code_word = fault.code_word};
     if (fault.delivery == Fault::Delivery::not_sent) {
         verdict.answer = Verdict::Answer::failed;
-        verdict.permanent = is_permanent(fault.code);
+        // An unknown error ends a wait, whether it answers a command or the login.
+        const bool is_unknown_error = fault.code == Errc::server_refused && !fault.code_word.empty() &&
+                                      !not_executed_error(fault.code_word);
+        verdict.permanent = is_permanent(fault.code) || is_unknown_error;
     }
     return verdict;
 }

@@ -206,8 +206,8 @@ class QueueEntry {
         has_timed_out_ = !outcome.has_reply() && now >= deadline_;
         if (is_answer(outcome)) return on_answer(outcome.reply(), now);
         verdict_ = interpret(Verb::probe, outcome, news_.name.view());
-        is_unsent_ = verdict_.answer == Verdict::Answer::no_script &&
-                     std::exchange(form_, scripts::Form::text) == scripts::Form::digest;
+        is_unsent_ =
+            verdict_.asks_for_text() && std::exchange(form_, scripts::Form::text) == scripts::Form::digest;
         if (is_unsent_) return Answer::again;
         if (has_place() && pauses_writes(verdict_)) {
             queue_terms_.master_may_be_new = true;  // entries may have expired, as they do in a failover
@@ -265,7 +265,7 @@ class QueueEntry {
     }
 
     [[nodiscard]] static bool has_lost_master(const Verdict& verdict) {
-        if (!verdict.in_reply) return !verdict.permanent && verdict.code != Errc::cancelled;
+        if (!verdict.is_from_server()) return !verdict.permanent && verdict.code != Errc::cancelled;
         return verdict.code == Errc::read_only || verdict.code == Errc::master_down ||
                (verdict.code == Errc::cluster_down && !verdict.is_slot_moving());
     }

@@ -32,7 +32,7 @@ class NodeHealth {
     void note(const Outcome& outcome, TimePoint now) {
         std::optional<Verdict> failure = failure_in(outcome);
         if (!failure) return note_answer(shows_a_write(outcome.reply()));
-        if (note_failure(failure->code, failure->in_reply, now)) cause_ = *std::move(failure);
+        if (note_failure(failure->code, failure->is_from_server(), now)) cause_ = *std::move(failure);
     }
     /// The outcome that made the server count as missed.
     [[nodiscard]] const Verdict& cause() const { return cause_; }

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/connection/error_phrases.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
@@ -120,6 +121,7 @@ class ServerIdentities {
     /// Whether a later `INFO server` may succeed, for example after the server has loaded its data.
     [[nodiscard]] static bool is_temporary_error(const Reply& reply) {
         if (!reply.is(Reply::Kind::error)) return false;
+        if (kunci::detail::proxy_error(reply.text())) return true;
         return not_executed_error(server_error_word(reply.text())).value_or(Errc::acl_denied) !=
                Errc::acl_denied;
     }
