@@ -40,6 +40,21 @@ TEST(RefusalWords, of_redis_5_for_a_user_come_with_the_advice_to_leave_it_out) {
     EXPECT_FALSE(contains(text(ping_refused_with(error, ":pw@")), "leave out the user"));
 }
 
+TEST(ReplyLimit, is_small_for_the_login) {
+    const ScriptedServer server{{ScriptedServer::answer("pw\r\n", "$2000000\r\n")}};
+    HiredisConnection connection{"redis://:pw@127.0.0.1:" + std::to_string(server.port())};
+    const Outcome outcome = run(connection, {"PING"});
+    EXPECT_TRUE(is_not_sent(outcome)) << text(outcome);
+    EXPECT_TRUE(contains(text(outcome), "larger than the limit of 1048576 bytes")) << text(outcome);
+}
+
+TEST(ReplyLimit, is_large_for_the_commands_after_a_login) {
+    const RedisServer server{{"--requirepass", "pw"}};
+    server.command({"SETRANGE", "k", "2999999", "x"});
+    HiredisConnection connection{scheme() + ":pw@127.0.0.1:" + std::to_string(server.port())};
+    EXPECT_EQ(text(run(connection, {"GET", "k"})).size(), 3'000'000U);
+}
+
 #ifdef KUNCI_TLS
 
 TEST(RefusalWords, that_a_full_server_cannot_send_before_the_handshake_are_guessed) {

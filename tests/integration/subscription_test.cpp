@@ -113,6 +113,16 @@ TEST_F(Subscription, reports_its_end_after_the_last_message_and_does_not_subscri
     EXPECT_EQ(relay_.accepted(), 1U);
 }
 
+TEST_F(Subscription, ends_at_a_message_that_is_too_large_and_says_so) {
+    Listener listener{connection_};
+    ASSERT_TRUE(listener.subscribe("news", within(patience)));
+    server_.command({"PUBLISH", "news", std::string(2'000'000, 'x')});
+    const Outcome outcome = listener.next(within(patience)).value();
+    ASSERT_TRUE(is_maybe_executed(outcome, Errc::bad_reply));
+    EXPECT_TRUE(contains(text(outcome), "larger than the limit of 1048576 bytes")) << text(outcome);
+    EXPECT_TRUE(listeners_reach(server_, 0));
+}
+
 TEST_F(Subscription, is_closed_by_another_thread_while_it_waits_for_a_message) {
     expect_close_to_end_the_wait(connection_);
 }

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <cstddef>
 #include <cstdint>
 #include <limits>
 #include <string>
@@ -165,7 +166,55 @@ TEST(ReplyParser, finds_malformed_bytes_and_says_so_from_then_on) {
 
 TEST(ReplyParser, does_not_make_room_for_elements_that_are_only_claimed) {
     ReplyParser parser;
-    EXPECT_EQ(parser.advance("*2147483647\r\n:1\r\n"), Progress::incomplete);
+    EXPECT_EQ(parser.advance("*20000000\r\n:1\r\n"), Progress::incomplete);
+}
+
+TEST(ReplyParser, awaits_the_largest_string_that_redis_stores) {
+    EXPECT_EQ(ReplyParser{}.advance("*2\r\n:1\r\n$536870912\r\nx"), Progress::incomplete);
+}
+
+TEST(ReplyParser, refuses_a_reply_as_soon_as_it_announces_too_much) {
+    for (const char* bytes : {"$4000000000\r\n", "*2\r\n:1\r\n$1073741824\r\n", "*100000000\r\n"}) {
+        ReplyParser parser;
+        EXPECT_EQ(parser.advance(bytes), Progress::malformed) << bytes;
+        EXPECT_EQ(parser.error(), "it is larger than the limit of 1073741824 bytes");
+        EXPECT_EQ(parser.advance("+OK\r\n"), Progress::malformed) << bytes;
+    }
+}
+
+/// Feeds `bytes` in pieces to a parser with this limit. Returns how many replies are complete, or -1.
+int replies_within(std::size_t limit, std::string_view bytes, std::size_t piece) {
+    ReplyParser parser;
+    parser.limit_replies(limit);
+    int replies = 0;
+    for (std::size_t at = 0; at < bytes.size(); at += piece) {
+        Progress progress = parser.advance(bytes.substr(at, piece));
+        for (; progress == Progress::complete; progress = parser.advance({}), ++replies)
+            static_cast<void>(parser.take());
+        if (progress == Progress::malformed) return -1;
+    }
+    return replies;
+}
+
+TEST(ReplyParser, applies_its_limit_to_each_reply_wherever_the_bytes_are_cut) {
+    const std::string text(200, 'x');
+    const std::vector<std::pair<std::string, std::size_t>> sizes{
+        {"$200\r\n" + text + "\r\n", 200},
+        {'-' + text + "\r\n", 200},
+        {"*2\r\n+" + text + "\r\n*1\r\n:-9223372036854775808\r\n", 200 + 3 * 48}};
+    for (const auto& [bytes, size] : sizes) {
+        for (const std::size_t piece : {1U, 7U, 1000U}) {
+            EXPECT_EQ(replies_within(size, bytes + bytes, piece), 2) << bytes << piece;
+            EXPECT_EQ(replies_within(size - 1, bytes, piece), -1) << bytes << piece;
+        }
+    }
+}
+
+TEST(ReplyParser, ends_a_line_that_has_no_end) {
+    for (const char type : {'+', '-', ':', '$', '*'}) {
+        for (const char filler : {'1', '\r', '\n'})
+            EXPECT_EQ(replies_within(1000, type + std::string(1100, filler), 10), -1) << type << filler;
+    }
 }
 
 TEST(ReplyParser, refuses_nesting_that_no_server_sends) {

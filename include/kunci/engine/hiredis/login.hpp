@@ -8,6 +8,7 @@
 #include <kunci/connection/server_error.hpp>
 #include <kunci/connection/server_info.hpp>
 #include <kunci/detail/whole_number.hpp>
+#include <kunci/engine/hiredis/reply_parser.hpp>
 #include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
 #include <kunci/error.hpp>
@@ -114,6 +115,7 @@ class Login {
     [[nodiscard]] std::optional<Fault> exchange(Session& session, const std::string& where,
                                                 const Limit& limit) const {
         if (steps_.empty()) return std::nullopt;
+        session.limit_replies(small_reply_limit);
         const std::string unsent = session.send(bytes_, limit);
         std::vector<Reply> replies;
         std::optional<Ending> ending;
@@ -128,7 +130,9 @@ class Login {
                 return fault;
             }
         }
-        return lacks_role ? ask_role_by_hello(session, where, limit) : std::nullopt;
+        std::optional<Fault> fault = lacks_role ? ask_role_by_hello(session, where, limit) : std::nullopt;
+        session.limit_replies(large_reply_limit);
+        return fault;
     }
 
     /// The name of the first step, for messages.

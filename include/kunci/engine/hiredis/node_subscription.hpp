@@ -4,6 +4,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/engine/hiredis/master_finder.hpp>
+#include <kunci/engine/hiredis/reply_parser.hpp>
 #include <kunci/engine/hiredis/route.hpp>
 #include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/socket.hpp>
@@ -76,6 +77,7 @@ class NodeSubscription {
         taken_ = 0;
         std::unique_ptr<Session> session;
         if (limit.is_stopped() || route_.connect(session, limit, deadline)) return false;
+        session->limit_replies(small_reply_limit);
         on_failover_.emplace(route_.replaced(), Closer<NodeSubscription>{this});
         if (!session->send(Command{"SUBSCRIBE"}.add(channel).wire(), limit).empty()) return false;
         if (session->receive(replies_, limit) || !is_push(replies_[taken_++], "subscribe")) return false;
@@ -92,14 +94,17 @@ class NodeSubscription {
                 if (!is_push(reply, "message")) break;
                 return reply.elements()[2];
             }
+            if (ending_) break;
             replies_.clear();
             taken_ = 0;
             pollfd interest{fd(), POLLIN, 0};
             if (!wait_idly({&interest, 1}, until)) return std::nullopt;
-            if (session_->receive(replies_) && replies_.empty()) break;
-            if (replies_.empty() && SteadyClock::now() >= until) return std::nullopt;
+            ending_ = session_->receive(replies_);
+            if (!ending_ && replies_.empty() && SteadyClock::now() >= until) return std::nullopt;
         }
         close();
+        if (ending_ && ending_->code == Errc::bad_reply)
+            return Fault::maybe_executed(route_.connector().where() + ending_->error, Errc::bad_reply);
         return Fault::maybe_executed(route_.connector().where() + "the subscription has ended",
                                      Errc::connection_lost);
     }
@@ -134,7 +139,8 @@ class NodeSubscription {
     std::unique_ptr<Session> session_;  // null until the server has confirmed the subscription
     HeldMark mark_;  // declared after session_, so that it is cleared before the socket is closed
     std::vector<Reply> replies_;
-    std::size_t taken_ = 0;  // how many of replies_
+    std::size_t taken_ = 0;         // how many of replies_
+    std::optional<Ending> ending_;  // it counts when replies_ are taken
     // The old master stays up after a failover by hand, but no message comes there. Declared last: it uses the rest.
     std::optional<std::stop_callback<Closer<NodeSubscription>>> on_failover_;
 };

@@ -20,15 +20,36 @@
 
 namespace kunci::hiredis_detail {
 
+/// The limit for a reply to a command. It is twice the largest string that Redis stores by default.
+inline constexpr std::size_t large_reply_limit = std::size_t{1} << 30U;
+/// The limit where kunci only listens or asks. A message for a waiter, or a reply to the login, has a few KB.
+inline constexpr std::size_t small_reply_limit = std::size_t{1} << 20U;
+
 /// Builds a reply from the pieces that hiredis reports in depth-first order. hiredis gets no objects to own,
 /// so it has none to free.
+///
+/// The size of a reply is that of its texts, plus `size_of_element` for each element of an array.
 class ReplyBuilder {
   public:
     /// A working server nests two or three levels. Without a bound, a broken one could overflow the stack.
     static constexpr std::size_t max_depth = 32;
+    /// An element takes as few as three bytes on the wire, but about this much in memory.
+    static constexpr std::size_t size_of_element = 48;
+
+    void set_limit(std::size_t bytes) noexcept { limit_ = bytes; }
+    [[nodiscard]] std::size_t limit() const noexcept { return limit_; }
+    /// Whether `fits` has ever returned false.
+    [[nodiscard]] bool is_too_large() const noexcept { return is_too_large_; }
+
+    /// Whether the reply may still grow by `count` times `each` bytes.
+    [[nodiscard]] bool fits(std::size_t count, std::size_t each = 1) noexcept {
+        is_too_large_ |= size_ > limit_ || count > (limit_ - size_) / each;
+        return !is_too_large_;
+    }
 
     void begin_array(std::size_t size) {
         if (open_.size() == max_depth) throw std::bad_alloc{};
+        grow(size, size_of_element);
         OpenArray array{{}, size};
         // The size is only the peer's claim, so the vector grows as the elements arrive.
         array.elements.reserve(std::min<std::size_t>(size, 64));
@@ -37,6 +58,7 @@ class ReplyBuilder {
     }
 
     void add(Reply reply) {
+        grow(reply.text().size(), 1);
         if (open_.empty()) {
             complete_ = std::move(reply);
         } else {
@@ -48,6 +70,7 @@ class ReplyBuilder {
     [[nodiscard]] Reply take() {
         Reply reply = std::move(complete_).value();
         complete_.reset();
+        size_ = 0;
         return reply;
     }
 
@@ -56,6 +79,11 @@ class ReplyBuilder {
         std::vector<Reply> elements;
         std::size_t size;
     };
+
+    void grow(std::size_t count, std::size_t each) {
+        if (!fits(count, each)) throw std::bad_alloc{};
+        size_ += count * each;
+    }
 
     void close_full_arrays() {
         while (!open_.empty() && open_.back().elements.size() == open_.back().size) {
@@ -71,6 +99,9 @@ class ReplyBuilder {
 
     std::vector<OpenArray> open_;
     std::optional<Reply> complete_;
+    std::size_t limit_ = large_reply_limit;
+    std::size_t size_ = 0;
+    bool is_too_large_ = false;
 };
 
 /// The callbacks that hiredis calls for each piece. No exception may cross its C frames. A null result means
@@ -189,14 +220,21 @@ class ReplyParser {
     /// Feeds `bytes`, which may be empty, and checks whether a reply is complete.
     [[nodiscard]] Progress advance(std::string_view bytes) {
         in_reply_ = true;
-        void* object = nullptr;
-        if (redisReaderFeed(reader_.get(), bytes.data(), bytes.size()) != REDIS_OK ||
-            redisReaderGetReply(reader_.get(), &object) != REDIS_OK) {
+        if (builder_.is_too_large() || redisReaderFeed(reader_.get(), bytes.data(), bytes.size()) != REDIS_OK)
             return Progress::malformed;
+        // hiredis would search an unfinished line from its start, each time that it grows.
+        if (open_line_ == 0 || unread().find(line_end, open_line_ - 1) != std::string_view::npos) {
+            open_line_ = 0;
+            void* object = nullptr;
+            if (redisReaderGetReply(reader_.get(), &object) != REDIS_OK) return Progress::malformed;
+            in_reply_ = object == nullptr;
+            if (object != nullptr) return Progress::complete;
         }
-        in_reply_ = object == nullptr;
-        return object != nullptr ? Progress::complete : Progress::incomplete;
+        return builder_.fits(measure_unfinished_text()) ? Progress::incomplete : Progress::malformed;
     }
+
+    /// From now on, a larger reply is `malformed`, as soon as it announces its size. See `ReplyBuilder`.
+    void limit_replies(std::size_t bytes) noexcept { builder_.set_limit(bytes); }
 
     /// Whether every byte received so far belongs to a complete reply.
     [[nodiscard]] bool is_at_rest() const noexcept { return !in_reply_ && !has_more(); }
@@ -208,14 +246,39 @@ class ReplyParser {
     /// Whether bytes beyond the last reply have been received.
     [[nodiscard]] bool has_more() const noexcept { return reader_->pos != reader_->len; }
 
-    [[nodiscard]] std::string error() const { return static_cast<const char*>(reader_->errstr); }
+    [[nodiscard]] std::string error() const {
+        if (builder_.is_too_large())
+            return "it is larger than the limit of " + std::to_string(builder_.limit()) + " bytes";
+        return static_cast<const char*>(reader_->errstr);
+    }
 
   private:
+    static constexpr std::string_view line_end = "\r\n";
+
+    [[nodiscard]] std::string_view unread() const noexcept {
+        return {reader_->buf + reader_->pos, reader_->len - reader_->pos};
+    }
+
+    /// Returns the least size of the text that hiredis waits for. What it has left unread is either a line
+    /// without its end, or a bulk string that begins with its length.
+    [[nodiscard]] std::size_t measure_unfinished_text() noexcept {
+        const std::string_view rest = unread();
+        if (open_line_ != 0 || rest.find(line_end) == std::string_view::npos) {
+            open_line_ = rest.size();
+            constexpr std::size_t longest_number = 21;  // with its sign and '\r'; such a line is no text
+            return rest.size() - (std::min)(rest.size(), longest_number);
+        }
+        std::size_t length = 0;
+        const auto parsed = std::from_chars(rest.data(), rest.data() + rest.size(), length);
+        return parsed.ec == std::errc::result_out_of_range ? SIZE_MAX : length;
+    }
+
     struct FreeReader {
         void operator()(redisReader* reader) const noexcept { redisReaderFree(reader); }
     };
 
     bool in_reply_ = false;
+    std::size_t open_line_ = 0;  // how many of the unread bytes are known to hold no end of a line
     ReplyBuilder builder_;
     redisReplyObjectFunctions functions_ = ReaderCallbacks::table();
     std::unique_ptr<redisReader, FreeReader> reader_;  // last, because it uses the other members

@@ -35,6 +35,10 @@ class Session {
     /// Whether no byte has been received yet.
     [[nodiscard]] bool is_silent() const noexcept { return silent_; }
 
+    /// Ends the session at a reply that is larger, as `ReplyBuilder` counts it. The default is
+    /// `large_reply_limit`. REQUIRES: no thread is receiving.
+    void limit_replies(std::size_t bytes) noexcept { parser_.limit_replies(bytes); }
+
     // ---- non-blocking, or blocking briefly ------------------------------------------------------------
 
     /// Sends as many bytes as the socket has room for.
