@@ -130,6 +130,9 @@ class LockOperations {
     /// The exception is a `Redlock` where one server has refused the token and the others are too few for a
     /// quorum. The lease then counts as expired.
     ///
+    /// On a `Redlock`, it does not give the key back to a server that has lost it; only a guard's own refresh
+    /// does. So the lock ends once a quorum is gone, even if the servers have restarted one at a time.
+    ///
     /// Any process may refresh a guard's token to more than the guard's TTL. The longer TTL applies until the
     /// lock is released, which the guard's destructor does.
     [[nodiscard]] bool refresh(LockToken& token, TimeSpan ttl) {

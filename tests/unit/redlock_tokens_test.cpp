@@ -96,6 +96,16 @@ TEST_F(RedlockTokens, do_not_believe_in_a_quorum_that_a_failed_refresh_has_found
     EXPECT_FALSE(error);
 }
 
+TEST_F(RedlockTokens, get_no_key_back_by_a_refresh) {
+    auto locks = locks_on({0, 1, 2});
+    LockToken token = locks.acquire("k", {.ttl = 30s});
+    nodes_[0].lose_all();
+    EXPECT_TRUE(locks.refresh(token, 30s));
+    EXPECT_TRUE(nodes_[0].is_empty());
+    nodes_[1].lose_all();
+    EXPECT_FALSE(locks.refresh(token, 30s));
+}
+
 TEST_F(RedlockTokens, believe_as_before_in_the_quorum_that_is_left_when_a_refresh_fails) {
     auto locks = all_five();
     LockToken token = locks.acquire("k", {.ttl = 30s});
