@@ -7,6 +7,7 @@
 
 #include "account.hpp"
 #include "fails_with.hpp"
+#include "outcome_of.hpp"
 #include "setups.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/outcomes.hpp"
@@ -224,18 +225,6 @@ TEST(OwnCommands, work_in_a_redlock) {
         EXPECT_TRUE(gone(second.server, "lock:k", patience));
         EXPECT_EQ(third.value(), "other");
     });
-}
-
-/// Runs the loop until the operation that `start` begins has ended. Throws if that fails.
-template <typename Value>
-Value outcome_of(asio::io_context& loop, const auto& start) {
-    std::optional<std::pair<std::error_code, Value>> ended;
-    start([&ended](std::error_code error, Value value) { ended.emplace(error, std::move(value)); });
-    loop.restart();
-    while (!ended && loop.run_one() != 0) {
-    }
-    if (ended.value().first) throw std::system_error{ended->first};
-    return std::move(ended->second);
 }
 
 TEST(OwnCommands, work_on_an_event_loop) {

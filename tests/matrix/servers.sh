@@ -18,6 +18,11 @@ declare -A sources_of=(
     [kvrocks-2]='conda-forge'
 )
 
+# shellcheck disable=SC2034 # for the caller
+all_proxies=(twemproxy haproxy)
+# Each is the name of a package of Debian bookworm, and of its program.
+declare -A package_of_proxy=([twemproxy]=nutcracker [haproxy]=haproxy)
+
 # version_of PROGRAM: prints "7.0.15".
 version_of() { "$1" --version 2>/dev/null | sed -nE 's/^.* v=([0-9.]+).*$/\1/p'; }
 
@@ -40,19 +45,42 @@ from_conda_forge() {
     fi
 }
 
-# from_debian NAME SUITE FOLDER: makes FOLDER/server, a script that starts the server with the libraries of its own suite.
-from_debian() {
-    local product=${1%-*} files=$3/files package loader triplet
-    download_from_debian "$product-tools" "$2" "$3/apt" || return 1
-    for package in "$3"/apt/archives/*.deb; do dpkg-deb --extract "$package" "$files" || return 1; done
-    rm -rf "$3/apt"
-    # PRODUCT-check-rdb is the server under another name: see prepare_redis_server.
-    ln -s "$product-check-rdb" "$files/usr/bin/$product-server"
+# unpack_from_debian PACKAGE PROGRAM SUITE FOLDER: makes FOLDER/server, a script that starts the program with the
+# libraries of its own suite.
+unpack_from_debian() {
+    local files=$4/files package loader triplet
+    download_from_debian "$1" "$3" "$4/apt" || return 1
+    for package in "$4"/apt/archives/*.deb; do dpkg-deb --extract "$package" "$files" || return 1; done
+    rm -rf "$4/apt"
     loader=$(find "$files" -path '*-linux-*/ld-linux*.so.*' -print -quit)
     triplet=$(basename "$(dirname "$loader")")
     printf '#!/usr/bin/env bash\nexec %q --library-path %q %q "$@"\n' \
-        "$loader" "$files/lib/$triplet:$files/usr/lib/$triplet" "$files/usr/bin/$product-server" >"$3/server"
-    chmod +x "$3/server"
+        "$loader" "$files/lib/$triplet:$files/usr/lib/$triplet" "$files/$2" >"$4/server"
+    chmod +x "$4/server"
+}
+
+# from_debian NAME SUITE FOLDER: makes FOLDER/server.
+from_debian() {
+    local product=${1%-*}
+    unpack_from_debian "$product-tools" "usr/bin/$product-server" "$2" "$3" || return 1
+    # PRODUCT-check-rdb is the server under another name: see prepare_redis_server.
+    ln -s "$product-check-rdb" "$3/files/usr/bin/$product-server"
+}
+
+# version_of_proxy PROGRAM: prints "2.6.12". HAProxy answers -v, and twemproxy -V.
+version_of_proxy() {
+    { "$1" -v || "$1" -V; } 2>&1 | sed -nE 's/^(HAProxy version |This is nutcracker-)([0-9.]+).*$/\2/p' | head -n 1
+}
+
+# get_proxy NAME FOLDER: like get_server. An installed package would start a service, so it is only unpacked.
+get_proxy() {
+    local package=${package_of_proxy[$1]}
+    if [ -f "$2/source" ]; then return 0; fi
+    rm -rf "$2"
+    mkdir -p "$2"
+    unpack_from_debian "$package" "usr/sbin/$package" bookworm "$2" || return 1
+    [ -n "$(version_of_proxy "$2/server")" ] || { echo "$package does not run here"; return 1; }
+    echo 'Debian bookworm' >"$2/source"
 }
 
 # get_server NAME FOLDER: makes FOLDER/server unless it is there, and notes in FOLDER/source where it is from.
