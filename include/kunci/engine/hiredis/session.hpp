@@ -106,6 +106,12 @@ class Session {
         while (parser_.is_at_rest() && take_short_reply(bytes, replies)) {
             if (bytes.empty()) return std::nullopt;
         }
+        return parse_by_hiredis(bytes, replies);
+    }
+
+    /// Not inlined, so that the short replies of a lock do not pay for its registers.
+    [[nodiscard, gnu::noinline]] std::optional<Ending> parse_by_hiredis(std::string_view bytes,
+                                                                        std::vector<Reply>& replies) {
         for (; true; bytes = {}) {
             switch (parser_.advance(bytes)) {
                 case ReplyParser::Progress::complete:

@@ -15,6 +15,7 @@
 #include <string>
 #include <string_view>
 #include <system_error>
+#include <utility>
 
 namespace kunci::protocol {
 
@@ -31,13 +32,13 @@ struct Failure {
     std::optional<std::chrono::milliseconds> holder_ttl = std::nullopt;
     std::size_t attempts = 0;
     Error::Nodes nodes = {};
+    /// A command of this release may have been executed, whatever `code` is.
+    bool may_have_released = false;
 };
 
 /// The result of a release or a refresh.
 struct Result {
     bool was_ours = false;  ///< False after a failure.
-    bool may_have_released =
-        false;  ///< After a failure of a release: one of its commands may have been executed.
     std::optional<Failure> failure = std::nullopt;
 };
 
@@ -138,8 +139,9 @@ struct Result {
 /// The result of a release that has ended.
 [[nodiscard]] inline Result result_of_release(const LeaseRecord& lease, const AddressOf& address_of) {
     if (lease.release_is_certain()) return {.was_ours = lease.release_state() == LeaseRelease::released};
-    return {.may_have_released = lease.release_is_in_doubt(),
-            .failure = failure_of_release(lease, address_of)};
+    Failure failure = failure_of_release(lease, address_of);
+    failure.may_have_released = lease.release_is_in_doubt();
+    return {.failure = std::move(failure)};
 }
 
 /// The result of a token's refresh that has ended.

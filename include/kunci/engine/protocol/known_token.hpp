@@ -49,7 +49,7 @@ using kunci::detail::KnownToken;
 inline void learn_from_release(KnownToken& token, const Result& result) {
     if (!result.failure) return token.note_released();
     token.release_in_doubt |=
-        result.may_have_released || group_of(result.failure->code) == Errc::maybe_executed;
+        result.failure->may_have_released || group_of(result.failure->code) == Errc::maybe_executed;
 }
 
 /// Updates `token` with the results of a refresh, even if the refresh failed as a whole. If any node refused,
