@@ -8,6 +8,7 @@
 #include "support/cluster_load.hpp"
 #include "support/outcomes.hpp"
 #include "support/process_facts.hpp"
+#include "support/scripted_server.hpp"
 #include "support/stand_in.hpp"
 
 #include <gtest/gtest.h>
@@ -241,6 +242,17 @@ TEST(ClusterUrl, says_what_each_seed_did_and_keeps_the_deadline_while_one_hangs)
     connection.reset();
     EXPECT_LT(SteadyClock::now() - begun, 150ms + slack);
     hung.resume();
+}
+
+TEST(ClusterUrl, and_a_sentinel_url_end_a_reply_that_announces_too_many_bytes) {
+    for (const std::string kind : {"cluster", "sentinel"}) {
+        const ScriptedServer server{{ScriptedServer::answer("\r\n", "*1\r\n$100000000\r\n")}};
+        HiredisConnection connection{"redis+" + kind + "://127.0.0.1:" + std::to_string(server.port()) +
+                                     "/0"};
+        const Outcome outcome = run(connection, {"PING"});
+        EXPECT_TRUE(is_not_sent(outcome) && contains(text(outcome), "larger than the limit"))
+            << text(outcome);
+    }
 }
 
 TEST(ClusterUrl, gives_up_on_a_node_that_redirects_to_itself_for_ever) {

@@ -81,6 +81,7 @@ TEST(SlotRanges, are_refused_with_a_reason) {
     EXPECT_EQ(code_of(Reply::error("NOPERM no permissions")), Errc::acl_denied);
     EXPECT_EQ(code_of(Reply::error("NOAUTH Authentication required.")), Errc::password_required);
     EXPECT_EQ(code_of(Reply::error("LOADING")), Errc::loading);
+    EXPECT_EQ(code_of(Reply::error("upstream failure")), Errc::unreachable);
     EXPECT_EQ(code_of(Reply::error("ERR max number of clients + cluster connections reached")),
               Errc::too_many_clients);
     EXPECT_EQ(code_of(Reply::array({})), Errc::cluster_down);

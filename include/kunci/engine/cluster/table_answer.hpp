@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/connection/error_phrases.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
 #include <kunci/detail/trouble.hpp>
@@ -30,6 +31,7 @@ using Answer = std::variant<Layout, Trouble>;
     const std::optional<Errc> code = not_executed_error(server_error_word(text));
     if (code == Errc::acl_denied) return {*code, text + " (a cluster URL needs +cluster|slots +asking)"};
     if (code) return {*code, text};
+    if (kunci::detail::proxy_error(text)) return {Errc::unreachable, text};
     if (text.starts_with("ERR max ")) return {Errc::too_many_clients, text};
     if (text.starts_with("DENIED ")) return {Errc::not_permitted, text};
     return {Errc::misconfigured, text + " (if this is no cluster, leave +cluster out of the URL)"};

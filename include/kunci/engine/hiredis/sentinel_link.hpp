@@ -20,6 +20,7 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <cstddef>
 #include <exception>
 #include <memory>
 #include <optional>
@@ -82,6 +83,8 @@ class SentinelLink {
     /// Protects the sentinel while every command of a client fails.
     static constexpr Duration shortest_pause = std::chrono::milliseconds{50};
     static constexpr Duration timeout = std::chrono::seconds{3};
+    /// Enough for a list of 3000 replicas.
+    static constexpr std::size_t largest_reply = std::size_t{8} << 20U;
     /// A learned sentinel may be dead for good, or out of reach behind NAT. Its pause doubles with each failure.
     static constexpr Duration longest_pause = std::chrono::seconds{30};
 
@@ -107,6 +110,7 @@ class SentinelLink {
             owner_.on_answer(contact_, *std::move(trouble));
             return;
         }
+        session->limit_replies(largest_reply);
         mark_.set(session->fd());
         const HeldMark marked{&mark_};
         sentinel::SentinelQuery query{target_.url.master_name};

@@ -6,6 +6,7 @@
 #include <kunci/engine/cluster/table_answer.hpp>
 #include <kunci/engine/hiredis/connector.hpp>
 #include <kunci/engine/hiredis/dialer.hpp>
+#include <kunci/engine/hiredis/reply_parser.hpp>
 #include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/socket_mark.hpp>
 #include <kunci/engine/hiredis/target.hpp>
@@ -29,10 +30,13 @@ namespace kunci::hiredis_detail {
 /// Sends CLUSTER SLOTS on a session that `connector` has made. `asked_host`: see `announced_address`.
 [[nodiscard]] inline cluster::Answer ask_for_table(Session& session, Connector& connector,
                                                    std::string_view asked_host, const Limit& limit) {
+    constexpr std::size_t largest_table = std::size_t{64} << 20U;  // four times one with each slot apart
+    session.limit_replies(largest_table);
     // Read even if sending fails: a server that refuses a connection says why before it closes.
     static_cast<void>(session.send(Command{"CLUSTER"}.add("SLOTS").wire(), limit));
     std::vector<Reply> replies;
     const std::optional<Ending> ending = session.receive(replies, limit);
+    session.limit_replies(large_reply_limit);
     if (!replies.empty()) return cluster::answer_in(replies.front(), asked_host);
     return connector.trouble_of(session, *ending, limit);
 }
