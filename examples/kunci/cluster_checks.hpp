@@ -31,7 +31,7 @@ class ClusterChecks {
     }
 
     /// According to the first seed that knows them. Empty if none does.
-    [[nodiscard]] const SlotRanges& ranges() const { return chosen_.ranges; }
+    [[nodiscard]] const Layout& layout() const { return chosen_.layout; }
 
     /// The first finding is that on the slots.
     [[nodiscard]] Findings run() const {
@@ -45,13 +45,13 @@ class ClusterChecks {
 
   private:
     [[nodiscard]] Finding check_slots() const {
-        if (ranges().empty())
+        if (layout().spans.empty())
             return {Grade::bad, "slots", "no seed names the masters",
                     "no process that starts now gets a lock"};
         const std::vector<std::string> gaps = unserved_slots();
         if (gaps.empty())
             return {Grade::ok, "slots",
-                    "all are served, by " + counted(masters_in(ranges()).size(), "master")};
+                    "all are served, by " + counted(masters_in(layout()).size(), "master")};
         return {Grade::bad, "slots", "no master serves " + first_few(gaps) + ": no lock is granted there",
                 "use redis-cli --cluster fix"};
     }
@@ -64,7 +64,7 @@ class ClusterChecks {
             if (slot == next + 1) gaps.push_back(std::to_string(next));
             if (slot > next + 1) gaps.push_back(std::to_string(next) + '-' + std::to_string(slot - 1));
         };
-        for (const cluster::SlotRange& each : ranges()) {
+        for (const Layout::Span& each : layout().spans) {
             skip_to(each.first);
             next = (std::max)(next, each.last + 1);
         }
@@ -74,13 +74,14 @@ class ClusterChecks {
 
     /// One seed that fails is only a warning, because the others stand in for it.
     [[nodiscard]] Finding explain(const SeedView& view, const Error& error) const {
-        return {ranges().empty() ? Grade::bad : Grade::warn, "seed", text_of(error), advice_on(view, error)};
+        return {layout().spans.empty() ? Grade::bad : Grade::warn, "seed", text_of(error),
+                advice_on(view, error)};
     }
 
     [[nodiscard]] std::string advice_on(const SeedView& view, const Error& error) const {
         if (view.lacks_cluster_mode)
-            return ranges().empty() ? "write " + advised_url(url_, "", {view.seed})
-                                    : "take it out of the URL";
+            return layout().spans.empty() ? "write " + advised_url(url_, "", {view.seed})
+                                          : "take it out of the URL";
         if (error.code() == Errc::acl_denied)
             return "on each node: " + grant(url_.user, " +cluster|slots +asking");
         return remedy(error);
@@ -88,10 +89,7 @@ class ClusterChecks {
 
     /// Compares IDs, because each seed may give other addresses for the same nodes.
     [[nodiscard]] std::optional<Finding> compare(const SeedView& view) const {
-        const auto is_shared = [this](const std::string& id) { return chosen_.node_ids.contains(id); };
-        if (view.node_ids.empty() || chosen_.node_ids.empty() ||
-            std::ranges::any_of(view.node_ids, is_shared))
-            return std::nullopt;
+        if (view.layout.is_same_cluster(layout())) return std::nullopt;
         return Finding{Grade::bad, "seed",
                        view.seed.text() + " is in another cluster than " + chosen_.seed.text() +
                            ": two clients may lock in different clusters",

@@ -31,8 +31,8 @@ namespace kunci::command {
                                        ? HostAndPort{"HOST", number_or_zero<std::uint16_t>(info["tcp_port"])}
                                        : HostAndPort{url.host, url.port}};
     const cluster::Answer table = table_in(patient.ask({"CLUSTER", "SLOTS"}), seeds.front().host);
-    const SlotRanges* ranges = std::get_if<SlotRanges>(&table);
-    for (const HostAndPort& each : masters_in(ranges != nullptr ? *ranges : SlotRanges{})) {
+    const Layout* layout = std::get_if<Layout>(&table);
+    for (const HostAndPort& each : masters_in(layout != nullptr ? *layout : Layout{})) {
         if (each != seeds.front() && seeds.size() < enough_seeds) seeds.push_back(each);
     }
     return "write " + advised_url(url, "+cluster", seeds);

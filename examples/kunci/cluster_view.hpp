@@ -3,7 +3,7 @@
 // Asks the nodes of a cluster for its masters. A connection with a cluster URL hides them.
 
 #include <kunci/connection/host_and_port.hpp>
-#include <kunci/engine/cluster/slot_ranges.hpp>
+#include <kunci/engine/cluster/layout.hpp>
 #include <kunci/engine/cluster/table_answer.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
@@ -15,58 +15,47 @@
 
 #include <algorithm>
 #include <optional>
-#include <set>
-#include <stdexcept>
 #include <string>
 #include <variant>
 #include <vector>
 
 namespace kunci::command {
 
-using SlotRanges = std::vector<cluster::SlotRange>;
+using cluster::Layout;
 
-/// Returns each master once, in the order of their first ranges.
-[[nodiscard]] inline std::vector<HostAndPort> masters_in(const SlotRanges& ranges) {
+/// Returns where the master of `span` is. The port is 0 if that is not known.
+[[nodiscard]] inline const HostAndPort& master_of(const Layout& layout, const Layout::Span& span) {
+    return layout.members.at(span.master).node.address;
+}
+
+/// Returns each master that has an address once, in the order of their first slots.
+[[nodiscard]] inline std::vector<HostAndPort> masters_in(const Layout& layout) {
     std::vector<HostAndPort> masters;
-    for (const cluster::SlotRange& each : ranges) {
-        if (std::ranges::find(masters, each.master) == masters.end()) masters.push_back(each.master);
+    for (const Layout::Span& each : layout.spans) {
+        const HostAndPort& master = master_of(layout, each);
+        if (master.port != 0 && std::ranges::find(masters, master) == masters.end())
+            masters.push_back(master);
     }
     return masters;
 }
 
-/// Like `cluster::answer_in`, but sorts the ranges, and refuses a master that cannot be written in a URL.
+/// Like `cluster::answer_in`, but refuses a master that cannot be written in a URL.
 [[nodiscard]] inline cluster::Answer table_in(const Reply& reply, const std::string& asked_host) {
     cluster::Answer answer = cluster::answer_in(reply, asked_host);
-    SlotRanges* ranges = std::get_if<SlotRanges>(&answer);
-    if (ranges == nullptr) return answer;
-    std::ranges::sort(*ranges, {}, &cluster::SlotRange::first);
-    for (const HostAndPort& each : masters_in(*ranges)) {
-        try {
-            static_cast<void>(parse_redis_url(direct_url(each, {})));
-        } catch (const std::invalid_argument&) {
+    const Layout* layout = std::get_if<Layout>(&answer);
+    if (layout == nullptr) return answer;
+    for (const HostAndPort& each : masters_in(*layout)) {
+        if (!fits_in_url(each))
             return cluster::Trouble{Errc::bad_reply, "it names a master at " + each.text()};
-        }
     }
     return answer;
-}
-
-/// Returns the IDs of the masters and replicas in a reply to CLUSTER SLOTS.
-[[nodiscard]] inline std::set<std::string> node_ids_in(const Reply& reply) {
-    std::set<std::string> ids;
-    for (const Reply& range : reply.elements()) {
-        for (const Reply& node : range.elements()) {
-            if (node.elements().size() > 2) ids.insert(node.elements()[2].text());
-        }
-    }
-    return ids;
 }
 
 /// What one seed, a host of a cluster URL, says of its cluster.
 struct SeedView {
     HostAndPort seed;
     std::optional<Error> error = std::nullopt;  ///< Why it gave no slots. The rest counts only without it.
-    SlotRanges ranges = {};                     ///< Sorted, and not empty.
-    std::set<std::string> node_ids = {};
+    Layout layout = {};
     bool lacks_cluster_mode = false;
 };
 
@@ -82,8 +71,7 @@ struct SeedView {
             view.lacks_cluster_mode = reply.is(Reply::Kind::error) && trouble->code == Errc::misconfigured;
             throw Error{trouble->code, "redis at " + node.address() + ": " + trouble->why};
         }
-        view.ranges = std::get<SlotRanges>(answer);
-        view.node_ids = node_ids_in(reply);
+        view.layout = std::get<Layout>(answer);
     } catch (const Error& error) {
         view.error = error;
     }
@@ -97,7 +85,7 @@ struct SeedView {
     std::vector<Error> errors;
     for (const HostAndPort& seed : url.hosts) {
         const SeedView view = ask_seed(seed, url, servers);
-        if (!view.error) return masters_in(view.ranges);
+        if (!view.error) return masters_in(view.layout);
         errors.push_back(*view.error);
     }
     throw Error{errors.front()};

@@ -28,10 +28,11 @@ namespace {
     const auto ask_one = [&](const HostAndPort& seed) { return ask_seed(seed, parts, servers); };
     const ClusterChecks checks{parts, concurrently(parts.hosts, ask_one)};
     Diagnosis whole{.address = parts.address(), .findings = checks.run()};
-    if (checks.ranges().empty()) whole.error = whole.findings.front().found;
-    std::vector<Diagnosis> all = concurrently(masters_in(checks.ranges()), [&](const HostAndPort& master) {
-        ClusterShare share{url, checks.ranges()};
-        std::erase_if(share.ranges, [&](const cluster::SlotRange& each) { return each.master != master; });
+    if (checks.layout().spans.empty()) whole.error = whole.findings.front().found;
+    std::vector<Diagnosis> all = concurrently(masters_in(checks.layout()), [&](const HostAndPort& master) {
+        ClusterShare share{url, checks.layout().spans};
+        std::erase_if(share.spans,
+                      [&](const Layout::Span& each) { return master_of(checks.layout(), each) != master; });
         return Examination{direct_url(master, parts), servers, std::move(share)}.examine();
     });
     all.insert(all.begin(), std::move(whole));

@@ -23,13 +23,12 @@ namespace kunci::command {
 /// The part of a cluster that one master serves.
 struct ClusterShare {
     std::string cluster_url;
-    SlotRanges ranges;
+    std::vector<Layout::Span> spans;
 
     [[nodiscard]] bool has(std::string_view key) const {
         const auto slot = detail::hash_slot_of(key);
-        return std::ranges::any_of(ranges, [slot](const cluster::SlotRange& each) {
-            return each.first <= slot && slot <= each.last;
-        });
+        return std::ranges::any_of(
+            spans, [slot](const Layout::Span& each) { return each.first <= slot && slot <= each.last; });
     }
 };
 

@@ -2,7 +2,7 @@
 
 // The checks of `kunci doctor` that judge what the sentinels of a Sentinel URL have said.
 
-#include <kunci/engine/sentinel/master_choice.hpp>
+#include <kunci/engine/sentinel/master_vote.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
@@ -29,11 +29,15 @@ class SentinelChecks {
     /// `user`: the one for the sentinels. `views`: one for each host of `url`.
     SentinelChecks(RedisUrl url, std::string user, std::vector<SentinelView> views)
         : url_{std::move(url)}, user_{std::move(user)}, views_{std::move(views)} {
-        sentinel::MasterChoice choice{url_.hosts};
-        for (std::size_t i = 0; i < views_.size(); ++i)
-            static_cast<void>(choice.note(i, views_[i].answer(), TimePoint{}));
-        if (choice.master() == nullptr) return;
-        agreeing_ = those_naming(*choice.master());
+        std::vector<sentinel::Report> reports;
+        for (const SentinelView& each : views_) {
+            if (!each.error) reports.push_back(each.report());
+        }
+        std::vector<sentinel::Voice> voices;
+        for (const sentinel::Report& each : reports) voices.push_back({&each});
+        const sentinel::Winner winner = sentinel::count_votes(voices);
+        if (winner.report == nullptr) return;
+        agreeing_ = those_naming(winner.report->master);
         std::ranges::stable_sort(agreeing_, std::ranges::greater{}, &SentinelView::epoch);
     }
 
@@ -123,6 +127,8 @@ class SentinelChecks {
     }
 
     [[nodiscard]] std::optional<Finding> compare(const SentinelView& view) const {
+        if (!has_master())
+            return Finding{Grade::bad, "sentinel", view.sentinel.text() + ": it names " + view.master.text()};
         const SentinelView& newest = agreeing_.front();
         if (view.master == newest.master) return std::nullopt;
         const std::string found = view.sentinel.text() + ": it names " + view.master.text();

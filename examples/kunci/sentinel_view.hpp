@@ -4,6 +4,7 @@
 
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/engine/sentinel/answer.hpp>
+#include <kunci/engine/sentinel/sentinel_replies.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
@@ -20,20 +21,12 @@
 
 namespace kunci::command {
 
-/// Returns a value from a sentinel's list of names and values. Empty if it is missing.
-[[nodiscard]] inline std::string field_in(const Reply& fields, std::string_view name) {
-    const std::vector<Reply>& parts = fields.elements();
-    for (std::size_t i = 0; i + 1 < parts.size(); i += 2) {
-        if (parts[i].text() == name) return parts[i + 1].text();
-    }
-    return {};
-}
+using sentinel::field_in;
 
 /// Returns `asked`, and the others from its reply to SENTINEL SENTINELS.
 [[nodiscard]] inline std::vector<HostAndPort> whole_group(const HostAndPort& asked, const Reply& others) {
     std::vector<HostAndPort> all{asked};
-    for (const Reply& each : others.elements())
-        all.push_back({field_in(each, "ip"), number_or_zero<std::uint16_t>(field_in(each, "port"))});
+    for (const sentinel::Peer& each : sentinel::peers_in(others)) all.push_back(each.address);
     return all;
 }
 
@@ -52,9 +45,11 @@ struct SentinelView {
     [[nodiscard]] std::uint64_t epoch() const {
         return number_or_zero<std::uint64_t>(field_in(state, "config-epoch"));
     }
-    [[nodiscard]] sentinel::Answer answer() const {
-        if (error) return sentinel::Trouble{};
-        return sentinel::Report{master, epoch()};
+    [[nodiscard]] kunci::sentinel::Report report() const {
+        return {.master = master,
+                .epoch = epoch(),
+                .replicas = sentinel::replicas_in(replicas),
+                .peers = sentinel::peers_in(others)};
     }
     [[nodiscard]] bool has_flag(std::string_view flag) const {
         return field_in(state, "flags").find(flag) != std::string::npos;

@@ -6,6 +6,7 @@
 #include <kunci/connection/host_and_port.hpp>
 
 #include <cctype>
+#include <stdexcept>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -56,6 +57,14 @@ namespace kunci::command {
     const std::string host = percent_encoded(server.host);  // it may come from a server's reply
     const bool is_ipv6 = server.host.find(':') != std::string::npos;
     return text + (is_ipv6 ? '[' + host + ']' : host) + ':' + std::to_string(server.port);
+}
+
+/// False for a host with characters that no name or address has.
+[[nodiscard]] inline bool fits_in_url(const HostAndPort& server) try {
+    static_cast<void>(parse_redis_url(direct_url(server, {})));
+    return true;
+} catch (const std::invalid_argument&) {
+    return false;
 }
 
 }  // namespace kunci::command

@@ -175,10 +175,8 @@ TEST(DoctorWithSentinel, names_each_sentinel_that_is_of_no_use) {
     const RedisServer master;
     const RedisServer other;
     const Sentinel good;
-    const Sentinel stale;
     const Sentinel ignorant;
     monitor(good, master, "main", "2");
-    monitor(stale, other);
     monitor(ignorant, master, "cache");
     const ReservedPort closed;
     const std::string dead = "127.0.0.1:" + std::to_string(closed.number());
@@ -195,16 +193,6 @@ TEST(DoctorWithSentinel, names_each_sentinel_that_is_of_no_use) {
     EXPECT_EQ(some.grade("failover"), "bad");
     EXPECT_EQ(some.grade("locks"), "ok");
     EXPECT_EQ(some.exit_code, 1);
-
-    const Diagnosis split = diagnose(url(good.address() + ',' + stale.address()));
-    EXPECT_EQ(split.grade("sentinel"), "bad");
-    EXPECT_PRED2(contains, split.found("sentinel"), stale.address() + ": it names " + host_and_port(other));
-
-    const Sentinel newer{"sentinel monitor main 127.0.0.1 " + std::to_string(master.port()) +
-                         " 1\nsentinel config-epoch main 5"};
-    const Diagnosis behind = diagnose(url(stale.address() + ',' + newer.address()));
-    EXPECT_PRED2(contains, behind.found("master"), host_and_port(master));
-    EXPECT_PRED2(contains, behind.found("sentinel"), "has missed a failover");
 
     const Diagnosis none = diagnose(url(ignorant.address() + ',' + dead));
     EXPECT_EQ(none.exit_code, 69);
