@@ -50,6 +50,11 @@ inline void print(const Json& document) {
     return outcome.reply();
 }
 
+/// Whether the reply is an error that begins with this word.
+[[nodiscard]] inline bool is_error(const Reply& reply, std::string_view word) {
+    return reply.is(Reply::Kind::error) && server_error_word(reply.text()) == word;
+}
+
 /// Returns an `Error` if `reply` is an error reply, unless its first word is `expected`.
 [[nodiscard]] inline std::optional<Error> error_of(const HiredisConnection& server, const Reply& reply,
                                                    std::string_view expected = {}) {

@@ -33,9 +33,10 @@ namespace kunci::command {
     const cluster::Answer table = table_in(patient.ask({"CLUSTER", "SLOTS"}), seeds.front().host);
     const Layout* layout = std::get_if<Layout>(&table);
     for (const HostAndPort& each : masters_in(layout != nullptr ? *layout : Layout{})) {
-        if (each != seeds.front() && seeds.size() < enough_seeds) seeds.push_back(each);
+        const HostAndPort seed = dialled(each, patient.options());
+        if (seed != seeds.front() && seeds.size() < enough_seeds) seeds.push_back(seed);
     }
-    return "write " + advised_url(url, "+cluster", seeds);
+    return "write " + advised_url(url, "+cluster", seeds) + db_path(url);
 }
 
 /// Checks that a node that a URL without "+cluster" leads to serves every lock. It does if it has all slots,

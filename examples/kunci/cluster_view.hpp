@@ -1,6 +1,6 @@
 #pragma once
 
-// Asks the nodes of a cluster for its masters. A connection with a cluster URL hides them.
+// Asks one node of a cluster for its table. A connection with a cluster URL hides the nodes.
 
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/engine/cluster/layout.hpp>
@@ -9,6 +9,7 @@
 #include <kunci/kunci.hpp>
 
 #include "answers.hpp"
+#include "findings.hpp"
 #include "options.hpp"
 #include "servers.hpp"
 #include "url_text.hpp"
@@ -51,44 +52,53 @@ using cluster::Layout;
     return answer;
 }
 
-/// What one seed, a host of a cluster URL, says of its cluster.
-struct SeedView {
-    HostAndPort seed;
-    std::optional<Error> error = std::nullopt;  ///< Why it gave no slots. The rest counts only without it.
-    Layout layout = {};
+/// Returns, for example, "0-99" or "7".
+[[nodiscard]] inline std::string range_text(int first, int last) {
+    return std::to_string(first) + (first == last ? "" : '-' + std::to_string(last));
+}
+
+/// Returns the ranges whose master has no address.
+[[nodiscard]] inline std::vector<std::string> slots_without_address(const Layout& layout) {
+    std::vector<std::string> ranges;
+    for (const Layout::Span& each : layout.spans) {
+        if (master_of(layout, each).port == 0) ranges.push_back(range_text(each.first, each.last));
+    }
+    return ranges;
+}
+
+/// What one node says of its cluster. It is a seed if the URL leads to it.
+struct NodeView {
+    Contact contact;
+    std::optional<Error> error = std::nullopt;  ///< Why it gave no slots.
+    Layout layout = {};                         ///< Without an error, it has a master with an address.
     bool lacks_cluster_mode = false;
+    bool knows_no_slots = false;
 };
 
-[[nodiscard]] inline SeedView ask_seed(const HostAndPort& seed, const RedisUrl& url, ServerOptions servers) {
-    servers.connection.min_uptime = {};
-    servers.connection.acknowledged_by = 0;
-    HiredisConnection node = connect(direct_url(seed, url), servers);
-    SeedView view{seed};
+/// Returns "NODE is in the cluster of MASTERS". REQUIRES: `view` has no error.
+[[nodiscard]] inline std::string membership_of(const NodeView& view) {
+    std::vector<std::string> masters;
+    for (const HostAndPort& each : masters_in(view.layout)) masters.push_back(each.text());
+    return view.contact.text() + " is in the cluster of " + first_few(masters);
+}
+
+[[nodiscard]] inline NodeView ask_node(const Contact& contact, const RedisUrl& url,
+                                       const ServerOptions& servers) {
+    HiredisConnection node = connect_to_ask(contact, url, servers);
+    NodeView view{contact};
     try {
         const Reply reply = ask(node, servers.client.operation_timeout, {"CLUSTER", "SLOTS"});
-        const cluster::Answer answer = table_in(reply, seed.host);
+        const cluster::Answer answer = table_in(reply, contact.name());
         if (const auto* trouble = std::get_if<cluster::Trouble>(&answer)) {
             view.lacks_cluster_mode = reply.is(Reply::Kind::error) && trouble->code == Errc::misconfigured;
-            throw Error{trouble->code, "redis at " + node.address() + ": " + trouble->why};
+            view.knows_no_slots = reply.is(Reply::Kind::array) && reply.elements().empty();
+            throw Error{trouble->code, trouble->why};
         }
         view.layout = std::get<Layout>(answer);
     } catch (const Error& error) {
         view.error = error;
     }
     return view;
-}
-
-/// Returns the masters according to the first seed that knows them. Throws the first seed's `Error` if none
-/// does. REQUIRES: `url` is a cluster URL.
-[[nodiscard]] inline std::vector<HostAndPort> find_masters(const RedisUrl& url,
-                                                           const ServerOptions& servers) {
-    std::vector<Error> errors;
-    for (const HostAndPort& seed : url.hosts) {
-        const SeedView view = ask_seed(seed, url, servers);
-        if (!view.error) return masters_in(view.layout);
-        errors.push_back(*view.error);
-    }
-    throw Error{errors.front()};
 }
 
 }  // namespace kunci::command

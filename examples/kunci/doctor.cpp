@@ -3,6 +3,7 @@
 
 #include "answers.hpp"
 #include "cluster_checks.hpp"
+#include "cluster_survey.hpp"
 #include "cluster_view.hpp"
 #include "examination.hpp"
 #include "findings.hpp"
@@ -25,15 +26,14 @@ namespace {
 /// Returns a diagnosis of the cluster as a whole, and then one of each master.
 [[nodiscard]] std::vector<Diagnosis> examine_cluster(const std::string& url, const ServerOptions& servers) {
     const RedisUrl parts = parse_redis_url(url);
-    const auto ask_one = [&](const HostAndPort& seed) { return ask_seed(seed, parts, servers); };
-    const ClusterChecks checks{parts, concurrently(parts.hosts, ask_one)};
-    Diagnosis whole{.address = parts.address(), .findings = checks.run()};
-    if (checks.layout().spans.empty()) whole.error = whole.findings.front().found;
-    std::vector<Diagnosis> all = concurrently(masters_in(checks.layout()), [&](const HostAndPort& master) {
-        ClusterShare share{url, checks.layout().spans};
+    const ClusterSurvey survey{parts, servers};
+    Diagnosis whole{.address = parts.address(), .findings = ClusterChecks{survey}.run()};
+    if (!survey.has_table()) whole.error = whole.findings.front().found;
+    std::vector<Diagnosis> all = concurrently(survey.masters(), [&](const HostAndPort& master) {
+        ClusterShare share{url, survey.layout().spans};
         std::erase_if(share.spans,
-                      [&](const Layout::Span& each) { return master_of(checks.layout(), each) != master; });
-        return Examination{direct_url(master, parts), servers, std::move(share)}.examine();
+                      [&](const Layout::Span& each) { return master_of(survey.layout(), each) != master; });
+        return Examination{direct_url(dialled(master, servers), parts), servers, std::move(share)}.examine();
     });
     all.insert(all.begin(), std::move(whole));
     return all;

@@ -50,8 +50,7 @@ class Examination {
     /// Checks the sentinels, and returns true if they name a master.
     [[nodiscard]] bool finds_master() {
         const ServerOptions& options = patient_.options();
-        const SentinelChecks checks{patient_.url(), options.connection.sentinel_user,
-                                    ask_sentinels(patient_.url(), options)};
+        const SentinelChecks checks{patient_.url(), options, ask_sentinels(patient_.url(), options)};
         diagnosis_.findings = checks.run();
         if (!checks.has_master()) diagnosis_.error = diagnosis_.findings.front().found;
         return checks.has_master();
@@ -106,7 +105,7 @@ class Examination {
         if (patient_.is_cluster_master()) return remedy_for_master(error, "nodes");
         if (text_of(error).find("not allowed in cluster mode") != std::string::npos) {
             const RedisUrl url = patient_.url();
-            return "a cluster has only db 0: write " +
+            return "this cluster has only db 0: write " +
                    advised_url(url, "+cluster", {{url.is_unix_socket() ? "HOST" : url.host, url.port}});
         }
         return advice_if_sentinel(patient_, error).value_or(remedy(error));

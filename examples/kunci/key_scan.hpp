@@ -3,7 +3,7 @@
 #include <kunci/kunci.hpp>
 
 #include "answers.hpp"
-#include "cluster_view.hpp"
+#include "cluster_survey.hpp"
 #include "copies.hpp"
 #include "history.hpp"
 #include "last_runs.hpp"
@@ -72,10 +72,13 @@ class KeyScan {
 
     /// SCAN finds only the keys of one node, so each master is asked. Returns true if all have answered.
     [[nodiscard]] bool scan_cluster(const RedisUrl& url) {
-        std::vector<HostAndPort> masters;
-        bool is_whole = succeeds([&] { masters = find_masters(url, options_.servers); });
-        for (const HostAndPort& each : masters) {
-            HiredisConnection master = connect(direct_url(each, url), options_.servers);
+        const ClusterSurvey survey{url, options_.servers};
+        const std::vector<std::string> omissions = survey.omissions();
+        for (const std::string& each : omissions) errors_ += (errors_.empty() ? "" : "; ") + each;
+        bool is_whole = omissions.empty();
+        for (const HostAndPort& each : survey.masters()) {
+            HiredisConnection master =
+                connect(direct_url(dialled(each, options_.servers), url), options_.servers);
             if (!succeeds([&] { scan(master); })) is_whole = false;
         }
         return is_whole;

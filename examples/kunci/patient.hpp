@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/connection/server_error.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
@@ -97,11 +96,6 @@ class Patient {
     const std::string counter_ = fencing_counter_key(key_.view());
 };
 
-/// Whether the reply is an error that begins with this word.
-[[nodiscard]] inline bool is_error(const Reply& reply, std::string_view word) {
-    return reply.is(Reply::Kind::error) && server_error_word(reply.text()) == word;
-}
-
 /// Returns advice on how to fix `error`.
 [[nodiscard]] inline std::string remedy(const Error& error) {
     if (error.code() == Errc::unreachable) return "see whether the server is up, and the URL right";
@@ -118,7 +112,8 @@ class Patient {
     if (error.code() == Errc::read_only) return "a failover may be under way: try again in ten seconds";
     if (error.code() != Errc::unreachable && error.code() != Errc::maybe_executed) return remedy(error);
     return "if it is down, a failover should follow: try again in a minute; if it is up, the " + others +
-           " name an address that this machine cannot reach";
+           " name an address that this machine cannot reach: " +
+           (others == "nodes" ? "set cluster-announce-ip, or use --map-address" : "use --map-address");
 }
 
 }  // namespace kunci::command

@@ -34,22 +34,24 @@ namespace kunci::command {
 }
 
 /// Returns "write URL", with one URL for each master. `ask` sends a command to the sentinel.
-[[nodiscard]] inline std::string url_advice(const RedisUrl& url, const Info& info, const auto& ask) {
+[[nodiscard]] inline std::string url_advice(const RedisUrl& url, const ServerOptions& servers,
+                                            const Info& info, const auto& ask) {
     const HostAndPort asked = url.is_unix_socket()
                                   ? HostAndPort{"HOST", number_or_zero<std::uint16_t>(info["tcp_port"])}
                                   : HostAndPort{url.host, url.port};
     std::string urls;
     for (const std::string& name : master_names(info)) {
         const Reply others = ask(std::vector<std::string_view>{"SENTINEL", "SENTINELS", name});
-        urls += (urls.empty() ? "" : " or ") + sentinel_url(url, whole_group(asked, others), name);
+        urls += (urls.empty() ? "" : " or ") +
+                sentinel_url(url, whole_group(asked, sentinel::peers_in(others), servers), name);
     }
     return "write " + (urls.empty() ? sentinel_url(url, {asked}, "MASTER-NAME") : urls);
 }
 
 /// The finding for a sentinel that has accepted the login of the URL.
 [[nodiscard]] inline Finding check_sentinel_role(Patient& patient, const Info& info) {
-    std::string advice =
-        url_advice(patient.url(), info, [&](const auto& words) { return patient.ask(words); });
+    std::string advice = url_advice(patient.url(), patient.options(), info,
+                                    [&](const auto& words) { return patient.ask(words); });
     if (patient.url().has_credentials()) {
         advice +=
             " with the master's login, and put the sentinels' into KUNCI_SENTINEL_USER and "
@@ -67,13 +69,13 @@ namespace kunci::command {
     if (url.is_unix_socket() || url.is_sentinel()) return std::nullopt;
     ServerOptions anonymous = patient.options();
     anonymous.connection.sentinel_user = anonymous.connection.sentinel_password = {};
-    HiredisConnection server = connect_to_sentinel({url.host, url.port}, url.tls, anonymous);
+    HiredisConnection server = connect_to_sentinel({{url.host, url.port}, url.host}, url, anonymous);
     const auto ask_it = [&](const std::vector<std::string_view>& words) {
         return ask(server, anonymous.client.operation_timeout, words);
     };
     const Info info{ask_it({"INFO"}).text()};
     if (!info.is_sentinel()) return std::nullopt;
-    return "this is a sentinel: " + url_advice(url, info, ask_it);
+    return "this is a sentinel: " + url_advice(url, anonymous, info, ask_it);
 } catch (const Error&) {
     return std::nullopt;
 }

@@ -9,7 +9,10 @@
 #include "answers.hpp"
 #include "durations.hpp"
 #include "findings.hpp"
+#include "host_addresses.hpp"
+#include "options.hpp"
 #include "patient.hpp"
+#include "sentinel_dissent.hpp"
 #include "sentinel_view.hpp"
 #include "url_text.hpp"
 
@@ -17,6 +20,7 @@
 #include <chrono>
 #include <cstddef>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -26,19 +30,20 @@ namespace kunci::command {
 /// Compares the sentinels with each other, and finds out whether a failover could happen.
 class SentinelChecks {
   public:
-    /// `user`: the one for the sentinels. `views`: one for each host of `url`.
-    SentinelChecks(RedisUrl url, std::string user, std::vector<SentinelView> views)
-        : url_{std::move(url)}, user_{std::move(user)}, views_{std::move(views)} {
-        std::vector<sentinel::Report> reports;
-        for (const SentinelView& each : views_) {
-            if (!each.error) reports.push_back(each.report());
-        }
+    /// `servers` must outlive this. `views`: one for each address of `url`.
+    SentinelChecks(RedisUrl url, const ServerOptions& servers, std::vector<SentinelView> views)
+        : url_{std::move(url)}, servers_{servers}, views_{std::move(views)} {
         std::vector<sentinel::Voice> voices;
-        for (const sentinel::Report& each : reports) voices.push_back({&each});
+        for (const SentinelView& each : views_) {
+            if (!each.error) voices.push_back({&each.report, each.role});
+        }
         const sentinel::Winner winner = sentinel::count_votes(voices);
+        is_split_ = winner.report == nullptr && !voices.empty();
         if (winner.report == nullptr) return;
-        agreeing_ = those_naming(winner.report->master);
-        std::ranges::stable_sort(agreeing_, std::ranges::greater{}, &SentinelView::epoch);
+        agreeing_ = select(
+            views_, [&](const SentinelView& each) { return each.report.master == winner.report->master; });
+        std::ranges::stable_sort(agreeing_, std::ranges::greater{},
+                                 [](const SentinelView& each) { return each.report.epoch; });
     }
 
     [[nodiscard]] bool has_master() const { return !agreeing_.empty(); }
@@ -51,7 +56,9 @@ class SentinelChecks {
         };
         for (const SentinelView& each : views_) add(each.error ? explain(each, *each.error) : compare(each));
         if (!has_master()) return all;
+        add(check_epochs());
         add(check_events());
+        add(check_discovery());
         add(check_quorum());
         add(check_candidates());
         add(check_outage());
@@ -69,26 +76,35 @@ class SentinelChecks {
         }
         return some;
     }
-    [[nodiscard]] Views those_naming(const HostAndPort& master) const {
-        return select(views_, [&](const SentinelView& each) { return each.master == master; });
+    /// Counts a sentinel once, even if it has several addresses.
+    [[nodiscard]] static std::size_t count(const Views& views) {
+        std::set<std::string> known;
+        for (const SentinelView& each : views)
+            known.insert(each.report.id.empty() ? each.contact.text() : each.report.id);
+        return known.size();
     }
     [[nodiscard]] static std::string addresses(const Views& views) {
         std::string text;
-        for (const SentinelView& each : views) text += (text.empty() ? "" : ", ") + each.sentinel.text();
+        for (const SentinelView& each : views) text += (text.empty() ? "" : ", ") + each.contact.text();
         return text;
     }
     [[nodiscard]] std::string grant_on_sentinels(const std::string& rights) const {
-        return "on each sentinel: " + grant(user_, rights);
+        return "on each sentinel: " + grant(servers_.connection.sentinel_user, rights);
     }
 
     [[nodiscard]] Finding check_master() const {
+        if (is_split_) {
+            return {Grade::bad, "master",
+                    "the sentinels disagree on " + url_.master_name + ", and no server has a majority",
+                    "a process that starts now refuses to lock (witnesses_disagree)"};
+        }
         if (!has_master()) {
             return {Grade::bad, "master", "no sentinel names a master for " + url_.master_name,
                     "no process that starts now gets a lock"};
         }
-        const std::string found = agreeing_.front().master.text() + ", named by " +
-                                  std::to_string(agreeing_.size()) + " of " +
-                                  counted(views_.size(), "sentinel") + " (" + addresses(agreeing_) + ')';
+        const std::string found = agreeing_.front().report.master.text() + ", named by " +
+                                  std::to_string(count(agreeing_)) + " of " +
+                                  counted(count(views_), "sentinel") + " (" + addresses(agreeing_) + ')';
         const auto with_flag = [this](const char* flag) {
             return select(agreeing_, [flag](const SentinelView& each) { return each.has_flag(flag); });
         };
@@ -102,17 +118,15 @@ class SentinelChecks {
 
     /// One sentinel that fails is only a warning, because the others stand in for it.
     [[nodiscard]] Finding explain(const SentinelView& view, const Error& error) const {
-        std::string why = text_of(error);
-        const std::string where = "redis at " + view.sentinel.text() + "/0: ";
-        if (why.starts_with(where)) why.erase(0, where.size());
-        return {has_master() ? Grade::warn : Grade::bad, "sentinel", view.sentinel.text() + ": " + why,
+        return {has_master() ? Grade::warn : Grade::bad, "sentinel", failure_of(view.contact, error),
                 advice_on(error)};
     }
 
     [[nodiscard]] std::string advice_on(const Error& error) const {
         if (error.code() == Errc::no_such_master) {
-            return has_master() ? "add the master there with SENTINEL MONITOR, or take it out of the URL"
-                                : "correct the master's name in the URL";
+            return has_master() || is_split_
+                       ? "add the master there with SENTINEL MONITOR, or take it out of the URL"
+                       : "correct the master's name in the URL";
         }
         if (error.code() == Errc::acl_denied)
             return grant_on_sentinels(" +sentinel|master +sentinel|get-master-addr-by-name");
@@ -127,20 +141,34 @@ class SentinelChecks {
     }
 
     [[nodiscard]] std::optional<Finding> compare(const SentinelView& view) const {
-        if (!has_master())
-            return Finding{Grade::bad, "sentinel", view.sentinel.text() + ": it names " + view.master.text()};
-        const SentinelView& newest = agreeing_.front();
-        if (view.master == newest.master) return std::nullopt;
-        const std::string found = view.sentinel.text() + ": it names " + view.master.text();
-        if (view.epoch() < newest.epoch()) {
-            return Finding{Grade::warn, "sentinel", found + ", and has missed a failover: kunci ignores it",
-                           "if that lasts, see whether it can reach the other sentinels and the master"};
+        if (is_split_) {
+            return Finding{
+                Grade::bad, "sentinel", claim_of(view),
+                "name only sentinels of one installation, with the same address in SENTINEL MONITOR"};
         }
+        if (view.report.master == agreeing_.front().report.master) return std::nullopt;
+        return judge_dissent(view, agreeing_);
+    }
+
+    [[nodiscard]] std::optional<Finding> check_epochs() const {
+        const Views without = select(views_, [](const SentinelView& each) { return !each.report.epoch; });
+        if (without.empty()) return std::nullopt;
         return Finding{
-            Grade::bad, "sentinel",
-            found + ", with the same config-epoch: two clients may lock on different masters",
-            "if it belongs to another group, take it out of the URL; if not, give all sentinels the "
-            "same address in SENTINEL MONITOR"};
+            Grade::ok, "epoch",
+            "no config-epoch from " + addresses(without) + ": kunci goes by the master's address alone"};
+    }
+
+    [[nodiscard]] std::optional<Finding> check_discovery() const {
+        const Views closed = select(views_, [](const SentinelView& each) {
+            return is_error(each.id, "NOPERM") || is_error(each.replicas, "NOPERM") ||
+                   is_error(each.others, "NOPERM");
+        });
+        if (closed.empty()) return std::nullopt;
+        return Finding{
+            Grade::warn, "discovery",
+            "asking for the group is forbidden on " + addresses(closed) +
+                ": kunci may learn no other sentinels, and cannot tell a foreign one from one that lags",
+            grant_on_sentinels(" +sentinel|myid +sentinel|replicas +sentinel|sentinels")};
     }
 
     [[nodiscard]] std::optional<Finding> check_events() const {
@@ -219,19 +247,21 @@ class SentinelChecks {
         };
         const SentinelView& view = *std::ranges::max_element(agreeing_, {}, others);
         const std::size_t size = std::size_t{others(view)} + 1;
-        if (size <= url_.hosts.size()) return std::nullopt;
-        const std::vector<HostAndPort> group = whole_group(view.sentinel, view.others);
+        if (size <= count(views_)) return std::nullopt;
+        const std::vector<HostAndPort> group =
+            whole_group({view.contact.name(), view.contact.address.port}, view.report.peers, servers_);
         return Finding{
             Grade::warn, "url",
-            "it names " + std::to_string(url_.hosts.size()) + " of " + counted(size, "sentinel") +
-                ", and kunci asks no others",
+            "it names " + std::to_string(count(views_)) + " of " + counted(size, "sentinel") +
+                ": a process that starts needs one of these, and only then learns the others",
             group.size() == size ? "write " + sentinel_url(url_, group, url_.master_name) : "name them all"};
     }
 
     const RedisUrl url_;
-    const std::string user_;
+    const ServerOptions& servers_;
     const Views views_;
-    Views agreeing_;  // those that name the master, the greatest epoch first
+    Views agreeing_;         // those that name the master, the greatest epoch first
+    bool is_split_ = false;  // some name a master, but none has a majority
 };
 
 }  // namespace kunci::command

@@ -3,15 +3,19 @@
 // Asks each sentinel by itself, for `kunci doctor`. A connection with a Sentinel URL hides which of them fail.
 
 #include <kunci/connection/host_and_port.hpp>
+#include <kunci/detail/whole_number.hpp>
 #include <kunci/engine/sentinel/answer.hpp>
 #include <kunci/engine/sentinel/sentinel_replies.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
 #include "answers.hpp"
+#include "host_addresses.hpp"
 #include "options.hpp"
 #include "servers.hpp"
+#include "url_text.hpp"
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -23,34 +27,28 @@ namespace kunci::command {
 
 using sentinel::field_in;
 
-/// Returns `asked`, and the others from its reply to SENTINEL SENTINELS.
-[[nodiscard]] inline std::vector<HostAndPort> whole_group(const HostAndPort& asked, const Reply& others) {
+/// Returns the hosts for a URL with `asked` and its `peers`.
+[[nodiscard]] inline std::vector<HostAndPort> whole_group(const HostAndPort& asked,
+                                                          const std::vector<sentinel::Peer>& peers,
+                                                          const ServerOptions& servers) {
     std::vector<HostAndPort> all{asked};
-    for (const sentinel::Peer& each : sentinel::peers_in(others)) all.push_back(each.address);
+    for (const sentinel::Peer& each : peers) all.push_back(dialled(each.address, servers));
     return all;
 }
 
-/// What one sentinel says of one master. The last three replies may be errors.
+/// What one sentinel says of one master. The replies may be errors.
 struct SentinelView {
-    HostAndPort sentinel;
+    Contact contact;
     std::optional<Error> error = std::nullopt;  ///< Why it names no master. The rest counts only without it.
-    HostAndPort master = {};
+    sentinel::Report report = {};
+    sentinel::Role role = sentinel::Role::not_asked;  ///< Of the server that it names.
     bool allows_events = true;
     Reply state = Reply::nil();     ///< To SENTINEL MASTER.
     Reply quorum = Reply::nil();    ///< To SENTINEL CKQUORUM.
+    Reply id = Reply::nil();        ///< To SENTINEL MYID.
     Reply replicas = Reply::nil();  ///< To SENTINEL REPLICAS.
     Reply others = Reply::nil();    ///< To SENTINEL SENTINELS.
 
-    /// It grows with each failover.
-    [[nodiscard]] std::uint64_t epoch() const {
-        return number_or_zero<std::uint64_t>(field_in(state, "config-epoch"));
-    }
-    [[nodiscard]] kunci::sentinel::Report report() const {
-        return {.master = master,
-                .epoch = epoch(),
-                .replicas = sentinel::replicas_in(replicas),
-                .peers = sentinel::peers_in(others)};
-    }
     [[nodiscard]] bool has_flag(std::string_view flag) const {
         return field_in(state, "flags").find(flag) != std::string::npos;
     }
@@ -59,18 +57,22 @@ struct SentinelView {
 /// The questions to one sentinel of a Sentinel URL.
 class SentinelInterview {
   public:
-    SentinelInterview(const HostAndPort& sentinel, const RedisUrl& url, const ServerOptions& servers)
+    SentinelInterview(const Contact& contact, const RedisUrl& url, const ServerOptions& servers)
         : name_{url.master_name},
           timeout_{servers.client.operation_timeout},
-          connection_{connect_to_sentinel(sentinel, url.tls, servers)},
-          view_{sentinel} {}
+          connection_{connect_to_sentinel(contact, url, servers)},
+          view_{contact} {}
 
     [[nodiscard]] SentinelView run() {
         try {
             ask_for_master();
             view_.quorum = ask({"SENTINEL", "CKQUORUM", name_});
+            view_.id = ask({"SENTINEL", "MYID"});
             view_.replicas = ask({"SENTINEL", "REPLICAS", name_});
             view_.others = ask({"SENTINEL", "SENTINELS", name_});
+            view_.report.id = sentinel::id_in(view_.id);
+            view_.report.replicas = sentinel::replicas_in(view_.replicas);
+            view_.report.peers = sentinel::peers_in(view_.others);
             view_.allows_events = allows_events();  // last: a subscribed connection takes no other commands
         } catch (const Error& error) {
             view_.error = error;
@@ -83,19 +85,27 @@ class SentinelInterview {
         return command::ask(connection_, timeout_, words);
     }
 
+    /// As for a client, only the address is needed. A real sentinel must not hide its epoch, though.
     void ask_for_master() {
         view_.state = ask({"SENTINEL", "MASTER", name_});
-        if (view_.state.text().starts_with("ERR No such master"))
-            throw Error{Errc::no_such_master, "it knows no master named " + name_ + known_names()};
-        if (view_.state.text().starts_with("ERR unknown command"))
-            throw Error{Errc::misconfigured, "it is not a sentinel"};
-        check(connection_, view_.state);
+        if (is_error(view_.state, "NOPERM")) check(connection_, view_.state);
+        const std::string epoch = field_in(view_.state, "config-epoch");
+        view_.report.epoch = detail::whole_number<std::uint64_t>(epoch);
+        if (!view_.report.epoch && !epoch.empty())
+            throw Error{Errc::bad_reply, "its config-epoch is no number"};
         // During a failover, this has the new address a second earlier than SENTINEL MASTER.
         const Reply address = ask({"SENTINEL", "GET-MASTER-ADDR-BY-NAME", name_});
+        if (address.is(Reply::Kind::nil) || address.text().starts_with("ERR No such master"))
+            throw Error{Errc::no_such_master, "it knows no master named " + name_ + known_names()};
+        if (address.text().starts_with("ERR unknown command"))
+            throw Error{Errc::misconfigured, "it is not a sentinel"};
         check(connection_, address);
         const std::vector<Reply>& parts = address.elements();
-        if (parts.size() != 2) throw Error{Errc::misconfigured, "it gave no address for the master"};
-        view_.master = {parts[0].text(), number_or_zero<std::uint16_t>(parts[1].text())};
+        const auto master =
+            parts.size() == 2 ? sentinel::address_of(parts[0].text(), parts[1].text()) : std::nullopt;
+        if (!master || !fits_in_url(*master))
+            throw Error{Errc::bad_reply, "it gave no valid address for the master"};
+        view_.report.master = *master;
     }
 
     [[nodiscard]] std::string known_names() {
@@ -120,12 +130,44 @@ class SentinelInterview {
     SentinelView view_;
 };
 
-/// Asks all sentinels of `url` at once, so that a dead one does not delay the others.
+/// Asks a server that a sentinel names what it is. One that does not tell passes for a master, as for a client.
+[[nodiscard]] inline sentinel::Role role_of(const HostAndPort& announced, const RedisUrl& url,
+                                            const ServerOptions& servers) try {
+    HiredisConnection server = connect_to_ask({announced}, url, servers);
+    const TimeSpan timeout = servers.client.operation_timeout;
+    const Reply reply = ask(server, timeout, {"ROLE"});
+    if (is_error(reply, "NOAUTH")) return sentinel::Role::silent;
+    // Many accounts lack ROLE. From Redis 7.0 on, HELLO needs no right.
+    const std::string role = reply.elements().empty() ? field_in(ask(server, timeout, {"HELLO"}), "role")
+                                                      : reply.elements().front().text();
+    return role.empty() || role == "master" ? sentinel::Role::master : sentinel::Role::replica;
+} catch (const Error&) {
+    return sentinel::Role::silent;
+}
+
+/// Asks all addresses of `url` at once, so that a dead one does not delay the others. If they name several
+/// masters, these are asked for their roles.
 [[nodiscard]] inline std::vector<SentinelView> ask_sentinels(const RedisUrl& url,
                                                              const ServerOptions& servers) {
-    return concurrently(url.hosts, [&](const HostAndPort& each) {
-        return SentinelInterview{each, url, servers}.run();
-    });
+    std::vector<SentinelView> views =
+        concurrently(addresses_of(url, servers.client.operation_timeout), [&](const HostAddress& each) {
+            return each.error ? SentinelView{each.contact, each.error}
+                              : SentinelInterview{each.contact, url, servers}.run();
+        });
+    std::vector<HostAndPort> named;
+    for (const SentinelView& each : views) {
+        if (!each.error && std::ranges::count(named, each.report.master) == 0)
+            named.push_back(each.report.master);
+    }
+    if (named.size() < 2) return views;
+    const auto roles =
+        concurrently(named, [&](const HostAndPort& each) { return role_of(each, url, servers); });
+    for (std::size_t i = 0; i < named.size(); ++i) {
+        for (SentinelView& each : views) {
+            if (each.report.master == named[i]) each.role = roles[i];
+        }
+    }
+    return views;
 }
 
 }  // namespace kunci::command

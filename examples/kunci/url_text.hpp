@@ -42,21 +42,25 @@ namespace kunci::command {
     return text + comma_separated(hosts);
 }
 
+/// Returns "/db", or nothing for db 0.
+[[nodiscard]] inline std::string db_path(const RedisUrl& url) {
+    return url.database == 0 ? "" : '/' + std::to_string(url.database);
+}
+
 /// Like `advised_url`, and with the db of `old`.
 [[nodiscard]] inline std::string sentinel_url(const RedisUrl& old, const std::vector<HostAndPort>& sentinels,
                                               std::string_view master_name) {
-    const std::string text = advised_url(old, "+sentinel", sentinels) + '/' + percent_encoded(master_name);
-    return old.database == 0 ? text : text + '/' + std::to_string(old.database);
+    return advised_url(old, "+sentinel", sentinels) + '/' + percent_encoded(master_name) + db_path(old);
 }
 
-/// Returns the URL of `server` alone, with the TLS, user and password of `login`. It must not be shown.
+/// Returns the URL of `server` alone, with the TLS, user, password and db of `login`. It must not be shown.
 [[nodiscard]] inline std::string direct_url(const HostAndPort& server, const RedisUrl& login) {
     std::string text = login.tls ? "rediss://" : "redis://";
     if (login.has_credentials())
         text += percent_encoded(login.user) + ':' + percent_encoded(login.password) + '@';
     const std::string host = percent_encoded(server.host);  // it may come from a server's reply
     const bool is_ipv6 = server.host.find(':') != std::string::npos;
-    return text + (is_ipv6 ? '[' + host + ']' : host) + ':' + std::to_string(server.port);
+    return text + (is_ipv6 ? '[' + host + ']' : host) + ':' + std::to_string(server.port) + db_path(login);
 }
 
 /// False for a host with characters that no name or address has.

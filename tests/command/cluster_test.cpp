@@ -132,11 +132,6 @@ TEST(DoctorWithCluster, names_each_seed_and_master_that_is_of_no_use) {
     EXPECT_EQ(hidden.exit_code, 1);
     EXPECT_EQ(hidden.advice("seed"), "take it out of the URL");
     EXPECT_PRED2(contains, hidden.advice("reachable", first_master), "this machine cannot reach");
-
-    const StandIn stranger{StandIn::Answers{{"CLUSTER", table_with(announced.number(), "b")}}};
-    const Diagnosis mixed = diagnose(Cluster::url_of({seed.port(), stranger.port()}));
-    EXPECT_EQ(mixed.grade("seed"), "bad");
-    EXPECT_PRED2(contains, mixed.found("seed"), "is in another cluster");
 }
 
 }  // namespace

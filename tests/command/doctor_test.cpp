@@ -405,7 +405,7 @@ TEST(Doctor, finds_that_one_node_of_a_cluster_serves_only_some_locks) {
     const std::string both = cluster.first().address() + ',' + cluster.second().address();
     EXPECT_EQ(diagnose(cluster.first()).advice("cluster"), "write redis+cluster://" + both);
     EXPECT_EQ(diagnose("redis://" + cluster.first().address() + "/2").advice("reachable"),
-              "a cluster has only db 0: write redis+cluster://" + cluster.first().address());
+              "this cluster has only db 0: write redis+cluster://" + cluster.first().address());
     for (const RedisServer* node : {&cluster.first(), &cluster.second()}) {
         const Diagnosis diagnosis = diagnose(*node);
         EXPECT_EQ(diagnosis.exit_code, 1);
