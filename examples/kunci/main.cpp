@@ -4,6 +4,7 @@
 #include <kunci/error.hpp>
 #include <kunci/version.hpp>
 
+#include "address_map.hpp"
 #include "command_line.hpp"
 #include "durations.hpp"
 #include "environment.hpp"
@@ -72,6 +73,17 @@ void add_servers(CLI::App& app, ServerOptions& servers) {
     add_file("--tls-key-file", "The key to that", connection.tls_key_file);
     app.add_option("--tls-server-name", connection.tls_server_name, "Name in the server's certificate [host]")
         ->type_name("TEXT");
+    app.add_flag("--sentinel-without-tls", connection.sentinel_without_tls,
+                 "TLS only to the master, not to its sentinels");
+    const auto set_map = [&connection](const Words& rules) {
+        AddressMap map;
+        for (const std::string& each : rules) map.add(each);
+        connection.map_address = map;
+    };
+    app.add_option_function<Words>("--map-address", set_map,
+                                   "Dial TO where a server announces FROM; repeatable")
+        ->type_name("FROM=TO")
+        ->allow_extra_args(false);
     app.option_defaults()->group("Options");
 }
 
