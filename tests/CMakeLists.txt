@@ -144,7 +144,9 @@ set(faults_tests
     waiting_test.cpp)
 
 set(command_tests
+    addresses_test.cpp
     cluster_test.cpp
+    cluster_witness_test.cpp
     command_line_test.cpp
     complaints_test.cpp
     cron_test.cpp
@@ -158,6 +160,7 @@ set(command_tests
     run_test.cpp
     schedule_test.cpp
     sentinel_test.cpp
+    sentinel_witness_test.cpp
     supervision_test.cpp
     terminal_test.cpp)
 

@@ -28,7 +28,7 @@ namespace {
     const RedisUrl parts = parse_redis_url(url);
     const ClusterSurvey survey{parts, servers};
     Diagnosis whole{.address = parts.address(), .findings = ClusterChecks{survey}.run()};
-    if (!survey.has_table()) whole.error = whole.findings.front().found;
+    if (!survey.has_table() && !survey.is_split()) whole.error = whole.findings.front().found;
     std::vector<Diagnosis> all = concurrently(survey.masters(), [&](const HostAndPort& master) {
         ClusterShare share{url, survey.layout().spans};
         std::erase_if(share.spans,

@@ -52,7 +52,7 @@ class Examination {
         const ServerOptions& options = patient_.options();
         const SentinelChecks checks{patient_.url(), options, ask_sentinels(patient_.url(), options)};
         diagnosis_.findings = checks.run();
-        if (!checks.has_master()) diagnosis_.error = diagnosis_.findings.front().found;
+        if (!checks.has_master() && !checks.is_split()) diagnosis_.error = diagnosis_.findings.front().found;
         return checks.has_master();
     }
 

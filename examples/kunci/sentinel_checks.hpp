@@ -47,6 +47,7 @@ class SentinelChecks {
     }
 
     [[nodiscard]] bool has_master() const { return !agreeing_.empty(); }
+    [[nodiscard]] bool is_split() const { return is_split_; }
 
     /// The first finding is that on the master.
     [[nodiscard]] Findings run() const {

@@ -62,7 +62,7 @@ TEST_F(ClusterWitnesses, no_cluster_is_chosen_if_none_has_most_seeds) {
     third.tell({{all_slots, "three", third.port()}});
     const std::string url = url_with({&third, &one});
     const Diagnosis diagnosis = diagnose(url);
-    EXPECT_EQ(diagnosis.exit_code, 69);
+    EXPECT_EQ(diagnosis.exit_code, 1);
     EXPECT_PRED2(contains, diagnosis.advice("slots"), "witnesses_disagree");
     const Result status = kunci_on(url, {"status"});
     EXPECT_EQ(status.exit_code, 69);

@@ -71,7 +71,7 @@ TEST(DoctorWithSentinel, says_who_names_what_if_no_master_has_a_majority) {
     const Sentinel first = naming(one, 0);
     const Sentinel second = naming(other, 5);
     const Diagnosis diagnosis = diagnose(SentinelGroup::url_of({first.port(), second.port()}));
-    EXPECT_EQ(diagnosis.exit_code, 69);
+    EXPECT_EQ(diagnosis.exit_code, 1);
     EXPECT_PRED2(contains, diagnosis.advice("master"), "refuses to lock (witnesses_disagree)");
     EXPECT_PRED2(contains, diagnosis.text, claim(first, one, 0));
     EXPECT_PRED2(contains, diagnosis.text, claim(second, other, 5));

@@ -35,6 +35,7 @@ class History {
         }
         seeds_ = "ABCabc";
         std::ranges::shuffle(seeds_, random_);
+        std::swap(seeds_[seed % 4], seeds_[seeds_.find(wrong_)]);  // in each place of the URL, or in none
         seeds_.resize(3);
     }
 
@@ -115,7 +116,8 @@ class History {
 TEST(OneWrongNode, never_misleads_a_client_and_never_hides_a_failover_for_a_second) {
     for (const Flaw flaw : {Flaw::dead, Flaw::hung, Flaw::stale, Flaw::foreign, Flaw::half_set_up,
                             Flaw::misannouncing, Flaw::lying}) {
-        for (unsigned seed = 0; seed < 15; ++seed) {
+        // A stale node does harm only if it is the one that an idle client asks.
+        for (unsigned seed = 0; seed < (flaw == Flaw::stale ? 40U : 12U); ++seed) {
             History history{flaw, seed};
             for (int client = 0; client < 2; ++client)
                 ASSERT_TRUE(history.is_followed(1s))

@@ -224,8 +224,8 @@ class ClusterMap {
         }
         answered_.notify_all();
         const bool is_sound = search_.sound_rounds() != sound_rounds;
-        if (is_sound && (*search_.layout() != installed_ || table_.has_moves()))
-            install(*search_.layout(), lock);
+        const cluster::Layout* layout = is_sound ? search_.layout() : nullptr;
+        if (layout != nullptr && (*layout != installed_ || table_.has_moves())) install(*layout, lock);
         if (!table_.is_known() || stop.stop_requested()) return;
         names_.refresh(is_sound ? HostNames::Urgency::calm : HostNames::Urgency::trouble);
     }
