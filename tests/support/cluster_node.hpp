@@ -114,6 +114,15 @@ class ClusterNode : private ClusterBus, public RedisServer {
                  std::to_string(other.bus.number())});
     }
 
+    /// Moves it to a port that another server has left, and drops its clients. `port()` and the bus stay its own.
+    /// After a restart on that port, a master would serve no key for two seconds.
+    void move_to(int other_port) const {
+        const std::string setting = over_tls() ? "tls-port" : "port";
+        const std::string number = std::to_string(other_port);
+        require({"CONFIG", "SET", setting, number, "cluster-announce-" + setting, number});
+        for (const char* type : {"normal", "pubsub"}) require({"CLIENT", "KILL", "TYPE", type});
+    }
+
   private:
     [[nodiscard]] static std::vector<std::string> in_cluster_mode(const ReservedPort& bus_port,
                                                                   std::vector<std::string> arguments) {

@@ -98,11 +98,14 @@ class Sentinel {
     void pause() { process_->pause(); }
     void resume() { process_->resume(); }
     void kill() { process_->kill(); }
-    void restart() {
+    void restart() { restart_on(port()); }
+
+    /// The same on a port that another server has left. `port()` stays its own.
+    void restart_on(int other_port) {
         std::vector<std::string> line{detail::server_program(), directory_.file("conf"), "--sentinel"};
         const std::vector<std::string> port_options =
-            over_tls() ? OwnCertificate::instance().server_options(port())
-                       : std::vector<std::string>{"--port", std::to_string(port())};
+            over_tls() ? OwnCertificate::instance().server_options(other_port)
+                       : std::vector<std::string>{"--port", std::to_string(other_port)};
         line.insert(line.end(), port_options.begin(), port_options.end());
         if (over_tls()) line.insert(line.end(), {"--tls-replication", "yes"});
         if (process_) process_->kill();
