@@ -17,7 +17,7 @@ else()
 endif()
 
 function(add_campaign name)
-    add_test(NAME campaign.${name} COMMAND kunci_campaign ${ARGN} --seed 1)
+    add_test(NAME campaign.${name} COMMAND kunci_campaign --seed 1 ${ARGN})
     set_tests_properties(campaign.${name} PROPERTIES LABELS campaign TIMEOUT ${KUNCI_HANG_LIMIT} COST 500)
     # Slowed down by a sanitizer and by five other tests, a client cannot give anything back in time.
     if(KUNCI_SANITIZE)
@@ -38,7 +38,14 @@ endif()
 if(NOT KUNCI_SANITIZE)
     add_campaign(failover --class failover --seconds 7)
     add_campaign(cluster --class cluster --seconds 1)  # it goes on until each kind of fault has happened
-    set_tests_properties(campaign.failover campaign.cluster PROPERTIES RUN_SERIAL ON)
+    set(seconds 20)
+    if(KUNCI_BRIEF_TESTS)  # the first round is always completed
+        set(seconds 1)
+    endif()
+    add_campaign(neighbours-with-sentinels --class neighbours --seconds ${seconds})
+    add_campaign(neighbours-in-clusters --class neighbours --seconds ${seconds} --seed 2)
+    set_tests_properties(campaign.failover campaign.cluster campaign.neighbours-with-sentinels
+        campaign.neighbours-in-clusters PROPERTIES RUN_SERIAL ON)
 endif()
 # Shorter, since `tests/run --long` takes its time for all of them.
 foreach(class IN LISTS quorum_classes)

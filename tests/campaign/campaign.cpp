@@ -51,6 +51,9 @@ The class failover has a master, two replicas and three sentinels. With --acknow
 once a replica has them. The class cluster has three masters with a replica each. It runs until each kind of
 fault has happened, also if that takes longer than N seconds.
 
+The class neighbours runs a second installation with the same names beside the first. Its members take the addresses
+of killed ones for a while. With an odd seed both have sentinels, and with an even seed both are clusters.
+
 In the class unequal, four processes keep the queues from emptying, and seven ask in other ways. Each must be served
 within 10 s, and the one on a slow link within 19 s. With --release, only the one with a plain wait runs the release.
 )";
@@ -67,14 +70,16 @@ struct Settings {
 
 /// Why these settings cannot run that class; empty if they can.
 std::string_view obstacle_to(const FaultClass& faults, const Settings& settings) {
+    const Scale scale = faults.scale_for(settings.seed);
     if (!faults.is_for(settings.servers)) return "needs several servers";
-    if (faults.scale.sentinels && settings.servers > 1) return "has one master";
-    if (faults.scale.cluster && settings.servers > 1) return "has one cluster";
-    if (faults.scale.unequal && settings.servers > 1) return "has one server";
-    if ((faults.scale.sentinels || faults.scale.cluster) && settings.release == "27c95ef")
+    if (scale.sentinels && settings.servers > 1) return "has one master";
+    if (scale.cluster && settings.servers > 1) return "has one cluster";
+    if (scale.unequal && settings.servers > 1) return "has one server";
+    if (scale.neighbours && settings.release) return "needs a client that can tell installations apart";
+    if ((scale.sentinels || scale.cluster) && settings.release == "27c95ef")
         return "needs a kind of URL that this release lacks";
-    if (!faults.scale.sentinels && settings.acknowledged_by > 0) return "does not take --acknowledged-by";
-    if (settings.release && faults.scale.processes == 1) return "has one process, so it cannot mix versions";
+    if (!scale.sentinels && settings.acknowledged_by > 0) return "does not take --acknowledged-by";
+    if (settings.release && scale.processes == 1) return "has one process, so it cannot mix versions";
     return {};
 }
 
@@ -195,7 +200,9 @@ void judge_failovers(const Settings& settings, const FaultClass& faults, const H
 void judge_cluster(const Settings& settings, const FaultClass& faults, const History& history,
                    const Checker& checker, Gaps& gaps) {
     if (history.failovers.empty()) gaps.emplace_back("there was no failover");
-    for (const std::string& each : untested_in_cluster(history, checker.lost())) gaps.push_back(each);
+    if (!faults.scale.neighbours) {  // that class does not move slots in every way
+        for (const std::string& each : untested_in_cluster(history, checker.lost())) gaps.push_back(each);
+    }
     if (settings.markdown) return;
     const auto is_lost = [&](const Tenure& each) { return checker.lost().lost_by(each) != nullptr; };
     std::cout << faults.name << ": " << history.moves.size() << " moves, "
@@ -205,6 +212,15 @@ void judge_cluster(const Settings& settings, const FaultClass& faults, const His
               << std::ranges::count_if(history.tenures, is_lost) << " tenures; told within "
               << in_ms(checker.failover_times().until_told) << ", granted again within "
               << in_ms(checker.cluster_times().until_granted) << '\n';
+}
+
+/// With neighbours: tells how often an address has changed hands.
+void judge_visits(const Settings& settings, const FaultClass& faults, const History& history, Gaps& gaps) {
+    for (const std::string& each : untested_by_neighbours(history)) gaps.push_back(each);
+    if (settings.markdown) return;
+    std::cout << faults.name << ": a foreign " << (history.cluster ? "node" : "sentinel")
+              << " took an address " << history.visits.size() << " times; " << history.killed.size()
+              << " processes began anew\n";
 }
 
 /// With unequal clients: tells how one regular and each guest have fared.
@@ -270,7 +286,7 @@ std::string worker_of(const std::string& release) {
 enum class Verdict { proved, unproved, broken };
 
 Verdict run(const Settings& settings, const FaultClass& faults, const std::string& program) {
-    Scale scale = faults.scale;
+    Scale scale = faults.scale_for(settings.seed);
     scale.servers = settings.servers;
     scale.acknowledged_by = settings.acknowledged_by;
     World world{{program, settings.release ? worker_of(*settings.release) : ""}, scale, settings.seed};
@@ -294,6 +310,7 @@ Verdict run(const Settings& settings, const FaultClass& faults, const std::strin
     }
     if (scale.sentinels) judge_failovers(settings, faults, history, checker, gaps);
     if (scale.cluster) judge_cluster(settings, faults, history, checker, gaps);
+    if (scale.neighbours) judge_visits(settings, faults, history, gaps);
     if (scale.unequal) judge_service(settings, faults, history, gaps);
     if (settings.release) {
         judge_handovers(settings, faults, handovers_of(history.tenures, world.released()), gaps);

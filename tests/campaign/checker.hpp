@@ -5,6 +5,7 @@
 #include "fencing.hpp"
 #include "ghosts.hpp"
 #include "history.hpp"
+#include "neighbour_rule.hpp"
 #include "service.hpp"
 #include "tokens.hpp"
 #include "violation.hpp"
@@ -29,6 +30,7 @@ class Checker {
         : history_{history}, tokens_{tokens}, lost_{history, tokens}, loss_delay_{loss_delay} {}
 
     [[nodiscard]] std::vector<Violation> check() {
+        NeighbourRule{history_, tokens_, violations_}.check();  // first, because it explains the others
         check_exclusion();
         for (const auto& each : history_.tenures) {
             check_loss_in_time(each);
@@ -155,7 +157,7 @@ class Checker {
         if (tenure.release_result == ReleaseResult::yes && !is_free) {
             violate("own token", tenure, "was told to be released, and was not");
         }
-        if (deleted > 0 && tenure.release_begun == 0 && !was_killed(tenure.process)) {
+        if (deleted > 0 && tenure.release_begun == 0 && !history_.was_killed(tenure.process)) {
             violate("own token", tenure, "was deleted by somebody else");
         }
         // What a client has lost, but may have left on a server, it takes away by itself.
@@ -201,10 +203,6 @@ class Checker {
             if (pause <= 4 * history_.ttl + history_.longest_stall) continue;
             violate("progress", "nobody got a lock for " + std::to_string(pause / 1'000'000) + " ms");
         }
-    }
-
-    [[nodiscard]] bool was_killed(int process) const {
-        return std::ranges::find(history_.killed, process) != history_.killed.end();
     }
 
     const History& history_;

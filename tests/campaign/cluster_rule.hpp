@@ -96,7 +96,7 @@ class ClusterRule {
 
     [[nodiscard]] bool was_left_behind(const ServerTenure& key, const TokenHistory& of_token) const {
         const std::int64_t ended = of_token.ended();
-        if (key.end != End::expired || ended == 0) return false;
+        if (key.end != End::expired || ended == 0 || history_.was_killed(of_token.process())) return false;
         const std::int64_t gone = by_holders_clock(history_, key.last_expiry);
         const std::int64_t time = gone - ended - paused(history_, of_token.process(), ended, gone);
         if (time <= 2 * history_.operation_timeout) return false;

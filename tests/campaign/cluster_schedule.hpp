@@ -11,6 +11,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <iterator>
 #include <set>
 #include <stdexcept>
@@ -22,7 +23,7 @@ namespace kunci::campaign {
 
 /// Disturbs a cluster in rounds, and lets it recover after each fault. A round moves slots in each of the four
 /// ways, and has one master fail. The first round is always completed. The seed alone decides the faults.
-class ClusterSchedule : Schedule {
+class ClusterSchedule : protected Schedule {
   public:
     ClusterSchedule(RecordedCluster& recorded, std::uint64_t seed)
         : Schedule{seed}, recorded_{recorded}, cluster_{recorded.cluster()}, failures_{seed} {}
@@ -31,20 +32,27 @@ class ClusterSchedule : Schedule {
         const auto end = std::chrono::steady_clock::now() + time;
         await_repair();
         await_workers();
-        std::array faults{&ClusterSchedule::fail_over_by_hand, &ClusterSchedule::reshard,
-                          &ClusterSchedule::leave_half_moved, &ClusterSchedule::migrate_atomically,
-                          &ClusterSchedule::fail_master};
+        std::vector<Action> faults = round();
         for (std::size_t i = 0; i < faults.size() || std::chrono::steady_clock::now() < end; ++i) {
             if (i % faults.size() == 0) std::ranges::shuffle(faults, random());
             pass(100, 300);
-            (this->*faults.at(i % faults.size()))();
+            faults.at(i % faults.size())();
             await_repair();
         }
-        return injected_;
+        return injected();
     }
 
-  private:
+  protected:
     using Node = test::ClusterNode;
+    using Action = std::function<void()>;
+    enum class Failure { killed, killed_ahead_of_replica, stopped };
+
+    /// Returns the faults of one round.
+    [[nodiscard]] virtual std::vector<Action> round() {
+        return {[this] { fail_over_by_hand(some_master()); }, [this] { reshard(); },
+                [this] { leave_half_moved(); }, [this] { migrate_atomically(); },
+                [this] { fail_master(some_master()); }};
+    }
 
     /// Slots that are to go from one master to another.
     struct Plan {
@@ -56,8 +64,7 @@ class ClusterSchedule : Schedule {
 
     // ---- moves, which must lose nothing ----
 
-    void fail_over_by_hand() {
-        const Node& master = some_master();
+    void fail_over_by_hand(const Node& master) {
         const Plan plan{master, cluster_.replica_of(master), recorded_.homes_on(master)};
         cluster_.fail_over(plan.to);
         note(Move::Kind::failover, plan);
@@ -129,21 +136,28 @@ class ClusterSchedule : Schedule {
         std::string name = fault + ", from server " + std::to_string(recorded_.number_of(plan.from)) +
                            " to server " + std::to_string(recorded_.number_of(plan.to)) + ", locks";
         for (const int home : plan.homes) name += ' ' + std::to_string(home);
-        injected_.push_back({std::move(name), plan.begun, now()});
+        note_fault(std::move(name), plan.begun);
     }
 
     // ---- failures, which may lose what the replica lacks ----
 
     /// The three ways take turns. Seed 1 begins with the one that loses the most locks.
-    void fail_master() {
-        const bool hangs = failures_ % 3 == 2;
-        const bool is_ahead = failures_++ % 3 == 1;
-        Node& master = some_master();
+    void fail_master(Node& master) {
+        fail_master(master, static_cast<Failure>(failures_++ % 3), [](const Action& replace) { replace(); });
+    }
+
+    /// `while_down` must call its argument, which lets the replica take over.
+    void fail_master(Node& master, Failure how, const std::function<void(const Action&)>& while_down) {
+        const bool hangs = how == Failure::stopped;
+        const bool is_ahead = how == Failure::killed_ahead_of_replica;
         const Plan plan{master, cluster_.replica_of(master), recorded_.homes_on(master)};
         if (is_ahead) cut_off_replica(plan);
         hangs ? master.pause() : master.kill();
-        const std::int64_t switched = promote_replica(plan);
-        pass(400, 800);  // so that the end of the fault does not help a client that is late
+        std::int64_t switched = 0;
+        while_down([&] {
+            switched = promote_replica(plan);
+            pass(400, 800);  // so that the end of the fault does not help a client that is late
+        });
         hangs ? master.resume() : master.restart();
         await("the old master steps down", [&] { return !master.is_master(); });
         recorded_.note(Failover{recorded_.number_of(master), recorded_.number_of(plan.to), plan.begun,
@@ -190,10 +204,10 @@ class ClusterSchedule : Schedule {
     }
     [[nodiscard]] static int slot_of(int home) { return test::slot_of_key(key_of_home(home)); }
 
+  private:
     RecordedCluster& recorded_;
     test::Cluster& cluster_;
     std::uint64_t failures_;  // counts on from the seed
-    std::vector<Injected> injected_;
 };
 
 }  // namespace kunci::campaign

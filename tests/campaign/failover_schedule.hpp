@@ -18,7 +18,7 @@ namespace kunci::campaign {
 
 /// Causes one failover after the other, and repairs the group in between. During two out of three, one
 /// sentinel is dead or hangs. The seed alone decides the faults.
-class FailoverSchedule : Schedule {
+class FailoverSchedule : protected Schedule {
   public:
     FailoverSchedule(WatchedGroup& watched, std::uint64_t seed)
         : Schedule{seed}, watched_{watched}, group_{watched.group()} {}
@@ -30,37 +30,45 @@ class FailoverSchedule : Schedule {
                           &FailoverSchedule::fail_over_by_hand, &FailoverSchedule::kill_master,
                           &FailoverSchedule::hang_master, &FailoverSchedule::kill_master_ahead_of_replicas};
         std::shuffle(causes.begin() + 1, causes.end(), random());
-        for (std::size_t round = 0; std::chrono::steady_clock::now() < end; ++round) {
+        for (std::size_t round = 0; round == 0 || std::chrono::steady_clock::now() < end; ++round) {
             await_repair();
             pass(200, 600);
             troubled_sentinel_ = random()() % size;
-            with_troubled_sentinel(causes.at(round % causes.size()));
+            play_round(causes.at(round % causes.size()), troubled_sentinel_);
+            demote_old_master();
         }
-        return injected_;
+        return injected();
     }
 
-  private:
+  protected:
     /// Returns its name, once there is a new master.
     using Cause = std::string_view (FailoverSchedule::*)();
-    static constexpr std::size_t size = test::SentinelGroup::size;
 
-    void with_troubled_sentinel(Cause cause) {
-        test::Sentinel& sentinel = group_.sentinel(troubled_sentinel_);
-        const std::string name = "sentinel " + std::to_string(troubled_sentinel_);
+    /// Has one failover while something is wrong with the sentinel of that number.
+    virtual void play_round(Cause cause, std::size_t troubled) {
+        test::Sentinel& sentinel = group_.sentinel(troubled);
+        const std::string name = "sentinel " + std::to_string(troubled);
         const std::int64_t from = now();
         const std::uint64_t trouble = random()() % 3;
         if (trouble == 1) sentinel.kill();
         if (trouble == 2) sentinel.pause();
-        old_master_ = watched_.master();
-        watched_.expect_failover();
-        const std::string_view fault = (this->*cause)();
-        injected_.push_back({std::string{fault} + ", server " + std::to_string(old_master_), from, now()});
+        fail_over(cause);
         // Either way it comes back with the old master in mind.
         if (trouble == 1) sentinel.restart();
         if (trouble == 2) sentinel.resume();
-        if (trouble != 0) injected_.push_back({name + (trouble == 1 ? " killed" : " stopped"), from, now()});
-        demote_old_master();
+        if (trouble != 0) note_fault(name + (trouble == 1 ? " killed" : " stopped"), from);
     }
+
+    void fail_over(Cause cause) {
+        const std::int64_t from = now();
+        old_master_ = watched_.master();
+        watched_.expect_failover();
+        const std::string_view fault = (this->*cause)();
+        note_fault(std::string{fault} + ", server " + std::to_string(old_master_), from);
+    }
+
+  private:
+    static constexpr std::size_t size = test::SentinelGroup::size;
 
     // ---- the causes of a failover ----
 
@@ -151,7 +159,6 @@ class FailoverSchedule : Schedule {
     test::SentinelGroup& group_;
     std::size_t old_master_ = 0;
     std::size_t troubled_sentinel_ = 0;
-    std::vector<Injected> injected_;
 };
 
 }  // namespace kunci::campaign

@@ -168,6 +168,8 @@ class FailoverRule {
         const std::int64_t due = failover.usable + failover_delay;
         const auto ended = history_.clients_ended.find(process);
         if (ended != history_.clients_ended.end() && ended->second < due) return false;
+        const auto begun = history_.clients_begun.find(process);
+        if (begun != history_.clients_begun.end() && begun->second > failover.switched) return false;
         return std::ranges::none_of(history_.failovers, [&](const Failover& next) {
             return next.switched > failover.switched && next.switched < due;
         });

@@ -2,6 +2,7 @@
 
 #include "cluster_schedule.hpp"
 #include "failover_schedule.hpp"
+#include "neighbour_schedules.hpp"
 #include "support/server_faults.hpp"
 #include "world.hpp"
 
@@ -257,6 +258,14 @@ class FaultSchedule {
     std::vector<Injected> injected_;
 };
 
+// The TTL outlasts a failover. It also puts the refreshes so far apart that they cannot tell a holder in time.
+inline constexpr Scale scale_with_sentinels{
+    .locks = 12, .ttl = std::chrono::seconds{4}, .longest_stay = std::chrono::seconds{4}, .sentinels = true};
+inline constexpr Scale scale_with_cluster{.locks = locks_in_cluster,
+                                          .ttl = std::chrono::seconds{4},
+                                          .longest_stay = std::chrono::milliseconds{600},
+                                          .cluster = true};
+
 /// What kinds of faults belong together.
 struct FaultClass {
     std::string_view name;
@@ -264,6 +273,14 @@ struct FaultClass {
     bool replies_lost;
     std::vector<FaultSchedule::Action> (*kinds)(FaultSchedule&);  ///< Null with sentinels or a cluster.
     Scale scale = {};
+
+    /// Neighbours have sentinels if the seed is odd. Otherwise they are clusters.
+    [[nodiscard]] Scale scale_for(std::uint64_t seed) const {
+        if (!scale.neighbours) return scale;
+        Scale chosen = seed % 2 == 1 ? scale_with_sentinels : scale_with_cluster;
+        chosen.neighbours = true;
+        return chosen;
+    }
 
     /// Whether a lock can stand it on so many servers: one that forgets must be outvoted.
     [[nodiscard]] bool is_for(std::size_t servers) const {
@@ -328,26 +345,23 @@ inline constexpr std::array fault_classes{
                      .unequal = true}},
     FaultClass{"data-loss", "links, and servers restarted without their data, which first have no vote", true,
                links_and_data_losses, Scale{.min_uptime = std::chrono::seconds{1}}},
-    // The TTL outlasts a failover. It also puts the refreshes so far apart that they cannot tell a holder in time.
     FaultClass{"failover",
                "a master killed, stopped or replaced by hand, while a sentinel is killed or stopped", true,
-               nullptr,
-               Scale{.locks = 12,
-                     .ttl = std::chrono::seconds{4},
-                     .longest_stay = std::chrono::seconds{4},
-                     .sentinels = true}},
+               nullptr, scale_with_sentinels},
     FaultClass{"cluster",
                "CLUSTER FAILOVER, slots moved quickly, slowly or atomically, a master killed or stopped",
-               true, nullptr,
-               Scale{.locks = locks_in_cluster,
-                     .ttl = std::chrono::seconds{4},
-                     .longest_stay = std::chrono::milliseconds{600},
-                     .cluster = true}},
+               true, nullptr, scale_with_cluster},
+    FaultClass{"neighbours", "sentinels or nodes of a second installation on the addresses of killed ones",
+               true, nullptr, Scale{.neighbours = true}},
 };
 
 /// Disturbs a world for so long: as many servers at a time as a quorum can miss, or the one that there is.
 [[nodiscard]] inline std::vector<Injected> disturb(World& world, const FaultClass& faults,
                                                    std::chrono::milliseconds time, std::uint64_t seed) {
+    if (world.scale().neighbours) {
+        return world.scale().cluster ? NeighbourClusterSchedule{world, seed}.run(time)
+                                     : NeighbourGroupSchedule{world, seed}.run(time);
+    }
     if (world.scale().sentinels) return FailoverSchedule{world.watched_group(), seed}.run(time);
     if (world.scale().cluster) return ClusterSchedule{world.recorded_cluster(), seed}.run(time);
     Victims victims{world.scale().servers};

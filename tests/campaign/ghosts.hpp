@@ -54,7 +54,7 @@ class GhostRule {
 
     [[nodiscard]] bool is_excused(const ServerTenure& key, const TokenHistory& of_token) const {
         const int process = of_token.process();
-        if (std::ranges::find(history_.killed, process) != history_.killed.end()) return true;
+        if (history_.was_killed(process)) return true;
         const std::int64_t seen = std::max(made_at(history_, key), of_token.ended());
         const std::int64_t gone = by_holders_clock(history_, key.last_expiry);
         const std::int64_t soon =

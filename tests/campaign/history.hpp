@@ -162,6 +162,12 @@ struct Move {
     return names.at(static_cast<std::size_t>(kind));
 }
 
+/// A member of a second installation answered on an address of the first.
+struct Visit {
+    std::int64_t from = 0;
+    std::int64_t to = 0;
+};
+
 struct History {
     std::vector<Tenure> tenures = {};
     std::vector<Sent> commands = {};
@@ -174,7 +180,8 @@ struct History {
     ClockRecord server_clock = ClockRecord{};
     std::int64_t ttl = 0;
     std::int64_t operation_timeout = 0;
-    std::map<int, std::int64_t> clients_ended = {};  ///< When each process had destroyed its locks.
+    /// When each process had destroyed its locks, or was killed.
+    std::map<int, std::int64_t> clients_ended = {};
     std::int64_t longest_stall = 0;  ///< How much later than it was sent a command may have been executed.
     bool replies_lost = false;       ///< Whether the faults can make an outcome unknown.
     std::vector<std::string> without_turn = {};  ///< Threads that got no turn when the faults were over.
@@ -183,11 +190,19 @@ struct History {
     std::vector<Failover> failovers = {};
     bool cluster = false;  ///< Then `servers` is 1, too, and `server` has the records of all nodes.
     std::vector<Move> moves = {};
-    std::uint64_t needless_errors = 0;  ///< See `Log`.
-    std::vector<Wait> waits = {};       ///< Only of unequal clients.
+    std::uint64_t needless_errors = 0;               ///< See `Log`.
+    std::vector<Wait> waits = {};                    ///< Only of unequal clients.
+    std::map<int, std::int64_t> clients_begun = {};  ///< When each process was started.
+    std::vector<Visit> visits = {};
+    /// The words of each write that the second installation has executed.
+    std::vector<std::vector<std::string>> foreign_writes = {};
+
+    [[nodiscard]] bool was_killed(int process) const {
+        return std::ranges::find(killed, process) != killed.end();
+    }
 
     /// Whether a key can go from one server to another.
-    [[nodiscard]] bool has_replicas() const { return cluster || !failovers.empty(); }
+    [[nodiscard]] bool has_replicas() const { return cluster || !failovers.empty() || !visits.empty(); }
 
     /// So many servers must have a lock's key.
     [[nodiscard]] int quorum() const { return servers / 2 + 1; }

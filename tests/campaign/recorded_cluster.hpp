@@ -29,7 +29,7 @@ class RecordedCluster {
     [[nodiscard]] std::vector<test::ClusterNode*> masters() const {
         std::vector<test::ClusterNode*> all;
         for (std::size_t i = 0; i < cluster_.size(); ++i) {
-            if (cluster_.node(i).is_master()) all.push_back(&cluster_.node(i));
+            if (cluster_.node(i).is_up() && cluster_.node(i).is_master()) all.push_back(&cluster_.node(i));
         }
         return all;
     }

@@ -2,6 +2,7 @@
 
 #include <kunci/time.hpp>
 
+#include "history.hpp"
 #include "support/child_process.hpp"
 #include "support/redis_server.hpp"
 
@@ -12,11 +13,18 @@
 #include <random>
 #include <stdexcept>
 #include <string>
+#include <utility>
+#include <vector>
 
 namespace kunci::campaign {
 
 /// What the schedules for servers with replicas have in common.
 class Schedule {
+  public:
+    Schedule(const Schedule&) = delete;
+    Schedule& operator=(const Schedule&) = delete;
+    virtual ~Schedule() = default;
+
   protected:
     explicit Schedule(std::uint64_t seed) : random_{seed} {}
 
@@ -25,6 +33,12 @@ class Schedule {
     void pass(std::uint64_t least_ms, std::uint64_t most_ms) {
         ::poll(nullptr, 0, static_cast<int>(least_ms + random_() % (most_ms - least_ms + 1)));
     }
+
+    /// Call it when the fault is over.
+    void note_fault(std::string name, std::int64_t from) {
+        injected_.push_back({std::move(name), from, now()});
+    }
+    [[nodiscard]] const std::vector<Injected>& injected() const { return injected_; }
 
     template <typename Condition>
     static void await(const std::string& what, Condition condition) {
@@ -43,6 +57,7 @@ class Schedule {
 
   private:
     std::mt19937_64 random_;
+    std::vector<Injected> injected_;
 };
 
 }  // namespace kunci::campaign

@@ -9,6 +9,7 @@
 #include "history.hpp"
 #include "load_watch.hpp"
 #include "log.hpp"
+#include "neighbour.hpp"
 #include "recorded_cluster.hpp"
 #include "server_record.hpp"
 #include "support/child_process.hpp"
@@ -21,6 +22,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
+#include <future>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <set>
@@ -43,8 +46,9 @@ struct Scale {
     std::chrono::milliseconds longest_stay = 3 * ttl;
     bool sentinels = false;  ///< The one server is a master with replicas and sentinels.
     int acknowledged_by = 0;
-    bool cluster = false;  ///< The one server is a cluster.
-    bool unequal = false;  ///< The processes are those of the `cast`.
+    bool cluster = false;     ///< The one server is a cluster.
+    bool unequal = false;     ///< The processes are those of the `cast`.
+    bool neighbours = false;  ///< A second group with sentinels, or a second cluster, runs beside the first.
 };
 
 /// The programs that workers run.
@@ -63,8 +67,11 @@ class World {
           seed_{seed},
           log_path_{directory_.file("log")},
           log_{log_path_} {
+        // Each installation takes seconds to start, so both do that at once.
+        auto neighbour = std::async(std::launch::async, make_neighbour, scale);
         if (scale.sentinels) watched_ = std::make_unique<WatchedGroup>(scale.acknowledged_by);
         if (scale.cluster) cluster_ = std::make_unique<RecordedCluster>();
+        neighbour_ = neighbour.get();
         for (std::size_t i = 0; i < scale.servers && !watched_ && !cluster_; ++i) {
             servers_.push_back(std::make_unique<test::RedisServer>(recording_server()));
         }
@@ -88,6 +95,8 @@ class World {
     [[nodiscard]] WatchedGroup& watched_group() { return *watched_; }
     /// REQUIRES: the scale has a cluster.
     [[nodiscard]] RecordedCluster& recorded_cluster() { return *cluster_; }
+    /// REQUIRES: the scale has neighbours.
+    [[nodiscard]] Neighbour& neighbour() { return *neighbour_; }
     [[nodiscard]] test::WallClock& clock(std::size_t seat) { return *clocks_.at(seat); }
     [[nodiscard]] std::size_t seats() const { return seats_.size(); }
     [[nodiscard]] const Scale& scale() const { return scale_; }
@@ -126,6 +135,7 @@ class World {
     void replace_worker(std::size_t seat) {
         if (next_number_ >= static_cast<int>(max_processes)) return;
         seats_[seat].process->kill();
+        log_->clients_ended.at(static_cast<std::size_t>(seats_[seat].number)) = now();
         killed_.push_back(seats_[seat].number);
         start_worker(seat);
     }
@@ -160,6 +170,7 @@ class World {
             const std::int64_t ended = log_->clients_ended.at(static_cast<std::size_t>(number));
             if (ended != 0) history.clients_ended[number] = ended;
         }
+        history.clients_begun = clients_begun_;
         if (log_->is_full()) broken_.push_back("the log is full: what is not in it is not checked");
         history.server_clock = clock_watch_.end();
         history.overloads = load_watch_.end();
@@ -184,6 +195,7 @@ class World {
             for (test::ClusterNode* master : cluster_->masters()) note_keys_left(*master, history);
             cluster_->end(history);
         }
+        if (neighbour_) neighbour_->end(history);
         return history;
     }
 
@@ -195,6 +207,12 @@ class World {
     };
 
     [[nodiscard]] static std::int64_t now() { return SteadyClock::now().time_since_epoch().count(); }
+
+    [[nodiscard]] static std::unique_ptr<Neighbour> make_neighbour(const Scale& scale) {
+        if (!scale.neighbours) return nullptr;
+        if (scale.cluster) return std::make_unique<NeighbourCluster>();
+        return std::make_unique<NeighbourGroup>();
+    }
 
     /// A queue remembers a killed waiter for 15 s. Its keys' TTL shows that they go, so no run has to wait for that.
     [[nodiscard]] static bool may_stay(test::RedisServer& server, const std::string& key) {
@@ -242,6 +260,7 @@ class World {
         if (cluster_) arguments.push_back(cluster_->cluster().url());
         for (const auto& relay : relays_[seat]) arguments.push_back(relay->url());
         seats_[seat].number = number;
+        clients_begun_[number] = now();
         // Piped, so that its last words are heard.
         seats_[seat].process = std::make_unique<test::ChildProcess>(
             std::move(arguments),
@@ -270,6 +289,7 @@ class World {
     std::vector<std::unique_ptr<test::RedisServer>> servers_;
     std::unique_ptr<WatchedGroup> watched_;     // instead of servers_
     std::unique_ptr<RecordedCluster> cluster_;  // likewise
+    std::unique_ptr<Neighbour> neighbour_;
     std::mutex forgotten_mutex_;
     ServerRecord forgotten_;  // what servers wrote that have lost their data; guarded by forgotten_mutex_
     std::vector<std::vector<std::unique_ptr<test::Relay>>> relays_;  // by seat, then by server
@@ -278,6 +298,7 @@ class World {
     int next_number_ = 0;
     std::vector<Pause> pauses_;
     std::vector<int> killed_;
+    std::map<int, std::int64_t> clients_begun_;
     std::set<int> released_;
     std::vector<std::string> broken_;
     ClockWatch clock_watch_;
