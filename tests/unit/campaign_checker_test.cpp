@@ -1,6 +1,7 @@
 // The checker of the campaign finds what it is there to find: each rule is broken here by hand.
 #include "campaign/checker.hpp"
 #include "campaign/fencing.hpp"
+#include "campaign/neighbour_rule.hpp"
 #include "campaign/server_record.hpp"
 #include "campaign/service.hpp"
 #include "campaign/story.hpp"
@@ -781,6 +782,87 @@ TEST(CampaignChecker, says_which_faults_of_a_cluster_have_met_no_lock) {
     EXPECT_EQ(untested(), std::vector<std::string>{"a replica that was cut off lacked no lock"});
     history.tenures[0].lock = 2;
     EXPECT_EQ(untested().size(), 5U);
+}
+
+// ---- neighbours ----
+
+/// One tenure, which begins and ends during a visit of a second installation.
+History history_with_visit() {
+    auto history = history_with_move();
+    history.cluster = false;
+    history.moves.clear();
+    history.server.tenures.pop_back();
+    history.clients_begun = {{0, 0}};
+    history.visits = {{1500 * ms, 3000 * ms}};
+    return history;
+}
+
+TEST(CampaignChecker, finds_a_write_to_the_second_installation_and_a_grant_by_it) {
+    auto history = history_with_visit();
+    EXPECT_EQ(broken(history), Rules{});
+    history.foreign_writes = {{"ZADD", "waiters-order:{lock:k}", "1", token('b')},
+                              {"SET", "lock:k", token('c'), "PXAT", "6050"}};
+    EXPECT_EQ(broken(history), Rules{"foreign write"}) << "no caller has got that token";
+    history.foreign_writes.back()[2] = token('b');
+    EXPECT_EQ(broken(history), (Rules{"foreign grant", "foreign write"}));
+}
+
+TEST(CampaignChecker, lets_no_visit_excuse_a_lost_lock) {
+    auto history = history_with_visit();
+    tell_at(history.tenures[0], 2500 * ms);
+    EXPECT_EQ(broken(history), Rules{"kept"});
+}
+
+TEST(CampaignChecker, finds_a_process_that_gets_no_lock_during_a_visit) {
+    auto history = history_with_visit();
+    history.visits[0].to = 3050 * ms;
+    EXPECT_EQ(broken(history), Rules{});
+    history.visits[0].to += ms;
+    EXPECT_EQ(broken(history), Rules{"progress"});
+    history.overloads = {{2100 * ms, 2200 * ms, 2}};
+    EXPECT_EQ(broken(history), Rules{});
+    history.clients_begun[1] = 1600 * ms;
+    EXPECT_EQ(broken(history), Rules{"progress"}) << "the new process has got none";
+    history.clients_ended[1] = 2600 * ms;
+    EXPECT_EQ(broken(history), Rules{});
+}
+
+TEST(CampaignChecker, asks_for_no_lock_during_a_visit_while_the_master_is_replaced) {
+    auto history = history_with_failover();
+    history.clients_begun = {{0, 0}};
+    history.visits = {{0, 3000 * ms}};
+    history.failovers[0].begun = 501 * ms;
+    EXPECT_EQ(broken(history), Rules{});
+    history.failovers[0].begun = 1001 * ms;
+    EXPECT_EQ(broken(history), Rules{"progress"});
+}
+
+TEST(CampaignChecker, asks_for_no_lock_from_a_new_master_for_a_process_that_began_later) {
+    auto history = history_with_failover();
+    history.tenures[1].entered = 2400 * ms;
+    history.clients_begun[0] = history.failovers[0].switched;
+    EXPECT_EQ(broken(history), Rules{"granted again"});
+    history.clients_begun[0] += ms;
+    EXPECT_EQ(broken(history), Rules{});
+}
+
+TEST(CampaignChecker, lets_a_killed_process_leave_a_key_behind_in_a_cluster) {
+    auto history = history_with_move();
+    history.server.tenures[0].end = End::expired;
+    history.killed = {1};
+    EXPECT_EQ(broken(history), Rules{"left behind"});
+    history.killed = {0};
+    EXPECT_EQ(broken(history), Rules{});
+}
+
+TEST(CampaignChecker, takes_no_run_for_a_proof_in_which_no_visit_met_a_lock_or_a_failover) {
+    auto history = history_with_visit();
+    using Lines = std::vector<std::string>;
+    EXPECT_EQ(untested_by_neighbours(history).size(), 2U);
+    history.visits[0].from = 2100 * ms;
+    EXPECT_EQ(untested_by_neighbours(history), Lines{"there was no failover while an address was foreign"});
+    history.failovers = {{.switched = 2500 * ms}};
+    EXPECT_EQ(untested_by_neighbours(history), Lines{});
 }
 
 // ---- unequal clients ----
