@@ -120,7 +120,14 @@ class NeighbourCluster : public Neighbour {
 
   private:
     void move_in(std::uint64_t drawn, int port) override { node(drawn).move_to(port); }
-    void move_out(std::uint64_t drawn) override { node(drawn).move_to(node(drawn).port()); }
+
+    void move_out(std::uint64_t drawn) override {
+        const test::ClusterNode& visitor = node(drawn);
+        // The records would excuse the locks that such a replica had dropped.
+        if (visitor.cli({"INFO", "stats"}).find("sync_full:0") == std::string::npos)
+            throw std::runtime_error("a replica has copied the second cluster");
+        visitor.move_to(visitor.port());
+    }
 
     [[nodiscard]] std::vector<test::RedisServer*> masters() override {
         return {&cluster_.first(), &cluster_.second()};
