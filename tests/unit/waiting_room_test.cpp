@@ -38,7 +38,7 @@ using kunci::TimePoint;
 using kunci::test::ModelBench;
 
 /// What came of a wait.
-struct Ending {
+struct WaitEnd {
     std::optional<LockToken> token = std::nullopt;
     std::error_code error = {};
     std::string what = {};
@@ -53,7 +53,7 @@ class Waiting {
     Waiting(Locks& locks, const kunci::Clock& clock, const std::string& key, LockOptions options) {
         options.cancel = cancel_.get_token();
         ending_ = std::async(std::launch::async, [&locks, &clock, key, options] {
-            Ending ending;
+            WaitEnd ending;
             try {
                 ending.token = locks.acquire(key, options);
             } catch (const kunci::LockAcquisitionFailed& e) {
@@ -74,7 +74,7 @@ class Waiting {
     void cancel() { cancel_.request_stop(); }
     [[nodiscard]] bool is_over() const { return ending_.wait_for(0s) == std::future_status::ready; }
     /// Waits for it, but not for longer than any test should.
-    [[nodiscard]] Ending ending() {
+    [[nodiscard]] WaitEnd ending() {
         if (ending_.wait_for(20s) != std::future_status::ready) {
             ADD_FAILURE() << "it still waits";
             cancel();
@@ -84,7 +84,7 @@ class Waiting {
 
   private:
     std::stop_source cancel_;
-    std::future<Ending> ending_;
+    std::future<WaitEnd> ending_;
 };
 
 class WaitingRoom : public ::testing::Test {
@@ -538,7 +538,7 @@ TEST_F(WaitingRoom, counts_the_looks_that_a_waiter_has_heard_of) {
     const auto looked = looks();
     ASSERT_EQ(looked.size(), 1U);
     bench_.clock.advance(5ms);
-    const Ending ending = waiting.ending();
+    const WaitEnd ending = waiting.ending();
     EXPECT_EQ(ending.error, Errc::lock_held);
     EXPECT_EQ(ending.at, bench_.clock.now());
     EXPECT_GE(ending.attempts, static_cast<std::size_t>(looked[0]));
@@ -553,7 +553,7 @@ TEST_F(WaitingRoom, tells_a_waiter_at_the_end_that_the_server_has_broken_meanwhi
     bench_.faults.cut_link();
     let_pass(495ms);
     bench_.clock.advance(5ms);
-    const Ending ending = waiting.ending();
+    const WaitEnd ending = waiting.ending();
     EXPECT_EQ(ending.error, Errc::unreachable);
     EXPECT_NE(ending.what.find("the link is cut"), std::string::npos) << ending.what;
 }
@@ -576,7 +576,7 @@ TEST_F(WaitingRoom, ends_all_waits_at_once_by_what_waiting_cannot_mend) {
     bench_.faults.reply(kunci::Reply::error("WRONGPASS invalid username-password pair or user is disabled."));
     bench_.clock.advance(50ms);
     for (Waiting& waiting : waiting_) {
-        const Ending ending = waiting.ending();
+        const WaitEnd ending = waiting.ending();
         EXPECT_EQ(ending.error, Errc::wrong_password);
         EXPECT_EQ(ending.at, bench_.clock.now());
     }
@@ -592,7 +592,7 @@ TEST_F(WaitingRoom, keeps_an_error_of_fencing_from_a_waiter_that_wants_no_fencin
     let_pass_until_over(fenced, 1s);
     EXPECT_EQ(fenced.ending().error, Errc::misconfigured);
     let_pass_until_over(plain, 1s, 1);
-    const Ending ending = plain.ending();
+    const WaitEnd ending = plain.ending();
     EXPECT_TRUE(ending.token) << ending.what;
 }
 
