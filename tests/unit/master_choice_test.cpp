@@ -283,6 +283,59 @@ TEST_F(ChoiceOfMaster, follows_a_service_without_epochs_at_once) {
     EXPECT_TRUE(says(listed(0), Report{{"b", 6379}}));
 }
 
+TEST_F(ChoiceOfMaster, stays_if_a_foreign_address_of_the_only_name_answers_first_after_a_pause) {
+    choice.note_hosts({.count = 1, .contacts = {listed(0), listed(1), listed(2)}});
+    all_name("a", 1);
+    now += 1min;
+    EXPECT_EQ(seconds_until_change([&] { return says(listed(2), foreign()); }), 60);
+}
+
+TEST_F(ChoiceOfMaster, does_not_let_a_foreign_sentinel_be_confirmed_by_its_own_peer) {
+    says(listed(2), foreign());
+    now += MasterChoice::grace;
+    decide();
+    Report peer = foreign();
+    peer.id = "peer";
+    says(Contact{{"their-peer", 26379}}, peer);
+    names(0, "a", 1);
+    names(1, "a", 1);
+    EXPECT_EQ(master(), "a");
+}
+
+TEST_F(ChoiceOfMaster, is_not_held_by_one_learned_sentinel_against_all_of_the_url) {
+    list(1);
+    names(0, "a", 1);
+    EXPECT_EQ(seconds_until_change(
+                  [&] { return says(learned(1), report_of(1, "a", 1)) || says(listed(0), foreign()); }),
+              5);
+}
+
+TEST_F(ChoiceOfMaster, follows_the_last_sentinel_to_an_unknown_server_only_from_a_master_that_fails) {
+    all_name("a", 1);
+    fails(0);
+    fails(1);
+    EXPECT_EQ(seconds_until_change([&] { return says(listed(2), foreign()); }), 60);
+    choice.note_trouble(now);
+    EXPECT_TRUE(says(listed(2), foreign()));
+}
+
+TEST_F(ChoiceOfMaster, breaks_a_tie_without_lists_against_an_older_master_that_is_dead) {
+    list(2);
+    are_replicated = false;
+    names(0, "a", 0);
+    names(1, "b", 4);
+    finds(0, Role::silent);
+    EXPECT_EQ(master(), "none");
+    finds(1, Role::master);
+    EXPECT_EQ(master(), "b");
+}
+
+TEST_F(ChoiceOfMaster, sees_no_dispute_in_two_addresses_of_one_server) {
+    says(listed(0), Report{.master = {"name", 6379}, .epoch = 0, .run_id = "r"});
+    says(listed(1), Report{.master = {"address", 6379}, .epoch = 0, .run_id = "r"});
+    EXPECT_EQ(master(), "name");
+}
+
 TEST_F(ChoiceOfMaster, counts_a_sentinel_with_two_addresses_once) {
     all_name("a", 1);
     const auto answers = [&] {

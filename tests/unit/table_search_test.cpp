@@ -103,6 +103,42 @@ TEST_F(TableSearchTest, waits_for_a_name_only_until_the_grace_has_passed) {
     EXPECT_EQ(model.masters(), "AB");
 }
 
+TEST_F(TableSearchTest, asks_a_host_again_while_the_look_up_of_another_hangs) {
+    kill("A");
+    ModelSearch model = client("");
+    model.search.note_hosts(
+        {.count = 2, .contacts = ModelSearch::hosts_of("A").contacts, .is_pending = true});
+    const TimePoint begun = model.now;
+    EXPECT_EQ(model.round(), "A");
+    let("A", layout_of("Aa Bb"));
+    for (int i = 0; i < 3; ++i) model.round();
+    EXPECT_EQ(model.masters(), "AB");
+    EXPECT_LT(model.now - begun, 1s);
+    EXPECT_EQ(model.search.failed_rounds(), 0U);
+}
+
+TEST_F(TableSearchTest, gives_each_node_more_time_after_a_round_in_which_one_was_too_slow) {
+    let("x", std::nullopt);
+    ModelSearch model = client("xy");
+    model.round();
+    EXPECT_EQ(model.search.next(model.now).value().timeout, 800ms);
+}
+
+TEST_F(TableSearchTest, counts_a_node_with_two_addresses_once) {
+    let("Xx", layout_of("X"));
+    ModelSearch model = running("XxABa");
+    EXPECT_EQ(model.masters(), "AB");
+
+    let("aBb", layout_of("a Bb"));
+    let("Xx", std::nullopt);
+    let("Az", layout_of("Aa Bb"));
+    for (const char* seeds : {"Az", "zA", "aBz"}) {
+        ModelSearch beside_stale = running(seeds);
+        EXPECT_EQ(beside_stale.masters(), "aB") << seeds;
+        EXPECT_EQ(time_until_change(beside_stale), 1min) << seeds;
+    }
+}
+
 TEST_F(TableSearchTest, refuses_between_two_clusters_unless_one_is_half_set_up) {
     let("X", layout_of("X"));
     ModelSearch model = client("XA");

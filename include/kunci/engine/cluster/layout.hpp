@@ -60,11 +60,18 @@ struct Layout {
         return found != members.end() ? &found->second : nullptr;
     }
 
+    /// Empty if no node has this address.
+    [[nodiscard]] Key key_at(const HostAndPort& address) const {
+        const auto found = std::ranges::find_if(
+            members, [&](const auto& each) { return each.second.node.address == address; });
+        return found != members.end() ? found->first : Key{};
+    }
+
     /// Whether each slot has a master. A node that is half set up knows only some.
     [[nodiscard]] bool is_complete() const noexcept {
-        int slots = 0;
-        for (const Span& each : spans) slots += each.last - each.first + 1;
-        return slots == kunci::detail::hash_slots;
+        int served = 0;
+        for (const Span& each : spans) served += each.last - each.first + 1;
+        return served == kunci::detail::hash_slots;
     }
 
     /// Whether both have a node in common. True if either has no IDs, because then nobody can tell.

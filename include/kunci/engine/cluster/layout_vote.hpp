@@ -18,7 +18,20 @@ namespace kunci::cluster {
 struct Opinion {
     HostAndPort asked;
     Layout layout;
+    /// The node that has answered. Empty if `asked` is not the address that it announces, so that it may be any.
+    Layout::Key witness = layout.key_at(asked);
 };
+
+/// Returns the opinions that are known to come from different nodes, or else the first one.
+[[nodiscard]] inline std::vector<const Opinion*> independent(const std::vector<Opinion>& opinions) {
+    std::vector<const Opinion*> some;
+    for (const Opinion& each : opinions) {
+        const auto is_same = [&](const Opinion* other) { return other->witness == each.witness; };
+        if (!each.witness.empty() && std::ranges::none_of(some, is_same)) some.push_back(&each);
+    }
+    if (some.empty() && !opinions.empty()) some.push_back(&opinions.front());
+    return some;
+}
 
 /// Makes the next layout from the current one and the opinions of up to three nodes. Each slot and each address
 /// has its own vote, because two nodes hardly ever agree on all slots during a reshard.
@@ -36,10 +49,10 @@ class LayoutVote {
     /// REQUIRES: `opinions` is not empty.
     LayoutVote(const Layout& current, const std::vector<Opinion>& opinions, Lone lone,
                const IsFailing& is_failing)
-        : current_{current}, opinions_{opinions}, lone_{lone}, is_failing_{is_failing} {
+        : current_{current}, opinions_{independent(opinions)}, lone_{lone}, is_failing_{is_failing} {
         vote_on_slots();
         for (const Layout::Span& each : result.spans) add(each.master, {});
-        for (const Opinion& opinion : opinions) add_replicas(opinion.layout);
+        for (const Opinion* opinion : opinions_) add_replicas(opinion->layout);
     }
 
     Layout result;
@@ -78,7 +91,7 @@ class LayoutVote {
         Cursor now{current_};
         std::vector<Cursor> cursors;
         cursors.reserve(opinions_.size());
-        for (const Opinion& each : opinions_) cursors.emplace_back(each.layout);
+        for (const Opinion* each : opinions_) cursors.emplace_back(each->layout);
         std::vector<Key> said(opinions_.size());
         for (int first = 0, last = 0; first < kunci::detail::hash_slots; first = last + 1) {
             last = kunci::detail::hash_slots - 1;
@@ -107,10 +120,10 @@ class LayoutVote {
     /// Against a contradiction only the replica's own word counts. Another node may be older than its demotion.
     [[nodiscard]] bool is_promoted(const Key& replica, const std::vector<Key>& said) const {
         if (said.size() == 1) return true;
-        return std::ranges::any_of(opinions_, [&](const Opinion& each) {
-            const Layout::Member* member = each.layout.find(replica);
-            return member != nullptr && member->is_master() && member->node.address == each.asked;
-        });
+        for (std::size_t i = 0; i < said.size(); ++i) {
+            if (said[i] == replica && opinions_[i]->witness == replica) return true;
+        }
+        return false;
     }
 
     void add_replicas(const Layout& layout) {
@@ -126,8 +139,8 @@ class LayoutVote {
         const Layout::Member* known = current_.find(key);
         Node node = known != nullptr ? known->node : Node{};
         std::vector<HostAndPort> said;
-        for (const Opinion& opinion : opinions_) {
-            const Layout::Member* member = opinion.layout.find(key);
+        for (const Opinion* opinion : opinions_) {
+            const Layout::Member* member = opinion->layout.find(key);
             if (member == nullptr) continue;
             node.id = member->node.id;
             said.push_back(member->node.address);
@@ -148,7 +161,7 @@ class LayoutVote {
     }
 
     const Layout& current_;
-    const std::vector<Opinion>& opinions_;
+    const std::vector<const Opinion*> opinions_;
     const Lone lone_;
     const IsFailing& is_failing_;
 };

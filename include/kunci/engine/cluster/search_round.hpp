@@ -10,10 +10,16 @@
 #include <algorithm>
 #include <cstddef>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
 namespace kunci::cluster {
+
+/// Returns how many nodes have given these opinions, at least. A node may have two addresses, as with IPv4 and IPv6.
+[[nodiscard]] inline std::size_t witnesses_of(const std::vector<Opinion>& opinions) {
+    return (std::max)(independent(opinions).size(), (opinions.size() + 1) / 2);
+}
 
 /// What the nodes have answered in one round of a `TableSearch`, sorted by cluster. Value type.
 class SearchRound {
@@ -48,12 +54,12 @@ class SearchRound {
     }
 
     /// By how many nodes the largest cluster is ahead of the next.
-    [[nodiscard]] std::size_t lead() const noexcept {
-        std::size_t most = ours.size();
+    [[nodiscard]] std::size_t lead() const {
+        std::size_t most = witnesses_of(ours);
         std::size_t next = 0;
         for (const Group& each : others_) {
-            next = (std::max)(next, (std::min)(most, each.size()));
-            most = (std::max)(most, each.size());
+            next = (std::max)(next, (std::min)(most, witnesses_of(each)));
+            most = (std::max)(most, witnesses_of(each));
         }
         return most - next;
     }
@@ -61,7 +67,7 @@ class SearchRound {
     /// Returns the other cluster that most nodes belong to. One that has all slots wins a tie. Null if none wins.
     [[nodiscard]] std::vector<Opinion>* strongest_other() {
         const auto rank = [](const Group& each) {
-            return std::pair{each.size(), each.front().layout.is_complete()};
+            return std::tuple{witnesses_of(each), each.front().layout.is_complete(), each.size()};
         };
         const auto best = std::ranges::max_element(others_, {}, rank);
         return best != others_.end() && std::ranges::count(others_, rank(*best), rank) == 1 ? &*best

@@ -66,7 +66,7 @@ class TableSearch {
 
     /// When to call `next`.
     [[nodiscard]] TimePoint due_at() const noexcept {
-        if (round_) return awaits_names() ? round_->ends_at : (TimePoint::min)();
+        if (round_) return awaits_names() ? names_awaited_until() : (TimePoint::min)();
         if (began_at_ == (TimePoint::min)()) return began_at_;
         // A large table is fetched less often, because it costs the node more.
         const auto size = static_cast<Duration::rep>(layout_.spans.size() + layout_.members.size());
@@ -81,7 +81,7 @@ class TableSearch {
     [[nodiscard]] std::optional<Question> next(TimePoint now) {
         if (!round_) begin_round(now);
         const NodeOrder::Entry* entry = round_->is_poll ? next_of_poll(now) : nullptr;
-        if (entry == nullptr && round_->is_poll && awaits_names() && now < round_->ends_at)
+        if (entry == nullptr && round_->is_poll && awaits_names() && now < names_awaited_until())
             return std::nullopt;
         if (entry == nullptr && round_->is_poll) end_poll();
         if (entry == nullptr && needs_more(now)) entry = order_.next(false, now);
@@ -168,13 +168,19 @@ class TableSearch {
                order_.next(true, (TimePoint::max)()) == nullptr;
     }
 
+    /// The hosts that have failed are asked again meanwhile, because a look-up may hang for long.
+    [[nodiscard]] TimePoint names_awaited_until() const noexcept {
+        return round_->has_table() || hosts_.contacts.empty() ? round_->ends_at : began_at_ + usual_pause;
+    }
+
     void end_poll() {
         round_->is_poll = false;
-        is_confirmed_ |= round_->ours.size() >= 2;
+        is_confirmed_ |= witnesses_of(round_->ours) >= 2;
         std::vector<Opinion>* other = round_->strongest_other();
         if (other == nullptr) return;
-        const bool is_better = (other->size() >= 2 && other->size() > round_->ours.size()) ||
-                               (other->front().layout.is_complete() && !layout_.is_complete());
+        const bool is_better =
+            witnesses_of(*other) > (std::max<std::size_t>)(1, witnesses_of(round_->ours)) ||
+            (other->front().layout.is_complete() && !layout_.is_complete());
         if (!has_table_ || (!is_confirmed_ && is_better)) adopt(*other);
     }
 
@@ -185,8 +191,8 @@ class TableSearch {
         Layout layout = opinions.front().layout;
         has_table_ = false;
         layout_ = std::move(layout);
-        is_confirmed_ = opinions.size() >= 2 || (is_only_host && layout_.is_complete());
-        is_wanted_ = opinions.size() < 2;  // a second node must confirm it soon
+        is_confirmed_ = witnesses_of(opinions) >= 2 || (is_only_host && layout_.is_complete());
+        is_wanted_ = independent(opinions).size() < 2;  // a second node must confirm it soon
         round_->adopt(opinions);
     }
 
@@ -202,18 +208,19 @@ class TableSearch {
     /// A node in doubt may hang, so a promotion does not wait for it.
     [[nodiscard]] LayoutVote::Lone lone_at(TimePoint now) const {
         const NodeOrder::Entry* entry = order_.next(false, now);
-        if (entry == nullptr || round_->ours.size() >= most_opinions) return LayoutVote::Lone::anything;
+        if (entry == nullptr || independent(round_->ours).size() >= most_opinions)
+            return LayoutVote::Lone::anything;
         return now < entry->doubted_until ? LayoutVote::Lone::promotion : LayoutVote::Lone::nothing;
     }
 
     [[nodiscard]] bool needs_more(TimePoint now) const {
         if (round_->ours.empty()) return has_table_;
-        return round_->ours.size() < most_opinions && !vote(lone_at(now), now).is_settled;
+        return independent(round_->ours).size() < most_opinions && !vote(lone_at(now), now).is_settled;
     }
 
     /// Whether the cluster that we knew has gone, and `other` has taken its place.
     [[nodiscard]] bool has_replaced_ours(const std::vector<Opinion>& other, TimePoint now) const {
-        const bool is_firm = other.size() >= 2 || hosts_.count == 1;
+        const bool is_firm = witnesses_of(other) >= 2 || hosts_.count == 1;
         if (is_firm && other.size() == order_.entries().size()) return true;  // it has all known addresses
         return now - silent_since_.value_or(now) >= (is_firm ? patience : patience_with_one);
     }
@@ -226,7 +233,13 @@ class TableSearch {
         }
         if (round_->ours.empty()) {
             failed_ = *std::move(round_);
-            ++failed_rounds_;
+            // All nodes may be slow, and a name that is late may yet lead to one.
+            if (now - began_at_ >= timeout_) timeout_ = (std::min)(2 * timeout_, longest_timeout);
+            if (!has_table_ && hosts_.is_pending) {
+                is_wanted_ = true;
+            } else {
+                ++failed_rounds_;
+            }
         } else {
             take_vote(now);
         }
@@ -243,7 +256,8 @@ class TableSearch {
         if (!std::exchange(has_table_, true)) order_.spread(random_);
         for (const Opinion& each : round_->ours) {
             // While trouble lasts all nodes take turns, because some learn of a failover later than others.
-            if (was_in_trouble_ || each.layout.spans != layout_.spans) {
+            // An address that no node announces may be a second one of the node that it would take turns with.
+            if (was_in_trouble_ || each.witness.empty() || each.layout.spans != layout_.spans) {
                 order_.send_back(each.asked);
             } else {
                 order_.swap_with_next(each.asked);

@@ -79,6 +79,7 @@ class Sentinels final : public MasterFinder, SentinelLink::Owner {
     void look_again() noexcept override {
         const std::lock_guard lock{mutex_};
         has_trouble_ = true;
+        choice_.note_trouble(SteadyClock::now());
         for_each_link([](SentinelLink& each) { each.ask_soon(); });
     }
 

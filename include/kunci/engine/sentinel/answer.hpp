@@ -28,6 +28,7 @@ struct Report {
     HostAndPort former = {};                 ///< The master that it has named before this one.
     std::vector<HostAndPort> replicas = {};  ///< Also those that are down, such as former masters.
     std::vector<Peer> peers = {};
+    std::string run_id = {};  ///< Of the master.
 };
 
 using kunci::detail::Trouble;

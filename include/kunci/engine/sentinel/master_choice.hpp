@@ -22,8 +22,8 @@ namespace kunci::sentinel {
 ///
 /// - The first choice waits for a majority, because the fastest sentinel may lag behind, or be foreign.
 /// - A failover is followed at once. One sentinel is enough for that, if it names a known replica.
-/// - Any other change needs a majority of at least two, unless the URL has only one host. Without a greater
-///   epoch, that majority must last for `patience`.
+/// - Any other change needs a majority of at least two, or all that the URL leads to. Without a greater epoch, that
+///   majority must last for `patience`. The last sentinel that answers is followed only from a master that fails.
 /// - While no sentinel answers, the master stays.
 /// - While they disagree, the master stays only if it has won the last vote that had a result.
 class MasterChoice {
@@ -42,9 +42,10 @@ class MasterChoice {
     /// Records the latest answer of a sentinel. Call `decide` next.
     void note(const Contact& sentinel, Answer answer, TimePoint now) {
         roster_.note(sentinel, std::move(answer), now);
-        const SentinelRoster::Member* member = roster_.find(sentinel);
-        has_heard_learned_ |= member != nullptr && !sentinel.is_listed() && member->report() != nullptr;
     }
+
+    /// Call it on any sign that the master may have changed.
+    void note_trouble(TimePoint now) noexcept { troubled_at_ = now; }
 
     /// Records what a server that a sentinel names has said of itself. Call `decide` next.
     void note_role(const HostAndPort& server, Role role) { roster_.note_role(server, role); }
@@ -110,8 +111,6 @@ class MasterChoice {
     }
 
   private:
-    enum class Standing { provisional, confirmed, outvoted };
-
     [[nodiscard]] static bool is_unanimous(const std::vector<Voice>& voices) {
         return std::ranges::all_of(
             voices, [&](const Voice& each) { return each.report->master == voices.front().report->master; });
@@ -119,7 +118,17 @@ class MasterChoice {
 
     /// Whether the result rests on more than one sentinel, or the URL offers no more.
     [[nodiscard]] bool is_firm(const Winner& winner) const {
-        return winner.report != nullptr && (winner.votes >= 2 || roster_.hosts().count == 1);
+        return winner.report != nullptr &&
+               (winner.votes >= 2 || roster_.all_listed_name(winner.report->master));
+    }
+
+    /// Learned sentinels confirm nothing, because a foreign one brings along its own.
+    [[nodiscard]] bool confirms(const Winner& winner) const {
+        const auto agrees = [&](const SentinelRoster::Member& each) {
+            return !each.contact.is_listed() || each.names(winner.report->master);
+        };
+        return winner.is_of_url ||
+               (roster_.hosts().failures.empty() && std::ranges::all_of(roster_.members(), agrees));
     }
 
     void choose_first(const std::vector<Voice>& voices, TimePoint now) {
@@ -127,32 +136,42 @@ class MasterChoice {
         is_overdue_ = now >= choose_by_;
         const Winner winner = count_votes(voices);
         if (winner.report == nullptr) return;
-        const std::size_t pending = roster_.pending();
-        if (!is_overdue_ && 2 * winner.votes <= winner.voters + pending) return;
-        const bool is_confirmed = winner.votes >= 2 || (is_firm(winner) && pending == 0);
-        choose(*winner.report, is_confirmed ? Standing::confirmed : Standing::provisional);
+        if (!is_overdue_ && 2 * winner.votes <= winner.voters + roster_.pending()) return;
+        choose(*winner.report, confirms(winner));
     }
 
     void reconsider(const std::vector<Voice>& voices, TimePoint now) {
         const Winner winner = count_votes(voices);
-        if (is_firm(winner) && winner.report->master != chosen_->master) {
-            if (!outvoted_since_) outvoted_since_ = now;
-            if (now - *outvoted_since_ >= patience || needs_no_patience(winner, voices))
-                return choose(*winner.report, Standing::confirmed);
-            standing_ = Standing::outvoted;
+        const bool is_other = winner.report != nullptr && winner.report->master != chosen_->master;
+        if (is_other && is_firm(winner)) {
+            if (needs_no_patience(winner, voices) || has_lasted(now))
+                return choose(*winner.report,
+                              confirms(winner) || (is_confirmed_ && succeeds(*winner.report, *chosen_)));
+            was_outvoted_ = true;
             return;
         }
-        outvoted_since_.reset();
+        if (const Report* successor = is_firm(winner) ? nullptr : successor_among(voices))
+            return choose(*successor, is_confirmed_);
+        if (is_other && winner.report->epoch >= chosen_->epoch) {
+            if (has_lasted(now) && troubled_at_ >= outvoted_since_) choose(*winner.report, false);
+            return;
+        }
+        outvoted_since_ = (TimePoint::max)();
         if (is_firm(winner)) {
-            if (winner.votes >= 2 || roster_.pending() == 0) standing_ = Standing::confirmed;
+            is_confirmed_ |= confirms(winner);
+            was_outvoted_ = false;
             chosen_->epoch = winner.report->epoch;  // it falls when the sentinels are set up anew
-        } else if (const Report* successor = successor_among(voices)) {
-            choose(*successor, standing_);
-        } else if (winner.report == nullptr && !voices.empty() && standing_ != Standing::confirmed) {
+        } else if (winner.report == nullptr && !voices.empty() && (was_outvoted_ || !is_confirmed_)) {
             chosen_.reset();
             choose_by_ = now;
             is_overdue_ = true;
         }
+    }
+
+    /// Notes that another server has won the vote. Returns true if that has been so for `patience`.
+    [[nodiscard]] bool has_lasted(TimePoint now) {
+        outvoted_since_ = (std::min)(outvoted_since_, now);
+        return now - outvoted_since_ >= patience;
     }
 
     [[nodiscard]] bool needs_no_patience(const Winner& winner, const std::vector<Voice>& voices) const {
@@ -160,10 +179,11 @@ class MasterChoice {
         const auto shows_replica = [this](const Voice& each) {
             return each.report->master == chosen_->master && each.role == Role::replica;
         };
-        if (standing_ == Standing::provisional || !report.epoch || std::ranges::any_of(voices, shows_replica))
-            return true;
-        return report.epoch > chosen_->epoch &&
-               (winner.votes >= 2 || !has_heard_learned_ || succeeds(report, *chosen_));
+        if (succeeds(report, *chosen_) || std::ranges::any_of(voices, shows_replica)) return true;
+        // The learned sentinels may only be late, as after a pause of this process.
+        if (winner.votes < 2 && roster_.has_heard_learned()) return false;
+        if (winner.votes < 2 && report.epoch && report.epoch < chosen_->epoch) return false;
+        return !is_confirmed_ || !report.epoch || report.epoch > chosen_->epoch;
     }
 
     [[nodiscard]] const Report* successor_among(const std::vector<Voice>& voices) const {
@@ -175,19 +195,21 @@ class MasterChoice {
         return best;
     }
 
-    void choose(const Report& report, Standing standing) {
+    void choose(const Report& report, bool is_confirmed) {
         chosen_ = Report{report};  // copied first, so that running out of memory changes nothing
-        standing_ = standing;
-        outvoted_since_.reset();
+        is_confirmed_ = is_confirmed;
+        was_outvoted_ = false;
+        outvoted_since_ = (TimePoint::max)();
     }
 
     SentinelRoster roster_;
     std::optional<Report> chosen_;  // with the replicas and peers of all sentinels that name it
-    Standing standing_ = Standing::provisional;
-    std::optional<TimePoint> outvoted_since_;
+    bool is_confirmed_ = false;     // by the URL's sentinels; so is a successor of such a master
+    bool was_outvoted_ = false;     // in the last vote with a firm result
+    TimePoint outvoted_since_ = (TimePoint::max)();
+    TimePoint troubled_at_ = (TimePoint::min)();
     TimePoint choose_by_ = (TimePoint::max)();
     bool is_overdue_ = false;  // choose_by_ has passed
-    bool has_heard_learned_ = false;
 };
 
 }  // namespace kunci::sentinel

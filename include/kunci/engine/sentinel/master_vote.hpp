@@ -38,6 +38,8 @@ struct Voice {
     /// Whether this counts for the server that `candidate` names.
     [[nodiscard]] bool backs(const Voice& candidate) const {
         if (report->master == candidate.report->master) return true;
+        const bool is_other_address = !report->run_id.empty() && report->run_id == candidate.report->run_id;
+        if (is_other_address && report->epoch == candidate.report->epoch) return true;
         if (!candidate.may_name_master()) return false;
         if (succeeds(*candidate.report, *report)) return true;
         return role == Role::replica && candidate.report->epoch >= report->epoch &&
@@ -50,6 +52,7 @@ struct Winner {
     const Report* report = nullptr;  ///< Null if no server has a majority.
     std::size_t votes = 0;
     std::size_t voters = 0;
+    bool is_of_url = false;  ///< Two sentinels of the URL back it.
 };
 
 /// Counts each sentinel once, even if it is reached at several addresses. One that names a replica has no vote,
@@ -93,10 +96,23 @@ struct Winner {
 }
 
 /// The sentinels of the URL decide if two of them agree, because a new client knows no others. Otherwise the
-/// learned ones vote, too.
+/// learned ones vote, too, and those of the URL break a tie.
 [[nodiscard]] inline Winner count_votes(const std::vector<Voice>& voices) {
-    const Winner of_listed = winner_of(voices, voters_among(voices, true));
-    return of_listed.votes >= 2 ? of_listed : winner_of(voices, voters_among(voices, false));
+    std::vector<Voice> listed = voters_among(voices, true);
+    Winner winner = winner_of(voices, listed);
+    winner.is_of_url = winner.votes >= 2;
+    if (winner.is_of_url) return winner;
+    if (const Winner of_all = winner_of(voices, voters_among(voices, false)); of_all.report != nullptr)
+        return of_all;
+    // Without the list of replicas, only this shows that a sentinel lags behind.
+    std::erase_if(listed, [&](const Voice& each) {
+        const auto is_newer = [&](const Voice& other) {
+            return other.role == Role::master && other.report->epoch > each.report->epoch;
+        };
+        return each.role == Role::silent && each.report->replicas.empty() &&
+               std::ranges::any_of(voices, is_newer);
+    });
+    return winner_of(voices, listed);
 }
 
 }  // namespace kunci::sentinel

@@ -111,6 +111,7 @@ class SentinelQuery {
         const std::string epoch = field_in(reply, "config-epoch");
         report_.epoch = detail::whole_number<std::uint64_t>(epoch);
         if (!report_.epoch && !epoch.empty()) return fail(Errc::bad_reply, "its config-epoch is no number");
+        report_.run_id = field_in(reply, "runid");
         std::string summary;
         for (const char* each : {"ip", "port", "num-slaves", "num-other-sentinels"})
             summary += field_in(reply, each) + ' ';

@@ -46,6 +46,7 @@ class SentinelRoster {
         std::optional<Answer> answer = std::nullopt;
         TimePoint answered_at = (TimePoint::min)();
         Role role = Role::not_asked;  ///< Of the server that it names.
+        bool has_ever_reported = false;
     };
 
     /// Those of the URL come first.
@@ -82,6 +83,7 @@ class SentinelRoster {
             answer = Trouble{Errc::unreachable, "another sentinel has this address now"};
         member->answer = std::move(answer);
         member->answered_at = now;
+        member->has_ever_reported |= member->report() != nullptr;
     }
 
     void note_role(const HostAndPort& server, Role role) {
@@ -108,6 +110,18 @@ class SentinelRoster {
         const auto is_pending = [](const Member& each) { return each.contact.is_listed() && !each.answer; };
         return static_cast<std::size_t>(std::ranges::count_if(members_, is_pending)) +
                (hosts_.is_pending ? 1 : 0);
+    }
+
+    /// Whether each sentinel of the URL names `master`, but for those that have never given a report.
+    [[nodiscard]] bool all_listed_name(const HostAndPort& master) const {
+        return std::ranges::all_of(members_, [&](const Member& each) {
+            return !each.contact.is_listed() || !each.has_ever_reported || each.names(master);
+        });
+    }
+
+    [[nodiscard]] bool has_heard_learned() const {
+        return std::ranges::any_of(
+            members_, [](const Member& each) { return !each.contact.is_listed() && each.has_ever_reported; });
     }
 
     /// Learns the `peers` of `master`. A learned sentinel stays while it is among them, or names that master.
