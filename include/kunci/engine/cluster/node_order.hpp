@@ -58,8 +58,8 @@ class NodeOrder {
 
     /// Begins with another node, so that not all clients ask the first hosts of their URL.
     void spread(std::size_t random) noexcept {
-        std::ranges::rotate(entries_,
-                            entries_.begin() + static_cast<std::ptrdiff_t>(random % entries_.size()));
+        const auto first = static_cast<std::ptrdiff_t>(random % entries_.size());
+        std::rotate(entries_.begin(), entries_.begin() + first, entries_.end());
     }
 
     void suspect(const HostAndPort& node) noexcept {

@@ -72,7 +72,7 @@ class SlotTable {
     /// Replaces the table. Returns the places whose masters had slots, and have none now. New masters may have
     /// taken those places already. A master that is importing its first slot keeps its place.
     [[nodiscard]] std::vector<Place> replace(const Layout& layout, TimePoint now) {
-        const std::vector<Place> left = clear_places(layout, now);
+        std::vector<Place> left = clear_places(layout, now);
         std::map<Layout::Key, Place> place_by_key = give_places(layout);
         std::vector<Place> owners(kunci::detail::hash_slots, nowhere);
         for (const Layout::Span& each : layout.spans)
