@@ -11,6 +11,7 @@ clock       | clock.hpp detail/os/* detail/fork_deferred.hpp detail/lock_rounds.
 seam        | detail/engine.hpp detail/store.hpp | clock vocabulary
 transport   | detail/transport.hpp detail/connections.hpp detail/async_engine.hpp | connection clock vocabulary
 loop_factory | detail/async_factory.hpp engine/async/definitions.hpp | async common transport clock vocabulary
+contacts    | detail/announced_address.hpp detail/url_hosts.hpp | connection vocabulary
 factory     | detail/factory.hpp engine/definitions.hpp | driver common transport seam clock vocabulary
 vocabulary  | version.hpp time.hpp errc.hpp error.hpp detail/* lock_key.hpp lock_token.hpp fencing_token.hpp fencing_gate.hpp observer.hpp lock_options.hpp async_lock_options.hpp client_options.hpp |
 connection  | connection/*          | vocabulary
@@ -19,8 +20,8 @@ node        | engine/protocol/node/*   | scripts connection vocabulary
 quorum      | engine/protocol/quorum/* | node scripts connection vocabulary
 queue       | engine/protocol/queue/*  | quorum node scripts connection vocabulary
 protocol    | engine/protocol/*        | queue quorum node scripts connection vocabulary
-sentinel    | engine/sentinel/*        | connection vocabulary
-cluster     | engine/cluster/*         | connection vocabulary
+sentinel    | engine/sentinel/*        | contacts connection vocabulary
+cluster     | engine/cluster/*         | contacts connection vocabulary
 common      | engine/common/*          | protocol queue quorum node scripts transport connection clock vocabulary
 driver      | engine/driver/* driver/submitting.hpp | common protocol queue quorum node scripts transport seam connection clock vocabulary
 async       | engine/async/*        | common protocol queue quorum node transport connection clock vocabulary
@@ -31,7 +32,7 @@ net         | adapters/asio/net.hpp adapters/boost_asio/net.hpp |
 asio        | adapters/asio/* engine/asio/* | loop_factory transport connection clock vocabulary
 boost_redis | adapters/boost_redis/* | connection vocabulary
 loops       | asio.hpp boost_asio.hpp boost_redis.hpp | asio net boost_redis kunci vocabulary
-adapters    | adapters/* engine/hiredis/* | sentinel cluster connection clock vocabulary
+adapters    | adapters/* engine/hiredis/* | sentinel cluster contacts connection clock vocabulary
 hiredis     | hiredis.hpp           | adapters kunci vocabulary
 src         | src.hpp               | adapters factory loop_factory vocabulary
 simulation  | testing/simulation.hpp testing/simulation/* | models lock face loop_factory transport seam driver protocol node scripts connection clock vocabulary
@@ -43,7 +44,7 @@ testing     | testing.hpp           | models scripts connection clock vocabulary
 third_party_layers=' adapters net boost_redis '
 
 # These decide, and others do: no threads, no sockets, no look at a clock.
-pure_layers=' vocabulary connection scripts node quorum queue protocol sentinel cluster async '
+pure_layers=' vocabulary connection scripts node quorum queue protocol contacts sentinel cluster async '
 impure_includes='^(thread|mutex|shared_mutex|condition_variable|semaphore|latch|barrier|future|poll\.h|netdb\.h|pthread\.h|netinet/.*|arpa/.*|sys/(socket|epoll|select|poll|un)\.h)$'
 # time.hpp defines the clock that others may look at.
 clock_definition=kunci/time.hpp
