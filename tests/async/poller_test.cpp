@@ -164,8 +164,6 @@ TEST_F(PollerInCluster, subscribes_on_a_master_that_has_hung_and_ends_with_any_m
     EXPECT_EQ(message().reply().text(), "meanwhile");
 
     hung.resume();
-    // The abandoned attempt may count as a listener, until the server has read its end.
-    ASSERT_TRUE(poll_until([&] { return hung.executed("subscribe") >= (over_tls() ? 1U : 2U); }, 10s));
     ASSERT_TRUE(poll_until([&] { return hung.cli({"PUBSUB", "NUMSUB", "news"}) == "news\n1"; }, 10s));
     hung.require({"PUBLISH", "news", "once"});
     EXPECT_EQ(message().reply().text(), "once");

@@ -29,13 +29,14 @@ using namespace std::chrono_literals;
 struct Forwarded {
     explicit Forwarded(const ClusterNode& node) : announced{node.port()}, relay{node.port()} {}
 
-    [[nodiscard]] Locks client(const std::vector<int>& seeds) const {
+    [[nodiscard]] HiredisConnection connection() const {
         const auto map = [this](HostAndPort address) {
             if (address.port == announced) address.port = static_cast<std::uint16_t>(relay.port());
             return address;
         };
-        return Locks{HiredisConnection{Cluster::url_of(seeds), {.map_address = map}}, unhurried};
+        return HiredisConnection{Cluster::url_of({relay.port()}), {.map_address = map}};
     }
+    [[nodiscard]] Locks client() const { return Locks{connection(), unhurried}; }
 
     void give_to(const RedisServer& other) {
         relay.lead_to(other.port());
@@ -65,7 +66,7 @@ void expect_half_set_up_host_skipped(const Cluster& ours) {
 
 void expect_foreign_master_refused(const Cluster& ours, const ClusterNode& foreign) {
     Forwarded first{ours.first()};
-    Locks locks = first.client({first.relay.port()});
+    Locks locks = first.client();
     const std::string name = ours.key_of_first();
     const LockGuard guard = locks.lock(name, lasting);
     const std::size_t writes = foreign.executed("set");
@@ -84,9 +85,23 @@ void expect_foreign_master_refused(const Cluster& ours, const ClusterNode& forei
     EXPECT_TRUE(guard.held());
 }
 
+/// The subscription tries again and again, and each time asks for the table.
+void expect_no_subscription_on_foreign_master(const Cluster& ours, const ClusterNode& foreign) {
+    Forwarded first{ours.first()};
+    HiredisConnection connection = first.connection();
+    ASSERT_EQ(text(run(connection, {"PING"})), "PONG");
+    ASSERT_TRUE(run(connection, {"GET", "lock:" + ours.key_of_second()}).has_reply());
+    first.give_to(foreign);
+    const std::size_t asked = foreign.executed("cluster|slots");
+    HiredisConnection::Subscription subscription{connection};
+    EXPECT_TRUE(subscription.subscribe("news", within(patience)));
+    EXPECT_TRUE(poll_until([&] { return foreign.executed("cluster|slots") >= asked + 4; }, patience));
+    EXPECT_EQ(foreign.executed("subscribe"), 0U);
+}
+
 void expect_new_cluster_taken(const ClusterNode& old, const Cluster& next) {
     Forwarded only{old};
-    Locks locks = only.client({only.relay.port()});
+    Locks locks = only.client();
     const Holding holding{locks.lock("e", lasting)};
     only.give_to(next.first());
     EXPECT_TRUE(poll_until([&] { return holding.is_told(); }, 5s + 1s + slack));
@@ -100,20 +115,43 @@ TEST(ClusterWitnesses, of_another_cluster_are_refused_until_the_known_one_is_gon
     expect_foreign_host_outvoted(ours, theirs.first());
     expect_half_set_up_host_skipped(ours);
     expect_foreign_master_refused(ours, theirs.first());
+    expect_no_subscription_on_foreign_master(ours, theirs.first());
     expect_new_cluster_taken(theirs.first(), ours);
 }
 
-TEST(ClusterWitnesses, that_have_lost_the_address_of_one_master_serve_the_others) {
-    const auto node = [](const char* host, std::int64_t port, const char* id) {
-        return Reply::array({Reply::string(host), Reply::integer(port), Reply::string(id)});
+Reply slots_at(int first, int last, int port, const char* id) {
+    const Reply node = Reply::array({Reply::string(""), Reply::integer(port), Reply::string(id)});
+    return Reply::array({Reply::integer(first), Reply::integer(last), node});
+}
+
+// A real node lists a replica only once it has heard of its first write.
+TEST(ClusterWitnesses, are_ours_after_a_failover_to_a_replica_that_no_table_has_listed) {
+    std::atomic<int> old_port{0};
+    std::atomic<int> new_port{0};
+    const auto answer = [&](const std::string& request) -> std::optional<Reply> {
+        if (contains(request, "NODES")) return Reply::string("new :1 master\nold :2 slave\n");
+        if (RespFramer::name_of(request) != "CLUSTER") return std::nullopt;
+        return Reply::array(
+            {new_port != 0 ? slots_at(0, 16383, new_port, "new") : slots_at(0, 16383, old_port, "old")});
     };
+    const StandIn old{answer};
+    const StandIn replica{answer};
+    const ReservedPort dead;  // with it, a new cluster would be accepted only after 20 s
+    old_port = old.port();
+    Locks locks = client(Cluster::url_of({old.port(), dead.number()}));
+    const Holding holding{locks.lock("k", lasting)};
+    new_port = replica.port();
+    EXPECT_TRUE(poll_until([&] { return holding.is_told(); }, 1s + slack));
+    EXPECT_TRUE(has(replica.real_server(), locks.lock("k", lasting)));
+}
+
+TEST(ClusterWitnesses, that_have_lost_the_address_of_one_master_serve_the_others) {
     const int lost = slot_of_key("lock:lost");
     std::atomic<int> port{0};
     const StandIn master{[&](const std::string& request) -> std::optional<Reply> {
         if (contains(request, "lock:lost")) return Reply::error("MOVED " + std::to_string(lost) + " :0");
         if (RespFramer::name_of(request) != "CLUSTER") return std::nullopt;
-        return Reply::array({Reply::array({Reply::integer(0), Reply::integer(lost - 1), node("", port, "a")}),
-                             Reply::array({Reply::integer(lost), Reply::integer(lost), node("", 0, "b")})});
+        return Reply::array({slots_at(0, lost - 1, port, "a"), slots_at(lost, lost, 0, "b")});
     }};
     port = master.port();
     Locks locks = client(Cluster::url_of({port}));
@@ -128,7 +166,7 @@ TEST(ClusterWitnesses, are_heard_by_a_client_that_is_busy_with_redirects) {
     const Cluster cluster({.masters = 1, .replicas = 1});
     Forwarded old{cluster.first()};
     old.relay.delay(Relay::Way::to_client, 10ms, 10ms);
-    Locks locks = old.client({old.relay.port()});
+    Locks locks = old.client();
     const Holding missing{locks.lock("missing", lasting)};
     cluster.empty_replica_of(cluster.first());
     std::atomic<int> taken{0};

@@ -104,6 +104,8 @@ class ClusterReader {
   public:
     void take(const Reply& reply) {
         if (const auto redirect = cluster::parse_redirect(reply.text(), "asked")) follow(*redirect);
+        for (const std::string& id : cluster::node_ids_in(reply))
+            require(contains(reply.text(), id) && !contains(id, " "), "an ID is one word of the reply");
         const cluster::Answer answer = cluster::answer_in(reply, "asked");
         if (const auto* layout = std::get_if<cluster::Layout>(&answer)) replace(*layout);
     }

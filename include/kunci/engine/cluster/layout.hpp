@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -77,8 +78,9 @@ struct Layout {
     /// Whether both have a node in common. True if either has no IDs, because then nobody can tell.
     [[nodiscard]] bool is_same_cluster(const Layout& other) const {
         if (!has_ids() || !other.has_ids()) return true;
+        if (std::ranges::any_of(further_ids, [&](const Key& each) { return other.knows(each); })) return true;
         return std::ranges::any_of(members, [&](const auto& each) {
-            return !each.second.node.id.empty() && other.find(each.first) != nullptr;
+            return !each.second.node.id.empty() && other.knows(each.first);
         });
     }
 
@@ -86,8 +88,14 @@ struct Layout {
 
     std::map<Key, Member, std::less<>> members;
     std::vector<Span> spans;  ///< Ascending. Each master of one is in `members`.
+    /// From CLUSTER NODES, if that was asked. CLUSTER SLOTS leaves out dead nodes, and replicas without any data.
+    std::set<Key> further_ids;
 
   private:
+    [[nodiscard]] bool knows(const Key& key) const {
+        return members.contains(key) || further_ids.contains(key);
+    }
+
     [[nodiscard]] static Key key_of(const Node& node) {
         return node.id.empty() ? node.address.text() : node.id;
     }

@@ -8,8 +8,10 @@
 #include <kunci/engine/cluster/slot_ranges.hpp>
 #include <kunci/errc.hpp>
 
+#include <algorithm>
 #include <cstddef>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <variant>
@@ -35,6 +37,18 @@ using Answer = std::variant<Layout, Trouble>;
     if (text.starts_with("ERR max ")) return {Errc::too_many_clients, text};
     if (text.starts_with("DENIED ")) return {Errc::not_permitted, text};
     return {Errc::misconfigured, text + " (if this is no cluster, leave +cluster out of the URL)"};
+}
+
+/// Reads the IDs in the reply to CLUSTER NODES, where each line begins with one. Empty for an error.
+[[nodiscard]] inline std::set<Layout::Key> node_ids_in(const Reply& reply) {
+    std::set<Layout::Key> ids;
+    if (!reply.is(Reply::Kind::string)) return ids;
+    for (std::string_view rest = reply.text(); !rest.empty() && ids.size() < most_nodes;) {
+        const std::string_view line = rest.substr(0, rest.find('\n'));
+        ids.emplace(line.substr(0, line.find(' ')));
+        rest.remove_prefix((std::min)(rest.size(), line.size() + 1));
+    }
+    return ids;
 }
 
 /// Interprets the reply to CLUSTER SLOTS. `asked_host`: see `announced_address`.

@@ -125,11 +125,10 @@ class ClusterMap {
     /// Another cluster may have the address of a master by now, and would grant its locks again.
     [[nodiscard]] std::optional<Fault> check(Session& session, Connector& connector,
                                              const Limit& limit) const {
-        const cluster::Answer answer = ask_for_table(session, connector, target_.url.host, limit);
+        const cluster::Answer answer =
+            ask_for_table(session, connector, target_.url.host, seems_foreign_, limit);
         if (const auto* layout = std::get_if<cluster::Layout>(&answer)) {
-            const std::lock_guard lock{mutex_};
-            if (search_.layout() != nullptr && layout->is_same_cluster(*search_.layout()))
-                return std::nullopt;
+            if (!seems_foreign_(*layout)) return std::nullopt;
             return Fault::not_sent(Errc::cluster_down,
                                    connector.where() + "a node of another cluster has this address");
         }
@@ -218,7 +217,8 @@ class ClusterMap {
         const std::uint64_t sound_rounds = search_.sound_rounds();
         if (const auto question = search_.next(begun)) {
             lock.unlock();
-            cluster::Answer answer = link_.ask(question->node, {begun + question->timeout, &stop});
+            cluster::Answer answer =
+                link_.ask(question->node, seems_foreign_, {begun + question->timeout, &stop});
             lock.lock();
             return search_.note(std::move(answer), SteadyClock::now());
         }
@@ -252,6 +252,10 @@ class ClusterMap {
 
     const Target& target_;
     const OnChange on_change_;
+    const SeemsForeign seems_foreign_ = [this](const cluster::Layout& layout) {
+        const std::lock_guard lock{mutex_};
+        return table_.is_known() && !layout.is_same_cluster(installed_);
+    };
     TableLink link_;  // owned by the thread
     std::stop_source stop_;
 

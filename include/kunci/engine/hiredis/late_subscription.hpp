@@ -57,6 +57,9 @@ class LateSubscription final : MasterFinder {
         return finder_.await_master(master, limit);
     }
     [[nodiscard]] std::optional<Fault> not_yet() const override { return finder_.not_yet(); }
+    std::optional<Fault> check(Session& session, Connector& connector, const Limit& limit) override {
+        return finder_.check(session, connector, limit);
+    }
     /// Does nothing. Otherwise each waiting client would keep asking the sound nodes while one master is dead.
     void look_again() noexcept override {}
 

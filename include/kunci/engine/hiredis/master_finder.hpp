@@ -28,10 +28,8 @@ class MasterFinder {
     [[nodiscard]] virtual std::optional<Fault> not_yet() const = 0;
 
     /// Returns a `not_sent` fault if the server of a new session is not the one that was announced.
-    [[nodiscard]] virtual std::optional<Fault> check(Session& /*session*/, Connector& /*connector*/,
-                                                     const Limit& /*limit*/) {
-        return std::nullopt;
-    }
+    [[nodiscard]] virtual std::optional<Fault> check(Session& session, Connector& connector,
+                                                     const Limit& limit) = 0;
 
     /// Asks for the master soon. Call it on any sign that the master may have changed.
     virtual void look_again() noexcept = 0;

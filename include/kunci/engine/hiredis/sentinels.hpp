@@ -76,6 +76,12 @@ class Sentinels final : public MasterFinder, SentinelLink::Owner {
         return without_master(Errc::connect_timeout);
     }
 
+    /// The login has checked the role, and a server does not know the name of its group.
+    [[nodiscard]] std::optional<Fault> check(Session& /*session*/, Connector& /*connector*/,
+                                             const Limit& /*limit*/) override {
+        return std::nullopt;
+    }
+
     void look_again() noexcept override {
         const std::lock_guard lock{mutex_};
         has_trouble_ = true;

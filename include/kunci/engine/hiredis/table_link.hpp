@@ -17,6 +17,7 @@
 #include <algorithm>
 #include <array>
 #include <cstddef>
+#include <functional>
 #include <list>
 #include <memory>
 #include <optional>
@@ -27,18 +28,32 @@
 
 namespace kunci::hiredis_detail {
 
-/// Sends CLUSTER SLOTS on a session that `connector` has made. `asked_host`: see `announced_address`.
+using SeemsForeign = std::function<bool(const cluster::Layout&)>;
+
+/// Sends CLUSTER SLOTS on a session that `connector` has made. If the table seems foreign, it asks for all nodes,
+/// too: replicas that no table has listed may have replaced all masters. `asked_host`: see `announced_address`.
 [[nodiscard]] inline cluster::Answer ask_for_table(Session& session, Connector& connector,
-                                                   std::string_view asked_host, const Limit& limit) {
+                                                   std::string_view asked_host,
+                                                   const SeemsForeign& seems_foreign, const Limit& limit) {
     constexpr std::size_t largest_table = std::size_t{64} << 20U;  // four times one with each slot apart
-    session.limit_replies(largest_table);
-    // Read even if sending fails: a server that refuses a connection says why before it closes.
-    static_cast<void>(session.send(Command{"CLUSTER"}.add("SLOTS").wire(), limit));
     std::vector<Reply> replies;
-    const std::optional<Ending> ending = session.receive(replies, limit);
-    session.limit_replies(large_reply_limit);
-    if (!replies.empty()) return cluster::answer_in(replies.front(), asked_host);
-    return connector.trouble_of(session, *ending, limit);
+    std::optional<Ending> ending;
+    const auto has_answer = [&](std::string_view subcommand) {
+        replies.clear();
+        session.limit_replies(largest_table);
+        // Read even if sending fails: a server that refuses a connection says why before it closes.
+        static_cast<void>(session.send(Command{"CLUSTER"}.add(subcommand).wire(), limit));
+        ending = session.receive(replies, limit);
+        session.limit_replies(large_reply_limit);
+        return !replies.empty();
+    };
+    if (!has_answer("SLOTS")) return connector.trouble_of(session, *ending, limit);
+    cluster::Answer answer = cluster::answer_in(replies.front(), asked_host);
+    auto* layout = std::get_if<cluster::Layout>(&answer);
+    if (layout == nullptr || !seems_foreign(*layout)) return answer;
+    if (!has_answer("NODES")) return connector.trouble_of(session, *ending, limit);
+    layout->further_ids = cluster::node_ids_in(replies.front());
+    return answer;
 }
 
 /// Asks the nodes of a cluster for the table of slots. The connections to the last two stay open. Not thread-safe.
@@ -51,7 +66,8 @@ class TableLink {
         for (Open& each : open_) each.mark.close_inherited();
     }
 
-    [[nodiscard]] cluster::Answer ask(const detail::Contact& node, const Limit& limit) {
+    [[nodiscard]] cluster::Answer ask(const detail::Contact& node, const SeemsForeign& seems_foreign,
+                                      const Limit& limit) {
         if (open_[last_].node != node) last_ = 1 - last_;
         Open& open = open_[last_];
         // A session that has input was closed by the server.
@@ -65,7 +81,8 @@ class TableLink {
             }
             open.mark.set(open.session->fd());
         }
-        cluster::Answer answer = ask_for_table(*open.session, dialer.connector(), node.name(), limit);
+        cluster::Answer answer =
+            ask_for_table(*open.session, dialer.connector(), node.name(), seems_foreign, limit);
         if (std::holds_alternative<cluster::Trouble>(answer)) open.close();
         return answer;
     }
