@@ -42,6 +42,14 @@ class LostLocks {
         return found != causes_.end() ? found->second : nullptr;
     }
 
+    /// Whether a failed master has taken the key along, even if its holder had no use for it by then.
+    [[nodiscard]] bool was_never_replicated(const Tenure& tenure) const {
+        return std::ranges::any_of(history_.failovers, [&](const Failover& each) {
+            return each.concerns(tenure.lock) && tenure.called <= each.switched &&
+                   kept_until(tenure, each.from) > each.begun && kept_until(tenure, each.to) == 0;
+        });
+    }
+
     /// Whether a failover explains that `second` entered while `first` was held. It must have lost exactly one
     /// of them. That can be the second one, if the old master granted it.
     [[nodiscard]] bool explains_overlap(const Tenure& first, const Tenure& second) const {

@@ -37,7 +37,10 @@ class FencingRule {
         }
         for (auto& [lock, tenures] : of_lock) {
             const auto is_lost = [this](const Tenure* each) { return lost_.lost_by(*each) != nullptr; };
-            if (history_.cluster) std::erase_if(tenures, is_lost);
+            const auto is_forgotten = [&](const Tenure* each) {
+                return is_lost(each) || lost_.was_never_replicated(*each);
+            };
+            if (history_.cluster) std::erase_if(tenures, is_forgotten);
             check_unique(tenures);
             if (std::ranges::any_of(tenures, is_lost)) {
                 check_order(tenures, [](const Tenure* each) { return each->called; });

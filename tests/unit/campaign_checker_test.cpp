@@ -713,6 +713,15 @@ TEST(CampaignChecker, lets_only_a_lost_lock_share_its_fencing_token_in_a_cluster
         each.fencing_token = FencingToken{7};
     }
     EXPECT_EQ(broken(history), Rules{}) << "the replica lacked the counter, too";
+
+    auto ended_before = history;
+    ended_before.failovers[0].begun = 1600 * ms;
+    ended_before.tenures[0].last_held = 1550 * ms;
+    ended_before.tenures[0].lost_at = 0;
+    EXPECT_FALSE(broken(ended_before).contains("fencing, unique"));
+    replicate_first(ended_before, 5500);
+    EXPECT_TRUE(broken(ended_before).contains("fencing, unique"));
+
     history.failovers[0].homes = {1};
     EXPECT_TRUE(broken(history).contains("fencing, unique"));
 }
