@@ -94,7 +94,11 @@ bool cause_change(Cluster& cluster, Cause cause) {
     const int slot = test::slot_of_key("lock:busy");
     ClusterNode& master = cluster.master_of_slot(slot);
     const ClusterNode& other = cluster.master_beside(master);
-    if (cause == Cause::by_hand) cluster.fail_over(cluster.replica_of(master));
+    if (cause == Cause::by_hand) {
+        // Not `fail_over`: its CLUSTER MEET breaks links of the bus, which loses messages for the waiters.
+        cluster.replica_of(master).require({"CLUSTER", "FAILOVER"});
+        cluster.await_master_after(master, slot);
+    }
     if (cause == Cause::reshard) cluster.reshard(third_with(slot), other);
     if (cause == Cause::kill) {
         master.kill();
