@@ -119,15 +119,6 @@ TEST_F(Tls, can_be_for_the_master_alone_and_not_for_its_sentinel) {
     EXPECT_TRUE(contains(refusal(url(), options), "redis+sentinel://"));
 }
 
-TEST_F(Tls, checks_the_name_in_a_cluster_url_though_its_addresses_are_dialled) {
-    issue("named", {.names = "DNS:localhost"});
-    const RedisServer server{showing("named")};
-    HiredisConnection connection{"rediss+cluster://localhost:" + std::to_string(port_),
-                                 trusting("authority")};
-    const Outcome outcome = run(connection, {"PING"});
-    EXPECT_TRUE(contains(text(outcome), "cluster support disabled")) << text(outcome);
-}
-
 // ---- who the server is ------------------------------------------------------------------------------------
 
 TEST_F(Tls, refuses_a_certificate_for_another_name_and_tells_both) {
@@ -290,13 +281,13 @@ TEST_F(Tls, subscription_loads_a_renewed_file_for_all_that_follow) {
 
 TEST_F(Tls, checks_the_name_of_each_node_though_they_share_the_authorities) {
     issue("named", {.names = "DNS:localhost"});
-    const RedisServer server{showing("named")};
+    const RedisServer server{showing("named", {"--bind", "127.0.0.1", "127.0.0.2"})};
     const std::string port = std::to_string(port_);
-    HiredisConnection connection{"rediss+cluster://localhost:" + port + ",127.0.0.1:" + port,
+    HiredisConnection connection{"rediss+cluster://localhost:" + port + ",127.0.0.2:" + port,
                                  trusting("authority")};
     const std::string told = text(run(connection, {"PING"}));
-    EXPECT_FALSE(contains(told, "localhost:" + port + ": TLS")) << told;
-    EXPECT_TRUE(contains(told, "127.0.0.1:" + port + ": TLS")) << told;
+    EXPECT_TRUE(contains(told, "localhost:" + port + " (127.0.0.1): ERR This instance")) << told;
+    EXPECT_TRUE(contains(told, "127.0.0.2:" + port + ": TLS")) << told;
 }
 
 TEST_F(Tls, forked_child_connects_though_it_may_not_read_the_files_any_more) {

@@ -29,7 +29,7 @@ TEST(Errc, has_a_message_of_its_own_for_every_value) {
     std::set<std::string> messages;
     for (const auto code : every_errc()) messages.insert(make_error_code(code).message());
     EXPECT_EQ(messages.size(), every_errc().size());
-    EXPECT_EQ(messages.size(), 37U);
+    EXPECT_EQ(messages.size(), 38U);
 }
 
 TEST(Errc, compares_as_itself_and_as_its_group_and_as_nothing_else) {
