@@ -144,7 +144,8 @@ TEST(ClusterFaults, hung_master_delays_no_other_and_is_left_when_its_replica_tak
     old.pause();
 
     // Its operation timeout is ten seconds, so only the new table can end this try in time.
-    auto stuck = std::async(std::launch::async, [&] { return idle.locks.lock(there, lasting).held(); });
+    auto stuck = std::async(std::launch::async,
+                            [&] { return idle.locks.lock(there, lasting).held() ? now() : never; });
     const auto lock_elsewhere = [&](Locks& locks) {
         EXPECT_TRUE(locks.lock(cluster.key_of_second()).release());
     };
@@ -158,8 +159,7 @@ TEST(ClusterFaults, hung_master_delays_no_other_and_is_left_when_its_replica_tak
     const Change change = changed(cluster);
     // A hung master gives a sign of trouble only once in each operation timeout.
     expect_waited_through(load.finish(change), 1s + 500ms + slack);
-    EXPECT_TRUE(stuck.get());
-    EXPECT_LE(now() - change.at, 1s + 500ms + slack);
+    EXPECT_LE(stuck.get() - change.at, 1s + 500ms + slack);
     expect_told(cluster, idle);
     old.resume();
 }
