@@ -7,7 +7,7 @@ cd "$1"
 # Each layer, the headers in it, and the layers that it may include besides itself.
 layers='
 vocabulary  | detail/os/system.hpp detail/os/clock.hpp detail/os/random.hpp detail/os/wiped_page.hpp |
-clock       | clock.hpp detail/os/* detail/fork_deferred.hpp detail/lock_rounds.hpp detail/start_thread.hpp detail/stop_at_fork.hpp | vocabulary
+clock       | clock.hpp detail/os/* detail/at_fork.hpp detail/fork_deferred.hpp detail/lock_rounds.hpp detail/start_thread.hpp detail/stop_at_fork.hpp | vocabulary
 seam        | detail/engine.hpp detail/store.hpp | clock vocabulary
 transport   | detail/transport.hpp detail/connections.hpp detail/async_engine.hpp | connection clock vocabulary
 loop_factory | detail/async_factory.hpp engine/async/definitions.hpp | async common transport clock vocabulary

@@ -21,6 +21,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/announced_address.hpp
     include/kunci/detail/async_engine.hpp
     include/kunci/detail/async_factory.hpp
+    include/kunci/detail/at_fork.hpp
     include/kunci/detail/companion_key.hpp
     include/kunci/detail/connections.hpp
     include/kunci/detail/engine.hpp

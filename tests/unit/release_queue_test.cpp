@@ -205,7 +205,7 @@ TEST(ReleaseQueueTest, ends_the_last_round_soon_unless_a_lease_may_lock_others_o
         rig.add(with_keys(keys, 3));
         rig.queue.stop(rig.now);
         ASSERT_FALSE(rig.batch().empty());
-        const TimePoint end = rig.now + (keys == 1 ? ReleaseQueue::last_try_of_minorities : 1600ms);
+        const TimePoint end = rig.now + (keys == 1 ? ReleaseQueue::shortest_last_round : 1600ms);
         EXPECT_EQ(rig.queue.wake_at(rig.now), end);
         EXPECT_TRUE(rig.queue.awaits_outcomes(end - 1ns));
         EXPECT_FALSE(rig.queue.awaits_outcomes(end));

@@ -44,6 +44,9 @@ class BackgroundReleaser {
         thread_.join_unless_self();
     }
 
+    /// Shortens the last round, if one comes. See `protocol::ReleaseQueue::stop`.
+    void end_by(Deadline latest) noexcept { state_->ends_by.store(latest); }
+
     /// Called in a forked child instead of the destructor. Drops the reference to the connections.
     void leave_to_parent() noexcept { state_->transport = nullptr; }
 
@@ -117,7 +120,7 @@ class BackgroundReleaser {
 
         /// Returns `releases`, which then knows of a failover, and whether the destructor is waiting.
         [[nodiscard]] protocol::ReleaseQueue& queue() {
-            if (const TimePoint at = stopped_at.load(); at != (TimePoint::max)()) releases.stop(at);
+            if (const TimePoint at = stopped_at.load(); at != (TimePoint::max)()) releases.stop(at, ends_by);
             if (has_failover.load() && has_failover.exchange(false)) releases.note_failover(clock.now());
             return releases;
         }
@@ -148,6 +151,7 @@ class BackgroundReleaser {
         const OnFree on_free;
         Wakeup wakeup;
         std::atomic<TimePoint> stopped_at{(TimePoint::max)()};
+        std::atomic<Deadline> ends_by{(Deadline::max)()};
         std::atomic<bool> has_failover{false};
         protocol::ReleaseQueue releases;  // used only by the thread
 

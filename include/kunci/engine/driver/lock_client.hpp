@@ -25,6 +25,7 @@
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_token.hpp>
 
+#include <atomic>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -178,6 +179,10 @@ class LockClient final : common::WatchedNodes::Listener {
         helpers->refresh_executor.await_all();
     }
 
+    /// Call when the lock object is gone.
+    void leave_to_guards() noexcept { is_kept_only_by_guards_ = true; }
+    [[nodiscard]] bool is_kept_only_by_guards() const noexcept { return is_kept_only_by_guards_; }
+
     [[nodiscard]] common::WatchedNodes& transport() { return *transport_; }
     [[nodiscard]] protocol::ClientState& state() { return state_; }
     [[nodiscard]] common::WaitingRoom& waiting_room() { return waiting_room_; }
@@ -248,6 +253,7 @@ class LockClient final : common::WatchedNodes::Listener {
     protocol::ClientState state_{options_, addresses_of(*transport_),
                                  clock_.time_of_day() - clock_.now().time_since_epoch(),
                                  transport_->unwatched().can_subscribe()};
+    std::atomic<bool> is_kept_only_by_guards_{false};
     common::WaitingRoom waiting_room_{clock_};  // declared before the helpers, which use it
     kunci::detail::PerProcess<Helpers, LockClient&> helpers_;
 };

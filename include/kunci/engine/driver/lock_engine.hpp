@@ -30,6 +30,7 @@ class LockEngine final : public kunci::detail::Engine {
   public:
     LockEngine(std::shared_ptr<Transport> transport, Clock& clock, ClientOptions options)
         : client_{std::make_shared<LockClient>(std::move(transport), clock, std::move(options))} {}
+    virtual ~LockEngine() { client_->leave_to_guards(); }
 
     std::shared_ptr<kunci::detail::HeldLock> lock(std::string_view key, const LockOptions& options,
                                                   IfHeld if_held, std::error_code* error) override {

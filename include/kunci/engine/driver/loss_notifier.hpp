@@ -34,13 +34,6 @@ class LossNotifier {
         return lost_.get_token();
     }
 
-    /// Returns a token that is already stopped.
-    [[nodiscard]] static std::stop_token stopped_token() {
-        std::stop_source source;
-        source.request_stop();
-        return source.get_token();
-    }
-
     /// Stops the source, so that `stop_token` returns stopped tokens from now on.
     void stop() noexcept { lost_.request_stop(); }
 

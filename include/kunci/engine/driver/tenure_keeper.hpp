@@ -5,6 +5,7 @@
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/process_mark.hpp>
 #include <kunci/detail/small_mutex.hpp>
+#include <kunci/detail/stop_at_fork.hpp>
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/driver/background_thread.hpp>
 #include <kunci/engine/driver/callback_executor.hpp>
@@ -96,7 +97,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
         return home_.is_of_this_process() ? tenure_.lock()->valid_until() : (TimePoint::min)();
     }
     [[nodiscard]] std::stop_token stop_token() override {
-        return notice_fork() ? LossNotifier::stopped_token() : extras(tenure_.lock()).notifier.stop_token();
+        return notice_fork() ? kunci::detail::stopped_token() : extras(tenure_.lock()).notifier.stop_token();
     }
     [[nodiscard]] FencingToken fencing_token() const override { return grant().fencing_token; }
     [[nodiscard]] LockToken token() override {
@@ -111,6 +112,8 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
 
     void abandon() noexcept override {
         if (!home_.is_of_this_process()) return leave_to_parent();
+        if (client_->is_kept_only_by_guards()) [[unlikely]]
+            limit_last_round();
         if (tenure_.is_done()) return;
         const kunci::detail::os::CancellationDeferred deferred;
         try {
@@ -171,8 +174,7 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
     [[nodiscard]] bool notice_fork() {
         if (home_.is_of_this_process()) return false;
         if (!tenure_.end_in_child()) return true;
-        client_->notify(
-            protocol::event_of_loss(key(), "this process was forked, and the lock stays its parent's", {}));
+        client_->notify(protocol::event_of_loss(key(), protocol::words_of_fork, {}));
         return true;
     }
 
@@ -246,6 +248,12 @@ class TenureKeeper final : public std::enable_shared_from_this<TenureKeeper<OnDe
             }
         }
         return result;
+    }
+
+    /// The client may end with this guard. Its last round then counts towards the time of the destructor.
+    void limit_last_round() noexcept {
+        client_->releaser().end_by(
+            saturating_add(client_->clock().now(), grant().terms().destructor_timeout()));
     }
 
     void stop_timer() {

@@ -96,6 +96,9 @@ struct Result {
            (cause.empty() ? "" : ": " + cause);
 }
 
+/// The cause of a loss in a forked child.
+inline constexpr std::string_view words_of_fork = "this process was forked, and the lock stays its parent's";
+
 /// `doing` is "acquire", "release" or "refresh".
 [[nodiscard]] inline Failure failure_of(std::string_view doing, std::string_view key, const Verdict& verdict,
                                         const AddressOf& address_of, Errc code) {

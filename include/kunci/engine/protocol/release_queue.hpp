@@ -37,8 +37,8 @@ class ReleaseQueue {
     /// Above this many leases, those that remain only on silent nodes are dropped. They lock no client out,
     /// and a node can hang for a long time.
     static constexpr std::size_t most_for_silent_nodes = 1000;
-    /// How long the last round takes if no lease can lock other clients out.
-    static constexpr Duration last_try_of_minorities = std::chrono::milliseconds{50};
+    /// The least time of the last round. It gets no more after a reply if no lease can lock other clients out.
+    static constexpr Duration shortest_last_round = std::chrono::milliseconds{50};
 
     /// REQUIRES: `operation_timeout` is limited, as by `background_timeout`.
     ReleaseQueue(std::size_t nodes, Duration operation_timeout)
@@ -59,8 +59,23 @@ class ReleaseQueue {
     }
 
     /// Gives every lease one more try, from the next batch on. All tries end one operation timeout after
-    /// `at`, or `last_try_of_minorities` after it if no lease can lock other clients out.
-    void stop(TimePoint at) { stop_by_ = saturating_add(at, operation_timeout_); }
+    /// `at`. They end by `latest` if that is sooner, but see `shortest_last_round`.
+    void stop(TimePoint at, Deadline latest = (Deadline::max)()) {
+        heard_at_ = (std::max)(heard_at_, at);
+        stop_by_ = (std::min)(saturating_add(at, operation_timeout_),
+                              (std::max)(latest, saturating_add(at, shortest_last_round)));
+    }
+
+    /// Call when the last round has ended. Drops its leases, and takes new ones as if it had never stopped.
+    /// Returns false if a lock may have stayed taken.
+    [[nodiscard]] bool start_anew() noexcept {
+        const bool has_left_one =
+            std::exchange(has_left_a_lock_, false) || std::ranges::any_of(leases_, is_left);
+        clear();
+        stop_by_ = (TimePoint::max)();
+        last_round_ = Round::not_yet;
+        return !has_left_one;
+    }
 
     /// Makes all unanswered releases due. Their locks would otherwise stay taken on the new master for the rest
     /// of a pause.
@@ -118,7 +133,10 @@ class ReleaseQueue {
     /// Returns the key of a lock that may have become free, or null. It is valid until the next call.
     [[nodiscard]] const LockKey* on_outcome(NodeIndex node, std::uint64_t id, const Outcome& outcome,
                                             TimePoint now) {
-        if (outcome.has_reply()) silent_.note_answer(node, now);
+        if (outcome.has_reply()) {
+            silent_.note_answer(node, now);
+            heard_at_ = now;
+        }
         const auto found = in_flight_.find(id);
         if (found == in_flight_.end()) return nullptr;
         const Release sent = found->second;
@@ -173,6 +191,10 @@ class ReleaseQueue {
 
     [[nodiscard]] bool is_stopping() const { return stop_by_ != (TimePoint::max)(); }
 
+    [[nodiscard]] static bool is_left(const Lease& lease) {
+        return !lease.release_is_certain() && lease.may_hold_a_key() && lease.may_lock_others_out();
+    }
+
     void begin_last_round(TimePoint now) {
         for (Lease& lease : leases_) {
             const TimePoint end = saturating_add(now, lease.terms().destructor_timeout());
@@ -223,6 +245,7 @@ class ReleaseQueue {
                 leases_.size() > most_for_silent_nodes && each->remains_only_on(silent_.all());
             if (each->phase() == LeasePhase::over || may_be_dropped) {
                 dropped.insert(&*each);
+                has_left_a_lock_ |= is_stopping() && is_left(*each);
                 finished_.splice(finished_.end(), leases_, each);
             } else {
                 behind = each;
@@ -235,7 +258,7 @@ class ReleaseQueue {
     /// When to stop, even if work is left.
     [[nodiscard]] TimePoint ends_at() const {
         if (!is_stopping() || std::ranges::any_of(leases_, &Lease::may_lock_others_out)) return stop_by_;
-        return (std::min)(stop_by_, stop_by_ - operation_timeout_ + last_try_of_minorities);
+        return (std::min)(stop_by_, saturating_add(heard_at_, shortest_last_round));
     }
 
     const bool is_one_server_;
@@ -251,7 +274,9 @@ class ReleaseQueue {
     EchoPace echoes_{short_time()};
     bool echoes_are_due_ = false;  // in this pass
     TimePoint stop_by_ = (TimePoint::max)();
+    TimePoint heard_at_ = (TimePoint::min)();  // the last reply, or the stop if that is later
     Round last_round_ = Round::not_yet;
+    bool has_left_a_lock_ = false;  // in the last round
 };
 
 }  // namespace kunci::protocol

@@ -1,0 +1,55 @@
+#pragma once
+
+#include <kunci/detail/immortal.hpp>
+
+#include <pthread.h>
+
+#include <functional>
+#include <mutex>
+#include <utility>
+
+namespace kunci::detail {
+
+/// Calls a function in every child that the process forks while this object lives, before fork() returns there.
+/// Thread-safe.
+class AtFork {
+  public:
+    /// `in_child` must neither throw nor lock a mutex. A thread that does not exist in the child may hold it.
+    explicit AtFork(std::function<void()> in_child) : in_child_{std::move(in_child)} {
+        const std::lock_guard lock{all_.mutex};
+        next_ = all_.first;
+        if (next_ != nullptr) next_->before_ = this;
+        all_.first = this;
+    }
+    AtFork(const AtFork&) = delete;
+    AtFork& operator=(const AtFork&) = delete;
+    ~AtFork() {
+        const std::lock_guard lock{all_.mutex};
+        (before_ != nullptr ? before_->next_ : all_.first) = next_;
+        if (next_ != nullptr) next_->before_ = before_;
+    }
+
+  private:
+    struct All {
+        All() {
+            ::pthread_atfork([] { all().mutex.lock(); }, [] { all().mutex.unlock(); }, call_all);
+        }
+
+        std::mutex mutex;         // held during a fork, so that the child sees a consistent list
+        AtFork* first = nullptr;  // guarded by mutex, as are the links
+    };
+
+    [[nodiscard]] static All& all() { return immortal<All>(); }
+
+    static void call_all() {
+        for (const AtFork* each = all().first; each != nullptr; each = each->next_) each->in_child_();
+        all().mutex.unlock();
+    }
+
+    All& all_ = all();  // a shared library may have a list of its own
+    const std::function<void()> in_child_;
+    AtFork* before_ = nullptr;
+    AtFork* next_ = nullptr;
+};
+
+}  // namespace kunci::detail
