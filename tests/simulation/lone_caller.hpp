@@ -72,10 +72,8 @@ class LoneCaller : Workload {
     /// A single try is limited only by the timeout of its commands. A first try always gets 100 ms.
     [[nodiscard]] Duration longest_call(Duration wait) const {
         const Duration timeout = world().client.operation_timeout.value();
-        Duration limit =
+        const Duration limit =
             wait == Duration::zero() ? timeout : std::max<Duration>(wait, std::chrono::milliseconds{100});
-        // A reply may wait for an INFO that another operation of the loop has sent, until that one's deadline.
-        if (world().event_loop && world().servers > 1) limit += timeout;
         return limit + limit / 100;  // for the drift of its clock
     }
 

@@ -15,7 +15,9 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <exception>
 #include <list>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <new>
@@ -44,7 +46,6 @@ class IdentifiedCalls final : public Transport::Calls {
 
     void submit(protocol::NodeIndex node, const Command& command, Deadline deadline,
                 std::uint64_t tag) override {
-        deadlines_[node] = deadline;
         std::unique_lock lock{shared_.mutex};
         protocol::ServerIdentities& identities = shared_.identities;
         const auto twins =
@@ -55,8 +56,14 @@ class IdentifiedCalls final : public Transport::Calls {
             nodes_.reconnect(twins->first);
             nodes_.reconnect(twins->second);
         }
-        if (should_ask) ask(node);
-        calls_->submit(node, command, deadline, tag);
+        if (should_ask && !asking_.has(node)) ask(node, deadline);
+        const auto noted = deadlines_.emplace(tag, deadline);
+        try {
+            calls_->submit(node, command, deadline, tag);
+        } catch (const std::exception&) {
+            deadlines_.erase(noted);
+            throw;
+        }
     }
 
     [[nodiscard]] std::optional<Completion> next(Deadline until) override {
@@ -79,12 +86,12 @@ class IdentifiedCalls final : public Transport::Calls {
         return shared_.identities.identify(node_of(completion.tag), completion.outcome);
     }
 
-    void ask(protocol::NodeIndex node) {
-        if (asking_.has(node)) return;
+    void ask(protocol::NodeIndex node, Deadline deadline) {
         // Urgent, so that no refresh overtakes it.
-        calls_->submit(node, Command{"INFO"}.add("server").make_urgent(), deadlines_[node],
+        calls_->submit(node, Command{"INFO"}.add("server").make_urgent(), deadline,
                        tag_of(node, identity_request_id));
         asking_.add(node);
+        asking_until_[node] = deadline;
     }
 
     /// Returns true if the completion was consumed or held back, false if the caller should get it now.
@@ -96,9 +103,12 @@ class IdentifiedCalls final : public Transport::Calls {
             shared_.identities.learn(node, completion.outcome, clock_.now());
             return true;
         }
+        const auto sent = deadlines_.extract(completion.tag);
         if (identify(completion)) return false;
         try {
-            ask(node);
+            // A reply is held back no longer than its own command may take.
+            const Deadline deadline = sent ? sent.mapped() : clock_.now();
+            if (!asking_.has(node) || deadline < asking_until_[node]) ask(node, deadline);
             held_.push_back(completion);
         } catch (const std::bad_alloc&) {
             completion.outcome = Fault{};
@@ -125,7 +135,8 @@ class IdentifiedCalls final : public Transport::Calls {
     SharedIdentities& shared_;
     const Clock& clock_;
     kunci::detail::NodeSet asking_;
-    std::array<Deadline, kunci::detail::NodeSet::capacity> deadlines_;  // of the last command to each node
+    std::array<Deadline, kunci::detail::NodeSet::capacity> asking_until_;
+    std::multimap<std::uint64_t, Deadline> deadlines_;  // of the commands in flight, by tag
     std::list<Completion> held_;
     std::unique_ptr<Transport::Calls> calls_ = nodes_.open_calls();
 };
