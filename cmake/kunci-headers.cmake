@@ -73,7 +73,9 @@ set(KUNCI_CORE_HEADERS
     include/kunci/driver/submitting.hpp
     include/kunci/engine/asio/call.hpp
     include/kunci/engine/asio/callback_nodes.hpp
+    include/kunci/engine/asio/callers_executor.hpp
     include/kunci/engine/asio/client.hpp
+    include/kunci/engine/asio/context_service.hpp
     include/kunci/engine/asio/descriptors.hpp
     include/kunci/engine/asio/idle_timer.hpp
     include/kunci/engine/asio/nodes.hpp
@@ -81,25 +83,27 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/asio/pending_handler.hpp
     include/kunci/engine/asio/polled_nodes.hpp
     include/kunci/engine/asio/scope.hpp
-    include/kunci/engine/asio/shutdown.hpp
+    include/kunci/engine/asio/stand_in.hpp
     include/kunci/engine/asio/with_lock.hpp
     include/kunci/engine/async/acquire.hpp
     include/kunci/engine/async/background_releaser.hpp
     include/kunci/engine/async/client.hpp
     include/kunci/engine/async/definitions.hpp
+    include/kunci/engine/async/earlier_releases.hpp
     include/kunci/engine/async/guard_release.hpp
     include/kunci/engine/async/lock_loop.hpp
     include/kunci/engine/async/loss_timer.hpp
     include/kunci/engine/async/node_transport.hpp
     include/kunci/engine/async/operation.hpp
+    include/kunci/engine/async/poll_queue.hpp
     include/kunci/engine/async/pump.hpp
     include/kunci/engine/async/refresher.hpp
     include/kunci/engine/async/subscriber.hpp
     include/kunci/engine/async/tasks.hpp
     include/kunci/engine/async/tenure_keeper.hpp
     include/kunci/engine/async/token_operations.hpp
-    include/kunci/engine/async/unawaited_releases.hpp
     include/kunci/engine/async/waiter.hpp
+    include/kunci/engine/async/wind_down.hpp
     include/kunci/engine/cluster/layout.hpp
     include/kunci/engine/cluster/layout_vote.hpp
     include/kunci/engine/cluster/node_order.hpp
@@ -150,6 +154,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/failure.hpp
     include/kunci/engine/protocol/fenced_call.hpp
     include/kunci/engine/protocol/known_token.hpp
+    include/kunci/engine/protocol/last_wait.hpp
     include/kunci/engine/protocol/lease.hpp
     include/kunci/engine/protocol/lease_record.hpp
     include/kunci/engine/protocol/node/acquire_verbs.hpp

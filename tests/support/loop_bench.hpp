@@ -12,6 +12,7 @@
 #include <list>
 #include <memory>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -120,6 +121,7 @@ class LoopBench {
     /// One turn of the event loop. No command arrives.
     void turn() {
         wake_at = engine->run();
+        while (std::optional<std::stop_source> lost = engine->take_loss()) lost->request_stop();
         const kunci::detail::Deliveries deliveries = engine->take_deliveries();
         for (const auto& callback : deliveries.callbacks) callback();
         for (const auto& call : deliveries.calls) call->complete(true);

@@ -56,7 +56,7 @@ class AsyncNodes {
     [[nodiscard]] virtual std::optional<Outcome> next_message() = 0;
 };
 
-/// The tenure of a guard. `LockGuard` describes the functions.
+/// The tenure of a guard. `LockGuard` describes the functions. In a forked child they read nothing that changes.
 class AsyncTenure {
   public:
     AsyncTenure() = default;
@@ -68,6 +68,12 @@ class AsyncTenure {
     [[nodiscard]] virtual std::stop_token stop_token() = 0;
     [[nodiscard]] virtual FencingToken fencing_token() const = 0;
     [[nodiscard]] virtual LockToken token() = 0;
+
+    /// Like `stop_token`, for the work of `with_lock`. A forked child stops it with its callbacks, and only by
+    /// `AsyncEngine::leave_to_parent`.
+    [[nodiscard]] virtual std::stop_token stop_token_of_work() = 0;
+    /// Makes a later release ignore `hold_at_least`. For a lock that was never used.
+    virtual void give_up_least_hold() noexcept = 0;
 
     /// Whether the lease ended before the holder ended it.
     [[nodiscard]] virtual bool was_lost() = 0;
@@ -105,14 +111,14 @@ class AsyncCall {
 
     std::error_code error;
     std::exception_ptr exception;         ///< Set with `error`, if it is wanted. Not set for a cancellation.
-    bool was_ours = false;                ///< Of a release or a refresh.
+    bool was_ours = false;                ///< Of a release, a refresh or a shutdown.
     std::shared_ptr<AsyncTenure> tenure;  ///< It must be passed to `AsyncEngine::abandon` in the end.
     std::optional<LockToken> token;       ///< Acquired, or updated by a release or a refresh.
 };
 
 /// What the engine has for the application. The engine never runs the application's code itself.
 struct Deliveries {
-    /// Observers and stop callbacks, to be called first. They do not throw. The engine must outlive them.
+    /// Calls of the observer, to be made first. They do not throw. The engine must outlive them.
     std::vector<std::function<void()>> callbacks;
     std::list<std::shared_ptr<AsyncCall>> calls;
 };
@@ -147,8 +153,12 @@ class AsyncEngine {
     virtual void release(const Call& call) = 0;
     virtual void refresh(const Call& call, TimeSpan ttl) = 0;
 
-    /// Makes a later release ignore `hold_at_least`. For a lock that was never used.
-    virtual void give_up_least_hold(AsyncTenure& tenure) noexcept = 0;
+    /// See `BasicAsyncLockOperations::shutdown`.
+    virtual void shut_down(const Call& call) = 0;
+    [[nodiscard]] virtual bool is_shut_down() const noexcept = 0;
+
+    /// Takes back the tenure or token of an acquire that no handler has got, and frees its lock.
+    virtual void give_back(AsyncCall& call) noexcept = 0;
     /// Releases the tenure of a guard that is gone. Returns false if there was nothing to do.
     virtual bool abandon(const std::shared_ptr<AsyncTenure>& tenure) noexcept = 0;
 
@@ -161,13 +171,22 @@ class AsyncEngine {
     [[nodiscard]] virtual bool is_urgent() const noexcept = 0;
     /// Whether a subscription may be open. An idle engine closes it only if `run` is called.
     [[nodiscard]] virtual bool is_subscribed() const noexcept = 0;
+    /// Whether `take_deliveries` or `take_loss` has something.
     [[nodiscard]] virtual bool has_deliveries() const noexcept = 0;
     [[nodiscard]] virtual Deliveries take_deliveries() noexcept = 0;
+    /// Returns a source that the event loop must stop, ahead of the deliveries. It must not wait for an observer.
+    [[nodiscard]] virtual std::optional<std::stop_source> take_loss() noexcept = 0;
 
-    virtual void cancel_all() noexcept = 0;
+    /// Call when the event loop is being destroyed. All calls are cancelled, no lock is refreshed any more, and the
+    /// observer hears nothing more. Releases and losses still need `run`.
+    virtual void end_loop() noexcept = 0;
     /// Call when the client and its guards are gone. The observer hears nothing more, and the owed releases
     /// get one last try.
     virtual void close() noexcept = 0;
+    /// Whether the end of the loop or of the client should still wait. That turns false in a bounded time.
+    [[nodiscard]] virtual bool awaits_releases() const noexcept = 0;
+    /// Call in a forked child, which must never call `run`. Cancels all calls, and the work of `with_lock`.
+    virtual void leave_to_parent() noexcept = 0;
 };
 
 }  // namespace kunci::detail

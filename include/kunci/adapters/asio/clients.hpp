@@ -43,13 +43,14 @@ template <typename C>
 ///     kunci::AsyncDistributedLock locks{context.get_executor(), kunci::HiredisConnection{"redis://127.0.0.1"}};
 ///     co_await locks.try_with_lock("daily-notif", {.ttl = 30s}, send_notifications());
 ///
-/// It has no thread, except while a `HiredisConnection` connects. So a handler that blocks the event loop delays
-/// the refreshes, and the notice of a loss. A guard's `held()` is right even then. The observer is called on the
-/// executor, and must outlive the client, its guards and its operations.
+/// It has no thread while its event loop exists, except while a `HiredisConnection` connects. So a handler that blocks
+/// the loop delays the refreshes, and the notice of a loss. A guard's `held()` is right even then. The observer is
+/// called on the executor, and must outlive the client, its guards and its operations.
 ///
 /// The client keeps the event loop running while an operation runs, while a guard holds its lock, and until a
 /// server has answered each release. It gives a release up after one TTL, or after one last attempt if the client
 /// and its guards are gone. Further cleaning up after a fault goes on only while an `io_context` runs anyway.
+/// The destructor of the loop waits for the releases that are left, for a bounded time.
 template <typename Net>
 class BasicAsyncDistributedLock : public BasicAsyncLockOperations<Net> {
   public:

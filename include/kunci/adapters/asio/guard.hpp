@@ -42,7 +42,8 @@ class BasicAsyncLockGuard {
 
     /// Stops refreshing, and leaves the release to the client. It does not wait. The release keeps the event loop
     /// running, and the client's next acquire of the same key comes after it. Other clients may find the lock
-    /// taken for a moment: await `release()` if that matters.
+    /// taken for a moment: await `release()` if that matters. If the event loop is stopped or gone, the last guard of
+    /// a destroyed client waits for the releases, for a bounded time.
     ~BasicAsyncLockGuard() {
         if (tenure_) client_->abandon(tenure_);
     }
@@ -55,8 +56,9 @@ class BasicAsyncLockGuard {
     [[nodiscard]] TimePoint valid_until() const {
         return tenure_ ? ask(&Tenure::valid_until) : (TimePoint::min)();
     }
-    /// Returns a token that is stopped when the lock is lost. A release does not stop it. Stop callbacks run on the
-    /// client's executor, and must not block.
+    /// Returns a token that is stopped when the lock is lost, or the client is shut down. A release does not stop it.
+    /// Stop callbacks must not block. They run on the client's executor, or on a thread of kunci once the event loop
+    /// is gone.
     [[nodiscard]] std::stop_token stop_token() const {
         return tenure_ ? ask(&Tenure::stop_token) : std::stop_token{};
     }

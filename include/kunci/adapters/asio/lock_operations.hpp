@@ -32,10 +32,14 @@ namespace kunci {
 /// `std::invalid_argument` from the call itself, in every form. The key is copied.
 ///
 /// A cancelled `co_await` throws Asio's `operation_aborted`. That code equals `Errc::cancelled`, and so does the
-/// code of a cancelled operation in the other forms. A cancelled acquire
-/// ends at once, and leaves no lock behind. A cancelled release ends at once, and the lock is still released.
+/// code of a cancelled operation in the other forms. A cancelled acquire ends at once, and leaves no lock
+/// behind. That holds until its handler runs. A cancelled release ends at once, and the lock is still released.
 ///
-/// Thread-safe: one object serves all threads and all keys. It does not work in a forked child.
+/// Once the event loop is being destroyed, only a release still has an effect. A handler with an executor of its own
+/// then gets `Errc::cancelled`. Any other is destroyed.
+///
+/// Thread-safe: one object serves all threads and all keys. In a forked child, its operations fail with
+/// `Errc::misconfigured`.
 template <typename Net>
 class BasicAsyncLockOperations {
     using Throwing = asio_detail::Throwing;
@@ -151,6 +155,22 @@ class BasicAsyncLockOperations {
         return launch(asio_detail::UseToken{tenure, ttl}, std::forward<Token>(token));
     }
 
+    // ---- the end of a service -------------------------------------------------------------------------
+
+    /// Ends all locks of this client in order. The result is a `bool`: false if a lock may have stayed taken, because
+    /// its server did not answer.
+    ///
+    /// All acquires end with `Errc::cancelled`, also later ones. The work of `with_lock()` is cancelled. Each guard's
+    /// `held()` turns false, its stop token is stopped, and it is no longer refreshed. A `LockToken` is left alone.
+    ///
+    /// A lock stays taken until its holder lets go, so work can end safely in the rest of its lease. The operation
+    /// waits for that, at most until the leases end. So first release a guard that no code watches. A cancellation
+    /// ends only this wait.
+    template <typename Token = Throwing>
+    auto shutdown(Token&& token = {}) {
+        return launch(asio_detail::ShutDown{}, std::forward<Token>(token));
+    }
+
     /// Throws `std::invalid_argument` if `key` or an option is invalid. Sends nothing to the server.
     void validate(std::string_view key, const AsyncLockOptions& options) const {
         client_->engine().validate(key, detail::lock_options_of(options));
@@ -159,8 +179,8 @@ class BasicAsyncLockOperations {
     /// Returns the current time on the client's clock, for comparison with `valid_until()`.
     [[nodiscard]] TimePoint now() const { return SteadyClock::now(); }
 
-    /// Returns the executor that the client runs on.
-    [[nodiscard]] executor_type get_executor() const { return client_->executor(); }
+    /// Returns the executor that the client runs on. It is empty once the event loop is being destroyed.
+    [[nodiscard]] executor_type get_executor() const { return client_->executor_if_any(); }
 
   protected:
     /// \private
@@ -170,7 +190,8 @@ class BasicAsyncLockOperations {
     BasicAsyncLockOperations(BasicAsyncLockOperations&&) noexcept = default;
     /// Drops this client, and takes over another one.
     BasicAsyncLockOperations& operator=(BasicAsyncLockOperations&&) noexcept = default;
-    /// Operations and guards go on. If there are none, it waits for an observer that another thread is calling.
+    /// Operations and guards go on. If there are none, it waits for an observer that another thread is calling. If
+    /// the event loop is stopped or gone, it also waits for the releases, for a bounded time.
     ~BasicAsyncLockOperations() = default;
 
   private:

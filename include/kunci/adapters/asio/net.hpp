@@ -29,9 +29,11 @@ namespace kunci::asio_detail {
 
 /// The names that kunci uses from standalone Asio. `BoostAsio` has the same members.
 struct StandaloneAsio {
+    using BlockingProperty = ::asio::execution::blocking_t;
     using CancellationSignal = ::asio::cancellation_signal;
     using CancellationType = ::asio::cancellation_type;
     using Context = ::asio::execution_context;
+    using ContextProperty = ::asio::execution::context_t;
     using ErrorCode = ::asio::error_code;
     using Executor = ::asio::any_io_executor;
     using IoContext = ::asio::io_context;
@@ -72,9 +74,12 @@ struct StandaloneAsio {
         return ::asio::bind_cancellation_slot(slot, std::move(handler));
     }
 
+    static Context& context_of(const Executor& executor) {
+        return ::asio::query(executor, ::asio::execution::context);
+    }
     template <typename Service>
     static Service& use_service(const Executor& executor) {
-        return ::asio::use_service<Service>(::asio::query(executor, ::asio::execution::context));
+        return ::asio::use_service<Service>(context_of(executor));
     }
 
     template <typename Signature, typename Token>

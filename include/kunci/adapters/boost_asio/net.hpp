@@ -29,9 +29,11 @@ namespace kunci::asio_detail {
 
 /// The names that kunci uses from Boost.Asio. `StandaloneAsio` has the same members.
 struct BoostAsio {
+    using BlockingProperty = ::boost::asio::execution::blocking_t;
     using CancellationSignal = ::boost::asio::cancellation_signal;
     using CancellationType = ::boost::asio::cancellation_type;
     using Context = ::boost::asio::execution_context;
+    using ContextProperty = ::boost::asio::execution::context_t;
     using ErrorCode = ::boost::system::error_code;
     using Executor = ::boost::asio::any_io_executor;
     using IoContext = ::boost::asio::io_context;
@@ -76,10 +78,12 @@ struct BoostAsio {
         return ::boost::asio::bind_cancellation_slot(slot, std::move(handler));
     }
 
+    static Context& context_of(const Executor& executor) {
+        return ::boost::asio::query(executor, ::boost::asio::execution::context);
+    }
     template <typename Service>
     static Service& use_service(const Executor& executor) {
-        return ::boost::asio::use_service<Service>(
-            ::boost::asio::query(executor, ::boost::asio::execution::context));
+        return ::boost::asio::use_service<Service>(context_of(executor));
     }
 
     template <typename Signature, typename Token>

@@ -145,7 +145,8 @@ class HiredisConnection {
     };
 
     /// Runs the connection inside an event loop. A temporary background thread still makes each new connection.
-    /// `PollableConnection` has the full contract. A forked child must not use or destroy its parent's poller.
+    /// `PollableConnection` has the full contract. A forked child must not destroy its parent's poller, and may call
+    /// only `leave_to_parent()`.
     class Poller {
       public:
         /// Does not connect yet. `connection` must outlive this.
@@ -172,6 +173,9 @@ class HiredisConnection {
 
         /// Returns true once after a master was replaced.
         [[nodiscard]] KUNCI_INLINE bool take_failover() noexcept;
+
+        /// Closes the descriptors that a forked child has inherited. Sends nothing.
+        KUNCI_INLINE void leave_to_parent() noexcept;
 
       private:
         struct State;

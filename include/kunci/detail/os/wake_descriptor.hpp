@@ -23,9 +23,12 @@ class WakeDescriptor {
     WakeDescriptor() = default;
     WakeDescriptor(const WakeDescriptor&) = delete;
     WakeDescriptor& operator=(const WakeDescriptor&) = delete;
-    ~WakeDescriptor() {
-        if (write_end_ != read_end_) close_descriptor(write_end_);
+    ~WakeDescriptor() { close(); }
+
+    void close() noexcept {
+        if (write_end_ != read_end_ && write_end_ >= 0) close_descriptor(write_end_);
         if (read_end_ >= 0) close_descriptor(read_end_);
+        write_end_ = read_end_ = -1;
     }
 
     /// Returns the descriptor, and opens it first if necessary. Returns -1 if that fails.

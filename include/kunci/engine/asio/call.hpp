@@ -4,7 +4,9 @@
 #include <kunci/engine/asio/client.hpp>
 #include <kunci/engine/asio/pending_handler.hpp>
 #include <kunci/errc.hpp>
+#include <kunci/error.hpp>
 
+#include <atomic>
 #include <coroutine>
 #include <exception>
 #include <memory>
@@ -15,7 +17,8 @@
 
 // How an operation of the engine becomes one of Asio's. An operation is described by a class with these members:
 //
-//     static constexpr bool has_effect_if_cancelled;
+//     static constexpr bool is_acquire;   // only an acquire has no effect if it is cancelled
+//     static constexpr bool is_of_guard;
 //     bool is_release() const;
 //     void start(detail::AsyncEngine& engine, const std::shared_ptr<detail::AsyncCall>& call);
 //     Value value(detail::AsyncCall& call, const Handle& client);  // also after a failure
@@ -54,12 +57,15 @@ template <typename Net>
 }
 
 /// An operation in progress. `Finish` makes the handler's arguments from the call and the operation's value.
+///
+/// A grant stays here until its handler runs. It is given back if that never happens, or if a cancellation comes first.
 template <typename Net, typename Operation, typename Handler, typename Finish>
-class Call final : public detail::AsyncCall {
+class Call final : public detail::AsyncCall,
+                   public std::enable_shared_from_this<Call<Net, Operation, Handler, Finish>> {
     using Handle = typename Client<Net>::Handle;
 
   public:
-    /// `throws`: see `AsyncCall`.
+    /// `throws`: see `AsyncCall`. REQUIRES: `start_if_possible` calls this.
     static void start(const Handle& client, Operation operation, Handler handler, Finish finish,
                       bool throws) {
         const auto call = std::make_shared<Call>(client, std::move(operation), std::move(handler),
@@ -67,9 +73,11 @@ class Call final : public detail::AsyncCall {
         call->handler_.on_cancel([&] {
             return [weak = std::weak_ptr{call},
                     host = client->weak_from_this()](typename Net::CancellationType type) {
-                if (Operation::has_effect_if_cancelled && !allows_effects(type)) return;
+                if (!Operation::is_acquire && !allows_effects(type)) return;
                 const auto cancelled = weak.lock();
-                if (const auto owner = host.lock(); owner && cancelled) owner->cancel(*cancelled);
+                if (!cancelled) return;
+                cancelled->is_cancelled_ = true;
+                if (const auto owner = host.lock()) owner->cancel(*cancelled);
             };
         });
         client->begin([&](detail::AsyncEngine& engine) { call->operation_.start(engine, call); });
@@ -84,22 +92,39 @@ class Call final : public detail::AsyncCall {
     Call(const Call&) = delete;
     Call& operator=(const Call&) = delete;
     ~Call() override {
-        if (tenure) client_->abandon(tenure);
+        if (client_ && has_grant()) give_back();
     }
 
   private:
     void complete(bool at_once) override {
+        const auto make_arguments = [self = this->shared_from_this()] { return self->take_arguments(); };
+        if (!at_once) return std::move(handler_).post(client_->executor(), make_arguments);
+        std::move(handler_).dispatch(make_arguments);
+    }
+
+    [[nodiscard]] auto take_arguments() {
+        if (has_grant() && (is_cancelled_ || client_->is_inherited())) {
+            give_back();
+            error = make_error_code(Errc::cancelled);
+        }
         auto arguments = finish_(*this, operation_.value(*this, client_));
-        const auto& executor = client_->executor();  // the turn that calls this keeps the client alive
         client_ = nullptr;  // a handler may destroy the lock client, and then its observer
-        if (!at_once) return std::move(handler_).post(executor, std::move(arguments));
-        std::move(handler_).dispatch(std::move(arguments));
+        return arguments;
+    }
+
+    [[nodiscard]] bool has_grant() const { return Operation::is_acquire && (tenure || token); }
+
+    void give_back() noexcept {
+        client_->begin([this](detail::AsyncEngine& engine) { engine.give_back(*this); });
+        tenure = nullptr;
+        token.reset();
     }
 
     Handle client_;
     Operation operation_;
     PendingHandler<Net, Handler> handler_;
     Finish finish_;
+    std::atomic<bool> is_cancelled_{false};
 };
 
 struct CallOfNobody final : detail::AsyncCall {
@@ -107,24 +132,72 @@ struct CallOfNobody final : detail::AsyncCall {
     void complete(bool /*at_once*/) override {}
 };
 
-/// Starts `operation` with a handler, as `async_initiate` wants it. Without a client, the operation has nothing
-/// to do: it is that of a default-constructed guard.
-template <typename Net, typename Operation, typename Finish>
-struct Initiation {
-    template <typename Handler>
-    void operator()(Handler&& handler) {
-        if (client) {
-            return Call<Net, Operation, std::decay_t<Handler>, Finish>::start(
-                client, std::move(operation), std::forward<Handler>(handler), std::move(finish), throws);
-        }
-        CallOfNobody nothing;
-        PendingHandler<Net, std::decay_t<Handler>> pending{std::forward<Handler>(handler),
-                                                           typename Net::SystemExecutor{}};
-        const auto executor = pending.executor();
-        std::move(pending).post(executor, finish(nothing, operation.value(nothing, client)));
+/// Calls `start` and returns true, unless the event loop is being destroyed or this is a forked child.
+template <typename Net, typename Start>
+[[nodiscard]] bool start_if_possible(Client<Net>& client, Start start) {
+    const typename Client<Net>::Visit visit{client};
+    if (!visit.has_loop() || client.is_inherited()) return false;
+    start();
+    return true;
+}
+
+/// Gives `call` the error of an operation that could not start.
+inline void refuse(detail::AsyncCall& call, const Host& client) {
+    call.error = make_error_code(client.is_inherited() ? Errc::misconfigured : Errc::cancelled);
+    if (!client.is_inherited()) return;
+    call.exception = std::make_exception_ptr(
+        Error{Errc::misconfigured,
+              "kunci: a forked child cannot use its parent's asynchronous client; make a new one"});
+}
+
+/// Starts a release as a cancelled one, so that the client finishes it alone.
+template <typename Net, typename Operation>
+void release_without_handler(Client<Net>& client, const Operation& operation) noexcept {
+    try {
+        client.begin([&](detail::AsyncEngine& engine) {
+            const auto call = std::make_shared<CallOfNobody>();
+            operation.start(engine, call);
+            if (call->running != nullptr) call->running->cancel();
+        });
+    } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the guard or the TTL ends the lock
+    }
+}
+
+/// What all initiations have. Token adapters such as `cancel_after` need the executor for their timers.
+template <typename Net>
+struct InitiationOn {
+    using executor_type = typename Net::Executor;  // NOLINT(readability-identifier-naming): as Asio wants it
+
+    [[nodiscard]] executor_type get_executor() const noexcept {
+        const executor_type executor = client ? client->executor_if_any() : executor_type{};
+        return executor ? executor : typename Net::SystemExecutor{};
     }
 
     typename Client<Net>::Handle client;
+};
+
+/// Starts `operation` with a handler, as `async_initiate` wants it. Without a client, the operation has nothing
+/// to do: it is that of a default-constructed guard.
+template <typename Net, typename Operation, typename Finish>
+struct Initiation : InitiationOn<Net> {
+    using InitiationOn<Net>::client;
+
+    template <typename Handler>
+    void operator()(Handler&& handler) {
+        const auto start = [&] {
+            Call<Net, Operation, std::decay_t<Handler>, Finish>::start(
+                client, std::move(operation), std::forward<Handler>(handler), std::move(finish), throws);
+        };
+        if (client && start_if_possible(*client, start)) return;
+        CallOfNobody call;
+        // In a forked child, a guard holds nothing.
+        if (client && !(Operation::is_of_guard && client->is_inherited())) refuse(call, *client);
+        if (client && operation.is_release()) release_without_handler(*client, operation);
+        post_result<Net>(std::forward<Handler>(handler),
+                         client ? client->executor_if_any() : this->get_executor(),
+                         finish(call, operation.value(call, client)));
+    }
+
     Operation operation;
     Finish finish;
     bool throws;
@@ -139,15 +212,8 @@ class AwaitedInitiation {
     AwaitedInitiation(AwaitedInitiation&&) noexcept = default;
     AwaitedInitiation& operator=(AwaitedInitiation&&) = delete;
     ~AwaitedInitiation() {
-        if (!inner_.client || !inner_.operation.is_release()) return;
-        try {
-            inner_.client->begin([this](detail::AsyncEngine& engine) {
-                const auto call = std::make_shared<CallOfNobody>();
-                inner_.operation.start(engine, call);
-                if (call->running != nullptr) call->running->cancel();
-            });
-        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the guard or the TTL ends the lock
-        }
+        if (inner_.client && inner_.operation.is_release())
+            release_without_handler(*inner_.client, inner_.operation);
     }
 
     template <typename Handler>
@@ -164,8 +230,8 @@ template <typename Net, typename Operation, typename Token>
 [[nodiscard]] auto launch(const typename Client<Net>::Handle& client, Operation operation, Token&& token) {
     using Value = decltype(operation.value(std::declval<detail::AsyncCall&>(), client));
     const auto initiation = [&](auto finish) {
-        return Initiation<Net, Operation, decltype(finish)>{client, std::move(operation), finish,
-                                                            throws<Token>};
+        return Initiation<Net, Operation, decltype(finish)>{
+            {client}, std::move(operation), finish, throws<Token>};
     };
     if constexpr (throws<Token>) {
         return Net::template initiate_awaitable<void(std::exception_ptr, Value)>(

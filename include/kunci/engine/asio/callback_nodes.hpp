@@ -5,6 +5,7 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/engine/asio/nodes.hpp>
+#include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
 #include <cstddef>
@@ -25,16 +26,21 @@ class CallbackNodes final : public NodesOf<C> {
     explicit CallbackNodes(std::vector<C> connections) : NodesOf<C>{std::move(connections)} {}
 
     void send(std::size_t node, const Command& command, Deadline deadline, std::uint64_t tag) override {
-        if (this->connections_.empty()) return;
+        if (has_left_loop()) {
+            ended_.push_back({tag, Fault::not_sent(Errc::unreachable, "the event loop is gone")});
+            ++this->in_flight_;
+            return;
+        }
         // The entry is made now, so that the callback needs no memory.
         const auto entry = awaited_.insert(awaited_.end(), Completion{tag, Fault{}});
         try {
             this->connections_[node].send(command, deadline,
                                           [this, owner = this->host.lock(), entry](Outcome outcome) {
-                                              std::unique_lock lock{owner->mutex};
-                                              entry->outcome = std::move(outcome);
-                                              ended_.splice(ended_.end(), awaited_, entry);
-                                              owner->take_turn(std::move(lock));
+                                              owner->take_turn_after([&] {
+                                                  if (has_left_loop()) return;
+                                                  entry->outcome = std::move(outcome);
+                                                  ended_.splice(ended_.end(), awaited_, entry);
+                                              });
                                           });
         } catch (...) {
             awaited_.erase(entry);
@@ -59,13 +65,22 @@ class CallbackNodes final : public NodesOf<C> {
     std::optional<Outcome> next_message() override { return std::nullopt; }
 
     bool sends_anywhere() const override { return false; }
-    bool poll(bool /*is_timed*/) override { return false; }
+    bool poll(bool /*is_timed*/) override { return has_left_loop() && !ended_.empty(); }
     Deadline await() override { return (Deadline::max)(); }
     void rest() override {}
     /// A connection may own objects of the event loop.
-    void shut_down() noexcept override { this->connections_.clear(); }
+    void leave_loop() noexcept override {
+        this->connections_.clear();
+        ended_.splice(ended_.end(), awaited_);  // their outcomes are unknown
+    }
+    /// Without the event loop, each command fails at once.
+    void sleep(std::unique_lock<std::mutex>& /*lock*/, Deadline /*latest*/) override {}
+    /// The descriptors are the application's.
+    void leave_to_parent() noexcept override {}
 
   private:
+    [[nodiscard]] bool has_left_loop() const { return this->connections_.empty(); }
+
     std::list<Completion> awaited_;
     std::list<Completion> ended_;
 };

@@ -4,14 +4,17 @@
 #include <kunci/clock.hpp>
 #include <kunci/detail/async_engine.hpp>
 #include <kunci/detail/async_factory.hpp>
+#include <kunci/detail/at_fork.hpp>
+#include <kunci/engine/asio/context_service.hpp>
 #include <kunci/engine/asio/idle_timer.hpp>
 #include <kunci/engine/asio/nodes.hpp>
-#include <kunci/engine/asio/shutdown.hpp>
+#include <kunci/engine/asio/stand_in.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
-#include <chrono>
+#include <atomic>
 #include <condition_variable>
+#include <cstdint>
 #include <exception>
 #include <functional>
 #include <iterator>
@@ -19,6 +22,7 @@
 #include <mutex>
 #include <optional>
 #include <stdexcept>
+#include <stop_token>
 #include <thread>
 #include <utility>
 #include <vector>
@@ -28,9 +32,9 @@ namespace kunci::asio_detail {
 /// Runs a `detail::AsyncEngine` on an Asio executor. Thread-safe. `Net` names the parts of one Asio.
 ///
 /// A mutex guards the engine, so that an operation needs no trip through a strand to begin. Nothing blocks
-/// while it is held. Only an active client has work in the event loop.
+/// while it is held. Only an active client has work in the event loop. A forked child neither runs nor destroys it.
 template <typename Net>
-class Client final : public Host, public ShutdownListener, public std::enable_shared_from_this<Client<Net>> {
+class Client final : public Host, public ContextListener, public std::enable_shared_from_this<Client<Net>> {
     using Lock = std::unique_lock<std::mutex>;
 
   public:
@@ -45,9 +49,12 @@ class Client final : public Host, public ShutdownListener, public std::enable_sh
         if (!executor) throw std::invalid_argument("kunci: a lock client needs an executor");
         auto engine =
             detail::make_async_engine(*nodes, is_quorum, SystemClock::instance(), std::move(options));
-        auto client = std::make_shared<Client>(executor, std::move(nodes), std::move(engine));
+        std::shared_ptr<Client> client{new Client{executor, std::move(nodes), std::move(engine)},
+                                       [](Client* gone) {
+                                           if (!gone->is_inherited()) delete gone;
+                                       }};
         client->nodes_->host = client;
-        Net::template use_service<ShutdownService<Net>>(executor).add(client);
+        Net::template use_service<ContextService<Net>>(executor).add(client);
         return Handle{client.get(), [client](Client*) mutable { std::exchange(client, nullptr)->close(); }};
     }
 
@@ -59,26 +66,48 @@ class Client final : public Host, public ShutdownListener, public std::enable_sh
           timer_{std::in_place, executor} {}
     virtual ~Client() = default;
 
+    /// Keeps the event loop from ending while an operation starts, perhaps on another thread.
+    class Visit {
+      public:
+        explicit Visit(Client& client) : client_{client} { ++client_.visits_; }
+        Visit(const Visit&) = delete;
+        Visit& operator=(const Visit&) = delete;
+        ~Visit() { --client_.visits_; }
+
+        [[nodiscard]] bool has_loop() const { return client_.has_loop(); }
+
+      private:
+        Client& client_;
+    };
+
+    /// Empty once the event loop is being destroyed.
+    [[nodiscard]] Executor executor_if_any() {
+        const Visit visit{*this};
+        return visit.has_loop() ? executor_ : Executor{};
+    }
+    /// REQUIRES: a `Visit` has found the event loop, or the caller is a handler of that loop.
     [[nodiscard]] const Executor& executor() const { return executor_; }
     /// For the engine's thread-safe functions.
     [[nodiscard]] const detail::AsyncEngine& engine() const { return *engine_; }
 
-    /// Returns `read(engine)`. The engine does not run for that.
+    /// Returns `read(engine)`. The engine does not run for that. In a forked child, only a tenure may be asked.
     template <typename Read>
     auto read(Read read) {
-        const Lock lock{mutex};
+        const Lock lock = is_inherited() ? Lock{} : Lock{mutex};
         return read(*engine_);
     }
 
     /// Calls `start(engine)`, and sees to it that the engine runs. No handler runs inside this function.
     template <typename Start>
     void begin(Start start) {
+        if (is_inherited()) return;
         const Lock lock{mutex};
         start(*engine_);
         go_on();
     }
 
     void cancel(detail::AsyncCall& call) noexcept {
+        if (is_inherited()) return;
         const Lock lock{mutex};
         if (call.running == nullptr) return;
         call.running->cancel();
@@ -86,14 +115,12 @@ class Client final : public Host, public ShutdownListener, public std::enable_sh
     }
 
     void abandon(const std::shared_ptr<detail::AsyncTenure>& tenure) noexcept {
+        if (is_inherited()) return;
         const Lock lock{mutex};
         if (engine_->abandon(tenure)) go_on();
     }
 
   private:
-    /// Asio's clock stands still while the machine is suspended, and a lease does not.
-    static constexpr Duration longest_sleep = std::chrono::seconds{1};
-
     /// Marks the calling thread as one that runs this client's handlers, and so is on its executor.
     struct DeliveringScope {
         explicit DeliveringScope(const Client& client) : before{std::exchange(delivering, &client)} {}
@@ -104,22 +131,12 @@ class Client final : public Host, public ShutdownListener, public std::enable_sh
         const Client* const before;
     };
 
-    /// Waits for an observer that another thread is calling, because the application may destroy it next.
-    void close() noexcept {
-        Lock lock{mutex};
-        engine_->close();
-        if (!engine_->is_idle()) go_on();
-        notified_.wait(lock, [this] {
-            return notifier_ == std::thread::id{} || notifier_ == std::this_thread::get_id();
-        });
-    }
-
     /// A lone command is sent at once. While others are in flight, commands gather until the next turn, and are
     /// sent together.
     void go_on() noexcept {
         try {
-            if (is_shut_down()) return run();
-            if (is_turn_posted_) return;
+            if (stage_ == Stage::ended) return stand_in_.go_on();
+            if (is_turn_posted_ || !has_loop()) return;
             const bool may_send = nodes_->sends_anywhere() || delivering == this;
             if (!may_send || nodes_->has_commands()) return post_turn();
             advance();
@@ -131,26 +148,42 @@ class Client final : public Host, public ShutdownListener, public std::enable_sh
 
     void post_turn() {
         Net::post(executor_, [self = this->shared_from_this()] {
-            Lock lock{self->mutex};
-            self->is_turn_posted_ = false;
-            self->take_turn(std::move(lock));
+            self->take_turn_after([&] { self->is_turn_posted_ = false; });
         });
         is_turn_posted_ = true;
     }
 
     void take_turn(Lock lock) override {
-        if (is_shut_down()) return;
+        if (!has_loop()) return;
         advance();
         try {
-            if (engine_->has_deliveries() && notifier_ == std::thread::id{})
+            if (engine_->has_deliveries() && tell_losses(lock) && notifier_ == std::thread::id{})
                 deliver(engine_->take_deliveries(), lock);
         } catch (...) {  // a handler has thrown
-            if (!lock.owns_lock()) lock.lock();
-            if (may_rest()) rest();
+            if (resume(lock) && may_rest()) rest();
             throw;
         }
         // This comes last, because a handler often starts the next operation. The waits then stay as they are.
-        if (may_rest()) rest();
+        if (resume(lock) && may_rest()) rest();
+    }
+
+    /// Locks the mutex again after the application's code has run. Returns false if the turn must end, because that
+    /// code has forked, or has destroyed the client of a stopped loop.
+    [[nodiscard]] bool resume(Lock& lock) {
+        if (is_inherited()) return false;
+        if (!lock) lock.lock();
+        return has_loop();
+    }
+
+    /// No loss waits for the observer. Nor does it wait for another holder's callback, if a thread is free.
+    [[nodiscard]] bool tell_losses(Lock& lock) {
+        while (std::optional<std::stop_source> lost = engine_->take_loss()) {
+            if (engine_->has_deliveries() && !is_turn_posted_) post_turn();
+            lock.unlock();
+            lost->request_stop();
+            if (!resume(lock)) return false;
+        }
+        return true;
     }
 
     /// Drops the mutex meanwhile. Only one handler runs inside the turn, so a handler that throws or takes long
@@ -158,44 +191,38 @@ class Client final : public Host, public ShutdownListener, public std::enable_sh
     void deliver(detail::Deliveries deliveries, Lock& lock) {
         if (!deliveries.callbacks.empty()) notify(deliveries.callbacks, lock);
         if (deliveries.calls.empty()) return;
-        lock.unlock();
+        if (lock) lock.unlock();
         {
             const DeliveringScope scope{*this};
             const auto calls = std::move(deliveries.calls);  // destroyed without the mutex
             for (auto each = std::next(calls.begin()); each != calls.end(); ++each) (*each)->complete(false);
             calls.front()->complete(true);
         }
-        lock.lock();
-        if (is_turn_posted_) advance();  // the posted turn must deliver, but need not send
+        if (resume(lock) && is_turn_posted_) advance();  // the posted turn must deliver, but need not send
     }
 
-    /// Nothing else is delivered meanwhile. So events keep their order, and come before later handlers.
+    /// Only losses are told meanwhile. So events keep their order, and come before later handlers.
     void notify(const std::vector<std::function<void()>>& callbacks, Lock& lock) noexcept {
         notifier_ = std::this_thread::get_id();
         lock.unlock();
         for (const auto& callback : callbacks) callback();
+        if (is_inherited()) return;
         lock.lock();
         notifier_ = {};
         notified_.notify_all();
         if (engine_->has_deliveries()) go_on();
     }
 
-    void run() {
-        static_cast<void>(nodes_->poll(std::exchange(has_timer_fired_, false)));
-        do run_at_ = engine_->run();
-        while (nodes_->poll(false));
-    }
-
     /// Whether the event loop may end.
     [[nodiscard]] bool may_rest() const {
         return !nodes_->has_commands() && (idle_timer_ ? !engine_->is_urgent() : engine_->is_idle());
     }
-    [[nodiscard]] bool is_shut_down() const { return !timer_; }
+    [[nodiscard]] bool has_loop() const { return stage_ == Stage::running; }
 
     /// Runs the engine, and then waits for what it needs. The timer is set again only for an earlier time, so
     /// commands in quick succession do not touch it.
     void advance() {
-        run();
+        run_at_ = nodes_->run(*engine_, std::exchange(has_timer_fired_, false));
         if (may_rest()) return;
         const TimePoint next = (std::min)(run_at_, nodes_->await());
         if (alarm_ <= next && alarm_ != (TimePoint::max)()) return;
@@ -204,10 +231,10 @@ class Client final : public Host, public ShutdownListener, public std::enable_sh
         timer_->expires_after(sleep);
         timer_->async_wait([self = this->shared_from_this()](typename Net::ErrorCode error) {
             if (error) return;
-            Lock lock{self->mutex};
-            self->alarm_ = (TimePoint::max)();
-            self->has_timer_fired_ = true;
-            self->take_turn(std::move(lock));
+            self->take_turn_after([&] {
+                self->alarm_ = (TimePoint::max)();
+                self->has_timer_fired_ = true;
+            });
         });
         alarm_ = now + sleep;
     }
@@ -216,6 +243,7 @@ class Client final : public Host, public ShutdownListener, public std::enable_sh
         nodes_->rest();
         timer_->cancel();
         alarm_ = (TimePoint::max)();
+        self_ = nullptr;  // the turn has another reference
         if (!idle_timer_ || (engine_->is_idle() && !engine_->is_subscribed())) return;
         idle_timer_->set(sleep_from(SteadyClock::now(), run_at_), [weak = this->weak_from_this()] {
             if (const auto self = weak.lock()) self->wake();
@@ -223,39 +251,115 @@ class Client final : public Host, public ShutdownListener, public std::enable_sh
     }
 
     void wake() {
+        if (is_inherited()) return;
         const Lock lock{mutex};
-        if (!is_turn_posted_) post_turn();
+        if (has_loop() && !is_turn_posted_) post_turn();
     }
 
-    [[nodiscard]] static Duration sleep_from(TimePoint now, TimePoint until) {
-        return (std::min)(saturating_until(now, until), longest_sleep);
+    // ---- the end, and forks ----------------------------------------------------------------------------
+
+    /// Waits for an observer that another thread is calling, because the application may destroy it next. Without
+    /// a running event loop, it also waits for the releases.
+    void close() noexcept {
+        if (is_inherited()) return;
+        Lock lock{mutex};
+        engine_->close();
+        is_closed_ = true;
+        if (has_loop() && !engine_->is_idle()) {
+            const bool is_stopped =
+                nodes_->sends_anywhere() && idle_timer_ && idle_timer_->is_context_stopped();
+            if (is_stopped) {
+                leave_loop();
+                stage_ = Stage::ended;
+            } else {
+                self_ = this->shared_from_this();
+            }
+        }
+        if (!engine_->is_idle()) go_on();
+        if (stage_ == Stage::ended) stand_in_.await_releases(lock, true);
+        notified_.wait(lock, [this] {
+            return notifier_ == std::thread::id{} || notifier_ == std::this_thread::get_id();
+        });
     }
 
-    /// Destroys the handlers of all operations, as Asio does with its own. They may own guards and this client.
-    /// The releases of guards are still written, if that takes no waiting.
-    void on_shutdown() noexcept override {
-        detail::Deliveries dropped;  // destroyed without the mutex
-        const Lock lock{mutex};
-        engine_->cancel_all();
-        dropped = engine_->take_deliveries();
-        nodes_->shut_down();
+    void leave_loop() noexcept {
+        nodes_->leave_loop();
         idle_timer_.reset();
         timer_.reset();
         executor_ = {};
+    }
+
+    /// In a forked child, the mutex may never become free. The client is then left as it is.
+    [[nodiscard]] Lock lock_if_possible() {
+        return is_inherited() ? Lock{mutex, std::try_to_lock} : Lock{mutex};
+    }
+
+    /// Destroys the handlers of all operations, as Asio does with its own. They may own guards and this client.
+    void on_shutdown() noexcept override {
+        if (Stage running = Stage::running; !stage_.compare_exchange_strong(running, Stage::ending)) return;
+        while (visits_ != 0 && !is_inherited()) std::this_thread::yield();
+        detail::Deliveries dropped;  // destroyed without the mutex
+        const Lock lock = lock_if_possible();
+        if (!lock) return;
+        self_ = this->shared_from_this();
+        engine_->end_loop();
+        dropped = engine_->take_deliveries();
+        leave_loop();
+    }
+
+    void on_end() noexcept override {
+        if (is_inherited()) return;
+        const Lock lock{mutex};
+        if (stage_ != Stage::ending) return;
+        stage_ = Stage::ended;
         go_on();
     }
+
+    void after_end() noexcept override {
+        if (is_inherited()) return;
+        Lock lock{mutex};
+        stand_in_.await_releases(lock, is_closed_);
+        self_ = nullptr;  // the caller has another reference
+    }
+
+    /// Ends the operations of the parent, so that they keep no work running in the child.
+    void on_fork() override {
+        Lock lock = lock_if_possible();
+        if (!is_inherited() || !lock || !has_loop()) return;
+        engine_->leave_to_parent();
+        nodes_->leave_loop();
+        idle_timer_.reset();
+        timer_->cancel();
+        const detail::Deliveries deliveries = engine_->take_deliveries();
+        lock.unlock();
+        while (std::optional<std::stop_source> lost = engine_->take_loss()) lost->request_stop();
+        for (const auto& each : deliveries.calls) each->complete(false);
+    }
+
+    enum class Stage : std::uint8_t {
+        running,
+        ending,  // the context is destroying its handlers; the releases gather
+        ended,   // the stand-in runs the engine
+    };
 
     Executor executor_;
     const std::unique_ptr<Nodes> nodes_;
     const std::unique_ptr<detail::AsyncEngine> engine_;
-    std::optional<typename Net::Timer> timer_;  // empty once the event loop is being destroyed
+    std::optional<typename Net::Timer> timer_;
     std::optional<IdleTimer<Net>> idle_timer_ = IdleTimer<Net>::on(executor_);
+    StandIn stand_in_{*nodes_, *engine_};
+    std::atomic<Stage> stage_{Stage::running};
+    std::atomic<int> visits_{0};
+    std::shared_ptr<Client>
+        self_;  // the context may destroy the handlers that keep a client with releases alive
     TimePoint run_at_ = (TimePoint::max)();
     TimePoint alarm_ = (TimePoint::max)();
     bool has_timer_fired_ = false;
     bool is_turn_posted_ = false;
+    bool is_closed_ = false;
     std::thread::id notifier_;  // the thread that is calling the observer, if any
     std::condition_variable notified_;
+    const detail::AtFork at_fork_{[this] { nodes_->leave_to_parent(); }};
     static inline thread_local const Client* delivering = nullptr;
 };
 

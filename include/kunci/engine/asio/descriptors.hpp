@@ -1,6 +1,8 @@
 #pragma once
 
 #include <kunci/connection/async_connection.hpp>
+#include <kunci/detail/at_fork.hpp>
+#include <kunci/detail/os/wake_descriptor.hpp>
 #include <kunci/engine/asio/nodes.hpp>
 
 #include <fcntl.h>
@@ -10,7 +12,7 @@
 #include <cstdint>
 #include <list>
 #include <memory>
-#include <mutex>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -63,8 +65,11 @@ class Descriptors {
 
   private:
     struct Watched {
+        Watched(std::uint64_t i, const typename Net::Executor& executor) : id{i}, duplicate{executor} {}
+
         std::uint64_t id;
         typename Net::StreamDescriptor duplicate;
+        std::optional<detail::AtFork> at_fork;  // ends before the duplicate is closed
         bool awaits_input = false;
         bool awaits_room = false;
     };
@@ -80,14 +85,23 @@ class Descriptors {
     }
 
     [[nodiscard]] Watched* add(const typename Net::Executor& executor, const Descriptor& original) {
-        watched_.push_back({original.id, typename Net::StreamDescriptor{executor}});
+        Watched& added = watched_.emplace_back(original.id, executor);
         const int fd = ::fcntl(original.fd, F_DUPFD_CLOEXEC, 0);
         typename Net::ErrorCode error;
-        if (fd >= 0) static_cast<void>(watched_.back().duplicate.assign(fd, error));
-        if (fd >= 0 && !error) return &watched_.back();
+        if (fd >= 0) static_cast<void>(added.duplicate.assign(fd, error));
+        if (fd >= 0 && !error) {
+            added.at_fork.emplace([inherited = fd]() mutable { disconnect(std::exchange(inherited, -1)); });
+            return &added;
+        }
         if (fd >= 0) ::close(fd);
         watched_.pop_back();
         return nullptr;
+    }
+
+    /// Lets go of the parent's file in a forked child. The number stays in use, because Asio still knows it.
+    static void disconnect(int fd) noexcept {
+        detail::os::WakeDescriptor silent;
+        if (fd >= 0 && ::dup2(silent.fd(), fd) >= 0) ::fcntl(fd, F_SETFD, FD_CLOEXEC);
     }
 
     void await(Watched& watched, bool Watched::*awaits, bool Descriptor::*has,
@@ -98,10 +112,10 @@ class Descriptors {
         watched.duplicate.async_wait(
             what, [this, owner = host.lock(), id = watched.id, awaits, has](typename Net::ErrorCode error) {
                 if (error == Net::aborted()) return;
-                std::unique_lock lock{owner->mutex};
-                if (Watched* same = find(watched_, id)) same->*awaits = false;
-                if (Descriptor* listed = find(list, id)) listed->*has = has_news = true;
-                owner->take_turn(std::move(lock));
+                owner->take_turn_after([&] {
+                    if (Watched* same = find(watched_, id)) same->*awaits = false;
+                    if (Descriptor* listed = find(list, id)) listed->*has = has_news = true;
+                });
             });
         watched.*awaits = may_be_waiting_ = true;
     }

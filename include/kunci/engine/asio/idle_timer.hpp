@@ -41,6 +41,8 @@ class IdleTimer {
         executor.on_work_finished();
     }
 
+    [[nodiscard]] bool is_context_stopped() { return timer_.get_executor().context().stopped(); }
+
   private:
     explicit IdleTimer(const Native& executor) : timer_{executor} {}
 

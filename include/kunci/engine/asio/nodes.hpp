@@ -1,8 +1,11 @@
 #pragma once
 
 #include <kunci/detail/async_engine.hpp>
+#include <kunci/detail/process_mark.hpp>
 #include <kunci/time.hpp>
 
+#include <algorithm>
+#include <chrono>
 #include <cstddef>
 #include <memory>
 #include <mutex>
@@ -12,6 +15,13 @@
 
 namespace kunci::asio_detail {
 
+/// The clocks for sleeping stand still while the machine is suspended, and a lease does not.
+inline constexpr Duration longest_sleep = std::chrono::seconds{1};
+
+[[nodiscard]] inline Duration sleep_from(TimePoint now, TimePoint until) {
+    return (std::min)(saturating_until(now, until), longest_sleep);
+}
+
 /// A lock client as its nodes see it.
 class Host {
   public:
@@ -19,20 +29,36 @@ class Host {
     Host(const Host&) = delete;
     Host& operator=(const Host&) = delete;
 
-    /// Runs the client. Call it on the client's executor after something has arrived. `lock` holds `mutex`.
-    virtual void take_turn(std::unique_lock<std::mutex> lock) = 0;
+    /// Calls `note` with the mutex held, and runs the client. Call it on the client's executor after something has
+    /// arrived. It does nothing in a forked child.
+    template <typename Note>
+    void take_turn_after(Note note) {
+        if (is_inherited()) return;
+        std::unique_lock lock{mutex};
+        note();
+        take_turn(std::move(lock));
+    }
+
+    /// Whether this is a forked child. A thread that does not exist there may hold the mutex.
+    [[nodiscard]] bool is_inherited() const { return !home_.is_of_this_process(); }
 
     /// Guards the client, its nodes and its engine. No handler or observer runs with it.
     std::mutex mutex;
 
   protected:
     ~Host() = default;
+
+  private:
+    virtual void take_turn(std::unique_lock<std::mutex> lock) = 0;
+
+    const detail::ProcessMark home_;
 };
 
 /// The nodes of a client in an Asio loop. Guarded by the host's mutex.
 class Nodes : public detail::AsyncNodes {
   public:
-    /// Whether commands may be sent from any thread, and not only from the client's executor.
+    /// Whether commands may be sent from any thread, and not only from the client's executor. They can then be
+    /// sent without an event loop, too.
     [[nodiscard]] virtual bool sends_anywhere() const = 0;
 
     /// Reads and writes what needs no waiting. `is_timed`: also does what is due by the clock. Returns false if
@@ -42,8 +68,22 @@ class Nodes : public detail::AsyncNodes {
     [[nodiscard]] virtual Deadline await() = 0;
     /// Stops waiting, so that the event loop may end.
     virtual void rest() = 0;
-    /// Drops all objects of the event loop, which is being destroyed.
-    virtual void shut_down() noexcept = 0;
+    /// Drops all objects of the event loop.
+    virtual void leave_loop() noexcept = 0;
+    /// Takes the place of `await` and the event loop: sleeps until something arrives, or until `latest`. `lock` holds
+    /// the host's mutex, and is unlocked meanwhile.
+    virtual void sleep(std::unique_lock<std::mutex>& lock, Deadline latest) = 0;
+    /// Closes the descriptors in a forked child. It needs no mutex.
+    virtual void leave_to_parent() noexcept = 0;
+
+    /// Runs `engine` until nothing more arrives. Returns when to run it again. `is_timed`: see `poll`.
+    [[nodiscard]] TimePoint run(detail::AsyncEngine& engine, bool is_timed) {
+        static_cast<void>(poll(is_timed));
+        while (true) {
+            const TimePoint next = engine.run();
+            if (!poll(false)) return next;
+        }
+    }
 
     [[nodiscard]] bool has_commands() const { return in_flight_ != 0; }
 
@@ -73,7 +113,7 @@ class NodesOf : public Nodes {
   protected:
     explicit NodesOf(std::vector<C> connections) : connections_(std::move(connections)) {}
 
-    std::vector<C> connections_;  // may be empty after the shutdown
+    std::vector<C> connections_;  // may be empty after `leave_loop`
     const std::size_t size_ = connections_.size();
 };
 

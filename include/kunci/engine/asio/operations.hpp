@@ -30,7 +30,8 @@ struct GuardAccess {
 };
 
 struct AcquireArguments {
-    static constexpr bool has_effect_if_cancelled = false;
+    static constexpr bool is_acquire = true;
+    static constexpr bool is_of_guard = false;
 
     [[nodiscard]] static bool is_release() { return false; }
     void start(detail::AsyncEngine& engine, const CallPointer& call) const {
@@ -58,7 +59,8 @@ struct AcquireToken : AcquireArguments {
 };
 
 struct ReleaseGuard {
-    static constexpr bool has_effect_if_cancelled = true;
+    static constexpr bool is_acquire = false;
+    static constexpr bool is_of_guard = true;
 
     [[nodiscard]] static bool is_release() { return true; }
     void start(detail::AsyncEngine& engine, const CallPointer& call) const { engine.release(call, tenure); }
@@ -69,10 +71,22 @@ struct ReleaseGuard {
     std::shared_ptr<detail::AsyncTenure> tenure;
 };
 
+struct ShutDown {
+    static constexpr bool is_acquire = false;
+    static constexpr bool is_of_guard = false;
+
+    [[nodiscard]] static bool is_release() { return false; }
+    static void start(detail::AsyncEngine& engine, const CallPointer& call) { engine.shut_down(call); }
+    [[nodiscard]] static bool value(const detail::AsyncCall& call, const auto& /*client*/) {
+        return call.was_ours;
+    }
+};
+
 /// Releases a token, or refreshes it if `ttl` is set.
 class UseToken {
   public:
-    static constexpr bool has_effect_if_cancelled = true;
+    static constexpr bool is_acquire = false;
+    static constexpr bool is_of_guard = false;
 
     /// The operation reads `token` when it starts, and updates it when it ends.
     UseToken(LockToken& token, std::optional<TimeSpan> ttl) : original_{&token}, ttl_{ttl} {}
@@ -89,7 +103,7 @@ class UseToken {
     }
 
     [[nodiscard]] bool value(const detail::AsyncCall& call, const auto& /*client*/) const {
-        if (original_ != nullptr)
+        if (original_ != nullptr && call.token)
             detail::TokenAccess::known(*original_) = detail::TokenAccess::known(*call.token);
         return call.was_ours;
     }

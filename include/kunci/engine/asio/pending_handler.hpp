@@ -2,6 +2,7 @@
 
 #include <optional>
 #include <tuple>
+#include <type_traits>
 #include <utility>
 
 namespace kunci::asio_detail {
@@ -24,21 +25,23 @@ class PendingHandler {
         if (auto slot = Net::slot_of(handler_); slot.is_connected()) slot.assign(make_cancel());
     }
 
-    /// Runs the handler on its executor, perhaps inside this function.
-    template <typename Arguments>
-    void dispatch(Arguments arguments) && {
-        Net::dispatch(executor(), [handler = std::move(handler_), all = std::move(arguments)]() mutable {
-            if (auto slot = Net::slot_of(handler); slot.is_connected()) slot.clear();
-            std::apply(std::move(handler), std::move(all));
-        });
+    /// Runs the handler on its executor, perhaps inside this function. `make_arguments` is called just before. So it
+    /// is never called if the handler is destroyed instead.
+    template <typename MakeArguments>
+    void dispatch(MakeArguments make_arguments) && {
+        Net::dispatch(executor(),
+                      [handler = std::move(handler_), make = std::move(make_arguments)]() mutable {
+                          if (auto slot = Net::slot_of(handler); slot.is_connected()) slot.clear();
+                          std::apply(std::move(handler), make());
+                      });
         work_.reset();
     }
 
     /// Like `dispatch`, but later, from `executor`.
-    template <typename Executor, typename Arguments>
-    void post(const Executor& executor, Arguments arguments) && {
-        Net::post(executor, [self = std::move(*this), all = std::move(arguments)]() mutable {
-            std::move(self).dispatch(std::move(all));
+    template <typename Executor, typename MakeArguments>
+    void post(const Executor& executor, MakeArguments make_arguments) && {
+        Net::post(executor, [self = std::move(*this), make = std::move(make_arguments)]() mutable {
+            std::move(self).dispatch(std::move(make));
         });
     }
 
@@ -50,5 +53,17 @@ class PendingHandler {
     std::optional<decltype(Net::work_of(std::declval<HandlerExecutor>()))> work_;
     Handler handler_;
 };
+
+/// Passes `arguments` to the handler of an operation that has not begun, but not inside this function. The handler is
+/// destroyed instead if it has no executor, and `fallback` is empty.
+template <typename Net, typename Handler, typename Arguments>
+void post_result(Handler handler, const typename Net::Executor& fallback, Arguments arguments) {
+    const auto executor = Net::executor_of(handler, fallback);
+    if constexpr (std::is_constructible_v<bool, decltype(executor)>) {
+        if (!executor) return;
+    }
+    PendingHandler<Net, Handler>{std::move(handler), fallback}.post(
+        executor, [all = std::move(arguments)]() mutable { return std::move(all); });
+}
 
 }  // namespace kunci::asio_detail

@@ -4,15 +4,19 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/os/poll.hpp>
 #include <kunci/engine/asio/descriptors.hpp>
 #include <kunci/engine/asio/nodes.hpp>
 #include <kunci/time.hpp>
+
+#include <poll.h>
 
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <mutex>
 #include <optional>
 #include <string_view>
 #include <utility>
@@ -100,13 +104,40 @@ class PolledNodes final : public NodesOf<C> {
         for (Link& each : links_) each.descriptors.cancel();
     }
 
-    void shut_down() noexcept override {
+    void leave_loop() noexcept override {
         for (Link& each : links_) each.descriptors.close();
         executor_ = {};
     }
 
+    void sleep(std::unique_lock<std::mutex>& lock, Deadline latest) override {
+        std::vector<pollfd> polls;
+        for (const Link& link : links_) {
+            latest = (std::min)(latest, link.until);
+            for (const Descriptor& each : link.descriptors.list) {
+                const int events = (each.wants_input ? POLLIN : 0) | (each.wants_room ? POLLOUT : 0);
+                if (events != 0) polls.push_back({each.fd, static_cast<short>(events), 0});
+            }
+        }
+        lock.unlock();
+        const Duration time = (std::min)(saturating_until(SteadyClock::now(), latest), longest_poll);
+        static_cast<void>(detail::os::poll_for(polls.data(), polls.size(), time));
+        lock.lock();
+        for (Link& each : links_) {
+            each.descriptors.assume_ready();
+            each.descriptors.has_news = true;
+        }
+    }
+
+    void leave_to_parent() noexcept override {
+        if constexpr (requires(typename C::Poller & poller) { poller.leave_to_parent(); }) {
+            for (Link& each : links_) each.poller.leave_to_parent();
+        }
+    }
+
   private:
     static constexpr Duration pause_of_unwatched = std::chrono::milliseconds{1};
+    /// Another thread may change the descriptors during a `sleep`, and does not wake it.
+    static constexpr Duration longest_poll = std::chrono::milliseconds{10};
 
     struct Link {
         explicit Link(C& connection) : poller{connection} {}

@@ -3,6 +3,7 @@
 #include <kunci/adapters/asio/guard.hpp>
 #include <kunci/detail/async_engine.hpp>
 #include <kunci/engine/asio/call.hpp>
+#include <kunci/engine/asio/callers_executor.hpp>
 #include <kunci/engine/asio/client.hpp>
 #include <kunci/engine/asio/operations.hpp>
 #include <kunci/engine/asio/pending_handler.hpp>
@@ -63,6 +64,11 @@ struct ScopeResult {
     std::exception_ptr exception = {};  ///< Says the same as `error`, or else was thrown by the work.
 };
 
+template <typename Net, typename Value>
+[[nodiscard]] ScopeResult<Value> failure_of(const detail::AsyncCall& acquire) {
+    return {.error = acquire.error, .exception = exception_of<Net>(acquire)};
+}
+
 /// Runs `with_lock`: acquires, runs the work, and releases. `Finish` makes the handler's arguments from a
 /// `ScopeResult`. All steps run on one strand, because a cancellation signal is not thread-safe.
 ///
@@ -81,9 +87,14 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Work, Handler
           work_{std::in_place, std::move(work)},
           handler_{std::move(handler), client_->executor()},
           finish_{std::move(finish)},
-          strand_{Net::make_strand(executor_for_work())} {}
+          strand_{Net::make_strand(io_executor_of<Net>(handler_.executor(), client_->executor()))} {}
+    Scope(const Scope&) = delete;
+    Scope& operator=(const Scope&) = delete;
+    ~Scope() {
+        if (tenure_) give_up_unused_hold();
+    }
 
-    /// `throws`: see `detail::AsyncCall`.
+    /// `throws`: see `detail::AsyncCall`. REQUIRES: `start_if_possible` calls this.
     void start(AcquireArguments arguments, bool throws) {
         handler_.on_cancel([this] { return canceller(true); });
         auto on_acquired =
@@ -93,8 +104,7 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Work, Handler
                 self->begin_work();
             });
         const auto finish = [](const detail::AsyncCall& call, Guard guard) {
-            return std::tuple{ScopeResult<Value>{.error = call.error, .exception = exception_of<Net>(call)},
-                              std::move(guard)};
+            return std::tuple{failure_of<Net, Value>(call), std::move(guard)};
         };
         using Acquire = AcquireGuard<Guard, Guard>;
         Call<Net, Acquire, decltype(on_acquired), std::remove_const_t<decltype(finish)>>::start(
@@ -102,15 +112,6 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Work, Handler
     }
 
   private:
-    /// The work is the caller's code, so it runs on the caller's executor if that can do I/O.
-    [[nodiscard]] typename Net::Executor executor_for_work() const {
-        if constexpr (std::is_convertible_v<decltype(handler_.executor()), typename Net::Executor>) {
-            return handler_.executor();
-        } else {
-            return client_->executor();
-        }
-    }
-
     template <typename Step>
     [[nodiscard]] auto on_strand(Step step) {
         return Net::bind_slot(signal_.slot(), Net::bind_executor(strand_, std::move(step)));
@@ -132,8 +133,8 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Work, Handler
     void begin_work() {
         tenure_ = GuardAccess::tenure_of(guard_);
         if (!tenure_) return end();
-        if (is_cancelled_) return skip_work();
-        on_loss_.emplace(guard_.stop_token(),
+        if (is_cancelled_) return end_work(nullptr);
+        on_loss_.emplace(client_->read([this](auto&) { return tenure_->stop_token_of_work(); }),
                          [cancel = canceller(false)] { cancel(CancellationType::terminal); });
         Net::co_spawn(strand_, run_work(*this),
                       on_strand([self = this->shared_from_this()](const std::exception_ptr& thrown) {
@@ -141,16 +142,13 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Work, Handler
                       }));
     }
 
-    void skip_work() {
-        work_.reset();
-        result_.error = make_error_code(Errc::cancelled);
-        result_.exception = std::make_exception_ptr(typename Net::SystemError{Net::aborted()});
-        client_->read([this](detail::AsyncEngine& engine) { engine.give_up_least_hold(*tenure_); });
-        release();
+    void give_up_unused_hold() noexcept {
+        if (!has_work_begun_) client_->read([this](auto&) { tenure_->give_up_least_hold(); });
     }
 
     [[nodiscard]] static typename Net::template Awaitable<void> run_work(Scope& self) {
         if (!self.guard_.held()) co_return;  // the event loop may have been blocked since the grant
+        self.has_work_begun_ = true;
         auto work = awaitable_of(*self.work_, self.guard_);
         if constexpr (std::is_void_v<Value>) {
             co_await std::move(work);
@@ -160,13 +158,20 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Work, Handler
         }
     }
 
+    /// Work that has not begun counts as cancelled.
     void end_work(const std::exception_ptr& thrown) {
         on_loss_.reset();
         work_.reset();
-        result_.exception = thrown;
-        if (is_cancelled_ && thrown && is_abort<Net>(thrown))
+        give_up_unused_hold();
+        result_.exception = has_work_begun_ || thrown
+                                ? thrown
+                                : std::make_exception_ptr(typename Net::SystemError{Net::aborted()});
+        const auto [was_lost, is_shut_down] = client_->read([this](const detail::AsyncEngine& engine) {
+            return std::pair{tenure_->was_lost(), engine.is_shut_down()};
+        });
+        if ((is_cancelled_ || is_shut_down) && result_.exception && is_abort<Net>(result_.exception))
             result_.error = make_error_code(Errc::cancelled);
-        if (!client_->read([this](auto&) { return tenure_->was_lost(); })) return release();
+        if (!was_lost) return release();
         note_loss();
         end();  // the server may be away, and the lock is not ours to wait for
     }
@@ -195,7 +200,8 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Work, Handler
         guard_ = {};
         tenure_ = nullptr;
         client_ = nullptr;  // the handler may destroy the lock client, and then its observer
-        std::move(handler_).dispatch(finish_(std::move(result_)));
+        std::move(handler_).dispatch(
+            [all = finish_(std::move(result_))]() mutable { return std::move(all); });
     }
 
     Handle client_;
@@ -205,6 +211,7 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Work, Handler
     const decltype(Net::make_strand(std::declval<typename Net::Executor>())) strand_;
     typename Net::CancellationSignal signal_;
     bool is_cancelled_ = false;
+    bool has_work_begun_ = false;
     Guard guard_;
     std::shared_ptr<detail::AsyncTenure> tenure_;  // the work may take the guard away
     std::optional<std::stop_callback<std::function<void()>>> on_loss_;

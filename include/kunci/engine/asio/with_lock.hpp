@@ -3,6 +3,7 @@
 #include <kunci/engine/asio/call.hpp>
 #include <kunci/engine/asio/client.hpp>
 #include <kunci/engine/asio/operations.hpp>
+#include <kunci/engine/asio/pending_handler.hpp>
 #include <kunci/engine/asio/scope.hpp>
 
 #include <exception>
@@ -40,15 +41,23 @@ template <typename Value>
 }
 
 template <typename Net, typename Work, typename Finish>
-struct ScopeInitiation {
+struct ScopeInitiation : InitiationOn<Net> {
+    using InitiationOn<Net>::client;
+
     template <typename Handler>
     void operator()(Handler&& handler) {
-        std::make_shared<Scope<Net, Work, std::decay_t<Handler>, Finish>>(
-            client, std::move(work), std::forward<Handler>(handler), finish)
-            ->start(std::move(arguments), throws);
+        const auto start = [&] {
+            std::make_shared<Scope<Net, Work, std::decay_t<Handler>, Finish>>(
+                client, std::move(work), std::forward<Handler>(handler), finish)
+                ->start(std::move(arguments), throws);
+        };
+        if (start_if_possible(*client, start)) return;
+        CallOfNobody call;
+        refuse(call, *client);
+        post_result<Net>(std::forward<Handler>(handler), client->executor_if_any(),
+                         finish(failure_of<Net, ValueOf<Net, Work>>(call)));
     }
 
-    typename Client<Net>::Handle client;
     AcquireArguments arguments;
     Work work;
     Finish finish;
@@ -64,7 +73,7 @@ template <typename Net, typename Signature, typename Work, typename Finish, type
                   "kunci: g++ 12 destroys a lambda twice if it owns its captures and stands in a co_await "
                   "expression; name it first, and pass the name, or std::ref(name) if it cannot be copied");
     ScopeInitiation<Net, std::decay_t<Work>, Finish> initiation{
-        client, std::move(arguments), std::forward<Work>(work), finish, !sets_error_code<Token>};
+        {client}, std::move(arguments), std::forward<Work>(work), finish, !sets_error_code<Token>};
     if constexpr (throws<Token> || sets_error_code<Token>) {
         return Net::template initiate_awaitable<Signature>(std::move(initiation));
     } else {

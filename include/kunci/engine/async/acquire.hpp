@@ -2,11 +2,12 @@
 
 #include <kunci/detail/async_engine.hpp>
 #include <kunci/engine/async/client.hpp>
+#include <kunci/engine/async/earlier_releases.hpp>
 #include <kunci/engine/async/operation.hpp>
 #include <kunci/engine/async/pump.hpp>
 #include <kunci/engine/async/tenure_keeper.hpp>
-#include <kunci/engine/async/unawaited_releases.hpp>
 #include <kunci/engine/async/waiter.hpp>
+#include <kunci/engine/protocol/admission.hpp>
 #include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
@@ -28,12 +29,12 @@ namespace kunci::async {
 /// Acquires a lock. It gives back whatever no holder has taken over.
 class Acquire final : public Operation {
   public:
-    static constexpr bool is_urgent = false;
-
     /// Throws `std::invalid_argument` for a bad key.
     Acquire(Client& client, const Call& call, std::string_view key, LockOptions options,
             kunci::detail::AcquirePurpose purpose)
-        : Operation{client, call},
+        : Operation{client, call,
+                    options.wait_timeout > TimeSpan{} ? protocol::Lane::first_tries
+                                                      : protocol::Lane::single_tries},
           key_{client.options.key_prefix, key},
           options_{std::move(options)},
           purpose_{purpose},
@@ -44,7 +45,7 @@ class Acquire final : public Operation {
     std::optional<TimePoint> advance() override {
         if (ttl_query_) return ask_ttl();
         if (!start_ && !has_caller()) return std::nullopt;
-        if (!start_ && follows_a_release()) return policy_.ends_at();
+        if (!start_ && follows_a_release()) return end_of_following();
         if (!start_) begin();
         if (!waiter_) {
             if (!has_caller()) pump_.withdraw_all();
@@ -61,19 +62,25 @@ class Acquire final : public Operation {
     }
 
     TimePoint await_admission() override {
-        const TimePoint until = policy_.limit_of_try(policy_.started, (Duration::max)(), true).deadline;
+        const TimePoint until = latest_begin();
         if (client_.clock.now() < until) return until;
         fail(protocol::failure_of_backlog(key_.view()));
         return (TimePoint::max)();
     }
 
+    [[nodiscard]] Deadline latest_begin() const {
+        return protocol::Admission::latest_begin(policy_, client_.options.operation_timeout);
+    }
+
+    [[nodiscard]] Deadline end_of_following() const { return (std::min)(latest_begin(), policy_.ends_at()); }
+
     [[nodiscard]] bool follows_a_release() {
         const bool follows =
-            client_.unawaited_releases.has(key_.view()) && client_.clock.now() < policy_.ends_at();
+            client_.earlier_releases.has(key_.view()) && client_.clock.now() < end_of_following();
         if (!follows) {
             follower_.reset();
         } else if (!follower_) {
-            follower_.emplace(client_.unawaited_releases, key_.view(), *this);
+            follower_.emplace(client_.earlier_releases, key_.view(), *this);
         }
         return follows;
     }
@@ -190,7 +197,10 @@ class Acquire final : public Operation {
     }
 
     void on_cancel() noexcept override {
-        if (start_) last_outcomes_by_ = protocol::Wait::last_outcomes_by(client_.clock.now(), start_->terms);
+        if (start_) {
+            last_outcomes_by_ = protocol::Wait::last_outcomes_by(client_.clock.now(), start_->terms);
+            go_before_acquires_of(key_.view());
+        }
         if (waiter_) waiter_->cancel(last_outcomes_by_);
         notify_failure(
             {.code = Errc::cancelled, .attempts = waiter_ ? waiter_->acquisition().attempts() : 0});
@@ -212,7 +222,7 @@ class Acquire final : public Operation {
     const LockOptions options_;
     const kunci::detail::AcquirePurpose purpose_;
     const protocol::RetryPolicy policy_;
-    std::optional<UnawaitedReleases::Follower> follower_;
+    std::optional<EarlierReleases::Follower> follower_;
     std::optional<Waiter::Start> start_;
     std::optional<protocol::PlainAcquire> shortcut_;
     Answer answer_;                   // to the shortcut

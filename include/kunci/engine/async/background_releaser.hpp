@@ -57,12 +57,14 @@ class BackgroundReleaser final : public Task {
         signal();
     }
 
-    /// See `protocol::ReleaseQueue::stop`.
-    void stop() {
-        if (std::exchange(is_stopped_, true)) return;
-        queue_.stop(clock_.now());
+    /// Gives the unfinished releases their last round. See `protocol::ReleaseQueue::stop`.
+    void finish(Deadline latest) {
+        if (!has_unfinished() || std::exchange(is_stopped_, true)) return;
+        queue_.stop(clock_.now(), latest);
         signal();
     }
+    /// Whether a last round has given up a lock that may still be taken.
+    [[nodiscard]] bool has_left_a_lock() const { return has_left_a_lock_; }
 
   private:
     friend Pump;
@@ -75,6 +77,7 @@ class BackgroundReleaser final : public Task {
         }
         is_busy_ = false;
         owed_.finish_all();  // after the last round, the keys are left to expire
+        if (std::exchange(is_stopped_, false)) has_left_a_lock_ |= !queue_.start_anew();
         return (TimePoint::max)();
     }
 
@@ -98,6 +101,7 @@ class BackgroundReleaser final : public Task {
     Pump pump_;
     bool is_busy_ = false;  // the queue has leases
     bool is_stopped_ = false;
+    bool has_left_a_lock_ = false;
 };
 
 }  // namespace kunci::async

@@ -3,14 +3,16 @@
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
 #include <kunci/detail/async_engine.hpp>
+#include <kunci/detail/process_mark.hpp>
 #include <kunci/detail/transport.hpp>
 #include <kunci/engine/async/background_releaser.hpp>
+#include <kunci/engine/async/earlier_releases.hpp>
 #include <kunci/engine/async/loss_timer.hpp>
+#include <kunci/engine/async/poll_queue.hpp>
 #include <kunci/engine/async/pump.hpp>
 #include <kunci/engine/async/refresher.hpp>
 #include <kunci/engine/async/subscriber.hpp>
 #include <kunci/engine/async/tasks.hpp>
-#include <kunci/engine/async/unawaited_releases.hpp>
 #include <kunci/engine/common/addresses.hpp>
 #include <kunci/engine/common/notify.hpp>
 #include <kunci/engine/common/waiting_room.hpp>
@@ -23,8 +25,10 @@
 #include <kunci/observer.hpp>
 
 #include <atomic>
+#include <list>
 #include <memory>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -92,7 +96,11 @@ class Client final : common::WatchedNodes::Listener {
         return protocol::background_timeout(options.operation_timeout);
     }
 
-    [[nodiscard]] bool has_observer() const { return options.observer != nullptr && !is_closed; }
+    /// Whether this is a forked child of the process that has made the client.
+    [[nodiscard]] bool is_inherited() const { return !home_.is_of_this_process(); }
+    [[nodiscard]] bool is_shut_down() const { return shut_down_at != (TimePoint::max)(); }
+
+    [[nodiscard]] bool has_observer() const { return options.observer != nullptr && !is_silent; }
 
     /// Adds `event` to the deliveries, with copies of its strings.
     void notify(const Event& event) noexcept {
@@ -100,7 +108,7 @@ class Client final : common::WatchedNodes::Listener {
         try {
             deliveries.callbacks.emplace_back([this, copy = event, key = std::string{event.key},
                                                detail = std::string{event.detail}]() mutable {
-                if (is_closed) return;
+                if (is_silent || is_inherited()) return;
                 copy.key = key;
                 copy.detail = detail;
                 nodes.notify_server_events();
@@ -135,12 +143,15 @@ class Client final : common::WatchedNodes::Listener {
     BackgroundReleaser releaser{tasks, commands, clock, room, nodes.nodes(), background_timeout()};
     Refresher refresher{tasks, commands, clock, nodes.nodes()};
     LossTimer loss_timer{tasks, clock};
-    UnawaitedReleases unawaited_releases;
+    PollQueue polls{commands};
+    EarlierReleases earlier_releases;
     kunci::detail::Deliveries deliveries;
+    std::list<std::stop_source> losses;  ///< See `AsyncEngine::take_loss`.
+    TimePoint shut_down_at = (TimePoint::max)();
     TimePoint due_at = (TimePoint::max)();  ///< When the engine should run next, if a lock is held.
     protocol::Stall stall;                  ///< The last one that has endangered a lease.
     /// The observer may be gone. The deliveries read this on any thread.
-    std::atomic<bool> is_closed{false};
+    std::atomic<bool> is_silent{false};
 
   private:
     void on_new_server() noexcept override {
@@ -148,6 +159,7 @@ class Client final : common::WatchedNodes::Listener {
         loss_timer.poll_all_soon();
     }
 
+    const kunci::detail::ProcessMark home_;
     kunci::detail::AsyncNodes& async_nodes_;
     std::optional<Subscriber> subscriber_;
 };

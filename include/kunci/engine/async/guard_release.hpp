@@ -4,7 +4,6 @@
 #include <kunci/engine/async/operation.hpp>
 #include <kunci/engine/async/pump.hpp>
 #include <kunci/engine/async/tenure_keeper.hpp>
-#include <kunci/engine/async/unawaited_releases.hpp>
 #include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/lease.hpp>
@@ -23,12 +22,12 @@ namespace kunci::async {
 class GuardRelease final : public Operation {
   public:
     GuardRelease(Client& client, const Call& call, std::shared_ptr<TenureKeeper> keeper)
-        : Operation{client, call}, keeper_{std::move(keeper)}, is_last_{call == nullptr} {
-        if (is_last_) unawaited_.emplace(client.unawaited_releases, keeper_->key());
+        : Operation{client, call, lane_of_holder(call)},
+          keeper_{std::move(keeper)},
+          is_last_{call == nullptr} {
+        if (is_last_) go_before_acquires_of(keeper_->key());
         keeper_->end();
-        Task** place = &keeper_->release;
-        while (*place != nullptr) place = &static_cast<GuardRelease*>(*place)->next_;
-        *place = this;
+        place_of(nullptr) = this;
     }
 
   private:
@@ -81,27 +80,36 @@ class GuardRelease final : public Operation {
         return std::nullopt;
     }
 
+    TimePoint await_admission() override {
+        go_before_acquires_of(keeper_->key());
+        return (TimePoint::max)();
+    }
+
     void on_cancel() noexcept override {
         is_last_ = true;
-        try {
-            unawaited_.emplace(client_.unawaited_releases, keeper_->key());
-        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; an acquire may be refused once
-        }
+        go_before_acquires_of(keeper_->key());
     }
 
     void clean_up() noexcept override {
+        Task*& place = place_of(this);
+        place = next_;
+        if (&place != &keeper_->release) return;  // it was cut short behind another, which has the tenure
         lease_ ? keeper_->tenure().end_release(std::move(*lease_))
                : keeper_->tenure().end_plain_release(false);
         is_last_ ? keeper_->abandon() : keeper_->give_back();
-        unawaited_.reset();
-        keeper_->release = next_;
         if (next_ != nullptr) next_->signal();
+    }
+
+    /// Returns the link to `release` among the releases of the tenure. Null stands for their end.
+    [[nodiscard]] Task*& place_of(const Task* release) {
+        Task** place = &keeper_->release;
+        while (*place != release) place = &static_cast<GuardRelease*>(*place)->next_;
+        return *place;
     }
 
     const std::shared_ptr<TenureKeeper> keeper_;
     bool is_last_;          // nobody will hear of a failure, so the background repeats the release
     Task* next_ = nullptr;  // the next release of the same tenure
-    std::optional<UnawaitedReleases::Release> unawaited_;
     std::optional<protocol::PlainRelease> plain_;  // set at the beginning, even if it is not sent
     Answer answer_;                                // to the plain release
     std::unique_ptr<protocol::Lease> lease_;  // borrowed from the tenure, unless the plain release is enough

@@ -10,12 +10,16 @@
 #include <kunci/engine/async/operation.hpp>
 #include <kunci/engine/async/tenure_keeper.hpp>
 #include <kunci/engine/async/token_operations.hpp>
+#include <kunci/engine/async/wind_down.hpp>
 #include <kunci/engine/protocol/client_state.hpp>
 #include <kunci/lock_key.hpp>
+#include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
 #include <memory>
+#include <optional>
+#include <stop_token>
 #include <string_view>
 #include <utility>
 
@@ -44,16 +48,30 @@ class LockLoop final : public kunci::detail::AsyncEngine {
     void acquire(const Call& call, std::string_view key, const LockOptions& options,
                  kunci::detail::AcquirePurpose purpose) override {
         operations_.add<Acquire>(call, key, options, purpose);
+        if (client_.is_shut_down()) call->running->cancel();
     }
     void release(const Call& call, const std::shared_ptr<AsyncTenure>& tenure) override {
         if (!tenure) return client_.deliveries.calls.push_back(call);
         operations_.add<GuardRelease>(call, std::static_pointer_cast<TenureKeeper>(tenure));
     }
-    void release(const Call& call) override { operations_.add<TokenRelease>(call); }
+    void release(const Call& call) override { operations_.add<TokenRelease>(call, *call->token); }
     void refresh(const Call& call, TimeSpan ttl) override { operations_.add<TokenRefresh>(call, ttl); }
 
-    void give_up_least_hold(AsyncTenure& tenure) noexcept override {
-        static_cast<TenureKeeper&>(tenure).tenure().give_up_least_hold();
+    void shut_down(const Call& call) override { wind_down_.shut_down(call); }
+    bool is_shut_down() const noexcept override { return client_.is_shut_down(); }
+
+    void give_back(kunci::detail::AsyncCall& call) noexcept override {
+        if (const std::shared_ptr<AsyncTenure> tenure = std::move(call.tenure)) {
+            tenure->give_up_least_hold();
+            abandon(tenure);
+        } else if (call.token) {
+            kunci::detail::TokenAccess::known(*call.token).taken_until = (TimePoint::min)();
+            try {
+                operations_.add<TokenRelease>(nullptr, *call.token);
+            } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the key will expire
+            }
+            call.token.reset();
+        }
     }
 
     bool abandon(const std::shared_ptr<AsyncTenure>& tenure) noexcept override {
@@ -74,37 +92,47 @@ class LockLoop final : public kunci::detail::AsyncEngine {
         const bool has_received_all = receive();
         client_.tasks.wake_due(now);
         operations_.run();
-        if (client_.is_closed && operations_.empty()) {
-            client_.releaser.stop();
-            client_.tasks.run_ready();
-        }
-        TimePoint next = client_.tasks.wake_at(now);
+        TimePoint next = wind_down_.go_on(now);
+        next = (std::min)(next, client_.tasks.wake_at(now));
         if (!has_received_all) next = (std::min)(next, saturating_add(now, protocol::pause_after_exception));
         client_.due_at = client_.loss_timer.empty() ? (TimePoint::max)() : (std::max)(next, now);
         return next;
     }
 
     bool is_idle() const noexcept override {
-        return operations_.empty() && client_.loss_timer.empty() && !client_.releaser.has_unfinished();
+        return !has_callers_or_holders() && !client_.releaser.has_unfinished();
     }
 
     bool is_urgent() const noexcept override {
-        return !operations_.empty() || !client_.loss_timer.empty() || client_.releaser.is_urgent();
+        return has_callers_or_holders() || client_.releaser.is_urgent();
     }
 
     bool is_subscribed() const noexcept override { return client_.is_subscribed(); }
 
     bool has_deliveries() const noexcept override {
-        return !client_.deliveries.calls.empty() || !client_.deliveries.callbacks.empty();
+        return !client_.deliveries.calls.empty() || !client_.deliveries.callbacks.empty() ||
+               !client_.losses.empty();
     }
     kunci::detail::Deliveries take_deliveries() noexcept override {
         return std::exchange(client_.deliveries, {});
     }
+    std::optional<std::stop_source> take_loss() noexcept override {
+        if (client_.losses.empty()) return std::nullopt;
+        std::optional<std::stop_source> first{std::move(client_.losses.front())};
+        client_.losses.pop_front();
+        return first;
+    }
 
-    void cancel_all() noexcept override { operations_.cancel_all(); }
-    void close() noexcept override { client_.is_closed = true; }
+    void end_loop() noexcept override { wind_down_.end_loop(); }
+    void close() noexcept override { wind_down_.close(); }
+    bool awaits_releases() const noexcept override { return wind_down_.awaits_releases(); }
+    void leave_to_parent() noexcept override { wind_down_.leave_to_parent(); }
 
   private:
+    [[nodiscard]] bool has_callers_or_holders() const {
+        return !operations_.empty() || !client_.loss_timer.empty() || wind_down_.has_shutdowns();
+    }
+
     /// Returns false if memory has run out.
     [[nodiscard]] bool receive() noexcept {
         try {
@@ -117,6 +145,7 @@ class LockLoop final : public kunci::detail::AsyncEngine {
 
     Client client_;
     Operations operations_{client_};
+    WindDown wind_down_{client_, operations_};
 };
 
 }  // namespace kunci::async

@@ -24,6 +24,10 @@ class LossTimer final : public Task {
         [[nodiscard]] virtual std::optional<TimePoint> poll(TimePoint now) noexcept = 0;
         [[nodiscard]] virtual const protocol::Grant& grant() const = 0;
 
+        virtual void stop_refreshing() noexcept = 0;
+        /// Stops the holder's stop token, and cancels the work of `with_lock`.
+        virtual void tell_holder() noexcept = 0;
+
       protected:
         ~Watched() = default;
     };
@@ -45,6 +49,11 @@ class LossTimer final : public Task {
     void poll_all_soon() {
         timers_.spread_from(clock_.now());
         signal();
+    }
+
+    template <typename Use>
+    void for_each(Use use) const {
+        timers_.for_each(use);
     }
 
     /// Linear in the number of leases.

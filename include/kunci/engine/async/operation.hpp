@@ -2,16 +2,22 @@
 
 #include <kunci/detail/async_engine.hpp>
 #include <kunci/engine/async/client.hpp>
+#include <kunci/engine/async/earlier_releases.hpp>
 #include <kunci/engine/async/pump.hpp>
 #include <kunci/engine/async/tasks.hpp>
+#include <kunci/engine/protocol/admission.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
+#include <array>
+#include <cstddef>
+#include <cstdint>
 #include <exception>
 #include <list>
 #include <memory>
 #include <optional>
+#include <string_view>
 #include <system_error>
 #include <utility>
 
@@ -23,12 +29,10 @@ class Operations;
 class Operation : public Task, public kunci::detail::AsyncCall::Running {
   public:
     using Call = std::shared_ptr<kunci::detail::AsyncCall>;
-    /// See `Operations`. A derived class may hide this.
-    static constexpr bool is_urgent = true;
 
     /// `call` is null if nobody awaits the result.
-    Operation(Client& client, const Call& call)
-        : Task{client.tasks}, client_{client}, pump_{client.commands, *this} {
+    Operation(Client& client, const Call& call, protocol::Lane lane)
+        : Task{client.tasks}, client_{client}, pump_{client.commands, *this, lane} {
         if (call) call_.push_back(call);
     }
     ~Operation() override {
@@ -61,6 +65,18 @@ class Operation : public Task, public kunci::detail::AsyncCall::Running {
         complete(result.failure ? &*result.failure : nullptr);
     }
 
+    [[nodiscard]] static protocol::Lane lane_of_holder(const Call& call) {
+        return call ? protocol::Lane::holders : protocol::Lane::gone_holders;
+    }
+
+    /// Makes later acquires of `key` wait for the end of this operation.
+    void go_before_acquires_of(std::string_view key) noexcept {
+        try {
+            if (!earlier_) earlier_.emplace(client_.earlier_releases, key);
+        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; an acquire may be refused once
+        }
+    }
+
     Client& client_;
     Pump pump_;
 
@@ -73,7 +89,8 @@ class Operation : public Task, public kunci::detail::AsyncCall::Running {
     [[nodiscard]] virtual TimePoint await_admission() { return (TimePoint::max)(); }
     /// The caller has left.
     virtual void on_cancel() noexcept = 0;
-    /// Leaves to the background what is owed. Called once, also after an exception. No request is in flight.
+    /// Leaves to the background what is owed. Called once, also after an exception, or in place of the first
+    /// `advance`. No request is in flight.
     virtual void clean_up() noexcept = 0;
 
     TimePoint step() final;
@@ -102,12 +119,17 @@ class Operation : public Task, public kunci::detail::AsyncCall::Running {
     std::list<Call> call_;              // at most one; a list, so that the end of the call needs no memory
     Operations* running_in_ = nullptr;  // null before the admission, and after the end
     std::list<std::unique_ptr<Operation>>::iterator place_;
-    bool has_timer_ = false;  // for the wait for its admission
+    std::optional<EarlierReleases::Release> earlier_;
+    std::uint64_t arrival_ = 0;
+    bool knows_backlog_ = false;  // `await_admission` was called
+    bool is_cut_short_ = false;
 };
 
-/// Owns the operations of a client, and lets them begin in the order of their arrival. Releases and refreshes go
-/// ahead of acquires, because other clients and a lease wait for them.
+/// Owns the operations of a client. Those of a lane begin in the order of their arrival, as far as
+/// `protocol::Admission` has room for them.
 class Operations {
+    using Lane = protocol::Lane;
+
   public:
     explicit Operations(Client& client) : client_{client} {}
 
@@ -118,65 +140,112 @@ class Operations {
         auto* operation = new Kind{client_, call, std::forward<Arguments>(arguments)...};
         added.front().reset(operation);
         operation->place_ = added.begin();
-        List& queue = Kind::is_urgent ? urgent_ : queued_;
+        operation->arrival_ = ++arrivals_;
+        List& queue = queue_of(operation->pump_.lane());
         queue.splice(queue.end(), added);
+        ++size_;
         if (call) call->running = operation;
     }
 
-    /// Runs all tasks that are ready, and begins operations as far as `protocol::Admission` allows.
+    /// Runs all tasks that are ready, and begins the operations and polls that have room.
     void run() noexcept {
         client_.tasks.run_ready();
-        for (List* queue = next_queue(); queue != nullptr && client_.commands.has_room();
-             queue = next_queue()) {
-            queue->front()->running_in_ = this;
-            queue->front()->signal();
-            running_.splice(running_.end(), *queue, queue->begin());
-            client_.tasks.run_ready();
+        if (size_ != running_.size()) {
+            // Releases go first, so that an acquire of the same key finds them sent or marked.
+            admit(Lane::holders, Lane::gone_holders);
+            admit(Lane::single_tries, Lane::first_tries);
         }
-        start_timers_of_queued();
+        while (client_.polls.call_next()) client_.tasks.run_ready();
         ended_.clear();  // none of them is ready any more
     }
 
-    [[nodiscard]] bool empty() const { return urgent_.empty() && queued_.empty() && running_.empty(); }
+    [[nodiscard]] bool empty() const { return size_ == 0; }
 
     void cancel_all() noexcept {
-        for (const List* list : {&running_, &urgent_, &queued_}) {
-            for (const auto& each : *list) each->cancel();
+        for_each([](Operation& each) { each.cancel(); });
+    }
+    void cancel_acquires() noexcept {
+        for_each([](Operation& each) {
+            if (each.pump_.lane() != Lane::holders) each.cancel();
+        });
+    }
+
+    /// Ends all operations now, without their outcomes. What they owe goes to the background.
+    void cut_short() noexcept {
+        cancel_all();
+        for (List& queue : queued_) {
+            while (!queue.empty()) start_first_of(queue);
         }
+        for (const auto& each : running_) {
+            each->is_cut_short_ = true;
+            each->signal();
+        }
+        run();
     }
 
   private:
     friend Operation;
     using List = std::list<std::unique_ptr<Operation>>;
 
-    [[nodiscard]] List* next_queue() {
-        if (!urgent_.empty()) return &urgent_;
-        return queued_.empty() ? nullptr : &queued_;
+    [[nodiscard]] List& queue_of(Lane lane) { return queued_[static_cast<std::size_t>(lane)]; }
+
+    template <typename Use>
+    void for_each(Use use) {
+        for (const auto& each : running_) use(*each);
+        for (const List& queue : queued_) {
+            for (const auto& each : queue) use(*each);
+        }
     }
 
-    /// Lets each acquire that had to stay in the queue take one step, which returns its deadline.
-    void start_timers_of_queued() noexcept {
-        for (auto each = queued_.rbegin(); each != queued_.rend() && !(*each)->has_timer_; ++each) {
-            (*each)->has_timer_ = true;
+    /// Operations of both lanes begin in the order of their arrival, unless one lane is full.
+    void admit(Lane one, Lane other) noexcept {
+        while (List* queue = older_of(queue_with_room(one), queue_with_room(other))) {
+            start_first_of(*queue);
+            client_.tasks.run_ready();
+        }
+        for (const Lane lane : {one, other}) tell_of_backlog(queue_of(lane));
+    }
+
+    [[nodiscard]] List* queue_with_room(Lane lane) {
+        return !queue_of(lane).empty() && client_.commands.has_room(lane) ? &queue_of(lane) : nullptr;
+    }
+    [[nodiscard]] static List* older_of(List* one, List* other) {
+        if (one == nullptr || other == nullptr) return one != nullptr ? one : other;
+        return one->front()->arrival_ < other->front()->arrival_ ? one : other;
+    }
+
+    void start_first_of(List& queue) noexcept {
+        queue.front()->running_in_ = this;
+        queue.front()->signal();
+        running_.splice(running_.end(), queue, queue.begin());
+    }
+
+    /// Lets each operation that had to stay in the queue take one step.
+    void tell_of_backlog(List& queue) noexcept {
+        for (auto each = queue.rbegin(); each != queue.rend() && !(*each)->knows_backlog_; ++each) {
+            (*each)->knows_backlog_ = true;
             (*each)->signal();
         }
         client_.tasks.run_ready();
     }
 
     Client& client_;
-    List urgent_;
-    List queued_;
+    std::array<List, static_cast<std::size_t>(Lane::polls)> queued_;  // no operation begins in a later lane
     List running_;
     List ended_;
+    std::size_t size_ = 0;  // queued or running
+    std::uint64_t arrivals_ = 0;
 };
 
 inline TimePoint Operation::step() {
     if (running_in_ == nullptr) return has_caller() ? await_admission() : (TimePoint::max)();
-    if (const std::optional<TimePoint> next = try_to_advance()) return *next;
+    if (const std::optional<TimePoint> next = is_cut_short_ ? std::nullopt : try_to_advance()) return *next;
     pump_.forget();
     clean_up();
+    earlier_.reset();
     Operations& all = *std::exchange(running_in_, nullptr);
     all.ended_.splice(all.ended_.end(), all.running_, place_);
+    --all.size_;
     return (TimePoint::max)();
 }
 

@@ -9,6 +9,7 @@
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/time.hpp>
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <exception>
@@ -31,8 +32,11 @@ class Commands {
     /// Delivers the outcomes that have arrived, and wakes their tasks.
     void deliver_ready();
 
-    /// See `protocol::Admission`.
-    [[nodiscard]] bool has_room() const { return admission_.allows_another(awaiting_); }
+    // See `protocol::Admission`.
+    [[nodiscard]] bool has_room(protocol::Lane lane) const {
+        return admission_.allows_another(awaiting_in_[static_cast<std::size_t>(lane)]);
+    }
+    [[nodiscard]] TimePoint replied_at() const { return admission_.replied_at(); }
 
   private:
     friend Pump;
@@ -49,6 +53,7 @@ class Commands {
     std::map<std::uint64_t, Sent> sent_;  // by number; a forgotten command is not here
     std::uint64_t last_number_ = 0;
     std::size_t awaiting_ = 0;  // pumps
+    std::array<std::size_t, protocol::lanes> awaiting_in_{};
 };
 
 /// Receives the outcome of a single command that no state machine has sent.
@@ -66,8 +71,9 @@ struct Answer {
 /// time. `driver::Pump` says what a machine provides.
 class Pump {
   public:
-    /// Both arguments must outlive the pump. Each outcome wakes `task`.
-    Pump(Commands& commands, Task& task) : commands_{commands}, task_{task} {}
+    /// Both references must outlive the pump. Each outcome wakes `task`.
+    Pump(Commands& commands, Task& task, protocol::Lane lane = protocol::Lane::background)
+        : commands_{commands}, task_{task}, lane_{lane} {}
     Pump(const Pump&) = delete;
     Pump& operator=(const Pump&) = delete;
     ~Pump() { forget(); }
@@ -131,6 +137,10 @@ class Pump {
 
     [[nodiscard]] bool has_requests() const { return in_flight_ != 0; }
 
+    [[nodiscard]] protocol::Lane lane() const { return lane_; }
+    /// REQUIRES: !has_requests().
+    void change_to(protocol::Lane lane) { lane_ = lane; }
+
   private:
     friend Commands;
     using Calls = Commands::Calls;
@@ -154,6 +164,7 @@ class Pump {
         if (in_flight_++ != 0) return;
         first_number_ = number;
         ++commands_.awaiting_;
+        ++commands_.awaiting_in_[static_cast<std::size_t>(lane_)];
     }
 
     void deliver(const Commands::Sent& sent, const Outcome& outcome, TimePoint now) {
@@ -163,7 +174,9 @@ class Pump {
     }
 
     void note_ended() noexcept {
-        if (--in_flight_ == 0) --commands_.awaiting_;
+        if (--in_flight_ != 0) return;
+        --commands_.awaiting_;
+        --commands_.awaiting_in_[static_cast<std::size_t>(lane_)];
     }
 
     template <typename Predicate>
@@ -179,6 +192,7 @@ class Pump {
 
     Commands& commands_;
     Task& task_;
+    protocol::Lane lane_;
     void* machine_ = nullptr;
     void (*deliver_)(void*, protocol::NodeIndex, std::uint64_t, const Outcome&, TimePoint) = nullptr;
     std::size_t in_flight_ = 0;

@@ -2,6 +2,7 @@
 
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/async_engine.hpp>
+#include <kunci/detail/stop_at_fork.hpp>
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/async/client.hpp>
 #include <kunci/engine/async/loss_timer.hpp>
@@ -15,6 +16,7 @@
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
 
+#include <algorithm>
 #include <cstdint>
 #include <exception>
 #include <memory>
@@ -54,26 +56,39 @@ class TenureKeeper final : public kunci::detail::AsyncTenure,
     // ---- for the guard ---------------------------------------------------------------------------------
 
     Duration remaining() override {
+        if (client_.is_inherited() || client_.is_shut_down()) return Duration::zero();
         const TimePoint now = client_.clock.now();
         return tenure_.held(now) ? saturating_until(now, tenure_.valid_until()) : Duration::zero();
     }
-    TimePoint valid_until() override { return tenure_.valid_until(); }
+    TimePoint valid_until() override {
+        return client_.is_inherited() ? (TimePoint::min)()
+                                      : (std::min)(tenure_.valid_until(), client_.shut_down_at);
+    }
     FencingToken fencing_token() const override { return grant().fencing_token; }
-    LockToken token() override { return protocol::share_token_of(tenure_); }
-
-    std::stop_token stop_token() override {
-        std::stop_source& source = extras().lost;
-        if (was_lost() && !has_stop_token_) source.request_stop();  // no callback can run
-        has_stop_token_ = true;
-        return source.get_token();
+    LockToken token() override {
+        return client_.is_inherited() ? protocol::token_of(grant(), (TimePoint::min)())
+                                      : protocol::share_token_of(tenure_);
     }
 
-    bool was_lost() override { return !tenure_.held(client_.clock.now()) && tenure_.was_lost(); }
+    std::stop_token stop_token() override {
+        if (is_to_be_stopped()) return kunci::detail::stopped_token();
+        if (!extras().in_children) extras_->in_children.emplace(extras_->holder.emplace());
+        return extras_->holder->get_token();
+    }
+    std::stop_token stop_token_of_work() override {
+        return is_to_be_stopped() ? kunci::detail::stopped_token() : extras().work.emplace().get_token();
+    }
+
+    void give_up_least_hold() noexcept override {
+        if (!client_.is_inherited()) tenure_.give_up_least_hold();
+    }
+
+    bool was_lost() override {
+        return client_.is_inherited() || (!tenure_.held(client_.clock.now()) && tenure_.was_lost());
+    }
 
     std::exception_ptr explain_loss() override {
-        client_.note_stall(client_.clock.now());
-        const std::string cause = extras_ && !extras_->cause.empty() ? extras_->cause : cause_of_loss();
-        return std::make_exception_ptr(LeaseLost{protocol::words_of_loss(key(), cause)});
+        return std::make_exception_ptr(LeaseLost{protocol::words_of_loss(key(), find_cause_of_loss())});
     }
 
     // ---- for the release -------------------------------------------------------------------------------
@@ -89,7 +104,7 @@ class TenureKeeper final : public kunci::detail::AsyncTenure,
         client_.note_stall(now);  // the holder may be the one that has blocked the event loop
         tenure_.end(now);
         report_loss();
-        client_.refresher.remove(*this);
+        stop_refreshing();
         client_.loss_timer.remove(*this);
     }
 
@@ -114,7 +129,9 @@ class TenureKeeper final : public kunci::detail::AsyncTenure,
   private:
     /// State that most tenures never need, allocated on demand.
     struct Extras {
-        std::stop_source lost;
+        std::optional<std::stop_source> holder;
+        std::optional<kunci::detail::StopAtFork> in_children;  // of `holder`
+        std::optional<std::stop_source> work;
         std::string cause;
     };
 
@@ -135,16 +152,31 @@ class TenureKeeper final : public kunci::detail::AsyncTenure,
         return std::nullopt;
     }
 
-    void report_loss() noexcept {
-        if (!tenure_.take_loss()) return;
+    [[nodiscard]] bool is_to_be_stopped() { return was_lost() || client_.is_shut_down(); }
+
+    void tell_holder() noexcept override {
+        if (!extras_) return;
         try {
-            if (has_stop_token_)
-                client_.deliveries.callbacks.emplace_back(
-                    [lost = extras_->lost]() mutable { lost.request_stop(); });
-            extras().cause = cause_of_loss();
-            client_.notify(protocol::event_of_loss(key(), extras_->cause, held_for()));
+            if (extras_->holder) client_.losses.push_back(*extras_->holder);
+            if (extras_->work) client_.losses.push_back(*extras_->work);
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; `remaining` still tells the truth
         }
+    }
+
+    void report_loss() noexcept {
+        if (!tenure_.take_loss()) return;
+        tell_holder();
+        try {
+            extras().cause = cause_of_loss();
+            client_.notify(protocol::event_of_loss(key(), extras_->cause, held_for()));
+        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the observer misses the event
+        }
+    }
+
+    [[nodiscard]] std::string find_cause_of_loss() {
+        if (client_.is_inherited()) return std::string{protocol::words_of_fork};
+        client_.note_stall(client_.clock.now());
+        return extras_ && !extras_->cause.empty() ? extras_->cause : cause_of_loss();
     }
 
     [[nodiscard]] std::string cause_of_loss() const {
@@ -154,6 +186,8 @@ class TenureKeeper final : public kunci::detail::AsyncTenure,
     }
 
     // ---- refreshing ------------------------------------------------------------------------------------
+
+    void stop_refreshing() noexcept override { client_.refresher.remove(*this); }
 
     std::optional<protocol::Request> next_refresh(TimePoint now, kunci::detail::NodeSet busy,
                                                   std::uint64_t id) override {
@@ -190,7 +224,6 @@ class TenureKeeper final : public kunci::detail::AsyncTenure,
     std::unique_ptr<Extras> extras_;
     const TimePoint acquired_at_;
     [[no_unique_address]] protocol::Tenure tenure_;  // declared after the members that may throw
-    bool has_stop_token_ = false;
 };
 
 }  // namespace kunci::async

@@ -2,7 +2,6 @@
 
 #include <kunci/engine/async/client.hpp>
 #include <kunci/engine/async/operation.hpp>
-#include <kunci/engine/async/unawaited_releases.hpp>
 #include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
@@ -19,16 +18,16 @@ namespace kunci::async {
 
 class TokenRelease final : public Operation {
   public:
-    TokenRelease(Client& client, const Call& call) : Operation{client, call}, token_{*call->token} {
-        kunci::detail::TokenAccess::known(*call->token).is_spent = true;
+    /// `token` is that of the call, if there is a call.
+    TokenRelease(Client& client, const Call& call, LockToken& token)
+        : Operation{client, call, lane_of_holder(call)}, token_{token} {
+        kunci::detail::TokenAccess::known(token).is_spent = true;
+        if (!call) go_before_acquires_of(token_.key());
     }
 
   private:
     std::optional<TimePoint> advance() override {
-        if (!lease_)
-            lease_ =
-                std::make_unique<protocol::Lease>(client_.state.start_release(token_, client_.clock.now()));
-        if (pump_.drive(*lease_)) return lease_->wake_at();
+        if (pump_.drive(lease())) return lease_->wake_at();
         const protocol::Result result = client_.end_release(*lease_);
         client_.notify(protocol::event_of_release(token_.key(), result, {}));
         if (has_caller()) {
@@ -39,28 +38,37 @@ class TokenRelease final : public Operation {
         return std::nullopt;
     }
 
-    void on_cancel() noexcept override {
-        try {
-            unawaited_.emplace(client_.unawaited_releases, token_.key());
-        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; an acquire may be refused once
-        }
+    [[nodiscard]] protocol::Lease& lease() {
+        if (!lease_)
+            lease_ =
+                std::make_unique<protocol::Lease>(client_.state.start_release(token_, client_.clock.now()));
+        return *lease_;
     }
 
+    TimePoint await_admission() override {
+        go_before_acquires_of(token_.key());
+        return (TimePoint::max)();
+    }
+
+    void on_cancel() noexcept override { go_before_acquires_of(token_.key()); }
+
     void clean_up() noexcept override {
-        if (lease_) client_.releaser.give_back(*lease_, holder_);
-        unawaited_.reset();
+        try {
+            client_.releaser.give_back(lease(), holder_);
+        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the key will expire
+        }
     }
 
     const LockToken token_;
     std::unique_ptr<protocol::Lease> lease_;
     protocol::HolderIs holder_ = protocol::HolderIs::gone;  // only a caller that gets the result can retry
-    std::optional<UnawaitedReleases::Release> unawaited_;
 };
 
 /// A cancelled refresh leaves the token as it was. It may have extended the key, which shortens no lease.
 class TokenRefresh final : public Operation {
   public:
-    TokenRefresh(Client& client, const Call& call, TimeSpan ttl) : Operation{client, call}, ttl_{ttl} {}
+    TokenRefresh(Client& client, const Call& call, TimeSpan ttl)
+        : Operation{client, call, lane_of_holder(call)}, ttl_{ttl} {}
 
   private:
     std::optional<TimePoint> advance() override {

@@ -2,11 +2,13 @@
 
 #include <kunci/detail/random_bytes.hpp>
 #include <kunci/engine/async/client.hpp>
+#include <kunci/engine/async/poll_queue.hpp>
 #include <kunci/engine/async/pump.hpp>
 #include <kunci/engine/async/subscriber.hpp>
 #include <kunci/engine/async/tasks.hpp>
 #include <kunci/engine/common/waiting_room.hpp>
 #include <kunci/engine/protocol/acquisition.hpp>
+#include <kunci/engine/protocol/admission.hpp>
 #include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/lease.hpp>
@@ -76,7 +78,7 @@ class Waiter final : protocol::Wait::Client {
             } else if (!wait_.goes_on()) {
                 return std::nullopt;
             } else if (!poll()) {
-                return acquisition_.wake_at();
+                return is_held_back_ ? acquisition_.ends_at() : acquisition_.wake_at();
             }
         }
     }
@@ -111,11 +113,17 @@ class Waiter final : protocol::Wait::Client {
         }
         // A poll starts only when the line allows it. The other waiters rely on it, so they must know.
         const bool is_due = was_polling || seat_->brief(acquisition_);
-        if (is_due) pump_.send_due(acquisition_);
+        is_held_back_ = is_due && !was_polling && !has_room();
+        if (is_due && !is_held_back_) pump_.send_due(acquisition_);
         if (acquisition_.has_ended_poll() || !wait_.goes_on()) return true;
         if (wait_.take_start_of_waiting())
             client_.notify(protocol::event_of_wait(Event::Kind::waiting, key(), acquisition_, now()));
         return false;
+    }
+
+    [[nodiscard]] bool has_room() {
+        if (acquisition_.attempts() != 0 && !pump_.has_requests()) pump_.change_to(protocol::Lane::polls);
+        return !acquisition_.wants_routine_poll(now()) || poll_place_.may_poll();
     }
 
     void end_poll() {
@@ -172,6 +180,8 @@ class Waiter final : protocol::Wait::Client {
     protocol::Wait wait_;
     std::optional<common::WaitingRoom::Seat<Task>> seat_;  // empty once the caller has left
     std::optional<Subscriber::Mailbox> mailbox_;
+    PollQueue::Place poll_place_{client_.polls, task_};
+    bool is_held_back_ = false;                  // a poll is due, but has no room
     protocol::Lease* releasing_ = nullptr;       // see Wait::end_poll
     std::optional<TimePoint> last_outcomes_by_;  // set by a cancellation
 };

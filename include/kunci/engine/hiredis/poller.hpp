@@ -97,6 +97,11 @@ class Poller {
 
     [[nodiscard]] bool take_failover() noexcept { return failover_.take(); }
 
+    void leave_to_parent() noexcept {
+        server_.leave_to_parent();
+        waker_.leave_to_parent();
+    }
+
   private:
     /// Wakes the event loop at a failover, and remembers it until `take()`.
     class FailoverFlag final : FailoverListener {

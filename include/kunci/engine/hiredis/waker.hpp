@@ -39,6 +39,8 @@ class Waker {
     [[nodiscard]] int fd() noexcept { return descriptor_.fd(); }
     /// Resets the descriptor after it was readable.
     void clear() const noexcept { descriptor_.clear(); }
+    /// Closes the descriptor in a forked child.
+    void leave_to_parent() noexcept { descriptor_.close(); }
 
   private:
     Futex state_{awake};

@@ -234,6 +234,12 @@ class Acquisition {
         return poll_at_ < give_up_at_ ? std::optional{poll_at_} : std::nullopt;
     }
 
+    /// Whether a poll is due only because time has passed. It can wait if the client is busy.
+    [[nodiscard]] bool wants_routine_poll(TimePoint now) const {
+        const bool has_reason = poll_.queue().has_turn() || expects_free_lock_ || may_own_it_;
+        return attempts_ > 0 && now >= poll_at_ && now < give_up_at_ && !has_reason;
+    }
+
     // ---- state ---------------------------------------------------------------------------------------
 
     [[nodiscard]] bool awaits_outcomes() const { return is_polling(); }

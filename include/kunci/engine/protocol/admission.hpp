@@ -8,26 +8,49 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <cstdint>
+#include <utility>
 #include <vector>
 
 namespace kunci::protocol {
+
+/// The kinds of work on an event loop. Each has room of its own, so that none crowds out another.
+enum class Lane : std::uint8_t {
+    holders,       ///< Releases and refreshes that a caller awaits.
+    gone_holders,  ///< Releases that nobody awaits.
+    single_tries,  ///< Acquires that do not wait.
+    first_tries,   ///< Acquires that may wait, until their first result.
+    polls,         ///< Those acquires from then on.
+    background,    ///< The tasks that pace themselves.
+};
+inline constexpr std::size_t lanes = static_cast<std::size_t>(Lane::background) + 1;
 
 /// Decides whether a new operation may begin, for a client whose callers do not block. It uses no clock,
 /// thread or socket. Not thread-safe.
 ///
 /// Such callers can start any number of operations at once. If all were sent, the last ones would time out
-/// behind the others on a healthy server. So new operations wait while many await a reply. How many, follows
-/// from how fast the replies come.
+/// behind the others on a healthy server. So new operations wait while many of their `Lane` await a reply. How
+/// many, follows from how fast the replies come.
 ///
 /// They do not wait for servers that have stopped replying, because each batch would take a whole timeout.
 class Admission {
   public:
-    /// So many operations may always await a reply, and never more than `most`.
+    /// So many operations of a lane may always await a reply, and never more than `most`.
     static constexpr std::size_t least = 32;
     static constexpr std::size_t most = 512;
 
     /// `timeout`: for one command. It must be limited, as by `background_timeout`.
-    Admission(std::size_t nodes, Duration timeout) : nodes_(nodes, Node{SendWindow{timeout / 16}}) {}
+    Admission(std::size_t nodes, Duration timeout)
+        : timeout_{timeout}, nodes_(nodes, Node{SendWindow{timeout / 16}}) {}
+
+    /// Until when an acquire waits for room, or for an earlier release of its key. A single try has no wait of its
+    /// own. It gets several timeouts, because a burst on a healthy server must not fail.
+    [[nodiscard]] static Deadline latest_begin(const RetryPolicy& policy, Duration operation_timeout) {
+        if (!policy.once()) return policy.limit_of_try(policy.started, (Duration::max)(), true).deadline;
+        Deadline latest = policy.started;
+        for (int i = 0; i < timeouts_of_single_try; ++i) latest = saturating_add(latest, operation_timeout);
+        return latest;
+    }
 
     struct Sent {
         NodeIndex node;
@@ -35,10 +58,11 @@ class Admission {
         Deadline deadline;
     };
 
-    /// `awaiting`: how many operations awaited a reply when the outcome came.
+    /// `awaiting`: how many operations of all lanes awaited a reply when the outcome came.
     void note(const Sent& command, const Outcome& outcome, std::size_t awaiting, TimePoint now) {
         Node& node = nodes_[command.node];
         if (outcome.has_reply()) {
+            if (is_distance(node, now - command.at, awaiting)) node.window.forget_quickest();
             node.window.note_answer(now - command.at, awaiting);
             node.replied_at = now;
             node.is_silent = false;
@@ -48,6 +72,7 @@ class Admission {
         }
     }
 
+    /// `awaiting`: how many operations of the lane await a reply.
     [[nodiscard]] bool allows_another(std::size_t awaiting) const {
         if (awaiting < least) return true;
         std::size_t replying = 0;
@@ -61,13 +86,34 @@ class Admission {
         return with_room >= quorum || replying < quorum;
     }
 
+    /// The latest time since which a quorum has replied.
+    [[nodiscard]] TimePoint replied_at() const {
+        TimePoint latest = (TimePoint::min)();
+        for (const Node& node : nodes_) {
+            const auto since = std::ranges::count_if(
+                nodes_, [&](const Node& other) { return other.replied_at >= node.replied_at; });
+            if (std::cmp_greater_equal(since, quorum_of(nodes_.size())))
+                latest = (std::max)(latest, node.replied_at);
+        }
+        return latest;
+    }
+
   private:
+    static constexpr int timeouts_of_single_try = 5;
+
     struct Node {
         SendWindow window;
         TimePoint replied_at = (TimePoint::min)();
         bool is_silent = false;  // it has replied to nothing during the whole time of a command
     };
 
+    /// Whether a reply is slow because the server is far away. Few commands were in flight, so they are not the
+    /// cause. Twice its time must still fit into a timeout.
+    [[nodiscard]] bool is_distance(const Node& node, Duration took, std::size_t awaiting) const {
+        return node.window.size() == 1 && awaiting <= 3 * least && took <= timeout_ / 3;
+    }
+
+    Duration timeout_;
     std::vector<Node> nodes_;
 };
 

@@ -28,6 +28,9 @@ class SendWindow {
         if (2 * in_flight >= size_) ++size_;
     }
 
+    /// Makes the next reply the measure for later ones. For a server that has moved farther away.
+    void forget_quickest() { quickest_ = (Duration::max)(); }
+
     /// Records that a command got no reply.
     void note_silence() { size_ = std::max<std::size_t>(size_ / 2, 1); }
 

@@ -79,6 +79,12 @@ class Timers {
         }
     }
 
+    /// `use` must not change this object.
+    template <typename Use>
+    void for_each(Use use) const {
+        for (const Due& each : heap_) use(*each.item);
+    }
+
     /// Whether `matches(item)` is true for any item.
     template <typename Predicate>
     [[nodiscard]] bool has_any(Predicate matches) const {

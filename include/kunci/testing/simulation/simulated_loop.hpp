@@ -127,7 +127,7 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
             if (loop_->engine_->abandon(tenure_)) loop_->nodes_.wake();
         }
         void withdraw() noexcept override {
-            loop_->engine_->give_up_least_hold(*tenure_);
+            tenure_->give_up_least_hold();
             abandon();
         }
 
@@ -171,6 +171,7 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
     void run() {
         while (true) {
             const TimePoint next = engine_->run();
+            while (std::optional<std::stop_source> lost = engine_->take_loss()) lost->request_stop();
             const kunci::detail::Deliveries deliveries = engine_->take_deliveries();
             for (const auto& callback : deliveries.callbacks) callback();
             for (const auto& call : deliveries.calls) call->complete(true);

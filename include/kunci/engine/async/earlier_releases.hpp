@@ -2,23 +2,26 @@
 
 #include <kunci/engine/async/tasks.hpp>
 
+#include <functional>
 #include <map>
+#include <string>
 #include <string_view>
 
 namespace kunci::async {
 
-/// The releases under way that no caller awaits, such as that of a guard's destructor.
+/// The operations that are about to free a lock, and that a later acquire could overtake. These are a release that
+/// nobody awaits or that waits for room, and an acquire that was cancelled.
 ///
-/// An acquire of the same key begins after them, as it would after a blocking destructor. Otherwise the
-/// client's own key could refuse it, or it could overtake the client's older waiters.
-class UnawaitedReleases {
-    using ByKey = std::multimap<std::string_view, Task*>;
+/// An acquire of the same key begins after them, as it would in a blocking client. Otherwise the client's own key
+/// could refuse it, or it could overtake the client's older waiters.
+class EarlierReleases {
+    using ByKey = std::multimap<std::string, Task*, std::less<>>;
 
   public:
-    /// Marks a release for as long as it lives. All arguments must outlive it.
+    /// Marks a release for as long as it lives. `all` must outlive it.
     class Release {
       public:
-        Release(UnawaitedReleases& all, std::string_view key)
+        Release(EarlierReleases& all, std::string_view key)
             : all_{all}, place_{all.releases_.emplace(key, nullptr)} {}
         Release(const Release&) = delete;
         Release& operator=(const Release&) = delete;
@@ -29,21 +32,21 @@ class UnawaitedReleases {
         }
 
       private:
-        UnawaitedReleases& all_;
+        EarlierReleases& all_;
         const ByKey::iterator place_;
     };
 
-    /// Has `task` woken when a release of `key` ends, for as long as it lives. All arguments must outlive it.
+    /// Has `task` woken when a release of `key` ends, for as long as it lives. Both references must outlive it.
     class Follower {
       public:
-        Follower(UnawaitedReleases& all, std::string_view key, Task& task)
+        Follower(EarlierReleases& all, std::string_view key, Task& task)
             : all_{all}, place_{all.followers_.emplace(key, &task)} {}
         Follower(const Follower&) = delete;
         Follower& operator=(const Follower&) = delete;
         ~Follower() { all_.followers_.erase(place_); }
 
       private:
-        UnawaitedReleases& all_;
+        EarlierReleases& all_;
         const ByKey::iterator place_;
     };
 

@@ -1,0 +1,42 @@
+#pragma once
+
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <chrono>
+
+namespace kunci::protocol {
+
+/// Decides how long the end of a client waits for the releases that nobody awaits. It uses no clock, thread or
+/// socket. Not thread-safe.
+///
+/// Many locks on a distant server need many round trips, so each reply extends the wait. A server that hangs
+/// costs one timeout, however many locks it has.
+class LastWait {
+  public:
+    static constexpr Duration longest = std::chrono::seconds{5};
+
+    /// `timeout`: for one command.
+    explicit LastWait(Duration timeout) : timeout_{timeout} {}
+
+    /// Begins the wait, or goes on with it. `replied_at`: when a release last made progress.
+    void go_on(TimePoint now, TimePoint replied_at) {
+        began_ = (std::min)(began_, now);
+        replied_at_ = (std::max)(replied_at_, replied_at);
+    }
+    /// Call when nothing is left to wait for.
+    void end() { began_ = (TimePoint::max)(); }
+
+    /// `TimePoint::max()` unless the wait has begun.
+    [[nodiscard]] TimePoint ends_at() const {
+        return (std::min)(saturating_add((std::max)(began_, replied_at_), timeout_),
+                          saturating_add(began_, longest));
+    }
+
+  private:
+    Duration timeout_;
+    TimePoint began_ = (TimePoint::max)();
+    TimePoint replied_at_ = (TimePoint::min)();
+};
+
+}  // namespace kunci::protocol
