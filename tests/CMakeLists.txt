@@ -56,6 +56,7 @@ set(unit_tests
     wait_report_test.cpp
     wait_test.cpp
     waiting_line_test.cpp
+    wind_down_test.cpp
     wrong_node_test.cpp
     wrong_sentinel_test.cpp)
 

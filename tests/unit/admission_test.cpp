@@ -40,6 +40,27 @@ TEST_F(Admission, allows_more_while_replies_are_prompt_and_fewer_when_they_queue
     EXPECT_EQ(limit_of(machine), Machine::least);
 }
 
+TEST_F(Admission, allows_more_again_if_replies_stay_slow_with_few_in_flight) {
+    for (const Duration took : {200ms, 400ms}) {
+        Machine machine{1, 1s};
+        reply_often(machine, 1ms);
+        for (int i = 0; i < 1000; ++i)
+            machine.note({0, now - took, now + 1s}, Reply::nil(), limit_of(machine), now);
+        // Twice 400 ms would come close to the timeout.
+        EXPECT_EQ(limit_of(machine), took == 200ms ? Machine::most : Machine::least);
+    }
+}
+
+TEST_F(Admission, knows_since_when_a_quorum_has_replied) {
+    Machine machine{3, 1s};
+    const TimePoint first = now;
+    end(machine, Reply::nil(), 1ms, 0);
+    EXPECT_EQ(machine.replied_at(), (TimePoint::min)());
+    now += 1s;
+    end(machine, Reply::nil(), 1ms, 2);
+    EXPECT_EQ(machine.replied_at(), first);
+}
+
 TEST_F(Admission, holds_nothing_back_while_the_server_is_silent) {
     Machine machine{1, 1s};
     end(machine, Fault{}, 1s);

@@ -8,6 +8,7 @@
 #include <chrono>
 #include <cstddef>
 #include <exception>
+#include <memory>
 #include <stop_token>
 #include <string>
 #include <vector>
@@ -108,6 +109,29 @@ TEST(LockLoop, does_not_let_a_hung_node_keep_the_keys_of_a_cancelled_redlock) {
     call->running->cancel();
     bench.pass(60ms);
     EXPECT_FALSE(bench.has_key("k", 0) || bench.has_key("k", 1));
+}
+
+TEST(LockLoop, is_not_locked_out_by_a_cancelled_redlock_that_waits_for_a_hung_node) {
+    LoopBench bench{3};
+    bench.nodes.hanging = {2};
+    const auto cancelled = bench.start_lock("k");
+    bench.turn();
+    cancelled->running->cancel();
+    const auto next = bench.start_lock("k");
+    bench.pass(200ms);
+    EXPECT_TRUE(next->tenure);
+}
+
+TEST(LockLoop, frees_the_lock_of_a_grant_that_is_given_back_in_spite_of_the_least_hold) {
+    for (const bool is_token : {false, true}) {
+        LoopBench bench;
+        const auto call = std::make_shared<LoopBench::Call>();
+        bench.engine->acquire(call, "k", {.hold_at_least = 1min}, {.token = is_token});
+        bench.settle();
+        ASSERT_TRUE(bench.has_key("k"));
+        bench.engine->give_back(*call);
+        EXPECT_TRUE(bench.lock("k"));
+    }
 }
 
 TEST(LockLoop, finishes_a_cancelled_release) {
@@ -293,7 +317,7 @@ TEST(LockLoop, bounds_the_acquires_in_flight_and_ends_them_in_order) {
 TEST(LockLoop, ends_a_wait_on_time_behind_other_acquires) {
     LoopBench bench;
     bench.nodes.hanging = {0};
-    for (int i = 0; i < 100; ++i) bench.start_lock(std::to_string(i));
+    for (int i = 0; i < 100; ++i) bench.start_lock(std::to_string(i), {.wait_timeout = 1min});
     const auto bounded = bench.start_lock("k", {.wait_timeout = 200ms});
     bench.pass(199ms);
     EXPECT_FALSE(bounded->is_complete);
@@ -301,15 +325,68 @@ TEST(LockLoop, ends_a_wait_on_time_behind_other_acquires) {
     EXPECT_EQ(bounded->error, Errc::not_sent_in_time);
 }
 
-TEST(LockLoop, ends_a_wait_on_time_if_later_releases_take_its_room) {
+TEST(LockLoop, ends_a_single_try_that_gets_no_room_within_five_timeouts) {
     LoopBench bench;
-    std::vector<std::shared_ptr<kunci::detail::AsyncTenure>> tenures(protocol::Admission::most);
+    LoopBench::CallPointer last;
+    for (int i = 0; i < 3000; ++i) last = bench.start_lock(std::to_string(i));
+    const TimePoint began = bench.clock.now();
+    while (!last->is_complete) {  // each reply takes long, so the window stays small
+        bench.turn();
+        bench.clock.advance(500ms);
+        bench.nodes.answer();
+    }
+    EXPECT_EQ(last->error, Errc::not_sent_in_time);
+    EXPECT_EQ(bench.clock.now() - began, 5500ms);
+}
+
+TEST(LockLoop, sends_each_kind_of_call_at_once_beside_a_crowd_of_waiters_and_of_gone_guards) {
+    LoopBench bench;
+    const auto mine = bench.lock("mine");
+    std::vector<std::shared_ptr<kunci::detail::AsyncTenure>> gone(2000);
+    for (std::size_t i = 0; i < gone.size(); ++i) {
+        gone[i] = bench.lock("gone" + std::to_string(i));
+        bench.nodes.servers[0].command({"SET", "lock:" + std::to_string(i), "other"});
+        bench.start_lock(std::to_string(i), {.wait_timeout = 1min});
+    }
+    bench.settle();
+    bench.clock.advance(50ms);
+    bench.turn();
+    EXPECT_LE(bench.nodes.in_flight.size(), protocol::Admission::most) << "polls are paced";
+    for (const auto& each : gone) bench.engine->abandon(each);
+    bench.turn();
+    const std::size_t before = bench.nodes.in_flight.size();
+    bench.start_release(mine);
+    bench.start_lock("tried");
+    bench.start_lock("awaited", {.wait_timeout = 1s});
+    bench.turn();
+    EXPECT_EQ(bench.nodes.in_flight.size(), before + 3);
+}
+
+TEST(LockLoop, lets_each_waiter_of_a_crowd_poll_before_any_polls_again) {
+    LoopBench bench;
+    std::vector<LoopBench::CallPointer> calls;
+    for (int i = 0; i < 2000; ++i) {
+        bench.nodes.servers[0].command({"SET", "lock:" + std::to_string(i), "other"});
+        calls.push_back(bench.start_lock(std::to_string(i), {.wait_timeout = 1min}));
+    }
+    bench.settle();
+    const auto round_trip = [&] {
+        bench.turn();
+        bench.clock.advance(60ms);
+        bench.nodes.answer();
+    };
+    round_trip();
+    for (int i = 1900; i < 2000; ++i) bench.nodes.servers[0].command({"DEL", "lock:" + std::to_string(i)});
+    for (int i = 0; i < 12; ++i) round_trip();
+    for (std::size_t i = 1900; i < 2000; ++i) ASSERT_TRUE(calls[i]->tenure) << i;
+}
+
+TEST(LockLoop, does_not_let_an_acquire_overtake_a_release_that_waits_for_room) {
+    LoopBench bench;
+    std::vector<std::shared_ptr<kunci::detail::AsyncTenure>> tenures(2 * protocol::Admission::most);
     for (std::size_t i = 0; i < tenures.size(); ++i) tenures[i] = bench.lock(std::to_string(i));
-    bench.nodes.hanging = {0};
-    const auto bounded = bench.start_lock("k", {.wait_timeout = 200ms});
     for (const auto& each : tenures) bench.start_release(each);
-    bench.pass(200ms);
-    EXPECT_EQ(bounded->error, Errc::not_sent_in_time);
+    EXPECT_TRUE(bench.lock(std::to_string(tenures.size() - 1)));
 }
 
 TEST(LockLoop, wakes_once_a_tick_for_locks_that_were_taken_one_after_another) {

@@ -212,6 +212,17 @@ TEST(ReleaseQueueTest, ends_the_last_round_soon_unless_a_lease_may_lock_others_o
     }
 }
 
+TEST(ReleaseQueueTest, ends_the_last_round_by_a_given_time_but_always_leaves_it_some) {
+    for (const Duration left : {-1000ms, 300ms}) {
+        Rig rig{3};
+        rig.add(with_keys(2, 3));
+        rig.queue.stop(rig.now, rig.now + left);
+        ASSERT_FALSE(rig.batch().empty());
+        EXPECT_EQ(rig.queue.wake_at(rig.now), rig.now + (std::max)(left, ReleaseQueue::shortest_last_round));
+        EXPECT_FALSE(rig.queue.start_anew());
+    }
+}
+
 TEST(EchoPaceTest, pauses_four_times_as_long_as_echoes_took_up_to_a_limit) {
     const TimePoint sent{1h};
     EchoPace pace{100ms};
