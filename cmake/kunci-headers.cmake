@@ -41,7 +41,6 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/os/signals_blocked.hpp
     include/kunci/detail/os/sleepers.hpp
     include/kunci/detail/os/socket.hpp
-    include/kunci/detail/os/socket_id.hpp
     include/kunci/detail/os/stack_switch.hpp
     include/kunci/detail/os/stop_flag.hpp
     include/kunci/detail/os/system.hpp
@@ -331,7 +330,6 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/hiredis/sleep_state.hpp
     include/kunci/engine/hiredis/slot.hpp
     include/kunci/engine/hiredis/socket.hpp
-    include/kunci/engine/hiredis/socket_mark.hpp
     include/kunci/engine/hiredis/stream.hpp
     include/kunci/engine/hiredis/subscription.hpp
     include/kunci/engine/hiredis/table_link.hpp

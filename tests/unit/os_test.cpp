@@ -3,7 +3,6 @@
 #include <kunci/detail/os/poll.hpp>
 #include <kunci/detail/os/random.hpp>
 #include <kunci/detail/os/socket.hpp>
-#include <kunci/detail/os/socket_id.hpp>
 #include <kunci/detail/os/stop_flag.hpp>
 #include <kunci/detail/os/tcp.hpp>
 #include <kunci/detail/os/wake_descriptor.hpp>
@@ -184,18 +183,6 @@ TEST(OsSocket, hangs_neither_on_a_silent_peer_nor_on_one_that_does_not_read) {
     while (send_bytes(tcp.ours, bytes.data(), bytes.size()) > 0) {
     }
     EXPECT_TRUE(would_block(errno));
-}
-
-TEST(OsSocketId, tells_a_socket_from_whatever_gets_its_descriptor_later) {
-    const TcpPair tcp;
-    const std::uint64_t id = socket_id(tcp.ours);
-    EXPECT_NE(id, 0U);
-    EXPECT_TRUE(test::holds_in_child([&] { return socket_id(tcp.ours) == id; }));
-    EXPECT_NE(socket_id(tcp.peer), id);
-    ::dup2(TcpPair{}.ours, tcp.ours);
-    EXPECT_NE(socket_id(tcp.ours), id);
-    ::dup2(WakeDescriptor{}.fd(), tcp.ours);
-    EXPECT_EQ(socket_id(tcp.ours), 0U);
 }
 
 TEST(OsTcp, keepalive_gives_unacknowledged_data_as_long_as_an_idle_link) {

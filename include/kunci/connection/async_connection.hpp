@@ -78,9 +78,11 @@ struct Descriptor {
 /// The poller may also have `bool take_failover()`, which replaces the listeners of `FailoverConnection`. It
 /// returns true once after each switch to another server. A switch must also make a descriptor ready.
 ///
-/// It may have `void leave_to_parent() noexcept`, which closes its descriptors in a forked child. That is called
-/// before fork() returns, whatever other threads were doing, and must not lock a mutex. The child never destroys
-/// the poller or the connection.
+/// It may have `void leave_loop() noexcept`, which is called when the event loop is being destroyed. The last releases
+/// follow, but the application's objects may be gone.
+///
+/// The poller is made at the client's first operation. A child that is forked after that neither uses nor destroys
+/// the poller and the connection.
 template <typename C>
 concept PollableConnection = Connection<C> && std::constructible_from<typename C::Poller, C&> &&
     requires(typename C::Poller& poller, const Command& command, Deadline deadline, std::uint64_t tag,

@@ -29,6 +29,9 @@ class AtFork {
         if (next_ != nullptr) next_->before_ = before_;
     }
 
+    /// Registers the fork handlers, unless that is done.
+    static void install() { static_cast<void>(all()); }
+
   private:
     struct All {
         All() {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/at_fork.hpp>
 #include <kunci/detail/immortal.hpp>
 #include <kunci/detail/os/futex.hpp>
 
@@ -40,6 +41,8 @@ class ForkDeferred {
     class Gate {
       public:
         Gate() {
+            // A fork calls the newest handler first. It must wait here first, because a scope may need an `AtFork`.
+            AtFork::install();
             ::pthread_atfork([] { gate().close(); }, [] { gate().open(); }, [] { gate().reset_in_child(); });
         }
 

@@ -57,7 +57,7 @@ namespace kunci {
 /// are followed, at most five times. From the first command on, one thread keeps the table of slots up to date.
 ///
 /// **Processes.** It never raises SIGPIPE. Programs started by this process do not inherit its file
-/// descriptor. A forked child closes its copy on first use, and makes its own connection.
+/// descriptor. In a forked child it is closed when fork() returns, and the child makes its own connection.
 class HiredisConnection {
   public:
     /// Creates a connection to `url`, in the format of `parse_redis_url()`. It does not block or connect
@@ -145,8 +145,7 @@ class HiredisConnection {
     };
 
     /// Runs the connection inside an event loop. A temporary background thread still makes each new connection.
-    /// `PollableConnection` has the full contract. A forked child must not destroy its parent's poller, and may call
-    /// only `leave_to_parent()`.
+    /// `PollableConnection` has the full contract. A forked child must not use or destroy its parent's poller.
     class Poller {
       public:
         /// Does not connect yet. `connection` must outlive this.
@@ -174,8 +173,8 @@ class HiredisConnection {
         /// Returns true once after a master was replaced.
         [[nodiscard]] KUNCI_INLINE bool take_failover() noexcept;
 
-        /// Closes the descriptors that a forked child has inherited. Sends nothing.
-        KUNCI_INLINE void leave_to_parent() noexcept;
+        /// From now on, a new connection logs in with the last result of `HiredisOptions::credentials`.
+        KUNCI_INLINE void leave_loop() noexcept;
 
       private:
         struct State;

@@ -96,6 +96,8 @@ struct HiredisOptions {
     /// If it throws, the attempt fails with `Errc::unreachable` and is retried like any other. The
     /// exception's text is not reported, because it may contain a secret. Log it inside the function.
     ///
+    /// An asynchronous client does not call it once the event loop is being destroyed, and uses its last result.
+    ///
     /// A forked child calls its own copy of the function, which must not depend on a thread or a mutex of the
     /// parent.
     std::function<RedisCredentials()> credentials = {};
@@ -134,7 +136,8 @@ struct HiredisOptions {
     /// hosts of the URL are dialled as they are. With TLS, the certificate must match the host that it returns.
     ///
     /// It is called before each attempt to connect, by several threads at once. It must not block. If it
-    /// throws, the attempt fails with `Errc::unreachable`.
+    /// throws, the attempt fails with `Errc::unreachable`. An asynchronous client may call it until its event loop
+    /// is destroyed.
     std::function<HostAndPort(const HostAndPort& announced)> map_address = {};
 
     /// Whether the sentinels of a `rediss+sentinel://` URL are reached without TLS. The master still needs it.

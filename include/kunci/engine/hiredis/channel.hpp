@@ -8,7 +8,6 @@
 #include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/slot.hpp>
 #include <kunci/engine/hiredis/socket.hpp>
-#include <kunci/engine/hiredis/socket_mark.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
@@ -36,11 +35,9 @@ namespace kunci::hiredis_detail {
 /// without the mutex. The thread that has set `reading` calls `receive()` without it.
 class Channel {
   public:
-    /// `connecting` is the time it took to establish the session. `mark` is null if no mark is free.
-    Channel(std::unique_ptr<Session> session, SocketMark* mark, TimePoint now, Duration connecting)
-        : session_{std::move(session)}, mark_{mark}, connecting_{connecting}, made_at_{now}, used_at_{now} {
-        if (mark_ != nullptr) mark_->set(session_->fd());
-    }
+    /// `connecting` is the time it took to establish the session.
+    Channel(std::unique_ptr<Session> session, TimePoint now, Duration connecting)
+        : session_{std::move(session)}, connecting_{connecting}, made_at_{now}, used_at_{now} {}
     Channel(const Channel&) = delete;
     Channel& operator=(const Channel&) = delete;
     /// Sends the remaining commands as far as the socket has room. Closes the session so that the bytes
@@ -53,7 +50,6 @@ class Channel {
                 load();
                 note_sent(send());
             }
-            mark_.reset();
             session_->finish();
         } catch (const std::bad_alloc&) {  // no memory for an error text: just close the socket
         }
@@ -362,7 +358,6 @@ class Channel {
     }
 
     std::unique_ptr<Session> session_;
-    HeldMark mark_;  // declared after session_, so that it is cleared before the socket is closed
     Duration connecting_;
     TimePoint made_at_;
     TimePoint used_at_;  // when a command was last added

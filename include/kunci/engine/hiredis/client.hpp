@@ -59,9 +59,6 @@ class Client final : public FailoverListener {
         if (helper_.joinable()) helper_.join();
     }
 
-    /// Called in a forked child instead of the destructor.
-    void leave_to_parent() noexcept { dispatcher_.sessions.leave_to_parent(); }
-
     /// Executes the command as the Connection requirements specify. `recall` may be null. Thread-safe.
     /// `is_asking`: see `Slot`.
     [[nodiscard]] Outcome execute(const Command& command, const Limit& limit, const Recall* recall,

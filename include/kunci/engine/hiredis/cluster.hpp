@@ -48,12 +48,6 @@ class Cluster {
     /// The map's thread uses the clients, and their threads use the map.
     ~Cluster() { map_.stop(); }
 
-    /// Called in a forked child instead of the destructor.
-    void leave_to_parent() noexcept {
-        map_.leave_to_parent();
-        for_each_client([](Client& each) { each.leave_to_parent(); });
-    }
-
     /// Like `Client::execute()`.
     [[nodiscard, gnu::noinline]] Outcome execute(const Command& command, const Limit& limit,
                                                  const Recall* recall) {

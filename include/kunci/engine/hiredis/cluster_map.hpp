@@ -62,9 +62,6 @@ class ClusterMap {
     ClusterMap& operator=(const ClusterMap&) = delete;
     ~ClusterMap() { stop(); }
 
-    /// Called in a forked child instead of the destructor.
-    void leave_to_parent() noexcept { link_.leave_to_parent(); }
-
     /// Ends the thread for good.
     void stop() noexcept {
         const detail::os::CancellationDeferred deferred;

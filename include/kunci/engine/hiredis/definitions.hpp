@@ -141,8 +141,8 @@ KUNCI_INLINE bool HiredisConnection::Poller::take_failover() noexcept {
     return state_->take_failover();
 }
 
-KUNCI_INLINE void HiredisConnection::Poller::leave_to_parent() noexcept {
-    state_->leave_to_parent();
+KUNCI_INLINE void HiredisConnection::Poller::leave_loop() noexcept {
+    state_->leave_loop();
 }
 
 }  // namespace kunci

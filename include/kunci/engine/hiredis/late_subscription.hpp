@@ -65,7 +65,7 @@ class LateSubscription final : MasterFinder {
 
     void run() noexcept {
         try {
-            NodeSubscription node{server_.cluster->placeholder(), this, server_.subscribed};
+            NodeSubscription node{server_.cluster->placeholder(), this};
             const std::stop_callback on_stop{whole_.get_token(), Closer<NodeSubscription>{&node}};
             if (subscribe(node)) node.discard_until((Deadline::max)());
         } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): the stop reports it

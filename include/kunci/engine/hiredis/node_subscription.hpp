@@ -8,7 +8,6 @@
 #include <kunci/engine/hiredis/route.hpp>
 #include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/socket.hpp>
-#include <kunci/engine/hiredis/socket_mark.hpp>
 #include <kunci/engine/hiredis/target.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
 #include <kunci/errc.hpp>
@@ -17,8 +16,6 @@
 #include <poll.h>
 #include <sys/socket.h>
 
-#include <algorithm>
-#include <array>
 #include <cstddef>
 #include <memory>
 #include <mutex>
@@ -30,30 +27,8 @@
 
 namespace kunci::hiredis_detail {
 
-/// The sockets of a connection's subscriptions, so that a forked child can close its copies. The server would
-/// otherwise take a dead parent for a listener. Thread-safe.
-class SubscribedSockets {
-  public:
-    /// In a cluster with more masters than this, a subscription fails.
-    static constexpr std::size_t most_masters = 32;
-
-    /// Returns null if no mark is free.
-    [[nodiscard]] HeldMark mark(int fd) {
-        const std::lock_guard lock{mutex_};
-        const auto free = std::ranges::find_if(marks_, &SocketMark::is_free);
-        if (free == marks_.end()) return nullptr;
-        free->set(fd);
-        return HeldMark{&*free};
-    }
-
-    void leave_to_parent() noexcept {
-        for (SocketMark& each : marks_) each.close_inherited();
-    }
-
-  private:
-    std::mutex mutex_;
-    std::array<SocketMark, 2 * most_masters> marks_;  // a lock client needs one for each master
-};
+/// In a cluster with more masters than this, a subscription fails.
+inline constexpr std::size_t most_subscribed_masters = 32;
 
 /// A stop callback that closes a subscription.
 template <typename Closable>
@@ -65,9 +40,8 @@ struct Closer {
 /// One session that only receives messages. Only `close()` is thread-safe.
 class NodeSubscription {
   public:
-    /// All arguments must outlive this.
-    NodeSubscription(const Target& target, MasterFinder* finder, SubscribedSockets& sockets)
-        : route_{target, finder}, sockets_{sockets} {}
+    /// Both arguments must outlive this.
+    NodeSubscription(const Target& target, MasterFinder* finder) : route_{target, finder} {}
 
     /// It may be called again after a failure.
     [[nodiscard]] bool subscribe(std::string_view channel, Deadline deadline) {
@@ -81,7 +55,6 @@ class NodeSubscription {
         on_failover_.emplace(route_.replaced(), Closer<NodeSubscription>{this});
         if (!session->send(Command{"SUBSCRIBE"}.add(channel).wire(), limit).empty()) return false;
         if (session->receive(replies_, limit) || !is_push(replies_[taken_++], "subscribe")) return false;
-        mark_ = sockets_.mark(session->fd());
         const std::lock_guard lock{mutex_};
         session_ = std::move(session);
         return !limit.is_stopped();
@@ -133,11 +106,9 @@ class NodeSubscription {
     }
 
     Route route_;
-    SubscribedSockets& sockets_;
     std::stop_source stop_;
     std::mutex mutex_;                  // guards the setting of session_
     std::unique_ptr<Session> session_;  // null until the server has confirmed the subscription
-    HeldMark mark_;  // declared after session_, so that it is cleared before the socket is closed
     std::vector<Reply> replies_;
     std::size_t taken_ = 0;         // how many of replies_
     std::optional<Ending> ending_;  // it counts when replies_ are taken

@@ -4,6 +4,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/at_fork.hpp>
 #include <kunci/engine/cluster/slot_table.hpp>
 #include <kunci/engine/hiredis/failover_listeners.hpp>
 #include <kunci/engine/hiredis/multiplexer.hpp>
@@ -96,11 +97,7 @@ class Poller {
     }
 
     [[nodiscard]] bool take_failover() noexcept { return failover_.take(); }
-
-    void leave_to_parent() noexcept {
-        server_.leave_to_parent();
-        waker_.leave_to_parent();
-    }
+    void leave_loop() noexcept { server_.credentials->freeze(); }
 
   private:
     /// Wakes the event loop at a failover, and remembers it until `take()`.
@@ -130,7 +127,7 @@ class Poller {
         return 2 * (number * cluster::most_places + client);
     }
     [[nodiscard]] std::uint64_t id_of_subscription(std::uint64_t part) const {
-        return 2 * (subscriptions_ * SubscribedSockets::most_masters + part) + 1;
+        return 2 * (subscriptions_ * most_subscribed_masters + part) + 1;
     }
 
     /// Reads the replies that have arrived. Returns whether the subscription has input.
@@ -178,6 +175,7 @@ class Poller {
 
     Server& server_;
     Waker waker_;
+    const detail::AtFork at_fork_{[this] { waker_.leave_to_parent(); }};
     FailoverFlag failover_{server_.listeners, waker_};
     Multiplexers multiplexers_{waker_};
     Multiplexer::Calls ended_;  // settled calls that next() has not returned yet

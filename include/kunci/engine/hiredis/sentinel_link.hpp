@@ -8,7 +8,6 @@
 #include <kunci/engine/hiredis/dialer.hpp>
 #include <kunci/engine/hiredis/role_probe.hpp>
 #include <kunci/engine/hiredis/session.hpp>
-#include <kunci/engine/hiredis/socket_mark.hpp>
 #include <kunci/engine/hiredis/target.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
 #include <kunci/engine/hiredis/waker.hpp>
@@ -47,14 +46,12 @@ class SentinelLink {
         ~Owner() = default;
     };
 
-    /// Starts the thread, and throws `std::system_error` if that fails. `target` is that of the Sentinel URL. It,
-    /// `owner` and `mark` must outlive this.
-    SentinelLink(const Target& target, detail::Contact sentinel, Owner& owner, SocketMark& mark)
-        : target_{target},
-          contact_{std::move(sentinel)},
-          owner_{owner},
-          mark_{mark},
-          thread_{detail::start_thread([this] { run(); })} {}
+    /// Starts the thread, and throws `std::system_error` if that fails. `target` is that of the Sentinel URL. It
+    /// and `owner` must outlive this.
+    SentinelLink(const Target& target, detail::Contact sentinel, Owner& owner)
+        : target_{target}, contact_{std::move(sentinel)}, owner_{owner}, thread_{detail::start_thread([this] {
+              run();
+          })} {}
     SentinelLink(const SentinelLink&) = delete;
     SentinelLink& operator=(const SentinelLink&) = delete;
     ~SentinelLink() {
@@ -111,8 +108,6 @@ class SentinelLink {
             return;
         }
         session->limit_replies(largest_reply);
-        mark_.set(session->fd());
-        const HeldMark marked{&mark_};
         sentinel::SentinelQuery query{target_.url.master_name};
         RoleProbe probe{target_};
         do {
@@ -185,7 +180,6 @@ class SentinelLink {
     const Target& target_;
     const detail::Contact contact_;
     Owner& owner_;
-    SocketMark& mark_;
     Dialer dialer_{target_.of_sentinels()};  // owned by the thread, as are the next two
     TimePoint asked_at_;
     Duration rest_{};

@@ -8,7 +8,6 @@
 #include <kunci/engine/hiredis/host_names.hpp>
 #include <kunci/engine/hiredis/master_finder.hpp>
 #include <kunci/engine/hiredis/sentinel_link.hpp>
-#include <kunci/engine/hiredis/socket_mark.hpp>
 #include <kunci/engine/hiredis/target.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
 #include <kunci/engine/sentinel/answer.hpp>
@@ -50,11 +49,6 @@ class Sentinels final : public MasterFinder, SentinelLink::Owner {
         }
         names_.stop();
         for (auto& each : links_) each.reset();
-    }
-
-    /// Called in a forked child instead of the destructor.
-    void leave_to_parent() noexcept {
-        for (SocketMark& each : marks_) each.close_inherited();
     }
 
     [[nodiscard]] std::optional<Fault> await_master(Master& master, const Limit& limit) override {
@@ -202,7 +196,7 @@ class Sentinels final : public MasterFinder, SentinelLink::Owner {
                 static_cast<std::size_t>(std::find(links_.begin(), links_.end(), nullptr) - links_.begin());
             if (free == most_links || std::ranges::any_of(links_, serves)) continue;
             SentinelLink::Owner& owner = *this;
-            links_[free] = std::make_unique<SentinelLink>(target_, member.contact, owner, marks_[free]);
+            links_[free] = std::make_unique<SentinelLink>(target_, member.contact, owner);
         }
     }
 
@@ -215,8 +209,6 @@ class Sentinels final : public MasterFinder, SentinelLink::Owner {
 
     const Target& target_;
     FailoverListeners& listeners_;
-    std::array<SocketMark, most_links>
-        marks_;  // apart from the links: a forked child has no mutex to find these
     // Guards what follows. Taken after the client's mutex. Stop callbacks run with it, so they must not take that.
     mutable std::mutex mutex_;
     std::condition_variable answered_;

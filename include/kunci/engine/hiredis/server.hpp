@@ -8,11 +8,11 @@
 #include <kunci/engine/hiredis/cluster.hpp>
 #include <kunci/engine/hiredis/failover_listeners.hpp>
 #include <kunci/engine/hiredis/master_finder.hpp>
-#include <kunci/engine/hiredis/node_subscription.hpp>
 #include <kunci/engine/hiredis/sentinels.hpp>
 #include <kunci/engine/hiredis/target.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
 
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <mutex>
@@ -22,26 +22,37 @@
 
 namespace kunci::hiredis_detail {
 
-/// Returns `target` with a credentials function whose copies share one call at a time. The client and a
-/// subscription may connect at the same moment.
-[[nodiscard]] inline Target with_serial_credentials(Target target) {
-    struct Shared {
-        std::function<RedisCredentials()> function;
-        std::mutex mutex;
-    };
-    if (!target.options.credentials) return target;
-    const auto shared = std::make_shared<Shared>();
-    shared->function = std::move(target.options.credentials);
-    target.options.credentials = [shared] {
-        const std::lock_guard lock{shared->mutex};
-        return shared->function();
-    };
-    return target;
-}
+/// Calls `HiredisOptions::credentials` one call at a time. The client and a subscription may connect at the same
+/// moment. Thread-safe.
+class SerialCredentials {
+  public:
+    /// Returns `target` with a function that calls its old one through `self`.
+    [[nodiscard]] static Target put_into(Target target, const std::shared_ptr<SerialCredentials>& self) {
+        if (!target.options.credentials) return target;
+        self->function_ = std::exchange(target.options.credentials, [self] { return self->get(); });
+        return target;
+    }
+
+    /// Repeats the last result from now on. What the function refers to may be gone.
+    void freeze() noexcept { is_frozen_ = true; }
+
+  private:
+    [[nodiscard]] RedisCredentials get() {
+        const std::lock_guard lock{mutex_};
+        if (!is_frozen_) last_ = function_();
+        return last_;
+    }
+
+    std::function<RedisCredentials()> function_;
+    std::atomic<bool> is_frozen_{false};
+    std::mutex mutex_;
+    RedisCredentials last_;  // guarded by mutex_
+};
 
 /// What a `HiredisConnection` has in one process. Thread-safe.
 struct Server {
-    explicit Server(const Target& given) : target{with_serial_credentials(given.for_this_process())} {
+    explicit Server(const Target& given)
+        : target{SerialCredentials::put_into(given.for_this_process(), credentials)} {
         if (target.url.is_cluster()) {
             cluster = std::make_unique<Cluster>(target, listeners);
             return;
@@ -50,12 +61,8 @@ struct Server {
         client_listens.emplace(listeners, client.emplace(target, finder()));
     }
 
-    /// Called in a forked child instead of the destructor.
-    void leave_to_parent() noexcept {
-        if (sentinels) sentinels->leave_to_parent();
-        cluster ? cluster->leave_to_parent() : client->leave_to_parent();
-        subscribed.leave_to_parent();
-    }
+    /// Called in a forked child instead of the destructor. Each `Socket` has closed itself there.
+    void leave_to_parent() noexcept {}
 
     [[nodiscard]] Outcome execute(const Command& command, const Limit& limit, const Recall* recall) {
         return cluster ? cluster->execute(command, limit, recall) : client->execute(command, limit, recall);
@@ -69,13 +76,13 @@ struct Server {
         return sentinels ? sentinels->address() : target.url.address();
     }
 
+    const std::shared_ptr<SerialCredentials> credentials = std::make_shared<SerialCredentials>();
     const Target target;
     FailoverListeners listeners;
     std::unique_ptr<Sentinels> sentinels;  ///< Null without a Sentinel URL.
     std::unique_ptr<Cluster> cluster;      ///< Null without a cluster URL.
     std::optional<Client> client;          ///< Empty with a cluster URL.
     std::optional<FailoverListeners::Entry> client_listens;
-    SubscribedSockets subscribed;
 };
 
 }  // namespace kunci::hiredis_detail

@@ -13,7 +13,6 @@
 #include <kunci/engine/hiredis/route.hpp>
 #include <kunci/engine/hiredis/session.hpp>
 #include <kunci/engine/hiredis/slot.hpp>
-#include <kunci/engine/hiredis/socket_mark.hpp>
 #include <kunci/engine/hiredis/target.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
 #include <kunci/time.hpp>
@@ -37,11 +36,6 @@ class Sessions {
   public:
     /// See `Route`.
     Sessions(const Target& target, MasterFinder* finder) : route_{target, finder} {}
-
-    /// Called in a forked child instead of the destructor. Does not need the mutex.
-    void leave_to_parent() noexcept {
-        for (SocketMark& mark : marks_) mark.close_inherited();
-    }
 
     /// The connector, for the server's address and the meaning of its refusals. Does not need the mutex.
     [[nodiscard]] const Connector& server() const noexcept { return route_.connector(); }
@@ -225,9 +219,7 @@ class Sessions {
     }
 
     void open(std::unique_ptr<Session> session, TimePoint now, Duration connecting) {
-        auto* mark = std::ranges::find_if(marks_, &SocketMark::is_free);
-        channels_.push_back(std::make_unique<Channel>(
-            std::move(session), mark != marks_.end() ? mark : nullptr, now, connecting));
+        channels_.push_back(std::make_unique<Channel>(std::move(session), now, connecting));
         current_ = channels_.back().get();
         current_->number = ++opened_;
         current_->replaced = route_.replaced();
@@ -235,7 +227,6 @@ class Sessions {
     }
 
     Route route_;  // owned by the connecting thread, except for its thread-safe members
-    std::array<SocketMark, 2 * most> marks_;  // more than `most`: dead sessions are closed a little later
     Outage outage_;
     ConnectTime connect_time_;
     bool connecting_ = false;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/at_fork.hpp>
 #include <kunci/detail/os/descriptor.hpp>
 #include <kunci/detail/os/socket.hpp>
 #include <kunci/detail/rare_text.hpp>
@@ -19,6 +20,8 @@
 #include <chrono>
 #include <cstddef>
 #include <cstring>
+#include <memory>
+#include <new>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -67,31 +70,40 @@ inline constexpr std::chrono::milliseconds brief_wait{10};
 
 /// A connected stream socket without TLS. Owns its descriptor, which is close-on-exec. Never raises SIGPIPE.
 /// One thread may send while another receives. Neither is a cancellation point.
+///
+/// A forked child closes its copy before fork() returns, and sends nothing. The server would otherwise take a dead
+/// parent for a listener.
 class Socket {
   public:
     Socket() = default;
-    explicit Socket(int fd) noexcept : fd_{fd} {}
-    Socket(Socket&& other) noexcept : fd_{std::exchange(other.fd_, -1)} {}
+    /// Takes over `descriptor`, also if this throws.
+    explicit Socket(int descriptor) {
+        try {
+            if (descriptor >= 0) open_ = std::make_unique<Open>(descriptor);
+        } catch (const std::bad_alloc&) {
+            detail::os::close_descriptor(descriptor);
+            throw;
+        }
+    }
+    Socket(Socket&&) noexcept = default;
     Socket& operator=(Socket&& other) noexcept {
-        std::swap(fd_, other.fd_);
+        std::swap(open_, other.open_);
         return *this;
     }
-    ~Socket() {
-        if (fd_ >= 0) detail::os::close_descriptor(fd_);
-    }
+    ~Socket() { close(); }
 
-    [[nodiscard]] int fd() const noexcept { return fd_; }
+    [[nodiscard]] int fd() const noexcept { return open_ ? open_->fd : -1; }
 
     /// Whether input is buffered outside the kernel, where poll() cannot see it.
     [[nodiscard]] static constexpr bool has_more() noexcept { return false; }
 
     /// Enables `Wait::briefly`. Without this call, or if the system cannot do it, `receive()` never waits.
-    void allow_brief_waits() const { detail::os::let_receive_wait(fd_, brief_wait); }
+    void allow_brief_waits() const { detail::os::let_receive_wait(fd(), brief_wait); }
 
     /// Sends as many bytes as possible without waiting. REQUIRES: `bytes` is not empty.
     [[nodiscard]] IoResult send(std::string_view bytes) {
         while (true) {
-            const long sent = detail::os::send_bytes(fd_, bytes.data(), bytes.size());
+            const long sent = detail::os::send_bytes(fd(), bytes.data(), bytes.size());
             if (sent > 0) return IoResult::done(static_cast<std::size_t>(sent));
             // A signal interrupts the call only before the first byte, so nothing is sent twice.
             if (sent < 0 && errno == EINTR) continue;
@@ -104,7 +116,7 @@ class Socket {
     [[nodiscard]] IoResult receive(char* buffer, std::size_t size, Wait wait = Wait::no) {
         const int flags = wait == Wait::no ? MSG_DONTWAIT : 0;
         while (true) {
-            const long got = detail::os::receive_bytes(fd_, buffer, size, flags);
+            const long got = detail::os::receive_bytes(fd(), buffer, size, flags);
             if (got > 0) return IoResult::done(static_cast<std::size_t>(got));
             if (got == 0) return IoResult::closed();
             if (errno == EINTR && wait == Wait::no) continue;
@@ -113,9 +125,11 @@ class Socket {
         }
     }
 
-    [[nodiscard]] bool wait_to_send(const Limit& limit) const { return wait_ready(fd_, POLLOUT, limit) != 0; }
+    [[nodiscard]] bool wait_to_send(const Limit& limit) const {
+        return wait_ready(fd(), POLLOUT, limit) != 0;
+    }
     [[nodiscard]] bool wait_to_receive(const Limit& limit) const {
-        return wait_ready(fd_, POLLIN, limit) != 0;
+        return wait_ready(fd(), POLLIN, limit) != 0;
     }
 
     /// Closes the stream so that the kernel still delivers the bytes already sent. Drains the input first:
@@ -126,12 +140,28 @@ class Socket {
         for (int i = 0; i < most_reads; ++i) {
             if (receive(buffer.data(), buffer.size()).status != IoResult::Status::done) break;
         }
-        ::shutdown(fd_, SHUT_WR);
-        detail::os::close_descriptor(std::exchange(fd_, -1));
+        ::shutdown(fd(), SHUT_WR);
+        close();
     }
 
   private:
-    int fd_ = -1;
+    struct Open {
+        explicit Open(int descriptor) : fd{descriptor} {}
+
+        int fd;
+        const detail::AtFork at_fork{[this] {
+            if (fd >= 0) detail::os::close_descriptor(std::exchange(fd, -1));
+        }};
+    };
+
+    /// The number is forgotten first. A child must not close it after it has gone to another file.
+    void close() noexcept {
+        const int closed = fd();
+        open_ = nullptr;
+        if (closed >= 0) detail::os::close_descriptor(closed);
+    }
+
+    std::unique_ptr<Open> open_;
 };
 
 /// The result of connecting: a socket, or an error.

@@ -71,9 +71,8 @@ class Subscription {
 
   private:
     struct Part {
-        Part(const Target& target, MasterFinder* finder, SubscribedSockets& sockets,
-             const std::stop_token& stop)
-            : node{target, finder, sockets}, on_close{stop, Closer<NodeSubscription>{&node}} {}
+        Part(const Target& target, MasterFinder* finder, const std::stop_token& stop)
+            : node{target, finder}, on_close{stop, Closer<NodeSubscription>{&node}} {}
 
         NodeSubscription node;
         std::stop_callback<Closer<NodeSubscription>> on_close;
@@ -81,7 +80,7 @@ class Subscription {
 
     bool add(const Target& target, MasterFinder* finder, std::string_view channel, Deadline deadline) {
         std::list<Part> one;
-        one.emplace_back(target, finder, server_.subscribed, stop_.get_token());
+        one.emplace_back(target, finder, stop_.get_token());
         if (!one.front().node.subscribe(channel, deadline)) return false;
         sockets_.push_back({one.front().node.fd(), POLLIN, 0});
         parts_.splice(parts_.end(), one);
@@ -95,7 +94,7 @@ class Subscription {
         const Duration timeout = saturating_until(SteadyClock::now(), deadline);
         const ClusterMap::Masters masters = cluster.await_masters(limit);
         std::size_t left = masters.places.size();
-        if (left > SubscribedSockets::most_masters) return;
+        if (left > most_subscribed_masters) return;
         on_change_.emplace(masters.changed, Closer<Subscription>{this});
         std::vector<Cluster::Place> failed;
         for (const Cluster::Place each : masters.places) {

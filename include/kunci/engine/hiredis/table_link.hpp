@@ -8,7 +8,6 @@
 #include <kunci/engine/hiredis/dialer.hpp>
 #include <kunci/engine/hiredis/reply_parser.hpp>
 #include <kunci/engine/hiredis/session.hpp>
-#include <kunci/engine/hiredis/socket_mark.hpp>
 #include <kunci/engine/hiredis/target.hpp>
 #include <kunci/engine/hiredis/wait.hpp>
 
@@ -61,17 +60,12 @@ class TableLink {
   public:
     explicit TableLink(const Target& cluster) : target_{cluster.for_asking()} {}
 
-    /// Called in a forked child instead of the destructor.
-    void leave_to_parent() noexcept {
-        for (Open& each : open_) each.mark.close_inherited();
-    }
-
     [[nodiscard]] cluster::Answer ask(const detail::Contact& node, const SeemsForeign& seems_foreign,
                                       const Limit& limit) {
         if (open_[last_].node != node) last_ = 1 - last_;
         Open& open = open_[last_];
         // A session that has input was closed by the server.
-        if (open.session && (open.node != node || is_ready(open.session->fd(), POLLIN))) open.close();
+        if (open.session && (open.node != node || is_ready(open.session->fd(), POLLIN))) open.session.reset();
         Dialer& dialer = dialer_for(node);
         if (!open.session) {
             open.node = node;
@@ -79,28 +73,21 @@ class TableLink {
                 last_ = 1 - last_;  // the next node takes this place, and not that of a working session
                 return *trouble;
             }
-            open.mark.set(open.session->fd());
         }
         cluster::Answer answer =
             ask_for_table(*open.session, dialer.connector(), node.name(), seems_foreign, limit);
-        if (std::holds_alternative<cluster::Trouble>(answer)) open.close();
+        if (std::holds_alternative<cluster::Trouble>(answer)) open.session.reset();
         return answer;
     }
 
     void close() noexcept {
-        for (Open& each : open_) each.close();
+        for (Open& each : open_) each.session.reset();
     }
 
   private:
     struct Open {
-        void close() noexcept {
-            mark.clear();
-            session.reset();
-        }
-
         detail::Contact node;
         std::unique_ptr<Session> session;
-        SocketMark mark;
     };
 
     /// A node keeps its dialer, and so a look-up that was too slow for the last question.
