@@ -94,9 +94,9 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/async/loss_timer.hpp
     include/kunci/engine/async/node_transport.hpp
     include/kunci/engine/async/operation.hpp
-    include/kunci/engine/async/poll_queue.hpp
     include/kunci/engine/async/pump.hpp
     include/kunci/engine/async/refresher.hpp
+    include/kunci/engine/async/room_queue.hpp
     include/kunci/engine/async/subscriber.hpp
     include/kunci/engine/async/tasks.hpp
     include/kunci/engine/async/tenure_keeper.hpp

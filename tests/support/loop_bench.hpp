@@ -54,6 +54,7 @@ class ManualNodes final : public kunci::detail::AsyncNodes {
     std::list<InFlight> in_flight;
     std::vector<std::size_t> hanging;
     bool is_connecting = false;  ///< The commands in flight are unsent.
+    bool is_refusing = false;    ///< No server takes a connection.
     std::size_t sent = 0;
 
   private:
@@ -62,6 +63,7 @@ class ManualNodes final : public kunci::detail::AsyncNodes {
     void reconnect(std::size_t /*node*/) override {}
 
     void send(std::size_t node, const Command& command, Deadline deadline, std::uint64_t tag) override {
+        if (is_refusing) return ended_.push_back({tag, Fault::not_sent(Errc::connection_refused, "refused")});
         in_flight.push_back({node, command, deadline, tag});
         ++sent;
     }

@@ -73,8 +73,18 @@ TEST_F(Admission, takes_neither_a_broken_link_nor_a_timeout_among_replies_for_si
     Machine machine{1, 1s};
     end(machine, Fault{}, 1ms);
     EXPECT_EQ(limit_of(machine), Machine::least);
+    end(machine, Reply::nil(), 1s);
+    end(machine, Fault{}, 1s);
+    EXPECT_EQ(limit_of(machine), Machine::least);
+}
+
+TEST_F(Admission, holds_little_back_for_a_while_if_a_later_command_has_overtaken_one_that_times_out) {
+    Machine machine{1, 1s};
     end(machine, Reply::nil(), 1ms);
     end(machine, Fault{}, 1s);
+    EXPECT_EQ(limit_of(machine), unlimited);
+    now += 1s;
+    end(machine, Reply::nil(), 1ms);
     EXPECT_EQ(limit_of(machine), Machine::least);
 }
 

@@ -381,6 +381,18 @@ TEST(LockLoop, lets_each_waiter_of_a_crowd_poll_before_any_polls_again) {
     for (std::size_t i = 1900; i < 2000; ++i) ASSERT_TRUE(calls[i]->tenure) << i;
 }
 
+TEST(LockLoop, bounds_the_acquires_in_flight_that_have_followed_a_release) {
+    LoopBench bench;
+    bench.engine->abandon(bench.lock("k"));
+    LoopBench::CallPointer last;
+    for (int i = 0; i < 3000; ++i) last = bench.start_lock("k");
+    for (; !last->is_complete; bench.nodes.answer()) {
+        bench.turn();
+        ASSERT_LE(bench.nodes.in_flight.size(), protocol::Admission::most);
+    }
+    EXPECT_EQ(last->error, Errc::lock_held);
+}
+
 TEST(LockLoop, does_not_let_an_acquire_overtake_a_release_that_waits_for_room) {
     LoopBench bench;
     std::vector<std::shared_ptr<kunci::detail::AsyncTenure>> tenures(2 * protocol::Admission::most);

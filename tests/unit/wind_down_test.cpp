@@ -1,6 +1,7 @@
 // How the engine of the asynchronous locks ends: by a shutdown, with its event loop, or with its client.
 #include <kunci/engine/protocol/last_wait.hpp>
 #include <kunci/engine/protocol/release_queue.hpp>
+#include <kunci/engine/protocol/send_window.hpp>
 
 #include "support/loop_bench.hpp"
 
@@ -48,15 +49,41 @@ Duration time_to_end(LoopBench& bench, Duration round_trip) {
 
 TEST(WindDown, waits_longer_than_a_timeout_while_a_distant_server_replies) {
     LoopBench bench;
-    end_with_locks(bench, 4000);
-    EXPECT_GT(time_to_end(bench, 200ms), timeout);
-    for (int i = 0; i < 4000; ++i) ASSERT_FALSE(bench.has_key(std::to_string(i))) << i;
+    const std::size_t count = protocol::SendWindow::in_a_hurry + 1;
+    end_with_locks(bench, count);
+    EXPECT_GT(time_to_end(bench, 400ms), timeout);  // the first releases meet NOSCRIPT
+    for (std::size_t i = 0; i < count; ++i) ASSERT_FALSE(bench.has_key(std::to_string(i))) << i;
 }
 
 TEST(WindDown, has_a_limit_even_if_the_server_keeps_replying) {
+    const TimePoint began{1h};
+    protocol::LastWait wait{timeout};
+    for (TimePoint now = began; now < began + 1min; now += 500ms) wait.go_on(now, now);
+    EXPECT_EQ(wait.ends_at(), began + protocol::LastWait::longest);
+}
+
+TEST(WindDown, repeats_the_releases_while_the_server_refuses_connections_for_less_than_a_timeout) {
     LoopBench bench;
-    end_with_locks(bench, 2000);
-    EXPECT_LE(time_to_end(bench, 500ms), protocol::LastWait::longest + 1s);
+    end_with_locks(bench, 100);
+    bench.nodes.is_refusing = true;
+    bench.pass(900ms);
+    EXPECT_TRUE(bench.engine->awaits_releases());
+    bench.nodes.is_refusing = false;
+    bench.pass(100ms);
+    EXPECT_TRUE(bench.engine->is_idle());
+    for (int i = 0; i < 100; ++i) ASSERT_FALSE(bench.has_key(std::to_string(i))) << i;
+}
+
+TEST(WindDown, a_shutdown_takes_over_a_release_that_fails_while_its_guard_lives) {
+    LoopBench bench;
+    const auto tenure = bench.lock("k");
+    bench.nodes.is_refusing = true;
+    const auto shutdown = start_shutdown(bench);
+    const auto release = bench.start_release(tenure);
+    bench.pass(timeout);
+    EXPECT_TRUE(release->error && !shutdown->is_complete);
+    bench.pass(last_round);
+    EXPECT_TRUE(shutdown->is_complete && !shutdown->was_ours);
 }
 
 TEST(WindDown, waits_one_timeout_for_a_hung_majority_and_still_sends_every_release) {

@@ -42,6 +42,9 @@ class AsyncNodes {
     /// when that has happened.
     [[nodiscard]] virtual bool take_failover() { return false; }
 
+    /// Whether this is a forked child of a process that has used the nodes. Thread-safe.
+    [[nodiscard]] virtual bool is_inherited() const noexcept { return false; }
+
     /// Starts a command, which gets exactly one outcome. The event loop calls `AsyncEngine::run` when that
     /// has arrived.
     virtual void send(std::size_t node, const Command& command, Deadline deadline, std::uint64_t tag) = 0;
@@ -155,6 +158,7 @@ class AsyncEngine {
 
     /// See `BasicAsyncLockOperations::shutdown`.
     virtual void shut_down(const Call& call) = 0;
+    /// Thread-safe.
     [[nodiscard]] virtual bool is_shut_down() const noexcept = 0;
 
     /// Takes back the tenure or token of an acquire that no handler has got, and frees its lock.
@@ -181,7 +185,7 @@ class AsyncEngine {
     /// observer hears nothing more. Releases and losses still need `run`.
     virtual void end_loop() noexcept = 0;
     /// Call when the client and its guards are gone. The observer hears nothing more, and the owed releases
-    /// get one last try.
+    /// go on only for a bounded time.
     virtual void close() noexcept = 0;
     /// Whether the end of the loop or of the client should still wait. That turns false in a bounded time.
     [[nodiscard]] virtual bool awaits_releases() const noexcept = 0;

@@ -48,8 +48,8 @@ template <typename C>
 /// called on the executor, and must outlive the client, its guards and its operations.
 ///
 /// The client keeps the event loop running while an operation runs, while a guard holds its lock, and until a
-/// server has answered each release. It gives a release up after one TTL, or after one last attempt if the client
-/// and its guards are gone. Further cleaning up after a fault goes on only while an `io_context` runs anyway.
+/// server has answered each release. It gives a release up after one TTL, or after one `operation_timeout` if the
+/// client and its guards are gone. Further cleaning up after a fault goes on only while an `io_context` runs anyway.
 /// The destructor of the loop waits for the releases that are left, for a bounded time.
 template <typename Net>
 class BasicAsyncDistributedLock : public BasicAsyncLockOperations<Net> {

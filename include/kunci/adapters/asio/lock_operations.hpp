@@ -35,11 +35,11 @@ namespace kunci {
 /// code of a cancelled operation in the other forms. A cancelled acquire ends at once, and leaves no lock
 /// behind. That holds until its handler runs. A cancelled release ends at once, and the lock is still released.
 ///
-/// Once the event loop is being destroyed, only a release still has an effect. A handler with an executor of its own
-/// then gets `Errc::cancelled`. Any other is destroyed.
+/// Once the event loop is being destroyed, only a release still has an effect. A handler that is passed then gets
+/// `Errc::cancelled` if it has an executor of its own. Any other is destroyed.
 ///
-/// Thread-safe: one object serves all threads and all keys. In a forked child, its operations fail with
-/// `Errc::misconfigured`.
+/// Thread-safe: one object serves all threads and all keys. In a child that is forked after its first
+/// operation, operations fail with `Errc::misconfigured`.
 template <typename Net>
 class BasicAsyncLockOperations {
     using Throwing = asio_detail::Throwing;
@@ -191,7 +191,7 @@ class BasicAsyncLockOperations {
     /// Drops this client, and takes over another one.
     BasicAsyncLockOperations& operator=(BasicAsyncLockOperations&&) noexcept = default;
     /// Operations and guards go on. If there are none, it waits for an observer that another thread is calling. If
-    /// the event loop is stopped or gone, it also waits for the releases, for a bounded time.
+    /// the event loop is gone, or is a stopped `io_context`, it also waits for the releases, for a bounded time.
     ~BasicAsyncLockOperations() = default;
 
   private:

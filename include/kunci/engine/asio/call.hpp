@@ -58,7 +58,8 @@ template <typename Net>
 
 /// An operation in progress. `Finish` makes the handler's arguments from the call and the operation's value.
 ///
-/// A grant stays here until its handler runs. It is given back if that never happens, or if a cancellation comes first.
+/// A grant stays here until its handler runs. It is given back if that never happens, or if a cancellation or a
+/// shutdown comes first.
 template <typename Net, typename Operation, typename Handler, typename Finish>
 class Call final : public detail::AsyncCall,
                    public std::enable_shared_from_this<Call<Net, Operation, Handler, Finish>> {
@@ -103,7 +104,7 @@ class Call final : public detail::AsyncCall,
     }
 
     [[nodiscard]] auto take_arguments() {
-        if (has_grant() && (is_cancelled_ || client_->is_inherited())) {
+        if (has_grant() && (is_cancelled_ || client_->is_inherited() || client_->engine().is_shut_down())) {
             give_back();
             error = make_error_code(Errc::cancelled);
         }

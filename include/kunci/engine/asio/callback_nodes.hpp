@@ -75,10 +75,10 @@ class CallbackNodes final : public NodesOf<C> {
     }
     /// Without the event loop, each command fails at once.
     void sleep(std::unique_lock<std::mutex>& /*lock*/, Deadline /*latest*/) override {}
-    /// The descriptors are the application's.
-    void leave_to_parent() noexcept override {}
+    void note_end_of_loop() noexcept override {}
 
   private:
+    void open() override {}
     [[nodiscard]] bool has_left_loop() const { return this->connections_.empty(); }
 
     std::list<Completion> awaited_;

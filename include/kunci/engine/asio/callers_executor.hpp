@@ -39,12 +39,18 @@ class CallersExecutor {
     std::shared_ptr<const Both> both_;  // a copy of an executor must not throw
 };
 
-/// Returns an I/O executor that runs functions inside `executor`.
+template <typename Net, typename Any>
+concept HasIoContext = std::is_convertible_v<decltype(std::declval<const Any&>().context().get_executor()),
+                                             typename Net::Executor>;
+
+/// Returns an I/O executor that runs functions inside `executor`. `for_io` serves if that has no context.
 template <typename Net, typename Any>
 [[nodiscard]] typename Net::Executor io_executor_of(const Any& executor,
                                                     const typename Net::Executor& for_io) {
     if constexpr (std::is_convertible_v<Any, typename Net::Executor>) {
         return executor;
+    } else if constexpr (HasIoContext<Net, Any>) {
+        return CallersExecutor<Net, Any>{executor, executor.context().get_executor()};
     } else {
         return CallersExecutor<Net, Any>{executor, for_io};
     }

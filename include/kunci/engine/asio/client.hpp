@@ -4,7 +4,6 @@
 #include <kunci/clock.hpp>
 #include <kunci/detail/async_engine.hpp>
 #include <kunci/detail/async_factory.hpp>
-#include <kunci/detail/at_fork.hpp>
 #include <kunci/engine/asio/context_service.hpp>
 #include <kunci/engine/asio/idle_timer.hpp>
 #include <kunci/engine/asio/nodes.hpp>
@@ -49,10 +48,7 @@ class Client final : public Host, public ContextListener, public std::enable_sha
         if (!executor) throw std::invalid_argument("kunci: a lock client needs an executor");
         auto engine =
             detail::make_async_engine(*nodes, is_quorum, SystemClock::instance(), std::move(options));
-        std::shared_ptr<Client> client{new Client{executor, std::move(nodes), std::move(engine)},
-                                       [](Client* gone) {
-                                           if (!gone->is_inherited()) delete gone;
-                                       }};
+        std::shared_ptr<Client> client{new Client{executor, std::move(nodes), std::move(engine)}, destroy};
         client->nodes_->host = client;
         Net::template use_service<ContextService<Net>>(executor).add(client);
         return Handle{client.get(), [client](Client*) mutable { std::exchange(client, nullptr)->close(); }};
@@ -60,7 +56,8 @@ class Client final : public Host, public ContextListener, public std::enable_sha
 
     Client(const Executor& executor, std::unique_ptr<Nodes> nodes,
            std::unique_ptr<detail::AsyncEngine> engine)
-        : executor_{executor},
+        : Host{*nodes},
+          executor_{executor},
           nodes_{std::move(nodes)},
           engine_{std::move(engine)},
           timer_{std::in_place, executor} {}
@@ -102,6 +99,7 @@ class Client final : public Host, public ContextListener, public std::enable_sha
     void begin(Start start) {
         if (is_inherited()) return;
         const Lock lock{mutex};
+        nodes_->use();
         start(*engine_);
         go_on();
     }
@@ -282,6 +280,16 @@ class Client final : public Host, public ContextListener, public std::enable_sha
         });
     }
 
+    /// A forked child leaks the client. It stays reachable from a static list, so leak checkers do not report it.
+    static void destroy(Client* client) noexcept {
+        static std::atomic<Client*> left{nullptr};
+        if (client->is_inherited()) {
+            client->next_left_ = left.exchange(client);
+        } else {
+            delete client;
+        }
+    }
+
     void leave_loop() noexcept {
         nodes_->leave_loop();
         idle_timer_.reset();
@@ -289,19 +297,16 @@ class Client final : public Host, public ContextListener, public std::enable_sha
         executor_ = {};
     }
 
-    /// In a forked child, the mutex may never become free. The client is then left as it is.
-    [[nodiscard]] Lock lock_if_possible() {
-        return is_inherited() ? Lock{mutex, std::try_to_lock} : Lock{mutex};
-    }
-
     /// Destroys the handlers of all operations, as Asio does with its own. They may own guards and this client.
     void on_shutdown() noexcept override {
         if (Stage running = Stage::running; !stage_.compare_exchange_strong(running, Stage::ending)) return;
         while (visits_ != 0 && !is_inherited()) std::this_thread::yield();
         detail::Deliveries dropped;  // destroyed without the mutex
-        const Lock lock = lock_if_possible();
+        // In a forked child, the mutex may never become free. The client is then left as it is.
+        const Lock lock = is_inherited() ? Lock{mutex, std::try_to_lock} : Lock{mutex};
         if (!lock) return;
         self_ = this->shared_from_this();
+        nodes_->note_end_of_loop();
         engine_->end_loop();
         dropped = engine_->take_deliveries();
         leave_loop();
@@ -323,15 +328,16 @@ class Client final : public Host, public ContextListener, public std::enable_sha
     }
 
     /// Ends the operations of the parent, so that they keep no work running in the child.
+    ///
+    /// It does without the mutex, which a thread of the parent may have held to ask a guard. Asio requires that no
+    /// thread has used the context meanwhile.
     void on_fork() override {
-        Lock lock = lock_if_possible();
-        if (!is_inherited() || !lock || !has_loop()) return;
+        if (!is_inherited() || !has_loop()) return;
         engine_->leave_to_parent();
         nodes_->leave_loop();
         idle_timer_.reset();
         timer_->cancel();
         const detail::Deliveries deliveries = engine_->take_deliveries();
-        lock.unlock();
         while (std::optional<std::stop_source> lost = engine_->take_loss()) lost->request_stop();
         for (const auto& each : deliveries.calls) each->complete(false);
     }
@@ -359,7 +365,7 @@ class Client final : public Host, public ContextListener, public std::enable_sha
     bool is_closed_ = false;
     std::thread::id notifier_;  // the thread that is calling the observer, if any
     std::condition_variable notified_;
-    const detail::AtFork at_fork_{[this] { nodes_->leave_to_parent(); }};
+    Client* next_left_ = nullptr;
     static inline thread_local const Client* delivering = nullptr;
 };
 

@@ -5,6 +5,7 @@
 #include <kunci/time.hpp>
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <memory>
@@ -22,37 +23,7 @@ inline constexpr Duration longest_sleep = std::chrono::seconds{1};
     return (std::min)(saturating_until(now, until), longest_sleep);
 }
 
-/// A lock client as its nodes see it.
-class Host {
-  public:
-    Host() = default;
-    Host(const Host&) = delete;
-    Host& operator=(const Host&) = delete;
-
-    /// Calls `note` with the mutex held, and runs the client. Call it on the client's executor after something has
-    /// arrived. It does nothing in a forked child.
-    template <typename Note>
-    void take_turn_after(Note note) {
-        if (is_inherited()) return;
-        std::unique_lock lock{mutex};
-        note();
-        take_turn(std::move(lock));
-    }
-
-    /// Whether this is a forked child. A thread that does not exist there may hold the mutex.
-    [[nodiscard]] bool is_inherited() const { return !home_.is_of_this_process(); }
-
-    /// Guards the client, its nodes and its engine. No handler or observer runs with it.
-    std::mutex mutex;
-
-  protected:
-    ~Host() = default;
-
-  private:
-    virtual void take_turn(std::unique_lock<std::mutex> lock) = 0;
-
-    const detail::ProcessMark home_;
-};
+class Host;
 
 /// The nodes of a client in an Asio loop. Guarded by the host's mutex.
 class Nodes : public detail::AsyncNodes {
@@ -73,8 +44,18 @@ class Nodes : public detail::AsyncNodes {
     /// Takes the place of `await` and the event loop: sleeps until something arrives, or until `latest`. `lock` holds
     /// the host's mutex, and is unlocked meanwhile.
     virtual void sleep(std::unique_lock<std::mutex>& lock, Deadline latest) = 0;
-    /// Closes the descriptors in a forked child. It needs no mutex.
-    virtual void leave_to_parent() noexcept = 0;
+    /// Tells the connections that the event loop is being destroyed.
+    virtual void note_end_of_loop() noexcept = 0;
+
+    /// Call before each operation. The nodes belong to the process that uses them first. So a daemon may make its
+    /// client before it forks.
+    void use() {
+        if (is_used_) return;
+        open();
+        home_ = {};
+        is_used_ = true;
+    }
+    [[nodiscard]] bool is_inherited() const noexcept final { return is_used_ && !home_.is_of_this_process(); }
 
     /// Runs `engine` until nothing more arrives. Returns when to run it again. `is_timed`: see `poll`.
     [[nodiscard]] TimePoint run(detail::AsyncEngine& engine, bool is_timed) {
@@ -91,6 +72,45 @@ class Nodes : public detail::AsyncNodes {
 
   protected:
     std::size_t in_flight_ = 0;  // commands whose outcome the engine has not taken
+
+  private:
+    virtual void open() = 0;
+
+    std::atomic<bool> is_used_{false};
+    detail::ProcessMark home_;
+};
+
+/// A lock client as its nodes see it.
+class Host {
+  public:
+    /// `nodes` must live for as long as a function of this class is called.
+    explicit Host(const Nodes& nodes) : own_nodes_{nodes} {}
+    Host(const Host&) = delete;
+    Host& operator=(const Host&) = delete;
+
+    /// Calls `note` with the mutex held, and runs the client. Call it on the client's executor after something has
+    /// arrived. It does nothing in a forked child.
+    template <typename Note>
+    void take_turn_after(Note note) {
+        if (is_inherited()) return;
+        std::unique_lock lock{mutex};
+        note();
+        take_turn(std::move(lock));
+    }
+
+    /// See `AsyncNodes`. A thread that does not exist in the child may hold the mutex.
+    [[nodiscard]] bool is_inherited() const { return own_nodes_.is_inherited(); }
+
+    /// Guards the client, its nodes and its engine. No handler or observer runs with it.
+    std::mutex mutex;
+
+  protected:
+    ~Host() = default;
+
+  private:
+    virtual void take_turn(std::unique_lock<std::mutex> lock) = 0;
+
+    const Nodes& own_nodes_;
 };
 
 /// What both kinds of connection have in common.

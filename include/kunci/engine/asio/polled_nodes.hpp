@@ -29,9 +29,7 @@ template <typename Net, PollableConnection C>
 class PolledNodes final : public NodesOf<C> {
   public:
     PolledNodes(typename Net::Executor executor, std::vector<C> connections)
-        : NodesOf<C>{std::move(connections)}, executor_{std::move(executor)} {
-        for (C& each : this->connections_) links_.emplace_back(each);
-    }
+        : NodesOf<C>{std::move(connections)}, executor_{std::move(executor)} {}
 
     void send(std::size_t node, const Command& command, Deadline deadline, std::uint64_t tag) override {
         links_[node].poller.submit(command, deadline, tag);
@@ -128,9 +126,9 @@ class PolledNodes final : public NodesOf<C> {
         }
     }
 
-    void leave_to_parent() noexcept override {
-        if constexpr (requires(typename C::Poller & poller) { poller.leave_to_parent(); }) {
-            for (Link& each : links_) each.poller.leave_to_parent();
+    void note_end_of_loop() noexcept override {
+        if constexpr (requires(typename C::Poller & poller) { poller.leave_loop(); }) {
+            for (Link& each : links_) each.poller.leave_loop();
         }
     }
 
@@ -153,6 +151,10 @@ class PolledNodes final : public NodesOf<C> {
         Deadline until = (Deadline::max)();
         bool is_unwatched = false;  // the event loop cannot wait for a descriptor, so time takes its place
     };
+
+    void open() override {
+        while (links_.size() < this->size_) links_.emplace_back(this->connections_[links_.size()]);
+    }
 
     typename Net::Executor executor_;
     std::deque<Link> links_;

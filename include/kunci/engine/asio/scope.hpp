@@ -166,12 +166,10 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Work, Handler
         result_.exception = has_work_begun_ || thrown
                                 ? thrown
                                 : std::make_exception_ptr(typename Net::SystemError{Net::aborted()});
-        const auto [was_lost, is_shut_down] = client_->read([this](const detail::AsyncEngine& engine) {
-            return std::pair{tenure_->was_lost(), engine.is_shut_down()};
-        });
-        if ((is_cancelled_ || is_shut_down) && result_.exception && is_abort<Net>(result_.exception))
+        if ((is_cancelled_ || client_->engine().is_shut_down()) && result_.exception &&
+            is_abort<Net>(result_.exception))
             result_.error = make_error_code(Errc::cancelled);
-        if (!was_lost) return release();
+        if (!client_->read([this](auto&) { return tenure_->was_lost(); })) return release();
         note_loss();
         end();  // the server may be away, and the lock is not ours to wait for
     }

@@ -5,6 +5,7 @@
 #include <kunci/engine/async/earlier_releases.hpp>
 #include <kunci/engine/async/operation.hpp>
 #include <kunci/engine/async/pump.hpp>
+#include <kunci/engine/async/room_queue.hpp>
 #include <kunci/engine/async/tenure_keeper.hpp>
 #include <kunci/engine/async/waiter.hpp>
 #include <kunci/engine/protocol/admission.hpp>
@@ -46,6 +47,10 @@ class Acquire final : public Operation {
         if (ttl_query_) return ask_ttl();
         if (!start_ && !has_caller()) return std::nullopt;
         if (!start_ && follows_a_release()) return end_of_following();
+        if (!start_ && room_ && !room_->may_send()) {
+            const TimePoint until = await_admission();
+            return has_caller() ? std::optional{until} : std::nullopt;
+        }
         if (!start_) begin();
         if (!waiter_) {
             if (!has_caller()) pump_.withdraw_all();
@@ -81,12 +86,14 @@ class Acquire final : public Operation {
             follower_.reset();
         } else if (!follower_) {
             follower_.emplace(client_.earlier_releases, key_.view(), *this);
+            if (!room_) room_.emplace(policy_.once() ? client_.single_tries : client_.first_tries, *this);
         }
         return follows;
     }
 
     /// The terms are made this late, because earlier operations may have learnt something about the nodes.
     void begin() {
+        room_.reset();
         protocol::LeaseTerms& terms = start_.emplace(client_, client_.state.terms_of(options_)).terms;
         terms.auto_refresh &= !purpose_.token;
         const auto queue = client_.room.take_recent_queue(key_.view(), policy_);
@@ -209,6 +216,7 @@ class Acquire final : public Operation {
 
     void clean_up() noexcept override {
         follower_.reset();
+        room_.reset();
         try {
             if (shortcut_ && !waiter_ && !is_taken_over_) catch_up();
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the key will expire
@@ -223,6 +231,8 @@ class Acquire final : public Operation {
     const kunci::detail::AcquirePurpose purpose_;
     const protocol::RetryPolicy policy_;
     std::optional<EarlierReleases::Follower> follower_;
+    std::optional<RoomQueue::Place>
+        room_;  // a follower takes no room while it waits, so it asks for that again
     std::optional<Waiter::Start> start_;
     std::optional<protocol::PlainAcquire> shortcut_;
     Answer answer_;                   // to the shortcut

@@ -52,19 +52,32 @@ class BackgroundReleaser final : public Task {
     }
 
     /// See `protocol::ReleaseQueue::note_failover`.
-    void note_failover() {
+    void retry_now() {
         queue_.note_failover(clock_.now());
         signal();
     }
 
+    // See `protocol::ReleaseQueue`.
+    void hurry() {
+        queue_.hurry();
+        if (has_unfinished()) retry_now();
+    }
+    [[nodiscard]] TimePoint freed_at() const { return queue_.freed_at(); }
+
     /// Gives the unfinished releases their last round. See `protocol::ReleaseQueue::stop`.
     void finish(Deadline latest) {
-        if (!has_unfinished() || std::exchange(is_stopped_, true)) return;
+        if (!has_unfinished() || std::exchange(is_finishing_, true)) return;
         queue_.stop(clock_.now(), latest);
         signal();
     }
-    /// Whether a last round has given up a lock that may still be taken.
-    [[nodiscard]] bool has_left_a_lock() const { return has_left_a_lock_; }
+    [[nodiscard]] bool is_finishing() const { return is_finishing_; }
+
+    /// Leaves the keys of all unfinished releases to expire.
+    void give_up() noexcept {
+        pump_.forget();
+        static_cast<void>(owed_.take_new());
+        become_idle();
+    }
 
   private:
     friend Pump;
@@ -75,10 +88,15 @@ class BackgroundReleaser final : public Task {
             if (pump_.drive(*this)) return queue_.wake_at(clock_.now());
             if (const auto until = queue_.rest(clock_.now())) return *until;
         }
-        is_busy_ = false;
-        owed_.finish_all();  // after the last round, the keys are left to expire
-        if (std::exchange(is_stopped_, false)) has_left_a_lock_ |= !queue_.start_anew();
+        become_idle();
         return (TimePoint::max)();
+    }
+
+    /// After a last round, the keys are left to expire.
+    void become_idle() noexcept {
+        is_busy_ = is_finishing_ = false;
+        owed_.finish_all();
+        queue_.start_anew();
     }
 
     // ---- the queue as Pump needs it --------------------------------------------------------------------
@@ -100,8 +118,7 @@ class BackgroundReleaser final : public Task {
     protocol::ReleaseQueue queue_;
     Pump pump_;
     bool is_busy_ = false;  // the queue has leases
-    bool is_stopped_ = false;
-    bool has_left_a_lock_ = false;
+    bool is_finishing_ = false;
 };
 
 }  // namespace kunci::async

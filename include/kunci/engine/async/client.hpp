@@ -3,20 +3,20 @@
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
 #include <kunci/detail/async_engine.hpp>
-#include <kunci/detail/process_mark.hpp>
 #include <kunci/detail/transport.hpp>
 #include <kunci/engine/async/background_releaser.hpp>
 #include <kunci/engine/async/earlier_releases.hpp>
 #include <kunci/engine/async/loss_timer.hpp>
-#include <kunci/engine/async/poll_queue.hpp>
 #include <kunci/engine/async/pump.hpp>
 #include <kunci/engine/async/refresher.hpp>
+#include <kunci/engine/async/room_queue.hpp>
 #include <kunci/engine/async/subscriber.hpp>
 #include <kunci/engine/async/tasks.hpp>
 #include <kunci/engine/common/addresses.hpp>
 #include <kunci/engine/common/notify.hpp>
 #include <kunci/engine/common/waiting_room.hpp>
 #include <kunci/engine/common/watched_nodes.hpp>
+#include <kunci/engine/protocol/admission.hpp>
 #include <kunci/engine/protocol/client_state.hpp>
 #include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
@@ -69,7 +69,7 @@ class Client final : common::WatchedNodes::Listener {
     void receive() {
         if (async_nodes_.take_failover()) {
             nodes.note_new_server();
-            releaser.note_failover();
+            releaser.retry_now();
         }
         commands.deliver_ready();
         if (subscriber_) subscriber_->receive();
@@ -96,9 +96,8 @@ class Client final : common::WatchedNodes::Listener {
         return protocol::background_timeout(options.operation_timeout);
     }
 
-    /// Whether this is a forked child of the process that has made the client.
-    [[nodiscard]] bool is_inherited() const { return !home_.is_of_this_process(); }
-    [[nodiscard]] bool is_shut_down() const { return shut_down_at != (TimePoint::max)(); }
+    [[nodiscard]] bool is_inherited() const { return async_nodes_.is_inherited(); }
+    [[nodiscard]] bool is_shut_down() const { return shut_down_at.load() != (TimePoint::max)(); }
 
     [[nodiscard]] bool has_observer() const { return options.observer != nullptr && !is_silent; }
 
@@ -143,11 +142,13 @@ class Client final : common::WatchedNodes::Listener {
     BackgroundReleaser releaser{tasks, commands, clock, room, nodes.nodes(), background_timeout()};
     Refresher refresher{tasks, commands, clock, nodes.nodes()};
     LossTimer loss_timer{tasks, clock};
-    PollQueue polls{commands};
+    RoomQueue single_tries{commands, protocol::Lane::single_tries};
+    RoomQueue first_tries{commands, protocol::Lane::first_tries};
+    RoomQueue polls{commands, protocol::Lane::polls};
     EarlierReleases earlier_releases;
     kunci::detail::Deliveries deliveries;
     std::list<std::stop_source> losses;  ///< See `AsyncEngine::take_loss`.
-    TimePoint shut_down_at = (TimePoint::max)();
+    std::atomic<TimePoint> shut_down_at{(TimePoint::max)()};
     TimePoint due_at = (TimePoint::max)();  ///< When the engine should run next, if a lock is held.
     protocol::Stall stall;                  ///< The last one that has endangered a lease.
     /// The observer may be gone. The deliveries read this on any thread.
@@ -159,7 +160,6 @@ class Client final : common::WatchedNodes::Listener {
         loss_timer.poll_all_soon();
     }
 
-    const kunci::detail::ProcessMark home_;
     kunci::detail::AsyncNodes& async_nodes_;
     std::optional<Subscriber> subscriber_;
 };

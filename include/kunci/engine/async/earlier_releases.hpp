@@ -26,9 +26,10 @@ class EarlierReleases {
         Release(const Release&) = delete;
         Release& operator=(const Release&) = delete;
         ~Release() {
-            const auto [first, last] = all_.followers_.equal_range(place_->first);
+            const auto ended = all_.releases_.extract(place_);
+            if (all_.has(ended.key())) return;
+            const auto [first, last] = all_.followers_.equal_range(ended.key());
             for (auto each = first; each != last; ++each) each->second->signal();
-            all_.releases_.erase(place_);
         }
 
       private:
@@ -36,7 +37,7 @@ class EarlierReleases {
         const ByKey::iterator place_;
     };
 
-    /// Has `task` woken when a release of `key` ends, for as long as it lives. Both references must outlive it.
+    /// Has `task` woken when the last release of `key` ends, for as long as it lives. Both references must outlive it.
     class Follower {
       public:
         Follower(EarlierReleases& all, std::string_view key, Task& task)

@@ -96,7 +96,8 @@ class GuardRelease final : public Operation {
         if (&place != &keeper_->release) return;  // it was cut short behind another, which has the tenure
         lease_ ? keeper_->tenure().end_release(std::move(*lease_))
                : keeper_->tenure().end_plain_release(false);
-        is_last_ ? keeper_->abandon() : keeper_->give_back();
+        // A shutdown must know of a failed release, though the guard may still be there.
+        is_last_ || client_.is_shut_down() ? keeper_->abandon() : keeper_->give_back();
         if (next_ != nullptr) next_->signal();
     }
 

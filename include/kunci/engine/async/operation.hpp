@@ -4,6 +4,7 @@
 #include <kunci/engine/async/client.hpp>
 #include <kunci/engine/async/earlier_releases.hpp>
 #include <kunci/engine/async/pump.hpp>
+#include <kunci/engine/async/room_queue.hpp>
 #include <kunci/engine/async/tasks.hpp>
 #include <kunci/engine/protocol/admission.hpp>
 #include <kunci/engine/protocol/failure.hpp>
@@ -150,12 +151,12 @@ class Operations {
     /// Runs all tasks that are ready, and begins the operations and polls that have room.
     void run() noexcept {
         client_.tasks.run_ready();
-        if (size_ != running_.size()) {
-            // Releases go first, so that an acquire of the same key finds them sent or marked.
-            admit(Lane::holders, Lane::gone_holders);
-            admit(Lane::single_tries, Lane::first_tries);
+        // Releases go first, so that an acquire of the same key finds them sent or marked.
+        if (size_ != running_.size()) admit(Lane::holders, Lane::gone_holders);
+        for (RoomQueue* queue : {&client_.single_tries, &client_.first_tries, &client_.polls}) {
+            while (queue->call_next()) client_.tasks.run_ready();
         }
-        while (client_.polls.call_next()) client_.tasks.run_ready();
+        if (size_ != running_.size()) admit(Lane::single_tries, Lane::first_tries);
         ended_.clear();  // none of them is ready any more
     }
 

@@ -27,7 +27,7 @@ class Commands {
   public:
     /// `timeout`: for one command. The references must outlive this.
     Commands(kunci::detail::Transport& transport, const Clock& clock, Duration timeout)
-        : clock_{clock}, calls_{transport.open_calls()}, admission_{transport.nodes(), timeout} {}
+        : clock_{clock}, transport_{transport}, admission_{transport.nodes(), timeout} {}
 
     /// Delivers the outcomes that have arrived, and wakes their tasks.
     void deliver_ready();
@@ -36,6 +36,7 @@ class Commands {
     [[nodiscard]] bool has_room(protocol::Lane lane) const {
         return admission_.allows_another(awaiting_in_[static_cast<std::size_t>(lane)]);
     }
+    void hurry() { admission_.hurry(); }
     [[nodiscard]] TimePoint replied_at() const { return admission_.replied_at(); }
 
   private:
@@ -48,7 +49,8 @@ class Commands {
     };
 
     const Clock& clock_;
-    std::unique_ptr<Calls> calls_;
+    kunci::detail::Transport& transport_;
+    std::unique_ptr<Calls> calls_;  // opened for the first command, because a process may fork before that
     protocol::Admission admission_;
     std::map<std::uint64_t, Sent> sent_;  // by number; a forgotten command is not here
     std::uint64_t last_number_ = 0;
@@ -155,6 +157,7 @@ class Pump {
     void send(const Commands::Sent& sent, const Command& command) {
         const std::uint64_t number = ++commands_.last_number_;
         try {
+            if (!commands_.calls_) commands_.calls_ = commands_.transport_.open_calls();
             commands_.sent_.emplace_hint(commands_.sent_.end(), number, sent);
             commands_.calls_->submit(sent.node, command, sent.deadline, Calls::tag_of(sent.node, number));
         } catch (const std::exception&) {  // out of memory: the machine must not wait for this request
@@ -200,6 +203,7 @@ class Pump {
 };
 
 inline void Commands::deliver_ready() {
+    if (!calls_) return;
     while (const std::optional<Completion> next = calls_->next((Deadline::min)())) {
         const auto found = sent_.find(Calls::id_of(next->tag));
         if (found == sent_.end()) continue;

@@ -62,7 +62,7 @@ class TenureKeeper final : public kunci::detail::AsyncTenure,
     }
     TimePoint valid_until() override {
         return client_.is_inherited() ? (TimePoint::min)()
-                                      : (std::min)(tenure_.valid_until(), client_.shut_down_at);
+                                      : (std::min)(tenure_.valid_until(), client_.shut_down_at.load());
     }
     FencingToken fencing_token() const override { return grant().fencing_token; }
     LockToken token() override {

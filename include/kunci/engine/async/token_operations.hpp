@@ -32,7 +32,7 @@ class TokenRelease final : public Operation {
         client_.notify(protocol::event_of_release(token_.key(), result, {}));
         if (has_caller()) {
             protocol::learn_from_release(kunci::detail::TokenAccess::known(*call().token), result);
-            holder_ = protocol::HolderIs::there;
+            if (!client_.is_shut_down()) holder_ = protocol::HolderIs::there;
         }
         complete(result);
         return std::nullopt;

@@ -2,8 +2,8 @@
 
 #include <kunci/detail/random_bytes.hpp>
 #include <kunci/engine/async/client.hpp>
-#include <kunci/engine/async/poll_queue.hpp>
 #include <kunci/engine/async/pump.hpp>
+#include <kunci/engine/async/room_queue.hpp>
 #include <kunci/engine/async/subscriber.hpp>
 #include <kunci/engine/async/tasks.hpp>
 #include <kunci/engine/common/waiting_room.hpp>
@@ -123,7 +123,7 @@ class Waiter final : protocol::Wait::Client {
 
     [[nodiscard]] bool has_room() {
         if (acquisition_.attempts() != 0 && !pump_.has_requests()) pump_.change_to(protocol::Lane::polls);
-        return !acquisition_.wants_routine_poll(now()) || poll_place_.may_poll();
+        return !acquisition_.wants_routine_poll(now()) || poll_place_.may_send();
     }
 
     void end_poll() {
@@ -180,7 +180,7 @@ class Waiter final : protocol::Wait::Client {
     protocol::Wait wait_;
     std::optional<common::WaitingRoom::Seat<Task>> seat_;  // empty once the caller has left
     std::optional<Subscriber::Mailbox> mailbox_;
-    PollQueue::Place poll_place_{client_.polls, task_};
+    RoomQueue::Place poll_place_{client_.polls, task_};
     bool is_held_back_ = false;                  // a poll is due, but has no room
     protocol::Lease* releasing_ = nullptr;       // see Wait::end_poll
     std::optional<TimePoint> last_outcomes_by_;  // set by a cancellation

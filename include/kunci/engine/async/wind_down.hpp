@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/detail/async_engine.hpp>
+#include <kunci/engine/async/background_releaser.hpp>
 #include <kunci/engine/async/client.hpp>
 #include <kunci/engine/async/loss_timer.hpp>
 #include <kunci/engine/async/operation.hpp>
@@ -17,8 +18,8 @@ namespace kunci::async {
 
 /// The ways in which a client ends. `AsyncEngine` describes the functions.
 ///
-/// The releases take their usual way, for as long as the `protocol::LastWait` allows. Once the holders are gone, those
-/// that are left get the last round of the background releaser.
+/// The releases take their usual way, but in a hurry. Once the holders are gone, the `protocol::LastWait` limits them.
+/// What locks nobody out gets only the last round of the background releaser.
 class WindDown {
   public:
     /// Both arguments must outlive this.
@@ -29,6 +30,7 @@ class WindDown {
         if (client_.is_shut_down()) return;
         client_.shut_down_at = client_.clock.now();
         operations_.cancel_acquires();
+        hurry();
         client_.loss_timer.for_each([](LossTimer::Watched& each) {
             each.stop_refreshing();
             each.tell_holder();
@@ -37,11 +39,15 @@ class WindDown {
 
     void end_loop() noexcept {
         has_no_loop_ = true;
+        hurry();
         cancel_all();
         client_.loss_timer.for_each([](LossTimer::Watched& each) { each.stop_refreshing(); });
     }
 
-    void close() noexcept { client_.is_silent = is_closed_ = true; }
+    void close() noexcept {
+        client_.is_silent = is_closed_ = true;
+        hurry();
+    }
 
     void leave_to_parent() noexcept {
         cancel_all();
@@ -52,14 +58,14 @@ class WindDown {
     [[nodiscard]] TimePoint go_on(TimePoint now) noexcept {
         const bool is_last = is_closed_ || (has_shutdowns() && client_.loss_timer.empty());
         if ((is_last || has_no_loop_) && owes_releases()) {
-            // The background repeats its releases, so their replies show no progress.
-            wait_.go_on(now, had_operations_ ? client_.commands.replied_at() : (TimePoint::min)());
+            // The background repeats a release for as long as it gets errors, so not every reply is progress there.
+            wait_.go_on(now, had_operations_ ? client_.commands.replied_at() : client_.releaser.freed_at());
         } else {
             wait_.end();
         }
         if (is_last) finish(now);
         had_operations_ = !operations_.empty();
-        return wait_.ends_at() > now ? wait_.ends_at() : (TimePoint::max)();
+        return wait_.wake_at(now);
     }
 
     [[nodiscard]] bool has_shutdowns() const { return !shutdowns_.empty(); }
@@ -102,6 +108,11 @@ class WindDown {
 
     [[nodiscard]] bool owes_releases() const { return !operations_.empty() || client_.releaser.is_urgent(); }
 
+    void hurry() noexcept {
+        client_.commands.hurry();
+        client_.releaser.hurry();
+    }
+
     void cancel_all() noexcept {
         client_.is_silent = true;
         operations_.cancel_all();
@@ -109,13 +120,21 @@ class WindDown {
     }
 
     void finish(TimePoint now) noexcept {
-        if (!operations_.empty() && now >= wait_.ends_at()) operations_.cut_short();
-        if (!operations_.empty()) return;
-        client_.releaser.finish(wait_.ends_at());
+        BackgroundReleaser& releaser = client_.releaser;
+        if (!releaser.is_finishing() && wait_.gives_up(now)) {
+            operations_.cut_short();
+            has_given_up_ |= releaser.is_urgent();
+            releaser.give_up();
+        } else if (wait_.wants_last_try(now)) {
+            releaser.retry_now();
+            operations_.cut_short();
+            wait_.begin_last_try(client_.clock.now());
+        }
+        if (!owes_releases()) releaser.finish(wait_.ends_at());
         client_.tasks.run_ready();
-        if (client_.releaser.has_unfinished()) return;
+        if (!operations_.empty() || releaser.has_unfinished()) return;
         wait_.end();
-        while (has_shutdowns()) shutdowns_.front().end({}, !client_.releaser.has_left_a_lock());
+        while (has_shutdowns()) shutdowns_.front().end({}, !has_given_up_);
     }
 
     Client& client_;
@@ -124,6 +143,7 @@ class WindDown {
     std::list<Shutdown> shutdowns_;
     bool is_closed_ = false;
     bool has_no_loop_ = false;
+    bool has_given_up_ = false;
     bool had_operations_ = false;  // at the last `go_on`
 };
 

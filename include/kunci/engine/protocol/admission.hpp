@@ -4,6 +4,7 @@
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/send_window.hpp>
+#include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -32,10 +33,11 @@ inline constexpr std::size_t lanes = static_cast<std::size_t>(Lane::background) 
 /// behind the others on a healthy server. So new operations wait while many of their `Lane` await a reply. How
 /// many, follows from how fast the replies come.
 ///
-/// They do not wait for servers that have stopped replying, because each batch would take a whole timeout.
+/// They do not wait for servers that have stopped replying, because each batch would take a whole timeout. Nor do
+/// they wait much while a part of a cluster is silent, because its commands would take the room of all others.
 class Admission {
   public:
-    /// So many operations of a lane may always await a reply, and never more than `most`.
+    /// So many operations of a lane may always await a reply, and usually no more than `most`.
     static constexpr std::size_t least = 32;
     static constexpr std::size_t most = 512;
 
@@ -66,9 +68,13 @@ class Admission {
             node.window.note_answer(now - command.at, awaiting);
             node.replied_at = now;
             node.is_silent = false;
+            node.newest_answered = (std::max)(node.newest_answered, command.at);
         } else if (now >= command.deadline) {
             node.window.note_silence();
             node.is_silent |= node.replied_at <= command.at;
+            // One server replies in order. So if a later command has got its reply, this one went elsewhere.
+            if (node.newest_answered > command.at && outcome.fault().code != Errc::not_sent_in_time)
+                node.partly_silent_until = saturating_add(now, timeout_);
         }
     }
 
@@ -80,11 +86,14 @@ class Admission {
         for (const Node& each : nodes_) {
             if (each.is_silent) continue;
             ++replying;
-            if (awaiting < (std::min)(each.window.size(), most)) ++with_room;
+            if (awaiting < room_of(each)) ++with_room;
         }
         const std::size_t quorum = quorum_of(nodes_.size());
         return with_room >= quorum || replying < quorum;
     }
+
+    /// Stops sparing the servers. For a client that is ending.
+    void hurry() { is_hurried_ = true; }
 
     /// The latest time since which a quorum has replied.
     [[nodiscard]] TimePoint replied_at() const {
@@ -104,8 +113,15 @@ class Admission {
     struct Node {
         SendWindow window;
         TimePoint replied_at = (TimePoint::min)();
+        TimePoint newest_answered = (TimePoint::min)();  // when that command was sent
+        TimePoint partly_silent_until = (TimePoint::min)();
         bool is_silent = false;  // it has replied to nothing during the whole time of a command
     };
+
+    [[nodiscard]] std::size_t room_of(const Node& node) const {
+        if (is_hurried_ || node.replied_at < node.partly_silent_until) return SendWindow::in_a_hurry;
+        return (std::min)(node.window.size(), most);
+    }
 
     /// Whether a reply is slow because the server is far away. Few commands were in flight, so they are not the
     /// cause. Twice its time must still fit into a timeout.
@@ -115,6 +131,7 @@ class Admission {
 
     Duration timeout_;
     std::vector<Node> nodes_;
+    bool is_hurried_ = false;
 };
 
 }  // namespace kunci::protocol

@@ -66,16 +66,17 @@ class ReleaseQueue {
                               (std::max)(latest, saturating_add(at, shortest_last_round)));
     }
 
-    /// Call when the last round has ended. Drops its leases, and takes new ones as if it had never stopped.
-    /// Returns false if a lock may have stayed taken.
-    [[nodiscard]] bool start_anew() noexcept {
-        const bool has_left_one =
-            std::exchange(has_left_a_lock_, false) || std::ranges::any_of(leases_, is_left);
+    /// Drops all leases, and takes new ones as if it had never stopped.
+    void start_anew() noexcept {
         clear();
         stop_by_ = (TimePoint::max)();
         last_round_ = Round::not_yet;
-        return !has_left_one;
     }
+
+    /// Stops sparing the servers and the callers. For a client that is ending.
+    void hurry() { is_hurried_ = true; }
+    /// When a reply has last freed a lock, or has shown that it is free.
+    [[nodiscard]] TimePoint freed_at() const { return freed_at_; }
 
     /// Makes all unanswered releases due. Their locks would otherwise stay taken on the new master for the rest
     /// of a pause.
@@ -96,9 +97,7 @@ class ReleaseQueue {
 
     /// Whether the work is worth keeping a process alive. Echoes are not, nor are keys that lock nobody out.
     [[nodiscard]] bool is_urgent() const {
-        return is_stopping() || std::ranges::any_of(leases_, [](const Lease& each) {
-                   return !each.only_echoes() && each.may_lock_others_out();
-               });
+        return is_stopping() || std::ranges::any_of(leases_, blocks_others);
     }
 
     /// Drops all leases, so that their keys expire.
@@ -144,7 +143,9 @@ class ReleaseQueue {
         in_flight_.erase(found);
         Lease& lease = *sent.lease;
         const bool had_answer = lease.only_echoes();
+        const bool has_blocked = blocks_others(lease);
         const Verdict* verdict = lease.on_outcome(node, id, outcome, now);
+        if (has_blocked && outcome.has_reply() && !blocks_others(lease)) freed_at_ = now;
         // The lock may be free even if the first reply found no key: an earlier command that got no reply may
         // have released it.
         const bool released = verdict != nullptr && verdict->answer == Verdict::Answer::yes;
@@ -191,8 +192,8 @@ class ReleaseQueue {
 
     [[nodiscard]] bool is_stopping() const { return stop_by_ != (TimePoint::max)(); }
 
-    [[nodiscard]] static bool is_left(const Lease& lease) {
-        return !lease.release_is_certain() && lease.may_hold_a_key() && lease.may_lock_others_out();
+    [[nodiscard]] static bool blocks_others(const Lease& lease) {
+        return !lease.only_echoes() && lease.may_lock_others_out();
     }
 
     void begin_last_round(TimePoint now) {
@@ -217,13 +218,14 @@ class ReleaseQueue {
     /// Returns the nodes that get no request now. A single server is never paused, because it delays no
     /// other. No node is paused in the last round, which is every lease's last chance.
     [[nodiscard]] kunci::detail::NodeSet paused(TimePoint now) const {
-        if (is_one_server_ || is_stopping()) return {};
+        if (is_one_server_ || is_stopping() || is_hurried_) return {};
         return silent_.paused(now);
     }
 
     /// The last round ignores the window, because its time is short.
     [[nodiscard]] bool is_window_full() const {
-        return is_one_server_ && !is_stopping() && in_flight_.size() >= window_.size();
+        return is_one_server_ && !is_stopping() &&
+               in_flight_.size() >= (is_hurried_ ? SendWindow::in_a_hurry : window_.size());
     }
 
     /// REQUIRES: `sent` is still in `in_flight_`.
@@ -245,7 +247,6 @@ class ReleaseQueue {
                 leases_.size() > most_for_silent_nodes && each->remains_only_on(silent_.all());
             if (each->phase() == LeasePhase::over || may_be_dropped) {
                 dropped.insert(&*each);
-                has_left_a_lock_ |= is_stopping() && is_left(*each);
                 finished_.splice(finished_.end(), leases_, each);
             } else {
                 behind = each;
@@ -276,7 +277,8 @@ class ReleaseQueue {
     TimePoint stop_by_ = (TimePoint::max)();
     TimePoint heard_at_ = (TimePoint::min)();  // the last reply, or the stop if that is later
     Round last_round_ = Round::not_yet;
-    bool has_left_a_lock_ = false;  // in the last round
+    TimePoint freed_at_ = (TimePoint::min)();
+    bool is_hurried_ = false;
 };
 
 }  // namespace kunci::protocol

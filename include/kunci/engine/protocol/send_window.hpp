@@ -15,6 +15,10 @@ namespace kunci::protocol {
 /// are on time. Each late reply halves it.
 class SendWindow {
   public:
+    /// How many may be in flight when a window would do more harm than good. A server executes that many in a
+    /// fraction of a timeout.
+    static constexpr std::size_t in_a_hurry = 8192;
+
     /// A reply is late if it takes longer than twice the fastest reply plus `tolerance`.
     explicit SendWindow(Duration tolerance) : tolerance_{tolerance} {}
 
