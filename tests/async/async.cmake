@@ -6,11 +6,14 @@ set(async_tests
     clean_up_test.cpp
     cluster_test.cpp
     connections_test.cpp
+    ends_test.cpp
     failover_test.cpp
     lifetime_test.cpp
     loss_test.cpp
+    lost_race_test.cpp
     operations_test.cpp
     poller_test.cpp
+    shutdown_test.cpp
     waiting_test.cpp
     with_lock_test.cpp)
 kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*_test.cpp" ${async_tests})

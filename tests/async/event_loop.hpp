@@ -4,10 +4,13 @@
 #include <kunci/hiredis.hpp>
 
 #include "support/locks_on_redis.hpp"
+#include "support/process_facts.hpp"
 #include "support/recording_observer.hpp"
 
+#include <asio/experimental/awaitable_operators.hpp>
 #include <asio/io_context.hpp>
 #include <asio/this_coro.hpp>
+#include <asio/thread_pool.hpp>
 #include <asio/use_future.hpp>
 #include <asio/version.hpp>
 #include <gtest/gtest.h>
@@ -33,6 +36,7 @@
 #include <thread>
 #include <type_traits>
 #include <utility>
+#include <variant>
 #include <vector>
 
 // What the tests of the asynchronous clients share. No other file names Asio.
@@ -48,6 +52,8 @@ using Task = asio::awaitable<Value>;
 using Executor = asio::any_io_executor;
 using Cancellation = asio::cancellation_type;
 using Signal = asio::cancellation_signal;
+using Fork = asio::execution_context::fork_event;
+using ThreadPool = asio::thread_pool;
 using asio::bind_cancellation_slot;
 using asio::bind_executor;
 using asio::make_strand;
@@ -100,6 +106,16 @@ inline void call_after(const Executor& executor, Duration time, std::function<vo
 template <typename Value>
 Task<> store(Task<Value> task, std::optional<Value>& place) {
     place.emplace(co_await std::move(task));
+}
+
+/// Awaits `task || rival`. The result is empty if the rival has won.
+template <typename Value>
+Task<std::optional<Value>> race(Task<Value> task, Task<> rival) {
+    using asio::experimental::awaitable_operators::operator||;
+    auto both = std::move(task) || std::move(rival);
+    std::variant<Value, std::monostate> first = co_await std::move(both);
+    if (first.index() != 0) co_return std::nullopt;
+    co_return std::get<0>(std::move(first));
 }
 
 /// A coroutine that has been started. Copies refer to the same one.
@@ -172,6 +188,15 @@ class Loop {
         }
         return true;
     }
+    /// Runs exactly one handler. Returns false if there is no work, or if none comes in time.
+    [[nodiscard]] bool step(const Patience& time = in_the_end) {
+        const TimePoint start = SteadyClock::now();
+        context_.restart();
+        while (context_.run_one_for(10ms) == 0) {
+            if (context_.stopped() || SteadyClock::now() - start > time.now()) return false;
+        }
+        return true;
+    }
     /// For tests in which nothing must happen for this long.
     void run_for(Duration time) {
         static_cast<void>(run_until([] { return false; }, time));
@@ -191,6 +216,7 @@ class Loop {
         context_.run();
     }
     void stop() { context_.stop(); }
+    void notify_fork(Fork event) { context_.notify_fork(event); }
 
     Job spawn(Task<> task) { return {executor(), std::move(task)}; }
 
@@ -247,6 +273,13 @@ template <typename Expected = std::system_error>
 
 [[nodiscard]] inline std::int64_t keys_on(const RedisServer& server) {
     return server.command({"DBSIZE"}).integer();
+}
+
+/// Call it before a fork. Under a sanitizer, it waits until only so many threads are left, because a thread that
+/// connects may hold a mutex of the sanitizer's allocator.
+inline void prepare_to_fork(std::size_t idle_threads) {
+    if (children_can_have_threads) return;
+    EXPECT_TRUE(poll_until([&] { return threads_of_this_process() <= idle_threads; }, in_the_end));
 }
 
 /// Shows a measured time in the output of the test.
