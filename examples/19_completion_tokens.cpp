@@ -26,13 +26,13 @@ int main(int argc, char** argv) {
 
     bool gave_up = false;
     // [callback]
-    asio::cancellation_signal shutdown;
+    asio::cancellation_signal give_up;
     const auto on_lock = [&](std::error_code error, kunci::AsyncLockGuard guard) {
         gave_up = error == kunci::Errc::cancelled;
         std::puts(guard.held() ? "locked" : error.message().c_str());
     };
-    locks.lock("report", {.wait_timeout = 1h}, asio::bind_cancellation_slot(shutdown.slot(), on_lock));
-    shutdown.emit(asio::cancellation_type::terminal);  // ends the wait, and leaves no lock behind
+    locks.lock("report", {.wait_timeout = 1h}, asio::bind_cancellation_slot(give_up.slot(), on_lock));
+    give_up.emit(asio::cancellation_type::terminal);  // ends the wait, and leaves no lock behind
     // [/callback]
 
     bool released = false;

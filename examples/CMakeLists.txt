@@ -24,6 +24,7 @@ set(examples
     20_boost_redis.cpp
     21_sentinel.cpp
     22_cluster.cpp
+    23_service.cpp
     cron_worker.cpp)
 kunci_check_list("${CMAKE_CURRENT_SOURCE_DIR}" "*.cpp" ${examples}
     kunci/doctor.cpp kunci/main.cpp kunci/release.cpp kunci/run.cpp kunci/status.cpp kunci/supervisor.cpp
@@ -35,8 +36,8 @@ if(NOT TARGET kunci::hiredis)
 endif()
 
 if(NOT TARGET kunci_asio)
-    message(STATUS "kunci: no examples 18 and 19, which need standalone Asio")
-    list(FILTER examples EXCLUDE REGEX "^(18|19)_")
+    message(STATUS "kunci: no examples 18, 19 and 23, which need standalone Asio")
+    list(FILTER examples EXCLUDE REGEX "^(18|19|23)_")
 endif()
 include("${PROJECT_SOURCE_DIR}/cmake/kunci-find-boost.cmake")
 if(NOT TARGET kunci_boost_redis)
@@ -53,7 +54,7 @@ foreach(file IN LISTS examples)
     endif()
     kunci_add_program(${target} 20 ${file})
     set(label example)
-    if(name MATCHES "^(18|19)_")
+    if(name MATCHES "^(18|19|23)_")
         target_link_libraries(${target} PRIVATE kunci_asio)
     elseif(name MATCHES "^20_")
         target_link_libraries(${target} PRIVATE kunci_boost_redis)
@@ -73,6 +74,9 @@ foreach(file IN LISTS examples)
     elseif(name MATCHES "^2[12]_(sentinel|cluster)$")
         kunci_add_test(example.${name} LABEL example
             COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/with_${CMAKE_MATCH_1}" $<TARGET_FILE:${target}>)
+    elseif(name STREQUAL "23_service")
+        kunci_add_test(example.${name} LABEL example
+            COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/with_sigterm" $<TARGET_FILE:${target}>)
     else()
         kunci_add_test(example.${name} LABEL ${label} REDIS COMMAND $<TARGET_FILE:${target}>)
     endif()
