@@ -104,7 +104,7 @@ TEST_F(AsyncShutdown, ends_with_the_lease_of_a_holder_that_never_lets_go) {
     EXPECT_TRUE(loop_.await(locks_.shutdown()));
     EXPECT_GE(SteadyClock::now(), lease_end);
     EXPECT_LE(SteadyClock::now(), lease_end + slack);
-    EXPECT_FALSE(is_taken());
+    EXPECT_TRUE(gone(server_, "lock:k", slack));  // a key outlives its lease by the allowance for drift
     EXPECT_TRUE(loop_.runs_dry());
 }
 

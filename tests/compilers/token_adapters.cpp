@@ -254,6 +254,25 @@ awaitable<void> close_races(Locks& locks) {
     }
 }
 
+/// A handler of this type always names an executor, though it may be an empty one.
+void check_erased_handlers_after_the_end() {
+    subject = "any_completion_handler after the end";
+    std::optional<asio::io_context> context{std::in_place};
+    Locks locks{context->get_executor(), kunci::HiredisConnection{url}};
+    context.reset();
+
+    const auto calls = std::make_shared<int>(0);
+    const auto count = [calls](ErrorCode error, Guard) { *calls += is_cancelled(error) ? 1 : 100; };
+    using Erased = asio::any_completion_handler<void(ErrorCode, Guard)>;
+    locks.lock("k", lasting, Erased{count});
+    expect(calls.use_count() == 2);
+
+    asio::io_context other;
+    locks.lock("k", lasting, Erased{asio::bind_executor(other, count)});
+    other.run();
+    expect(*calls == 1);
+}
+
 void check_coroutine(const char* name, awaitable<void> (*coroutine)(Locks&)) {
     Bench bench{name};
     bench.run(coroutine(bench.locks));
@@ -265,6 +284,7 @@ int main(int argc, char** argv) {
     if (argc != 2) return 2;
     url = argv[1];
     check_adapters_of_callbacks();
+    check_erased_handlers_after_the_end();
     check_coroutine("deferred", deferred_operations);
     check_coroutine("partial tokens", partial_tokens);
     check_coroutine("time limits", time_limits);
