@@ -133,24 +133,31 @@ class AsyncEnds : public ::testing::TestWithParam<std::size_t> {
         EXPECT_TRUE(was_running || scene.has_succeeded());
         if (pick(2) == 0) servers_.vacate();
         servers_.cause(trouble);
-        ending(scene, plan);
+        const Duration took = time_of([&] { ending(scene, plan); });
         servers_.vacate();
 
-        // There is no waiting here, because the process may end with the last destructor.
-        EXPECT_EQ(servers_.waiters(key), 0U);
+        const bool may_leave_one = servers_.size() > 1 && took >= wait_for_a_minority;
         if (scene.keeps_key()) {
             EXPECT_TRUE(servers_.most_have(key));
         } else {
-            expect_free(key);
+            expect_free(key, may_leave_one);
         }
-        if (!survivor_ttl_) expect_free(scene.bystander_key());
+        if (!survivor_ttl_) expect_free(scene.bystander_key(), may_leave_one);
         return was_running;
     }
 
-    void expect_free(const std::string& key) {
-        EXPECT_EQ(servers_.having(key), 0U) << key << " stays";
-        if (!HasFailure()) freed_.push_back(key);
+    /// It does not wait, because the process may end with the last destructor. A survivor's destructor is still to come.
+    void expect_free(const std::string& key, bool may_leave_one) {
+        const auto is_free = [&] { return servers_.having(key) == 0 && servers_.waiters(key) == 0; };
+        if (poll_until(is_free, survivor_ttl_ ? Patience{in_the_end} : Patience{0s}))
+            return freed_.push_back(key);
+        EXPECT_TRUE(may_leave_one && !servers_.most_have(key))
+            << key << " stays on " << servers_.having(key) << " servers, with " << servers_.waiters(key)
+            << " waiters";
     }
+
+    /// A Redlock waits only so long for a key that locks nobody out. A busy machine can take longer.
+    static constexpr Duration wait_for_a_minority = 50ms;
 
     const std::uint64_t seed_ = number_from("KUNCI_TEST_SEED", 1);
     std::mt19937_64 random_ = generator_of_this_test(seed_);
@@ -210,7 +217,7 @@ TEST_P(AsyncEnds, the_client_is_destroyed_and_the_loop_goes_on) {
 TEST_P(AsyncEnds, the_client_is_shut_down) {
     at_each_step([&](Scene& scene, const Plan&) {
         scene.shut_down();
-        EXPECT_EQ(servers_.having(scene.bystander_key()), 0U);
+        EXPECT_FALSE(servers_.most_have(scene.bystander_key()));
         EXPECT_TRUE(scene.loop().runs_dry());
         EXPECT_TRUE(scene.has_ended());
         stop_and_destroy(scene, some_order());

@@ -120,8 +120,9 @@ void check_each_operation(const char* name, const auto& adapt) {
     auto guard = bench.succeed<Guard>([&](auto then) { locks.lock("k", lasting, token(then)); });
     expect(guard.held());
     expect(bench.succeed<bool>([&](auto then) { guard.release(token(then)); }));
-    expect(!bench.succeed<bool>(
-        [&](auto then) { Guard{}.release(asio::bind_executor(bench.context, token(then))); }));
+    // An empty guard has no executor. The handler of a timer must be bound inside, and a wrapping lambda outside.
+    const auto on_loop = [&](auto inner) { return asio::bind_executor(bench.context, std::move(inner)); };
+    expect(!bench.succeed<bool>([&](auto then) { Guard{}.release(on_loop(token(on_loop(then)))); }));
 
     auto tenure = bench.succeed<MaybeToken>([&](auto then) { locks.acquire("k", lasting, token(then)); });
     expect(bench.succeed<bool>([&](auto then) { locks.refresh(tenure.value(), 1h, token(then)); }));
@@ -135,6 +136,11 @@ void check_each_operation(const char* name, const auto& adapt) {
 
 template <typename... Arguments>
 [[nodiscard]] auto erased(std::function<void(Arguments...)> handler) {
+    return asio::any_completion_handler<void(Arguments...)>{std::move(handler)};
+}
+
+template <typename Executor, typename... Arguments>
+[[nodiscard]] auto erased(asio::executor_binder<std::function<void(Arguments...)>, Executor> handler) {
     return asio::any_completion_handler<void(Arguments...)>{std::move(handler)};
 }
 
@@ -283,6 +289,7 @@ void check_coroutine(const char* name, awaitable<void> (*coroutine)(Locks&)) {
 int main(int argc, char** argv) {
     if (argc != 2) return 2;
     url = argv[1];
+    std::setvbuf(stdout, nullptr, _IOLBF, 0);
     check_adapters_of_callbacks();
     check_erased_handlers_after_the_end();
     check_coroutine("deferred", deferred_operations);
