@@ -314,6 +314,7 @@ class AsyncNotifiedFork : public OneServer {
   protected:
     /// Fails unless `check` meets all its expectations in a child.
     void in_child(const std::function<void()>& check) {
+        static_cast<void>(std::fflush(stdout));  // or the child would print it again
         prepare_to_fork(idle_threads_);
         loop_.notify_fork(Fork::fork_prepare);
         EXPECT_TRUE(holds_in_child([&] {
