@@ -108,6 +108,7 @@ struct Bench {
     }
 
     asio::io_context context;
+    asio::strand<asio::io_context::executor_type> strand = asio::make_strand(context);
     Locks locks{context.get_executor(), kunci::HiredisConnection{url}, {.operation_timeout = 30s}};
 };
 
@@ -121,7 +122,7 @@ void check_each_operation(const char* name, const auto& adapt) {
     expect(guard.held());
     expect(bench.succeed<bool>([&](auto then) { guard.release(token(then)); }));
     // An empty guard has no executor. The handler of a timer must be bound inside, and a wrapping lambda outside.
-    const auto on_loop = [&](auto inner) { return asio::bind_executor(bench.context, std::move(inner)); };
+    const auto on_loop = [&](auto inner) { return asio::bind_executor(bench.strand, std::move(inner)); };
     expect(!bench.succeed<bool>([&](auto then) { Guard{}.release(on_loop(token(on_loop(then)))); }));
 
     auto tenure = bench.succeed<MaybeToken>([&](auto then) { locks.acquire("k", lasting, token(then)); });
@@ -161,7 +162,7 @@ void check_adapters_of_callbacks() {
     });
     check_each_operation("bind_allocator, bind_executor and bind_immediate_executor",
                          [](Bench& bench, auto then) {
-                             const auto strand = asio::make_strand(bench.context);
+                             const auto& strand = bench.strand;
                              const auto handler = [then, strand](auto failure, auto value) {
                                  expect(strand.running_in_this_thread());
                                  then(failure, std::move(value));
