@@ -56,11 +56,15 @@ class Servers {
         });
     }
 
-    /// Lets the blocking client take `key` on all servers.
+    /// Lets the blocking client take `key` on all servers. One acquire of a Redlock may leave a slow server out.
     void occupy(const std::string& key) {
         occupied_ = key;
-        token_ = rival_->acquire(key, {.ttl = 5min, .wait_timeout = 10s});
-        EXPECT_TRUE(poll_until([&] { return having(key) == size(); }, in_the_end));
+        const auto reaches_all = [&] {
+            if (token_) static_cast<void>(rival_->release(*token_));
+            token_ = rival_->acquire(key, {.ttl = 5min, .wait_timeout = 10s});
+            return poll_until([&] { return having(key) == size(); }, 100ms);
+        };
+        EXPECT_TRUE(poll_until(reaches_all, in_the_end));
         value_ = controls_.front().command({"GET", "lock:" + key}).text();
     }
     /// Lets it release that key, if it has not yet. A Redlock's release may return before the last server has it.
