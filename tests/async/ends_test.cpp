@@ -146,7 +146,7 @@ class AsyncEnds : public ::testing::TestWithParam<std::size_t> {
         return was_running;
     }
 
-    /// It does not wait, because the process may end with the last destructor. A survivor's destructor is still to come.
+    /// The process may end with the last destructor. So this waits only if a survivor's is still to come.
     void expect_free(const std::string& key, bool may_leave_one) {
         const auto is_free = [&] { return servers_.having(key) == 0 && servers_.waiters(key) == 0; };
         if (poll_until(is_free, survivor_ttl_ ? Patience{in_the_end} : Patience{0s}))
