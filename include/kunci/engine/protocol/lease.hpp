@@ -100,6 +100,13 @@ class Lease : public LeaseRecord {
         start_release(now, deadline, persistent, again);
     }
 
+    /// Like a `release` that is not persistent, but it waits for slow nodes too. A node may need a second
+    /// command, after NOSCRIPT or on a new connection.
+    void release_at_last(TimePoint now, TimePoint deadline) {
+        release_.make_last();
+        release(now, deadline, false);
+    }
+
     /// Like `release`, for a token that was acquired elsewhere. REQUIRES: idle.
     void release_known(TimePoint now, TimePoint deadline, const KnownToken& token) {
         remember(token, now);
@@ -375,7 +382,7 @@ class Lease : public LeaseRecord {
 
     void settle_release(TimePoint now) {
         if (phase_ != Phase::releasing) return;
-        release_state_ = vote().result_of_release(nodes_, release_.is_persistent(), now);
+        release_state_ = vote().result_of_release(nodes_, release_.awaits_every_node(), now);
         if (release_state_ == Release::pending) return;
         phase_ = Phase::over;
         vote().sum_up(nodes_);

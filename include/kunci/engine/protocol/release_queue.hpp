@@ -199,7 +199,7 @@ class ReleaseQueue {
     void begin_last_round(TimePoint now) {
         for (Lease& lease : leases_) {
             const TimePoint end = saturating_add(now, lease.terms().destructor_timeout());
-            lease.release(now, (std::min)(stop_by_, end), false);
+            lease.release_at_last(now, (std::min)(stop_by_, end));
         }
         last_round_ = Round::started;
         next_ = leases_.begin();

@@ -29,6 +29,10 @@ class ReleasePlan {
     }
     [[nodiscard]] bool is_persistent() const { return persistent_; }
 
+    /// Call if nothing will follow this release. It then leaves no slow node to the background.
+    void make_last() { is_last_ = true; }
+    [[nodiscard]] bool awaits_every_node() const { return persistent_ || is_last_; }
+
     /// The deadline for the last reply.
     [[nodiscard]] TimePoint ends_at(Duration operation_timeout) const {
         return persistent_ ? saturating_add(deadline_, operation_timeout) : deadline_;
@@ -129,6 +133,7 @@ class ReleasePlan {
     TimePoint taken_until_ = (TimePoint::min)();
     TimePoint deadline_;
     bool persistent_ = false;
+    bool is_last_ = false;
 };
 
 }  // namespace kunci::protocol

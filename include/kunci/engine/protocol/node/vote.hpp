@@ -39,8 +39,8 @@ class Vote {
         return LeaseTry::granted;
     }
 
-    /// The result of the release, or `pending`. `persistent`: no caller waits for it.
-    [[nodiscard]] virtual LeaseRelease result_of_release(const LeaseNodes& nodes, bool /*persistent*/,
+    /// The result of the release, or `pending`. `awaits_all`: no slow node is left out.
+    [[nodiscard]] virtual LeaseRelease result_of_release(const LeaseNodes& nodes, bool /*awaits_all*/,
                                                          TimePoint /*now*/) {
         const LeaseNode& node = nodes.front();
         if (!node.answered()) return LeaseRelease::pending;

@@ -75,10 +75,10 @@ class QuorumVote final : public Vote {
         return state;
     }
 
-    [[nodiscard]] LeaseRelease result_of_release(const LeaseNodes& nodes, bool persistent,
+    [[nodiscard]] LeaseRelease result_of_release(const LeaseNodes& nodes, bool awaits_all,
                                                  TimePoint now) override {
         if (std::ranges::all_of(nodes, &LeaseNode::answered)) return count_releases(nodes, quorum_);
-        if (persistent) return LeaseRelease::pending;
+        if (awaits_all) return LeaseRelease::pending;
         const LeaseRelease result = early_result_of_release(nodes);
         if (result == LeaseRelease::unknown) {
             stragglers_.wait_for_all();
