@@ -42,7 +42,7 @@ foreach(file IN LISTS tidied)
     if(file MATCHES "examples/18_")
         # The analyzer of clang 14 takes the promise of a coroutine for uninitialised.
         list(APPEND mode --checks=-clang-analyzer-core.CallAndMessage)
-    elseif(file MATCHES "examples/(19|20)_")
+    elseif(file MATCHES "examples/(19|20|23)_")
         list(APPEND mode --checks=-clang-analyzer-*)  # Asio is slow to analyse, and 18 shows the same code
     endif()
     if(file STREQUAL "cmake/kunci.cpp")

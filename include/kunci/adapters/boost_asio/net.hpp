@@ -47,6 +47,11 @@ struct BoostAsio {
 
     static ErrorCode aborted() { return ::boost::asio::error::operation_aborted; }
 
+    /// False for `any_completion_executor`, which cannot promise to run a function later.
+    template <typename Any>
+    static constexpr bool can_post = requires(const Any& executor, void (*function)()) {
+        ::boost::asio::post(executor, function);
+    };
     static void post(const auto& executor, auto function) {
         ::boost::asio::post(executor, std::move(function));
     }

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <optional>
 #include <tuple>
 #include <type_traits>
 #include <utility>
@@ -14,7 +13,7 @@ class PendingHandler {
     /// `fallback` serves a handler that has no executor of its own.
     PendingHandler(Handler handler, const typename Net::Executor& fallback)
         : executor_{Net::executor_of(handler, fallback)},
-          work_{std::in_place, Net::work_of(executor_)},
+          work_{Net::work_of(executor_)},
           handler_{std::move(handler)} {}
 
     [[nodiscard]] const auto& executor() const { return executor_; }
@@ -29,12 +28,12 @@ class PendingHandler {
     /// is never called if the handler is destroyed instead.
     template <typename MakeArguments>
     void dispatch(MakeArguments make_arguments) && {
+        [[maybe_unused]] const auto work = std::move(work_);
         Net::dispatch(executor(),
                       [handler = std::move(handler_), make = std::move(make_arguments)]() mutable {
                           if (auto slot = Net::slot_of(handler); slot.is_connected()) slot.clear();
                           std::apply(std::move(handler), make());
                       });
-        work_.reset();
     }
 
     /// Like `dispatch`, but later, from `executor`.
@@ -50,7 +49,7 @@ class PendingHandler {
         decltype(Net::executor_of(std::declval<Handler&>(), std::declval<const typename Net::Executor&>()));
 
     HandlerExecutor executor_;
-    std::optional<decltype(Net::work_of(std::declval<HandlerExecutor>()))> work_;
+    decltype(Net::work_of(std::declval<HandlerExecutor>())) work_;
     Handler handler_;
 };
 
@@ -58,12 +57,20 @@ class PendingHandler {
 /// destroyed instead if it has no executor, and `fallback` is empty.
 template <typename Net, typename Handler, typename Arguments>
 void post_result(Handler handler, const typename Net::Executor& fallback, Arguments arguments) {
-    const auto executor = Net::executor_of(handler, fallback);
-    if constexpr (std::is_constructible_v<bool, decltype(executor)>) {
-        if (!executor) return;
+    auto make_arguments = [all = std::move(arguments)]() mutable { return std::move(all); };
+    using HandlerExecutor = decltype(Net::executor_of(handler, fallback));
+    if constexpr (Net::template can_post<HandlerExecutor>) {
+        const HandlerExecutor executor = Net::executor_of(handler, fallback);
+        if constexpr (std::is_constructible_v<bool, HandlerExecutor>) {
+            if (!executor) return;
+        }
+        PendingHandler<Net, Handler>{std::move(handler), fallback}.post(executor, std::move(make_arguments));
+    } else {
+        // Asio leaks an empty executor that it puts into an `any_completion_executor`.
+        const typename Net::Executor detour = fallback ? fallback : typename Net::SystemExecutor{};
+        if (!fallback && Net::executor_of(handler, detour) == HandlerExecutor{detour}) return;
+        PendingHandler<Net, Handler>{std::move(handler), detour}.post(detour, std::move(make_arguments));
     }
-    PendingHandler<Net, Handler>{std::move(handler), fallback}.post(
-        executor, [all = std::move(arguments)]() mutable { return std::move(all); });
 }
 
 }  // namespace kunci::asio_detail
