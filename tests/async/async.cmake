@@ -8,6 +8,7 @@ set(async_tests
     connections_test.cpp
     ends_test.cpp
     failover_test.cpp
+    fork_test.cpp
     lifetime_test.cpp
     loss_test.cpp
     lost_race_test.cpp

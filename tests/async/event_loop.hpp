@@ -9,6 +9,7 @@
 
 #include <asio/experimental/awaitable_operators.hpp>
 #include <asio/io_context.hpp>
+#include <asio/io_context_strand.hpp>
 #include <asio/this_coro.hpp>
 #include <asio/thread_pool.hpp>
 #include <asio/use_future.hpp>
@@ -173,6 +174,8 @@ class Loop {
     [[nodiscard]] std::vector<Executor> kinds_of_executor() {
         return {executor(), make_strand(context_), make_strand(executor())};
     }
+    /// A strand that is no I/O executor.
+    [[nodiscard]] asio::io_context::strand classic_strand() { return asio::io_context::strand{context_}; }
 
     [[nodiscard]] AsyncDistributedLock client(const std::string& url, ClientOptions options = unhurried) {
         return {executor(), HiredisConnection{url}, std::move(options)};

@@ -1,11 +1,12 @@
-// The ends that only an event loop has: `shutdown()`, the loop's destruction, and `notify_fork`.
+// The ends that only an event loop has: `shutdown()`, and the loop's destruction.
 #include "event_loop.hpp"
+#include "support/cluster.hpp"
+#include "support/server_faults.hpp"
 
 #include <gtest/gtest.h>
 
 #include <atomic>
 #include <cstddef>
-#include <cstdio>
 #include <exception>
 #include <functional>
 #include <future>
@@ -159,6 +160,32 @@ TEST_F(AsyncShutdown, gives_up_on_a_server_that_hangs) {
     server_.resume();
 }
 
+TEST_F(AsyncShutdown, takes_back_a_grant_that_waits_for_its_handler) {
+    Loop other;
+    Answer<std::optional<LockToken>> answer;
+    locks_.acquire("k", sticky, bind_executor(other.executor(), answer.handler()));
+    ASSERT_TRUE(observes(Event::Kind::acquired));
+    loop_.await(locks_.shutdown());
+    ASSERT_TRUE(other.ends(answer));
+    EXPECT_EQ(answer.error, Errc::cancelled);
+    EXPECT_TRUE(loop_.runs_dry());
+    EXPECT_FALSE(is_taken());
+}
+
+TEST_F(AsyncShutdown, frees_the_healthy_masters_of_a_cluster_in_which_one_hangs) {
+    const Cluster cluster;
+    AsyncDistributedLock locks = loop_.client(cluster.url(), {.operation_timeout = 1s});
+    std::vector<Answer<AsyncLockGuard>> answers(1000);
+    for (std::size_t i = 0; i < answers.size(); ++i)
+        locks.lock(std::to_string(i), {.ttl = 5min, .wait_timeout = 1min}, answers[i].handler());
+    for (const auto& each : answers) ASSERT_TRUE(loop_.ends(each) && !each.error);
+    cluster.first().pause();
+    answers.clear();
+    EXPECT_FALSE(loop_.await(locks.shutdown()));
+    EXPECT_EQ(keys_on(cluster.second()), 0);
+    cluster.first().resume();
+}
+
 // ---- the loop's destruction ----
 
 /// The client's loop can be destroyed. That of `OneServer` stays.
@@ -300,94 +327,50 @@ TEST_F(AsyncLoopEnd, another_thread_may_start_operations_meanwhile) {
     }
 }
 
+TEST_F(AsyncLoopEnd, logs_in_again_without_calling_the_application) {
+    const auto calls = std::make_shared<std::atomic<int>>(0);
+    const HiredisOptions options{.credentials = [calls] {
+        ++*calls;
+        return RedisCredentials{"locker", "secret"};
+    }};
+    server_.command({"ACL", "SETUSER", "locker", "on", ">secret", "~*", "+@all"});
+    AsyncLockGuard guard = doomed_->await(
+        AsyncDistributedLock{doomed_->executor(), HiredisConnection{server_.url(), options}, unhurried}.lock(
+            "k", lasting));
+    kill_connections(server_);
+    doomed_.reset();
+    guard = {};
+    EXPECT_FALSE(is_taken());
+    EXPECT_EQ(*calls, 1);
+}
+
+TEST_F(AsyncLoopEnd, leaves_work_alone_that_runs_in_a_classic_strand_of_another_loop) {
+    bool has_begun = false;
+    bool may_end = false;
+    bool has_ended = false;
+    const Work work = [&](AsyncLockGuard&) -> Task<> {
+        has_begun = true;
+        while (!may_end) co_await sleep_for(1ms);
+    };
+    orphan_.with_lock("k", lasting, work,
+                      bind_executor(loop_.classic_strand(),
+                                    [&](const std::exception_ptr& thrown) { has_ended = !thrown; }));
+    ASSERT_TRUE(loop_.run_until([&] {
+        doomed_->run_for(1ms);
+        return has_begun;
+    }));
+    doomed_.reset();
+    may_end = true;
+    EXPECT_TRUE(loop_.run_until([&] { return has_ended; }));
+    EXPECT_TRUE(gone(server_, "lock:k", in_the_end));
+}
+
 TEST_F(AsyncLoopEnd, a_guard_knows_of_its_loss_while_the_loop_is_only_stopped) {
     const AsyncLockGuard guard = doomed_->await(orphan_.lock("k", {.ttl = 200ms, .wait_timeout = 10s}));
     doomed_->stop();
     ASSERT_TRUE(gone(server_, "lock:k", in_the_end));
     EXPECT_FALSE(guard.held());
     EXPECT_TRUE(guard.stop_token().stop_requested());
-}
-
-// ---- a child that runs its loop ----
-
-class AsyncNotifiedFork : public OneServer {
-  protected:
-    /// Fails unless `check` meets all its expectations in a child.
-    void in_child(const std::function<void()>& check) {
-        static_cast<void>(std::fflush(stdout));  // or the child would print it again
-        prepare_to_fork(idle_threads_);
-        loop_.notify_fork(Fork::fork_prepare);
-        EXPECT_TRUE(holds_in_child([&] {
-            loop_.notify_fork(Fork::fork_child);
-            check();
-            static_cast<void>(std::fflush(stdout));
-            return !HasFailure();
-        }));
-        loop_.notify_fork(Fork::fork_parent);
-    }
-
-  private:
-    const std::size_t idle_threads_ = threads_of_this_process();
-};
-
-TEST_F(AsyncNotifiedFork, ends_the_operations_of_the_child_and_none_of_the_parent) {
-    AsyncLockGuard guard = loop_.await(locks_.lock("guard", lasting));
-    bool has_begun = false;
-    const Work work = [&](AsyncLockGuard&) {
-        has_begun = true;
-        return sleep_for(1h);
-    };
-    const Job job = loop_.spawn(locks_.with_lock("work", lasting, work));
-    occupy();
-    Answer<AsyncLockGuard> waiter;
-    locks_.lock("k", sleepy, waiter.handler());
-    ASSERT_TRUE(queue_reaches(1) && loop_.run_until([&] { return has_begun; }));
-
-    const std::size_t events = observer_.seen().size();
-    in_child([&] {
-        ASSERT_TRUE(loop_.runs_dry());
-        ASSERT_TRUE(waiter.has_ended() && job.has_ended());
-        EXPECT_EQ(waiter.error, Errc::cancelled);
-        EXPECT_THROW(job.rethrow(), LeaseLost);
-        EXPECT_EQ(guard.valid_until(), TimePoint::min());
-        EXPECT_EQ(observer_.seen().size(), events);
-    });
-
-    EXPECT_TRUE(is_taken("guard") && is_taken("work"));
-    EXPECT_EQ(server_.command({"ZCARD", "waiters-order:{lock:k}"}).integer(), 1);
-    EXPECT_TRUE(loop_.await(guard.release()));
-    EXPECT_FALSE(waiter.has_ended() || job.has_ended());
-    EXPECT_TRUE(loop_.await(locks_.shutdown()));
-    EXPECT_TRUE(loop_.runs_dry());
-}
-
-TEST_F(AsyncNotifiedFork, refuses_new_operations_in_the_child) {
-    AsyncLockGuard guard = loop_.await(locks_.lock("guard", lasting));
-    const LockToken token = loop_.await(locks_.acquire("token", lasting));
-    in_child([&] {
-        EXPECT_FALSE(loop_.await(guard.release()));
-        EXPECT_EQ(thrown_by([&] { loop_.await(locks_.lock("k")); }).code, Errc::misconfigured);
-        EXPECT_EQ(thrown_by([&] { loop_.await(locks_.with_lock("k", {}, yield())); }).code,
-                  Errc::misconfigured);
-        EXPECT_EQ(thrown_by([&] { loop_.await(locks_.refresh(token, 1h)); }).code, Errc::misconfigured);
-        EXPECT_EQ(thrown_by([&] { loop_.await(locks_.release(token)); }).code, Errc::misconfigured);
-        EXPECT_TRUE(loop_.runs_dry());
-    });
-    EXPECT_FALSE(is_taken());
-    EXPECT_TRUE(loop_.await(guard.release()));
-    EXPECT_TRUE(loop_.await(locks_.release(token)));
-}
-
-TEST_F(AsyncNotifiedFork, lets_the_child_make_a_client_of_its_own) {
-    if (!children_can_have_threads) return;
-    const AsyncLockGuard guard = loop_.await(locks_.lock("k", lasting));
-    in_child([&] {
-        AsyncDistributedLock own = loop_.client(server_.url());
-        EXPECT_FALSE(loop_.await(own.try_lock("k")));
-        EXPECT_TRUE(loop_.await(own.try_with_lock("child", lasting, yield())));
-        EXPECT_TRUE(loop_.runs_dry());
-    });
-    EXPECT_EQ(server_.cli({"KEYS", "*"}), "lock:k");
 }
 
 }  // namespace kunci::test::on_loop::shutting_down
