@@ -1,0 +1,223 @@
+#pragma once
+
+#include "clients.hpp"
+#include "servers.hpp"
+#include "support/recording_observer.hpp"
+
+#include <gtest/gtest.h>
+
+#include <atomic>
+#include <chrono>
+#include <cstddef>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <ostream>
+#include <stdexcept>
+#include <stop_token>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <thread>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+namespace kunci::test::promises {
+
+using namespace std::chrono_literals;
+using Kind = Event::Kind;
+using Way = Relay::Way;
+
+/// How long a test waits for what must come.
+inline const Bound in_the_end = 10s + slack;
+
+/// A kind of client, and the number of its servers.
+struct Form {
+    const char* name;
+    bool is_asio;
+    std::size_t servers;
+    bool own_refresher = false;
+};
+
+inline void PrintTo(const Form& form, std::ostream* out) {
+    *out << form.name;
+}
+
+inline const std::vector<Form> asio_forms{{"asio", true, 1}, {"asio_redlock", true, 3}};
+inline const std::vector<Form> all_forms{
+    {"blocking", false, 1}, {"blocking_redlock", false, 3}, asio_forms[0], asio_forms[1]};
+inline const std::vector<Form> redlock_forms{all_forms[1], all_forms[3]};
+/// For tests of refreshes and losses.
+inline const std::vector<Form> all_refreshers = [] {
+    std::vector<Form> forms = all_forms;
+    forms.push_back({"own_refresher", false, 1, true});
+    return forms;
+}();
+
+inline std::string name_of_form(const ::testing::TestParamInfo<Form>& each) {
+    return each.param.name;
+}
+
+/// Fresh servers, and clients of one form for them.
+class Stage : public ::testing::Test {
+  protected:
+    explicit Stage(const Form& form)
+        : form_{form},
+          servers_{form.servers},
+          runtime_{form.is_asio ? asio_runtime() : blocking_runtime(form.own_refresher)} {}
+
+    /// The loop ends before the observers of a derived fixture.
+    void TearDown() override { runtime_->end(); }
+
+    [[nodiscard]] bool is_asio() const { return form_.is_asio; }
+    [[nodiscard]] bool is_redlock() const { return form_.servers > 1; }
+
+    /// A client that has sent nothing yet.
+    [[nodiscard]] Client new_client(ClientOptions options = unhurried) {
+        return runtime_->client(servers_.urls(), std::move(options));
+    }
+    /// A client that is connected to all servers.
+    [[nodiscard]] Client client(ClientOptions options = unhurried) {
+        Client locks = new_client(std::move(options));
+        warm_up(locks);
+        return locks;
+    }
+    /// The same, through the relays.
+    [[nodiscard]] Client relayed_client(ClientOptions options = unhurried) {
+        Client locks = runtime_->client(servers_.relay_urls(), std::move(options));
+        warm_up(locks);
+        return locks;
+    }
+    [[nodiscard]] ClientOptions observed(TimeSpan operation_timeout = 10s) {
+        return {.operation_timeout = operation_timeout, .observer = &observer_};
+    }
+
+    /// Connects to each server, and lets it learn the script of a release. An observer hears of one tenure or more.
+    void warm_up(Client& locks) const {
+        const auto reaches_all = [&] {
+            LockToken token = locks.acquire("warm-up", {.wait_timeout = 10s});
+            const bool reached =
+                poll_until([&] { return servers_.copies("warm-up") == servers_.size(); }, 20ms);
+            std::error_code error;
+            poll_until([&] { return locks.release(token, error) || !error; }, in_the_end);
+            return servers_.all_lose("warm-up", in_the_end) && reached;
+        };
+        if (!poll_until(reaches_all, in_the_end)) throw std::runtime_error("no connection to some server");
+    }
+
+    /// Whether a guard that has just been destroyed has given its lock back. Only a blocking guard waits for that, and
+    /// only for a quorum.
+    [[nodiscard]] bool is_given_back(const std::string& key = "k") const {
+        return (is_asio() || !servers_.is_taken(key)) && servers_.all_lose(key, in_the_end);
+    }
+
+    /// Ends a service in the usual way: the loop is stopped, and then the client and the loop are destroyed.
+    void end_service(std::optional<Client>& locks) {
+        runtime_->stop();
+        locks.reset();
+        runtime_->end();
+    }
+
+    const Form form_;
+    Servers servers_;
+    RecordingObserver observer_;
+    std::unique_ptr<Runtime> runtime_;
+};
+
+/// A test that runs once for each form.
+class OnEachForm : public Stage, public ::testing::WithParamInterface<Form> {
+  protected:
+    OnEachForm() : Stage{GetParam()} {}
+};
+
+struct Trouble {
+    const char* name;
+    BeginTrouble begin;
+};
+
+inline void PrintTo(const Trouble& trouble, std::ostream* out) {
+    *out << trouble.name;
+}
+
+/// A test that runs once for each form and each trouble.
+class InEachTrouble : public Stage, public ::testing::WithParamInterface<std::tuple<Form, Trouble>> {
+  protected:
+    InEachTrouble() : Stage{std::get<Form>(GetParam())} {}
+
+    /// All servers have the trouble as long as the result lives.
+    [[nodiscard]] std::vector<std::shared_ptr<void>> begin_trouble() const {
+        return servers_.suffer(std::get<Trouble>(GetParam()).begin);
+    }
+};
+
+inline std::string name_of_trouble(const ::testing::TestParamInfo<std::tuple<Form, Trouble>>& each) {
+    return std::string{std::get<Form>(each.param).name} + "_" + std::get<Trouble>(each.param).name;
+}
+
+inline std::shared_ptr<void> freeze(Bench& bench) {
+    bench.server.pause();
+    return {&bench.server, [](RedisServer* server) { server->resume(); }};
+}
+
+inline std::shared_ptr<void> black_hole(Bench& bench) {
+    return disturb(bench, [](Relay& relay) { relay.drop(Way::both); });
+}
+
+/// Notes when a stop is requested.
+class StopTime {
+  public:
+    explicit StopTime(const std::stop_token& token) : callback_{token, Note{this}} {}
+
+    [[nodiscard]] bool await() {
+        return poll_until([this] { return at_.load() != TimePoint::min(); }, in_the_end);
+    }
+    [[nodiscard]] TimePoint at() const { return at_; }
+    [[nodiscard]] int times() const { return times_; }
+
+  private:
+    struct Note {
+        StopTime* self;
+        void operator()() const {
+            ++self->times_;
+            self->at_ = SteadyClock::now();
+        }
+    };
+
+    std::atomic<TimePoint> at_{TimePoint::min()};
+    std::atomic<int> times_{0};
+    std::stop_callback<Note> callback_;
+};
+
+/// Runs `action(i)` for 0 <= i < count on as many threads as given.
+inline void share_out(std::size_t count, int threads, const std::function<void(std::size_t)>& action) {
+    std::atomic<std::size_t> next = 0;
+    std::vector<std::jthread> crew;
+    for (int t = 0; t < threads; ++t) {
+        crew.emplace_back([&] {
+            for (std::size_t i = next++; i < count; i = next++) action(i);
+        });
+    }
+}
+
+[[nodiscard]] inline std::string numbered(std::size_t number) {
+    return "k" + std::to_string(number);
+}
+
+/// Fails the test unless `action` throws an `Expected`.
+template <typename Expected>
+[[nodiscard]] Expected thrown_by(const std::function<void()>& action) {
+    try {
+        action();
+    } catch (const Expected& error) {
+        return error;
+    }
+    throw std::logic_error("nothing was thrown");
+}
+
+[[nodiscard]] inline ::testing::AssertionResult mentions(const std::string& text, std::string_view part) {
+    if (text.find(part) != std::string::npos) return ::testing::AssertionSuccess();
+    return ::testing::AssertionFailure() << '"' << part << "\" is not in \"" << text << '"';
+}
+
+}  // namespace kunci::test::promises
