@@ -1,0 +1,165 @@
+// The other side of promise 2: a lock is kept alive exactly as long as it should be.
+#include "fixture.hpp"
+
+#include <barrier>
+
+namespace kunci::test::promises::refreshing {
+
+/// Throws whatever it is told.
+class ThrowingObserver final : public Observer {
+  public:
+    void on_event(const Event&) override {
+        ++events;
+        throw std::runtime_error{"from an observer"};
+    }
+    std::atomic<int> events = 0;
+};
+
+class Refreshing : public OnEachForm {
+  protected:
+    ThrowingObserver throwing_;
+};
+INSTANTIATE_TEST_SUITE_P(On, Refreshing, ::testing::ValuesIn(all_refreshers), name_of_form);
+
+// samcook/RedLock.net#64
+TEST_P(Refreshing, leaves_nothing_behind_a_release_though_the_link_is_slow_and_uneven) {
+    Client locks = relayed_client();
+    servers_.each_relay([](Relay& relay) { relay.delay(Way::both, 0ms, 10ms); });
+    for (int i = 0; i < 25; ++i) {
+        Guard guard = locks.lock("k", {.ttl = 60ms, .wait_timeout = 10s});
+        let_pass(15ms);
+        std::error_code error;
+        ASSERT_TRUE(!guard.release(error) || !servers_.is_taken());
+    }
+    let_pass(60ms);
+    EXPECT_TRUE(!servers_.is_taken() || stood_still(50ms));
+}
+
+// redisson/redisson#3194
+TEST_P(Refreshing, of_a_later_tenure_does_not_suffer_from_the_loss_of_an_earlier_one) {
+    Client locks = relayed_client({.operation_timeout = 100ms});
+    {
+        const Guard guard = locks.lock("k", {.ttl = 400ms, .wait_timeout = 10s});
+        const auto trouble = servers_.suffer(refuse_connections);
+        ASSERT_TRUE(StopTime{guard.stop_token()}.await());
+    }
+    const Guard guard = locks.lock("k", {.ttl = 900ms, .wait_timeout = 5s});
+    for (const TimePoint end = within(1s); SteadyClock::now() < end; let_pass(5ms)) {
+        ASSERT_TRUE((servers_.ttl_left() > 0ms && guard.held()) || stood_still(100ms));
+    }
+}
+
+// redisson/redisson#3194
+TEST_P(Refreshing, of_one_thread_is_not_disturbed_by_another_one_with_the_same_name) {
+    Client locks = client(observed());
+    share_out(3, 2, [&](std::size_t) {
+        const Guard guard = locks.lock("k", {.ttl = 300ms, .wait_timeout = 20s});
+        let_pass(350ms);
+        EXPECT_TRUE(guard.held() || stood_still(100ms));
+    });
+    EXPECT_TRUE(observer_.count(Kind::lost) == 0 || stood_still(100ms));
+}
+
+// mike-marcacci/node-redlock#299
+TEST_P(Refreshing, counts_from_the_attempt_that_won_and_not_from_the_wait) {
+    Client holder = client();
+    Client waiter = client();
+    holder.acquire("k", {.ttl = 600ms, .wait_timeout = 10s});
+    const Guard guard = waiter.lock("k", {.ttl = 600ms, .wait_timeout = 10s});
+    const Duration left = guard.remaining();
+    EXPECT_GT(left, 600ms - slack);
+    EXPECT_LE(left, 594ms - 2ms);
+    let_pass(650ms);
+    EXPECT_TRUE(guard.held() || stood_still(200ms)) << "its refresher works from there";
+}
+
+// spring-projects/spring-integration#10446
+TEST_P(Refreshing, ends_once_though_many_threads_release_the_guard_at_once) {
+    Client locks = client();
+    constexpr int threads = 8;
+    constexpr int rounds = 100;
+    std::optional<Guard> guard;
+    std::atomic<int> released = 0;
+    std::barrier start{threads + 1};
+    {
+        std::vector<std::jthread> crew;
+        for (int t = 0; t < threads; ++t) {
+            crew.emplace_back([&] {
+                for (int i = 0; i < rounds; ++i) {
+                    start.arrive_and_wait();
+                    if (guard && guard->release()) ++released;
+                    start.arrive_and_wait();
+                }
+            });
+        }
+        for (int i = 0; i < rounds; ++i) {
+            guard = locks.lock("k", {.ttl = 30ms, .wait_timeout = 10s});
+            start.arrive_and_wait();
+            start.arrive_and_wait();
+        }
+    }
+    EXPECT_LE(released, rounds);
+    EXPECT_GE(released, rounds / 2) << "few were lost before, by their short TTL";
+    EXPECT_TRUE(is_given_back());
+}
+
+// 2881099/FreeRedis#212
+TEST_P(Refreshing, lets_no_exception_of_the_observer_out) {
+    Client locks = new_client({.operation_timeout = 100ms, .observer = &throwing_});
+    const Guard guard = locks.lock("k", {.ttl = 500ms, .wait_timeout = 10s});
+    servers_.kill();
+    EXPECT_TRUE(StopTime{guard.stop_token()}.await());
+    EXPECT_TRUE(poll_until([&] { return throwing_.events > 2; }, in_the_end));  // acquired, failures, lost
+}
+
+const std::vector<Trouble> outages{{"refused_connections", refuse_connections},
+                                   {"black_hole", black_hole},
+                                   {"stopped_server", freeze},
+                                   {"busy_script", fault_of<BusyScript>},
+                                   {"replica", fault_of<Demoted>},
+                                   {"orphan", fault_of<Orphaned>},
+                                   {"too_few_replicas", fault_of<TooFewReplicas>}};
+
+using TransientTrouble = InEachTrouble;
+INSTANTIATE_TEST_SUITE_P(On, TransientTrouble,
+                         ::testing::Combine(::testing::ValuesIn(all_refreshers),
+                                            ::testing::ValuesIn(outages)),
+                         name_of_trouble);
+
+// linagora/cozy-stack#4911, redisson/redisson#3897, redisson/redisson#5875, redis/redis-py#375
+TEST_P(TransientTrouble, shorter_than_the_lease_loses_nothing) {
+    Client locks = relayed_client(observed(200ms));
+    Guard guard = locks.lock("k", {.ttl = 2400ms, .wait_timeout = 10s});
+    {
+        const auto trouble = begin_trouble();
+        ASSERT_TRUE(observer_.await(Kind::refresh_failed));
+    }
+    const TimePoint end = guard.valid_until();
+    EXPECT_TRUE(poll_until([&] { return guard.valid_until() != end || !guard.held(); }, in_the_end));
+    if (stood_still(200ms)) return;
+    EXPECT_TRUE(observer_.await(Kind::refreshed));
+    EXPECT_TRUE(guard.held());
+    EXPECT_FALSE(guard.stop_token().stop_requested());
+    EXPECT_EQ(observer_.count(Kind::lost), 0U);
+    std::error_code error;
+    EXPECT_TRUE(poll_until([&] { return guard.release(error); }, in_the_end)) << error.message();
+}
+
+// linagora/cozy-stack#4911, redisson/redisson#3897, redisson/redisson#5875
+TEST_P(TransientTrouble, longer_than_the_lease_loses_it_once_and_in_time) {
+    Client locks = relayed_client(observed(200ms));
+    Guard guard = locks.lock("k", {.ttl = 400ms, .wait_timeout = 10s});
+    {
+        const auto trouble = begin_trouble();
+        ASSERT_TRUE(observer_.await(Kind::lost));
+        EXPECT_FALSE(guard.held());
+        EXPECT_LE(SteadyClock::now(), guard.valid_until() + slack);
+        std::error_code error;
+        EXPECT_FALSE(guard.release(error)) << "not ours any more, or an error: never success";
+    }
+    const Guard next = locks.lock("k", {.ttl = 30s, .wait_timeout = 10s});
+    EXPECT_TRUE(next.held());
+    EXPECT_EQ(observer_.count(Kind::lost), 1U);
+}
+
+}  // namespace kunci::test::promises::refreshing
