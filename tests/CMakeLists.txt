@@ -125,11 +125,9 @@ set(faults_tests
     hand_off_faults_test.cpp
     hand_off_redlock_test.cpp
     hand_off_test.cpp
-    loss_in_time_test.cpp
-    new_server_test.cpp
-    ownership_test.cpp
     process_life_test.cpp
     queue_upkeep_test.cpp
+    recall_test.cpp
     redlock_test.cpp
     redundancy_test.cpp
     refreshing_test.cpp
@@ -141,7 +139,6 @@ set(faults_tests
     submissions_test.cpp
     transport_test.cpp
     unequal_clients_test.cpp
-    unknown_outcomes_test.cpp
     waiting_test.cpp)
 
 set(command_tests
@@ -230,7 +227,7 @@ if(TARGET kunci::hiredis)
     kunci_repeat_over_tls(integration "HiredisConnection.*:SentinelUrl.*:ClusterUrl.serves_*-${heard_first}")
     if(NOT KUNCI_SANITIZE)  # which has seen all of the connection by then
         kunci_repeat_over_tls(conformance "*/HiredisConnection.*:*/Redis")
-        kunci_repeat_over_tls(faults "Transport.*:ProcessLife.*:*LossInTime.*")
+        kunci_repeat_over_tls(faults "Transport.*:ProcessLife.*")
     endif()
     set_property(DIRECTORY APPEND PROPERTY TEST_INCLUDE_FILES "${CMAKE_CURRENT_SOURCE_DIR}/faults/crowds.cmake")
     if(TARGET kunci_command)

@@ -40,21 +40,6 @@ TEST_F(AsyncCancellation, of_a_wait_is_reported_in_each_form) {
     EXPECT_EQ(observer_.count(Event::Kind::failed), 3U);
 }
 
-TEST_F(AsyncCancellation, of_an_acquire_in_flight_releases_the_late_grant) {
-    warm_up(locks_);
-    server_.pause();
-    Answer<AsyncLockGuard> answer;
-    locks_.lock("k", {.ttl = 5min, .hold_at_least = 5min}, answer.cancellable());
-    loop_.run_for(20ms);
-    answer.signal.emit(Cancellation::terminal);
-    ASSERT_TRUE(loop_.ends(answer));
-    EXPECT_EQ(answer.error, Errc::cancelled);
-    server_.resume();
-    EXPECT_TRUE(loop_.runs_dry());
-    EXPECT_EQ(server_.executed("set"), 2U);
-    EXPECT_EQ(keys_on(server_), 0);
-}
-
 TEST_F(AsyncCancellation, of_an_acquire_in_flight_does_not_make_the_next_one_fail) {
     warm_up(locks_);
     for (int i = 0; i < 20; ++i) {

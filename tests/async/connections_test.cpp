@@ -83,21 +83,6 @@ TEST_F(AsyncConnections, with_few_descriptors_an_acquire_works_or_says_that_they
     EXPECT_FALSE(error);
 }
 
-TEST_F(AsyncConnections, a_grant_whose_reply_is_lost_is_given_back) {
-    Relay relay{server_.port()};
-    AsyncDistributedLock locks = loop_.client(relay.url());
-    warm_up(locks);
-    relay.hold(Relay::Way::to_client);
-    Answer<AsyncLockGuard> answer;
-    locks.lock("k", {.ttl = 5min}, answer.cancellable());
-    ASSERT_TRUE(loop_.run_until([&] { return is_taken(); }));
-    answer.signal.emit(Cancellation::terminal);
-    relay.cut();
-    ASSERT_TRUE(poll_until([&] { return relay.open() == 0; }, in_the_end));
-    relay.heal();
-    EXPECT_TRUE(loop_.run_until([&] { return !is_taken(); }));
-}
-
 TEST_F(AsyncConnections, a_password_is_sent_and_a_wrong_one_is_reported) {
     const RedisServer server{{"--requirepass", "secret"}};
     const std::string address = "@127.0.0.1:" + std::to_string(server.port());
@@ -214,49 +199,11 @@ TEST_F(AsyncQuorum, hands_the_lock_from_one_client_to_another) {
     EXPECT_TRUE(all_become_empty());
 }
 
-TEST_F(AsyncQuorum, works_with_one_server_down_and_names_both_when_two_are) {
-    servers_[0].kill();
-    AsyncLockGuard guard = loop_.await(locks_.lock("k", {.ttl = 3s, .fencing = true}));
-    EXPECT_TRUE(loop_.run_until([&] { return observer_.count(Event::Kind::refreshed) != 0; }));
-    EXPECT_TRUE(loop_.await(guard.release()));
-    EXPECT_EQ(observer_.count(Event::Kind::server_missed), 1U);
-    servers_[1].kill();
-    const Thrown thrown = thrown_by<Error>([&] { loop_.await(locks_.lock("other")); });
-    for (const std::size_t dead : {0U, 1U})
-        EXPECT_TRUE(mentions(thrown.what, std::to_string(servers_[dead].port())));
-    EXPECT_TRUE(loop_.run_until([&] {
-        return servers_[2].command({"EXISTS", "lock:other"}).integer() == 0;
-    }));
-}
-
-TEST_F(AsyncQuorum, does_not_wait_for_a_hung_server_and_cleans_it_up_later) {
-    static_cast<void>(loop_.await(locks_.lock("warm-up")));
-    ASSERT_TRUE(all_become_empty());
-    servers_[2].pause();
-    AsyncLockGuard guard = loop_.await(locks_.lock("k", {.ttl = 5min}));
-    EXPECT_TRUE(loop_.await(guard.release()));
-    servers_[2].resume();
-    EXPECT_TRUE(all_become_empty());
-}
-
 TEST_F(AsyncQuorum, with_a_dead_server_lets_the_loop_end_within_one_ttl) {
     AsyncLockGuard guard = loop_.await(locks_.lock("k", {.ttl = 2s, .wait_timeout = 1min}));
     servers_[0].kill();
     EXPECT_TRUE(loop_.await(guard.release()));
     report("run after the release", time_of([&] { EXPECT_TRUE(loop_.runs_dry(2s + slack)); }));
-}
-
-TEST_F(AsyncQuorum, gives_back_the_minority_of_a_cancelled_acquire) {
-    servers_[0].pause();
-    servers_[1].pause();
-    Answer<AsyncLockGuard> answer;
-    locks_.lock("k", {.ttl = 5min}, answer.cancellable());
-    ASSERT_TRUE(loop_.run_until([&] { return keys_on(servers_[2]) == 1; }));
-    answer.signal.emit(Cancellation::terminal);
-    ASSERT_TRUE(loop_.ends(answer));
-    servers_[0].resume();
-    servers_[1].resume();
-    EXPECT_TRUE(all_become_empty());
 }
 
 TEST_F(AsyncQuorum, refuses_two_addresses_of_one_server) {

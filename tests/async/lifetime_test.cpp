@@ -156,17 +156,6 @@ TEST_F(AsyncLifetime, a_stopped_loop_goes_on_where_it_was) {
     EXPECT_TRUE(waiter.value->held());
 }
 
-TEST_F(AsyncLifetime, a_guard_and_a_client_outlive_the_loop) {
-    std::optional<Loop> loop{std::in_place};
-    AsyncDistributedLock locks = loop->client(server_.url());
-    warm_up(locks_);  // the server learns the script
-    AsyncLockGuard guard = loop->await(locks.lock("k", {.ttl = 5min}));
-    loop.reset();
-    EXPECT_TRUE(guard.held());
-    guard = {};
-    EXPECT_TRUE(gone(server_, "lock:k", in_the_end));
-}
-
 TEST_F(AsyncLifetime, a_destroyed_loop_destroys_what_runs_after_any_number_of_handlers) {
     warm_up(locks_);
     occupy();
@@ -190,21 +179,6 @@ TEST_F(AsyncLifetime, a_destroyed_loop_destroys_what_runs_after_any_number_of_ha
         ASSERT_EQ(owned.use_count(), 1) << steps;
     }
     EXPECT_TRUE(poll_until([&] { return open_descriptors() <= descriptors; }, in_the_end));
-}
-
-TEST_F(AsyncLifetime, a_destroyed_loop_gives_back_the_locks_of_its_coroutines) {
-    warm_up(locks_);
-    {
-        Loop loop;
-        bool has_begun = false;
-        const Work work = [&](AsyncLockGuard&) {
-            has_begun = true;
-            return sleep_for(1h);
-        };
-        loop.spawn(loop.client(server_.url()).with_lock("k", {.ttl = 5min}, work));
-        ASSERT_TRUE(loop.run_until([&] { return has_begun; }));
-    }
-    EXPECT_TRUE(gone(server_, "lock:k", in_the_end));
 }
 
 }  // namespace kunci::test::on_loop::lifetime

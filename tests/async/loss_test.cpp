@@ -56,17 +56,6 @@ class AsyncLoss : public OneServer {
     }
 };
 
-TEST_F(AsyncLoss, does_not_happen_while_the_loop_runs) {
-    AsyncLockGuard guard = loop_.await(locks_.lock("k", brief));
-    const TimePoint first_end = guard.valid_until();
-    ASSERT_TRUE(loop_.run_until([&] { return SteadyClock::now() > first_end + 500ms; }));
-    if (stood_still(150ms)) return;
-    EXPECT_TRUE(guard.held());
-    EXPECT_GE(observer_.count(Kind::refreshed), 3U);
-    EXPECT_EQ(observer_.count(Kind::trouble), 0U);
-    EXPECT_TRUE(loop_.await(guard.release()));
-}
-
 TEST_F(AsyncLoss, to_a_stopped_server_cancels_the_work_at_the_end_of_the_lease) {
     expect_notice_at_the_end_of_the_lease(lose_by(locks_, [&] { server_.pause(); }));
     server_.resume();

@@ -113,15 +113,6 @@ TEST_F(AsyncOperations, a_failed_release_can_be_repeated) {
     EXPECT_GE(observer_.count(Kind::release_failed), 1U);
 }
 
-TEST_F(AsyncOperations, a_wait_ends_at_its_timeout) {
-    occupy();
-    std::error_code error;
-    const Duration took = time_of([&] { loop_.await(locks_.lock("k", {.wait_timeout = 300ms}, error)); });
-    EXPECT_EQ(error, Errc::lock_held);
-    EXPECT_GE(took, 250ms);
-    EXPECT_LT(took, 300ms + slack);
-}
-
 TEST_F(AsyncOperations, no_handler_runs_inside_the_call) {
     AsyncLockGuard guard = loop_.await(locks_.lock("k"));
     LockToken spent = loop_.await(locks_.acquire("t"));
@@ -222,14 +213,6 @@ TEST_F(AsyncOperations, a_token_of_a_blocking_client_works_and_a_wrong_one_does_
     EXPECT_FALSE(is_taken());
 }
 
-TEST_F(AsyncOperations, fencing_tokens_grow) {
-    AsyncLockGuard guard = loop_.await(locks_.lock("k", {.fencing = true}));
-    EXPECT_LT(FencingToken{}, guard.fencing_token());
-    EXPECT_EQ(guard.token().fencing_token(), guard.fencing_token());
-    loop_.await(guard.release());
-    EXPECT_LT(guard.fencing_token(), loop_.await(locks_.acquire("k", {.fencing = true})).fencing_token());
-}
-
 TEST_F(AsyncOperations, a_release_leaves_the_key_for_the_least_hold) {
     AsyncLockGuard guard = loop_.await(locks_.lock("k", {.ttl = 30s, .hold_at_least = 10min}));
     EXPECT_TRUE(loop_.await(guard.release()));
@@ -286,13 +269,6 @@ TEST_F(AsyncOperations, an_assignment_gives_up_the_lock_that_the_guard_had) {
     guard = loop_.await(locks_.lock("new"));
     EXPECT_TRUE(loop_.run_until([&] { return !is_taken("old"); }));
     EXPECT_TRUE(guard.held() && is_taken("new"));
-}
-
-TEST_F(AsyncOperations, an_acquire_comes_after_the_release_of_a_destroyed_guard) {
-    for (int i = 0; i < 100; ++i) {
-        if (i % 10 == 0) forget_scripts(server_);  // the release then takes two round trips
-        ASSERT_TRUE(loop_.await(locks_.try_lock("k"))) << i;
-    }
 }
 
 TEST_F(AsyncOperations, of_two_releases_at_once_the_first_succeeds) {

@@ -1,4 +1,4 @@
-// What a forked child knows of its parent's locks, and what it keeps of its parent's client.
+// What only the blocking client does in a forked child, where it goes on working.
 #include "support/locks_on_redis.hpp"
 #include "support/process_facts.hpp"
 #include "support/recording_observer.hpp"
@@ -18,19 +18,14 @@ namespace {
 
 using namespace std::chrono_literals;
 
-TEST(ForkedChild, finds_the_stop_tokens_of_its_parents_locks_stopped) {
+TEST(ForkedChild, finds_the_stop_token_of_its_parents_mutex_stopped) {
     const RedisServer server;
     auto locks = client(server);
     DistributedMutex mutex{locks, "mutex"};
     const std::scoped_lock locked{mutex};
-    const auto guard = locks.lock("guard");
-    const std::stop_token of_guard = guard.stop_token();
-    const std::stop_token of_ended = locks.lock("ended").stop_token();
-    const std::stop_token of_mutex = mutex.stop_token();
-    EXPECT_TRUE(holds_in_child([&] { return of_guard.stop_requested() && of_mutex.stop_requested(); }));
-    EXPECT_TRUE(holds_in_child([&] { return !of_ended.stop_requested(); }));
-    EXPECT_FALSE(of_guard.stop_requested() || of_mutex.stop_requested());
-    EXPECT_TRUE(guard.held());
+    const std::stop_token lost = mutex.stop_token();
+    EXPECT_TRUE(holds_in_child([&] { return lost.stop_requested(); }));
+    EXPECT_FALSE(lost.stop_requested());
 }
 
 TEST(ForkedChild, is_told_the_loss_once_when_it_asks_the_guard) {
@@ -41,21 +36,6 @@ TEST(ForkedChild, is_told_the_loss_once_when_it_asks_the_guard) {
     const auto guard = locks.lock("k");
     EXPECT_TRUE(holds_in_child([&] {
         return guard.stop_token().stop_requested() && !guard.held() && observer.count(Event::Kind::lost) == 1;
-    }));
-}
-
-TEST(ForkedChild, runs_its_own_stop_callbacks_and_not_its_parents) {
-    const RedisServer server;
-    auto locks = client(server);
-    const auto guard = locks.lock("k");
-    const std::stop_token lost = guard.stop_token();
-    int calls = 0;
-    const auto count = [&] { ++calls; };
-    std::optional<std::stop_callback<decltype(count)>> callback{std::in_place, lost, count};
-    EXPECT_TRUE(holds_in_child([&] {
-        const int of_parent = calls;
-        callback.emplace(lost, count);
-        return of_parent == 0 && calls == 1;
     }));
 }
 

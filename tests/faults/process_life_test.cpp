@@ -38,38 +38,31 @@ namespace {
 
 using namespace std::chrono_literals;
 
-// ---- leaving scopes ----
+// ---- ending ----
 
-// sewenew/redis-plus-plus#563, kenn/redis-mutex#14
-TEST(ProcessLife, scope_ends_quietly_and_in_time_on_a_dead_server_also_by_an_exception) {
-    RedisServer server;
-    constexpr auto timeout = 300ms;
-    auto locks = client(server, {.operation_timeout = timeout});
-    std::optional<std::chrono::steady_clock::time_point> left_body;
-    try {
-        const auto guard = locks.lock("k", {.ttl = 10s});
-        server.kill();
-        left_body = std::chrono::steady_clock::now();
-        throw std::logic_error{"from the body"};
-    } catch (const std::logic_error& e) {
-        EXPECT_STREQ(e.what(), "from the body");
-    }
-    EXPECT_LT(std::chrono::steady_clock::now() - *left_body, 2 * timeout + slack);
-}
-
-// kenn/redis-mutex#14
-TEST(ProcessLife, scope_that_is_left_by_an_exception_or_a_return_releases) {
+// laravel/framework#31166
+TEST(ProcessLife, holders_that_are_killed_while_they_acquire_leave_no_key_without_expiry) {
     const RedisServer server;
-    auto locks = client(server);
-    const auto body = [&](bool fail) {
-        const auto guard = locks.lock("k", {.ttl = 60s});
-        if (fail) throw std::logic_error{"from the body"};
-        return guard.held();
-    };
-    EXPECT_TRUE(body(false));
-    EXPECT_EQ(server.cli({"EXISTS", "lock:k"}), "0");
-    EXPECT_THROW(body(true), std::logic_error);
-    EXPECT_EQ(server.cli({"EXISTS", "lock:k"}), "0");
+    constexpr auto ttl = 300ms;
+    std::mt19937 random{1};
+    std::jthread watcher{[&](const std::stop_token& stop) {
+        RawClient control = server.control();
+        while (!stop.stop_requested()) {
+            EXPECT_NE(control.command({"PTTL", "lock:busy0"}).integer(), -1);
+        }
+    }};
+    for (int i = 0; i < 5; ++i) {
+        Actor holder{server.url()};
+        ASSERT_EQ(holder.ask("busy 1"), "busy");  // acquires and releases without end
+        ASSERT_TRUE(poll_until([&] { return server.cli({"EXISTS", "lock:busy0"}) == "1"; }, 10s));
+        let_pass(std::chrono::milliseconds{random() % 20});
+        holder.kill();
+        ASSERT_TRUE(gone(server, "lock:busy0", ttl + slack));
+    }
+    Actor holder{server.url()};
+    ASSERT_EQ(holder.ask("lock k " + std::to_string(ttl.count()) + " 10000"), "locked");
+    holder.kill();
+    EXPECT_TRUE(gone(server, "lock:k", ttl + slack));
 }
 
 // brainix/pottery#274

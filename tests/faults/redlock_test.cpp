@@ -2,7 +2,6 @@
 // nothing is left behind.
 #include "support/locks_on_redis.hpp"
 #include "support/process_facts.hpp"
-#include "support/recording_observer.hpp"
 #include "support/rounds.hpp"
 #include "support/server_faults.hpp"
 #include "support/troubles.hpp"
@@ -215,11 +214,6 @@ TEST_P(RedlockOnFive, releases_what_it_can_reach_at_once_and_the_rest_later) {
 
 // ---- what else is reported of such locks ----------------------------------------------------------------
 
-/// Has the lock on one server, as somebody else.
-void take_on(Bench& bench, std::string_view key) {
-    bench.server.command({"SET", key, "somebody else", "PX", "60000"});
-}
-
 TEST(Redlock, refuses_servers_that_make_no_quorum) {
     const auto locks_on = [](std::vector<std::string> urls) { return Quorum{urls}; };
     EXPECT_THROW(locks_on({}), std::invalid_argument);
@@ -265,18 +259,6 @@ TEST(Redlock, refuses_a_server_that_has_two_addresses) {
 }
 
 // antirez/redlock-rb#3
-TEST(Redlock, leaves_nothing_where_somebody_else_has_a_quorum) {
-    Servers<5> servers;
-    auto locks = servers.client();
-    for (const std::size_t i : {0U, 2U, 4U}) take_on(servers[i], "lock:k");
-    std::error_code error;
-    EXPECT_FALSE(locks.lock("k", {.ttl = 30s}, error));
-    EXPECT_EQ(error, make_error_code(Errc::lock_held)) << error.message();
-    EXPECT_TRUE(gone(servers[1].server, "lock:k", 100ms + slack));
-    EXPECT_TRUE(gone(servers[3].server, "lock:k", 100ms + slack));
-}
-
-// antirez/redlock-rb#3
 TEST(Redlock, is_got_by_one_of_eight_who_ask_at_once) {
     const auto rounds = share_of_rounds<std::size_t>(3);
     Servers<5> servers;
@@ -303,44 +285,6 @@ TEST(Redlock, is_got_by_one_of_eight_who_ask_at_once) {
         EXPECT_EQ(winners.at(round), 1) << round;
         EXPECT_TRUE(servers.are_clean("lock:job-" + std::to_string(round)));
     }
-}
-
-// sewenew/redis-plus-plus#24
-TEST(Redlock, is_not_held_when_nothing_is_left_of_the_lease) {
-    Servers<5> servers;
-    auto locks = servers.client();
-    for (std::size_t i = 0; i < 5; ++i) servers[i].relay.delay(Way::to_client, 150ms, 150ms);
-    std::error_code error;
-    EXPECT_FALSE(locks.lock("k", {.ttl = 100ms}, error));
-    EXPECT_TRUE(error);
-    const auto guard = locks.lock("k", {.ttl = 2s, .wait_timeout = 10s, .auto_refresh = false});
-    EXPECT_LE(guard.remaining(), 2s - 150ms);
-}
-
-// go-redsync/redsync#147
-TEST(Redlock, gives_its_key_back_to_servers_that_restart_empty_one_after_the_other) {
-    Servers<3> servers;
-    auto locks = servers.client();
-    const auto guard = locks.lock("k", {.ttl = 3s});
-    for (const std::size_t i : {0U, 1U, 2U}) {
-        servers[i].server.restart();
-        EXPECT_TRUE(poll_until([&] { return servers.count("lock:k") == 3; }, 10s)) << i;
-        EXPECT_TRUE(guard.held());
-    }
-    const std::string token = servers[0].server.cli({"GET", "lock:k"});
-    for (const std::size_t i : {1U, 2U}) EXPECT_EQ(servers[i].server.cli({"GET", "lock:k"}), token);
-}
-
-// go-redsync/redsync#147
-TEST(Redlock, takes_no_key_that_is_somebody_elses) {
-    Servers<3> servers;
-    RecordingObserver observer;
-    auto locks = servers.client({.observer = &observer});
-    take_on(servers[0], "lock:k");
-    const auto guard = locks.lock("k", {.ttl = 1s, .wait_timeout = 10s});
-    const TimePoint first_validity = guard.valid_until();
-    EXPECT_TRUE(poll_until([&] { return guard.valid_until() > first_validity + 2s; }, 20s));
-    EXPECT_EQ(servers[0].server.cli({"GET", "lock:k"}), "somebody else");
 }
 
 // mike-marcacci/node-redlock#168
@@ -410,48 +354,7 @@ TEST(Redlock, has_no_thread_that_wakes_while_idle) {
     static_cast<void>(locks);
 }
 
-// ---- names that move, and servers that are replaced -------------------------------------------------------
-
-/// The third address leads to the second server from now on.
-void move_third_name(Servers<3>& servers) {
-    servers[2].relay.lead_to(servers[1].server.port());
-    servers[2].relay.cut();
-}
-
-TEST(Redlock, is_not_granted_by_one_server_to_which_a_second_name_has_moved) {
-    Servers<3> servers;
-    auto locks = servers.client(unhurried);
-    move_third_name(servers);
-    for (const std::size_t i : {0U, 2U}) take_on(servers[i], "lock:k");
-    std::error_code error;
-    EXPECT_FALSE(locks.lock("k", {.wait_timeout = 10s, .fencing = true}, error));
-    EXPECT_EQ(error, make_error_code(Errc::misconfigured)) << error.message();
-}
-
-TEST(Redlock, is_not_kept_alive_by_one_server_to_which_a_second_name_has_moved) {
-    Servers<3> servers;
-    auto locks = servers.client(unhurried);
-    for (const auto* key : {"lock:guard", "lock:token"}) take_on(servers[0], key);
-    const auto guard = locks.lock("guard", {.ttl = 2s, .wait_timeout = 10s});
-    auto token = locks.acquire("token", {.ttl = 60s, .wait_timeout = 10s});
-    move_third_name(servers);
-    std::error_code error;
-    EXPECT_FALSE(locks.refresh(token, 1h, error));
-    EXPECT_LT(token.valid_until(), locks.now() + 60s);
-    ASSERT_TRUE(gone(servers[2].server, "lock:guard", cleaned_up));
-    EXPECT_FALSE(guard.held());
-}
-
-TEST(Redlock, recovers_by_itself_when_a_name_that_had_moved_is_put_right) {
-    Servers<3> servers;
-    auto locks = servers.client(unhurried);
-    move_third_name(servers);
-    std::error_code error;
-    ASSERT_TRUE(poll_until([&] { return !locks.lock("a", {}, error) && error == Errc::misconfigured; }, 10s));
-    servers[2].relay.lead_to(servers[2].server.port());  // nobody closes the connection to the wrong one
-    servers[0].server.kill();
-    EXPECT_TRUE(poll_until([&] { return locks.lock("b", {}, error).has_value(); }, 10s)) << error.message();
-}
+// ---- servers that are replaced ----------------------------------------------------------------------------
 
 TEST(Redlock, excludes_across_old_and_new_lists_once_the_replaced_server_is_stopped) {
     Servers<3> servers;

@@ -4,13 +4,17 @@ set(promises_tests
     destructor_test.cpp
     durations_test.cpp
     exclusion_test.cpp
+    forks_test.cpp
     leftovers_test.cpp
     limits_test.cpp
     loss_test.cpp
     other_holders_test.cpp
     outcomes_test.cpp
     quorum_test.cpp
-    refreshing_test.cpp)
+    refreshing_test.cpp
+    room_test.cpp
+    service_end_test.cpp
+    strands_test.cpp)
 kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*_test.cpp" ${promises_tests})
 list(APPEND promises_tests asio_clients.cpp blocking_clients.cpp)
 list(TRANSFORM promises_tests PREPEND promises/)
