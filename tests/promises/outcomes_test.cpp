@@ -142,9 +142,12 @@ class UnknownOutcomes : public OnEachForm {
         action(numbered(runs++));
         for (const auto way : {Way::to_server, Way::to_client}) {
             warm_up(locks_);
-            const std::uint64_t before = most_bytes(way);
+            const std::vector<std::uint64_t> before = bytes_so_far(way);
             action(numbered(runs++));
-            const auto size = static_cast<std::size_t>(most_bytes(way) - before);
+            const std::vector<std::uint64_t> after = bytes_so_far(way);
+            std::size_t size = 0;  // a slow server may not have had its bytes yet
+            for (std::size_t i = 0; i < after.size(); ++i)
+                size = std::max(size, static_cast<std::size_t>(after[i] - before[i]));
             ASSERT_GT(size, 3U);
             // A Redlock and a brief run take longer steps through the requests.
             const std::size_t stretch = std::max(servers_.size(), 5 / share_of_rounds<std::size_t>(5));
@@ -163,10 +166,10 @@ class UnknownOutcomes : public OnEachForm {
         EXPECT_GT(servers_[0].relay.cuts(), 10U);
     }
 
-    [[nodiscard]] std::uint64_t most_bytes(Way way) const {
-        std::uint64_t most = 0;
-        servers_.each_relay([&](Relay& relay) { most = std::max(most, relay.bytes(way)); });
-        return most;
+    [[nodiscard]] std::vector<std::uint64_t> bytes_so_far(Way way) const {
+        std::vector<std::uint64_t> counts;
+        servers_.each_relay([&](Relay& relay) { counts.push_back(relay.bytes(way)); });
+        return counts;
     }
 
     Client locks_ = relayed_client({.operation_timeout = 2s});

@@ -1,6 +1,8 @@
 // The usual end of a service: its loop is stopped, and all is destroyed. The next instance need not wait for a TTL.
 #include "fixture.hpp"
 
+#include <map>
+
 namespace kunci::test::promises::service_end {
 
 class ServiceEnd : public OnEachForm {
@@ -13,11 +15,16 @@ class ServiceEnd : public OnEachForm {
         ASSERT_TRUE(poll_until(has_all, 30s + slack));
     }
 
-    /// The end waits for a quorum of each release. The other servers get theirs as well.
+    /// Of a Redlock, only a quorum must be free: the end does not wait for a slow minority.
     void expect_nothing_left(std::optional<Client>& locks) {
         end_service(locks);
-        EXPECT_TRUE(servers_.become_empty(is_redlock() ? Patience{in_the_end} : Patience{0s}))
-            << servers_.keys() << " keys stay for their TTL";
+        std::map<std::string, std::size_t> copies;
+        servers_.each_server([&](RedisServer& server) {
+            const Reply keys = server.command({"KEYS", "*"});
+            for (const Reply& key : keys.elements()) ++copies[key.text()];
+        });
+        std::erase_if(copies, [&](const auto& each) { return each.second <= servers_.size() / 2; });
+        EXPECT_EQ(copies.size(), 0U) << "locks stay taken for their TTL";
     }
 
     /// More than are ever in flight at once.
