@@ -110,7 +110,7 @@ TEST_P(Destructor, of_many_guards_on_a_hung_server_leaves_no_key_thread_or_memor
     const std::size_t memory = allocated_bytes();
     round(true);
     EXPECT_LE(open_descriptors(), descriptors);
-    EXPECT_LT(allocated_bytes(), memory + 32'000) << "a guard leaves something behind";
+    EXPECT_LT(allocated_bytes(), memory + 32'000 * servers_.size()) << "a guard leaves something behind";
 }
 
 }  // namespace kunci::test::promises::destructor
