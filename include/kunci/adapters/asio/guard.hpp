@@ -42,8 +42,8 @@ class BasicAsyncLockGuard {
 
     /// Stops refreshing, and leaves the release to the client. It does not wait. The release keeps the event loop
     /// running, and the client's next acquire of the same key comes after it. Other clients may find the lock
-    /// taken for a moment: await `release()` if that matters. If the event loop is stopped or gone, the last guard of
-    /// a destroyed client waits for the releases, for a bounded time.
+    /// taken for a moment: await `release()` if that matters. The last guard of a destroyed client may wait, as the
+    /// destructor of `BasicAsyncLockOperations` describes.
     ~BasicAsyncLockGuard() {
         if (tenure_) client_->abandon(tenure_);
     }

@@ -72,7 +72,7 @@ class TenureKeeper final : public kunci::detail::AsyncTenure,
 
     std::stop_token stop_token() override {
         if (is_to_be_stopped()) return kunci::detail::stopped_token();
-        if (!extras().in_children) extras_->in_children.emplace(extras_->holder.emplace());
+        if (!extras().holder) extras_->in_children.emplace(extras_->holder.emplace());
         return extras_->holder->get_token();
     }
     std::stop_token stop_token_of_work() override {
@@ -104,6 +104,7 @@ class TenureKeeper final : public kunci::detail::AsyncTenure,
         client_.note_stall(now);  // the holder may be the one that has blocked the event loop
         tenure_.end(now);
         report_loss();
+        if (extras_) extras_->in_children.reset();
         stop_refreshing();
         client_.loss_timer.remove(*this);
     }
