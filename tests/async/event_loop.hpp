@@ -21,6 +21,7 @@
 #include <asio/experimental/deferred.hpp>
 #endif
 
+#include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <cstddef>
@@ -279,10 +280,15 @@ template <typename Expected = std::system_error>
 }
 
 /// Call it before a fork. Under a sanitizer, it waits until only so many threads are left, because a thread that
-/// connects may hold a mutex of the sanitizer's allocator.
+/// connects may hold a mutex of the sanitizer's allocator. One that stays longer repeats the releases of a
+/// blocking client, and need only be asleep.
 inline void prepare_to_fork(std::size_t idle_threads) {
     if (children_can_have_threads) return;
-    EXPECT_TRUE(poll_until([&] { return threads_of_this_process() <= idle_threads; }, in_the_end));
+    if (poll_until([&] { return threads_of_this_process() <= idle_threads; }, 1s + slack)) return;
+    const auto is_still = [](const auto& thread) {
+        return thread.first == ::getpid() || sleeps(thread.first);
+    };
+    EXPECT_TRUE(poll_until([&] { return std::ranges::all_of(sleeps_of_threads(), is_still); }, in_the_end));
 }
 
 /// Shows a measured time in the output of the test.
