@@ -4,53 +4,63 @@
 set -euo pipefail
 cd "$1"
 
-# Each layer, the headers in it, and the layers that it may include besides itself.
+# Each layer, the headers in it, and the layers that it may include besides itself. The first match counts.
 layers='
 vocabulary  | detail/os/system.hpp detail/os/clock.hpp detail/os/random.hpp detail/os/wiped_page.hpp |
 clock       | clock.hpp detail/os/* detail/at_fork.hpp detail/fork_deferred.hpp detail/lock_rounds.hpp detail/start_thread.hpp detail/stop_at_fork.hpp | vocabulary
-seam        | detail/engine.hpp detail/store.hpp | clock vocabulary
-transport   | detail/transport.hpp detail/connections.hpp detail/async_engine.hpp | connection clock vocabulary
-loop_factory | detail/async_factory.hpp engine/async/definitions.hpp | async common transport clock vocabulary
-contacts    | detail/announced_address.hpp detail/url_hosts.hpp | connection vocabulary
-factory     | detail/factory.hpp engine/definitions.hpp | driver common transport seam clock vocabulary
 vocabulary  | version.hpp time.hpp errc.hpp error.hpp detail/* lock_key.hpp lock_token.hpp fencing_token.hpp fencing_gate.hpp observer.hpp lock_options.hpp async_lock_options.hpp client_options.hpp |
-connection  | connection/*          | vocabulary
-scripts     | scripts/*             | connection vocabulary
+connection  | connection/*             | vocabulary
+scripts     | scripts/*                | connection vocabulary
+seam        | engine/interface/engine.hpp engine/interface/store.hpp | clock vocabulary
+transport   | engine/interface/*       | connection clock vocabulary
 node        | engine/protocol/node/*   | scripts connection vocabulary
 quorum      | engine/protocol/quorum/* | node scripts connection vocabulary
 queue       | engine/protocol/queue/*  | quorum node scripts connection vocabulary
 protocol    | engine/protocol/*        | queue quorum node scripts connection vocabulary
-sentinel    | engine/sentinel/*        | contacts connection vocabulary
-cluster     | engine/cluster/*         | contacts connection vocabulary
-common      | engine/common/*          | protocol queue quorum node scripts transport connection clock vocabulary
-driver      | engine/driver/* driver/submitting.hpp | common protocol queue quorum node scripts transport seam connection clock vocabulary
-async       | engine/async/*        | common protocol queue quorum node transport connection clock vocabulary
+tasks       | engine/tasks/*           | protocol queue quorum node scripts transport connection clock vocabulary
+threads     | engine/threads/* driver/submitting.hpp | tasks protocol queue quorum node scripts transport seam connection clock vocabulary
+loop        | engine/loop/*            | tasks protocol queue quorum node transport connection clock vocabulary
+factory     | engine/factory.hpp engine/definitions.hpp | threads tasks transport seam clock vocabulary
+loop_factory | engine/async_factory.hpp engine/async_definitions.hpp | loop tasks transport clock vocabulary
 face        | locks.hpp lock_guard.hpp lock_operations.hpp distributed_mutex.hpp | seam clock vocabulary
 lock        | distributed_lock.hpp redlock.hpp fenced_store.hpp | face factory transport connection clock vocabulary
-kunci       | kunci.hpp             | lock face connection clock vocabulary
+kunci       | kunci.hpp                | lock face connection clock vocabulary
+
+settings    | adapters/hiredis/options.hpp adapters/hiredis/redis_url.hpp | connection clock vocabulary
+contacts    | engine/redis/net/announced_address.hpp engine/redis/net/url_hosts.hpp | connection vocabulary
+sockets     | engine/redis/net/*       | settings contacts connection clock vocabulary
+tls         | engine/redis/tls/*       | sockets settings connection clock vocabulary
+connect     | engine/redis/connect/*   | tls sockets settings contacts connection clock vocabulary
+client      | engine/redis/client/*    | connect sockets settings connection clock vocabulary
+finders     | engine/redis/sentinel/sentinels.hpp engine/redis/sentinel/sentinel_link.hpp engine/redis/sentinel/role_probe.hpp engine/redis/cluster/cluster*.hpp engine/redis/cluster/table_link.hpp engine/redis/cluster/redirection.hpp | sentinel cluster client connect sockets settings contacts connection clock vocabulary
+sentinel    | engine/redis/sentinel/*  | contacts connection vocabulary
+cluster     | engine/redis/cluster/*   | contacts connection vocabulary
+redis       | engine/redis/*           | finders cluster client connect sockets settings connection clock vocabulary
+
 net         | adapters/asio/net.hpp adapters/boost_asio/net.hpp |
-asio        | adapters/asio/* engine/asio/* | loop_factory transport connection clock vocabulary
-boost_redis | adapters/boost_redis/* | connection vocabulary
+asio_engine | engine/asio/*            | loop_factory transport connection clock vocabulary
+asio        | adapters/asio/*          | asio_engine transport connection clock vocabulary
+boost_redis | adapters/boost_redis/*   | connection vocabulary
 loops       | asio.hpp boost_asio.hpp boost_redis.hpp | asio net boost_redis kunci vocabulary
-adapters    | adapters/* engine/hiredis/* | sentinel cluster contacts connection clock vocabulary
-hiredis     | hiredis.hpp           | adapters kunci vocabulary
-src         | src.hpp               | adapters factory loop_factory vocabulary
-simulation  | testing/simulation.hpp testing/simulation/* | models lock face loop_factory transport seam driver protocol node scripts connection clock vocabulary
-models      | testing/*             | scripts connection clock vocabulary
-testing     | testing.hpp           | models scripts connection clock vocabulary
+adapters    | adapters/*               | redis sockets settings connection clock vocabulary
+hiredis     | hiredis.hpp              | adapters settings kunci vocabulary
+src         | src.hpp                  | adapters factory loop_factory vocabulary
+simulation  | testing/simulation.hpp testing/simulation/* | models lock face loop_factory transport seam threads protocol node scripts connection clock vocabulary
+models      | testing/*                | scripts connection clock vocabulary
+testing     | testing.hpp              | models scripts connection clock vocabulary
 '
 
 # Only these include headers of third parties.
-third_party_layers=' adapters net boost_redis '
+third_party_layers=' adapters tls connect net boost_redis '
 
 # These decide, and others do: no threads, no sockets, no look at a clock.
-pure_layers=' vocabulary connection scripts node quorum queue protocol contacts sentinel cluster async '
+pure_layers=' vocabulary connection scripts node quorum queue protocol contacts sentinel cluster loop '
 impure_includes='^(thread|mutex|shared_mutex|condition_variable|semaphore|latch|barrier|future|poll\.h|netdb\.h|pthread\.h|netinet/.*|arpa/.*|sys/(socket|epoll|select|poll|un)\.h)$'
 # time.hpp defines the clock that others may look at.
 clock_definition=kunci/time.hpp
 
 # These decide nothing, so they have no time and no count of their own.
-untuned_layers=' common driver async '
+untuned_layers=' tasks threads loop '
 tuning='std::chrono::|constexpr +(Duration|std::size_t|int|double|auto) '
 
 most_lines=400

@@ -5,6 +5,8 @@ set(KUNCI_CORE_HEADERS
     include/kunci/adapters/asio/clients.hpp
     include/kunci/adapters/asio/guard.hpp
     include/kunci/adapters/asio/lock_operations.hpp
+    include/kunci/adapters/asio/scope.hpp
+    include/kunci/adapters/asio/with_lock.hpp
     include/kunci/async_lock_options.hpp
     include/kunci/client_options.hpp
     include/kunci/clock.hpp
@@ -18,14 +20,8 @@ set(KUNCI_CORE_HEADERS
     include/kunci/connection/reply.hpp
     include/kunci/connection/server_error.hpp
     include/kunci/connection/server_info.hpp
-    include/kunci/detail/announced_address.hpp
-    include/kunci/detail/async_engine.hpp
-    include/kunci/detail/async_factory.hpp
     include/kunci/detail/at_fork.hpp
     include/kunci/detail/companion_key.hpp
-    include/kunci/detail/connections.hpp
-    include/kunci/detail/engine.hpp
-    include/kunci/detail/factory.hpp
     include/kunci/detail/fork_deferred.hpp
     include/kunci/detail/immortal.hpp
     include/kunci/detail/jitter.hpp
@@ -60,12 +56,9 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/standard.hpp
     include/kunci/detail/start_thread.hpp
     include/kunci/detail/stop_at_fork.hpp
-    include/kunci/detail/store.hpp
     include/kunci/detail/this_thread.hpp
     include/kunci/detail/traces.hpp
-    include/kunci/detail/transport.hpp
     include/kunci/detail/trouble.hpp
-    include/kunci/detail/url_hosts.hpp
     include/kunci/detail/whole_number.hpp
     include/kunci/distributed_lock.hpp
     include/kunci/distributed_mutex.hpp
@@ -81,68 +74,34 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/asio/operations.hpp
     include/kunci/engine/asio/pending_handler.hpp
     include/kunci/engine/asio/polled_nodes.hpp
-    include/kunci/engine/asio/scope.hpp
     include/kunci/engine/asio/stand_in.hpp
-    include/kunci/engine/asio/with_lock.hpp
-    include/kunci/engine/async/acquire.hpp
-    include/kunci/engine/async/background_releaser.hpp
-    include/kunci/engine/async/client.hpp
-    include/kunci/engine/async/definitions.hpp
-    include/kunci/engine/async/earlier_releases.hpp
-    include/kunci/engine/async/guard_release.hpp
-    include/kunci/engine/async/lock_loop.hpp
-    include/kunci/engine/async/loss_timer.hpp
-    include/kunci/engine/async/node_transport.hpp
-    include/kunci/engine/async/operation.hpp
-    include/kunci/engine/async/pump.hpp
-    include/kunci/engine/async/refresher.hpp
-    include/kunci/engine/async/room_queue.hpp
-    include/kunci/engine/async/subscriber.hpp
-    include/kunci/engine/async/tasks.hpp
-    include/kunci/engine/async/tenure_keeper.hpp
-    include/kunci/engine/async/token_operations.hpp
-    include/kunci/engine/async/waiter.hpp
-    include/kunci/engine/async/wind_down.hpp
-    include/kunci/engine/cluster/layout.hpp
-    include/kunci/engine/cluster/layout_vote.hpp
-    include/kunci/engine/cluster/node_order.hpp
-    include/kunci/engine/cluster/redirect.hpp
-    include/kunci/engine/cluster/search_round.hpp
-    include/kunci/engine/cluster/slot_ranges.hpp
-    include/kunci/engine/cluster/slot_table.hpp
-    include/kunci/engine/cluster/table_answer.hpp
-    include/kunci/engine/cluster/table_search.hpp
-    include/kunci/engine/common/addresses.hpp
-    include/kunci/engine/common/identified_calls.hpp
-    include/kunci/engine/common/many_nodes.hpp
-    include/kunci/engine/common/notify.hpp
-    include/kunci/engine/common/server_events.hpp
-    include/kunci/engine/common/translated_calls.hpp
-    include/kunci/engine/common/waiting_room.hpp
-    include/kunci/engine/common/watched_nodes.hpp
+    include/kunci/engine/async_definitions.hpp
+    include/kunci/engine/async_factory.hpp
     include/kunci/engine/definitions.hpp
-    include/kunci/engine/driver/acquire_call.hpp
-    include/kunci/engine/driver/background_releaser.hpp
-    include/kunci/engine/driver/background_thread.hpp
-    include/kunci/engine/driver/callback_executor.hpp
-    include/kunci/engine/driver/condition.hpp
-    include/kunci/engine/driver/failover_watch.hpp
-    include/kunci/engine/driver/fenced_client.hpp
-    include/kunci/engine/driver/lock_client.hpp
-    include/kunci/engine/driver/lock_engine.hpp
-    include/kunci/engine/driver/loss_notifier.hpp
-    include/kunci/engine/driver/loss_timer.hpp
-    include/kunci/engine/driver/pump.hpp
-    include/kunci/engine/driver/refresh_events.hpp
-    include/kunci/engine/driver/refresher.hpp
-    include/kunci/engine/driver/shared_tenure.hpp
-    include/kunci/engine/driver/submitting.hpp
-    include/kunci/engine/driver/subscriber.hpp
-    include/kunci/engine/driver/tenure_keeper.hpp
-    include/kunci/engine/driver/threaded_nodes.hpp
-    include/kunci/engine/driver/timer_queue.hpp
-    include/kunci/engine/driver/transport.hpp
-    include/kunci/engine/driver/waiter.hpp
+    include/kunci/engine/factory.hpp
+    include/kunci/engine/interface/async_engine.hpp
+    include/kunci/engine/interface/connections.hpp
+    include/kunci/engine/interface/engine.hpp
+    include/kunci/engine/interface/store.hpp
+    include/kunci/engine/interface/transport.hpp
+    include/kunci/engine/loop/acquire.hpp
+    include/kunci/engine/loop/background_releaser.hpp
+    include/kunci/engine/loop/client.hpp
+    include/kunci/engine/loop/earlier_releases.hpp
+    include/kunci/engine/loop/guard_release.hpp
+    include/kunci/engine/loop/lock_loop.hpp
+    include/kunci/engine/loop/loss_timer.hpp
+    include/kunci/engine/loop/node_transport.hpp
+    include/kunci/engine/loop/operation.hpp
+    include/kunci/engine/loop/pump.hpp
+    include/kunci/engine/loop/refresher.hpp
+    include/kunci/engine/loop/room_queue.hpp
+    include/kunci/engine/loop/subscriber.hpp
+    include/kunci/engine/loop/tasks.hpp
+    include/kunci/engine/loop/tenure_keeper.hpp
+    include/kunci/engine/loop/token_operations.hpp
+    include/kunci/engine/loop/waiter.hpp
+    include/kunci/engine/loop/wind_down.hpp
     include/kunci/engine/protocol/acquisition.hpp
     include/kunci/engine/protocol/admission.hpp
     include/kunci/engine/protocol/client_state.hpp
@@ -213,12 +172,53 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/wait.hpp
     include/kunci/engine/protocol/wait_report.hpp
     include/kunci/engine/protocol/waiting_line.hpp
-    include/kunci/engine/sentinel/answer.hpp
-    include/kunci/engine/sentinel/master_choice.hpp
-    include/kunci/engine/sentinel/master_vote.hpp
-    include/kunci/engine/sentinel/sentinel_query.hpp
-    include/kunci/engine/sentinel/sentinel_replies.hpp
-    include/kunci/engine/sentinel/sentinel_roster.hpp
+    include/kunci/engine/redis/cluster/layout.hpp
+    include/kunci/engine/redis/cluster/layout_vote.hpp
+    include/kunci/engine/redis/cluster/node_order.hpp
+    include/kunci/engine/redis/cluster/redirect.hpp
+    include/kunci/engine/redis/cluster/search_round.hpp
+    include/kunci/engine/redis/cluster/slot_ranges.hpp
+    include/kunci/engine/redis/cluster/slot_table.hpp
+    include/kunci/engine/redis/cluster/table_answer.hpp
+    include/kunci/engine/redis/cluster/table_search.hpp
+    include/kunci/engine/redis/net/announced_address.hpp
+    include/kunci/engine/redis/net/url_hosts.hpp
+    include/kunci/engine/redis/sentinel/answer.hpp
+    include/kunci/engine/redis/sentinel/master_choice.hpp
+    include/kunci/engine/redis/sentinel/master_vote.hpp
+    include/kunci/engine/redis/sentinel/sentinel_query.hpp
+    include/kunci/engine/redis/sentinel/sentinel_replies.hpp
+    include/kunci/engine/redis/sentinel/sentinel_roster.hpp
+    include/kunci/engine/tasks/addresses.hpp
+    include/kunci/engine/tasks/identified_calls.hpp
+    include/kunci/engine/tasks/many_nodes.hpp
+    include/kunci/engine/tasks/notify.hpp
+    include/kunci/engine/tasks/server_events.hpp
+    include/kunci/engine/tasks/translated_calls.hpp
+    include/kunci/engine/tasks/waiting_room.hpp
+    include/kunci/engine/tasks/watched_nodes.hpp
+    include/kunci/engine/threads/acquire_call.hpp
+    include/kunci/engine/threads/background_releaser.hpp
+    include/kunci/engine/threads/background_thread.hpp
+    include/kunci/engine/threads/callback_executor.hpp
+    include/kunci/engine/threads/condition.hpp
+    include/kunci/engine/threads/failover_watch.hpp
+    include/kunci/engine/threads/fenced_client.hpp
+    include/kunci/engine/threads/lock_client.hpp
+    include/kunci/engine/threads/lock_engine.hpp
+    include/kunci/engine/threads/loss_notifier.hpp
+    include/kunci/engine/threads/loss_timer.hpp
+    include/kunci/engine/threads/pump.hpp
+    include/kunci/engine/threads/refresh_events.hpp
+    include/kunci/engine/threads/refresher.hpp
+    include/kunci/engine/threads/shared_tenure.hpp
+    include/kunci/engine/threads/submitting.hpp
+    include/kunci/engine/threads/subscriber.hpp
+    include/kunci/engine/threads/tenure_keeper.hpp
+    include/kunci/engine/threads/threaded_nodes.hpp
+    include/kunci/engine/threads/timer_queue.hpp
+    include/kunci/engine/threads/transport.hpp
+    include/kunci/engine/threads/waiter.hpp
     include/kunci/errc.hpp
     include/kunci/error.hpp
     include/kunci/fenced_store.hpp
@@ -283,71 +283,71 @@ set(KUNCI_CORE_HEADERS
 
 set(KUNCI_HIREDIS_HEADERS
     include/kunci/adapters/hiredis/connection.hpp
+    include/kunci/adapters/hiredis/definitions.hpp
     include/kunci/adapters/hiredis/options.hpp
     include/kunci/adapters/hiredis/redis_url.hpp
-    include/kunci/engine/hiredis/adaptive_yield.hpp
-    include/kunci/engine/hiredis/backoff.hpp
-    include/kunci/engine/hiredis/caller.hpp
-    include/kunci/engine/hiredis/calls.hpp
-    include/kunci/engine/hiredis/channel.hpp
-    include/kunci/engine/hiredis/client.hpp
-    include/kunci/engine/hiredis/cluster.hpp
-    include/kunci/engine/hiredis/cluster_map.hpp
-    include/kunci/engine/hiredis/connect_time.hpp
-    include/kunci/engine/hiredis/connector.hpp
-    include/kunci/engine/hiredis/credential_source.hpp
-    include/kunci/engine/hiredis/definitions.hpp
-    include/kunci/engine/hiredis/dialer.hpp
-    include/kunci/engine/hiredis/dispatcher.hpp
-    include/kunci/engine/hiredis/endpoint.hpp
-    include/kunci/engine/hiredis/failover_listeners.hpp
-    include/kunci/engine/hiredis/foreign_protocol.hpp
-    include/kunci/engine/hiredis/host_names.hpp
-    include/kunci/engine/hiredis/idle_link.hpp
-    include/kunci/engine/hiredis/late_subscription.hpp
-    include/kunci/engine/hiredis/login.hpp
-    include/kunci/engine/hiredis/master_finder.hpp
-    include/kunci/engine/hiredis/multiplexer.hpp
-    include/kunci/engine/hiredis/multiplexers.hpp
-    include/kunci/engine/hiredis/node_subscription.hpp
-    include/kunci/engine/hiredis/outage.hpp
-    include/kunci/engine/hiredis/pem_text.hpp
-    include/kunci/engine/hiredis/polled_subscription.hpp
-    include/kunci/engine/hiredis/poller.hpp
-    include/kunci/engine/hiredis/queue.hpp
-    include/kunci/engine/hiredis/renewal.hpp
-    include/kunci/engine/hiredis/replica_wait.hpp
-    include/kunci/engine/hiredis/reply_parser.hpp
-    include/kunci/engine/hiredis/resolver.hpp
-    include/kunci/engine/hiredis/role_probe.hpp
-    include/kunci/engine/hiredis/route.hpp
-    include/kunci/engine/hiredis/sentinel_link.hpp
-    include/kunci/engine/hiredis/sentinels.hpp
-    include/kunci/engine/hiredis/server.hpp
-    include/kunci/engine/hiredis/session.hpp
-    include/kunci/engine/hiredis/sessions.hpp
-    include/kunci/engine/hiredis/shared_look_ups.hpp
-    include/kunci/engine/hiredis/sleep_state.hpp
-    include/kunci/engine/hiredis/slot.hpp
-    include/kunci/engine/hiredis/socket.hpp
-    include/kunci/engine/hiredis/stream.hpp
-    include/kunci/engine/hiredis/subscription.hpp
-    include/kunci/engine/hiredis/table_link.hpp
-    include/kunci/engine/hiredis/target.hpp
-    include/kunci/engine/hiredis/tls_files.hpp
-    include/kunci/engine/hiredis/tls_mode.hpp
-    include/kunci/engine/hiredis/wait.hpp
-    include/kunci/engine/hiredis/waker.hpp
-    include/kunci/engine/hiredis/way.hpp
+    include/kunci/engine/redis/calls.hpp
+    include/kunci/engine/redis/client/adaptive_yield.hpp
+    include/kunci/engine/redis/client/caller.hpp
+    include/kunci/engine/redis/client/dispatcher.hpp
+    include/kunci/engine/redis/client/failover_listeners.hpp
+    include/kunci/engine/redis/client/node_client.hpp
+    include/kunci/engine/redis/client/outage.hpp
+    include/kunci/engine/redis/client/pending_call.hpp
+    include/kunci/engine/redis/client/pipeline.hpp
+    include/kunci/engine/redis/client/queue.hpp
+    include/kunci/engine/redis/client/renewal.hpp
+    include/kunci/engine/redis/client/replica_wait.hpp
+    include/kunci/engine/redis/client/sessions.hpp
+    include/kunci/engine/redis/cluster/cluster.hpp
+    include/kunci/engine/redis/cluster/cluster_map.hpp
+    include/kunci/engine/redis/cluster/redirection.hpp
+    include/kunci/engine/redis/cluster/table_link.hpp
+    include/kunci/engine/redis/connect/connector.hpp
+    include/kunci/engine/redis/connect/credential_source.hpp
+    include/kunci/engine/redis/connect/dialer.hpp
+    include/kunci/engine/redis/connect/login.hpp
+    include/kunci/engine/redis/connect/master_finder.hpp
+    include/kunci/engine/redis/connect/reply_parser.hpp
+    include/kunci/engine/redis/connect/route.hpp
+    include/kunci/engine/redis/connect/session.hpp
+    include/kunci/engine/redis/connect/stream.hpp
+    include/kunci/engine/redis/late_subscription.hpp
+    include/kunci/engine/redis/multiplexer.hpp
+    include/kunci/engine/redis/multiplexers.hpp
+    include/kunci/engine/redis/net/backoff.hpp
+    include/kunci/engine/redis/net/connect_time.hpp
+    include/kunci/engine/redis/net/endpoint.hpp
+    include/kunci/engine/redis/net/foreign_protocol.hpp
+    include/kunci/engine/redis/net/host_names.hpp
+    include/kunci/engine/redis/net/idle_link.hpp
+    include/kunci/engine/redis/net/limit.hpp
+    include/kunci/engine/redis/net/pem_text.hpp
+    include/kunci/engine/redis/net/resolver.hpp
+    include/kunci/engine/redis/net/shared_look_ups.hpp
+    include/kunci/engine/redis/net/sleep_state.hpp
+    include/kunci/engine/redis/net/socket.hpp
+    include/kunci/engine/redis/net/target.hpp
+    include/kunci/engine/redis/net/tls_files.hpp
+    include/kunci/engine/redis/net/tls_mode.hpp
+    include/kunci/engine/redis/net/waker.hpp
+    include/kunci/engine/redis/node_subscription.hpp
+    include/kunci/engine/redis/polled_subscription.hpp
+    include/kunci/engine/redis/poller.hpp
+    include/kunci/engine/redis/sentinel/role_probe.hpp
+    include/kunci/engine/redis/sentinel/sentinel_link.hpp
+    include/kunci/engine/redis/sentinel/sentinels.hpp
+    include/kunci/engine/redis/server.hpp
+    include/kunci/engine/redis/subscription.hpp
     include/kunci/hiredis.hpp)
 
 # Included only where there is OpenSSL.
 set(KUNCI_HIREDIS_TLS_HEADERS
-    include/kunci/engine/hiredis/tls_call.hpp
-    include/kunci/engine/hiredis/tls_context.hpp
-    include/kunci/engine/hiredis/tls_refusal.hpp
-    include/kunci/engine/hiredis/tls_socket.hpp
-    include/kunci/engine/hiredis/tls_stream.hpp)
+    include/kunci/engine/redis/tls/tls_call.hpp
+    include/kunci/engine/redis/tls/tls_context.hpp
+    include/kunci/engine/redis/tls/tls_refusal.hpp
+    include/kunci/engine/redis/tls/tls_socket.hpp
+    include/kunci/engine/redis/tls/tls_stream.hpp)
 
 # They include Asio or Boost, which a program that uses them brings along. They belong to the core's target.
 set(KUNCI_EVENT_LOOP_HEADERS

@@ -1,9 +1,9 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
-#include <kunci/engine/cluster/layout.hpp>
-#include <kunci/engine/cluster/layout_vote.hpp>
-#include <kunci/engine/cluster/search_round.hpp>
+#include <kunci/engine/redis/cluster/layout.hpp>
+#include <kunci/engine/redis/cluster/layout_vote.hpp>
+#include <kunci/engine/redis/cluster/search_round.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 

@@ -3,8 +3,8 @@
 // Asks one node of a cluster for its table. A connection with a cluster URL hides the nodes.
 
 #include <kunci/connection/host_and_port.hpp>
-#include <kunci/engine/cluster/layout.hpp>
-#include <kunci/engine/cluster/table_answer.hpp>
+#include <kunci/engine/redis/cluster/layout.hpp>
+#include <kunci/engine/redis/cluster/table_answer.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 

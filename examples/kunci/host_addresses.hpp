@@ -3,8 +3,8 @@
 // Finds all addresses of the hosts in a Sentinel or cluster URL. One name may stand for many servers.
 
 #include <kunci/connection/host_and_port.hpp>
-#include <kunci/engine/hiredis/endpoint.hpp>
-#include <kunci/engine/hiredis/resolver.hpp>
+#include <kunci/engine/redis/net/endpoint.hpp>
+#include <kunci/engine/redis/net/resolver.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
@@ -29,16 +29,16 @@ struct HostAddress {
 /// Returns each address once, in the order of the URL. `look_up` is for tests.
 [[nodiscard]] inline std::vector<HostAddress> addresses_of(
     const RedisUrl& url, TimeSpan timeout,
-    const hiredis_detail::Resolver::NameLookUp& look_up = hiredis_detail::SharedLookUps{}) {
+    const detail::redis::Resolver::NameLookUp& look_up = detail::redis::SharedLookUps{}) {
     constexpr std::size_t most_addresses = 32;  // a client asks no more
     const auto resolve = [&](const HostAndPort& host) {
         RedisUrl one;
         one.host = host.host;
         one.port = host.port;
-        return hiredis_detail::Resolver{one, look_up}.resolve(
+        return detail::redis::Resolver{one, look_up}.resolve(
             {saturating_add(SteadyClock::now(), timeout), nullptr});
     };
-    const std::vector<hiredis_detail::Addresses> found = concurrently(url.hosts, resolve);
+    const std::vector<detail::redis::Addresses> found = concurrently(url.hosts, resolve);
     std::vector<HostAddress> all;
     for (std::size_t i = 0; i < found.size(); ++i) {
         const HostAndPort& host = url.hosts[i];

@@ -2,7 +2,7 @@
 
 // The checks of `kunci doctor` that judge what the sentinels of a Sentinel URL have said.
 
-#include <kunci/engine/sentinel/master_vote.hpp>
+#include <kunci/engine/redis/sentinel/master_vote.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 

@@ -2,8 +2,8 @@
 
 // What `kunci doctor` says of a sentinel that names another master than the majority.
 
-#include <kunci/engine/sentinel/answer.hpp>
-#include <kunci/engine/sentinel/master_vote.hpp>
+#include <kunci/engine/redis/sentinel/answer.hpp>
+#include <kunci/engine/redis/sentinel/master_vote.hpp>
 #include <kunci/kunci.hpp>
 
 #include "findings.hpp"

@@ -4,8 +4,8 @@
 
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/detail/whole_number.hpp>
-#include <kunci/engine/sentinel/answer.hpp>
-#include <kunci/engine/sentinel/sentinel_replies.hpp>
+#include <kunci/engine/redis/sentinel/answer.hpp>
+#include <kunci/engine/redis/sentinel/sentinel_replies.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 

@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
-#include <kunci/detail/url_hosts.hpp>
+#include <kunci/engine/redis/net/url_hosts.hpp>
 #include <kunci/hiredis.hpp>
 
 #include "options.hpp"

@@ -3,8 +3,8 @@
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/detail/companion_key.hpp>
-#include <kunci/detail/connections.hpp>
-#include <kunci/detail/factory.hpp>
+#include <kunci/engine/factory.hpp>
+#include <kunci/engine/interface/connections.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/time.hpp>
 

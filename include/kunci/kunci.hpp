@@ -50,13 +50,11 @@
 ///
 /// These folders are private, and may change in any version:
 ///
-/// | Folder             | Contents                                                                       |
-/// |--------------------|--------------------------------------------------------------------------------|
-/// | `detail/`          | helpers, the engine's interface (`engine.hpp`) and its factory (`factory.hpp`) |
-/// | `scripts/`         | the Lua scripts, which the engine sends and the model Redis recognises         |
-/// | `engine/driver/`   | the threads and blocking calls that run the state machines                     |
-/// | `engine/protocol/` | the state machines, which use no I/O, no clock and no thread                   |
-/// | `engine/hiredis/`  | the Redis client behind kunci::HiredisConnection                               |
+/// | Folder     | Contents                                                                      |
+/// |------------|-------------------------------------------------------------------------------|
+/// | `detail/`  | small helpers, and what differs between systems                               |
+/// | `scripts/` | the Lua scripts, which the engine sends and the model Redis recognises        |
+/// | `engine/`  | the state machines, what runs them, and the Redis client; see its `README.md` |
 
 /// \file
 /// Provides `kunci::DistributedLock`, `kunci::Redlock`, `kunci::FencedStore` and all of locks.hpp.

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/detail/engine.hpp>
+#include <kunci/engine/interface/engine.hpp>
 #include <kunci/error.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_token.hpp>

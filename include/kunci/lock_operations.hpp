@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/detail/engine.hpp>
+#include <kunci/engine/interface/engine.hpp>
 #include <kunci/error.hpp>
 #include <kunci/lock_guard.hpp>
 #include <kunci/lock_options.hpp>

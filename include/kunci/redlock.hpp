@@ -3,8 +3,8 @@
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
-#include <kunci/detail/connections.hpp>
-#include <kunci/detail/factory.hpp>
+#include <kunci/engine/factory.hpp>
+#include <kunci/engine/interface/connections.hpp>
 #include <kunci/lock_operations.hpp>
 
 #include <concepts>

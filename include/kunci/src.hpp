@@ -16,11 +16,11 @@
 #error "kunci: <kunci/src.hpp> needs -DKUNCI_COMPILED, for every file of the program"
 #endif
 
-#include <kunci/engine/async/definitions.hpp>
+#include <kunci/engine/async_definitions.hpp>
 #include <kunci/engine/definitions.hpp>
 
 #ifndef KUNCI_NO_HIREDIS
-#include <kunci/engine/hiredis/definitions.hpp>
+#include <kunci/adapters/hiredis/definitions.hpp>
 #endif
 
 #include <memory>

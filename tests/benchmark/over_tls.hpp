@@ -4,7 +4,7 @@
 
 #include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/connection/command.hpp>
-#include <kunci/engine/hiredis/tls_context.hpp>
+#include <kunci/engine/redis/tls/tls_context.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
@@ -62,9 +62,9 @@ class ByHandOverTls {
         return {answer_.data(), static_cast<std::size_t>(got)};
     }
 
-    hiredis_detail::Socket socket_{::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)};
-    hiredis_detail::OpensslContext context_{::SSL_CTX_new(::TLS_client_method())};
-    hiredis_detail::OpensslSession session_{::SSL_new(context_.get())};
+    detail::redis::Socket socket_{::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)};
+    detail::redis::OpensslContext context_{::SSL_CTX_new(::TLS_client_method())};
+    detail::redis::OpensslSession session_{::SSL_new(context_.get())};
     std::array<char, 1024> answer_{};
     std::string take_;
     std::string give_back_;

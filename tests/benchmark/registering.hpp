@@ -1,7 +1,7 @@
 #pragma once
 
-#include <kunci/detail/connections.hpp>
-#include <kunci/engine/driver/refresher.hpp>
+#include <kunci/engine/interface/connections.hpp>
+#include <kunci/engine/threads/refresher.hpp>
 #include <kunci/kunci.hpp>
 #include <kunci/testing.hpp>
 
@@ -60,10 +60,12 @@ class Registering {
         refresher_.keep(lock, due_);
         return lock;
     }
-    void cancel(const Resting& lock) { refresher_.forget(lock, false, driver::Refresher::Answers::await); }
+    void cancel(const Resting& lock) {
+        refresher_.forget(lock, false, kunci::detail::threads::Refresher::Answers::await);
+    }
 
     testing::InMemoryServer server_{SystemClock::instance()};
-    driver::Refresher refresher_{
+    kunci::detail::threads::Refresher refresher_{
         std::make_shared<detail::SingleNode<testing::InMemoryConnection>>(server_.connect()),
         SystemClock::instance()};
     const TimePoint due_ = SteadyClock::now() + std::chrono::hours{1};

@@ -37,11 +37,10 @@ void expect_every_subcommand_to_work(const std::string& url, const Arguments& op
 
 TEST(HostAddresses, are_all_those_of_each_name_and_each_only_once) {
     const auto look_up = [](const std::string& host, std::uint16_t port) {
-        if (host != "pods") return hiredis_detail::Addresses{{}, "no such name"};
-        hiredis_detail::Addresses all;
+        if (host != "pods") return detail::redis::Addresses{{}, "no such name"};
+        detail::redis::Addresses all;
         for (const char* each : {"127.0.0.2", "::1", "127.0.0.3"})
-            all.endpoints.push_back(
-                hiredis_detail::get_addresses(each, port, AI_NUMERICHOST).endpoints.at(0));
+            all.endpoints.push_back(detail::redis::get_addresses(each, port, AI_NUMERICHOST).endpoints.at(0));
         return all;
     };
     const RedisUrl url = parse_redis_url("redis+cluster://127.0.0.3:7,gone:7,pods:7");

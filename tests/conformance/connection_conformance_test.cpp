@@ -1,6 +1,6 @@
 #include "conformance/connection_conformance.hpp"
 
-#include <kunci/engine/driver/submitting.hpp>
+#include <kunci/engine/threads/submitting.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/testing/faulty_connection.hpp>
 #include <kunci/testing/in_memory_server.hpp>

@@ -6,9 +6,9 @@
 #include <kunci/client_options.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/printable.hpp>
-#include <kunci/engine/hiredis/target.hpp>
 #include <kunci/engine/protocol/acquisition.hpp>
 #include <kunci/engine/protocol/client_state.hpp>
+#include <kunci/engine/redis/net/target.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
@@ -260,12 +260,12 @@ void check_client_options(Input& input) {
 void check_connection_times(const HiredisOptions& options) {
     std::chrono::seconds uptime{};
     const Duration asked = options.min_uptime;
-    const auto refusal = refusal_of([&] { uptime = hiredis_detail::checked_min_uptime(options); });
+    const auto refusal = refusal_of([&] { uptime = detail::redis::checked_min_uptime(options); });
     require(refusal.has_value() == (asked < 0ns), "only a negative min_uptime is refused");
     const Wide added = Wide{uptime.count()} * 1'000'000'000 - asked.count();
     require(refusal || (added >= 0 && added < 1'000'000'000), "min_uptime is rounded up to seconds");
     const Duration age = options.max_connection_age;
-    require(refusal_of([&] { return hiredis_detail::checked_max_connection_age(options); }).has_value() ==
+    require(refusal_of([&] { return detail::redis::checked_max_connection_age(options); }).has_value() ==
                 (age != 0ns && age < 100ms),
             "only a short max_connection_age is refused");
 }
@@ -285,7 +285,7 @@ void check_connection_options(Input& input) {
     const bool is_bad = options.acknowledged_by < 0 || (has_tls_option && !url.starts_with("rediss")) ||
                         (options.credentials && contains(url, "@")) ||
                         (!options.sentinel_password.empty() && !contains(url, "sentinel"));
-    const auto refusal = refusal_of([&] { return hiredis_detail::Target{url, options}; });
+    const auto refusal = refusal_of([&] { return detail::redis::Target{url, options}; });
     require(refusal.has_value() == is_bad, "only options that do not fit the URL are refused");
     require(!contains(refusal.value_or(""), "s3cret"), "a refusal shows no password");
     connectable.note(!refusal);

@@ -2,7 +2,7 @@
 
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/split_mix.hpp>
-#include <kunci/engine/hiredis/reply_parser.hpp>
+#include <kunci/engine/redis/connect/reply_parser.hpp>
 
 #include "fuzz/checks.hpp"
 #include "fuzz/input.hpp"
@@ -18,7 +18,7 @@
 namespace kunci::fuzz {
 namespace {
 
-using hiredis_detail::ReplyParser;
+using detail::redis::ReplyParser;
 using Progress = ReplyParser::Progress;
 
 Milestone malformed{"malformed bytes"};
@@ -65,7 +65,7 @@ Parsed parse_in_pieces(std::string_view bytes, NextSize next_size) {
         // A copy of the exact size lets the sanitizer see a read beyond the piece.
         const std::vector<char> copy(piece.begin(), piece.end());
         piece = {copy.data(), copy.size()};
-        while (parser.is_at_rest() && hiredis_detail::take_short_reply(piece, parsed.replies)) {
+        while (parser.is_at_rest() && detail::redis::take_short_reply(piece, parsed.replies)) {
         }
         if (!piece.empty()) feed(parser, piece, parsed);
     }
@@ -84,7 +84,7 @@ void check_splits(std::string_view bytes, const Parsed& expected) {
 
 /// Returns the reply in wire format.
 std::string wire_of(const Reply& reply, std::size_t depth = 0) {
-    require(depth <= hiredis_detail::ReplyBuilder::max_depth, "replies nest no deeper than the limit");
+    require(depth <= detail::redis::ReplyBuilder::max_depth, "replies nest no deeper than the limit");
     nested.note(depth == 2);
     const std::string& text = reply.text();
     if (reply.is(Reply::Kind::nil)) return "$-1\r\n";

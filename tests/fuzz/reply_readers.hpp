@@ -4,16 +4,16 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
 #include <kunci/connection/server_info.hpp>
-#include <kunci/engine/cluster/redirect.hpp>
-#include <kunci/engine/cluster/slot_table.hpp>
-#include <kunci/engine/cluster/table_answer.hpp>
-#include <kunci/engine/hiredis/login.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/server_facts.hpp>
 #include <kunci/engine/protocol/node/translation.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/queue/channel.hpp>
-#include <kunci/engine/sentinel/sentinel_query.hpp>
+#include <kunci/engine/redis/cluster/redirect.hpp>
+#include <kunci/engine/redis/cluster/slot_table.hpp>
+#include <kunci/engine/redis/cluster/table_answer.hpp>
+#include <kunci/engine/redis/connect/login.hpp>
+#include <kunci/engine/redis/sentinel/sentinel_query.hpp>
 
 #include "fuzz/checks.hpp"
 
@@ -61,7 +61,7 @@ inline void check_error(const std::string& text) {
     require(contains(text, server_error_word(text)), "the code word is a part of the error");
     RedisUrl url;
     url.password = password;
-    const Fault fault = hiredis_detail::Login{url}.refusal("AUTH", text, "");
+    const Fault fault = detail::redis::Login{url}.refusal("AUTH", text, "");
     require(fault.delivery == Fault::Delivery::not_sent, "a refused login has sent no command");
     require(!contains(fault.message, password), "a refused login hides the password");
 }
@@ -71,7 +71,7 @@ inline void check_info(const std::string& info) {
         const std::string line = "\r\nrun_id:" + std::string{*id} + "\r\n";
         require(!contains(*id, "\r\n") && contains("\r\n" + info + "\r\n", line), "a field is a whole line");
     }
-    const auto uptime = hiredis_detail::least_uptime(info);
+    const auto uptime = detail::redis::least_uptime(info);
     require(!uptime || uptime->count() >= 0, "an uptime is not negative");
     uptime_known.note(uptime.has_value());
 }
@@ -194,7 +194,7 @@ inline void check_readers(const std::vector<Reply>& replies) {
         if (each.is(Reply::Kind::error)) check_error(each.text());
         if (each.is(Reply::Kind::string)) check_info(each.text());
         if (each.elements().size() == 3) check_queue_message(each.elements()[2].text());
-        static_cast<void>(hiredis_detail::role_in(each));
+        static_cast<void>(detail::redis::role_in(each));
         cluster.take(each);
     }
     check_sentinel(replies);

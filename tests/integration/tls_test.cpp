@@ -13,7 +13,7 @@
 #include <gtest/gtest.h>
 
 #ifdef KUNCI_TLS
-#include <kunci/engine/hiredis/tls_context.hpp>
+#include <kunci/engine/redis/tls/tls_context.hpp>
 
 #include "support/certificate.hpp"
 
@@ -184,8 +184,8 @@ TEST_F(Tls, finds_authorities_by_their_hash_in_a_directory) {
 
 TEST_F(Tls, asks_the_server_for_the_name_that_it_expects_unless_that_is_an_address) {
     const auto asked = [](const std::string& url, const HiredisOptions& options = {}) {
-        const hiredis_detail::Target target{url, options};
-        const auto session = hiredis_detail::TlsContext{target}.start();
+        const detail::redis::Target target{url, options};
+        const auto session = detail::redis::TlsContext{target}.start();
         const char* name = ::SSL_get_servername(session.get(), TLSEXT_NAMETYPE_host_name);
         return std::string{name != nullptr ? name : ""};
     };

@@ -51,8 +51,8 @@ mutant(turn_that_is_not_passed_on "a waiter that gives up passes its turn on" ${
 change(${queue_twins} "!has_released && !was_free" "(MUTANT && is_waiter(me)) || (ORIGINAL)")
 
 mutant(turn_of_nobody_is_kept "a turn for an unknown waiter is passed on" ${unfair_or_slow} WITHIN 100 WORLD --turns)
-change(engine/driver/subscriber.hpp "on_stray_(*message, node);" "if (!MUTANT) ORIGINAL")
-change(engine/async/subscriber.hpp "on_stray_(message, node_);" "MUTANT ? void() : ORIGINAL")
+change(engine/threads/subscriber.hpp "on_stray_(*message, node);" "if (!MUTANT) ORIGINAL")
+change(engine/loop/subscriber.hpp "on_stray_(message, node_);" "MUTANT ? void() : ORIGINAL")
 
 mutant(no_poll_at_the_expiry "waiters poll when the holder's key expires" ${unfair_or_slow} WITHIN 100 WORLD --turns)
 change(engine/protocol/acquisition.hpp "if (!holder_ttl) return at;" "if (MUTANT) return at; ORIGINAL")
@@ -80,7 +80,7 @@ mutant(poller_without_a_place "a place needs no subscription" ORACLE order serve
 change(engine/protocol/queue/pollers_place.hpp "has_reason_ && !paused_until_" "!MUTANT && ORIGINAL")
 
 mutant(new_ticket_for_each_wait "short waits keep their place" ORACLE order served WITHIN 50 WORLD --unequal)
-change(engine/common/waiting_room.hpp "line_->ticket() != 0" "!MUTANT && ORIGINAL")
+change(engine/tasks/waiting_room.hpp "line_->ticket() != 0" "!MUTANT && ORIGINAL")
 
 mutant(one_second_for_any_link "a slow link gets a longer reservation" ORACLE served WITHIN 50 WORLD --unequal)
 change(${entry} "QueuePace::reservation(ttl_, time_for_poll)" "MUTANT ? QueuePace::reservation(ttl_, {}) : ORIGINAL")

@@ -10,14 +10,14 @@ failures=0
 # tree HEADER LINE: a small sound tree, with LINE added to HEADER.
 tree() {
     rm -rf "$work/kunci"
-    mkdir -p "$work"/kunci/{adapters,connection,detail/os,engine/{driver,protocol/{node,quorum}},testing}
+    mkdir -p "$work"/kunci/{adapters,connection,detail/os,engine/{threads,protocol/{node,quorum}},testing}
     echo '// steady_clock::now()' >"$work/kunci/time.hpp"
     echo '#include <mutex>' >"$work/kunci/clock.hpp"
     echo '#include <kunci/time.hpp>' >"$work/kunci/connection/reply.hpp"
     printf '#include <vector>\n#include <kunci/connection/reply.hpp>\n' >"$work/kunci/engine/protocol/lease.hpp"
     touch "$work/kunci/engine/protocol/node/vote.hpp"
     echo '#include <kunci/engine/protocol/node/vote.hpp>' >"$work/kunci/engine/protocol/quorum/votes.hpp"
-    echo '#include <kunci/engine/protocol/lease.hpp>' >"$work/kunci/engine/driver/pump.hpp"
+    echo '#include <kunci/engine/protocol/lease.hpp>' >"$work/kunci/engine/threads/pump.hpp"
     printf '#include <kunci/clock.hpp>\n#include <kunci/connection/reply.hpp>\n' >"$work/kunci/distributed_lock.hpp"
     echo '#include <kunci/distributed_lock.hpp>' >"$work/kunci/kunci.hpp"
     printf '#include <hiredis/hiredis.h>\n#include <sys/socket.h>\n' >"$work/kunci/adapters/client.hpp"
@@ -55,9 +55,9 @@ refuses engine/protocol/lease.hpp 'auto t = SteadyClock::now();' 'looks at a clo
 refuses engine/protocol/node/vote.hpp '#include <kunci/engine/protocol/quorum/votes.hpp>' 'must not include'
 refuses engine/protocol/quorum/votes.hpp '#include <kunci/engine/protocol/lease.hpp>' 'must not include'
 refuses engine/protocol/quorum/votes.hpp '#include <mutex>' '<mutex> does not belong'
-refuses engine/driver/pump.hpp 'static constexpr std::size_t most = 512;' 'tunes behaviour'
-refuses engine/driver/pump.hpp 'sleep(std::chrono::seconds{1});' 'tunes behaviour'
-refuses engine/driver/pump.hpp "$(seq 400)" 'more than 400 lines'
+refuses engine/threads/pump.hpp 'static constexpr std::size_t most = 512;' 'tunes behaviour'
+refuses engine/threads/pump.hpp 'sleep(std::chrono::seconds{1});' 'tunes behaviour'
+refuses engine/threads/pump.hpp "$(seq 400)" 'more than 400 lines'
 refuses connection/reply.hpp '#include <kunci/engine/protocol/lease.hpp>' 'must not include kunci/engine/protocol/lease.hpp'
 refuses connection/reply.hpp '#include <hiredis/hiredis.h>' 'only adapters may include it'
 refuses time.hpp '#include <condition_variable>' '<condition_variable> does not belong'

@@ -27,24 +27,24 @@ is_light() { # NAME
     echo "$1: $bytes bytes of code"
     [ "$bytes" -lt 64000 ] || fail "$1 has 64 KB of code or more"
     nm -C "$1.o" >symbols
-    if grep -E 'kunci::(async|common|driver|protocol|scripts|hiredis_detail)::' symbols; then fail "$1 has code of the engine"; fi
+    if grep -E 'kunci::(detail::(loop|redis|tasks|threads)|protocol|scripts)::' symbols; then fail "$1 has code of the engine"; fi
 }
 
-sees_none_of() { # NAME PATTERN
+sees_none_of() { # NAME PATTERN EXCEPTIONS
     grep -q kunci/lock_guard.hpp "$1.d" || fail "the headers of $1 were not listed"
-    if grep -E "$2" "$1.d"; then fail "$1 includes the headers above"; fi
+    if tr ' ' '\n' <"$1.d" | grep -vE "$3" | grep -E "$2"; then fail "$1 includes the headers above"; fi
 }
 
 compile uses uses.cpp
 is_light uses
-sees_none_of uses 'kunci/(engine/|scripts/|connection/|adapters/|detail/factory|detail/mode)'
+sees_none_of uses 'kunci/(engine/|scripts/|connection/|adapters/|detail/mode)' engine/interface/engine.hpp
 
 compile uses_with_everything uses.cpp -include engine_stays_shut.hpp
 is_light uses_with_everything
 
 compile makes makes.cpp -DKUNCI_COMPILED
 is_light makes
-sees_none_of makes 'kunci/(engine|scripts)/|hiredis/hiredis\.h|openssl/'
+sees_none_of makes 'kunci/(engine|scripts)/|hiredis/hiredis\.h|openssl/' 'engine/(interface/|factory.hpp)'
 
 # By hand and without hiredis. A file that only uses locks belongs to no mode, so it links with either.
 printf '#include <kunci/src.hpp>\nint main() {}\n' >engine.cpp

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/detail/async_factory.hpp>
+#include <kunci/engine/async_factory.hpp>
 #include <kunci/testing.hpp>
 
 #include "support/recording_observer.hpp"

@@ -1,7 +1,7 @@
 #pragma once
 
-#include <kunci/engine/cluster/layout.hpp>
-#include <kunci/engine/cluster/table_search.hpp>
+#include <kunci/engine/redis/cluster/layout.hpp>
+#include <kunci/engine/redis/cluster/table_search.hpp>
 
 #include <algorithm>
 #include <chrono>

@@ -1,5 +1,5 @@
-#include <kunci/detail/connections.hpp>
-#include <kunci/engine/driver/background_releaser.hpp>
+#include <kunci/engine/interface/connections.hpp>
+#include <kunci/engine/threads/background_releaser.hpp>
 #include <kunci/testing.hpp>
 
 #include "support/process_facts.hpp"
@@ -21,7 +21,7 @@ namespace {
 using namespace std::chrono_literals;
 using kunci::TimePoint;
 using kunci::detail::SingleNode;
-using kunci::driver::BackgroundReleaser;
+using kunci::detail::threads::BackgroundReleaser;
 using kunci::protocol::HolderIs;
 using kunci::protocol::Lease;
 using kunci::test::sleeps;
@@ -55,7 +55,7 @@ class BackgroundReleaserTest : public testing::Test {
     kunci::testing::InMemoryServer server_{clock_};
     kunci::testing::FaultPlan faults_;
     using Faulty = kunci::testing::FaultyConnection<kunci::testing::InMemoryConnection>;
-    std::shared_ptr<kunci::driver::Transport> transport_ =
+    std::shared_ptr<kunci::detail::threads::Transport> transport_ =
         std::make_shared<SingleNode<Faulty>>(Faulty{server_.connect(), faults_});
 };
 

@@ -1,4 +1,4 @@
-#include <kunci/engine/driver/callback_executor.hpp>
+#include <kunci/engine/threads/callback_executor.hpp>
 
 #include <gtest/gtest.h>
 #include <pthread.h>
@@ -16,7 +16,7 @@
 
 namespace {
 
-using kunci::driver::CallbackExecutor;
+using kunci::detail::threads::CallbackExecutor;
 
 class CountingTask final : public CallbackExecutor::Task {
   public:

@@ -1,9 +1,9 @@
 // What kunci reads from the nodes of a cluster, and how it finds the slot of a key.
 #include <kunci/detail/companion_key.hpp>
-#include <kunci/engine/cluster/redirect.hpp>
-#include <kunci/engine/cluster/slot_ranges.hpp>
-#include <kunci/engine/cluster/slot_table.hpp>
-#include <kunci/engine/cluster/table_answer.hpp>
+#include <kunci/engine/redis/cluster/redirect.hpp>
+#include <kunci/engine/redis/cluster/slot_ranges.hpp>
+#include <kunci/engine/redis/cluster/slot_table.hpp>
+#include <kunci/engine/redis/cluster/table_answer.hpp>
 
 #include <gtest/gtest.h>
 

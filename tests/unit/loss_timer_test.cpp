@@ -1,4 +1,4 @@
-#include <kunci/engine/driver/loss_timer.hpp>
+#include <kunci/engine/threads/loss_timer.hpp>
 #include <kunci/testing/manual_clock.hpp>
 
 #include <gtest/gtest.h>
@@ -16,7 +16,7 @@ namespace {
 
 using namespace std::chrono_literals;
 using kunci::TimePoint;
-using kunci::driver::LossTimer;
+using kunci::detail::threads::LossTimer;
 using kunci::testing::ManualClock;
 
 /// Something that ends at an instant which the test may move.

@@ -1,4 +1,4 @@
-#include <kunci/engine/sentinel/master_choice.hpp>
+#include <kunci/engine/redis/sentinel/master_choice.hpp>
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include <kunci/engine/hiredis/reply_parser.hpp>
+#include <kunci/engine/redis/connect/reply_parser.hpp>
 
 #include <gtest/gtest.h>
 
@@ -13,7 +13,7 @@
 namespace {
 
 using kunci::Reply;
-using kunci::hiredis_detail::ReplyParser;
+using kunci::detail::redis::ReplyParser;
 using Progress = ReplyParser::Progress;
 
 Reply parse(std::string_view bytes) {
@@ -49,7 +49,7 @@ TEST(Reply, has_nothing_of_the_other_kinds) {
 /// What is taken off the front of `bytes` without hiredis; empty if nothing is.
 std::vector<Reply> short_replies(std::string_view& bytes) {
     std::vector<Reply> replies;
-    while (kunci::hiredis_detail::take_short_reply(bytes, replies)) {
+    while (kunci::detail::redis::take_short_reply(bytes, replies)) {
     }
     return replies;
 }
@@ -230,12 +230,12 @@ TEST(ReplyParser, can_be_dropped_in_the_middle_of_a_reply) {
 }
 
 TEST(ReplyParser, leaves_the_frames_of_hiredis_by_a_null_pointer_when_memory_runs_out) {
-    kunci::hiredis_detail::ReplyBuilder builder;
+    kunci::detail::redis::ReplyBuilder builder;
     redisReadTask task{};
     task.privdata = &builder;
     const auto out_of_memory = [](auto&) { throw std::bad_alloc{}; };
-    EXPECT_EQ(kunci::hiredis_detail::ReaderCallbacks::build(&task, out_of_memory), nullptr);
-    EXPECT_NE(kunci::hiredis_detail::ReaderCallbacks::on_integer(&task, 7), nullptr);
+    EXPECT_EQ(kunci::detail::redis::ReaderCallbacks::build(&task, out_of_memory), nullptr);
+    EXPECT_NE(kunci::detail::redis::ReaderCallbacks::on_integer(&task, 7), nullptr);
     EXPECT_EQ(builder.take(), Reply::integer(7));
 }
 

@@ -1,4 +1,4 @@
-#include <kunci/engine/sentinel/sentinel_query.hpp>
+#include <kunci/engine/redis/sentinel/sentinel_query.hpp>
 
 #include <gtest/gtest.h>
 

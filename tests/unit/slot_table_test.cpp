@@ -1,5 +1,5 @@
 // The routing table of a cluster.
-#include <kunci/engine/cluster/slot_table.hpp>
+#include <kunci/engine/redis/cluster/slot_table.hpp>
 
 #include <gtest/gtest.h>
 

@@ -1,7 +1,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
-#include <kunci/engine/driver/submitting.hpp>
+#include <kunci/engine/threads/submitting.hpp>
 #include <kunci/testing/manual_clock.hpp>
 #include <kunci/time.hpp>
 

@@ -1,5 +1,5 @@
 // When and where the table of a cluster is fetched, and which answers are believed.
-#include <kunci/engine/cluster/table_search.hpp>
+#include <kunci/engine/redis/cluster/table_search.hpp>
 
 #include "support/model_cluster.hpp"
 

@@ -1,5 +1,5 @@
 // Clients with one Sentinel URL beside one wrong sentinel, while failovers happen at random. Each seed is one history.
-#include <kunci/engine/sentinel/master_choice.hpp>
+#include <kunci/engine/redis/sentinel/master_choice.hpp>
 
 #include <gtest/gtest.h>
 

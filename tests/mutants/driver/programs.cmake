@@ -20,7 +20,7 @@ endfunction()
 # A mutant then compiles only half of the library: the driver, or the Redis client.
 function(kunci_split_library)
     set(client "${PROJECT_BINARY_DIR}/redis_client.cpp")
-    file(CONFIGURE OUTPUT "${client}" CONTENT "#include <kunci/engine/hiredis/definitions.hpp>\n")
+    file(CONFIGURE OUTPUT "${client}" CONTENT "#include <kunci/adapters/hiredis/definitions.hpp>\n")
     target_sources(kunci_compiled PRIVATE "${client}")
     target_compile_definitions(kunci_compiled PRIVATE KUNCI_NO_HIREDIS)
 endfunction()

@@ -5,7 +5,7 @@
 
 #include <kunci/kunci.hpp>
 
-namespace kunci::driver {
+namespace kunci::detail::threads {
 
 template <>
 class FencedClient<void>;
@@ -14,7 +14,7 @@ class LockEngine<void>;
 template <>
 class TenureKeeper<void>;
 
-}  // namespace kunci::driver
+}  // namespace kunci::detail::threads
 
 template <>
-class kunci::common::ManyNodes<void>;
+class kunci::detail::tasks::ManyNodes<void>;

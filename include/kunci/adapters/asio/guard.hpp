@@ -1,9 +1,9 @@
 #pragma once
 
-#include <kunci/detail/async_engine.hpp>
 #include <kunci/engine/asio/call.hpp>
 #include <kunci/engine/asio/client.hpp>
 #include <kunci/engine/asio/operations.hpp>
+#include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>

@@ -1,11 +1,11 @@
 #pragma once
 
 #include <kunci/adapters/asio/guard.hpp>
+#include <kunci/adapters/asio/with_lock.hpp>
 #include <kunci/async_lock_options.hpp>
 #include <kunci/engine/asio/call.hpp>
 #include <kunci/engine/asio/client.hpp>
 #include <kunci/engine/asio/operations.hpp>
-#include <kunci/engine/asio/with_lock.hpp>
 #include <kunci/error.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>

@@ -221,5 +221,5 @@ using RedisLock = DistributedLock<HiredisConnection>;
 }  // namespace kunci
 
 #ifndef KUNCI_COMPILED
-#include <kunci/engine/hiredis/definitions.hpp>
+#include <kunci/adapters/hiredis/definitions.hpp>
 #endif

@@ -145,7 +145,7 @@ struct HiredisOptions {
     bool sentinel_without_tls = false;
 };
 
-namespace hiredis_detail {
+namespace detail::redis {
 
 /// Returns true if the check of the server's certificate is switched off.
 [[nodiscard]] inline bool accepts_any_certificate(const HiredisOptions& options) {
@@ -179,6 +179,6 @@ inline void reject_tls_options(const HiredisOptions& options) {
     return options.max_connection_age;
 }
 
-}  // namespace hiredis_detail
+}  // namespace detail::redis
 
 }  // namespace kunci

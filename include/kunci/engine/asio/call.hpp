@@ -1,8 +1,8 @@
 #pragma once
 
-#include <kunci/detail/async_engine.hpp>
 #include <kunci/engine/asio/client.hpp>
 #include <kunci/engine/asio/pending_handler.hpp>
+#include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/error.hpp>
 

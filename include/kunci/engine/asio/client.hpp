@@ -2,12 +2,12 @@
 
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
-#include <kunci/detail/async_engine.hpp>
-#include <kunci/detail/async_factory.hpp>
 #include <kunci/engine/asio/context_service.hpp>
 #include <kunci/engine/asio/idle_timer.hpp>
 #include <kunci/engine/asio/nodes.hpp>
 #include <kunci/engine/asio/stand_in.hpp>
+#include <kunci/engine/async_factory.hpp>
+#include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

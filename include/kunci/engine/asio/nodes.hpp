@@ -1,7 +1,7 @@
 #pragma once
 
-#include <kunci/detail/async_engine.hpp>
 #include <kunci/detail/process_mark.hpp>
+#include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/async_lock_options.hpp>
-#include <kunci/detail/async_engine.hpp>
+#include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
 

@@ -1,9 +1,9 @@
 #pragma once
 
-#include <kunci/detail/async_engine.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/asio/nodes.hpp>
+#include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/time.hpp>
 
 #include <condition_variable>

@@ -2,10 +2,10 @@
 
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
-#include <kunci/detail/async_engine.hpp>
-#include <kunci/detail/async_factory.hpp>
-#include <kunci/detail/engine.hpp>
-#include <kunci/engine/driver/background_thread.hpp>
+#include <kunci/engine/async_factory.hpp>
+#include <kunci/engine/interface/async_engine.hpp>
+#include <kunci/engine/interface/engine.hpp>
+#include <kunci/engine/threads/background_thread.hpp>
 #include <kunci/error.hpp>
 #include <kunci/lock_operations.hpp>
 #include <kunci/testing/simulation/simulated_connection.hpp>
@@ -185,7 +185,7 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
     SimulatedNodes nodes_;
     const std::unique_ptr<kunci::detail::AsyncEngine> engine_;
     bool is_closed_ = false;
-    driver::BackgroundThread thread_;
+    kunci::detail::threads::BackgroundThread thread_;
 };
 
 /// A lock client over a `SimulatedLoop`.

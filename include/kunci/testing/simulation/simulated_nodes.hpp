@@ -2,8 +2,8 @@
 
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
-#include <kunci/detail/async_engine.hpp>
-#include <kunci/engine/driver/background_thread.hpp>
+#include <kunci/engine/interface/async_engine.hpp>
+#include <kunci/engine/threads/background_thread.hpp>
 #include <kunci/testing/simulation/simulated_connection.hpp>
 #include <kunci/time.hpp>
 
@@ -94,7 +94,7 @@ class SimulatedNodes final : public kunci::detail::AsyncNodes, FailoverListener 
 
         SimulatedConnection::Subscription subscription;
         std::deque<Outcome> messages;
-        driver::BackgroundThread thread;
+        kunci::detail::threads::BackgroundThread thread;
     };
 
     void on_failover() noexcept override {

@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/detail/scheduler.hpp>
-#include <kunci/engine/driver/background_thread.hpp>
+#include <kunci/engine/threads/background_thread.hpp>
 #include <kunci/testing/simulation/chance.hpp>
 #include <kunci/testing/simulation/fiber.hpp>
 #include <kunci/testing/simulation/timeline.hpp>
@@ -201,13 +201,13 @@ class Threads final : public kunci::detail::Scheduler {
 
     void suspend(Task& task) {
         task.asleep = !task.done;
-        task.on_background_thread = std::exchange(driver::on_background_thread, false);
+        task.on_background_thread = std::exchange(kunci::detail::threads::on_background_thread, false);
         running_ = nullptr;
         task.fiber.give_way_to(world_);
     }
     void resume(Task& task) {
         running_ = &task;
-        driver::on_background_thread = task.on_background_thread;
+        kunci::detail::threads::on_background_thread = task.on_background_thread;
         world_.give_way_to(task.fiber);
         if (task.done) stacks_.release(std::move(task.stack));
     }

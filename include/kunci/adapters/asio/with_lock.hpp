@@ -1,0 +1,121 @@
+#pragma once
+
+#include <kunci/adapters/asio/scope.hpp>
+#include <kunci/engine/asio/call.hpp>
+#include <kunci/engine/asio/client.hpp>
+#include <kunci/engine/asio/operations.hpp>
+#include <kunci/engine/asio/pending_handler.hpp>
+
+#include <exception>
+#include <memory>
+#include <optional>
+#include <system_error>
+#include <tuple>
+#include <type_traits>
+#include <utility>
+
+// The forms of `with_lock` and `try_with_lock`.
+
+namespace kunci::asio_detail {
+
+#if defined(__GNUC__) && !defined(__clang__) && __GNUC__ < 13
+inline constexpr bool destroys_lambdas_twice = true;  // those that stand in a `co_await` expression
+#else
+inline constexpr bool destroys_lambdas_twice = false;
+#endif
+
+/// Whether the compiler would corrupt `Work`, as deduced from an argument, if the call is awaited.
+template <typename Net, typename Work>
+inline constexpr bool is_destroyed_twice =
+    destroys_lambdas_twice && !std::is_reference_v<Work> && !std::is_trivially_destructible_v<Work> &&
+    (std::is_invocable_v<Work&> || std::is_invocable_v<Work&, BasicAsyncLockGuard<Net>&>);
+
+/// Whether the work has run, with its value if it has one.
+template <typename Value>
+[[nodiscard]] auto outcome_of(ScopeResult<Value>& result) {
+    if constexpr (std::is_void_v<Value>) {
+        return result.value.has_value();
+    } else {
+        return std::move(result.value);
+    }
+}
+
+template <typename Net, typename Work, typename Finish>
+struct ScopeInitiation : InitiationOn<Net> {
+    using InitiationOn<Net>::client;
+
+    template <typename Handler>
+    void operator()(Handler&& handler) {
+        const auto start = [&] {
+            std::make_shared<Scope<Net, Work, std::decay_t<Handler>, Finish>>(
+                client, std::move(work), std::forward<Handler>(handler), finish)
+                ->start(std::move(arguments), throws);
+        };
+        if (start_if_possible(*client, start)) return;
+        CallOfNobody call;
+        refuse(call, *client);
+        post_result<Net>(std::forward<Handler>(handler), client->executor_if_any(),
+                         finish(failure_of<Net, ValueOf<Net, Work>>(call)));
+    }
+
+    AcquireArguments arguments;
+    Work work;
+    Finish finish;
+    bool throws;
+};
+
+/// Starts a `Scope` that completes with `Signature`. `finish` makes those arguments from a `ScopeResult`.
+template <typename Net, typename Signature, typename Work, typename Finish, typename Token>
+[[nodiscard]] auto launch_scope(const typename Client<Net>::Handle& client, AcquireArguments arguments,
+                                Work&& work, Finish finish, Token&& token) {
+    // A completion token may make the call awaitable, too.
+    static_assert(!is_destroyed_twice<Net, Work>,
+                  "kunci: g++ 12 destroys a lambda twice if it owns its captures and stands in a co_await "
+                  "expression; name it first, and pass the name, or std::ref(name) if it cannot be copied");
+    ScopeInitiation<Net, std::decay_t<Work>, Finish> initiation{
+        {client}, std::move(arguments), std::forward<Work>(work), finish, !sets_error_code<Token>};
+    if constexpr (throws<Token> || sets_error_code<Token>) {
+        return Net::template initiate_awaitable<Signature>(std::move(initiation));
+    } else {
+        return Net::template initiate<Signature, Token>(std::move(initiation), token);
+    }
+}
+
+/// The form that says whether the work has run.
+template <typename Net, typename Work, typename Token>
+[[nodiscard]] auto launch_optional_scope(const typename Client<Net>::Handle& client,
+                                         AcquireArguments arguments, Work&& work, Token&& token) {
+    using Result = ScopeResult<ValueOf<Net, std::decay_t<Work>>>;
+    std::error_code* error = nullptr;
+    if constexpr (sets_error_code<Token>) error = &token;
+    const auto finish = [error](Result result) {
+        if (error != nullptr) *error = result.error;
+        if (error != nullptr && result.error) result.exception = nullptr;
+        return std::tuple{std::move(result.exception), outcome_of(result)};
+    };
+    return launch_scope<Net, void(std::exception_ptr, decltype(outcome_of(std::declval<Result&>())))>(
+        client, std::move(arguments), std::forward<Work>(work), finish, std::forward<Token>(token));
+}
+
+/// The form that gives what the work returns.
+template <typename Net, typename Work, typename Token>
+[[nodiscard]] auto launch_plain_scope(const typename Client<Net>::Handle& client, AcquireArguments arguments,
+                                      Work&& work, Token&& token) {
+    using Value = ValueOf<Net, std::decay_t<Work>>;
+    if constexpr (std::is_void_v<Value>) {
+        const auto finish = [](ScopeResult<void> result) { return std::tuple{std::move(result.exception)}; };
+        return launch_scope<Net, void(std::exception_ptr)>(
+            client, std::move(arguments), std::forward<Work>(work), finish, std::forward<Token>(token));
+    } else if constexpr (throws<Token>) {
+        return unwrap<Net, Value>(
+            launch_optional_scope<Net>(client, std::move(arguments), std::forward<Work>(work), token));
+    } else {
+        const auto finish = [](ScopeResult<Value> result) {
+            return std::tuple{std::move(result.exception), result.value ? *std::move(result.value) : Value{}};
+        };
+        return launch_scope<Net, void(std::exception_ptr, Value)>(
+            client, std::move(arguments), std::forward<Work>(work), finish, std::forward<Token>(token));
+    }
+}
+
+}  // namespace kunci::asio_detail

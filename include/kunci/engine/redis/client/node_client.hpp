@@ -1,0 +1,316 @@
+#pragma once
+
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/connection.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/connection/recall.hpp>
+#include <kunci/detail/os/cancellation.hpp>
+#include <kunci/detail/start_thread.hpp>
+#include <kunci/engine/redis/client/adaptive_yield.hpp>
+#include <kunci/engine/redis/client/caller.hpp>
+#include <kunci/engine/redis/client/dispatcher.hpp>
+#include <kunci/engine/redis/client/outage.hpp>
+#include <kunci/engine/redis/client/pending_call.hpp>
+#include <kunci/engine/redis/client/pipeline.hpp>
+#include <kunci/engine/redis/client/renewal.hpp>
+#include <kunci/engine/redis/connect/master_finder.hpp>
+#include <kunci/engine/redis/net/limit.hpp>
+#include <kunci/engine/redis/net/target.hpp>
+#include <kunci/error.hpp>
+#include <kunci/time.hpp>
+
+#include <poll.h>
+#include <pthread.h>
+
+#include <algorithm>
+#include <chrono>
+#include <new>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <system_error>
+#include <thread>
+
+namespace kunci::detail::redis {
+
+/// Implements `HiredisConnection`: a client for one server, shared by many threads.
+///
+/// There is no I/O thread. Each call has a `Slot`, and the calling threads share the work in three roles:
+/// - The writer sends all queued commands in one write.
+/// - The reader reads the replies for all callers, until its own has arrived.
+/// - One thread connects, if there is no session.
+///
+/// A caller takes a role that is needed and free, and sleeps otherwise. A caller that leaves notifies another
+/// one to take over its role. So a single caller works as if it owned the socket, and many callers share the
+/// cost of each write and read.
+///
+/// The client starts threads only to connect: for calls that cannot wait for the attempt, and to replace a
+/// session that is getting too old. "The mutex" is `Dispatcher::mutex`.
+class Client final : public FailoverListener {
+  public:
+    /// See `Route`.
+    Client(const Target& target, MasterFinder* finder)
+        : dispatcher_{target, finder}, renewal_{dispatcher_, checked_max_connection_age(target.options)} {}
+    Client(const Client&) = delete;
+    Client& operator=(const Client&) = delete;
+    ~Client() {
+        const detail::os::CancellationDeferred deferred;
+        stop_.request_stop();
+        if (helper_.joinable()) helper_.join();
+    }
+
+    /// Executes the command as the Connection requirements specify. `recall` may be null. Thread-safe.
+    /// `is_asking`: see `Slot`.
+    [[nodiscard]] Outcome execute(const Command& command, const Limit& limit, const Recall* recall,
+                                  bool is_asking = false) {
+        Caller caller{command, recall, limit, SteadyClock::now()};
+        caller.is_asking = is_asking;
+        if (limit.has_passed(caller.now())) {
+            if (limit.is_stopped()) return dispatcher_.cancelled(Fault::Delivery::not_sent);
+            return dispatcher_.unsent(Errc::not_sent_in_time,
+                                      "the deadline had passed before it could be sent");
+        }
+        {
+            CallScope scope{*this, caller};
+            while (!caller.is_settled()) {
+                if (caller.is_late(caller.now())) {
+                    dispatcher_.give_up(caller, caller.now(), scope.lock);
+                } else {
+                    advance(caller, scope.lock);
+                }
+            }
+        }
+        return caller.take();
+    }
+
+    /// Makes further commands use a new session, unless the limit on open sessions is reached. Thread-safe.
+    void reconnect() noexcept {
+        ClientLock lock{dispatcher_.mutex};
+        Channel* channel = dispatcher_.sessions.current();
+        if (channel != nullptr && dispatcher_.sessions.may_replace_one())
+            dispatcher_.sessions.retire(*channel);
+        dispatcher_.hand_over(lock);
+    }
+
+    /// For `Multiplexer`, which keeps many calls in flight.
+    [[nodiscard]] Dispatcher& dispatcher() noexcept { return dispatcher_; }
+
+    /// Starts the helper thread unless it is running. The helper connects until `deadline`, or longer if
+    /// `ConnectTime` allows. It also waits for the first reply, because only that shows whether the server is
+    /// a usable Redis. Returns a fault if the thread cannot be started.
+    /// REQUIRES: the mutex is held.
+    [[nodiscard]] std::optional<Fault> connect_for_others(Deadline deadline) {
+        if (helping_) return std::nullopt;
+        try {
+            if (helper_.joinable()) helper_.join();  // the old helper no longer needs the mutex
+            helper_ = detail::start_thread([this, deadline] { help(deadline); });
+        } catch (const std::system_error& error) {
+            return dispatcher_.unsent(Errc::unreachable,
+                                      std::string{"no thread to connect: "} + error.what());
+        }
+        helping_ = true;
+        return std::nullopt;
+    }
+    [[nodiscard]] bool is_connecting_for_others() const noexcept { return helping_; }
+
+    /// Call it before any other listener: those send commands that must not reach the old master.
+    void on_failover() noexcept override {
+        ClientLock lock{dispatcher_.mutex};
+        dispatcher_.sessions.leave_old_master();
+        dispatcher_.hand_over(lock);
+    }
+
+  private:
+    void help(Deadline deadline) noexcept {
+        const std::stop_token stop = stop_.get_token();
+        const Command none{""};
+        Caller helper{none, nullptr, {deadline, &stop}, SteadyClock::now()};
+        ClientLock lock{dispatcher_.mutex};
+        try {
+            while (!helper.is_settled() && !helper.is_late(helper.now()) && help_on(helper, lock)) {
+            }
+        } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): waiters are notified below
+        }
+        helping_ = false;
+        dispatcher_.hand_over(lock);
+    }
+
+    /// Runs the next step of the helper, a caller without a command. Returns false if nothing is left to do.
+    [[nodiscard]] bool help_on(Caller& helper, ClientLock& lock) {
+        Channel* channel = dispatcher_.sessions.current();
+        if (channel == nullptr) {
+            if (dispatcher_.queue.is_empty() || dispatcher_.sessions.connecting()) return false;
+            if (!may_connect(helper, lock)) return true;
+            const Deadline end =
+                dispatcher_.sessions.connect_time().end(helper.now(), helper.limit().deadline());
+            connect(helper, {end, helper.limit().stop()}, lock);
+            return true;
+        }
+        if (channel->proven || channel->reading) return false;
+        if ((!dispatcher_.queue.is_empty() || channel->has_unsent()) && channel->can_send()) {
+            dispatcher_.send(*channel, helper.now(), lock);
+        } else if (channel->awaited() != 0) {
+            read(*channel, helper, lock);
+        } else {
+            return false;
+        }
+        return true;
+    }
+
+    /// Locks the mutex and enqueues a call. Calls `leave()` on every exit, also on an exception or a
+    /// cancellation.
+    struct CallScope {
+        CallScope(Client& c, Caller& s) : client{c}, caller{s}, lock{c.dispatcher_.mutex} {
+            client.dispatcher_.queue.add(caller);
+        }
+        CallScope(const CallScope&) = delete;
+        CallScope& operator=(const CallScope&) = delete;
+        ~CallScope() { client.leave(caller, lock); }
+
+        Client& client;
+        Caller& caller;
+        ClientLock lock;
+    };
+
+    /// Does the next piece of work that no other thread is doing. Sleeps if there is none.
+    void advance(Caller& caller, ClientLock& lock) {
+        const bool sent = caller.channel() != nullptr;
+        Channel* channel = sent ? caller.channel() : dispatcher_.sessions.current();
+        if (channel == nullptr) return reach_server(caller, lock);
+        if (!sent && channel->needs_poll(caller.now())) {
+            return dispatcher_.poll_input(*channel, caller.now(), caller.limit(), lock);
+        }
+        if (!sent && channel->is_overdue(caller.now()) && dispatcher_.sessions.may_replace_one()) {
+            return dispatcher_.sessions.retire(*channel);
+        }
+        if ((!sent || channel->has_unsent()) && channel->can_send()) return write(*channel, caller, lock);
+        if (!channel->reading && (sent || channel->is_broken())) return read(*channel, caller, lock);
+        if (channel->wants_writer() && channel->is_blocked()) return await_room(*channel, caller, lock);
+        caller.sleep(lock, (Deadline::max)(), channel->is_contended() ? &yielder_ : nullptr);
+    }
+
+    void leave(Caller& caller, ClientLock& lock) noexcept {
+        if (!lock.is_held()) {
+            if (caller.is_settled()) return;  // the thread was asleep, so it has no role to hand over
+            lock.lock();
+        }
+        if (!caller.is_settled()) dispatcher_.abandon(caller);  // an exception, or a cancelled thread
+        dispatcher_.hand_over(lock);
+    }
+
+    void reach_server(Caller& caller, ClientLock& lock) {
+        if (!may_connect(caller, lock)) return;
+        if (dispatcher_.sessions.connect_time().outlasts(caller.limit(), caller.now())) {
+            const bool has_thread = !connect_for_others(caller.limit().deadline());
+            if (has_thread) return caller.sleep(lock, (Deadline::max)());
+        }
+        connect(caller, caller.limit(), lock);
+    }
+
+    /// Returns true if the caller should connect now. Otherwise the caller has slept, or has been settled
+    /// with the fault of the last attempt.
+    [[nodiscard]] bool may_connect(Caller& caller, ClientLock& lock) {
+        const Outage& outage = dispatcher_.sessions.outage();
+        if (const Fault* last = outage.answer(caller.now(), caller.limit().deadline())) {
+            dispatcher_.queue.remove(caller);
+            caller.settle(*last, lock);
+            return false;
+        }
+        const bool another_does = dispatcher_.sessions.connecting();
+        if (!another_does && caller.now() >= outage.retry_at()) return true;
+        caller.sleep(lock, another_does ? (Deadline::max)() : outage.retry_at());
+        return false;
+    }
+
+    void connect(Caller& caller, const Limit& limit, ClientLock& lock) {
+        dispatcher_.queue.note_attempt();
+        std::optional<Fault> fault = renewal_.start();
+        if (!fault) fault = dispatcher_.sessions.connect(caller, limit, lock);
+        if (!fault) return;
+        if (limit.has_passed(caller.now())) {  // fail only this call: others may have more time
+            dispatcher_.queue.remove(caller);
+            caller.settle(*fault, lock);
+        } else {
+            dispatcher_.queue.take_out([&](Slot& each) {
+                const bool concerned = each.awaits_attempt;
+                if (concerned) each.settle(*fault, lock);
+                return concerned;
+            });
+        }
+    }
+
+    /// Sends all queued commands in one write. Repeats for commands that are enqueued meanwhile.
+    void write(Channel& channel, const Caller& caller, ClientLock& lock) {
+        do {
+            // Other callers are about to enqueue too. One write for all is cheaper than one for each.
+            if (channel.is_contended()) {
+                const ScopedRole role{channel.writing, lock};
+                yielder_.yield();
+            }
+            if (channel.is_broken()) return;
+            dispatcher_.send(channel, caller.now(), lock);
+        } while (!channel.is_blocked() &&
+                 (channel.has_unsent() ||
+                  (!caller.is_settled() && !channel.retired && !dispatcher_.queue.is_empty())));
+    }
+
+    static void await_room(Channel& channel, Caller& caller, ClientLock& lock) {
+        const Limit limit = wait_limit(caller);
+        short ready = 0;
+        {
+            const ScopedRole role{channel.writing, lock};
+            ready = wait_ready(channel.session().fd(), POLLOUT, limit);
+        }
+        if (ready != 0) channel.note_room();
+        caller.update_now();
+    }
+
+    /// Waits for replies and delivers them.
+    void read(Channel& channel, Caller& caller, ClientLock& lock) {
+        const bool wants_room = channel.is_blocked() && !channel.writing;
+        const auto events = static_cast<short>(wants_room ? POLLIN | POLLOUT : POLLIN);
+        const bool broken = channel.is_broken();  // if so, read what is left, but do not wait
+        const Limit limit = wait_limit(caller);
+        const bool reads_first = !is_slow_ && limit.longest_sleep(caller.now()) >= 2 * brief_wait;
+        short ready = 0;
+        {
+            const ScopedRole role{channel.reading, lock};
+            if (broken) {
+                channel.receive();
+            } else {
+                ready = listen(channel, events, limit, reads_first);
+            }
+        }
+        if ((ready & POLLOUT) != 0) channel.note_room();
+        dispatcher_.deliver(channel, caller.limit(), lock);
+        if (!caller.is_settled()) caller.update_now();
+        is_slow_ = caller.now() >= limit.deadline();
+    }
+
+    /// Waits until `limit` for one of `events`, and reads the available input. Returns the events that
+    /// poll(2) reported, or 0 if it was not needed.
+    [[nodiscard]] static short listen(Channel& channel, short events, const Limit& limit, bool reads_first) {
+        ::pthread_testcancel();  // with prompt replies, this is the only cancellation point
+        // Most replies arrive soon. A brief blocking read then takes one system call instead of two.
+        if (reads_first && events == POLLIN && channel.receive(Wait::briefly)) return 0;
+        const short ready = wait_ready(channel.session().fd(), events, limit);
+        if ((ready & ~POLLOUT) != 0) channel.receive();
+        return ready;
+    }
+
+    /// How long a thread waits on the socket before it checks for other work.
+    [[nodiscard]] static Limit wait_limit(const Caller& caller) {
+        return caller.limit().or_at(
+            (std::min)(caller.reply_deadline(), caller.now() + Limit::longest_without_wakeup));
+    }
+
+    Dispatcher dispatcher_;
+    AdaptiveYield yielder_;
+    std::stop_source stop_;
+    bool is_slow_ = false;  // the last read has timed out; guarded by the mutex
+    bool helping_ = false;  // guarded by the mutex, as is the thread until the destructor
+    std::thread helper_;
+    Renewal renewal_;
+};
+
+}  // namespace kunci::detail::redis

@@ -1,0 +1,183 @@
+#pragma once
+
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/connection/recall.hpp>
+#include <kunci/detail/os/futex.hpp>
+#include <kunci/detail/small_mutex.hpp>
+#include <kunci/engine/redis/net/limit.hpp>
+#include <kunci/engine/redis/net/sleep_state.hpp>
+#include <kunci/time.hpp>
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <new>
+#include <optional>
+#include <utility>
+
+namespace kunci::detail::redis {
+
+class Channel;
+
+/// One thread's lock on the client's mutex, like `std::unique_lock`. It also defers wake-ups until the mutex
+/// is unlocked, because each woken thread would try to lock it at once.
+class ClientLock {
+  public:
+    explicit ClientLock(detail::SmallMutex& mutex) : mutex_{mutex} { lock(); }
+    ClientLock(const ClientLock&) = delete;
+    ClientLock& operator=(const ClientLock&) = delete;
+    ~ClientLock() {
+        if (is_held_) unlock();
+    }
+
+    [[nodiscard]] bool is_held() const noexcept { return is_held_; }
+    void lock() noexcept {
+        mutex_.lock();
+        is_held_ = true;
+    }
+    void unlock() noexcept {
+        is_held_ = false;
+        mutex_.unlock();
+        wake_all();
+    }
+
+    /// Wakes the thread that sleeps on `word` after the next unlock, or earlier if the list is full.
+    void wake_later(const Futex* word) noexcept {
+        if (count_ == sleepers_.size()) wake_all();
+        sleepers_[count_++] = word;
+    }
+
+  private:
+    void wake_all() noexcept {
+        for (std::size_t i = 0; i < count_; ++i) detail::os::wake_sleeper(sleepers_[i]);
+        count_ = 0;
+    }
+
+    detail::SmallMutex& mutex_;
+    bool is_held_ = false;
+    std::size_t count_ = 0;
+    std::array<const Futex*, 64> sleepers_;  // NOLINT: only the first count_ entries are read
+};
+
+/// Sets a flag for the lifetime of this object.
+class ScopedFlag {
+  public:
+    explicit ScopedFlag(bool& flag) : flag_{flag} { flag_ = true; }
+    ScopedFlag(const ScopedFlag&) = delete;
+    ScopedFlag& operator=(const ScopedFlag&) = delete;
+    ~ScopedFlag() { flag_ = false; }
+
+  private:
+    bool& flag_;
+};
+
+/// Takes a role that one thread performs for all callers: writing, reading or connecting. For the lifetime of
+/// this object, the role's flag is set and the mutex is unlocked. The flag changes only under the mutex.
+class ScopedRole {
+  public:
+    ScopedRole(bool& role, ClientLock& lock) : flag_{role}, lock_{lock} { lock_.unlock(); }
+    ScopedRole(const ScopedRole&) = delete;
+    ScopedRole& operator=(const ScopedRole&) = delete;
+    ~ScopedRole() { lock_.lock(); }
+
+  private:
+    ScopedFlag flag_;
+    ClientLock& lock_;
+};
+
+/// The state of one call: its command, its limit and its outcome. A slot waits in the `Queue`, then for its
+/// reply in a `Channel`. It is "settled" once the call has ended. Guarded by the client's mutex.
+class Slot {
+  public:
+    /// REQUIRES: the command, the recall and the limit's stop token outlive this object.
+    Slot(const Command& command, const Recall* recall, const Limit& limit, const void* owner = nullptr)
+        : command_{command}, recall_{recall}, limit_{limit}, owner_{owner} {}
+    Slot(const Slot&) = delete;
+    Slot& operator=(const Slot&) = delete;
+
+    [[nodiscard]] const Command& command() const noexcept { return command_; }
+    [[nodiscard]] const Recall* recall() const noexcept { return recall_; }
+    [[nodiscard]] const Limit& limit() const noexcept { return limit_; }
+    /// Identifies the `Multiplexer` whose calls may be given up together. Null for a blocking call.
+    [[nodiscard]] const void* owner() const noexcept { return owner_; }
+
+    /// The channel that has taken the command, or null while the command is queued.
+    [[nodiscard]] Channel* channel() const noexcept { return channel_; }
+    void enter(Channel& channel, std::uint64_t number, Deadline reply_deadline) noexcept {
+        channel_ = &channel;
+        number_ = number;
+        reply_deadline_ = reply_deadline;
+    }
+    /// The command's sequence number in its channel.
+    [[nodiscard]] std::uint64_t number() const noexcept { return number_; }
+    /// Detaches the slot from its channel.
+    void leave_channel() noexcept {
+        channel_ = nullptr;
+        clear_reply_deadline();
+    }
+    /// Called when the link is known to be alive.
+    void clear_reply_deadline() noexcept { reply_deadline_ = (Deadline::max)(); }
+
+    /// Whether the slot was queued when the last attempt to connect started. A later slot gets another
+    /// attempt, because the server may be back by then.
+    bool awaits_attempt = false;
+    /// Whether ASKING must go directly before the command. It counts for the next command of a session only.
+    bool is_asking = false;
+
+    /// The deadline for the reply on a link that may be dead. It comes before the limit if that leaves time
+    /// to retry on a new link. `Deadline::max()` on any other link.
+    [[nodiscard]] Deadline reply_deadline() const noexcept { return reply_deadline_; }
+    [[nodiscard]] bool is_late(TimePoint now) const noexcept {
+        return now >= reply_deadline_ || limit_.has_passed(now);
+    }
+
+    /// Wakes the waiting thread so that it checks for work. Returns false if the thread is not sleeping: it
+    /// will check by itself then.
+    virtual bool notify(ClientLock& lock) noexcept = 0;
+
+    void settle(Reply&& reply, std::uint64_t origin, ClientLock& lock) noexcept {
+        outcome_.emplace(std::move(reply), origin);
+        on_settled(lock);
+    }
+    void settle(const Fault& fault, ClientLock& lock) noexcept {
+        try {
+            outcome_.emplace(fault);
+        } catch (const std::bad_alloc&) {
+            outcome_.reset();
+        }
+        on_settled(lock);
+    }
+
+    /// Stores a reply that counts only once replicas have the command. `confirm()` or a fault settles the slot.
+    void hold(Reply&& reply, std::uint64_t origin) noexcept {
+        outcome_.emplace(std::move(reply), origin);
+        clear_reply_deadline();
+    }
+    /// REQUIRES: the slot is not settled.
+    [[nodiscard]] bool is_held() const noexcept { return outcome_.has_value(); }
+    void confirm(ClientLock& lock) noexcept { on_settled(lock); }
+
+    void settle_without_memory(ClientLock& lock) noexcept { on_settled(lock); }
+
+  protected:
+    ~Slot() = default;
+
+    /// Empty if there was no memory to store the outcome.
+    [[nodiscard]] std::optional<Outcome>& outcome() noexcept { return outcome_; }
+
+  private:
+    /// Notifies the waiting thread. After this call, only that thread may touch the slot.
+    virtual void on_settled(ClientLock& lock) noexcept = 0;
+
+    const Command& command_;
+    const Recall* recall_;
+    Limit limit_;
+    const void* owner_;
+    Deadline reply_deadline_ = (Deadline::max)();
+    Channel* channel_ = nullptr;
+    std::uint64_t number_ = 0;
+    std::optional<Outcome> outcome_;
+};
+
+}  // namespace kunci::detail::redis

@@ -1,0 +1,393 @@
+#pragma once
+
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/reply.hpp>
+#include <kunci/detail/os/cancellation.hpp>
+#include <kunci/engine/redis/client/pending_call.hpp>
+#include <kunci/engine/redis/client/replica_wait.hpp>
+#include <kunci/engine/redis/connect/session.hpp>
+#include <kunci/engine/redis/net/idle_link.hpp>
+#include <kunci/engine/redis/net/socket.hpp>
+#include <kunci/errc.hpp>
+#include <kunci/time.hpp>
+
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <new>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace kunci::detail::redis {
+
+/// A session with a pipeline of commands in flight. Replies arrive in the order of the commands. So each
+/// command keeps its entry until its reply arrives, even if its caller has stopped waiting.
+///
+/// Guarded by the client's mutex, with two exceptions. The thread that has set `writing` calls `send()`
+/// without the mutex. The thread that has set `reading` calls `receive()` without it.
+class Channel {
+  public:
+    /// `connecting` is the time it took to establish the session.
+    Channel(std::unique_ptr<Session> session, TimePoint now, Duration connecting)
+        : session_{std::move(session)}, connecting_{connecting}, made_at_{now}, used_at_{now} {}
+    Channel(const Channel&) = delete;
+    Channel& operator=(const Channel&) = delete;
+    /// Sends the remaining commands as far as the socket has room. Closes the session so that the bytes
+    /// already sent are still delivered.
+    ~Channel() {
+        const detail::os::CancellationDeferred deferred;
+        try {
+            // Two rounds: the rest of the last write, then the commands added since.
+            for (int i = 0; i < 2 && !is_broken() && has_unsent(); ++i) {
+                load();
+                note_sent(send());
+            }
+            session_->finish();
+        } catch (const std::bad_alloc&) {  // no memory for an error text: just close the socket
+        }
+    }
+
+    /// After a longer idle time than this, the link may be dead.
+    Duration sound_for = link_is_sound_for;
+
+    std::uint64_t number = 0;            ///< Numbers the sessions of the client, from 1.
+    bool writing = false;                ///< A thread is sending.
+    bool reading = false;                ///< A thread is waiting for replies, or reading them.
+    bool proven = false;                 ///< The server has replied to a command on this session.
+    bool suspect = false;                ///< Must be polled before its next use.
+    bool polling = false;                ///< A thread is polling for late replies.
+    bool retired = false;                ///< Accepts no further commands.
+    std::stop_token replaced;            ///< Is stopped once the server is no longer the master.
+    std::unique_ptr<Channel> next_dead;  ///< Links the list that `Sessions::take_dead()` returns.
+
+    [[nodiscard]] const Session& session() const noexcept { return *session_; }
+    [[nodiscard]] TimePoint made_at() const noexcept { return made_at_; }
+    [[nodiscard]] Duration connecting_took() const noexcept { return connecting_; }
+
+    // ---- commands -------------------------------------------------------------------------------------
+
+    /// Starts a batch of commands. Call it before `add()`.
+    void open(TimePoint now) {
+        if (in_flight() == 0) {
+            const Duration unused = now - used_at_;
+            maybe_dead_ = unused > sound_for &&
+                          is_idle_link(session_->fd(), unused, quiet_since_ - used_at_, sound_for);
+            quiet_since_ = now;
+        }
+        used_at_ = now;
+        last_batch_ = 0;
+    }
+
+    /// Appends the slot's command. Changes nothing if it throws.
+    void add(Slot& slot) {
+        append(slot.command(), &slot);
+        ++awaited_;
+        ++last_batch_;
+        slot.enter(*this, first_number_ + pending_.size() - 1,
+                   maybe_dead_ ? wait_on_idle_link(used_at_, slot.limit().deadline(), connecting_)
+                               : (Deadline::max)());
+    }
+
+    /// Appends a command whose reply is discarded.
+    void add(const Command& command) { append(command, nullptr); }
+
+    /// Stops waiting for the slot's reply. The reply is discarded when it arrives.
+    void abandon(Slot& slot) noexcept {
+        if (slot.is_held()) {
+            replica_wait_.abandon(slot);
+        } else {
+            pending_[slot.number() - first_number_].slot = nullptr;
+        }
+        --awaited_;
+    }
+
+    /// The number of commands without a reply, and the number of callers that wait on this channel.
+    [[nodiscard]] std::size_t in_flight() const noexcept { return pending_.size() - answered_; }
+    [[nodiscard]] std::size_t awaited() const noexcept { return awaited_; }
+    /// Estimates whether many callers use the channel now. The callers of one batch tend to call again
+    /// together.
+    [[nodiscard]] bool is_contended() const noexcept {
+        constexpr std::size_t threshold = 4;
+        return awaited_ >= threshold || last_batch_ >= threshold;
+    }
+    /// Notifies the first sleeping thread among those that wait for a reply.
+    void notify_waiter(ClientLock& lock) const noexcept {
+        for (Slot* each : replica_wait_.held()) {
+            if (each->notify(lock)) return;
+        }
+        for (std::size_t i = answered_; i < pending_.size(); ++i) {
+            if (pending_[i].slot != nullptr && pending_[i].slot->notify(lock)) return;
+        }
+    }
+
+    /// Removes the oldest command in flight. Returns its slot, or null if no caller waits for the reply.
+    [[nodiscard]] Slot* take_first() noexcept {
+        Slot* slot = pending_[answered_].slot;
+        if (slot != nullptr) --awaited_;
+        ++answered_;
+        if (answered_ == pending_.size()) {
+            pending_.clear();
+        } else if (answered_ > 64 && answered_ > pending_.size() / 2) {
+            pending_.erase(pending_.begin(), pending_.begin() + static_cast<std::ptrdiff_t>(answered_));
+        } else {
+            return slot;
+        }
+        first_number_ += std::exchange(answered_, 0);
+        return slot;
+    }
+
+    /// Whether any byte of the oldest command in flight may have been sent.
+    [[nodiscard]] bool has_sent_first() const noexcept { return pending_[answered_].begins_at < sent_; }
+
+    // ---- waiting for replicas; see `ReplicaWait` -------------------------------------------------------
+
+    /// Call it before `add()`, for a command that may grant a lock.
+    void note_grant(const Slot& slot) { replica_wait_.note_grant(slot.limit().deadline(), in_flight()); }
+
+    /// Appends a WAIT if one is due. Without memory the channel breaks, because no grant may count.
+    void add_wait(int replicas) noexcept {
+        if (!replica_wait_.is_due()) return;
+        if (awaited_ == 0)
+            return replica_wait_.forget_grants();  // no caller is left to send it, or to need it
+        try {
+            add(replica_wait_.command(replicas, SteadyClock::now()));
+            replica_wait_.note_added(first_number_ + pending_.size() - 1);
+        } catch (const std::bad_alloc&) {
+            broken_ = true;
+        }
+    }
+
+    /// Whether the oldest command in flight is the WAIT.
+    [[nodiscard]] bool is_wait_first() const noexcept {
+        return replica_wait_.number() == first_number_ + answered_;
+    }
+
+    /// Holds a slot from `take_first()` until `settle_held()`.
+    void hold(Slot& slot, Reply&& reply) {
+        replica_wait_.hold(slot);
+        slot.hold(std::move(reply), number);
+        ++awaited_;
+    }
+
+    /// Ends the WAIT. Settles the held slots with `fault`, or with their replies if it is null.
+    void settle_held(const Fault* fault, ClientLock& lock) noexcept {
+        awaited_ -= replica_wait_.held().size();
+        for (Slot* each : replica_wait_.held())
+            fault != nullptr ? each->settle(*fault, lock) : each->confirm(lock);
+        replica_wait_.end();
+    }
+
+    // ---- health ---------------------------------------------------------------------------------------
+
+    /// Whether to poll the socket before sending. The server may have closed the connection while no thread
+    /// was reading.
+    [[nodiscard]] bool needs_poll(TimePoint now) const noexcept {
+        constexpr Duration trusted_for = std::chrono::milliseconds{100};
+        if (reading || awaited_ != 0) return false;
+        const TimePoint known_at = (std::max)(used_at_, polled_at_);
+        return suspect || now - known_at > (in_flight() != 0 ? Duration::zero() : trusted_for);
+    }
+    void note_poll(TimePoint now) noexcept {
+        suspect = false;
+        polled_at_ = now;
+    }
+
+    /// Whether the network may have dropped the link: it has been idle, and the server has not replied since.
+    [[nodiscard]] bool may_be_forgotten(TimePoint now) const noexcept {
+        return in_flight() != 0 ? maybe_dead_ : now - used_at_ > sound_for;
+    }
+
+    /// Whether a caller has left without its reply, and the server has been silent for much longer than a
+    /// reconnect takes. Behind a proxy, connecting is far quicker than any reply. So a short silence counts
+    /// only after a missed deadline.
+    [[nodiscard]] bool is_overdue(TimePoint now) const noexcept {
+        if (!has_abandoned() || polling) return false;
+        constexpr Duration shortest = std::chrono::milliseconds{10};
+        constexpr Duration usual = std::chrono::milliseconds{250};
+        const Duration bound = std::clamp(usual, 2 * connecting_, 4 * connecting_);
+        return now - quiet_since_ >=
+               (std::max)(bound, missed_deadline_at_ >= quiet_since_ ? shortest : usual);
+    }
+    void note_missed_deadline(TimePoint now) noexcept { missed_deadline_at_ = now; }
+
+    // ---- sending --------------------------------------------------------------------------------------
+
+    [[nodiscard]] bool has_unsent() const noexcept { return unsent_ || !fresh_.empty(); }
+    /// Whether the last write filled the socket's buffer, and no thread has seen room since.
+    [[nodiscard]] bool is_blocked() const noexcept { return blocked_; }
+    void note_room() noexcept { blocked_ = false; }
+    /// Whether the stream is unusable. Either nothing more can be sent, or the position in the stream is
+    /// unknown: an exception or a cancellation interrupted a thread in `send()` or `receive()`.
+    [[nodiscard]] bool is_broken() const noexcept {
+        return broken_ || (!writing && sending_) || (!reading && receiving_);
+    }
+    /// Whether the channel is broken and no thread is retiring it or settling its calls.
+    [[nodiscard]] bool needs_cleanup() const noexcept {
+        return !reading && !writing && is_broken() && (!retired || in_flight() != 0 || awaited_ != 0);
+    }
+    /// Whether a thread may become the writer, to send or to wait for room.
+    [[nodiscard]] bool wants_writer() const noexcept { return !writing && !is_broken(); }
+    /// Whether a thread may become the writer, and the socket has room.
+    [[nodiscard]] bool can_send() const noexcept { return wants_writer() && !is_blocked(); }
+    /// Whether `can_send()` holds and there are unsent bytes.
+    [[nodiscard]] bool should_send() const noexcept { return has_unsent() && can_send(); }
+    /// Stops all sending, even of commands that were already added.
+    void mark_broken() noexcept { broken_ = true; }
+
+    /// Ends the session because its server is no longer the master. Wakes the reader. No further reply counts,
+    /// even if it has arrived.
+    void cut() noexcept {
+        broken_ = is_cut_ = true;
+        ::shutdown(session_->fd(), SHUT_RDWR);
+    }
+
+    /// Prepares the bytes for `send()`.
+    void load() noexcept {
+        if (!unsent_) {
+            out_.swap(fresh_);
+            fresh_.clear();
+            at_ = 0;
+        }
+        sent_ = accepted_ - fresh_.size();  // an upper bound, until note_sent()
+    }
+    [[nodiscard]] IoResult send() {
+        sending_ = true;
+        IoResult result = IoResult::done(0);
+        while (at_ != out_.size() && result.status == IoResult::Status::done) {
+            result = session_->send(std::string_view{out_.data() + at_, out_.size() - at_});
+            at_ += result.bytes;
+        }
+        sending_ = false;
+        return result;
+    }
+    /// Records the result of `send()`.
+    void note_sent(const IoResult& result) {
+        unsent_ = blocked_ = at_ != out_.size();
+        sent_ = accepted_ - fresh_.size() - (out_.size() - at_);
+        if (result.status == IoResult::Status::failed) {
+            broken_ = true;
+            write_error_ = result.error.str();
+        } else if (!unsent_ && out_.capacity() > most_kept) {
+            out_ = {};
+            at_ = 0;
+        }
+    }
+
+    // ---- receiving ------------------------------------------------------------------------------------
+
+    /// Reads the available input. Returns true if there is a reply to deliver or the session has ended.
+    bool receive(Wait wait = Wait::no) {
+        if (std::exchange(receiving_, true)) {
+            ending_ = Ending{cut_short};
+        } else {
+            ending_ = session_->receive(replies_, wait);
+        }
+        receiving_ = false;
+        return ending_ || !replies_.empty();
+    }
+
+    /// Whether replies or the end of the session have been read, and no thread is delivering them.
+    [[nodiscard]] bool has_undelivered() const noexcept { return !reading && (ending_ || !replies_.empty()); }
+
+    /// The replies that `receive()` has read, in order. The first belongs to the oldest command in flight.
+    [[nodiscard]] std::vector<Reply>& replies() noexcept { return replies_; }
+
+    /// Returns why no further replies will arrive, or nothing if the session continues.
+    [[nodiscard]] std::optional<Ending> take_ending() {
+        // With more input than the commands account for, replies cannot be matched to commands.
+        if (replies_.size() > in_flight() || (replies_.size() == in_flight() && session_->has_more())) {
+            return end_now({"malformed reply: more than one", Errc::bad_reply});
+        }
+        if (!is_broken()) return std::exchange(ending_, std::nullopt);
+        if (is_cut_) return end_now({"the server is no longer the master"});
+        if (!ending_) return Ending{write_error_.empty() ? cut_short : write_error_};
+        return std::exchange(ending_, std::nullopt);
+    }
+
+    /// Records that the server has replied, so the link is alive.
+    void note_heard(TimePoint now) noexcept {
+        quiet_since_ = now;
+        if (!std::exchange(maybe_dead_, false)) return;
+        for (std::size_t i = answered_; i < pending_.size(); ++i) {
+            if (pending_[i].slot != nullptr) pending_[i].slot->clear_reply_deadline();
+        }
+    }
+
+  private:
+    struct PendingReply {
+        Slot* slot;               // null if no caller waits for the reply
+        std::uint64_t begins_at;  // the command's offset among all bytes ever added
+    };
+
+    /// A send buffer with a larger capacity is freed once it has been sent.
+    static constexpr std::size_t most_kept = 1U << 16U;
+    static constexpr const char* cut_short = "a thread was stopped while it used the connection";
+
+    /// Whether a command is in flight for whose reply no caller waits. A WAIT does not count.
+    [[nodiscard]] bool has_abandoned() const noexcept {
+        if (!replica_wait_.number()) [[likely]]
+            return in_flight() != awaited_;
+        return in_flight() - 1 != awaited_ - replica_wait_.held().size();
+    }
+
+    /// Discards all input.
+    [[nodiscard]] Ending end_now(Ending ending) noexcept {
+        replies_.clear();
+        ending_.reset();
+        return ending;
+    }
+
+    void append(const Command& command, Slot* slot) {
+        const std::string_view wire = command.wire();
+        pending_.push_back({slot, accepted_});
+        try {
+            fresh_.insert(fresh_.end(), wire.begin(), wire.end());
+        } catch (const std::bad_alloc&) {
+            pending_.pop_back();
+            throw;
+        }
+        accepted_ += wire.size();
+    }
+
+    std::unique_ptr<Session> session_;
+    Duration connecting_;
+    TimePoint made_at_;
+    TimePoint used_at_;  // when a command was last added
+    TimePoint polled_at_ = (TimePoint::min)();
+    TimePoint missed_deadline_at_ = (TimePoint::min)();
+    TimePoint quiet_since_;    // start of the server's silence; may be too early if nothing is in flight
+    bool maybe_dead_ = false;  // the link was idle, and the server has not replied since
+
+    std::vector<PendingReply> pending_;  // in command order; the first answered_ entries have their reply
+    std::size_t answered_ = 0;
+    std::uint64_t first_number_ = 0;  // the sequence number of pending_[0]
+    std::size_t awaited_ = 0;
+    std::size_t last_batch_ = 0;  // the number of slots added since the last open()
+    ReplicaWait replica_wait_;
+
+    std::vector<char> fresh_;     // added, but not yet loaded for send()
+    std::uint64_t accepted_ = 0;  // total bytes added
+    std::uint64_t sent_ = 0;      // total bytes that may have been sent
+    std::vector<char> out_;       // owned by the writer, as is at_
+    std::size_t at_ = 0;
+    bool unsent_ = false;
+    bool blocked_ = false;
+    bool broken_ = false;
+    bool is_cut_ = false;
+    bool sending_ = false;  // owned by the writer
+    std::string write_error_;
+
+    std::vector<Reply> replies_;  // owned by the reader, as is ending_
+    std::optional<Ending> ending_;
+    bool receiving_ = false;  // owned by the reader
+};
+
+}  // namespace kunci::detail::redis

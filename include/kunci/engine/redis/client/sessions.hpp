@@ -1,0 +1,240 @@
+#pragma once
+
+#include <kunci/connection/outcome.hpp>
+#include <kunci/connection/reply.hpp>
+#include <kunci/engine/redis/client/caller.hpp>
+#include <kunci/engine/redis/client/outage.hpp>
+#include <kunci/engine/redis/client/pending_call.hpp>
+#include <kunci/engine/redis/client/pipeline.hpp>
+#include <kunci/engine/redis/connect/connector.hpp>
+#include <kunci/engine/redis/connect/login.hpp>
+#include <kunci/engine/redis/connect/master_finder.hpp>
+#include <kunci/engine/redis/connect/route.hpp>
+#include <kunci/engine/redis/connect/session.hpp>
+#include <kunci/engine/redis/net/connect_time.hpp>
+#include <kunci/engine/redis/net/idle_link.hpp>
+#include <kunci/engine/redis/net/limit.hpp>
+#include <kunci/engine/redis/net/target.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace kunci::detail::redis {
+
+/// The sessions with one server. At most one is current and takes new commands. The others are retired, and
+/// stay open while a caller waits for a reply on them. Guarded by the client's mutex, except where noted.
+class Sessions {
+  public:
+    /// See `Route`.
+    Sessions(const Target& target, MasterFinder* finder) : route_{target, finder} {}
+
+    /// The connector, for the server's address and the meaning of its refusals. Does not need the mutex.
+    [[nodiscard]] const Connector& server() const noexcept { return route_.connector(); }
+    /// The fault for a call that ends while a thread is connecting.
+    [[nodiscard]] Fault not_yet() const { return route_.not_yet(); }
+
+    /// The channel that takes new commands, or null.
+    [[nodiscard]] Channel* current() const noexcept { return current_; }
+
+    /// Calls `use` with each channel.
+    template <typename Use>
+    void for_each(Use use) {
+        for (const auto& channel : channels_) use(*channel);
+    }
+
+    [[nodiscard]] std::size_t count() const noexcept { return channels_.size(); }
+
+    /// Returns the first channel for which `predicate` is true, or null.
+    [[nodiscard]] Channel* find(bool (Channel::*predicate)() const noexcept) const noexcept {
+        const auto found =
+            std::ranges::find_if(channels_, [&](const auto& each) { return ((*each).*predicate)(); });
+        return found != channels_.end() ? found->get() : nullptr;
+    }
+
+    // ---- connecting -----------------------------------------------------------------------------------
+
+    /// Whether a thread is connecting.
+    [[nodiscard]] bool connecting() const noexcept { return connecting_; }
+    /// Why there is no session, and when to retry.
+    [[nodiscard]] const Outage& outage() const noexcept { return outage_; }
+    [[nodiscard]] const ConnectTime& connect_time() const noexcept { return connect_time_; }
+
+    /// Establishes the current session, or returns a fault. Unlocks the mutex meanwhile. After a failover
+    /// during the attempt it does neither, and the caller must try again.
+    /// REQUIRES: no thread is connecting.
+    [[nodiscard]] std::optional<Fault> connect(Caller& caller, const Limit& limit, ClientLock& lock) {
+        const TimePoint begun = caller.now();
+        // After an attempt that timed out, the addresses share the attempt's whole time, not only the call's.
+        const Deadline wanted_by = (connect_time_.was_cut_off() ? limit : caller.limit()).deadline();
+        std::unique_ptr<Session> session;
+        std::optional<Fault> fault;
+        std::unique_ptr<Channel> dead = take_dead();
+        {
+            const ScopedRole role{connecting_, lock};
+            dead.reset();
+            fault = route_.connect(session, limit, wanted_by);
+        }
+        caller.update_now();
+        if (route_.replaced().stop_requested()) return std::nullopt;
+        if (fault) {
+            outage_.failed(*fault, caller.now());
+            connect_time_.failed(begun, limit.has_passed(caller.now()));
+        } else {
+            connect_time_.succeeded(caller.now() - begun);
+            open(std::move(session), caller.now(), caller.now() - begun);
+        }
+        return fault;
+    }
+
+    /// Establishes a new session and retires the current one. Unlocks the mutex meanwhile. Returns false on
+    /// failure. A failure is not an outage, because the current session still works.
+    /// REQUIRES: no thread is connecting, and the login is not empty.
+    [[nodiscard]] bool replace_current(const Limit& limit, ClientLock& lock) {
+        const TimePoint begun = SteadyClock::now();
+        std::unique_ptr<Session> session;
+        {
+            const ScopedRole role{connecting_, lock};
+            if (route_.connect(session, limit, limit.deadline())) return false;
+        }
+        if (route_.replaced().stop_requested()) return false;
+        const TimePoint now = SteadyClock::now();
+        if (current_ != nullptr) retire(*current_);
+        open(std::move(session), now, now - begun);
+        return true;
+    }
+
+    // ---- health ---------------------------------------------------------------------------------------
+
+    /// Updates the health of the server and of the channel from a reply.
+    void note_reply(Channel& channel, const Reply& reply) {
+        // After some errors the server closes the connection.
+        channel.suspect = reply.is(Reply::Kind::error);
+        if (channel.suspect) note_error(channel, reply.text());
+        if (!std::exchange(channel.proven, true)) {
+            outage_.ended();
+            route_.connector().served();
+        }
+    }
+
+    /// Records that a session is overdue or has ended. If it never got a reply, that counts as a failure to
+    /// connect. The session with a replaced master says nothing about the new one.
+    void note_failure(const Channel& channel, const Fault& fault) {
+        if (channel.replaced.stop_requested()) return;
+        route_.look_again();
+        if (!channel.proven) outage_.failed(fault, channel.made_at());
+    }
+
+    /// Retires the channel because its server has too few replicas. It may be a replaced master, whose replicas
+    /// now follow the new one.
+    void note_missing_replicas(Channel& channel) noexcept {
+        route_.look_again();
+        // This may still be the right server. The pause avoids a new connection for each command.
+        constexpr Duration pause = std::chrono::seconds{1};
+        const TimePoint now = SteadyClock::now();
+        if (channel.retired || now < keep_despite_missing_replicas_until_) return;
+        keep_despite_missing_replicas_until_ = now + pause;
+        retire(channel);
+    }
+
+    /// Ends the sessions with a replaced master. Its failures must not delay the first attempt at the new one.
+    void leave_old_master() noexcept {
+        for (const auto& channel : channels_) {
+            if (!channel->replaced.stop_requested()) continue;
+            retire(*channel);
+            channel->cut();
+        }
+        outage_.ended();
+    }
+
+    /// Records that a link which had been idle did not answer. Retires the link's successor if that has
+    /// become idle too: the command is retried only once, and must not meet a second dead link.
+    void note_forgotten(const Channel& channel, TimePoint now) noexcept {
+        network_forgets_ = true;
+        const bool has_successor = current_ != nullptr && current_ != &channel;
+        if (has_successor && current_->may_be_forgotten(now) && may_replace_one()) retire(*current_);
+    }
+
+    /// Stops giving commands to the channel. If it was current, further commands go to a new session.
+    void retire(Channel& channel) noexcept {
+        channel.retired = true;
+        if (current_ == &channel) current_ = nullptr;
+    }
+    /// Whether another session may be opened. The number is limited, because more sessions do not help with a
+    /// stalled server.
+    [[nodiscard]] bool may_replace_one() const noexcept { return channels_.size() < most; }
+
+    /// For a session that ended without any reply: returns a fault if no Redis can have read its commands.
+    /// The check may open another connection, and unlocks the mutex meanwhile.
+    [[nodiscard]] std::optional<Fault> diagnose_not_redis(Channel& channel, const Ending& ending,
+                                                          const Limit& limit, ClientLock& lock) {
+        if (channel.proven || connecting_) return std::nullopt;
+        const ScopedFlag still_reading{channel.reading};  // keeps the other callers waiting for the result
+        const ScopedRole role{connecting_, lock};
+        return route_.connector().not_redis(channel.session(), ending, limit);
+    }
+
+    // ---- for a thread that leaves ---------------------------------------------------------------------
+
+    /// Notifies a waiting thread on each channel that lacks a reader, or has unsent bytes and no writer.
+    void notify_waiters(ClientLock& lock) noexcept {
+        for (const auto& channel : channels_) {
+            if (channel->awaited() == 0) continue;
+            if (!channel->reading || (channel->has_unsent() && !channel->writing))
+                channel->notify_waiter(lock);
+        }
+    }
+
+    /// Removes the retired channels that no thread uses, and returns them as a list. Destroy the list without
+    /// the mutex.
+    [[nodiscard]] std::unique_ptr<Channel> take_dead() noexcept {
+        std::unique_ptr<Channel> dead;
+        for (auto& channel : channels_) {
+            if (!channel->retired || channel->reading || channel->writing || channel->awaited() != 0)
+                continue;
+            channel->next_dead = std::move(dead);
+            dead = std::move(channel);
+        }
+        if (dead) std::erase(channels_, nullptr);
+        return dead;
+    }
+
+  private:
+    static constexpr std::size_t most = 8;
+
+    /// Retires the channel if the address may lead to another master by now.
+    void note_error(Channel& channel, std::string_view text) {
+        if (is_no_replicas_error(text)) return note_missing_replicas(channel);
+        if (!is_replica_error(text)) return;
+        route_.look_again();
+        retire(channel);
+    }
+
+    void open(std::unique_ptr<Session> session, TimePoint now, Duration connecting) {
+        channels_.push_back(std::make_unique<Channel>(std::move(session), now, connecting));
+        current_ = channels_.back().get();
+        current_->number = ++opened_;
+        current_->replaced = route_.replaced();
+        if (network_forgets_) current_->sound_for = forgettable_link_is_sound_for;
+    }
+
+    Route route_;  // owned by the connecting thread, except for its thread-safe members
+    Outage outage_;
+    ConnectTime connect_time_;
+    bool connecting_ = false;
+    bool network_forgets_ = false;
+    TimePoint keep_despite_missing_replicas_until_ = (TimePoint::min)();
+    std::uint64_t opened_ = 0;
+    Channel* current_ = nullptr;
+    std::vector<std::unique_ptr<Channel>> channels_;
+};
+
+}  // namespace kunci::detail::redis

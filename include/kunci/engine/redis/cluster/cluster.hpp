@@ -1,0 +1,197 @@
+#pragma once
+
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/connection/recall.hpp>
+#include <kunci/connection/reply.hpp>
+#include <kunci/detail/companion_key.hpp>
+#include <kunci/engine/redis/client/failover_listeners.hpp>
+#include <kunci/engine/redis/client/node_client.hpp>
+#include <kunci/engine/redis/cluster/cluster_map.hpp>
+#include <kunci/engine/redis/cluster/redirect.hpp>
+#include <kunci/engine/redis/cluster/redirection.hpp>
+#include <kunci/engine/redis/cluster/slot_table.hpp>
+#include <kunci/engine/redis/connect/master_finder.hpp>
+#include <kunci/engine/redis/net/limit.hpp>
+#include <kunci/engine/redis/net/target.hpp>
+#include <kunci/errc.hpp>
+#include <kunci/time.hpp>
+
+#include <array>
+#include <atomic>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace kunci::detail::redis {
+
+/// Sends each command to the master of its slot, and follows MOVED and ASK. Each place of the routing table has
+/// a `Client`, from its first command on. Thread-safe.
+///
+/// A command goes on to another node only if the last one has certainly not executed it.
+class Cluster {
+  public:
+    using Place = cluster::Place;
+
+    /// `target` and `listeners` must outlive this. Throws `std::invalid_argument` if the target is unusable.
+    Cluster(const Target& target, FailoverListeners& listeners)
+        : placeholder_{target.placeholder()},
+          listeners_{listeners},
+          map_{target, [this](const std::vector<Place>& left) { on_change(left); }} {
+        add_node(cluster::nowhere, target);
+    }
+    Cluster(const Cluster&) = delete;
+    Cluster& operator=(const Cluster&) = delete;
+    /// The map's thread uses the clients, and their threads use the map.
+    ~Cluster() { map_.stop(); }
+
+    /// Like `Client::execute()`.
+    [[nodiscard, gnu::noinline]] Outcome execute(const Command& command, const Limit& limit,
+                                                 const Recall* recall) {
+        Way way = way_of(command);
+        while (true) {
+            Outcome outcome = client_on(way).execute(command, limit, recall, way.is_asking);
+            if (!goes_on(way, outcome, limit)) return outcome;
+        }
+    }
+
+    /// A command without a key has the slot 0.
+    [[nodiscard]] Way way_of(const Command& command) {
+        const std::uint16_t slot = detail::hash_slot_of(command.routing_key());
+        return {.through = this, .slot = slot, .place = map_.place_of(slot)};
+    }
+
+    [[nodiscard]] Client& client_on(const Way& way) { return node_at(way.place).client; }
+
+    /// Returns true if the command must be sent again, on the changed `way`. Otherwise `outcome` is now the one
+    /// for the caller.
+    [[nodiscard]] bool goes_on(Way& way, Outcome& outcome, const Limit& limit) {
+        if (!outcome.has_reply()) return finds_another_master(way, outcome.fault(), limit);
+        outcome.set_origin(origin_of(node_at(way.place), outcome.origin()));
+        if (!outcome.reply().is(Reply::Kind::error)) return false;
+        // A master that is cut off from the others says this. They may have replaced it.
+        if (outcome.reply().text().starts_with("CLUSTERDOWN")) map_.look_again(way.place);
+        return cluster::is_redirect(outcome.reply().text()) && follows(way, outcome);
+    }
+
+    void reconnect() noexcept {
+        for_each_client([](Client& each) { each.reconnect(); });
+    }
+
+    // ---- for subscriptions ----------------------------------------------------------------------------
+
+    [[nodiscard]] ClusterMap::Masters await_masters(const Limit& limit) { return map_.await_masters(limit); }
+    [[nodiscard]] MasterFinder& finder_of(Place place) { return node_at(place); }
+    [[nodiscard]] const Target& placeholder() const noexcept { return placeholder_; }
+
+  private:
+    static constexpr int most_hops = 5;
+
+    struct Node final : MasterFinder {
+        Node(ClusterMap& m, Place p, const Target& target) : map{m}, place{p}, client{target, this} {}
+
+        std::optional<Fault> await_master(Master& master, const Limit& limit) override {
+            return map.await_master(place, master, limit);
+        }
+        [[nodiscard]] std::optional<Fault> not_yet() const override { return map.not_yet(); }
+        std::optional<Fault> check(Session& fresh, Connector& connector, const Limit& limit) override {
+            return map.check(fresh, connector, limit);
+        }
+        void look_again() noexcept override { map.look_again(place); }
+
+        ClusterMap& map;
+        const Place place;
+        std::atomic<std::uint64_t> session{0};  // the newest that has replied
+        Client client;
+    };
+
+    [[nodiscard]] Node& node_at(Place place) {
+        Node* node = nodes_[place].load(std::memory_order_acquire);
+        return node != nullptr ? *node : add_node(place, placeholder_);
+    }
+
+    Node& add_node(Place place, const Target& target) {
+        const std::lock_guard lock{owned_mutex_};
+        if (Node* node = nodes_[place]) return *node;
+        Node& node = *owned_.emplace_back(std::make_unique<Node>(map_, place, target));
+        nodes_[place] = &node;
+        return node;
+    }
+
+    template <typename Use>
+    void for_each_client(Use use) noexcept {
+        for (Node* each : nodes_) {
+            if (each != nullptr) use(each->client);
+        }
+    }
+
+    /// All masters share one origin, which changes when any of them is reached over a new session. With an
+    /// origin for each, every other reply would look like a failover.
+    [[nodiscard]] std::uint64_t origin_of(Node& node, std::uint64_t session) noexcept {
+        // Relaxed: an old session number is corrected by the exchange. An old origin misses no new session,
+        // because the thread that wins the exchange reports it. It can cost a needless refresh.
+        std::uint64_t newest = node.session.load(std::memory_order_relaxed);
+        while (newest < session) {
+            if (node.session.compare_exchange_weak(newest, session))
+                return newest != 0 ? ++origin_ : origin_.load();
+        }
+        return origin_.load(std::memory_order_relaxed);
+    }
+
+    /// Whether the command was not sent, and the table has changed meanwhile.
+    [[nodiscard]] bool finds_another_master(Way& way, const Fault& fault, const Limit& limit) {
+        if (fault.delivery != Fault::Delivery::not_sent || way.is_asking || way.is_withdrawn) return false;
+        const Place place = map_.place_of(way.slot);
+        if (place == way.place || way.hops == most_hops || limit.has_passed(SteadyClock::now())) return false;
+        way.place = place;
+        ++way.hops;
+        return true;
+    }
+
+    [[nodiscard]] bool follows(Way& way, Outcome& outcome) {
+        const auto redirect = map_.follow(outcome.reply().text(), way.place, way.place);
+        if (!redirect) {
+            map_.look_again(cluster::nowhere);
+            outcome = map_.fault(Errc::cluster_down, "the master of this slot has no known address (" +
+                                                         outcome.reply().text() + ")");
+            return false;
+        }
+        if (way.is_withdrawn) {
+            outcome = map_.fault(Errc::not_sent_in_time, "it was not needed any more when it was redirected");
+            return false;
+        }
+        if (way.hops++ == most_hops) {
+            outcome =
+                map_.fault(Errc::cluster_down, "the nodes keep sending the command on, at last by " +
+                                                   outcome.reply().text() +
+                                                   " (do they disagree, or does the user lack +asking?)");
+            return false;
+        }
+        way.slot = redirect->slot;
+        way.is_asking = redirect->is_once;
+        return true;
+    }
+
+    void on_change(const std::vector<Place>& left) noexcept {
+        const auto tell = [this](Place place) {
+            if (Node* node = nodes_[place]) node->client.on_failover();
+        };
+        tell(cluster::nowhere);
+        for (const Place each : left) tell(each);
+        if (!left.empty()) listeners_.tell();
+    }
+
+    const Target placeholder_;
+    FailoverListeners& listeners_;
+    ClusterMap map_;
+    std::atomic<std::uint64_t> origin_{1};
+    // Atomic, so that a command needs no mutex to find its client, and a forked child none to close them.
+    std::array<std::atomic<Node*>, cluster::most_places> nodes_{};
+    std::mutex owned_mutex_;
+    std::vector<std::unique_ptr<Node>> owned_;
+};
+
+}  // namespace kunci::detail::redis

@@ -1,0 +1,233 @@
+#pragma once
+
+#include <kunci/adapters/hiredis/redis_url.hpp>
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/error_phrases.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/connection/reply.hpp>
+#include <kunci/connection/server_error.hpp>
+#include <kunci/connection/server_info.hpp>
+#include <kunci/detail/whole_number.hpp>
+#include <kunci/engine/redis/connect/reply_parser.hpp>
+#include <kunci/engine/redis/connect/session.hpp>
+#include <kunci/engine/redis/net/limit.hpp>
+#include <kunci/error.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <vector>
+
+namespace kunci::detail::redis {
+
+/// The name, in messages, of the login step that asks for the server's uptime.
+inline constexpr std::string_view asking_for_uptime = "INFO for min_uptime";
+
+/// The same for the step that tests WAIT.
+inline constexpr std::string_view trying_wait = "WAIT for acknowledged_by";
+
+/// Whether the error says that the server has reached its limit of connections.
+[[nodiscard]] inline bool is_max_clients_error(std::string_view text) {
+    return text.starts_with("ERR max ") && kunci::detail::has_phrase_for(Errc::too_many_clients, text);
+}
+
+/// Returns the code for a refused login. `text` is the server's error reply to `step`.
+[[nodiscard]] inline Errc classify_refusal(std::string_view step, std::string_view text) {
+    const std::string_view word = server_error_word(text);
+    if (const auto known = not_executed_error(word)) return *known;
+    // The login changes no key, so it does not matter whether the proxy has passed it on.
+    if (const auto away = kunci::detail::proxy_error(text))
+        return group_of(*away) == Errc::unreachable ? *away : Errc::unreachable;
+    if (word == "DENIED") return Errc::not_permitted;  // protected mode
+    if (is_max_clients_error(text)) return Errc::too_many_clients;
+    if (text.starts_with("ERR WAIT cannot be used with ")) return Errc::read_only;  // "... replica instances"
+    // The server lacks the command, permanently.
+    if (step == asking_for_uptime || step == trying_wait || step == "ROLE") return Errc::misconfigured;
+    if (word == "ERR" && step == "AUTH") return Errc::not_permitted;
+    return word == "ERR" && step == "SELECT" ? Errc::no_such_database : Errc::server_refused;
+}
+
+/// Whether the error rejects the whole connection. If no login was sent, such an error arrives in place of
+/// the first reply. No command was executed then.
+[[nodiscard]] inline bool refuses_the_connection(std::string_view text) {
+    return is_max_clients_error(text) || text.starts_with("DENIED ");
+}
+
+/// Whether the error comes from a replica. The address may lead to the new master by now.
+[[nodiscard]] inline bool is_replica_error(std::string_view text) {
+    const std::string_view word = server_error_word(text);
+    return word == "READONLY" || word == "MASTERDOWN";
+}
+
+/// Whether the error may come from a replaced master, whose replicas now follow the new one. A healthy master
+/// that has lost its replicas sends the same error.
+[[nodiscard]] inline bool is_no_replicas_error(std::string_view text) {
+    return server_error_word(text) == "NOREPLICAS";
+}
+
+/// Returns a lower bound of the server's uptime from its INFO reply, or nothing if the reply has no valid
+/// uptime.
+[[nodiscard]] inline std::optional<std::chrono::seconds> least_uptime(std::string_view info) {
+    const auto told = detail::whole_number<std::int64_t>(info_field(info, "uptime_in_seconds").value_or(""));
+    if (!told) return std::nullopt;
+    // Redis subtracts two times in whole seconds: from 0.9 to 2.0 it counts two.
+    return std::chrono::seconds{(std::max)(*told, std::int64_t{1}) - 1};
+}
+
+/// Returns the role in a reply to ROLE or to HELLO, or an empty view if it has none.
+[[nodiscard]] inline std::string_view role_in(const Reply& reply) {
+    const std::vector<Reply>& parts = reply.elements();
+    for (std::size_t i = 0; i + 1 < parts.size(); i += 2) {
+        if (parts[i].text() == "role") return parts[i + 1].text();
+    }
+    return parts.empty() ? std::string_view{} : parts.front().text();
+}
+
+/// The commands that start every new connection: AUTH, SELECT, ROLE, INFO, WAIT and PING, each only if needed.
+/// They go out in one write. If none is needed, nothing is sent.
+class Login {
+  public:
+    /// A server with less uptime than `min_uptime` is rejected; 0 disables the check. If `needs_answer` is
+    /// set and no other command is needed, the login sends PING. `uses_wait`: a server that refuses WAIT is
+    /// rejected. A server that sentinels have named must be a master.
+    explicit Login(const RedisUrl& url, std::chrono::seconds min_uptime = {}, bool needs_answer = false,
+                   bool uses_wait = false)
+        : password_{url.password}, has_user_{!url.user.empty()}, min_uptime_{min_uptime} {
+        if (url.has_credentials()) {
+            Command auth{"AUTH"};
+            if (!url.user.empty()) auth.add(url.user);
+            add_step("AUTH", auth.add(url.password));
+        }
+        if (url.database != 0) add_step("SELECT", Command{"SELECT"}.add(url.database));
+        if (url.is_sentinel()) add_step("ROLE", Command{"ROLE"});
+        if (min_uptime_.count() != 0) add_step(asking_for_uptime, Command{"INFO"}.add("server"));
+        if (uses_wait) add_step(trying_wait, Command{"WAIT"}.add(0).add(1));
+        // With TLS 1.3, only a reply shows that the server has accepted the client's certificate.
+        if ((url.tls || needs_answer) && steps_.empty()) add_step("PING", Command{"PING"});
+    }
+
+    /// Sends the login and checks the replies. On failure, returns a fault whose message starts with `where`.
+    [[nodiscard]] std::optional<Fault> exchange(Session& session, const std::string& where,
+                                                const Limit& limit) const {
+        if (steps_.empty()) return std::nullopt;
+        session.limit_replies(small_reply_limit);
+        const std::string unsent = session.send(bytes_, limit);
+        std::vector<Reply> replies;
+        std::optional<Ending> ending;
+        bool lacks_role = false;
+        for (std::size_t i = 0; i < steps_.size(); ++i) {
+            // Read even if sending failed: a server that refuses a connection says why before it closes.
+            while (replies.size() <= i && !ending) ending = session.receive(replies, limit);
+            if (replies.size() <= i) return no_answer(steps_[i], *ending, unsent, where);
+            if (steps_[i] == "ROLE" && is_forbidden(replies[i])) {
+                lacks_role = true;
+            } else if (std::optional<Fault> fault = check_reply(steps_[i], replies[i], where)) {
+                return fault;
+            }
+        }
+        std::optional<Fault> fault = lacks_role ? ask_role_by_hello(session, where, limit) : std::nullopt;
+        session.limit_replies(large_reply_limit);
+        return fault;
+    }
+
+    /// The name of the first step, for messages.
+    [[nodiscard]] std::string_view first_step() const { return steps_.empty() ? "connect" : steps_.front(); }
+
+    /// The fault for an error with which the server refused the connection.
+    [[nodiscard]] Fault refusal(std::string_view step, const std::string& text,
+                                const std::string& where) const {
+        return Fault::not_sent(classify_refusal(step, text),
+                               where + std::string{step} + ": " + redact(text) + advice(step, text),
+                               text.substr(0, text.find(' ')));
+    }
+
+  private:
+    [[nodiscard]] static bool is_forbidden(const Reply& reply) {
+        return reply.is(Reply::Kind::error) &&
+               (reply.text().starts_with("NOPERM") || reply.text().starts_with("ERR unknown command"));
+    }
+
+    /// Many accounts lack ROLE, because Redis counts it as dangerous. From Redis 7.0 on, HELLO needs no right.
+    [[nodiscard]] std::optional<Fault> ask_role_by_hello(Session& session, const std::string& where,
+                                                         const Limit& limit) const {
+        const std::string unsent = session.send(Command{"HELLO"}.add(2).wire(), limit);
+        std::vector<Reply> replies;
+        const std::optional<Ending> ending = session.receive(replies, limit);
+        return replies.empty() ? no_answer("HELLO", *ending, unsent, where)
+                               : check_reply("ROLE", replies[0], where);
+    }
+
+    /// Returns a fault if this reply means that the login has failed.
+    [[nodiscard]] std::optional<Fault> check_reply(std::string_view step, const Reply& reply,
+                                                   const std::string& where) const {
+        if (reply.is(Reply::Kind::error)) {
+            // PING only tests the stream, so it does not matter that the user lacks the right to it.
+            if (step == "PING" && reply.text().starts_with("NOPERM")) return std::nullopt;
+            return refusal(step, reply.text(), where);
+        }
+        if (step == "ROLE" && role_in(reply) != "master") {
+            return Fault::not_sent(Errc::read_only,
+                                   where + "the sentinels name this server, but it is not a master");
+        }
+        return step == asking_for_uptime ? check_uptime(reply.text(), where) : std::nullopt;
+    }
+
+    [[nodiscard]] std::optional<Fault> check_uptime(std::string_view info, const std::string& where) const {
+        const std::optional<std::chrono::seconds> uptime = least_uptime(info);
+        if (!uptime) {
+            return Fault::not_sent(Errc::misconfigured, where + std::string{asking_for_uptime} +
+                                                            ": no uptime_in_seconds in the reply");
+        }
+        if (*uptime >= min_uptime_) return std::nullopt;
+        return Fault::not_sent(Errc::too_young, where + "it has been up for " +
+                                                    std::to_string(uptime->count()) +
+                                                    " s, and has no vote before " +
+                                                    std::to_string(min_uptime_.count()) + " s (min_uptime)");
+    }
+
+    [[nodiscard]] Fault no_answer(std::string_view step, const Ending& ending, const std::string& unsent,
+                                  const std::string& where) const {
+        if (ending.code == Errc::not_redis) return Fault::not_sent(ending.code, where + ending.error);
+        if (ending.code == Errc::tls_failed) return Fault::not_sent(ending.code, where + ending.error);
+        return Fault::not_sent(ending.code == Errc::no_answer ? Errc::connect_timeout : Errc::unreachable,
+                               where + std::string{step} + ": " + (unsent.empty() ? ending.error : unsent));
+    }
+
+    void add_step(std::string_view step, const Command& command) {
+        bytes_.append(command.wire());
+        steps_.push_back(step);
+    }
+
+    /// Returns advice for an error whose text does not explain the fix, and an empty string otherwise.
+    [[nodiscard]] const char* advice(std::string_view step, std::string_view text) const {
+        const bool knows_no_users =
+            step == "AUTH" && has_user_ && text.starts_with("ERR wrong number of arguments");
+        return knows_no_users
+                   ? " (Redis before 6.0 has no users: leave out the user, as in redis://:password@host)"
+                   : "";
+    }
+
+    /// Removes the password from an error text. Servers and proxies that do not know AUTH quote its
+    /// arguments.
+    [[nodiscard]] std::string redact(std::string text) const {
+        text.resize(without_arguments(text).size());
+        if (password_.empty()) return text;
+        for (std::size_t at = 0; (at = text.find(password_, at)) != std::string::npos; at += 3) {
+            text.replace(at, password_.size(), "***");
+        }
+        return text;
+    }
+
+    std::string password_;
+    bool has_user_;
+    std::chrono::seconds min_uptime_;
+    std::string bytes_;
+    std::vector<std::string_view> steps_;  // views of string literals
+};
+
+}  // namespace kunci::detail::redis

@@ -1,0 +1,134 @@
+#pragma once
+
+#include <kunci/connection/reply.hpp>
+#include <kunci/engine/redis/connect/reply_parser.hpp>
+#include <kunci/engine/redis/connect/stream.hpp>
+#include <kunci/engine/redis/net/foreign_protocol.hpp>
+#include <kunci/engine/redis/net/limit.hpp>
+#include <kunci/engine/redis/net/socket.hpp>
+#include <kunci/errc.hpp>
+#include <kunci/time.hpp>
+
+#include <poll.h>
+
+#include <array>
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace kunci::detail::redis {
+
+/// One connection to the server, from open to close. It sends bytes and receives replies. One thread may send
+/// while another receives.
+class Session {
+  public:
+    explicit Session(Stream stream) : stream_{std::move(stream)} {}
+    Session(const Session&) = delete;
+    Session& operator=(const Session&) = delete;
+    ~Session() = default;
+
+    [[nodiscard]] int fd() const noexcept { return stream_.fd(); }
+
+    /// Whether no byte has been received yet.
+    [[nodiscard]] bool is_silent() const noexcept { return silent_; }
+
+    /// Ends the session at a reply that is larger, as `ReplyBuilder` counts it. The default is
+    /// `large_reply_limit`. REQUIRES: no thread is receiving.
+    void limit_replies(std::size_t bytes) noexcept { parser_.limit_replies(bytes); }
+
+    // ---- non-blocking, or blocking briefly ------------------------------------------------------------
+
+    /// Sends as many bytes as the socket has room for.
+    /// REQUIRES: `bytes` is not empty. After the status `again`, it starts with the same bytes as before.
+    [[nodiscard]] IoResult send(std::string_view bytes) { return stream_.send(bytes); }
+
+    /// Reads the available input and appends the completed replies. Returns why the session has ended, or
+    /// nothing if it continues. In that case no input stays hidden from poll().
+    [[nodiscard]] std::optional<Ending> receive(std::vector<Reply>& replies, Wait wait = Wait::no) {
+        std::array<char, 16 * 1024> buffer;  // NOLINT: filled by receive()
+        while (true) {
+            const IoResult result = stream_.receive(buffer.data(), buffer.size(), wait);
+            if (result.status == IoResult::Status::again) return std::nullopt;
+            if (result.status != IoResult::Status::done) return ending_of(result);
+            std::optional<Ending> ending = parse({buffer.data(), result.bytes}, replies);
+            if (ending || !stream_.has_more()) return ending;
+        }
+    }
+
+    /// Whether bytes beyond the last reply have been received.
+    [[nodiscard]] bool has_more() const noexcept { return parser_.has_more(); }
+
+    /// Closes the session so that the bytes already sent are still delivered.
+    void finish() { stream_.finish(); }
+
+    // ---- blocking, for a thread that has exclusive use ------------------------------------------------
+
+    /// Sends all bytes. Returns an error text, or an empty string on success.
+    [[nodiscard]] std::string send(std::string_view bytes, const Limit& limit) {
+        while (!bytes.empty()) {
+            const IoResult result = stream_.send(bytes);
+            if (result.status == IoResult::Status::failed) return result.error.str();
+            bytes.remove_prefix(result.bytes);
+            if (bytes.empty()) break;
+            if (wait_ready(fd(), POLLOUT, limit) == 0 || limit.has_passed(SteadyClock::now())) {
+                return "send: no room before the deadline";
+            }
+        }
+        return {};
+    }
+
+    /// Waits for at least one reply. Keeps the limit even if bytes keep arriving. Polls once even if the
+    /// limit has passed.
+    [[nodiscard]] std::optional<Ending> receive(std::vector<Reply>& replies, const Limit& limit) {
+        const std::size_t before = replies.size();
+        while (stream_.has_more() || wait_ready(fd(), POLLIN, limit) != 0) {
+            if (std::optional<Ending> ending = receive(replies)) return ending;
+            if (replies.size() != before) return std::nullopt;
+            if (limit.has_passed(SteadyClock::now())) break;
+        }
+        return Ending{"no answer before the deadline", Errc::no_answer};
+    }
+
+  private:
+    [[nodiscard]] static Ending ending_of(const IoResult& result) {
+        if (result.status == IoResult::Status::failed) return {result.error.str(), result.code};
+        return {"the server closed the connection before it had answered"};
+    }
+
+    [[nodiscard]] std::optional<Ending> parse(std::string_view bytes, std::vector<Reply>& replies) {
+        if (std::exchange(silent_, false)) {
+            const std::string_view foreign = foreign_protocol(bytes);
+            if (!foreign.empty()) return Ending{not_redis_but(foreign), Errc::not_redis};
+        }
+        while (parser_.is_at_rest() && take_short_reply(bytes, replies)) {
+            if (bytes.empty()) return std::nullopt;
+        }
+        return parse_by_hiredis(bytes, replies);
+    }
+
+    /// Not inlined, so that the short replies of a lock do not pay for its registers.
+    [[nodiscard, gnu::noinline]] std::optional<Ending> parse_by_hiredis(std::string_view bytes,
+                                                                        std::vector<Reply>& replies) {
+        for (; true; bytes = {}) {
+            switch (parser_.advance(bytes)) {
+                case ReplyParser::Progress::complete:
+                    replies.push_back(parser_.take());
+                    if (parser_.has_more()) break;
+                    return std::nullopt;
+                case ReplyParser::Progress::incomplete:
+                    return std::nullopt;
+                case ReplyParser::Progress::malformed:
+                    return Ending{"malformed reply: " + parser_.error(), Errc::bad_reply};
+            }
+        }
+    }
+
+    Stream stream_;
+    ReplyParser parser_;
+    bool silent_ = true;  // until the first byte
+};
+
+}  // namespace kunci::detail::redis

@@ -1,0 +1,46 @@
+#pragma once
+
+#include <kunci/engine/redis/net/endpoint.hpp>
+#include <kunci/engine/redis/net/limit.hpp>
+#include <kunci/engine/redis/net/socket.hpp>
+#include <kunci/engine/redis/net/target.hpp>
+#include <kunci/engine/redis/net/tls_mode.hpp>
+
+#include <optional>
+#include <stdexcept>
+#include <utility>
+
+#if KUNCI_DETAIL_HAS_TLS
+#include <kunci/engine/redis/tls/tls_stream.hpp>
+#else
+
+namespace kunci::detail::redis {
+
+/// The byte stream of a session. In a build without TLS, it is the socket itself.
+using Stream = Socket;
+
+/// Makes streams from connected sockets.
+class StreamFactory {
+  public:
+    /// Throws `std::invalid_argument` if the URL asks for TLS.
+    explicit StreamFactory(const Target& target) {
+        if (target.url.tls) {
+            throw std::invalid_argument(
+                "kunci: rediss:// needs TLS, and this program was built without OpenSSL (Debian and Ubuntu: "
+                "libssl-dev)");
+        }
+    }
+
+    /// Does nothing: without TLS, streams do not depend on the server.
+    void redirect(const Target& /*target*/) const noexcept {}
+
+    /// Sets `stream`. Never fails in a build without TLS.
+    [[nodiscard]] std::optional<Ending> open(Socket socket, const Endpoint& /*endpoint*/,
+                                             const Limit& /*limit*/, std::optional<Stream>& stream) const {
+        stream.emplace(std::move(socket));
+        return std::nullopt;
+    }
+};
+
+}  // namespace kunci::detail::redis
+#endif

@@ -1,0 +1,123 @@
+#pragma once
+
+#include <kunci/adapters/hiredis/redis_url.hpp>
+#include <kunci/detail/start_thread.hpp>
+#include <kunci/engine/redis/net/endpoint.hpp>
+#include <kunci/engine/redis/net/limit.hpp>
+#include <kunci/engine/redis/net/shared_look_ups.hpp>
+#include <kunci/time.hpp>
+
+#include <netdb.h>
+
+#include <algorithm>
+#include <chrono>
+#include <condition_variable>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <new>
+#include <optional>
+#include <string>
+#include <system_error>
+#include <utility>
+
+namespace kunci::detail::redis {
+
+/// A name look-up on a detached thread. getaddrinfo takes no deadline and cannot be cancelled, so the look-up
+/// may outlive this object.
+class LookUp {
+  public:
+    using Function = std::function<Addresses()>;
+
+    /// Throws `std::system_error` if no thread can be started.
+    explicit LookUp(Function function) : state_{std::make_shared<State>()} {
+        detail::start_thread([state = state_, function = std::move(function)] {
+            run(*state, function);
+        }).detach();
+    }
+
+    /// Waits for the addresses. Returns nothing if the limit passes first. The addresses can be taken only
+    /// once.
+    [[nodiscard]] std::optional<Addresses> wait(const Limit& limit) {
+        std::unique_lock lock{state_->mutex};
+        while (!state_->result) {
+            if (limit.has_passed(SteadyClock::now())) return std::nullopt;
+            sleep_on(state_->done, lock, limit);
+        }
+        return std::move(state_->result);
+    }
+
+  private:
+    struct State {
+        std::mutex mutex;
+        std::condition_variable done;
+        std::optional<Addresses> result;  // guarded by mutex
+    };
+
+    static void run(State& state, const Function& function) {
+        Addresses result;
+        try {
+            result = function();
+        } catch (const std::exception&) {
+            result = {{}, {}, true};  // out of memory: an error text might not fit either
+        }
+        const std::lock_guard lock{state.mutex};
+        state.result = std::move(result);
+        state.done.notify_all();
+    }
+
+    std::shared_ptr<State> state_;
+};
+
+/// Resolves the host of a URL within a deadline. Not thread-safe.
+class Resolver {
+  public:
+    using NameLookUp = std::function<Addresses(const std::string& host, std::uint16_t port)>;
+
+    /// Does not block. Throws `std::invalid_argument` if the path of a Unix socket is too long.
+    /// `look_up` is called for host names, on a separate thread that may outlive the resolver.
+    explicit Resolver(const RedisUrl& url, NameLookUp look_up = SharedLookUps{})
+        : host_{url.host}, port_{url.port}, look_up_{std::move(look_up)} {
+        if (url.is_unix_socket()) {
+            fixed_.endpoints.push_back(Endpoint::unix_socket(url.socket_path));
+        } else {
+            fixed_ = get_addresses(host_, port_, AI_NUMERICHOST);
+        }
+    }
+
+    /// Returns the addresses. After a timeout or a temporary failure, returns those of the last successful
+    /// look-up, if any. If such a fallback exists, waits for only half of the time until `wanted_by`. That
+    /// leaves the other half for connecting.
+    [[nodiscard]] Addresses resolve(const Limit& limit, Deadline wanted_by = (Deadline::max)()) {
+        if (!fixed_.endpoints.empty()) return fixed_;
+        try {
+            if (!pending_)
+                pending_.emplace(
+                    [look_up = look_up_, host = host_, port = port_] { return look_up(host, port); });
+        } catch (const std::system_error& error) {
+            return or_last_good({{}, std::string{"name look-up: no thread: "} + error.what(), true});
+        }
+        std::optional<Addresses> found =
+            pending_->wait(last_good_.endpoints.empty() ? limit : limit.or_after_part(wanted_by, 2));
+        if (!found) return or_last_good({{}, "name look-up: no answer before the deadline", true});
+        pending_.reset();
+        if (found->endpoints.empty()) return or_last_good(std::move(*found));
+        last_good_ = *found;
+        return std::move(*found);
+    }
+
+  private:
+    [[nodiscard]] Addresses or_last_good(Addresses failure) const {
+        if (failure.error.empty()) failure.error = "name look-up: failed";
+        return failure.temporary && !last_good_.endpoints.empty() ? last_good_ : failure;
+    }
+
+    std::string host_;
+    std::uint16_t port_;
+    NameLookUp look_up_;
+    Addresses fixed_;                // for a Unix socket or a numeric address
+    Addresses last_good_;            // the result of the last successful look-up
+    std::optional<LookUp> pending_;  // at most one, so that hanging look-ups do not pile up
+};
+
+}  // namespace kunci::detail::redis

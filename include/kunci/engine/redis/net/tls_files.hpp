@@ -1,0 +1,59 @@
+#pragma once
+
+#include <kunci/adapters/hiredis/options.hpp>
+#include <kunci/engine/redis/net/pem_text.hpp>
+#include <kunci/engine/redis/net/socket.hpp>
+
+#include <errno.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <array>
+#include <cstddef>
+#include <stdexcept>
+#include <string>
+
+namespace kunci::detail::redis {
+
+/// The contents of the files that the `tls_` options name, after `tidy_pem()`. A member is empty if its
+/// option is not set. Value type.
+struct TlsFiles {
+    std::string authorities;
+    std::string certificates;
+    std::string key;
+
+    friend bool operator==(const TlsFiles&, const TlsFiles&) = default;
+};
+
+[[noreturn]] inline void refuse_tls_option(const std::string& option, const std::string& path,
+                                           const std::string& why) {
+    throw std::invalid_argument("kunci: " + option + " '" + path + "' cannot be used: " + why);
+}
+
+/// Reads a PEM file. Opens it close-on-exec, because it may hold a private key. `flags` is passed to open(2).
+[[nodiscard]] inline std::string read_tls_file(const std::string& option, const std::string& path,
+                                               int flags) {
+    std::string contents;
+    if (path.empty()) return contents;
+    const Socket file{::open(path.c_str(), O_RDONLY | O_CLOEXEC | flags)};  // Socket closes any descriptor
+    if (file.fd() < 0) refuse_tls_option(option, path, error_text(errno));
+    std::array<char, 4096> buffer;  // NOLINT: filled by read()
+    while (true) {
+        const ssize_t got = ::read(file.fd(), buffer.data(), buffer.size());
+        if (got == 0) return tidy_pem(contents);
+        if (got > 0) {
+            contents.append(buffer.data(), static_cast<std::size_t>(got));
+        } else if (errno != EINTR) {
+            refuse_tls_option(option, path, error_text(errno));
+        }
+    }
+}
+
+/// Throws `std::invalid_argument` if a file cannot be read. `flags` is passed to open(2).
+[[nodiscard]] inline TlsFiles read_tls_files(const HiredisOptions& options, int flags = 0) {
+    return {read_tls_file("tls_ca_file", options.tls_ca_file, flags),
+            read_tls_file("tls_cert_file", options.tls_cert_file, flags),
+            read_tls_file("tls_key_file", options.tls_key_file, flags)};
+}
+
+}  // namespace kunci::detail::redis

@@ -1,0 +1,190 @@
+#pragma once
+
+#include <kunci/connection/async_connection.hpp>
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/connection.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/detail/at_fork.hpp>
+#include <kunci/engine/redis/client/failover_listeners.hpp>
+#include <kunci/engine/redis/cluster/slot_table.hpp>
+#include <kunci/engine/redis/multiplexer.hpp>
+#include <kunci/engine/redis/multiplexers.hpp>
+#include <kunci/engine/redis/net/waker.hpp>
+#include <kunci/engine/redis/node_subscription.hpp>
+#include <kunci/engine/redis/polled_subscription.hpp>
+#include <kunci/engine/redis/server.hpp>
+#include <kunci/time.hpp>
+
+#include <poll.h>
+
+#include <algorithm>
+#include <atomic>
+#include <cstdint>
+#include <list>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace kunci::detail::redis {
+
+/// Implements `HiredisConnection::Poller`. It does what `Calls` does for a thread, but an event loop takes the
+/// place of poll(2). Not thread-safe.
+class Poller {
+  public:
+    explicit Poller(Server& server) : server_{server} {}
+    Poller(const Poller&) = delete;
+    Poller& operator=(const Poller&) = delete;
+    ~Poller() {
+        for (Multiplexer& each : multiplexers_) each.hand_over();
+    }
+
+    void submit(const Command& command, Deadline deadline, std::uint64_t tag) {
+        multiplexers_.add(server_, command, deadline, tag, /*forgets_idle=*/false);
+    }
+
+    void withdraw(std::uint64_t tag) {
+        for (Multiplexer& each : multiplexers_) each.withdraw(tag);
+        multiplexers_.collect(
+            ended_, [](Multiplexer& each, Multiplexer::Calls& settled) { each.take_settled(settled); });
+    }
+
+    [[nodiscard]] Deadline poll(std::vector<Descriptor>& descriptors) {
+        const TimePoint now = SteadyClock::now();
+        const bool has_message = receive(descriptors, now);
+        const bool can_be_woken = waker_.fd() >= 0;  // before the sleep: this call makes the descriptor
+        do {
+            waker_.arm();
+            multiplexers_.collect(ended_, [now](Multiplexer& each, Multiplexer::Calls& settled) {
+                each.process(now, settled);
+            });
+            if (!subscription_.empty()) subscription_.front().receive(has_message, messages_);
+            polls_.clear();
+            until_ = (Deadline::max)();
+            for (Multiplexer& each : multiplexers_) until_ = (std::min)(until_, each.prepare_poll(polls_));
+        } while (may_be_notified() && !waker_.fall_asleep());
+        if (!closed_.empty())
+            closed_.remove_if([](const PolledSubscription& each) { return !each.has_thread(); });
+        list(descriptors);
+        if (!multiplexers_.has_calls()) until_ = (Deadline::max)();
+        return can_be_woken ? until_ : (std::min)(until_, now + Waker::longest_sleep_without_descriptor);
+    }
+
+    [[nodiscard]] std::optional<Completion> next() {
+        if (ended_.empty()) return std::nullopt;
+        std::optional<Completion> first{ended_.front().take()};
+        ended_.pop_front();
+        return first;
+    }
+
+    void subscribe(std::string_view channel, Deadline deadline) {
+        unsubscribe();
+        subscription_.emplace_back(server_, waker_, std::string{channel}, deadline);
+        ++subscriptions_;
+    }
+
+    void unsubscribe() noexcept {
+        for (PolledSubscription& each : subscription_) each.close();
+        closed_.splice(closed_.end(), subscription_);
+        messages_.clear();
+    }
+
+    [[nodiscard]] std::optional<Outcome> next_message() {
+        if (messages_.empty()) return std::nullopt;
+        std::optional<Outcome> first{std::move(messages_.front())};
+        messages_.pop_front();
+        return first;
+    }
+
+    [[nodiscard]] bool take_failover() noexcept { return failover_.take(); }
+    void leave_loop() noexcept { server_.credentials->freeze(); }
+
+  private:
+    /// Wakes the event loop at a failover, and remembers it until `take()`.
+    class FailoverFlag final : FailoverListener {
+      public:
+        FailoverFlag(FailoverListeners& listeners, Waker& waker) : waker_{waker}, entry_{listeners, *this} {}
+
+        [[nodiscard]] bool take() noexcept { return is_set_.load() && is_set_.exchange(false); }
+
+      private:
+        void on_failover() noexcept override {
+            is_set_ = true;
+            waker_.notify();
+        }
+
+        Waker& waker_;
+        std::atomic<bool> is_set_{false};
+        FailoverListeners::Entry entry_;  // declared last: a failover uses the rest
+    };
+
+    [[nodiscard]] bool may_be_notified() const noexcept {
+        return multiplexers_.has_calls() || !subscription_.empty() || server_.can_fail_over();
+    }
+
+    // The waker has the id 0, sessions have even ids, and subscriptions odd ones.
+    [[nodiscard]] static std::uint64_t id_of_session(std::uint64_t client, std::uint64_t number) {
+        return 2 * (number * cluster::most_places + client);
+    }
+    [[nodiscard]] std::uint64_t id_of_subscription(std::uint64_t part) const {
+        return 2 * (subscriptions_ * most_subscribed_masters + part) + 1;
+    }
+
+    /// Reads the replies that have arrived. Returns whether the subscription has input.
+    [[nodiscard]] bool receive(const std::vector<Descriptor>& descriptors, TimePoint now) {
+        // The event loop may have been blocked. A reply that waits in the socket must not count as missing.
+        const bool is_late = now >= until_;
+        bool has_message = false;
+        waker_.disarm();
+        for (const Descriptor& each : descriptors) {
+            if (each.id == 0 && each.has_input) waker_.clear();
+            has_message |= each.id % 2 == 1 && each.has_input;
+            const auto polled = std::ranges::find(polls_, each.fd, &pollfd::fd);
+            if (polled == polls_.end()) continue;
+            const int ready = (each.has_input || is_late ? POLLIN : 0) | (each.has_room ? POLLOUT : 0);
+            polled->revents = static_cast<short>(ready & polled->events);
+        }
+        for (Multiplexer& each : multiplexers_) each.receive(polls_);
+        return has_message;
+    }
+
+    void list(std::vector<Descriptor>& descriptors) {
+        descriptors.clear();
+        if (waker_.fd() >= 0) descriptors.push_back({.id = 0, .fd = waker_.fd(), .wants_input = true});
+        if (!subscription_.empty()) list_subscription(descriptors);
+        std::uint64_t client = 0;
+        for (Multiplexer& each : multiplexers_) list_sessions(each, client++, descriptors);
+    }
+
+    void list_subscription(std::vector<Descriptor>& descriptors) const {
+        std::uint64_t part = 0;
+        for (const pollfd& each : subscription_.front().sockets())
+            descriptors.push_back({.id = id_of_subscription(part++), .fd = each.fd, .wants_input = true});
+    }
+
+    void list_sessions(Multiplexer& multiplexer, std::uint64_t client, std::vector<Descriptor>& descriptors) {
+        multiplexer.list_sessions([&](std::uint64_t number, int fd) {
+            const auto polled = std::ranges::find(polls_, fd, &pollfd::fd);
+            const int events = polled != polls_.end() ? polled->events : 0;
+            descriptors.push_back({.id = id_of_session(client, number),
+                                   .fd = fd,
+                                   .wants_input = (events & POLLIN) != 0,
+                                   .wants_room = (events & POLLOUT) != 0});
+        });
+    }
+
+    Server& server_;
+    Waker waker_;
+    const detail::AtFork at_fork_{[this] { waker_.leave_to_parent(); }};
+    FailoverFlag failover_{server_.listeners, waker_};
+    Multiplexers multiplexers_{waker_};
+    Multiplexer::Calls ended_;  // settled calls that next() has not returned yet
+    std::vector<pollfd> polls_;
+    Deadline until_ = (Deadline::max)();
+    std::list<PolledSubscription> subscription_;  // at most one
+    std::list<PolledSubscription> closed_;        // their threads may still run
+    std::uint64_t subscriptions_ = 0;
+    std::list<Outcome> messages_;
+};
+
+}  // namespace kunci::detail::redis

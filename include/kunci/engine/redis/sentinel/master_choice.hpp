@@ -1,0 +1,215 @@
+#pragma once
+
+#include <kunci/connection/host_and_port.hpp>
+#include <kunci/engine/redis/sentinel/answer.hpp>
+#include <kunci/engine/redis/sentinel/master_vote.hpp>
+#include <kunci/engine/redis/sentinel/sentinel_roster.hpp>
+#include <kunci/errc.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <iterator>
+#include <optional>
+#include <utility>
+#include <vector>
+
+namespace kunci::sentinel {
+
+/// Decides which server is the master, by the vote of the sentinels and by what they have said before. It uses no
+/// clock, thread or socket. Not thread-safe.
+///
+/// - The first choice waits for a majority, because the fastest sentinel may lag behind, or be foreign.
+/// - A failover is followed at once. One sentinel is enough for that, if it names a known replica.
+/// - Any other change needs a majority of at least two, or all that the URL leads to. Without a greater epoch, that
+///   majority must last for `patience`. The last sentinel that answers is followed only from a master that fails.
+/// - While no sentinel answers, the master stays.
+/// - While they disagree, the master stays only if it has won the last vote that had a result.
+class MasterChoice {
+  public:
+    /// How long the first choice waits for a majority, from the first report on.
+    static constexpr Duration grace = std::chrono::milliseconds{250};
+    /// Sentinels tell each other every 2 s, so those that only lag behind have caught up by then.
+    static constexpr Duration patience = std::chrono::seconds{5};
+
+    /// Null until the first choice, and while the sentinels disagree.
+    [[nodiscard]] const HostAndPort* master() const { return chosen_ ? &chosen_->master : nullptr; }
+    [[nodiscard]] const SentinelRoster& roster() const { return roster_; }
+
+    void note_hosts(UrlHosts hosts) { roster_.note_hosts(std::move(hosts)); }
+
+    /// Records the latest answer of a sentinel. Call `decide` next.
+    void note(const Contact& sentinel, Answer answer, TimePoint now) {
+        roster_.note(sentinel, std::move(answer), now);
+    }
+
+    /// Call it on any sign that the master may have changed.
+    void note_trouble(TimePoint now) noexcept { troubled_at_ = now; }
+
+    /// Records what a server that a sentinel names has said of itself. Call `decide` next.
+    void note_role(const HostAndPort& server, Role role) { roster_.note_role(server, role); }
+
+    /// Returns true if the master was replaced, or has been given up.
+    [[nodiscard]] bool decide(TimePoint now) {
+        if (is_unanimous(roster_.voices(now))) roster_.forget_roles();
+        const std::vector<Voice> voices = roster_.voices(now);
+        const std::optional<HostAndPort> before = chosen_ ? std::optional{chosen_->master} : std::nullopt;
+        chosen_ ? reconsider(voices, now) : choose_first(voices, now);
+        return before && (!chosen_ || chosen_->master != *before);
+    }
+
+    /// Keeps what the sentinels of the master know, for the time when they are gone. Call it after `decide`.
+    void remember(TimePoint now) {
+        if (!chosen_) return;
+        Report known{chosen_->master, chosen_->epoch};
+        std::vector<Peer> to_ask;
+        bool is_named = false;
+        for (const Voice& voice : roster_.voices(now)) {
+            const Report& each = *voice.report;
+            if (each.master != known.master) continue;
+            is_named = true;
+            known.epoch = (std::max)(known.epoch, each.epoch);
+            known.replicas.insert(known.replicas.end(), each.replicas.begin(), each.replicas.end());
+            known.peers.insert(known.peers.end(), each.peers.begin(), each.peers.end());
+            if (!each.id.empty()) known.peers.push_back({.id = each.id});
+            // Without IDs, a foreign sentinel at the address of a dead one would pass for it.
+            std::ranges::copy_if(each.peers, std::back_inserter(to_ask),
+                                 [&](const Peer& peer) { return !peer.is_down || !each.id.empty(); });
+        }
+        if (!is_named) return;
+        chosen_ = std::move(known);
+        roster_.learn(chosen_->master, to_ask);
+    }
+
+    /// When to call `decide` even without an answer.
+    [[nodiscard]] TimePoint wake_at() const {
+        return chosen_ || is_overdue_ ? (TimePoint::max)() : choose_by_;
+    }
+
+    /// Whether the vote may depend on what the server that `sentinel` names says of itself.
+    [[nodiscard]] bool wants_role(const Contact& sentinel, TimePoint now) const {
+        const SentinelRoster::Member* member = roster_.find(sentinel);
+        const std::vector<Voice> voices = roster_.voices(now);
+        if (member == nullptr || member->report() == nullptr || is_unanimous(voices)) return false;
+        const HostAndPort& named = member->report()->master;
+        const Winner winner = count_votes(voices);
+        if (winner.report == nullptr || !Voice{.role = member->role}.may_name_master()) return true;
+        return named == winner.report->master && std::ranges::any_of(voices, [&](const Voice& each) {
+                   return each.report->master != named && has_replica(*each.report, named);
+               });
+    }
+
+    /// Returns why there is no master, or nothing if an answer may still come. See `SentinelRoster::failure`.
+    [[nodiscard]] std::optional<Errc> failure(TimePoint since, TimePoint now) const {
+        if (chosen_) return std::nullopt;
+        const std::vector<Voice> voices = roster_.voices(now);
+        if (voices.empty()) return roster_.failure(since);
+        const bool is_complete = (is_overdue_ || roster_.pending() == 0) &&
+                                 std::ranges::find(voices, Role::not_asked, &Voice::role) == voices.end();
+        return is_complete ? std::optional{Errc::witnesses_disagree} : std::nullopt;
+    }
+
+  private:
+    [[nodiscard]] static bool is_unanimous(const std::vector<Voice>& voices) {
+        return std::ranges::all_of(
+            voices, [&](const Voice& each) { return each.report->master == voices.front().report->master; });
+    }
+
+    /// Whether the result rests on more than one sentinel, or the URL offers no more.
+    [[nodiscard]] bool is_firm(const Winner& winner) const {
+        return winner.report != nullptr &&
+               (winner.votes >= 2 || roster_.all_listed_name(winner.report->master));
+    }
+
+    /// Learned sentinels confirm nothing, because a foreign one brings along its own.
+    [[nodiscard]] bool confirms(const Winner& winner) const {
+        const auto agrees = [&](const SentinelRoster::Member& each) {
+            return !each.contact.is_listed() || each.names(winner.report->master);
+        };
+        return winner.is_of_url ||
+               (roster_.hosts().failures.empty() && std::ranges::all_of(roster_.members(), agrees));
+    }
+
+    void choose_first(const std::vector<Voice>& voices, TimePoint now) {
+        choose_by_ = voices.empty() ? (TimePoint::max)() : (std::min)(choose_by_, saturating_add(now, grace));
+        is_overdue_ = now >= choose_by_;
+        const Winner winner = count_votes(voices);
+        if (winner.report == nullptr) return;
+        if (!is_overdue_ && 2 * winner.votes <= winner.voters + roster_.pending()) return;
+        choose(*winner.report, confirms(winner));
+    }
+
+    void reconsider(const std::vector<Voice>& voices, TimePoint now) {
+        const Winner winner = count_votes(voices);
+        const bool is_other = winner.report != nullptr && winner.report->master != chosen_->master;
+        if (is_other && is_firm(winner)) {
+            if (needs_no_patience(winner, voices) || has_lasted(now))
+                return choose(*winner.report,
+                              confirms(winner) || (is_confirmed_ && succeeds(*winner.report, *chosen_)));
+            was_outvoted_ = true;
+            return;
+        }
+        if (const Report* successor = is_firm(winner) ? nullptr : successor_among(voices))
+            return choose(*successor, is_confirmed_);
+        if (is_other && winner.report->epoch >= chosen_->epoch) {
+            if (has_lasted(now) && troubled_at_ >= outvoted_since_) choose(*winner.report, false);
+            return;
+        }
+        outvoted_since_ = (TimePoint::max)();
+        if (is_firm(winner)) {
+            is_confirmed_ |= confirms(winner);
+            was_outvoted_ = false;
+            chosen_->epoch = winner.report->epoch;  // it falls when the sentinels are set up anew
+        } else if (winner.report == nullptr && !voices.empty() && (was_outvoted_ || !is_confirmed_)) {
+            chosen_.reset();
+            choose_by_ = now;
+            is_overdue_ = true;
+        }
+    }
+
+    /// Notes that another server has won the vote. Returns true if that has been so for `patience`.
+    [[nodiscard]] bool has_lasted(TimePoint now) {
+        outvoted_since_ = (std::min)(outvoted_since_, now);
+        return now - outvoted_since_ >= patience;
+    }
+
+    [[nodiscard]] bool needs_no_patience(const Winner& winner, const std::vector<Voice>& voices) const {
+        const Report& report = *winner.report;
+        const auto shows_replica = [this](const Voice& each) {
+            return each.report->master == chosen_->master && each.role == Role::replica;
+        };
+        if (succeeds(report, *chosen_) || std::ranges::any_of(voices, shows_replica)) return true;
+        // The learned sentinels may only be late, as after a pause of this process.
+        if (winner.votes < 2 && roster_.has_heard_learned()) return false;
+        if (winner.votes < 2 && report.epoch && report.epoch < chosen_->epoch) return false;
+        return !is_confirmed_ || !report.epoch || report.epoch > chosen_->epoch;
+    }
+
+    [[nodiscard]] const Report* successor_among(const std::vector<Voice>& voices) const {
+        const Report* best = nullptr;
+        for (const Voice& each : voices) {
+            if (!each.may_name_master() || !succeeds(*each.report, *chosen_)) continue;
+            if (best == nullptr || each.report->epoch > best->epoch) best = each.report;
+        }
+        return best;
+    }
+
+    void choose(const Report& report, bool is_confirmed) {
+        chosen_ = Report{report};  // copied first, so that running out of memory changes nothing
+        is_confirmed_ = is_confirmed;
+        was_outvoted_ = false;
+        outvoted_since_ = (TimePoint::max)();
+    }
+
+    SentinelRoster roster_;
+    std::optional<Report> chosen_;  // with the replicas and peers of all sentinels that name it
+    bool is_confirmed_ = false;     // by the URL's sentinels; so is a successor of such a master
+    bool was_outvoted_ = false;     // in the last vote with a firm result
+    TimePoint outvoted_since_ = (TimePoint::max)();
+    TimePoint troubled_at_ = (TimePoint::min)();
+    TimePoint choose_by_ = (TimePoint::max)();
+    bool is_overdue_ = false;  // choose_by_ has passed
+};
+
+}  // namespace kunci::sentinel

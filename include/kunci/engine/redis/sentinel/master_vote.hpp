@@ -1,0 +1,118 @@
+#pragma once
+
+#include <kunci/connection/host_and_port.hpp>
+#include <kunci/engine/redis/sentinel/answer.hpp>
+
+#include <algorithm>
+#include <cstddef>
+#include <tuple>
+#include <vector>
+
+// Counts what the sentinels say at one moment. The result depends on nothing else, so all clients get the same.
+
+namespace kunci::sentinel {
+
+[[nodiscard]] inline bool has_replica(const Report& report, const HostAndPort& server) {
+    return std::ranges::find(report.replicas, server) != report.replicas.end();
+}
+
+/// Whether `newer` tells of a failover of the master that `older` names. It must name one of the replicas, and
+/// come from one of the sentinels, that `older` knows. If that knows no replicas, `newer` must know the old master.
+[[nodiscard]] inline bool succeeds(const Report& newer, const Report& older) {
+    if (newer.epoch <= older.epoch) return false;
+    const bool is_stranger = !newer.id.empty() && !older.peers.empty() &&
+                             std::ranges::find(older.peers, newer.id, &Peer::id) == older.peers.end();
+    if (is_stranger) return false;
+    if (!older.replicas.empty()) return has_replica(older, newer.master);
+    return newer.former == older.master || has_replica(newer, older.master);
+}
+
+/// The word of one sentinel.
+struct Voice {
+    const Report* report = nullptr;
+    Role role = Role::not_asked;  ///< Of the server that it names.
+    bool is_listed = true;        ///< The URL leads to this sentinel.
+
+    [[nodiscard]] bool may_name_master() const { return role == Role::not_asked || role == Role::master; }
+
+    /// Whether this counts for the server that `candidate` names.
+    [[nodiscard]] bool backs(const Voice& candidate) const {
+        if (report->master == candidate.report->master) return true;
+        const bool is_other_address = !report->run_id.empty() && report->run_id == candidate.report->run_id;
+        if (is_other_address && report->epoch == candidate.report->epoch) return true;
+        if (!candidate.may_name_master()) return false;
+        if (succeeds(*candidate.report, *report)) return true;
+        return role == Role::replica && candidate.report->epoch >= report->epoch &&
+               has_replica(*candidate.report, report->master);
+    }
+};
+
+/// The server that most sentinels back.
+struct Winner {
+    const Report* report = nullptr;  ///< Null if no server has a majority.
+    std::size_t votes = 0;
+    std::size_t voters = 0;
+    bool is_of_url = false;  ///< Two sentinels of the URL back it.
+};
+
+/// Counts each sentinel once, even if it is reached at several addresses. One that names a replica has no vote,
+/// unless most name that server.
+[[nodiscard]] inline std::vector<Voice> voters_among(const std::vector<Voice>& voices, bool only_listed) {
+    std::vector<Voice> distinct;
+    for (const Voice& each : voices) {
+        const auto is_same = [&](const Voice& other) {
+            return other.report->id == each.report->id && other.report->master == each.report->master;
+        };
+        if (only_listed && !each.is_listed) continue;
+        if (each.report->id.empty() || std::ranges::none_of(distinct, is_same)) distinct.push_back(each);
+    }
+    std::vector<Voice> voters;
+    for (const Voice& each : distinct) {
+        const auto agreeing = std::ranges::count(distinct, each.report->master,
+                                                 [](const Voice& other) { return other.report->master; });
+        if (each.role != Role::replica || 2 * static_cast<std::size_t>(agreeing) > distinct.size())
+            voters.push_back(each);
+    }
+    return voters;
+}
+
+/// Of the servers that a majority of `voters` backs, returns the one with the greatest epoch.
+[[nodiscard]] inline Winner winner_of(const std::vector<Voice>& candidates,
+                                      const std::vector<Voice>& voters) {
+    Winner winner{.voters = voters.size()};
+    const Voice* best = nullptr;
+    const auto rank = [](const Voice& voice) {
+        return std::tuple{voice.role != Role::replica, voice.report->epoch};
+    };
+    for (const Voice& candidate : candidates) {
+        const auto votes = static_cast<std::size_t>(
+            std::ranges::count_if(voters, [&](const Voice& each) { return each.backs(candidate); }));
+        if (2 * votes <= voters.size() || (best != nullptr && rank(candidate) <= rank(*best))) continue;
+        best = &candidate;
+        winner.report = candidate.report;
+        winner.votes = votes;
+    }
+    return winner;
+}
+
+/// The sentinels of the URL decide if two of them agree, because a new client knows no others. Otherwise the
+/// learned ones vote, too, and those of the URL break a tie.
+[[nodiscard]] inline Winner count_votes(const std::vector<Voice>& voices) {
+    std::vector<Voice> listed = voters_among(voices, true);
+    Winner winner = winner_of(voices, listed);
+    winner.is_of_url = winner.votes >= 2;
+    if (winner.is_of_url) return winner;
+    if (const Winner of_all = winner_of(voices, voters_among(voices, false)); of_all.report != nullptr)
+        return of_all;
+    // Without the list of replicas, only this shows that a sentinel lags behind.
+    std::erase_if(listed, [&](const Voice& each) {
+        const auto is_newer = [&](const Voice& other) {
+            return other.role == Role::master && other.report->epoch > each.report->epoch;
+        };
+        return each.role == Role::silent && each.report->replicas.empty() &&
+               std::ranges::any_of(voices, is_newer);
+    });
+    return winner_of(voices, listed);
+}
+
+}  // namespace kunci::sentinel

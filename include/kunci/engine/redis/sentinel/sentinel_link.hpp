@@ -1,0 +1,193 @@
+#pragma once
+
+#include <kunci/connection/host_and_port.hpp>
+#include <kunci/connection/reply.hpp>
+#include <kunci/detail/os/cancellation.hpp>
+#include <kunci/detail/start_thread.hpp>
+#include <kunci/engine/redis/connect/dialer.hpp>
+#include <kunci/engine/redis/connect/session.hpp>
+#include <kunci/engine/redis/net/limit.hpp>
+#include <kunci/engine/redis/net/target.hpp>
+#include <kunci/engine/redis/net/url_hosts.hpp>
+#include <kunci/engine/redis/net/waker.hpp>
+#include <kunci/engine/redis/sentinel/answer.hpp>
+#include <kunci/engine/redis/sentinel/role_probe.hpp>
+#include <kunci/engine/redis/sentinel/sentinel_query.hpp>
+#include <kunci/errc.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <atomic>
+#include <chrono>
+#include <cstddef>
+#include <exception>
+#include <memory>
+#include <optional>
+#include <stop_token>
+#include <thread>
+#include <utility>
+#include <variant>
+#include <vector>
+
+namespace kunci::detail::redis {
+
+/// Keeps asking one sentinel for the master: each second, after its events, and on request. It has its own
+/// thread, so a sentinel that hangs delays no other. Thread-safe.
+class SentinelLink {
+  public:
+    /// Is called on the link's thread.
+    class Owner {
+      public:
+        /// Returns true if the server that the sentinel names should be asked for its role.
+        virtual bool on_answer(const detail::Contact& sentinel, sentinel::Answer answer) = 0;
+        virtual void on_role(const HostAndPort& server, sentinel::Role role) = 0;
+
+      protected:
+        ~Owner() = default;
+    };
+
+    /// Starts the thread, and throws `std::system_error` if that fails. `target` is that of the Sentinel URL. It
+    /// and `owner` must outlive this.
+    SentinelLink(const Target& target, detail::Contact sentinel, Owner& owner)
+        : target_{target}, contact_{std::move(sentinel)}, owner_{owner}, thread_{detail::start_thread([this] {
+              run();
+          })} {}
+    SentinelLink(const SentinelLink&) = delete;
+    SentinelLink& operator=(const SentinelLink&) = delete;
+    ~SentinelLink() {
+        const detail::os::CancellationDeferred deferred;
+        request_stop();
+        thread_.join();
+    }
+
+    [[nodiscard]] const detail::Contact& contact() const noexcept { return contact_; }
+    /// Whether the destructor would return at once.
+    [[nodiscard]] bool has_ended() const noexcept { return has_ended_; }
+
+    void ask_soon() noexcept {
+        is_wanted_ = true;
+        waker_.notify();
+    }
+
+    void request_stop() noexcept {
+        stop_.request_stop();
+        waker_.notify();
+    }
+
+  private:
+    /// Events can get lost, and a sentinel may forbid subscribing.
+    static constexpr Duration usual_pause = std::chrono::seconds{1};
+    /// Protects the sentinel while every command of a client fails.
+    static constexpr Duration shortest_pause = std::chrono::milliseconds{50};
+    static constexpr Duration timeout = std::chrono::seconds{3};
+    /// Enough for a list of 3000 replicas.
+    static constexpr std::size_t largest_reply = std::size_t{8} << 20U;
+    /// A learned sentinel may be dead for good, or out of reach behind NAT. Its pause doubles with each failure.
+    static constexpr Duration longest_pause = std::chrono::seconds{30};
+
+    void run() noexcept {
+        while (!stop_.stop_requested()) {
+            try {
+                converse();
+            } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch)
+                // Memory or threads have run out. The next connection starts afresh.
+            }
+            if (!contact_.is_listed()) rest_ = std::clamp(2 * rest_, shortest_pause, longest_pause);
+            while (!is_due()) sleep(-1);
+        }
+        has_ended_ = true;
+    }
+
+    /// Uses one connection until it fails.
+    void converse() {
+        const std::stop_token stop = stop_.get_token();
+        note_asking();
+        std::unique_ptr<Session> session;
+        if (auto trouble = connect(session, {asked_at_ + timeout, &stop})) {
+            owner_.on_answer(contact_, *std::move(trouble));
+            return;
+        }
+        session->limit_replies(largest_reply);
+        sentinel::SentinelQuery query{target_.url.master_name};
+        RoleProbe probe{target_};
+        do {
+            note_asking();
+            const sentinel::Answer answer = ask(*session, query, {asked_at_ + timeout, &stop});
+            const bool wants_role = owner_.on_answer(contact_, answer);
+            const auto* report = std::get_if<sentinel::Report>(&answer);
+            if (report == nullptr) return;
+            rest_ = {};
+            if (const auto role = wants_role ? probe.role_of(report->master, stop) : std::nullopt)
+                owner_.on_role(report->master, *role);
+        } while (listen(*session, query));
+        is_wanted_ = true;  // an event may be lost with the connection
+    }
+
+    [[nodiscard]] std::optional<sentinel::Trouble> connect(std::unique_ptr<Session>& session,
+                                                           const Limit& limit) {
+        std::optional<sentinel::Trouble> trouble = dialer_.connect(contact_, session, limit);
+        return trouble && trouble->code == Errc::password_required ? sentinel::missing_password() : trouble;
+    }
+
+    [[nodiscard]] sentinel::Answer ask(Session& session, sentinel::SentinelQuery& query, const Limit& limit) {
+        // Read even if sending fails: a server that refuses a connection says why before it closes.
+        static_cast<void>(session.send(query.ask(), limit));
+        while (true) {
+            std::vector<Reply> replies;
+            std::optional<Ending> ending = session.receive(replies, limit);
+            for (const Reply& each : replies) query.take(each);
+            if (const sentinel::Answer* answer = query.answer()) return *answer;
+            if (!ending && limit.has_passed(SteadyClock::now())) ending = {"no answer", Errc::no_answer};
+            if (ending) return dialer_.connector().trouble_of(session, *ending, limit);
+        }
+    }
+
+    /// Waits until the next question is due. Returns false if the connection has ended, or must end.
+    [[nodiscard]] bool listen(Session& session, sentinel::SentinelQuery& query) {
+        while (!query.has_news() && !is_due()) {
+            sleep(session.fd());
+            std::vector<Reply> replies;
+            if (session.receive(replies)) return false;
+            for (const Reply& each : replies) query.take(each);
+            if (std::get_if<sentinel::Trouble>(query.answer()) != nullptr) return false;
+        }
+        return !stop_.stop_requested();
+    }
+
+    void note_asking() noexcept {
+        is_wanted_ = false;
+        asked_at_ = SteadyClock::now();
+    }
+    [[nodiscard]] TimePoint due_at() const noexcept {
+        return asked_at_ + (std::max)(rest_, is_wanted_ ? shortest_pause : usual_pause);
+    }
+    [[nodiscard]] bool is_due() const noexcept {
+        return stop_.stop_requested() || SteadyClock::now() >= due_at();
+    }
+
+    /// Sleeps until the next question is due, the thread is notified, or `fd` has input.
+    void sleep(int fd) {
+        const int waker = waker_.fd();
+        waker_.arm();
+        Deadline until = due_at();
+        if (waker < 0)
+            until = (std::min)(until, SteadyClock::now() + Waker::longest_sleep_without_descriptor);
+        if (!stop_.stop_requested() && waker_.fall_asleep()) wait_for_either(fd, waker, until);
+        waker_.disarm();
+        waker_.clear();
+    }
+
+    const Target& target_;
+    const detail::Contact contact_;
+    Owner& owner_;
+    Dialer dialer_{target_.of_sentinels()};  // owned by the thread, as are the next two
+    TimePoint asked_at_;
+    Duration rest_{};
+    std::atomic<bool> is_wanted_{false};
+    std::atomic<bool> has_ended_{false};
+    Waker waker_;
+    std::stop_source stop_;
+    std::thread thread_;  // declared last: it uses the rest
+};
+
+}  // namespace kunci::detail::redis

@@ -1,0 +1,65 @@
+#pragma once
+
+#include <kunci/connection/host_and_port.hpp>
+#include <kunci/connection/reply.hpp>
+#include <kunci/detail/whole_number.hpp>
+#include <kunci/engine/redis/net/announced_address.hpp>
+#include <kunci/engine/redis/sentinel/answer.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+// Reads a sentinel's descriptions of servers and of other sentinels.
+
+namespace kunci::sentinel {
+
+/// Of a longer list of replicas or sentinels, the rest is ignored. Sentinels never forget a dead one.
+inline constexpr std::size_t longest_list = 256;
+
+/// Returns a value from a list of names and values. Empty if it is missing.
+[[nodiscard]] inline std::string field_in(const Reply& fields, std::string_view name) {
+    const std::vector<Reply>& parts = fields.elements();
+    for (std::size_t i = 0; i + 1 < parts.size(); i += 2) {
+        if (parts[i].text() == name) return parts[i + 1].text();
+    }
+    return {};
+}
+
+[[nodiscard]] inline std::optional<HostAndPort> address_of(std::string_view host, std::string_view port) {
+    return detail::announced_address(host, detail::whole_number<std::uint16_t>(port).value_or(0));
+}
+
+[[nodiscard]] inline std::optional<HostAndPort> address_in(const Reply& fields) {
+    return address_of(field_in(fields, "ip"), field_in(fields, "port"));
+}
+
+/// Reads the reply to SENTINEL MYID. Empty for an error.
+[[nodiscard]] inline std::string id_in(const Reply& reply) {
+    return reply.is(Reply::Kind::string) ? reply.text() : std::string{};
+}
+
+/// Reads the reply to SENTINEL SENTINELS. Empty for an error.
+[[nodiscard]] inline std::vector<Peer> peers_in(const Reply& list) {
+    std::vector<Peer> peers;
+    for (const Reply& each : list.elements()) {
+        std::optional<HostAndPort> address = address_in(each);
+        if (!address || peers.size() == longest_list) continue;
+        const bool is_down = field_in(each, "flags").find("s_down") != std::string::npos;
+        peers.push_back({*std::move(address), field_in(each, "runid"), is_down});
+    }
+    return peers;
+}
+
+/// Reads the reply to SENTINEL REPLICAS. Empty for an error.
+[[nodiscard]] inline std::vector<HostAndPort> replicas_in(const Reply& list) {
+    std::vector<HostAndPort> replicas;
+    for (Peer& each : peers_in(list)) replicas.push_back(std::move(each.address));
+    return replicas;
+}
+
+}  // namespace kunci::sentinel
