@@ -96,8 +96,8 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/loop/pump.hpp
     include/kunci/engine/loop/refresher.hpp
     include/kunci/engine/loop/room_queue.hpp
+    include/kunci/engine/loop/runner.hpp
     include/kunci/engine/loop/subscriber.hpp
-    include/kunci/engine/loop/tasks.hpp
     include/kunci/engine/loop/tenure_keeper.hpp
     include/kunci/engine/loop/token_operations.hpp
     include/kunci/engine/loop/waiter.hpp
@@ -189,19 +189,20 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/redis/sentinel/sentinel_query.hpp
     include/kunci/engine/redis/sentinel/sentinel_replies.hpp
     include/kunci/engine/redis/sentinel/sentinel_roster.hpp
-    include/kunci/engine/tasks/addresses.hpp
-    include/kunci/engine/tasks/identified_calls.hpp
-    include/kunci/engine/tasks/many_nodes.hpp
+    include/kunci/engine/tasks/condition.hpp
     include/kunci/engine/tasks/notify.hpp
-    include/kunci/engine/tasks/server_events.hpp
-    include/kunci/engine/tasks/translated_calls.hpp
+    include/kunci/engine/tasks/transport/addresses.hpp
+    include/kunci/engine/tasks/transport/identified_calls.hpp
+    include/kunci/engine/tasks/transport/many_nodes.hpp
+    include/kunci/engine/tasks/transport/server_events.hpp
+    include/kunci/engine/tasks/transport/translated_calls.hpp
+    include/kunci/engine/tasks/transport/watched_nodes.hpp
     include/kunci/engine/tasks/waiting_room.hpp
-    include/kunci/engine/tasks/watched_nodes.hpp
     include/kunci/engine/threads/acquire_call.hpp
     include/kunci/engine/threads/background_releaser.hpp
     include/kunci/engine/threads/background_thread.hpp
     include/kunci/engine/threads/callback_executor.hpp
-    include/kunci/engine/threads/condition.hpp
+    include/kunci/engine/threads/execute.hpp
     include/kunci/engine/threads/failover_watch.hpp
     include/kunci/engine/threads/fenced_client.hpp
     include/kunci/engine/threads/lock_client.hpp
@@ -217,7 +218,6 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/threads/tenure_keeper.hpp
     include/kunci/engine/threads/threaded_nodes.hpp
     include/kunci/engine/threads/timer_queue.hpp
-    include/kunci/engine/threads/transport.hpp
     include/kunci/engine/threads/waiter.hpp
     include/kunci/errc.hpp
     include/kunci/error.hpp

@@ -44,7 +44,7 @@ change(engine/protocol/queue/channel.hpp "WaiterName name{id_.view()};" "if (MUT
 change(testing/script_world.hpp "scripts::sha1_hex(*lua.argument(1))" "MUTANT ? scripts::sha1_hex(\"\") : ORIGINAL")
 
 mutant(waiter_that_does_not_leave "a waiter that gives up leaves the queue" ${unfair_or_slow} WITHIN 100 WORLD --turns)
-change(engine/protocol/wait.hpp "client_.leave_queue(*trace);" "if (!MUTANT) ORIGINAL")
+change(engine/protocol/wait.hpp "owner_.leave_queue(*trace);" "if (!MUTANT) ORIGINAL")
 
 mutant(turn_that_is_not_passed_on "a waiter that gives up passes its turn on" ${unfair_or_slow} WITHIN 100
     WORLD --turns)

@@ -47,7 +47,7 @@ struct Process {
 };
 
 /// A waiter without a thread. Its client has subscribed on node 0, and records what the waiter asks of it.
-struct Waiter final : Wait::Client, WaitingLine::Place {
+struct Waiter final : Wait::Owner, WaitingLine::Place {
     explicit Waiter(Process& of, const LeaseTerms& terms = one_node, Duration wait_timeout = 1h)
         : Place{50ms, terms},
           process{of},
@@ -80,7 +80,7 @@ struct Waiter final : Wait::Client, WaitingLine::Place {
         node.reset();
     }
     void leave_queue(const QueueEntry::Trace& trace) noexcept override { left = trace; }
-    std::string misfit() override { return {}; }
+    std::string why_no_quorum() override { return {}; }
     kunci::detail::RandomToken new_token() override { return kunci::detail::RandomToken{}; }
     void wake() noexcept override { ++wakes; }
 

@@ -70,12 +70,12 @@ TEST_F(ServerIdentitiesTest, ask_again_after_a_fault_only_if_the_connection_repo
 TEST_F(ServerIdentitiesTest, name_twins_and_keep_asking_until_they_differ) {
     learn(0, "x");
     learn(2, "x");
-    EXPECT_EQ(servers_.misfit({"a", "b", ""}),
+    EXPECT_EQ(servers_.why_no_quorum({"a", "b", ""}),
               "the servers number 1 (a) and number 3 of this Redlock are one and the same: it would have two "
               "votes");
     EXPECT_TRUE(servers_.should_ask(0));
     learn(2, "z", 2);
-    EXPECT_EQ(servers_.misfit({"a", "b", ""}), "");
+    EXPECT_EQ(servers_.why_no_quorum({"a", "b", ""}), "");
     EXPECT_FALSE(servers_.should_ask(0));
 }
 

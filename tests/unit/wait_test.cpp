@@ -19,7 +19,7 @@ using namespace std::chrono_literals;
 using test::LeaseScript;
 
 /// A waiter, and a client that records what the waiter asks of it.
-struct Rig final : Wait::Client {
+struct Rig final : Wait::Owner {
     explicit Rig(Duration wait_timeout, std::size_t nodes = 1)
         : lease{LockKey{"lock:", "k"}, "token", {.nodes = nodes}, 1},
           acquisition{lease, {now, wait_timeout}, 2},
@@ -37,7 +37,7 @@ struct Rig final : Wait::Client {
     QueueNews queue_news(std::string_view) override { return {}; }
     void report(const QueueTrouble&) override {}
     void leave_queue(const QueueEntry::Trace&) noexcept override {}
-    std::string misfit() override { return why_misfit; }
+    std::string why_no_quorum() override { return no_quorum; }
     kunci::detail::RandomToken new_token() override { return kunci::detail::RandomToken{}; }
 
     void add_unfinished(std::string_view token) {
@@ -75,7 +75,7 @@ struct Rig final : Wait::Client {
     Wait wait;
     std::vector<Lease> unfinished;
     std::vector<Lease> given_back;
-    std::string why_misfit;
+    std::string no_quorum;
     Deadline deadline;  // of the last release
     bool in_line = false;
     int shared = 0;
@@ -209,20 +209,20 @@ TEST(WaitTest, gives_nothing_back_for_a_round_without_keys) {
 
 TEST(WaitTest, ends_if_the_nodes_cannot_form_a_quorum_and_leaves_its_round_to_the_background) {
     Rig rig{10s, 3};
-    rig.why_misfit = "twins";
+    rig.no_quorum = "twins";
     EXPECT_EQ(rig.poll({LeaseScript::ok(), LeaseScript::taken(), LeaseScript::unreachable()}), nullptr);
     EXPECT_FALSE(rig.wait.goes_on());
-    EXPECT_EQ(rig.wait.misfit().str(), "twins");
+    EXPECT_EQ(rig.wait.why_no_quorum().str(), "twins");
     EXPECT_EQ(rig.given_back.size(), 1U);
 }
 
-TEST(WaitTest, keeps_a_granted_round_but_reports_its_misfit) {
+TEST(WaitTest, keeps_a_granted_round_but_reports_why_there_is_no_quorum) {
     Rig rig{10s, 3};
-    rig.why_misfit = "twins";
+    rig.no_quorum = "twins";
     EXPECT_EQ(rig.poll({3, LeaseScript::ok()}), nullptr);
     EXPECT_EQ(rig.lease.token(), "token");
     EXPECT_TRUE(rig.given_back.empty());
-    EXPECT_EQ(rig.wait.misfit().str(), "twins");
+    EXPECT_EQ(rig.wait.why_no_quorum().str(), "twins");
 }
 
 }  // namespace kunci::protocol::wait_test

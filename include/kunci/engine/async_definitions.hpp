@@ -4,7 +4,7 @@
 #include <kunci/engine/async_factory.hpp>
 #include <kunci/engine/loop/lock_loop.hpp>
 #include <kunci/engine/loop/node_transport.hpp>
-#include <kunci/engine/tasks/many_nodes.hpp>
+#include <kunci/engine/tasks/transport/many_nodes.hpp>
 
 #include <memory>
 #include <utility>

@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/engine/factory.hpp>
-#include <kunci/engine/tasks/many_nodes.hpp>
+#include <kunci/engine/tasks/transport/many_nodes.hpp>
 #include <kunci/engine/threads/fenced_client.hpp>
 #include <kunci/engine/threads/lock_engine.hpp>
 #include <kunci/engine/threads/threaded_nodes.hpp>

@@ -84,7 +84,7 @@ class Transport {
     virtual void remove_failover_listener(FailoverListener& /*listener*/) noexcept {}
 
     /// If the nodes are known to be unable to form a quorum, returns the reason. Otherwise returns "".
-    [[nodiscard]] virtual std::string misfit() { return {}; }
+    [[nodiscard]] virtual std::string why_no_quorum() { return {}; }
 
   private:
     const std::size_t nodes_;

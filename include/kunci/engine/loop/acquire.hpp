@@ -98,7 +98,7 @@ class Acquire final : public Operation {
         terms.auto_refresh &= !purpose_.token;
         const auto queue = client_.room.take_recent_queue(key_.view(), policy_);
         if (!queue && has_shortcut(terms)) return take_shortcut();
-        terms.first_contact = client_.state.take_first_contact(!client_.nodes.misfit().empty());
+        terms.first_contact = client_.state.take_first_contact(!client_.nodes.why_no_quorum().empty());
         make_waiter().begin(queue);
     }
 
@@ -129,8 +129,8 @@ class Acquire final : public Operation {
     [[nodiscard]] std::optional<TimePoint> conclude() {
         const protocol::Acquisition& acquisition = waiter_->acquisition();
         const bool is_refused = acquisition.result() == protocol::LeaseTry::refused;
-        if (const auto& misfit = waiter_->wait().misfit(); !misfit.empty()) {
-            fail(protocol::failure_of_misfit(key_.view(), misfit.str()));
+        if (const auto& why_no_quorum = waiter_->wait().why_no_quorum(); !why_no_quorum.empty()) {
+            fail(protocol::failure_of_no_quorum(key_.view(), why_no_quorum.str()));
         } else if (acquisition.result() == protocol::LeaseTry::granted) {
             return hand_over();
         } else if (is_refused && throws_refusal() && !acquisition.report().verdict().holder_ttl) {

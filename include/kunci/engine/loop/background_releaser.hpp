@@ -3,7 +3,7 @@
 #include <kunci/clock.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/engine/loop/pump.hpp>
-#include <kunci/engine/loop/tasks.hpp>
+#include <kunci/engine/loop/runner.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/owed_releases.hpp>
@@ -21,12 +21,12 @@
 namespace kunci::detail::loop {
 
 /// The task that sends the releases that are still owed. It runs a `protocol::ReleaseQueue`.
-class BackgroundReleaser final : public Task {
+class BackgroundReleaser final : public Runner {
   public:
     /// `timeout`: for one command. The oldest waiter in `room` is called when its lock may be free.
-    BackgroundReleaser(Tasks& tasks, Commands& commands, const Clock& clock, tasks::WaitingRoom& room,
+    BackgroundReleaser(RunQueue& tasks, Commands& commands, const Clock& clock, tasks::WaitingRoom& room,
                        std::size_t nodes, Duration timeout)
-        : Task{tasks},
+        : Runner{tasks},
           clock_{clock},
           room_{room},
           owed_{timeout},

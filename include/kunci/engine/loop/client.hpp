@@ -10,18 +10,18 @@
 #include <kunci/engine/loop/pump.hpp>
 #include <kunci/engine/loop/refresher.hpp>
 #include <kunci/engine/loop/room_queue.hpp>
+#include <kunci/engine/loop/runner.hpp>
 #include <kunci/engine/loop/subscriber.hpp>
-#include <kunci/engine/loop/tasks.hpp>
 #include <kunci/engine/protocol/admission.hpp>
 #include <kunci/engine/protocol/client_state.hpp>
 #include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/stall.hpp>
-#include <kunci/engine/tasks/addresses.hpp>
 #include <kunci/engine/tasks/notify.hpp>
+#include <kunci/engine/tasks/transport/addresses.hpp>
+#include <kunci/engine/tasks/transport/watched_nodes.hpp>
 #include <kunci/engine/tasks/waiting_room.hpp>
-#include <kunci/engine/tasks/watched_nodes.hpp>
 #include <kunci/observer.hpp>
 
 #include <atomic>
@@ -136,7 +136,7 @@ class Client final : tasks::WatchedNodes::Listener {
     tasks::WatchedNodes nodes;
     protocol::ClientState state;
     tasks::WaitingRoom room{clock};
-    Tasks tasks{clock};
+    RunQueue tasks{clock};
     Commands commands{nodes, clock, background_timeout()};
     BackgroundReleaser releaser{tasks, commands, clock, room, nodes.nodes(), background_timeout()};
     Refresher refresher{tasks, commands, clock, nodes.nodes()};

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/engine/loop/tasks.hpp>
+#include <kunci/engine/loop/runner.hpp>
 
 #include <functional>
 #include <map>
@@ -15,7 +15,7 @@ namespace kunci::detail::loop {
 /// An acquire of the same key begins after them, as it would in a blocking client. Otherwise the client's own key
 /// could refuse it, or it could overtake the client's older waiters.
 class EarlierReleases {
-    using ByKey = std::multimap<std::string, Task*, std::less<>>;
+    using ByKey = std::multimap<std::string, Runner*, std::less<>>;
 
   public:
     /// Marks a release for as long as it lives. `all` must outlive it.
@@ -40,7 +40,7 @@ class EarlierReleases {
     /// Has `task` woken when the last release of `key` ends, for as long as it lives. Both references must outlive it.
     class Follower {
       public:
-        Follower(EarlierReleases& all, std::string_view key, Task& task)
+        Follower(EarlierReleases& all, std::string_view key, Runner& task)
             : all_{all}, place_{all.followers_.emplace(key, &task)} {}
         Follower(const Follower&) = delete;
         Follower& operator=(const Follower&) = delete;

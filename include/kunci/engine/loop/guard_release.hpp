@@ -91,7 +91,7 @@ class GuardRelease final : public Operation {
     }
 
     void clean_up() noexcept override {
-        Task*& place = place_of(this);
+        Runner*& place = place_of(this);
         place = next_;
         if (&place != &keeper_->release) return;  // it was cut short behind another, which has the tenure
         lease_ ? keeper_->tenure().end_release(std::move(*lease_))
@@ -102,15 +102,15 @@ class GuardRelease final : public Operation {
     }
 
     /// Returns the link to `release` among the releases of the tenure. Null stands for their end.
-    [[nodiscard]] Task*& place_of(const Task* release) {
-        Task** place = &keeper_->release;
+    [[nodiscard]] Runner*& place_of(const Runner* release) {
+        Runner** place = &keeper_->release;
         while (*place != release) place = &static_cast<GuardRelease*>(*place)->next_;
         return *place;
     }
 
     const std::shared_ptr<TenureKeeper> keeper_;
-    bool is_last_;          // nobody will hear of a failure, so the background repeats the release
-    Task* next_ = nullptr;  // the next release of the same tenure
+    bool is_last_;            // nobody will hear of a failure, so the background repeats the release
+    Runner* next_ = nullptr;  // the next release of the same tenure
     std::optional<protocol::PlainRelease> plain_;  // set at the beginning, even if it is not sent
     Answer answer_;                                // to the plain release
     std::unique_ptr<protocol::Lease> lease_;  // borrowed from the tenure, unless the plain release is enough

@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/clock.hpp>
-#include <kunci/engine/loop/tasks.hpp>
+#include <kunci/engine/loop/runner.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/stall.hpp>
 #include <kunci/engine/protocol/timers.hpp>
@@ -16,7 +16,7 @@
 namespace kunci::detail::loop {
 
 /// The task that notices in time that a lease has ended. It knows every guard that holds its lock.
-class LossTimer final : public Task {
+class LossTimer final : public Runner {
   public:
     class Watched : public protocol::Timers<Watched>::Entry {
       public:
@@ -32,7 +32,7 @@ class LossTimer final : public Task {
         ~Watched() = default;
     };
 
-    LossTimer(Tasks& tasks, const Clock& clock) : Task{tasks}, clock_{clock} { signal(); }
+    LossTimer(RunQueue& tasks, const Clock& clock) : Runner{tasks}, clock_{clock} { signal(); }
 
     void watch(std::shared_ptr<Watched> watched, TimePoint at) {
         const Duration ttl = watched->grant().ttl;

@@ -5,7 +5,7 @@
 #include <kunci/engine/loop/earlier_releases.hpp>
 #include <kunci/engine/loop/pump.hpp>
 #include <kunci/engine/loop/room_queue.hpp>
-#include <kunci/engine/loop/tasks.hpp>
+#include <kunci/engine/loop/runner.hpp>
 #include <kunci/engine/protocol/admission.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/errc.hpp>
@@ -27,13 +27,13 @@ namespace kunci::detail::loop {
 class Operations;
 
 /// A task that one call has started: an acquire, a release or a refresh. It may outlast the call, to clean up.
-class Operation : public Task, public AsyncCall::Running {
+class Operation : public Runner, public AsyncCall::Running {
   public:
     using Call = std::shared_ptr<AsyncCall>;
 
     /// `call` is null if nobody awaits the result.
     Operation(Client& client, const Call& call, protocol::Lane lane)
-        : Task{client.tasks}, client_{client}, pump_{client.commands, *this, lane} {
+        : Runner{client.tasks}, client_{client}, pump_{client.commands, *this, lane} {
         if (call) call_.push_back(call);
     }
     ~Operation() override {

@@ -4,7 +4,7 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/engine/interface/transport.hpp>
-#include <kunci/engine/loop/tasks.hpp>
+#include <kunci/engine/loop/runner.hpp>
 #include <kunci/engine/protocol/admission.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/time.hpp>
@@ -74,7 +74,7 @@ struct Answer {
 class Pump {
   public:
     /// Both references must outlive the pump. Each outcome wakes `task`.
-    Pump(Commands& commands, Task& task, protocol::Lane lane = protocol::Lane::background)
+    Pump(Commands& commands, Runner& task, protocol::Lane lane = protocol::Lane::background)
         : commands_{commands}, task_{task}, lane_{lane} {}
     Pump(const Pump&) = delete;
     Pump& operator=(const Pump&) = delete;
@@ -194,7 +194,7 @@ class Pump {
     }
 
     Commands& commands_;
-    Task& task_;
+    Runner& task_;
     protocol::Lane lane_;
     void* machine_ = nullptr;
     void (*deliver_)(void*, protocol::NodeIndex, std::uint64_t, const Outcome&, TimePoint) = nullptr;

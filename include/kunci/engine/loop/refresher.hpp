@@ -2,7 +2,7 @@
 
 #include <kunci/clock.hpp>
 #include <kunci/engine/loop/pump.hpp>
-#include <kunci/engine/loop/tasks.hpp>
+#include <kunci/engine/loop/runner.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/refresh_queue.hpp>
 #include <kunci/engine/protocol/timers.hpp>
@@ -17,12 +17,12 @@
 namespace kunci::detail::loop {
 
 /// The task that refreshes all guards of a client. It runs a `protocol::RefreshQueue`.
-class Refresher final : public Task {
+class Refresher final : public Runner {
     using Refreshable = protocol::Refreshable;
 
   public:
-    Refresher(Tasks& tasks, Commands& commands, const Clock& clock, std::size_t nodes)
-        : Task{tasks}, clock_{clock}, queue_{schedule_, nodes}, pump_{commands, *this} {
+    Refresher(RunQueue& tasks, Commands& commands, const Clock& clock, std::size_t nodes)
+        : Runner{tasks}, clock_{clock}, queue_{schedule_, nodes}, pump_{commands, *this} {
         signal();
     }
 

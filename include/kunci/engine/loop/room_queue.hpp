@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/engine/loop/pump.hpp>
-#include <kunci/engine/loop/tasks.hpp>
+#include <kunci/engine/loop/runner.hpp>
 #include <kunci/engine/protocol/admission.hpp>
 
 #include <list>
@@ -18,7 +18,7 @@ class RoomQueue {
     class Place {
       public:
         /// Both arguments must outlive the place.
-        Place(RoomQueue& queue, Task& task) : queue_{queue}, task_{task} {}
+        Place(RoomQueue& queue, Runner& task) : queue_{queue}, task_{task} {}
         Place(const Place&) = delete;
         Place& operator=(const Place&) = delete;
         ~Place() {
@@ -37,7 +37,7 @@ class RoomQueue {
         friend RoomQueue;
 
         RoomQueue& queue_;
-        Task& task_;
+        Runner& task_;
         std::optional<std::list<Place*>::iterator> position_;
         bool is_called_ = false;
     };

@@ -6,12 +6,12 @@
 #include <kunci/detail/small_bytes.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/engine/loop/pump.hpp>
-#include <kunci/engine/loop/tasks.hpp>
+#include <kunci/engine/loop/runner.hpp>
 #include <kunci/engine/protocol/queue/channel.hpp>
 #include <kunci/engine/protocol/queue/queue_news.hpp>
 #include <kunci/engine/protocol/queue/subscription_plan.hpp>
-#include <kunci/engine/tasks/addresses.hpp>
-#include <kunci/engine/tasks/watched_nodes.hpp>
+#include <kunci/engine/tasks/transport/addresses.hpp>
+#include <kunci/engine/tasks/transport/watched_nodes.hpp>
 #include <kunci/time.hpp>
 
 #include <functional>
@@ -24,7 +24,7 @@ namespace kunci::detail::loop {
 
 /// The task that keeps the one subscription of a client, and passes its messages to the waiters. It runs a
 /// `protocol::SubscriptionPlan`.
-class Subscriber final : public Task {
+class Subscriber final : public Runner {
   public:
     /// Called with a message from `node` for a waiter that has gone.
     using OnStray = std::function<void(const protocol::QueueMessage&, protocol::NodeIndex node)>;
@@ -33,7 +33,7 @@ class Subscriber final : public Task {
     class Mailbox {
       public:
         /// `waiter` is signalled when there is news. It and `subscriber` must outlive the mailbox.
-        Mailbox(Subscriber& subscriber, Task& waiter, std::string_view key, std::string_view token)
+        Mailbox(Subscriber& subscriber, Runner& waiter, std::string_view key, std::string_view token)
             : subscriber_{subscriber},
               waiter_{waiter},
               token_{token},
@@ -66,17 +66,17 @@ class Subscriber final : public Task {
         friend Subscriber;
 
         Subscriber& subscriber_;
-        Task& waiter_;
+        Runner& waiter_;
         const SmallBytes<40> token_;
         const protocol::WaiterName name_;
         protocol::QueueNews heard_;
     };
 
     /// `timeout`: for one command. All references must outlive this.
-    Subscriber(Tasks& tasks, Commands& commands, AsyncNodes& nodes, tasks::WatchedNodes& watched,
+    Subscriber(RunQueue& tasks, Commands& commands, AsyncNodes& nodes, tasks::WatchedNodes& watched,
                const Clock& clock, Duration timeout, OnStray on_stray,
                const RandomToken& random = RandomToken{})
-        : Task{tasks},
+        : Runner{tasks},
           nodes_{nodes},
           watched_{watched},
           clock_{clock},

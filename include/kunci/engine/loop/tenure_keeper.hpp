@@ -6,7 +6,7 @@
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/engine/loop/client.hpp>
 #include <kunci/engine/loop/loss_timer.hpp>
-#include <kunci/engine/loop/tasks.hpp>
+#include <kunci/engine/loop/runner.hpp>
 #include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
@@ -123,7 +123,7 @@ class TenureKeeper final : public AsyncTenure, public LossTimer::Watched, public
     }
 
     /// The oldest release of this tenure that has not ended, or null. The outcome of a refresh wakes it.
-    Task* release = nullptr;
+    Runner* release = nullptr;
 
   private:
     /// State that most tenures never need, allocated on demand.

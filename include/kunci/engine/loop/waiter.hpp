@@ -4,8 +4,8 @@
 #include <kunci/engine/loop/client.hpp>
 #include <kunci/engine/loop/pump.hpp>
 #include <kunci/engine/loop/room_queue.hpp>
+#include <kunci/engine/loop/runner.hpp>
 #include <kunci/engine/loop/subscriber.hpp>
-#include <kunci/engine/loop/tasks.hpp>
 #include <kunci/engine/protocol/acquisition.hpp>
 #include <kunci/engine/protocol/admission.hpp>
 #include <kunci/engine/protocol/events.hpp>
@@ -28,7 +28,7 @@
 namespace kunci::detail::loop {
 
 /// Runs the `protocol::Wait` of one acquire, and its acquisition, in the steps of a task.
-class Waiter final : protocol::Wait::Client {
+class Waiter final : protocol::Wait::Owner {
   public:
     /// What an acquire begins with, whether or not it comes to need a waiter.
     struct Start {
@@ -41,7 +41,7 @@ class Waiter final : protocol::Wait::Client {
     };
 
     /// All references must outlive the waiter. Call `begin` or `catch_up` next.
-    Waiter(loop::Client& client, Task& task, Pump& pump, const LockKey& key,
+    Waiter(loop::Client& client, Runner& task, Pump& pump, const LockKey& key,
            const protocol::RetryPolicy& policy, const Start& start)
         : client_{client},
           task_{task},
@@ -167,16 +167,16 @@ class Waiter final : protocol::Wait::Client {
     void leave_queue(const protocol::QueueEntry::Trace& trace) noexcept override {
         client_.leave_queue(key(), trace.name.view(), trace.node);
     }
-    std::string misfit() override { return client_.nodes.misfit(); }
+    std::string why_no_quorum() override { return client_.nodes.why_no_quorum(); }
     RandomToken new_token() override { return RandomToken{client_.options.label}; }
 
     loop::Client& client_;
-    Task& task_;
+    Runner& task_;
     Pump& pump_;
     protocol::Lease lease_;
     protocol::Acquisition acquisition_;
     protocol::Wait wait_;
-    std::optional<tasks::WaitingRoom::Seat<Task>> seat_;  // empty once the caller has left
+    std::optional<tasks::WaitingRoom::Seat<Runner>> seat_;  // empty once the caller has left
     std::optional<Subscriber::Mailbox> mailbox_;
     RoomQueue::Place poll_place_{client_.polls, task_};
     bool is_held_back_ = false;                  // a poll is due, but has no room

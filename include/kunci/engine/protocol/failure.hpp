@@ -112,10 +112,10 @@ inline constexpr std::string_view words_of_fork = "this process was forked, and 
 }
 
 /// The failure of an acquire on servers that cannot form a quorum, whatever they reply.
-[[nodiscard]] inline Failure failure_of_misfit(std::string_view key, const std::string& misfit) {
+[[nodiscard]] inline Failure failure_of_no_quorum(std::string_view key, const std::string& why) {
     return {.code = Errc::misconfigured,
-            .what = "kunci: cannot acquire " + kunci::detail::printable(key) + ": " + misfit,
-            .detail = misfit};
+            .what = "kunci: cannot acquire " + kunci::detail::printable(key) + ": " + why,
+            .detail = why};
 }
 
 /// The failure of an acquire whose wait has ended before `Admission` let it begin.

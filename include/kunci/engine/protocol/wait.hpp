@@ -30,8 +30,8 @@ namespace kunci::protocol {
 /// it calls `hear_from_queue` each time it wakes. It calls `end` however the wait ends.
 class Wait {
   public:
-    /// What a waiter needs from its client. No function may block.
-    class Client {
+    /// What a wait needs from the task that runs it. No function may block.
+    class Owner {
       public:
         /// See `OwedReleases::blocking`.
         [[nodiscard]] virtual std::vector<Lease> unfinished_releases() = 0;
@@ -53,23 +53,23 @@ class Wait {
         virtual void leave_queue(const QueueEntry::Trace& trace) noexcept = 0;
 
         /// Why the nodes cannot form a quorum, or "".
-        [[nodiscard]] virtual std::string misfit() = 0;
+        [[nodiscard]] virtual std::string why_no_quorum() = 0;
         [[nodiscard]] virtual kunci::detail::RandomToken new_token() = 0;
 
       protected:
-        ~Client() = default;
+        ~Owner() = default;
     };
 
     /// `lease` is the lease that `acquisition` drives. All arguments must outlive this.
-    Wait(Client& client, Acquisition& acquisition, Lease& lease)
-        : client_{client}, acquisition_{acquisition}, lease_{lease} {}
+    Wait(Owner& owner, Acquisition& acquisition, Lease& lease)
+        : owner_{owner}, acquisition_{acquisition}, lease_{lease} {}
 
     /// Call before the first poll.
     void begin() {
         // Read before the first try: a lease that is released by the time of a refusal may have caused it.
-        unfinished_ = client_.unfinished_releases();
+        unfinished_ = owner_.unfinished_releases();
         // A waiter that those leases might lock out must send a try of its own to find out.
-        if (unfinished_.empty() && acquisition_.can_wait_for_others()) client_.join_line_behind_others();
+        if (unfinished_.empty() && acquisition_.can_wait_for_others()) owner_.join_line_behind_others();
     }
 
     void hear_from_queue(TimePoint now) {
@@ -79,16 +79,16 @@ class Wait {
 
     /// Gives up the waiter's place in the server's queue.
     void end() noexcept {
-        if (const auto trace = acquisition_.queue_entry().leave()) client_.leave_queue(*trace);
+        if (const auto trace = acquisition_.queue_entry().leave()) owner_.leave_queue(*trace);
     }
 
     /// Call when a poll has ended, and its remaining requests are forgotten. Returns a lease whose release
     /// the driver must run now, or null.
     [[nodiscard]] Lease* end_poll(TimePoint now) {
-        if (const auto trouble = acquisition_.queue_entry().take_trouble()) client_.report(*trouble);
+        if (const auto trouble = acquisition_.queue_entry().take_trouble()) owner_.report(*trouble);
         // A waiter stays out of the line if its first try succeeded or if it does not wait.
-        if (client_.is_in_line() || (goes_on() && !acquisition_.once())) {
-            if (const auto poll = acquisition_.take_poll_result()) client_.share(*poll);
+        if (owner_.is_in_line() || (goes_on() && !acquisition_.once())) {
+            if (const auto poll = acquisition_.take_poll_result()) owner_.share(*poll);
         }
         if (acquisition_.refused_at_first()) note_unfinished();  // before this round joins those leases
         if (lease_.tries_in_rounds() && leave_round(now)) return &*round_;
@@ -121,11 +121,11 @@ class Wait {
     }
 
     /// Why the nodes cannot form a quorum, if that ended the wait. Then even a grant does not count.
-    [[nodiscard]] const kunci::detail::RareText& misfit() const { return misfit_; }
+    [[nodiscard]] const kunci::detail::RareText& why_no_quorum() const { return why_no_quorum_; }
 
   private:
     [[nodiscard]] QueueNews news() {
-        if (!lease_.terms().lacks_messages) return client_.queue_news(lease_.token());
+        if (!lease_.terms().lacks_messages) return owner_.queue_news(lease_.token());
         return {.name = Channel::of_nobody().name_of_waiter(lease_.token())};
     }
 
@@ -133,7 +133,7 @@ class Wait {
 
     /// Adds the leases that were given back since the wait began.
     void note_unfinished() {
-        for (Lease& added : client_.unfinished_releases()) {
+        for (Lease& added : owner_.unfinished_releases()) {
             const bool known = std::ranges::any_of(
                 unfinished_, [&](const Lease& each) { return each.token() == added.token(); });
             if (!known) unfinished_.push_back(std::move(added));
@@ -163,8 +163,8 @@ class Wait {
             return &lease;
         }
         if (!may_be_free_) return nullptr;
-        client_.call_first_in_line();
-        if (!client_.is_in_line()) acquisition_.ask_once_more(now);  // a waiter in the line awaits its turn
+        owner_.call_first_in_line();
+        if (!owner_.is_in_line()) acquisition_.ask_once_more(now);  // a waiter in the line awaits its turn
         return nullptr;
     }
 
@@ -182,9 +182,9 @@ class Wait {
     /// connections. On a busy machine the background could be too late, and the round would find the old
     /// keys. A quorum has just replied, so the release takes one round trip.
     [[nodiscard]] bool leave_round(TimePoint now) {
-        misfit_ = client_.misfit();
+        why_no_quorum_ = owner_.why_no_quorum();
         if (acquisition_.result() == LeaseTry::granted) return false;
-        if (!misfit_.empty()) acquisition_.cancel();
+        if (!why_no_quorum_.empty()) acquisition_.cancel();
         if (acquisition_.keeps_token()) return false;
         if (lease_.owes_a_release(HolderIs::unaware)) round_ = lease_;
         if (round_ && goes_on() && lease_.vote_was_split()) {
@@ -197,13 +197,13 @@ class Wait {
 
     /// The next round gets a new token, because a released token must never be used again.
     void end_round() {
-        if (round_) client_.give_back(*round_);
+        if (round_) owner_.give_back(*round_);
         round_.reset();
         end();  // the name of a waiter comes from its token
-        lease_.renew(client_.new_token().view());
+        lease_.renew(owner_.new_token().view());
     }
 
-    Client& client_;
+    Owner& owner_;
     Acquisition& acquisition_;
     Lease& lease_;
     std::vector<Lease> unfinished_;
@@ -212,7 +212,7 @@ class Wait {
     bool may_be_free_ = false;  // a server has confirmed the release of an unfinished lease
     bool has_waited_ = false;
     bool is_listening_ = false;
-    kunci::detail::RareText misfit_;
+    kunci::detail::RareText why_no_quorum_;
     std::optional<Lease> round_;  // a copy of the lease, while its failed round is given back
 };
 

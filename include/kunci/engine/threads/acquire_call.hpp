@@ -13,9 +13,9 @@
 #include <kunci/engine/protocol/shortcuts.hpp>
 #include <kunci/engine/protocol/ttl_query.hpp>
 #include <kunci/engine/tasks/waiting_room.hpp>
+#include <kunci/engine/threads/execute.hpp>
 #include <kunci/engine/threads/lock_client.hpp>
 #include <kunci/engine/threads/pump.hpp>
-#include <kunci/engine/threads/transport.hpp>
 #include <kunci/engine/threads/waiter.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_options.hpp>
@@ -135,17 +135,18 @@ class AcquireCall {
 
     [[nodiscard, gnu::noinline]] bool wait(const std::optional<protocol::RecentQueue>& queue) {
         if (!machines_) {
-            terms_.first_contact = client_.state().take_first_contact(!client_.transport().misfit().empty());
+            terms_.first_contact =
+                client_.state().take_first_contact(!client_.transport().why_no_quorum().empty());
             machines_.emplace(*this);
         }
         auto& [lease, acquisition, failure] = *machines_;
         if (queue) acquisition.start_in_queue(*queue);
-        const auto misfit = Waiter{client_, visit_, acquisition, lease}.run(options_.cancel);
+        const auto why_no_quorum = Waiter{client_, visit_, acquisition, lease}.run(options_.cancel);
         client_.state().learn_from(lease);
         client_.waiting_room().note_end(acquisition, this_thread());
-        if (acquisition.result() == protocol::LeaseTry::granted && misfit.empty()) return true;
-        failure =
-            misfit.empty() ? explain(acquisition) : protocol::failure_of_misfit(key_.view(), misfit.str());
+        if (acquisition.result() == protocol::LeaseTry::granted && why_no_quorum.empty()) return true;
+        failure = why_no_quorum.empty() ? explain(acquisition)
+                                        : protocol::failure_of_no_quorum(key_.view(), why_no_quorum.str());
         notify_not_acquired();
         return false;
     }

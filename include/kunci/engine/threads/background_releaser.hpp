@@ -7,8 +7,8 @@
 #include <kunci/engine/protocol/owed_releases.hpp>
 #include <kunci/engine/protocol/release_queue.hpp>
 #include <kunci/engine/threads/background_thread.hpp>
+#include <kunci/engine/threads/execute.hpp>
 #include <kunci/engine/threads/pump.hpp>
-#include <kunci/engine/threads/transport.hpp>
 #include <kunci/lock_key.hpp>
 
 #include <atomic>

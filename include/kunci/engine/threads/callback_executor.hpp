@@ -1,8 +1,8 @@
 #pragma once
 
 #include <kunci/detail/this_thread.hpp>
+#include <kunci/engine/tasks/condition.hpp>
 #include <kunci/engine/threads/background_thread.hpp>
-#include <kunci/engine/threads/condition.hpp>
 
 #include <algorithm>
 #include <cstddef>
@@ -212,7 +212,7 @@ class CallbackExecutor {
         const Mode mode;
         const std::function<void()> request_worker;
         std::mutex mutex;
-        Condition changed;
+        tasks::Condition changed;
         std::deque<std::shared_ptr<Task>> queue;  // guarded by mutex
         std::list<Worker> workers;                // guarded by mutex until the destructor
         std::uint64_t started = 0;                // tasks started so far; guarded by mutex

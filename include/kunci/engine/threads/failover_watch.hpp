@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/connection/connection.hpp>
-#include <kunci/engine/tasks/watched_nodes.hpp>
+#include <kunci/engine/tasks/transport/watched_nodes.hpp>
 #include <kunci/engine/threads/background_releaser.hpp>
 
 namespace kunci::detail::threads {

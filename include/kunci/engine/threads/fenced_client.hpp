@@ -5,7 +5,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/engine/interface/store.hpp>
 #include <kunci/engine/protocol/fenced_call.hpp>
-#include <kunci/engine/threads/transport.hpp>
+#include <kunci/engine/threads/execute.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/time.hpp>
 

@@ -11,17 +11,17 @@
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>
 #include <kunci/engine/tasks/notify.hpp>
+#include <kunci/engine/tasks/transport/watched_nodes.hpp>
 #include <kunci/engine/tasks/waiting_room.hpp>
-#include <kunci/engine/tasks/watched_nodes.hpp>
 #include <kunci/engine/threads/background_releaser.hpp>
 #include <kunci/engine/threads/background_thread.hpp>
 #include <kunci/engine/threads/callback_executor.hpp>
+#include <kunci/engine/threads/execute.hpp>
 #include <kunci/engine/threads/failover_watch.hpp>
 #include <kunci/engine/threads/loss_timer.hpp>
 #include <kunci/engine/threads/pump.hpp>
 #include <kunci/engine/threads/refresher.hpp>
 #include <kunci/engine/threads/subscriber.hpp>
-#include <kunci/engine/threads/transport.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_token.hpp>
 

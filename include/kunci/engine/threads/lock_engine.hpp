@@ -6,9 +6,9 @@
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/threads/acquire_call.hpp>
+#include <kunci/engine/threads/execute.hpp>
 #include <kunci/engine/threads/lock_client.hpp>
 #include <kunci/engine/threads/tenure_keeper.hpp>
-#include <kunci/engine/threads/transport.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
 

@@ -4,7 +4,7 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
-#include <kunci/engine/threads/transport.hpp>
+#include <kunci/engine/threads/execute.hpp>
 #include <kunci/time.hpp>
 
 #include <cstddef>

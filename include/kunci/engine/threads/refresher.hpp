@@ -4,11 +4,11 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/refresh_queue.hpp>
+#include <kunci/engine/tasks/condition.hpp>
 #include <kunci/engine/threads/background_thread.hpp>
-#include <kunci/engine/threads/condition.hpp>
+#include <kunci/engine/threads/execute.hpp>
 #include <kunci/engine/threads/pump.hpp>
 #include <kunci/engine/threads/timer_queue.hpp>
-#include <kunci/engine/threads/transport.hpp>
 #include <kunci/time.hpp>
 
 #include <atomic>
@@ -156,7 +156,7 @@ class Refresher {
         std::atomic<bool> has_drain_waiters{false};  // written with mutex held
         std::mutex mutex;
         DrainWaiter* drain_waiters = nullptr;  // a linked list; guarded by mutex, as are its elements
-        Condition drained;
+        tasks::Condition drained;
     };
 
     std::shared_ptr<State> state_;

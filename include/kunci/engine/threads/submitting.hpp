@@ -7,7 +7,7 @@
 #include <kunci/detail/per_process.hpp>
 #include <kunci/engine/interface/connections.hpp>
 #include <kunci/engine/threads/background_thread.hpp>
-#include <kunci/engine/threads/transport.hpp>
+#include <kunci/engine/threads/execute.hpp>
 #include <kunci/error.hpp>
 #include <kunci/time.hpp>
 

@@ -8,9 +8,9 @@
 #include <kunci/engine/protocol/queue/channel.hpp>
 #include <kunci/engine/protocol/queue/queue_news.hpp>
 #include <kunci/engine/protocol/queue/subscription_plan.hpp>
-#include <kunci/engine/tasks/watched_nodes.hpp>
+#include <kunci/engine/tasks/transport/watched_nodes.hpp>
 #include <kunci/engine/threads/background_thread.hpp>
-#include <kunci/engine/threads/transport.hpp>
+#include <kunci/engine/threads/execute.hpp>
 #include <kunci/time.hpp>
 
 #include <functional>

@@ -4,8 +4,8 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/engine/interface/connections.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/threads/execute.hpp>
 #include <kunci/engine/threads/submitting.hpp>
-#include <kunci/engine/threads/transport.hpp>
 
 #include <memory>
 #include <stop_token>

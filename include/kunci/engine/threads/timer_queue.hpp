@@ -2,7 +2,7 @@
 
 #include <kunci/detail/this_thread.hpp>
 #include <kunci/engine/protocol/timers.hpp>
-#include <kunci/engine/threads/condition.hpp>
+#include <kunci/engine/tasks/condition.hpp>
 #include <kunci/time.hpp>
 
 #include <memory>
@@ -104,7 +104,7 @@ class TimerQueue {
     protocol::Timers<Item> timers_;  // guarded by mutex_, as are the next two
     const Item* polled_ = nullptr;
     ThreadId poller_ = 0;  // the thread of the current or last poll
-    Condition poll_ended_;
+    tasks::Condition poll_ended_;
 };
 
 }  // namespace kunci::detail::threads

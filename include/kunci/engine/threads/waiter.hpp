@@ -10,10 +10,10 @@
 #include <kunci/engine/protocol/wait.hpp>
 #include <kunci/engine/tasks/notify.hpp>
 #include <kunci/engine/tasks/waiting_room.hpp>
+#include <kunci/engine/threads/execute.hpp>
 #include <kunci/engine/threads/lock_client.hpp>
 #include <kunci/engine/threads/pump.hpp>
 #include <kunci/engine/threads/subscriber.hpp>
-#include <kunci/engine/threads/transport.hpp>
 #include <kunci/observer.hpp>
 
 #include <stop_token>
@@ -24,7 +24,7 @@
 namespace kunci::detail::threads {
 
 /// Runs one thread's `protocol::Wait` and its acquisition to their end. For use by that thread only.
-class Waiter final : protocol::Wait::Client {
+class Waiter final : protocol::Wait::Owner {
   public:
     /// `lease` is the lease that `acquisition` drives. All arguments must outlive the waiter.
     Waiter(LockClient& client, const tasks::WaitingRoom::Visit& visit, protocol::Acquisition& acquisition,
@@ -38,7 +38,7 @@ class Waiter final : protocol::Wait::Client {
     Waiter& operator=(const Waiter&) = delete;
     ~Waiter() { wait_.end(); }
 
-    /// Returns `protocol::Wait::misfit()`.
+    /// Returns `protocol::Wait::why_no_quorum()`.
     [[nodiscard]] RareText run(const std::stop_token& cancel) {
         const std::stop_callback wake_on_cancel{cancel, [this] { wakeup_.signal(); }};
         if (acquisition_.attempts() == 0) wait_.begin();  // otherwise a shortcut has sent the first request
@@ -57,7 +57,7 @@ class Waiter final : protocol::Wait::Client {
             }
         }
         pump_.conclude(acquisition_);
-        return wait_.misfit();
+        return wait_.why_no_quorum();
     }
 
   private:
@@ -111,7 +111,7 @@ class Waiter final : protocol::Wait::Client {
     void leave_queue(const protocol::QueueEntry::Trace& trace) noexcept override {
         client_.leave_queue(lease_.key().view(), trace.name.view(), trace.node);
     }
-    std::string misfit() override { return client_.transport().misfit(); }
+    std::string why_no_quorum() override { return client_.transport().why_no_quorum(); }
     RandomToken new_token() override { return RandomToken{client_.options().label}; }
 
     LockClient& client_;

@@ -71,7 +71,7 @@ class ServerIdentities {
     }
 
     /// Why the nodes cannot form a quorum, or "".
-    [[nodiscard]] std::string misfit(const Addresses& addresses) const {
+    [[nodiscard]] std::string why_no_quorum(const Addresses& addresses) const {
         const std::optional<Twins> twins = any_twins_ ? find_twins() : std::nullopt;
         if (!twins) return {};
         const auto name = [&](NodeIndex node) {

@@ -5,8 +5,8 @@
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/quorum/node_health.hpp>
-#include <kunci/engine/tasks/addresses.hpp>
 #include <kunci/engine/tasks/notify.hpp>
+#include <kunci/engine/tasks/transport/addresses.hpp>
 #include <kunci/observer.hpp>
 #include <kunci/time.hpp>
 

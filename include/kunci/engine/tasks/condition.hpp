@@ -5,7 +5,7 @@
 #include <condition_variable>
 #include <mutex>
 
-namespace kunci::detail::threads {
+namespace kunci::detail::tasks {
 
 /// A condition variable that works for operating system threads and for simulated threads.
 class Condition {
@@ -31,4 +31,4 @@ class Condition {
     std::condition_variable variable_;
 };
 
-}  // namespace kunci::detail::threads
+}  // namespace kunci::detail::tasks

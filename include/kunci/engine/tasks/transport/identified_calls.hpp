@@ -7,7 +7,7 @@
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/quorum/server_identities.hpp>
-#include <kunci/engine/tasks/addresses.hpp>
+#include <kunci/engine/tasks/transport/addresses.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 

@@ -8,9 +8,9 @@
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/server_facts.hpp>
 #include <kunci/engine/protocol/node/translation.hpp>
-#include <kunci/engine/tasks/addresses.hpp>
-#include <kunci/engine/tasks/server_events.hpp>
-#include <kunci/engine/tasks/translated_calls.hpp>
+#include <kunci/engine/tasks/transport/addresses.hpp>
+#include <kunci/engine/tasks/transport/server_events.hpp>
+#include <kunci/engine/tasks/transport/translated_calls.hpp>
 #include <kunci/observer.hpp>
 #include <kunci/time.hpp>
 
@@ -89,7 +89,7 @@ class WatchedNodes final : public Transport {
     }
     [[nodiscard]] std::string address(protocol::NodeIndex node) override { return inner_->address(node); }
     void reconnect(protocol::NodeIndex node) override { inner_->reconnect(node); }
-    [[nodiscard]] std::string misfit() override { return inner_->misfit(); }
+    [[nodiscard]] std::string why_no_quorum() override { return inner_->why_no_quorum(); }
 
   private:
     using Events = PerProcess<ServerEvents>;

@@ -6,7 +6,7 @@
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/server_facts.hpp>
 #include <kunci/engine/protocol/node/translation.hpp>
-#include <kunci/engine/tasks/addresses.hpp>
+#include <kunci/engine/tasks/transport/addresses.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 

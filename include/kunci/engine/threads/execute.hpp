@@ -5,7 +5,7 @@
 #include <kunci/connection/recall.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/engine/interface/transport.hpp>
-#include <kunci/engine/tasks/addresses.hpp>
+#include <kunci/engine/tasks/transport/addresses.hpp>
 #include <kunci/time.hpp>
 
 #include <cstddef>

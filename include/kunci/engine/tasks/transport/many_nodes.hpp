@@ -5,8 +5,8 @@
 #include <kunci/detail/per_process.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
-#include <kunci/engine/tasks/addresses.hpp>
-#include <kunci/engine/tasks/identified_calls.hpp>
+#include <kunci/engine/tasks/transport/addresses.hpp>
+#include <kunci/engine/tasks/transport/identified_calls.hpp>
 
 #include <cstddef>
 #include <memory>
@@ -56,10 +56,10 @@ class ManyNodes final : public Transport {
         servers_->remove_failover_listener(listener);
     }
 
-    [[nodiscard]] std::string misfit() override {
+    [[nodiscard]] std::string why_no_quorum() override {
         SharedIdentities& shared = identities_.get();
         const std::lock_guard lock{shared.mutex};
-        return shared.identities.misfit(addresses_);
+        return shared.identities.why_no_quorum(addresses_);
     }
 
   private:
