@@ -17,11 +17,12 @@ node        | engine/protocol/node/*   | scripts connection vocabulary
 quorum      | engine/protocol/quorum/* | node scripts connection vocabulary
 queue       | engine/protocol/queue/*  | quorum node scripts connection vocabulary
 protocol    | engine/protocol/*        | queue quorum node scripts connection vocabulary
-tasks       | engine/tasks/*           | protocol queue quorum node scripts transport connection clock vocabulary
-threads     | engine/threads/* driver/submitting.hpp | tasks protocol queue quorum node scripts transport seam connection clock vocabulary
-loop        | engine/loop/*            | tasks protocol queue quorum node transport connection clock vocabulary
-factory     | engine/factory.hpp engine/definitions.hpp | threads tasks transport seam clock vocabulary
-loop_factory | engine/async_factory.hpp engine/async_definitions.hpp | loop tasks transport clock vocabulary
+wrappers    | engine/tasks/transport/* engine/tasks/notify.hpp | protocol quorum node transport connection clock vocabulary
+tasks       | engine/tasks/*           | wrappers protocol queue quorum node scripts transport connection clock vocabulary
+threads     | engine/threads/* driver/submitting.hpp | tasks wrappers protocol queue quorum node scripts transport seam connection clock vocabulary
+loop        | engine/loop/*            | tasks wrappers protocol queue quorum node transport connection clock vocabulary
+factory     | engine/factory.hpp engine/definitions.hpp | threads wrappers transport seam clock vocabulary
+loop_factory | engine/async_factory.hpp engine/async_definitions.hpp | loop wrappers transport clock vocabulary
 face        | locks.hpp lock_guard.hpp lock_operations.hpp distributed_mutex.hpp | seam clock vocabulary
 lock        | distributed_lock.hpp redlock.hpp fenced_store.hpp | face factory transport connection clock vocabulary
 kunci       | kunci.hpp                | lock face connection clock vocabulary
@@ -60,7 +61,7 @@ impure_includes='^(thread|mutex|shared_mutex|condition_variable|semaphore|latch|
 clock_definition=kunci/time.hpp
 
 # These decide nothing, so they have no time and no count of their own.
-untuned_layers=' tasks threads loop '
+untuned_layers=' wrappers tasks threads loop '
 tuning='std::chrono::|constexpr +(Duration|std::size_t|int|double|auto) '
 
 most_lines=400

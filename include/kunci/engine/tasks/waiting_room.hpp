@@ -7,6 +7,7 @@
 #include <kunci/engine/protocol/queue/back_offs.hpp>
 #include <kunci/engine/protocol/queue/recent_queues.hpp>
 #include <kunci/engine/protocol/waiting_line.hpp>
+#include <kunci/engine/tasks/pump.hpp>
 #include <kunci/time.hpp>
 
 #include <atomic>
@@ -55,18 +56,18 @@ class WaitingRoom {
     };
 
     /// A waiter's place in a line. A new seat is not taken: the waiter is in no line yet. The destructor
-    /// leaves the line, however the wait ends. For use by the waiter's thread only.
+    /// leaves the line, however the wait ends. For use by that waiter only.
     template <typename Waker>
     class Seat final : private protocol::WaitingLine::Place {
       public:
-        /// `wakeup.signal()` is called when the waiter has something to do. All arguments must outlive the seat.
+        /// `waiter` is signalled when it has something to do. All arguments must outlive the seat.
         Seat(const Visit& visit, std::string_view key, const protocol::Acquisition& acquisition,
-             Waker& wakeup)
+             Waker& waiter)
             : Place{acquisition.retry_policy().retry_interval, acquisition.terms()},
               visit_{visit},
               room_{visit.room()},
               key_{key},
-              wakeup_{wakeup} {}
+              waiter_{waiter} {}
         Seat(const Seat&) = delete;
         Seat& operator=(const Seat&) = delete;
         ~Seat() {
@@ -119,7 +120,7 @@ class WaitingRoom {
         }
 
       private:
-        void wake() noexcept override { wakeup_.signal(); }
+        void wake() noexcept override { waiter_.signal(); }
 
         void join(Lines& lines, protocol::WaitingLine& line, std::int64_t ticket) noexcept {
             line.join(*this, ticket == protocol::first_ticket);
@@ -140,7 +141,7 @@ class WaitingRoom {
         const Visit& visit_;
         WaitingRoom& room_;
         const std::string_view key_;
-        Waker& wakeup_;
+        Waker& waiter_;
         Lines* lines_ = nullptr;  // null: not taken
         protocol::WaitingLine* line_ = nullptr;
     };

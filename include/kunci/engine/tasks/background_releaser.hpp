@@ -1,0 +1,163 @@
+#pragma once
+
+#include <kunci/clock.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/owed_releases.hpp>
+#include <kunci/engine/protocol/release_queue.hpp>
+#include <kunci/engine/tasks/pump.hpp>
+#include <kunci/engine/tasks/waiting_room.hpp>
+#include <kunci/lock_key.hpp>
+#include <kunci/time.hpp>
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <mutex>
+#include <optional>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace kunci::detail::tasks {
+
+/// The task that sends the releases for which no caller waits. It holds the `protocol::OwedReleases`, and runs a
+/// `protocol::ReleaseQueue` while there are any. Thread-safe, except where it says otherwise.
+class BackgroundReleaser final {
+  public:
+    /// `timeout`: for one command. The oldest waiter in `room` is called when its lock may be free. All references
+    /// must outlive this.
+    BackgroundReleaser(Pump& pump, const Clock& clock, WaitingRoom& room, std::size_t nodes, Duration timeout)
+        : pump_{pump}, clock_{clock}, room_{room}, queue_{nodes, timeout}, owed_{timeout} {}
+
+    /// See `protocol::OwedReleases::add`.
+    void take(protocol::Lease&& lease, protocol::HolderIs holder) noexcept {
+        try {
+            const std::lock_guard lock{mutex_};
+            if (!owed_.add(std::move(lease), holder, clock_.now())) return;
+            has_unfinished_ = true;
+            if (!is_running_) pump_.start();
+            is_running_ = true;
+        } catch (...) {  // NOLINT(bugprone-empty-catch): no memory or no thread; the key will expire
+        }
+        pump_.signal();
+    }
+
+    /// Takes no mutex.
+    [[nodiscard]] bool has_unfinished() const { return has_unfinished_; }
+
+    /// See `protocol::OwedReleases::blocking`.
+    [[nodiscard]] std::vector<protocol::Lease> unfinished(std::string_view key) const {
+        if (!has_unfinished()) return {};
+        const std::lock_guard lock{mutex_};
+        return owed_.blocking(key);
+    }
+
+    /// See `protocol::ReleaseQueue::note_failover`.
+    void retry_now() noexcept {
+        wants_retry_ = true;
+        pump_.signal();
+    }
+
+    /// Gives the unfinished releases their last round. See `protocol::ReleaseQueue::stop`.
+    void stop() noexcept {
+        const std::lock_guard lock{mutex_};
+        if (!is_running_ || stopped_at_) return;
+        stopped_at_ = clock_.now();
+        pump_.signal();
+    }
+    /// Shortens the last round, if one comes.
+    void end_by(Deadline latest) noexcept { ends_by_ = latest; }
+
+    [[nodiscard]] bool is_stopping() const {
+        const std::lock_guard lock{mutex_};
+        return stopped_at_.has_value();
+    }
+
+    // ---- call these only where `advance` is called ------------------------------------------------------
+
+    /// After the end, another thread may run the task at once. So the caller must touch nothing more.
+    [[nodiscard]] std::optional<TimePoint> advance() try {
+        while (begin_batch()) {
+            if (pump_.drive(*this)) return queue_.wake_at(clock_.now());
+            if (const auto until = queue_.rest(clock_.now())) return until;
+        }
+        return std::nullopt;
+    } catch (...) {
+        if (!is_stopping()) throw;
+        give_up();  // the client's end must not wait for memory
+        return std::nullopt;
+    }
+
+    /// Leaves the keys of all unfinished releases to expire.
+    void give_up() noexcept {
+        pump_.forget();
+        const std::lock_guard lock{mutex_};
+        static_cast<void>(owed_.take_new());
+        become_idle();
+    }
+
+    // See `protocol::ReleaseQueue`.
+    [[nodiscard]] bool is_urgent() const {
+        const std::lock_guard lock{mutex_};
+        return owed_.has_new() || queue_.is_urgent();
+    }
+    [[nodiscard]] TimePoint freed_at() const { return queue_.freed_at(); }
+    void hurry() {
+        queue_.hurry();
+        retry_now();
+    }
+
+  private:
+    friend Pump;
+
+    /// Returns false if there is no work. The queue hears of a stop only here, so that its last round is whole.
+    [[nodiscard]] bool begin_batch() noexcept {
+        if (wants_retry_.exchange(false)) queue_.note_failover(clock_.now());
+        const std::lock_guard lock{mutex_};
+        if (stopped_at_) queue_.stop(*stopped_at_, ends_by_);
+        if (queue_.begin_batch(owed_.take_new(), clock_.now())) return true;
+        become_idle();
+        return false;
+    }
+
+    /// After a last round, the keys are left to expire. REQUIRES: `mutex_` is held.
+    void become_idle() noexcept {
+        owed_.finish_all();
+        queue_.start_anew();
+        stopped_at_.reset();
+        has_unfinished_ = is_running_ = false;
+    }
+
+    // ---- the queue as the pump needs it -----------------------------------------------------------------
+
+    [[nodiscard]] std::optional<protocol::Request> next_request(TimePoint now) {
+        auto request = queue_.next_request(now);
+        for (const protocol::Lease& lease : queue_.take_finished()) {
+            const std::lock_guard lock{mutex_};
+            owed_.finish(lease);
+        }
+        return request;
+    }
+    void on_outcome(protocol::NodeIndex node, std::uint64_t id, const Outcome& outcome, TimePoint now) {
+        if (const LockKey* key = queue_.on_outcome(node, id, outcome, now)) room_.call(key->view());
+    }
+    [[nodiscard]] bool awaits_outcomes() const { return queue_.awaits_outcomes(clock_.now()); }
+    void forget_requests() { queue_.forget_requests(); }
+
+    Pump& pump_;
+    const Clock& clock_;
+    WaitingRoom& room_;
+    protocol::ReleaseQueue queue_;
+    std::atomic<bool> wants_retry_{false};
+    std::atomic<Deadline> ends_by_{(Deadline::max)()};
+
+    mutable std::mutex mutex_;  // guards all that follows
+    protocol::OwedReleases owed_;
+    std::optional<TimePoint> stopped_at_;
+    bool is_running_ = false;
+    std::atomic<bool> has_unfinished_{false};  // may be read without the mutex
+};
+
+}  // namespace kunci::detail::tasks
