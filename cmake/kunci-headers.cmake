@@ -189,13 +189,19 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/redis/sentinel/sentinel_query.hpp
     include/kunci/engine/redis/sentinel/sentinel_replies.hpp
     include/kunci/engine/redis/sentinel/sentinel_roster.hpp
+    include/kunci/engine/tasks/acquire.hpp
     include/kunci/engine/tasks/background_releaser.hpp
+    include/kunci/engine/tasks/client.hpp
     include/kunci/engine/tasks/condition.hpp
     include/kunci/engine/tasks/loss_timer.hpp
     include/kunci/engine/tasks/notify.hpp
     include/kunci/engine/tasks/pump.hpp
     include/kunci/engine/tasks/refresher.hpp
+    include/kunci/engine/tasks/release.hpp
+    include/kunci/engine/tasks/subscriber.hpp
+    include/kunci/engine/tasks/tenure_keeper.hpp
     include/kunci/engine/tasks/timer_queue.hpp
+    include/kunci/engine/tasks/token_refresh.hpp
     include/kunci/engine/tasks/transport/addresses.hpp
     include/kunci/engine/tasks/transport/identified_calls.hpp
     include/kunci/engine/tasks/transport/many_nodes.hpp

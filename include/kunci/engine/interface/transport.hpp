@@ -37,6 +37,11 @@ class Transport {
         }
         [[nodiscard]] static constexpr std::uint64_t id_of(std::uint64_t tag) { return tag >> node_bits; }
 
+        // Wrappers send commands of their own, with ids that no machine counts up to. Each command has its own id,
+        // because a connection may tell the commands in flight apart by their tags.
+        static constexpr std::uint64_t first_identity_id = std::uint64_t{1} << 54U;
+        static constexpr std::uint64_t first_translated_id = 2 * first_identity_id;
+
       private:
         static constexpr unsigned node_bits = 8;
     };

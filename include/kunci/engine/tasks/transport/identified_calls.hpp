@@ -78,11 +78,6 @@ class IdentifiedCalls final : public Transport::Calls {
     void wake() noexcept override { calls_->wake(); }
 
   private:
-    /// The request ids of this class's own `INFO server` commands begin here. That is far above those of the machines,
-    /// and half of where those of `TranslatedCalls` begin. Each command has an id of its own, because a connection may
-    /// tell the commands in flight apart by their tags.
-    static constexpr std::uint64_t first_identity_request_id = std::uint64_t{1} << 54;
-
     [[nodiscard]] bool identify(Completion& completion) {
         const std::lock_guard lock{shared_.mutex};
         return shared_.identities.identify(node_of(completion.tag), completion.outcome);
@@ -91,7 +86,7 @@ class IdentifiedCalls final : public Transport::Calls {
     void ask(protocol::NodeIndex node, Deadline deadline) {
         // Urgent, so that no refresh overtakes it.
         calls_->submit(node, Command{"INFO"}.add("server").make_urgent(), deadline,
-                       tag_of(node, next_identity_request_id_++));
+                       tag_of(node, next_identity_id_++));
         asking_.add(node);
         asking_until_[node] = deadline;
     }
@@ -99,7 +94,7 @@ class IdentifiedCalls final : public Transport::Calls {
     /// Returns true if the completion was consumed or held back, false if the caller should get it now.
     [[nodiscard]] bool absorb(Completion& completion) {
         const protocol::NodeIndex node = node_of(completion.tag);
-        if (id_of(completion.tag) / first_identity_request_id == 1) {
+        if (id_of(completion.tag) / first_identity_id == 1) {
             asking_.remove(node);
             const std::lock_guard lock{shared_.mutex};
             shared_.identities.learn(node, completion.outcome, clock_.now());
@@ -136,7 +131,7 @@ class IdentifiedCalls final : public Transport::Calls {
     Transport& nodes_;
     SharedIdentities& shared_;
     const Clock& clock_;
-    std::uint64_t next_identity_request_id_ = first_identity_request_id;
+    std::uint64_t next_identity_id_ = first_identity_id;
     NodeSet asking_;
     std::array<Deadline, NodeSet::capacity> asking_until_;
     std::multimap<std::uint64_t, Deadline> deadlines_;  // of the commands in flight, by tag

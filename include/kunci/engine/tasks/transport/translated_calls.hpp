@@ -82,8 +82,8 @@ class TranslatedCalls {
     }
 
     Transport::Calls& calls_;
-    std::map<std::uint64_t, Call> open_;               // by their own tags
-    std::uint64_t next_id_ = std::uint64_t{1} << 55U;  // no machine counts that far
+    std::map<std::uint64_t, Call> open_;  // by their own tags
+    std::uint64_t next_id_ = Transport::Calls::first_translated_id;
 };
 
 }  // namespace kunci::detail::tasks

@@ -1,0 +1,149 @@
+#pragma once
+
+#include <kunci/connection/outcome.hpp>
+#include <kunci/detail/small_mutex.hpp>
+#include <kunci/detail/traces.hpp>
+#include <kunci/engine/protocol/compact_lease.hpp>
+#include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/refresh_queue.hpp>
+#include <kunci/engine/protocol/tenure.hpp>
+#include <kunci/engine/tasks/client.hpp>
+#include <kunci/engine/tasks/loss_timer.hpp>
+#include <kunci/engine/tasks/refresher.hpp>
+#include <kunci/time.hpp>
+
+#include <atomic>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string_view>
+#include <utility>
+
+namespace kunci::detail::tasks {
+
+/// Keeps the lock of a guard: connects one `protocol::Tenure` to the refresher and the loss timer. Thread-safe.
+///
+/// A loss is found here, in `poll`. `threads::ThreadKeeper` and `loop::LoopKeeper` tell the holder of it, and answer
+/// the questions of the guard. They compare the lease with the clock, so an answer is right even if no task runs.
+class TenureKeeper : public Watched, public protocol::Refreshable {
+  public:
+    /// Holds the mutex, and gives access to the tenure. It is held while the tenure computes, never during I/O.
+    class Locked {
+      public:
+        explicit Locked(const TenureKeeper& keeper) : keeper_{keeper}, lock_{keeper.mutex_} {}
+        Locked(const Locked&) = delete;
+        Locked& operator=(const Locked&) = delete;
+        ~Locked() { publish(); }
+
+        protocol::Tenure* operator->() const { return &keeper_.tenure_; }
+        protocol::Tenure& operator*() const { return keeper_.tenure_; }
+        /// Updates `held_until_`.
+        void publish() const {
+            keeper_.held_until_.store(keeper_.tenure_.held_until(), std::memory_order_release);
+        }
+
+      private:
+        const TenureKeeper& keeper_;
+        std::lock_guard<SmallMutex> lock_;
+    };
+
+    [[nodiscard]] Locked tenure() const { return Locked{*this}; }
+
+    [[nodiscard]] const protocol::Grant& grant() const { return tenure_.grant(); }
+    [[nodiscard]] std::string_view key() const final { return grant().name.key(); }
+    [[nodiscard]] TimePoint acquired_at() const { return acquired_at_; }
+
+    /// Leaves to the background what the lease still owes.
+    void give_back() noexcept {
+        try {
+            auto remains = tenure()->take_remains();
+            if (remains) client().give_back(*remains, protocol::HolderIs::gone);
+        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the key will expire
+        }
+    }
+
+  protected:
+    /// `source`: the argument of a `protocol::Tenure`. If this throws, `source` is unchanged. So the constructor of a
+    /// derived class must not throw.
+    template <typename Source>
+    TenureKeeper(Source&& source, TimePoint now) : acquired_at_{now}, tenure_{std::forward<Source>(source)} {}
+
+    /// Has the lease watched and refreshed. Throws if memory or threads run out.
+    static void keep(const std::shared_ptr<TenureKeeper>& self) {
+        TenureKeeper& keeper = *self;
+        Client& client = keeper.client();
+        const auto [refresh_at, watch_at] = keeper.first_polls(*keeper.tenure());
+        client.loss_timer().add(self, watch_at);
+        if (!keeper.grant().auto_refresh()) return;
+        keeper.refresher().add(self, refresh_at);
+        // The loss timer has missed this guard if the server changed between the grant and now.
+        const TimePoint new_server_at = client.nodes->new_server_at();
+        if (!protocol::Tenure::may_be_older(new_server_at, keeper.held_until_, keeper.grant().ttl)) return;
+        keeper.tenure()->refresh_if_older(new_server_at, keeper.acquired_at_);
+        keeper.refresher().poll_now(keeper);
+    }
+
+    void on_outcome(protocol::NodeIndex node, std::uint64_t id, const Outcome& outcome,
+                    TimePoint now) noexcept override {
+        const Locked locked = tenure();
+        try {
+            const bool was_held = locked->is_held();
+            const protocol::Verdict* settled = locked->on_outcome(node, id, outcome, now);
+            locked.publish();  // before the observer hears of it
+            if (was_held && settled != nullptr && client().has_observer())
+                report_refresh(locked, *settled, now);
+        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; a refresh or its event is missed
+        }
+        // The reply may have come from the old server.
+        locked->refresh_if_older(client().nodes->new_server_at(), now);
+        locked->compact();
+    }
+
+  private:
+    [[nodiscard]] virtual Client& client() const = 0;
+    [[nodiscard]] virtual Refresher& refresher() = 0;
+    /// Starts to tell the holder, if `Tenure::take_loss` says so. It runs no code of the application.
+    virtual void report_loss() noexcept = 0;
+    /// The mutex ensures that no refresh is reported after the tenure has ended.
+    virtual void report_refresh(const Locked& tenure, const protocol::Verdict& verdict, TimePoint now) = 0;
+
+    [[nodiscard]] std::pair<TimePoint, TimePoint> first_polls(const protocol::Tenure& tenure) const {
+        return {tenure.wake_at(), tenure.watch_at(acquired_at_)};
+    }
+
+    std::optional<TimePoint> poll(TimePoint now) final {
+        const TimePoint new_server_at = client().nodes->new_server_at();
+        if (const auto watch = tenure()->watch(now, new_server_at); watch.is_held) {
+            if (watch.refresh_is_late) refresher().wake();
+            if (watch.refresh_is_sooner) refresher().poll_now(*this);
+            return watch.again_at;
+        }
+        report_loss();
+        give_back();
+        return std::nullopt;
+    }
+
+    std::optional<protocol::Request> next_refresh(TimePoint now, NodeSet busy, std::uint64_t id) final {
+        return tenure()->next_request(now, busy, id, client().state.time_of_day());
+    }
+
+    std::optional<TimePoint> next_refresh_at(TimePoint now, NodeSet busy) noexcept final {
+        const std::optional<TimePoint> next = tenure()->next_refresh_at(now, busy);
+        if (!next) client().loss_timer().poll_now(*this);
+        return next;
+    }
+
+    // This order, with the bases, gives the smallest object. There is one for each held lock.
+    mutable SmallMutex mutex_;
+    const TimePoint acquired_at_;
+    [[no_unique_address]] mutable protocol::Tenure tenure_;
+
+  protected:
+    /// See `protocol::Tenure::held_until`. It may be read without the mutex.
+    mutable std::atomic<TimePoint> held_until_{tenure_.held_until()};
+};
+
+}  // namespace kunci::detail::tasks
