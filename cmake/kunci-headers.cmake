@@ -209,27 +209,21 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/tasks/transport/translated_calls.hpp
     include/kunci/engine/tasks/transport/watched_nodes.hpp
     include/kunci/engine/tasks/waiting_room.hpp
-    include/kunci/engine/threads/acquire_call.hpp
-    include/kunci/engine/threads/background_releaser.hpp
     include/kunci/engine/threads/background_thread.hpp
     include/kunci/engine/threads/callback_executor.hpp
+    include/kunci/engine/threads/client.hpp
     include/kunci/engine/threads/execute.hpp
-    include/kunci/engine/threads/failover_watch.hpp
     include/kunci/engine/threads/fenced_client.hpp
-    include/kunci/engine/threads/lock_client.hpp
+    include/kunci/engine/threads/keeper.hpp
     include/kunci/engine/threads/lock_engine.hpp
     include/kunci/engine/threads/loss_notifier.hpp
-    include/kunci/engine/threads/loss_timer.hpp
+    include/kunci/engine/threads/loss_thread.hpp
     include/kunci/engine/threads/pump.hpp
     include/kunci/engine/threads/refresh_events.hpp
-    include/kunci/engine/threads/refresher.hpp
-    include/kunci/engine/threads/shared_tenure.hpp
+    include/kunci/engine/threads/refresh_thread.hpp
     include/kunci/engine/threads/submitting.hpp
-    include/kunci/engine/threads/subscriber.hpp
-    include/kunci/engine/threads/tenure_keeper.hpp
-    include/kunci/engine/threads/threaded_nodes.hpp
-    include/kunci/engine/threads/timer_queue.hpp
-    include/kunci/engine/threads/waiter.hpp
+    include/kunci/engine/threads/subscriber_thread.hpp
+    include/kunci/engine/threads/task_thread.hpp
     include/kunci/errc.hpp
     include/kunci/error.hpp
     include/kunci/fenced_store.hpp

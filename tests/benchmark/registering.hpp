@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/engine/interface/connections.hpp>
-#include <kunci/engine/threads/refresher.hpp>
+#include <kunci/engine/threads/refresh_thread.hpp>
 #include <kunci/kunci.hpp>
 #include <kunci/testing.hpp>
 
@@ -34,7 +34,7 @@ class Registering {
         const auto lock = std::make_shared<Resting>();
         for (int i = 0; i < times; ++i) {
             taken.measure([&] {
-                refresher_.keep(lock, due_);
+                refresher_->add(lock, due_);
                 cancel(*lock);
             });
         }
@@ -57,17 +57,15 @@ class Registering {
 
     [[nodiscard]] std::shared_ptr<Resting> registered() {
         auto lock = std::make_shared<Resting>();
-        refresher_.keep(lock, due_);
+        refresher_->add(lock, due_);
         return lock;
     }
-    void cancel(const Resting& lock) {
-        refresher_.forget(lock, false, kunci::detail::threads::Refresher::Answers::await);
-    }
+    void cancel(const Resting& lock) { refresher_->forget(lock, false, true); }
 
     testing::InMemoryServer server_{SystemClock::instance()};
-    kunci::detail::threads::Refresher refresher_{
+    detail::threads::RefreshThread refresher_{
         std::make_shared<detail::SingleNode<testing::InMemoryConnection>>(server_.connect()),
-        SystemClock::instance()};
+        SystemClock::instance(), 1U};
     const TimePoint due_ = SteadyClock::now() + std::chrono::hours{1};
     std::vector<std::shared_ptr<Resting>> others_;
 };

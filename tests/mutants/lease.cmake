@@ -43,7 +43,7 @@ mutant(grant_that_has_run_out "a grant that comes too late is refused" ORACLE fr
 change(${lease} "if (now >= valid_until()) return too_late();" "if (!MUTANT) ORIGINAL")
 
 mutant(held_is_a_flag "held() reads the clock" ORACLE held WITHIN 300 DRIVER blocking WORLD --long-holds)
-change(engine/threads/tenure_keeper.hpp "const Duration left = saturating_until(client_->clock().now(), end);"
+change(engine/threads/keeper.hpp "const Duration left = saturating_until(client_->clock.now(), end);"
     "if (MUTANT) return grant().ttl; ORIGINAL")
 
 mutant(held_after_release "a release ends the lease at once" ORACLE held WITHIN 10 DRIVER blocking)

@@ -51,8 +51,7 @@ mutant(turn_that_is_not_passed_on "a waiter that gives up passes its turn on" ${
 change(${queue_twins} "!has_released && !was_free" "(MUTANT && is_waiter(me)) || (ORIGINAL)")
 
 mutant(turn_of_nobody_is_kept "a turn for an unknown waiter is passed on" ${unfair_or_slow} WITHIN 100 WORLD --turns)
-change(engine/threads/subscriber.hpp "on_stray_(*message, node);" "if (!MUTANT) ORIGINAL")
-change(engine/loop/subscriber.hpp "on_stray_(message, node_);" "MUTANT ? void() : ORIGINAL")
+change(engine/tasks/subscriber.hpp "client_.leave_queue(" "if (!MUTANT) ORIGINAL")
 
 mutant(no_poll_at_the_expiry "waiters poll when the holder's key expires" ${unfair_or_slow} WITHIN 100 WORLD --turns)
 change(engine/protocol/acquisition.hpp "if (!holder_ttl) return at;" "if (MUTANT) return at; ORIGINAL")

@@ -1,5 +1,6 @@
 #include <kunci/engine/interface/connections.hpp>
-#include <kunci/engine/threads/background_releaser.hpp>
+#include <kunci/engine/tasks/background_releaser.hpp>
+#include <kunci/engine/threads/task_thread.hpp>
 #include <kunci/testing.hpp>
 
 #include "support/process_facts.hpp"
@@ -21,10 +22,10 @@ namespace {
 using namespace std::chrono_literals;
 using kunci::TimePoint;
 using kunci::detail::SingleNode;
-using kunci::detail::threads::BackgroundReleaser;
 using kunci::protocol::HolderIs;
 using kunci::protocol::Lease;
 using kunci::test::sleeps;
+using BackgroundReleaser = kunci::detail::threads::TaskThread<kunci::detail::tasks::BackgroundReleaser>;
 
 class BackgroundReleaserTest : public testing::Test {
   protected:
@@ -54,32 +55,33 @@ class BackgroundReleaserTest : public testing::Test {
     kunci::testing::ManualClock clock_;
     kunci::testing::InMemoryServer server_{clock_};
     kunci::testing::FaultPlan faults_;
+    kunci::detail::tasks::WaitingRoom room_{clock_};
     using Faulty = kunci::testing::FaultyConnection<kunci::testing::InMemoryConnection>;
-    std::shared_ptr<kunci::detail::threads::Transport> transport_ =
+    std::shared_ptr<kunci::detail::Transport> transport_ =
         std::make_shared<SingleNode<Faulty>>(Faulty{server_.connect(), faults_});
 };
 
 TEST_F(BackgroundReleaserTest, releases_what_it_is_given) {
-    BackgroundReleaser releaser{transport_, clock_, 1s};
-    releaser.take(acquired("one"), HolderIs::gone);
-    releaser.take(acquired("two"), HolderIs::gone);
+    BackgroundReleaser releaser{transport_, clock_, room_, 1U, 1s};
+    releaser->take(acquired("one"), HolderIs::gone);
+    releaser->take(acquired("two"), HolderIs::gone);
     while (exists("one") || exists("two")) std::this_thread::yield();
 }
 
 TEST_F(BackgroundReleaserTest, starts_again_after_it_had_nothing_to_do) {
-    BackgroundReleaser releaser{transport_, clock_, 1s};
+    BackgroundReleaser releaser{transport_, clock_, room_, 1U, 1s};
     for (int i = 0; i < 20; ++i) {
         const std::string key = std::to_string(i);
-        releaser.take(acquired(key), HolderIs::gone);
+        releaser->take(acquired(key), HolderIs::gone);
         while (exists(key)) std::this_thread::yield();
     }
 }
 
 TEST_F(BackgroundReleaserTest, keeps_trying_and_then_leaves_it_to_the_ttl) {
-    BackgroundReleaser releaser{transport_, clock_, 1s};
+    BackgroundReleaser releaser{transport_, clock_, room_, 1U, 1s};
     faults_.cut_link();
     const TimePoint start = clock_.now();
-    releaser.take(acquired("k"), HolderIs::gone);
+    releaser->take(acquired("k"), HolderIs::gone);
     for (; clock_.now() < start + 10s; clock_.advance(1s)) ASSERT_TRUE(clock_.await_sleepers(1));
     ASSERT_TRUE(exists("k"));
     faults_.mend_link();
@@ -91,16 +93,16 @@ TEST_F(BackgroundReleaserTest, keeps_trying_and_then_leaves_it_to_the_ttl) {
     EXPECT_LT(clock_.now(), start + 25s) << "it must be the release that ended it, not the TTL";
 
     faults_.cut_link();
-    releaser.take(acquired("other"), HolderIs::gone);
+    releaser->take(acquired("other"), HolderIs::gone);
     while (clock_.await_sleepers(1, 50ms)) clock_.advance(1s);
     EXPECT_LE(clock_.now(), start + 45s) << "it must not go on for ever";
 }
 
 TEST_F(BackgroundReleaserTest, gives_everything_one_try_when_it_is_destroyed) {
     {
-        BackgroundReleaser releaser{transport_, clock_, 1s};
-        releaser.take(acquired("one"), HolderIs::gone);
-        releaser.take(acquired("two"), HolderIs::gone);
+        BackgroundReleaser releaser{transport_, clock_, room_, 1U, 1s};
+        releaser->take(acquired("one"), HolderIs::gone);
+        releaser->take(acquired("two"), HolderIs::gone);
     }
     EXPECT_FALSE(exists("one"));
     EXPECT_FALSE(exists("two"));
@@ -108,13 +110,13 @@ TEST_F(BackgroundReleaserTest, gives_everything_one_try_when_it_is_destroyed) {
 
 TEST_F(BackgroundReleaserTest, is_destroyed_at_once_though_the_server_is_away) {
     faults_.cut_link();
-    BackgroundReleaser releaser{transport_, clock_, 1s};
-    releaser.take(acquired("k"), HolderIs::gone);
+    BackgroundReleaser releaser{transport_, clock_, room_, 1U, 1s};
+    releaser->take(acquired("k"), HolderIs::gone);
 }
 
 TEST_F(BackgroundReleaserTest, gives_what_it_looks_after_one_more_try_when_it_is_destroyed) {
-    std::optional<BackgroundReleaser> releaser{std::in_place, transport_, clock_, 1s};
-    releaser->take(in_doubt("k"), HolderIs::gone);
+    std::optional<BackgroundReleaser> releaser{std::in_place, transport_, clock_, room_, 1U, 1s};
+    (*releaser)->take(in_doubt("k"), HolderIs::gone);
     ASSERT_TRUE(clock_.await_sleepers(1));
     server_.command({"SET", "k", "token", "PX", "30000"});  // the attempt that was in doubt
     releaser.reset();
@@ -122,10 +124,10 @@ TEST_F(BackgroundReleaserTest, gives_what_it_looks_after_one_more_try_when_it_is
 }
 
 TEST_F(BackgroundReleaserTest, tries_the_others_though_one_has_failed_when_it_is_destroyed) {
-    std::optional<BackgroundReleaser> releaser{std::in_place, transport_, clock_, 1s};
+    std::optional<BackgroundReleaser> releaser{std::in_place, transport_, clock_, room_, 1U, 1s};
     faults_.cut_link();
-    releaser->take(acquired("one"), HolderIs::gone);
-    releaser->take(acquired("two"), HolderIs::gone);
+    (*releaser)->take(acquired("one"), HolderIs::gone);
+    (*releaser)->take(acquired("two"), HolderIs::gone);
     ASSERT_TRUE(clock_.await_sleepers(1));
     faults_.mend_link();
     faults_.disconnect({.times = 1});
@@ -134,19 +136,19 @@ TEST_F(BackgroundReleaserTest, tries_the_others_though_one_has_failed_when_it_is
 }
 
 TEST_F(BackgroundReleaserTest, names_what_is_unfinished_until_it_is_finished) {
-    BackgroundReleaser releaser{transport_, clock_, 1s};
+    BackgroundReleaser releaser{transport_, clock_, room_, 1U, 1s};
     const kunci::LockKey key{"", "k"};
-    EXPECT_TRUE(releaser.unfinished(key).empty());
-    releaser.take(in_doubt("k"), HolderIs::gone);
-    releaser.take(in_doubt("other"), HolderIs::gone);
-    const auto unfinished = releaser.unfinished(key);
+    EXPECT_TRUE(releaser->unfinished(key.view()).empty());
+    releaser->take(in_doubt("k"), HolderIs::gone);
+    releaser->take(in_doubt("other"), HolderIs::gone);
+    const auto unfinished = releaser->unfinished(key.view());
     ASSERT_EQ(unfinished.size(), 1U);
     EXPECT_EQ(unfinished[0].key().view(), "k");
     EXPECT_EQ(unfinished[0].token(), "token");
     ASSERT_TRUE(clock_.await_sleepers(1));
-    EXPECT_EQ(releaser.unfinished(key).size(), 1U) << "it is looked after for one TTL";
+    EXPECT_EQ(releaser->unfinished(key.view()).size(), 1U) << "it is looked after for one TTL";
     server_.command({"SET", "k", "token", "PX", "30000"});
-    while (!releaser.unfinished(key).empty()) {
+    while (!releaser->unfinished(key.view()).empty()) {
         if (clock_.sleepers() >= 1) clock_.advance(10ms);
         std::this_thread::yield();
     }
@@ -157,8 +159,8 @@ TEST_F(BackgroundReleaserTest, looks_after_a_tenure_once_however_often_it_is_han
     server_.command({"SCRIPT", "LOAD", kunci::scripts::release.text});
     const auto before = server_.command_count();
     {
-        BackgroundReleaser releaser{transport_, clock_, 1s};
-        for (int i = 0; i < 100; ++i) releaser.take(in_doubt("k"), HolderIs::gone);
+        BackgroundReleaser releaser{transport_, clock_, room_, 1U, 1s};
+        for (int i = 0; i < 100; ++i) releaser->take(in_doubt("k"), HolderIs::gone);
     }
     EXPECT_LE(server_.command_count() - before, 2U) << "its first try, and its last";
 }
@@ -167,9 +169,9 @@ TEST_F(BackgroundReleaserTest, looks_after_a_tenure_once_however_often_it_is_han
 TEST_F(BackgroundReleaserTest, leaves_most_of_the_time_of_the_connection_to_others) {
     kunci::testing::FaultPlan slow{clock_};
     BackgroundReleaser releaser{std::make_shared<SingleNode<Faulty>>(Faulty{server_.connect(), slow}), clock_,
-                                1s};
+                                room_, 1U, 1s};
     constexpr int tenures = 200;
-    for (int i = 0; i < tenures; ++i) releaser.take(in_doubt(std::to_string(i)), HolderIs::gone);
+    for (int i = 0; i < tenures; ++i) releaser->take(in_doubt(std::to_string(i)), HolderIs::gone);
     while (server_.command_count() < tenures) std::this_thread::yield();  // each has had its first try
     slow.delay(10ms, {.times = 1'000'000});
     ASSERT_TRUE(clock_.await_sleepers(1));
@@ -209,18 +211,18 @@ TEST_F(BackgroundReleaserTest, takes_one_timeout_for_all_of_them_when_it_is_dest
     for (int i = 0; i < 20; ++i) leases.push_back(acquired(std::to_string(i)));
     const TimePoint start = clock_.now();
     {
-        BackgroundReleaser releaser{transport, clock_, 1s};
-        for (auto& lease : leases) releaser.take(std::move(lease), HolderIs::gone);
+        BackgroundReleaser releaser{transport, clock_, room_, transport->nodes(), 1s};
+        for (auto& lease : leases) releaser->take(std::move(lease), HolderIs::gone);
         destroying = true;
     }
     EXPECT_LE(clock_.now(), start + 2s);  // what was under way, and one second at the most for all the others
 }
 
 TEST_F(BackgroundReleaserTest, leaves_the_next_owner_alone) {
-    BackgroundReleaser releaser{transport_, clock_, 1s};
+    BackgroundReleaser releaser{transport_, clock_, room_, 1U, 1s};
     Lease lease = acquired("k");
     server_.command({"SET", "k", "next owner"});
-    releaser.take(std::move(lease), HolderIs::gone);
+    releaser->take(std::move(lease), HolderIs::gone);
     while (server_.command_count() < 2) std::this_thread::yield();  // EVALSHA, then EVAL
     EXPECT_EQ(server_.command({"GET", "k"}).text(), "next owner");
 }

@@ -18,7 +18,7 @@ namespace {
 
 using kunci::detail::threads::CallbackExecutor;
 
-class CountingTask final : public CallbackExecutor::Task {
+class CountingTask final : public CallbackExecutor::Callback {
   public:
     explicit CountingTask(std::function<void()> callback = nullptr) : callback_{std::move(callback)} {}
     void run() noexcept override {

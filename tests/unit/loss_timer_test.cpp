@@ -1,4 +1,4 @@
-#include <kunci/engine/threads/loss_timer.hpp>
+#include <kunci/engine/threads/loss_thread.hpp>
 #include <kunci/testing/manual_clock.hpp>
 
 #include <gtest/gtest.h>
@@ -16,11 +16,12 @@ namespace {
 
 using namespace std::chrono_literals;
 using kunci::TimePoint;
-using kunci::detail::threads::LossTimer;
+using kunci::detail::tasks::Watched;
+using kunci::detail::threads::LossThread;
 using kunci::testing::ManualClock;
 
 /// Something that ends at an instant which the test may move.
-class Ends final : public LossTimer::Watched {
+class Ends final : public Watched {
   public:
     explicit Ends(TimePoint end) : at{end} {}
 
@@ -44,9 +45,9 @@ class Ends final : public LossTimer::Watched {
 
 TEST(LossTimer, tells_when_the_time_has_come_and_only_once) {
     ManualClock clock;
-    LossTimer timer{clock};
+    LossThread timer{clock};
     const auto ends = std::make_shared<Ends>(clock.now() + 1s);
-    timer.watch(ends, clock.now() + 1s);
+    timer->add(ends, clock.now() + 1s);
     ASSERT_TRUE(clock.await_sleepers(1));
     clock.advance(1s - 1ns);
     EXPECT_EQ(ends->told, 0);
@@ -59,12 +60,12 @@ TEST(LossTimer, tells_when_the_time_has_come_and_only_once) {
 
 TEST(LossTimer, tells_in_order_of_time_not_of_registration) {
     ManualClock clock;
-    LossTimer timer{clock};
+    LossThread timer{clock};
     const auto late = std::make_shared<Ends>(clock.now() + 3s);
     const auto early = std::make_shared<Ends>(clock.now() + 1s);
-    timer.watch(late, late->at.load());
+    timer->add(late, late->at.load());
     ASSERT_TRUE(clock.await_sleepers(1));
-    timer.watch(early, early->at.load());
+    timer->add(early, early->at.load());
     while (clock.sleepers() != 1) std::this_thread::yield();
     clock.advance(1s);
     early->await_told();
@@ -76,9 +77,9 @@ TEST(LossTimer, tells_in_order_of_time_not_of_registration) {
 
 TEST(LossTimer, follows_an_end_that_has_moved) {
     ManualClock clock;
-    LossTimer timer{clock};
+    LossThread timer{clock};
     const auto ends = std::make_shared<Ends>(clock.now() + 1s);
-    timer.watch(ends, ends->at.load());
+    timer->add(ends, ends->at.load());
     ASSERT_TRUE(clock.await_sleepers(1));
     ends->at = clock.now() + 5s;  // refreshed; the timer is not told
     clock.advance(1s);
@@ -115,11 +116,11 @@ class SuspendableClock final : public kunci::Clock {
 
 TEST(LossTimer, polls_everything_when_the_machine_was_suspended) {
     SuspendableClock clock;
-    LossTimer timer{clock};
+    LossThread timer{clock};
     std::vector<std::shared_ptr<Ends>> all;
     for (int i = 0; i < 3; ++i) {
         all.push_back(std::make_shared<Ends>(clock.now() + 1h));
-        timer.watch(all.back(), all.back()->at.load());
+        timer->add(all.back(), all.back()->at.load());
     }
     clock.suspend();
     for (const auto& each : all) {
@@ -130,53 +131,53 @@ TEST(LossTimer, polls_everything_when_the_machine_was_suspended) {
 
 TEST(LossTimer, polls_at_once_when_asked_to) {
     ManualClock clock;
-    LossTimer timer{clock};
+    LossThread timer{clock};
     const auto ends = std::make_shared<Ends>(clock.now() + 1h);
-    timer.watch(ends, ends->at.load());
+    timer->add(ends, ends->at.load());
     ends->at = TimePoint::min();
-    timer.poll_now(*ends);
+    timer->poll_now(*ends);
     ends->await_told();
 }
 
 TEST(LossTimer, does_not_miss_what_changes_during_a_poll) {
     ManualClock clock;
-    LossTimer timer{clock};
+    LossThread timer{clock};
     const auto ends = std::make_shared<Ends>(clock.now() + 1h);
     // The first poll sees the old end, and `poll_now` is called meanwhile.
-    ends->during_poll = [&] { timer.poll_now(*ends); };
-    timer.watch(ends, clock.now());
+    ends->during_poll = [&] { timer->poll_now(*ends); };
+    timer->add(ends, clock.now());
     while (ends->polls < 2) std::this_thread::yield();
     EXPECT_EQ(ends->told, 0);
 }
 
 TEST(LossTimer, drops_what_was_cancelled) {
     ManualClock clock;
-    LossTimer timer{clock};
+    LossThread timer{clock};
     auto ends = std::make_shared<Ends>(clock.now() + 1s);
     const auto other = std::make_shared<Ends>(clock.now() + 1s);
-    timer.watch(ends, ends->at.load());
-    timer.watch(other, other->at.load());
-    timer.cancel(*ends);
+    timer->add(ends, ends->at.load());
+    timer->add(other, other->at.load());
+    timer->cancel(*ends);
     const std::weak_ptr<Ends> weak = ends;
     clock.advance(1s);
     other->await_told();
     EXPECT_EQ(ends->polls, 0);
     ends.reset();
     EXPECT_TRUE(weak.expired()) << "the timer must not keep it";
-    timer.cancel(*other);  // that it was told already does no harm
+    timer->cancel(*other);  // that it was told already does no harm
 }
 
 TEST(LossTimer, does_not_watch_again_what_was_cancelled_during_a_poll) {
     ManualClock clock;
-    LossTimer timer{clock};
+    LossThread timer{clock};
     auto ends = std::make_shared<Ends>(clock.now() + 1h);
     std::atomic<bool> given_up = false;
     ends->during_poll = [&] {
-        timer.cancel(*ends);
+        timer->cancel(*ends);
         given_up = true;
     };
     const std::weak_ptr<Ends> weak = ends;
-    timer.watch(ends, clock.now());
+    timer->add(ends, clock.now());
     while (!given_up) std::this_thread::yield();
     ends.reset();
     while (!weak.expired()) std::this_thread::yield();
@@ -184,21 +185,21 @@ TEST(LossTimer, does_not_watch_again_what_was_cancelled_during_a_poll) {
 
 TEST(LossTimer, lets_one_wait_for_the_end_of_a_poll) {
     ManualClock clock;
-    LossTimer timer{clock};
+    LossThread timer{clock};
     const auto ends = std::make_shared<Ends>(clock.now() + 1h);
     std::atomic<bool> polling = false;
     std::atomic<bool> go_on = false;
     std::atomic<bool> polled = false;
     ends->during_poll = [&] {
-        timer.cancel_and_wait(*ends);  // from the poll itself it returns at once
+        timer->cancel_and_wait(*ends);  // from the poll itself it returns at once
         polling = true;
         while (!go_on) std::this_thread::yield();
         polled = true;
     };
-    timer.watch(ends, clock.now());
+    timer->add(ends, clock.now());
     while (!polling) std::this_thread::yield();
     std::jthread waiter{[&] {
-        timer.cancel_and_wait(*ends);
+        timer->cancel_and_wait(*ends);
         EXPECT_TRUE(polled);
     }};
     go_on = true;
@@ -208,10 +209,10 @@ TEST(LossTimer, may_be_destroyed_while_it_watches) {
     ManualClock clock;
     std::vector<std::shared_ptr<Ends>> all;
     {
-        LossTimer timer{clock};
+        LossThread timer{clock};
         for (int i = 0; i < 100; ++i) {
             all.push_back(std::make_shared<Ends>(clock.now() + 1s));
-            timer.watch(all.back(), all.back()->at.load());
+            timer->add(all.back(), all.back()->at.load());
         }
     }
     for (const auto& each : all) EXPECT_EQ(each.use_count(), 1);
@@ -219,7 +220,7 @@ TEST(LossTimer, may_be_destroyed_while_it_watches) {
 
 TEST(LossTimer, may_be_destroyed_by_what_it_watches) {
     ManualClock clock;
-    auto timer = std::make_unique<LossTimer>(clock);
+    auto timer = std::make_unique<LossThread>(clock);
     const auto ends = std::make_shared<Ends>(clock.now());
     std::atomic<bool> watched = false;
     std::atomic<bool> destroyed = false;
@@ -228,7 +229,7 @@ TEST(LossTimer, may_be_destroyed_by_what_it_watches) {
         timer.reset();
         destroyed = true;
     };
-    timer->watch(ends, clock.now());
+    (*timer)->add(ends, clock.now());
     watched = true;
     while (!destroyed) std::this_thread::yield();
     while (ends.use_count() != 1) std::this_thread::yield();

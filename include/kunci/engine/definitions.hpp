@@ -4,7 +4,7 @@
 #include <kunci/engine/tasks/transport/many_nodes.hpp>
 #include <kunci/engine/threads/fenced_client.hpp>
 #include <kunci/engine/threads/lock_engine.hpp>
-#include <kunci/engine/threads/threaded_nodes.hpp>
+#include <kunci/engine/threads/submitting.hpp>
 
 #include <memory>
 #include <utility>

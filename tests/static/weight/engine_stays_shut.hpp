@@ -12,7 +12,7 @@ class FencedClient<void>;
 template <>
 class LockEngine<void>;
 template <>
-class TenureKeeper<void>;
+class ThreadKeeper<void>;
 
 }  // namespace kunci::detail::threads
 

@@ -5,10 +5,8 @@
 #include <kunci/detail/scheduler.hpp>
 #include <kunci/detail/start_thread.hpp>
 
-#include <atomic>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <thread>
 #include <utility>
 
@@ -87,30 +85,6 @@ class BackgroundThread {
     ProcessMark home_;
     Handle handle_;
     Scheduler::Thread simulated_ = 0;  // 0: an operating system thread, or no thread
-};
-
-/// A background thread that is started on first use. Thread-safe, except for the destructor.
-class ThreadOnDemand {
-  public:
-    /// Runs `work->run()` on the thread, unless the thread is already started. The thread keeps `work` alive.
-    /// Throws `std::system_error` if no thread can be started.
-    template <typename Work>
-    void start_once(const std::shared_ptr<Work>& work) {
-        if (started_.load(std::memory_order_acquire)) return;
-        const std::lock_guard lock{mutex_};
-        // Relaxed: the mutex orders this load after the only store.
-        if (started_.load(std::memory_order_relaxed)) return;
-        thread_.start([work] { work->run(); });
-        started_.store(true, std::memory_order_release);
-    }
-
-    [[nodiscard]] bool is_of_this_process() const { return thread_.is_of_this_process(); }
-    void join_unless_self() { thread_.join_unless_self(); }
-
-  private:
-    std::atomic<bool> started_{false};
-    std::mutex mutex_;
-    BackgroundThread thread_;  // guarded by mutex_ until the destructor
 };
 
 }  // namespace kunci::detail::threads

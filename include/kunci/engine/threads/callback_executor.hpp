@@ -20,21 +20,21 @@ namespace kunci::detail::threads {
 class CallbackExecutor {
   public:
     /// A unit of work. It runs once for each time that it is submitted.
-    class Task {
+    class Callback {
       public:
-        Task() = default;
-        Task(const Task&) = delete;
-        Task& operator=(const Task&) = delete;
-        virtual ~Task() = default;
+        Callback() = default;
+        Callback(const Callback&) = delete;
+        Callback& operator=(const Callback&) = delete;
+        virtual ~Callback() = default;
 
         virtual void run() noexcept = 0;
     };
 
     enum class Mode {
-        /// Each task starts at once, however long other tasks take. One worker stands by. More are started
-        /// while all are busy and tasks are queued.
+        /// Each callback starts at once, however long other callbacks take. One worker stands by. More are started
+        /// while all are busy and callbacks are queued.
         concurrent,
-        /// Tasks run one after the other on a single worker, which is started for the first task.
+        /// Callbacks run one after the other on a single worker, which is started for the first callback.
         serial,
     };
 
@@ -44,7 +44,7 @@ class CallbackExecutor {
         : state_{std::make_shared<State>(mode, std::move(request_worker))} {}
     CallbackExecutor(const CallbackExecutor&) = delete;
     CallbackExecutor& operator=(const CallbackExecutor&) = delete;
-    /// REQUIRES: no task is queued, and none is running except on the calling thread.
+    /// REQUIRES: no callback is queued, and none is running except on the calling thread.
     ~CallbackExecutor() {
         {
             const std::lock_guard lock{state_->mutex};
@@ -54,39 +54,39 @@ class CallbackExecutor {
         for (Worker& worker : state_->workers) worker.thread.join_unless_self();
     }
 
-    /// Enqueues `task` without waiting for it. If memory runs out, a concurrent executor runs the task on the
-    /// calling thread. A serial executor then drops the task and returns false.
-    bool submit(const std::shared_ptr<Task>& task) noexcept {
-        if (state_->enqueue(task)) return true;
+    /// Enqueues `callback` without waiting for it. If memory runs out, a concurrent executor runs the callback on the
+    /// calling thread. A serial executor then drops the callback and returns false.
+    bool submit(const std::shared_ptr<Callback>& callback) noexcept {
+        if (state_->enqueue(callback)) return true;
         if (state_->mode == Mode::serial) return false;
-        task->run();
+        callback->run();
         return true;
     }
 
     /// Starts a worker if one is needed. If no thread can be started, a concurrent executor runs the queued
-    /// tasks on the calling thread, as its worker. Such a task may destroy the executor.
+    /// callbacks on the calling thread, as its worker. Such a callback may destroy the executor.
     /// REQUIRES: only one thread at a time calls this.
     void start_worker_if_needed() noexcept {
         const std::shared_ptr<State> state = state_;
         state->start_or_run_here();
     }
 
-    /// Runs `task` on the calling thread if it is still queued. Then waits until no other worker runs it.
+    /// Runs `callback` on the calling thread if it is still queued. Then waits until no other worker runs it.
     /// Returns at once if it was never submitted.
-    void finish(const Task& task) {
-        if (const std::shared_ptr<Task> queued = state_->dequeue(task)) queued->run();
-        cancel_and_wait(task);
+    void finish(const Callback& callback) {
+        if (const std::shared_ptr<Callback> queued = state_->dequeue(callback)) queued->run();
+        cancel_and_wait(callback);
     }
 
-    /// Removes `task` from the queue if it has not started. Does not wait.
-    void cancel(const Task& task) { static_cast<void>(state_->dequeue(task)); }
-    /// Like `cancel`, but also waits until no other worker runs `task`.
-    void cancel_and_wait(const Task& task) {
-        cancel(task);
-        state_->await_workers([&](const Worker& worker) { return worker.current == &task; });
+    /// Removes `callback` from the queue if it has not started. Does not wait.
+    void cancel(const Callback& callback) { static_cast<void>(state_->dequeue(callback)); }
+    /// Like `cancel`, but also waits until no other worker runs `callback`.
+    void cancel_and_wait(const Callback& callback) {
+        cancel(callback);
+        state_->await_workers([&](const Worker& worker) { return worker.current == &callback; });
     }
 
-    /// Waits for the tasks that workers are running now, except for one on the calling thread.
+    /// Waits for the callbacks that workers are running now, except for one on the calling thread.
     void await_all() {
         const std::uint64_t last = state_->last_started();
         state_->await_workers(
@@ -96,12 +96,12 @@ class CallbackExecutor {
   private:
     struct Worker {
         BackgroundThread thread;
-        const Task* current = nullptr;  // the task that is running, or null
-        std::uint64_t sequence = 0;     // the value of `started` when `current` began
-        bool done = false;              // the thread will touch nothing more
+        const Callback* current = nullptr;  // the callback that is running, or null
+        std::uint64_t sequence = 0;         // the value of `started` when `current` began
+        bool done = false;                  // the thread will touch nothing more
     };
 
-    // Shared with the workers. A worker outlives the executor if its task destroys the executor.
+    // Shared with the workers. A worker outlives the executor if its callback destroys the executor.
     struct State : std::enable_shared_from_this<State> {
         State(Mode m, std::function<void()> call) : mode{m}, request_worker{std::move(call)} {}
 
@@ -122,10 +122,10 @@ class CallbackExecutor {
         }
 
         /// Returns false if memory runs out.
-        [[nodiscard]] bool enqueue(const std::shared_ptr<Task>& task) noexcept {
+        [[nodiscard]] bool enqueue(const std::shared_ptr<Callback>& callback) noexcept {
             const std::lock_guard lock{mutex};
             try {
-                queue.push_back(task);
+                queue.push_back(callback);
             } catch (...) {
                 return false;
             }
@@ -134,12 +134,12 @@ class CallbackExecutor {
             return true;
         }
 
-        /// Returns null if `task` is not queued: it has started, or was never submitted.
-        [[nodiscard]] std::shared_ptr<Task> dequeue(const Task& task) {
+        /// Returns null if `callback` is not queued: it has started, or was never submitted.
+        [[nodiscard]] std::shared_ptr<Callback> dequeue(const Callback& callback) {
             const std::lock_guard lock{mutex};
-            const auto found = std::ranges::find(queue, &task, &std::shared_ptr<Task>::get);
+            const auto found = std::ranges::find(queue, &callback, &std::shared_ptr<Callback>::get);
             if (found == queue.end()) return nullptr;
-            std::shared_ptr<Task> taken = std::move(*found);
+            std::shared_ptr<Callback> taken = std::move(*found);
             queue.erase(found);
             return taken;
         }
@@ -148,7 +148,7 @@ class CallbackExecutor {
             std::unique_lock lock{mutex};
             while (needs_thread() && !start_one() && !queue.empty() && mode == Mode::concurrent) {
                 stand_in_thread = this_thread();
-                run_task(stand_in, pop(), lock);
+                run_callback(stand_in, pop(), lock);
             }
         }
 
@@ -158,31 +158,32 @@ class CallbackExecutor {
                 changed.wait(lock, [this] { return stopping || !queue.empty() || idle > 1; });
                 --idle;
                 if (queue.empty()) break;  // the executor is stopping, or another worker stands by
-                std::shared_ptr<Task> task = pop();
+                std::shared_ptr<Callback> callback = pop();
                 if (needs_thread()) request_worker();
-                run_task(self, std::move(task), lock);
+                run_callback(self, std::move(callback), lock);
                 ++idle;
             }
             self.done = true;
         }
 
-        /// Runs `task` as `worker`, and releases `lock` meanwhile.
-        void run_task(Worker& worker, std::shared_ptr<Task> task, std::unique_lock<std::mutex>& lock) {
-            worker.current = task.get();
+        /// Runs `callback` as `worker`, and releases `lock` meanwhile.
+        void run_callback(Worker& worker, std::shared_ptr<Callback> callback,
+                          std::unique_lock<std::mutex>& lock) {
+            worker.current = callback.get();
             worker.sequence = ++started;
             lock.unlock();
-            task->run();
-            task.reset();  // may be the last owner: destroy the task before waiters are notified
+            callback->run();
+            callback.reset();  // may be the last owner: destroy the callback before waiters are notified
             lock.lock();
             worker.current = nullptr;
             changed.notify_all();
         }
 
-        /// REQUIRES: `mutex` is held, and a task is queued.
-        [[nodiscard]] std::shared_ptr<Task> pop() noexcept {
-            std::shared_ptr<Task> task = std::move(queue.front());
+        /// REQUIRES: `mutex` is held, and a callback is queued.
+        [[nodiscard]] std::shared_ptr<Callback> pop() noexcept {
+            std::shared_ptr<Callback> callback = std::move(queue.front());
             queue.pop_front();
-            return task;
+            return callback;
         }
 
         /// REQUIRES: `mutex` is held.
@@ -213,13 +214,13 @@ class CallbackExecutor {
         const std::function<void()> request_worker;
         std::mutex mutex;
         tasks::Condition changed;
-        std::deque<std::shared_ptr<Task>> queue;  // guarded by mutex
-        std::list<Worker> workers;                // guarded by mutex until the destructor
-        std::uint64_t started = 0;                // tasks started so far; guarded by mutex
-        std::size_t idle = 0;                     // workers without a task; guarded by mutex
-        bool stopping = false;                    // guarded by mutex
+        std::deque<std::shared_ptr<Callback>> queue;  // guarded by mutex
+        std::list<Worker> workers;                    // guarded by mutex until the destructor
+        std::uint64_t started = 0;                    // callbacks started so far; guarded by mutex
+        std::size_t idle = 0;                         // workers without a callback; guarded by mutex
+        bool stopping = false;                        // guarded by mutex
 
-        // The record and the id of a caller that runs tasks because no thread starts. Guarded by mutex.
+        // The record and the id of a caller that runs callbacks because no thread starts. Guarded by mutex.
         Worker stand_in;
         ThreadId stand_in_thread = 0;
     };

@@ -5,6 +5,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/engine/interface/store.hpp>
 #include <kunci/engine/protocol/fenced_call.hpp>
+#include <kunci/engine/tasks/transport/addresses.hpp>
 #include <kunci/engine/threads/execute.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/time.hpp>
@@ -49,7 +50,7 @@ class FencedClient final : public Store {
             call.on_outcome(std::move(outcome), clock_.now() < deadline);
         }
         if (call.has_reply()) answered_at_.store(clock_.now(), std::memory_order_relaxed);
-        if (!call.has_succeeded()) call.fail(address_in(*transport_));
+        if (!call.has_succeeded()) call.fail(tasks::address_in(*transport_));
         return call;
     }
 

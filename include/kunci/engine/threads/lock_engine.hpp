@@ -3,12 +3,16 @@
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
 #include <kunci/engine/interface/engine.hpp>
+#include <kunci/engine/interface/transport.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
-#include <kunci/engine/threads/acquire_call.hpp>
-#include <kunci/engine/threads/execute.hpp>
-#include <kunci/engine/threads/lock_client.hpp>
-#include <kunci/engine/threads/tenure_keeper.hpp>
+#include <kunci/engine/tasks/acquire.hpp>
+#include <kunci/engine/tasks/release.hpp>
+#include <kunci/engine/tasks/token_refresh.hpp>
+#include <kunci/engine/threads/client.hpp>
+#include <kunci/engine/threads/keeper.hpp>
+#include <kunci/engine/threads/pump.hpp>
+#include <kunci/lock_key.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
 
@@ -20,26 +24,23 @@
 
 namespace kunci::detail::threads {
 
-/// Turns the results of a `LockClient` into what the application gets: guards, tokens, exceptions and error
-/// codes. Thread-safe.
+/// Runs each call as a task on the caller's thread. Turns its result into what the application gets: guards, tokens,
+/// exceptions and error codes. Thread-safe.
 template <typename OnDemand>  // see factory.hpp
 class LockEngine final : public Engine {
   public:
     LockEngine(std::shared_ptr<Transport> transport, Clock& clock, ClientOptions options)
-        : client_{std::make_shared<LockClient>(std::move(transport), clock, std::move(options))} {}
+        : client_{std::make_shared<ThreadClient>(std::move(transport), clock, std::move(options))} {}
     virtual ~LockEngine() { client_->leave_to_guards(); }
 
     std::shared_ptr<HeldLock> lock(std::string_view key, const LockOptions& options, IfHeld if_held,
                                    std::error_code* error) override {
         AcquireCall call{*client_, key, options, {.holder_ttl = throws_refusal(if_held, error)}};
-        if (!run(call, if_held, error)) return nullptr;
-        auto keeper = call.make_tenure([this](auto&& source) {
-            return std::make_shared<TenureKeeper<OnDemand>>(client_, std::forward<decltype(source)>(source));
-        });
-        call.note_taken_over();
+        if (!call.run(if_held, error)) return nullptr;
+        auto keeper = call.task.template make_keeper<ThreadKeeper<OnDemand>>(client_);
         keeper->start(options.own_refresher);
         // The lock is already being refreshed, so the observer may be slow.
-        call.notify_acquired([&] { return keeper->valid_until(); });
+        call.task.notify_acquired(*keeper);
         return keeper;
     }
 
@@ -47,26 +48,25 @@ class LockEngine final : public Engine {
                                      std::error_code* error) override {
         AcquireCall call{
             *client_, key, options, {.token = true, .holder_ttl = throws_refusal(if_held, error)}};
-        if (!run(call, if_held, error)) return std::nullopt;
-        return token_of(call);
+        if (!call.run(if_held, error)) return std::nullopt;
+        return call.task.make_token();
     }
 
     bool release(LockToken& token, std::error_code* error) override {
         protocol::KnownToken& known = TokenAccess::known(token);
         known.is_spent = true;  // first, because the release may throw
-        const protocol::Result result = client_->release(token);
-        protocol::learn_from_release(known, result);
-        return report(result, error);
+        return release(token, &known, error);
     }
 
     bool release(const LockToken& token, std::error_code* error) override {
-        return report(client_->release(token), error);
+        return release(token, nullptr, error);
     }
 
-    /// Updates `token` with every outcome, including a failure.
     bool refresh(LockToken& token, TimeSpan ttl, std::error_code* error) override {
-        return report(TokenAccess::known(token).is_spent ? protocol::Result{} : client_->refresh(token, ttl),
-                      error);
+        ThreadPump pump = client_->make_pump();
+        tasks::TokenRefresh task{*client_, pump, token, ttl};
+        pump.run(task);
+        return report(task.result(), error);
     }
 
     bool refresh(const LockToken& token, TimeSpan ttl, std::error_code* error) override {
@@ -76,40 +76,60 @@ class LockEngine final : public Engine {
     }
 
     void give_first_place(std::string_view key) override {
-        client_->waiting_room().give_first_place(LockKey{key_prefix(), key}.view());
+        client_->room.give_first_place(LockKey{key_prefix(), key}.view());
     }
 
     void validate(std::string_view key, const LockOptions& options) const override {
-        static_cast<void>(LockKey{key_prefix(), key});
-        static_cast<void>(client_->state().terms_of(options));
+        client_->validate(key, options);
     }
 
-    std::string_view key_prefix() const override { return client_->options().key_prefix; }
-    const Clock& clock() const override { return client_->clock(); }
+    std::string_view key_prefix() const override { return client_->options.key_prefix; }
+    const Clock& clock() const override { return client_->clock; }
     void await_callbacks() override { client_->await_callbacks(); }
 
   private:
+    /// An acquire with what it refers to.
+    struct AcquireCall {
+        AcquireCall(ThreadClient& client, std::string_view name, const LockOptions& options,
+                    tasks::Acquire::Purpose purpose)
+            : key{client.options.key_prefix, name},
+              policy{client.policy_of(options)},
+              pump{client.make_pump(&options.cancel)},
+              task{client, pump, key, options, policy, purpose} {}
+
+        /// Returns whether the lock is granted. Reports a failure, unless it is a refusal that the caller expects.
+        [[nodiscard]] bool run(IfHeld if_held, std::error_code* error) {
+            task.begin(policy.started);
+            pump.run(task);
+            const protocol::Failure* failure = task.failure();
+            const bool is_expected =
+                failure != nullptr && failure->code == Errc::lock_held && if_held != IfHeld::fail;
+            return report(is_expected ? nullptr : failure, error) && !is_expected;
+        }
+
+        const LockKey key;
+        const protocol::RetryPolicy policy;
+        ThreadPump pump;
+        tasks::Acquire task;
+    };
+
     /// Only the exception reports the holder's TTL. Finding that out may cost a command.
     [[nodiscard]] static bool throws_refusal(IfHeld if_held, const std::error_code* error) {
         return if_held == IfHeld::fail && error == nullptr;
     }
 
-    /// Returns whether the lock is granted. Reports a failure, unless it is a refusal that the caller expects.
-    [[nodiscard]] static bool run(AcquireCall& call, IfHeld if_held, std::error_code* error) {
-        const protocol::Failure* failure = call.run() ? nullptr : &call.failure();
-        const bool is_expected =
-            failure != nullptr && failure->code == Errc::lock_held && if_held != IfHeld::fail;
-        return report(is_expected ? nullptr : failure, error) && !is_expected;
+    /// `known`: null for a const token.
+    [[nodiscard]] bool release(const LockToken& token, protocol::KnownToken* known, std::error_code* error) {
+        ThreadPump pump = client_->make_pump();
+        tasks::TokenRelease task{*client_, pump, token, client_->clock.now()};
+        pump.run(task);
+        task.holder = protocol::HolderIs::there;
+        client_->notify_released(token.key(), task.result(), std::nullopt);
+        if (known != nullptr) protocol::learn_from_release(*known, task.result());
+        return report(task.result(), error);
     }
 
-    [[nodiscard]] static std::optional<LockToken> token_of(AcquireCall& call) {
-        std::optional<LockToken> token = call.make_token();
-        call.note_taken_over();
-        call.notify_acquired([&] { return token->valid_until(); });
-        return token;
-    }
-
-    std::shared_ptr<LockClient> client_;
+    std::shared_ptr<ThreadClient> client_;
 };
 
 }  // namespace kunci::detail::threads

@@ -5,8 +5,8 @@
 #include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/tasks/client.hpp>
 #include <kunci/engine/threads/background_thread.hpp>
-#include <kunci/engine/threads/lock_client.hpp>
 #include <kunci/time.hpp>
 
 #include <atomic>
@@ -39,16 +39,16 @@ class LossNotifier {
 
     /// Records the details for the event. `last` is the verdict of the last refresh, or null if there is none
     /// to report.
-    void note(Duration held_for, const protocol::Verdict* last, Transport& transport) noexcept {
+    void note(Duration held_for, const protocol::Verdict* last, const tasks::Client& client) noexcept {
         held_for_ = held_for;
         try {
             if (last != nullptr)
-                cause_ = protocol::words_of(*last, address_in(transport));  // empty after a success
+                cause_ = protocol::words_of(*last, client.address_of());  // empty after a success
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the event lacks the cause
         }
     }
 
-    void notify(const LockClient& client, std::string_view key) noexcept {
+    void notify(tasks::Client& client, std::string_view key) noexcept {
         // Callbacks follow the same rules on every thread, so mark this one as a background thread.
         const bool was_on_background_thread = std::exchange(on_background_thread, true);
         worker_ = this_thread();
@@ -59,12 +59,12 @@ class LossNotifier {
 
     /// Notifies the observer now if called from a stop callback that `notify` is running. Otherwise does
     /// nothing. Such a callback is destroying the guard, and the observer may be gone once it returns.
-    void notify_observer_early(const LockClient& client, std::string_view key) noexcept {
+    void notify_observer_early(tasks::Client& client, std::string_view key) noexcept {
         if (worker_ == this_thread()) notify_observer(client, key);
     }
 
   private:
-    void notify_observer(const LockClient& client, std::string_view key) noexcept {
+    void notify_observer(tasks::Client& client, std::string_view key) noexcept {
         if (std::exchange(observer_notified_, true)) return;
         client.notify(protocol::event_of_loss(key, cause_, held_for_));
     }

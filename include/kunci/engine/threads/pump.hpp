@@ -3,147 +3,153 @@
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/connection/recall.hpp>
+#include <kunci/detail/this_thread.hpp>
+#include <kunci/engine/interface/transport.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/timers.hpp>
+#include <kunci/engine/tasks/pump.hpp>
 #include <kunci/engine/threads/execute.hpp>
 #include <kunci/time.hpp>
 
-#include <cstddef>
 #include <cstdint>
 #include <exception>
 #include <memory>
 #include <optional>
 #include <stop_token>
+#include <utility>
 
 namespace kunci::detail::threads {
 
-/// Sends the requests of one state machine to the nodes and delivers the outcomes to it. For use by one
-/// thread.
+/// Runs one task on the calling thread. For use by that thread, except for `signal`.
 ///
-/// With one node, requests are executed one at a time, except in `step_together`. With several nodes, they
-/// are sent concurrently.
-///
-/// A machine provides `next_request`, `on_outcome` and `awaits_outcomes`. For concurrent requests it also
-/// provides `wake_at` and `forget_requests`. It needs `recall_command` if a request can be recalled.
-class Pump {
+/// With one node, it executes one request at a time. With several nodes, it submits all that are due.
+class ThreadPump : public tasks::Pump {
   public:
-    /// All arguments must outlive the pump. A signal to `wakeup`, if given, ends a wait for concurrent
-    /// requests.
-    Pump(Transport& transport, Clock& clock, Wakeup* wakeup = nullptr)
-        : transport_{transport}, clock_{clock}, wakeup_{wakeup} {}
+    /// All arguments must outlive the pump. A stop request on `stop`, which may be null, ends the wait for a reply.
+    ThreadPump(Transport& transport, Clock& clock, const std::stop_token* stop = nullptr)
+        : Pump{clock}, transport_{transport}, clock_{clock}, stop_{stop} {}
+    virtual ~ThreadPump() = default;
 
-    /// Sends the requests that are due and delivers at most one outcome. Returns false if there is nothing to
-    /// send or to wait for.
-    ///
-    /// With one node, a stop request on `stop` (may be null) ends the request in flight. With several nodes,
-    /// `stop` is ignored and the caller must cancel the machine.
-    template <typename Machine>
-    bool step(Machine& machine, const std::stop_token* stop = nullptr) {
-        if (transport_.nodes() > 1) return submit_and_deliver(machine);
-        const auto request = machine.next_request(clock_.now());
-        if (!request) return false;
-        const Outcome outcome = execute(*request, machine, stop);
-        machine.on_outcome(request->node, request->id, outcome, clock_.now());
-        return true;
+    template <typename Task>
+    void run(Task& task) {
+        while (const std::optional<TimePoint> until = task.advance()) wait(*until);
     }
 
-    /// Like `step`, but allows many requests in flight to a single node too, if its connection can submit.
-    template <typename Machine>
-    bool step_together(Machine& machine) {
-        return transport_.can_submit() ? submit_and_deliver(machine) : step(machine);
+    void signal() noexcept final { wakeup_.signal(); }
+
+    void send_single(const Single& single, tasks::Answer& answer) final {
+        answer.outcome =
+            execute(transport_, single.node, single.command, single.deadline, single.recall, stop_);
+        answer.at = clock_.now();
     }
 
-    /// Calls `step` until there is nothing to do or a stop is requested.
-    template <typename Machine>
-    void run(Machine& machine, const std::stop_token* stop = nullptr) {
-        while (step(machine, stop)) {
-            if (!calls_ && !machine.awaits_outcomes()) return;  // one node, and no outcome is missing
-            if (calls_ && stop != nullptr && stop->stop_requested()) return conclude(machine);
-        }
-    }
-
-    /// Delivers all outcomes that have already arrived, without waiting. This saves steps for a machine whose
-    /// steps are expensive.
-    template <typename Machine>
-    void deliver_ready(Machine& machine) {
-        while (in_flight_ > 0 && deliver_next(machine, (Deadline::min)())) {
-        }
-    }
-
-    /// Cancels the request if it has not been sent yet. Its outcome then says that it was not sent.
-    void withdraw(protocol::NodeIndex node, std::uint64_t id) {
+    void withdraw(protocol::NodeIndex node, std::uint64_t id) final {
         if (calls_) calls_->withdraw(Calls::tag_of(node, id));
     }
 
-    /// Stops waiting. Withdraws the unsent requests and delivers the outcomes that are ready. The machine
-    /// then forgets the remaining requests.
-    template <typename Machine>
-    void conclude(Machine& machine) {
+    void withdraw_all() final {
+        if (unsent_) return end_unsent(Fault::not_sent(Errc::cancelled, {}));
         if (!calls_) return;
         calls_->withdraw(std::nullopt);
-        deliver_ready(machine);
-        machine.forget_requests();
+        deliver_ready();
+    }
+
+    void forget() noexcept final {
+        unsent_.reset();
         calls_.reset();
         in_flight_ = 0;
     }
 
+    [[nodiscard]] bool stop_requested() const final { return stop_ != nullptr && stop_->stop_requested(); }
+    [[nodiscard]] ThreadId calling_thread() const final { return this_thread(); }
+
+  protected:
+    /// For a task with many leases. Submits to a single node too, if its connection can. Delivers all outcomes that
+    /// are ready at once, because each step of such a task is expensive.
+    void send_together() { is_together_ = true; }
+
+    /// It does not use the clock of the locks, so a test need not advance that.
+    void pause_after_exception() { wakeup_.wait_for(protocol::pause_after_exception); }
+
   private:
     using Calls = Transport::Calls;
 
-    template <typename Machine>
-    [[nodiscard]] Outcome execute(const protocol::Request& request, const Machine& machine,
-                                  const std::stop_token* stop) {
-        if constexpr (requires { machine.recall_command(); }) {
-            return threads::execute(transport_, request.node, request.command, request.deadline,
-                                    request.recall ? &machine : nullptr, stop);
-        } else {
-            return threads::execute(transport_, request.node, request.command, request.deadline, stop);
+    /// Returns after an outcome, after a signal, or at `until`.
+    [[gnu::noinline]] void wait(TimePoint until) {
+        if (unsent_) return execute_unsent();
+        const std::stop_callback wake_on_stop{stop_ != nullptr ? *stop_ : std::stop_token{},
+                                              [this] { signal(); }};
+        if (!has_requests()) {
+            calls_.reset();
+            return clock_.sleep_until(wakeup_, until);
         }
+        if (deliver_next(until) && is_together_) deliver_ready();
     }
 
-    template <typename Machine>
-    bool submit_and_deliver(Machine& machine) {
-        while (const auto request = machine.next_request(clock_.now())) submit(machine, *request);
-        if (in_flight_ == 0 || !machine.awaits_outcomes()) {
-            conclude(machine);
-            return false;
-        }
-        deliver_next(machine, machine.wake_at());
-        return true;
+    // ---- one request at a time --------------------------------------------------------------------------
+
+    [[nodiscard]] bool is_full() const final { return unsent_.has_value(); }
+
+    void execute_unsent() {
+        const auto make_recall = [this] { return recall_command(); };
+        const Recall recall{make_recall};
+        const protocol::Request& request = *unsent_;
+        end_unsent(execute(transport_, request.node, request.command, request.deadline,
+                           request.recall ? &recall : nullptr, stop_));
     }
 
-    template <typename Machine>
-    void submit(Machine& machine, const protocol::Request& request) {
+    void end_unsent(const Outcome& outcome) {
+        const protocol::NodeIndex node = unsent_->node;
+        const std::uint64_t id = unsent_->id;
+        forget();
+        deliver(node, id, outcome, clock_.now());
+    }
+
+    // ---- many requests in flight ------------------------------------------------------------------------
+
+    void send(protocol::Request&& request, TimePoint now) final {
+        if (transport_.nodes() == 1 && !(is_together_ && transport_.can_submit())) {
+            unsent_.emplace(std::move(request));
+            in_flight_ = 1;
+            return;
+        }
         try {
             if (!calls_) calls_ = transport_.open_calls();
             calls_->submit(request.node, request.command, request.deadline,
                            Calls::tag_of(request.node, request.id));
             ++in_flight_;
-        } catch (const std::exception&) {  // out of memory: the machine must not wait for this request
-            machine.on_outcome(request.node, request.id, Fault{}, clock_.now());
+        } catch (const std::exception&) {
+            deliver(request.node, request.id, Fault{}, now);
+        }
+    }
+
+    void deliver_ready() {
+        while (has_requests() && deliver_next((Deadline::min)())) {
         }
     }
 
     /// Returns whether an outcome was delivered.
-    template <typename Machine>
-    bool deliver_next(Machine& machine, Deadline until) {
+    bool deliver_next(Deadline until) {
         const std::optional<Completion> next = await(until);
         if (!next) return false;
         --in_flight_;
-        machine.on_outcome(Calls::node_of(next->tag), Calls::id_of(next->tag), next->outcome, clock_.now());
+        deliver(Calls::node_of(next->tag), Calls::id_of(next->tag), next->outcome, clock_.now());
         return true;
     }
 
     [[nodiscard]] std::optional<Completion> await(Deadline until) {
-        if (wakeup_ == nullptr) return calls_->next(until);
-        const Wakeup::Elsewhere elsewhere{*wakeup_, *calls_};
+        const Wakeup::Elsewhere elsewhere{wakeup_, *calls_};
         return calls_->next(until);
     }
 
     Transport& transport_;
     Clock& clock_;
-    Wakeup* wakeup_;
-    std::unique_ptr<Calls> calls_;  // set while submitted requests are in flight
-    std::size_t in_flight_ = 0;
+    const std::stop_token* const stop_;
+    bool is_together_ = false;
+    Wakeup wakeup_;
+    std::unique_ptr<Calls> calls_;             // set while submitted requests are in flight
+    std::optional<protocol::Request> unsent_;  // `wait` executes it, so that the task does not block
 };
 
 }  // namespace kunci::detail::threads

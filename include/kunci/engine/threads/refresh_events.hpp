@@ -3,8 +3,8 @@
 #include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/tasks/client.hpp>
 #include <kunci/engine/threads/callback_executor.hpp>
-#include <kunci/engine/threads/lock_client.hpp>
 #include <kunci/time.hpp>
 
 #include <mutex>
@@ -17,7 +17,7 @@ namespace kunci::detail::threads {
 
 /// Holds the result of a lock's latest refresh until the observer is notified. A newer result replaces an
 /// undelivered one, so a slow observer misses events and no backlog grows. Thread-safe.
-class RefreshEvents final : public CallbackExecutor::Task {
+class RefreshEvents final : public CallbackExecutor::Callback {
   public:
     struct Refresh {
         protocol::Verdict verdict;
@@ -26,9 +26,9 @@ class RefreshEvents final : public CallbackExecutor::Task {
     };
 
     /// Both arguments must outlive this object.
-    RefreshEvents(LockClient& client, std::string_view key) : client_{client}, key_{key} {}
+    RefreshEvents(tasks::Client& client, std::string_view key) : client_{client}, key_{key} {}
 
-    /// Stores `refresh`. Returns true if the caller must submit this task, false if it is already pending.
+    /// Stores `refresh`. Returns true if the caller must submit this callback, false if it is already pending.
     [[nodiscard]] bool note(Refresh refresh) {
         const std::lock_guard lock{mutex_};
         const bool was_empty = !last_;
@@ -36,7 +36,7 @@ class RefreshEvents final : public CallbackExecutor::Task {
         return was_empty;
     }
 
-    /// Discards the stored result. Call it if the task could not be submitted.
+    /// Discards the stored result. Call it if the callback could not be submitted.
     void drop() { static_cast<void>(take()); }
 
     void run() noexcept override {
@@ -53,13 +53,12 @@ class RefreshEvents final : public CallbackExecutor::Task {
     }
 
     void notify(const Refresh& refresh) const {
-        const std::string words =
-            protocol::words_of_refresh(refresh.verdict, address_in(client_.transport()));
+        const std::string words = protocol::words_of_refresh(refresh.verdict, client_.address_of());
         client_.notify(protocol::event_of_refresh(key_, refresh.verdict, words, refresh.held_for,
                                                   refresh.validity_left));
     }
 
-    LockClient& client_;
+    tasks::Client& client_;
     const std::string_view key_;
     std::mutex mutex_;
     std::optional<Refresh> last_;  // guarded by mutex_

@@ -22,6 +22,7 @@
 #include <string>
 #include <system_error>
 #include <utility>
+#include <vector>
 
 namespace kunci::detail::threads {
 
@@ -157,8 +158,7 @@ class Submitting {
             const std::stop_token stop = stop_.get_token();
             while (!entry.empty()) {
                 const Job& job = *entry.front().job.front();
-                Outcome outcome =
-                    outcome_of([&] { return node_->execute(0, job.command, job.deadline, nullptr, &stop); });
+                Outcome outcome = threads::execute(*node_, 0, job.command, job.deadline, nullptr, &stop);
                 // Advance first, so that the receiver of the outcome finds the connection free for its next
                 // command.
                 std::list<QueueEntry> following = next();
@@ -271,6 +271,32 @@ class Submitting<C>::Calls::Tracker {
     Deadline next_end_ = (Deadline::max)();  // no job times out before this
     Clock* clock_ = nullptr;                 // valid while jobs are in flight
 };
+
+/// Presents one node of a transport as a connection.
+struct NodeConnection {
+    Outcome execute(const Command& command, Deadline deadline) const {
+        return transport->execute(index, command, deadline, nullptr, nullptr);
+    }
+    Outcome execute(const Command& command, Deadline deadline, const Recall* recall,
+                    const std::stop_token& stop) const {
+        return transport->execute(index, command, deadline, recall, &stop);
+    }
+    void reconnect() const { transport->reconnect(index); }
+
+    std::shared_ptr<Transport> transport;
+    NodeIndex index;
+};
+
+/// Returns `servers` in a form that can submit. A connection that cannot gets a thread while it has commands
+/// to send.
+template <typename OnDemand, typename Node = NodeConnection>  // see factory.hpp
+[[nodiscard]] std::shared_ptr<Transport> with_threads_if_needed(const std::shared_ptr<Transport>& servers,
+                                                                Clock& clock) {
+    if (servers->can_submit()) return servers;
+    std::vector<Submitting<Node>> each;
+    for (NodeIndex node = 0; node < servers->nodes(); ++node) each.emplace_back(Node{servers, node}, clock);
+    return std::make_shared<Connections<Submitting<Node>>>(std::move(each));
+}
 
 }  // namespace kunci::detail::threads
 
