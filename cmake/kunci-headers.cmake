@@ -84,23 +84,18 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/interface/engine.hpp
     include/kunci/engine/interface/store.hpp
     include/kunci/engine/interface/transport.hpp
-    include/kunci/engine/loop/acquire.hpp
-    include/kunci/engine/loop/background_releaser.hpp
+    include/kunci/engine/loop/acquire_operation.hpp
     include/kunci/engine/loop/client.hpp
     include/kunci/engine/loop/earlier_releases.hpp
-    include/kunci/engine/loop/guard_release.hpp
+    include/kunci/engine/loop/holder_operations.hpp
+    include/kunci/engine/loop/keeper.hpp
+    include/kunci/engine/loop/lanes.hpp
     include/kunci/engine/loop/lock_loop.hpp
-    include/kunci/engine/loop/loss_timer.hpp
     include/kunci/engine/loop/node_transport.hpp
     include/kunci/engine/loop/operation.hpp
     include/kunci/engine/loop/pump.hpp
-    include/kunci/engine/loop/refresher.hpp
-    include/kunci/engine/loop/room_queue.hpp
     include/kunci/engine/loop/runner.hpp
     include/kunci/engine/loop/subscriber.hpp
-    include/kunci/engine/loop/tenure_keeper.hpp
-    include/kunci/engine/loop/token_operations.hpp
-    include/kunci/engine/loop/waiter.hpp
     include/kunci/engine/loop/wind_down.hpp
     include/kunci/engine/protocol/acquisition.hpp
     include/kunci/engine/protocol/admission.hpp

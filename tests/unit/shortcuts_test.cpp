@@ -65,7 +65,7 @@ struct BothWays {
     Choices choices{seed};
     LeaseTerms terms = choices.terms();
     RetryPolicy policy{started, choices.flip() ? 0s : choices.time()};
-    PlainAcquire plain{"lock:k", "token", terms, policy};
+    PlainAcquire plain{"lock:k", "token", terms, policy, policy.started};
     Lease lease{LockKey{"lock:", "k"}, "token", terms, seed};
     Acquisition acquisition{lease, policy, seed};
     Outcome outcome = choices.outcome();
@@ -145,7 +145,7 @@ struct RefreshBothWays {
     explicit RefreshBothWays(std::uint64_t s) : seed{s} {
         terms.auto_refresh = true;
         if (terms.max_hold) terms.max_hold = terms.ttl / 2;  // it allows one refresh
-        PlainAcquire acquire{"lock:k", "token", terms, {started}};
+        PlainAcquire acquire{"lock:k", "token", terms, {started}, started};
         EXPECT_TRUE(acquire.is_granted_by(LeaseScript::ok(), started));
         auto compact = acquire.compact_lease(seed);
         lease.emplace(compact.first, compact.second);

@@ -16,7 +16,6 @@ namespace kunci::detail {
 template <typename OnDemand>
 std::unique_ptr<AsyncEngine> make_async_engine(AsyncNodes& nodes, bool is_quorum, const Clock& clock,
                                                ClientOptions&& options) {
-    validate(options);
     std::shared_ptr<Transport> transport = std::make_shared<loop::NodeTransport>(nodes);
     if (is_quorum) transport = std::make_shared<tasks::ManyNodes<OnDemand>>(transport, transport, clock);
     return std::make_unique<loop::LockLoop<OnDemand>>(nodes, std::move(transport), clock, std::move(options));

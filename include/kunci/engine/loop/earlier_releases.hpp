@@ -37,11 +37,11 @@ class EarlierReleases {
         const ByKey::iterator place_;
     };
 
-    /// Has `task` woken when the last release of `key` ends, for as long as it lives. Both references must outlive it.
+    /// Has `runner` woken when the last release of `key` ends, for as long as it lives. Both references must outlive it.
     class Follower {
       public:
-        Follower(EarlierReleases& all, std::string_view key, Runner& task)
-            : all_{all}, place_{all.followers_.emplace(key, &task)} {}
+        Follower(EarlierReleases& all, std::string_view key, Runner& runner)
+            : all_{all}, place_{all.followers_.emplace(key, &runner)} {}
         Follower(const Follower&) = delete;
         Follower& operator=(const Follower&) = delete;
         ~Follower() { all_.followers_.erase(place_); }

@@ -4,15 +4,13 @@
 #include <kunci/clock.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/engine/interface/transport.hpp>
-#include <kunci/engine/loop/acquire.hpp>
+#include <kunci/engine/loop/acquire_operation.hpp>
 #include <kunci/engine/loop/client.hpp>
-#include <kunci/engine/loop/guard_release.hpp>
+#include <kunci/engine/loop/holder_operations.hpp>
+#include <kunci/engine/loop/keeper.hpp>
 #include <kunci/engine/loop/operation.hpp>
-#include <kunci/engine/loop/tenure_keeper.hpp>
-#include <kunci/engine/loop/token_operations.hpp>
 #include <kunci/engine/loop/wind_down.hpp>
 #include <kunci/engine/protocol/client_state.hpp>
-#include <kunci/lock_key.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
 
@@ -33,11 +31,10 @@ class LockLoop final : public AsyncEngine {
     LockLoop(AsyncNodes& nodes, std::shared_ptr<Transport> transport, const Clock& clock,
              ClientOptions options)
         : client_{nodes, std::move(transport), clock, std::move(options)} {}
-    ~LockLoop() override { client_.tasks.stop(); }
+    ~LockLoop() override { client_.run_queue.stop(); }
 
     void validate(std::string_view key, const LockOptions& options) const override {
-        static_cast<void>(LockKey{client_.options.key_prefix, key});
-        static_cast<void>(client_.state.terms_of(options));
+        client_.validate(key, options);
     }
     void validate(TimeSpan ttl) const override {
         static_cast<void>(protocol::checked_ttl(ttl, client_.options.drift_factor));
@@ -45,15 +42,17 @@ class LockLoop final : public AsyncEngine {
 
     void acquire(const Call& call, std::string_view key, const LockOptions& options,
                  AcquirePurpose purpose) override {
-        operations_.add<Acquire>(call, key, options, purpose);
+        operations_.add<AcquireOperation>(call, key, options, purpose);
         if (client_.is_shut_down()) call->running->cancel();
     }
     void release(const Call& call, const std::shared_ptr<AsyncTenure>& tenure) override {
         if (!tenure) return client_.deliveries.calls.push_back(call);
-        operations_.add<GuardRelease>(call, std::static_pointer_cast<TenureKeeper>(tenure));
+        operations_.add<GuardReleaseOperation>(call, std::static_pointer_cast<LoopKeeper>(tenure));
     }
-    void release(const Call& call) override { operations_.add<TokenRelease>(call, *call->token); }
-    void refresh(const Call& call, TimeSpan ttl) override { operations_.add<TokenRefresh>(call, ttl); }
+    void release(const Call& call) override { operations_.add<TokenReleaseOperation>(call, *call->token); }
+    void refresh(const Call& call, TimeSpan ttl) override {
+        operations_.add<TokenRefreshOperation>(call, ttl);
+    }
 
     void shut_down(const Call& call) override { wind_down_.shut_down(call); }
     bool is_shut_down() const noexcept override { return client_.is_shut_down(); }
@@ -65,7 +64,7 @@ class LockLoop final : public AsyncEngine {
         } else if (call.token) {
             TokenAccess::known(*call.token).taken_until = (TimePoint::min)();
             try {
-                operations_.add<TokenRelease>(nullptr, *call.token);
+                operations_.add<TokenReleaseOperation>(nullptr, *call.token);
             } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the key will expire
             }
             call.token.reset();
@@ -73,8 +72,8 @@ class LockLoop final : public AsyncEngine {
     }
 
     bool abandon(const std::shared_ptr<AsyncTenure>& tenure) noexcept override {
-        auto& keeper = static_cast<TenureKeeper&>(*tenure);
-        if (keeper.tenure().is_finished()) return false;
+        auto& keeper = static_cast<LoopKeeper&>(*tenure);
+        if (keeper.tenure()->is_finished()) return false;
         try {
             release(nullptr, tenure);
         } catch (...) {  // out of memory
@@ -88,21 +87,21 @@ class LockLoop final : public AsyncEngine {
         const TimePoint now = client_.clock.now();
         client_.note_stall(now);
         const bool has_received_all = receive();
-        client_.tasks.wake_due(now);
+        client_.run_queue.wake_due(now);
         operations_.run();
         TimePoint next = wind_down_.go_on(now);
-        next = (std::min)(next, client_.tasks.wake_at(now));
+        next = (std::min)(next, client_.run_queue.wake_at(now));
         if (!has_received_all) next = (std::min)(next, saturating_add(now, protocol::pause_after_exception));
-        client_.due_at = client_.loss_timer.empty() ? (TimePoint::max)() : (std::max)(next, now);
+        client_.due_at = client_.has_holders() ? (std::max)(next, now) : (TimePoint::max)();
         return next;
     }
 
     bool is_idle() const noexcept override {
-        return !has_callers_or_holders() && !client_.releaser.has_unfinished();
+        return !has_callers_or_holders() && !client_.releaser().has_unfinished();
     }
 
     bool is_urgent() const noexcept override {
-        return has_callers_or_holders() || client_.releaser.is_urgent();
+        return has_callers_or_holders() || client_.releaser().is_urgent();
     }
 
     bool is_subscribed() const noexcept override { return client_.is_subscribed(); }
@@ -126,7 +125,7 @@ class LockLoop final : public AsyncEngine {
 
   private:
     [[nodiscard]] bool has_callers_or_holders() const {
-        return !operations_.empty() || !client_.loss_timer.empty() || wind_down_.has_shutdowns();
+        return !operations_.empty() || client_.has_holders() || wind_down_.has_shutdowns();
     }
 
     /// Returns false if memory has run out.
@@ -139,7 +138,7 @@ class LockLoop final : public AsyncEngine {
         }
     }
 
-    Client client_;
+    LoopClient client_;
     Operations operations_{client_};
     WindDown wind_down_{client_, operations_};
 };

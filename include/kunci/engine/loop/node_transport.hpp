@@ -27,6 +27,7 @@ class NodeTransport final : public Transport {
     [[nodiscard]] std::unique_ptr<Calls> open_calls() override {
         return std::unique_ptr<Calls>{new NodeCalls{nodes_}};
     }
+    [[nodiscard]] bool can_subscribe() const noexcept override { return nodes_.can_subscribe(); }
     [[nodiscard]] std::string address(NodeIndex node) override { return nodes_.address(node); }
     void reconnect(NodeIndex node) override { nodes_.reconnect(node); }
 

@@ -11,17 +11,17 @@ namespace kunci::detail::loop {
 
 class RunQueue;
 
-/// What a thread is to the blocking driver: work that goes on when it is woken, or when its time has come.
+/// What a thread is to the blocking client: it runs a task when it is woken, or when its time has come.
 class Runner : public protocol::Timers<Runner>::Entry {
   public:
-    /// The task sleeps until its first `signal`. `tasks` must outlive it.
-    explicit Runner(RunQueue& tasks);
+    /// The runner sleeps until its first `signal`. `queue` must outlive it.
+    explicit Runner(RunQueue& queue);
     Runner(const Runner&) = delete;
     Runner& operator=(const Runner&) = delete;
-    /// REQUIRES: the task is not ready, or `RunQueue` never runs again.
+    /// REQUIRES: the runner is not ready, or `RunQueue` never runs again.
     virtual ~Runner();
 
-    /// Makes the task ready: it takes a step in the current or the next `RunQueue::run_ready`.
+    /// Makes the runner ready: it takes a step in the current or the next `RunQueue::run_ready`.
     void signal() noexcept;
 
   private:
@@ -30,17 +30,17 @@ class Runner : public protocol::Timers<Runner>::Entry {
     /// Does what is due. Returns when to take the next step. A step that throws is repeated after a pause.
     [[nodiscard]] virtual TimePoint step() = 0;
 
-    RunQueue& tasks_;
+    RunQueue& queue_;
     Runner* next_ready_ = nullptr;
     bool is_ready_ = false;
 };
 
-/// Runs the tasks of one client, in the order in which they became ready. It does not own them.
+/// Lets the runners of one client take their steps, in the order in which they became ready. It does not own them.
 class RunQueue {
   public:
     explicit RunQueue(const Clock& clock) : clock_{clock} {}
 
-    /// Makes the tasks ready whose time has come. A task that is always due thus takes one step for each call,
+    /// Makes the runners ready whose time has come. A runner that is always due thus takes one step for each call,
     /// and the event loop can receive outcomes in between.
     void wake_due(TimePoint now) noexcept {
         while (const std::shared_ptr<Runner> due = timers_.begin_poll(now)) due->signal();
@@ -48,33 +48,33 @@ class RunQueue {
 
     void run_ready() noexcept {
         while (first_ready_ != nullptr) {
-            Runner& task = *std::exchange(first_ready_, first_ready_->next_ready_);
-            task.is_ready_ = false;
-            timers_.end_poll(task, step(task));
+            Runner& runner = *std::exchange(first_ready_, first_ready_->next_ready_);
+            runner.is_ready_ = false;
+            timers_.end_poll(runner, step(runner));
         }
     }
 
     [[nodiscard]] TimePoint wake_at(TimePoint now) { return timers_.begin_sleep(now); }
 
-    /// Call before tasks are destroyed that may be ready.
+    /// Call before runners are destroyed that may be ready.
     void stop() noexcept { is_stopped_ = true; }
 
   private:
     friend Runner;
 
-    [[nodiscard]] TimePoint step(Runner& task) noexcept {
+    [[nodiscard]] TimePoint step(Runner& runner) noexcept {
         try {
-            return task.step();
+            return runner.step();
         } catch (...) {
             return saturating_add(clock_.now(), protocol::pause_after_exception);
         }
     }
 
-    void append(Runner& task) noexcept {
-        if (is_stopped_ || std::exchange(task.is_ready_, true)) return;
-        task.next_ready_ = nullptr;
-        (first_ready_ != nullptr ? last_ready_->next_ready_ : first_ready_) = &task;
-        last_ready_ = &task;
+    void append(Runner& runner) noexcept {
+        if (is_stopped_ || std::exchange(runner.is_ready_, true)) return;
+        runner.next_ready_ = nullptr;
+        (first_ready_ != nullptr ? last_ready_->next_ready_ : first_ready_) = &runner;
+        last_ready_ = &runner;
     }
 
     const Clock& clock_;
@@ -84,17 +84,17 @@ class RunQueue {
     bool is_stopped_ = false;
 };
 
-inline Runner::Runner(RunQueue& tasks) : tasks_{tasks} {
+inline Runner::Runner(RunQueue& queue) : queue_{queue} {
     std::shared_ptr<Runner> unowned{std::shared_ptr<Runner>{}, this};
-    static_cast<void>(tasks_.timers_.add(std::move(unowned), (TimePoint::max)()));
+    static_cast<void>(queue_.timers_.add(std::move(unowned), (TimePoint::max)()));
 }
 
 inline Runner::~Runner() {
-    static_cast<void>(tasks_.timers_.remove(*this));
+    static_cast<void>(queue_.timers_.remove(*this));
 }
 
 inline void Runner::signal() noexcept {
-    tasks_.append(*this);
+    queue_.append(*this);
 }
 
 }  // namespace kunci::detail::loop

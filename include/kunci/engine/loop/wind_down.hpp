@@ -1,18 +1,16 @@
 #pragma once
 
 #include <kunci/engine/interface/async_engine.hpp>
-#include <kunci/engine/loop/background_releaser.hpp>
 #include <kunci/engine/loop/client.hpp>
-#include <kunci/engine/loop/loss_timer.hpp>
+#include <kunci/engine/loop/keeper.hpp>
 #include <kunci/engine/loop/operation.hpp>
 #include <kunci/engine/protocol/last_wait.hpp>
+#include <kunci/engine/tasks/background_releaser.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
 #include <list>
-#include <memory>
 #include <system_error>
-#include <utility>
 
 namespace kunci::detail::loop {
 
@@ -23,15 +21,15 @@ namespace kunci::detail::loop {
 class WindDown {
   public:
     /// Both arguments must outlive this.
-    WindDown(Client& client, Operations& operations) : client_{client}, operations_{operations} {}
+    WindDown(LoopClient& client, Operations& operations) : client_{client}, operations_{operations} {}
 
-    void shut_down(const Operation::Call& call) {
+    void shut_down(const Call& call) {
         shutdowns_.emplace_back(*this, call);
         if (client_.is_shut_down()) return;
         client_.shut_down_at = client_.clock.now();
         operations_.cancel_acquires();
         hurry();
-        client_.loss_timer.for_each([](LossTimer::Watched& each) {
+        for_each_holder([](LoopKeeper& each) {
             each.stop_refreshing();
             each.tell_holder();
         });
@@ -41,7 +39,7 @@ class WindDown {
         has_no_loop_ = true;
         hurry();
         cancel_all();
-        client_.loss_timer.for_each([](LossTimer::Watched& each) { each.stop_refreshing(); });
+        for_each_holder([](LoopKeeper& each) { each.stop_refreshing(); });
     }
 
     void close() noexcept {
@@ -51,15 +49,16 @@ class WindDown {
 
     void leave_to_parent() noexcept {
         cancel_all();
-        client_.loss_timer.for_each([](LossTimer::Watched& each) { each.tell_holder(); });
+        for_each_holder([](LoopKeeper& each) { each.tell_holder(); });
     }
 
     /// Call after the operations have run. Returns when to be called again.
     [[nodiscard]] TimePoint go_on(TimePoint now) noexcept {
-        const bool is_last = is_closed_ || (has_shutdowns() && client_.loss_timer.empty());
+        const bool is_last = is_closed_ || (has_shutdowns() && !client_.has_holders());
         if ((is_last || has_no_loop_) && owes_releases()) {
             // The background repeats a release for as long as it gets errors, so not every reply is progress there.
-            wait_.go_on(now, had_operations_ ? client_.commands.replied_at() : client_.releaser.freed_at());
+            wait_.go_on(now, had_operations_ ? client_.commands.lanes.admission.replied_at()
+                                             : client_.releaser().freed_at());
         } else {
             wait_.end();
         }
@@ -71,46 +70,44 @@ class WindDown {
     [[nodiscard]] bool has_shutdowns() const { return !shutdowns_.empty(); }
 
     [[nodiscard]] bool awaits_releases() const {
-        if (is_closed_) return !operations_.empty() || client_.releaser.has_unfinished();
+        if (is_closed_) return !operations_.empty() || client_.releaser().has_unfinished();
         return owes_releases() && client_.clock.now() < wait_.ends_at();
     }
 
   private:
     /// A call of `shut_down` that has no result yet.
-    class Shutdown final : public AsyncCall::Running {
+    class Shutdown final : public Called {
       public:
-        Shutdown(WindDown& owner, const Operation::Call& call) : owner_{owner}, call_{call} {
-            call->running = this;
-        }
+        Shutdown(WindDown& owner, const Call& call) : Called{owner.client_, call}, owner_{owner} {}
         Shutdown(const Shutdown&) = delete;
         Shutdown& operator=(const Shutdown&) = delete;
-        virtual ~Shutdown() {
-            if (!call_.empty()) call_.front()->running = nullptr;
-        }
+        virtual ~Shutdown() = default;
 
         void cancel() noexcept override { end(make_error_code(Errc::cancelled), false); }
 
         /// Destroys this object.
         void end(std::error_code error, bool has_released_all) noexcept {
-            AsyncCall& call = *call_.front();
-            call.error = error;
-            call.was_ours = has_released_all;
-            call.running = nullptr;
-            auto& ended = owner_.client_.deliveries.calls;
-            ended.splice(ended.end(), call_);
+            call().was_ours = has_released_all;
+            end_call(error);
             owner_.shutdowns_.remove_if([this](const Shutdown& each) { return &each == this; });
         }
 
       private:
         WindDown& owner_;
-        std::list<Operation::Call> call_;  // a list, so that the end of the call needs no memory
     };
 
-    [[nodiscard]] bool owes_releases() const { return !operations_.empty() || client_.releaser.is_urgent(); }
+    template <typename Use>
+    void for_each_holder(Use use) {
+        client_.loss_timer().for_each([&](tasks::Watched& each) { use(static_cast<LoopKeeper&>(each)); });
+    }
+
+    [[nodiscard]] bool owes_releases() const {
+        return !operations_.empty() || client_.releaser().is_urgent();
+    }
 
     void hurry() noexcept {
-        client_.commands.hurry();
-        client_.releaser.hurry();
+        client_.commands.lanes.admission.hurry();
+        client_.releaser().hurry();
     }
 
     void cancel_all() noexcept {
@@ -120,8 +117,8 @@ class WindDown {
     }
 
     void finish(TimePoint now) noexcept {
-        BackgroundReleaser& releaser = client_.releaser;
-        if (!releaser.is_finishing() && wait_.gives_up(now)) {
+        tasks::BackgroundReleaser& releaser = client_.releaser();
+        if (!releaser.is_stopping() && wait_.gives_up(now)) {
             operations_.cut_short();
             has_given_up_ |= releaser.is_urgent();
             releaser.give_up();
@@ -130,14 +127,17 @@ class WindDown {
             operations_.cut_short();
             wait_.begin_last_try(client_.clock.now());
         }
-        if (!owes_releases()) releaser.finish(wait_.ends_at());
-        client_.tasks.run_ready();
+        if (!owes_releases() && !releaser.is_stopping()) {
+            releaser.end_by(wait_.ends_at());
+            releaser.stop();
+        }
+        client_.run_queue.run_ready();
         if (!operations_.empty() || releaser.has_unfinished()) return;
         wait_.end();
         while (has_shutdowns()) shutdowns_.front().end({}, !has_given_up_);
     }
 
-    Client& client_;
+    LoopClient& client_;
     Operations& operations_;
     protocol::LastWait wait_{client_.background_timeout()};
     std::list<Shutdown> shutdowns_;

@@ -37,11 +37,7 @@ class PlainAcquire {
         return terms.nodes == 1 && !terms.fencing && terms.unprobed.empty();
     }
 
-    /// The command must be sent after `policy.started`. All arguments must outlive this. REQUIRES: fits(terms).
-    PlainAcquire(std::string_view key, std::string_view token, const LeaseTerms& terms,
-                 const RetryPolicy& policy)
-        : PlainAcquire{key, token, terms, policy, policy.started} {}
-    /// For a command that is sent after `sent_at`, which is later.
+    /// The command must be sent after `sent_at`. All arguments must outlive this. REQUIRES: fits(terms).
     PlainAcquire(std::string_view key, std::string_view token, const LeaseTerms& terms,
                  const RetryPolicy& policy, TimePoint sent_at)
         : key_{key},

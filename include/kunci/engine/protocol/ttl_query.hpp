@@ -39,7 +39,6 @@ class TtlQuery {
         if (left > 0 && (shortest_ == 0 || left < shortest_)) shortest_ = left;
     }
 
-    [[nodiscard]] TimePoint wake_at() const { return deadline_; }
     [[nodiscard]] bool awaits_outcomes() const { return answers_ < quorum_of(nodes_); }
     void forget_requests() {}
 

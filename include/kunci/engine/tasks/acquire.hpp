@@ -138,7 +138,7 @@ class Acquire final : protocol::Wait::Owner {
         protocol::Lease lease;
         protocol::Acquisition acquisition;
         protocol::Wait wait;
-        std::optional<WaitingRoom::Seat<Waker>> seat;  // empty once no poll follows
+        std::optional<WaitingRoom::Seat> seat;  // empty once no poll follows
         std::optional<Subscriber::Mailbox> mailbox;
         protocol::Lease* releasing = nullptr;  // see Wait::end_poll
         std::optional<protocol::TtlQuery> ttl_query;

@@ -57,7 +57,6 @@ class WaitingRoom {
 
     /// A waiter's place in a line. A new seat is not taken: the waiter is in no line yet. The destructor
     /// leaves the line, however the wait ends. For use by that waiter only.
-    template <typename Waker>
     class Seat final : private protocol::WaitingLine::Place {
       public:
         /// `waiter` is signalled when it has something to do. All arguments must outlive the seat.
@@ -164,7 +163,7 @@ class WaitingRoom {
     void give_first_place(std::string_view key) { recent_.note(key, protocol::first_ticket, clock_.now()); }
 
     /// Call when an acquire has ended, unless by its shortcut. `thread`: the caller's, or 0 on an event loop.
-    void note_end(const protocol::Acquisition& acquisition, std::uint64_t thread = 0) {
+    void note_end(const protocol::Acquisition& acquisition, std::uint64_t thread) {
         if (!acquisition.once() && acquisition.result() == protocol::LeaseTry::granted)
             back_offs_.note_grant(thread, clock_.now());
         if (acquisition.once() && acquisition.result() == protocol::LeaseTry::refused)
