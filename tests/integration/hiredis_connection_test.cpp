@@ -1001,10 +1001,10 @@ TEST(Session, looks_once_after_the_deadline_however_much_there_is_to_read) {
     EXPECT_TRUE(ScriptedServer::write(pair.theirs.fd(), "$1000000\r\n" + std::string(100000, 'x')));
     Session session{Stream{std::move(pair.ours)}};
     std::vector<Reply> replies;
-    const std::optional<Ending> ending = session.receive(replies, TimePoint::min());
+    const std::optional<SessionError> error = session.receive(replies, TimePoint::min());
     EXPECT_TRUE(replies.empty());
-    ASSERT_TRUE(ending);
-    EXPECT_TRUE(ending->code == Errc::no_answer);
+    ASSERT_TRUE(error);
+    EXPECT_TRUE(error->code == Errc::no_answer);
     char byte = 0;
     EXPECT_EQ(::recv(ours, &byte, 1, MSG_PEEK), 1);  // it did not go on for as long as there were bytes
 }

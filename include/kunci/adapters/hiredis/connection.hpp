@@ -174,7 +174,7 @@ class HiredisConnection {
         [[nodiscard]] KUNCI_INLINE bool take_failover() noexcept;
 
         /// From now on, a new connection logs in with the last result of `HiredisOptions::credentials`.
-        KUNCI_INLINE void leave_loop() noexcept;
+        KUNCI_INLINE void note_end_of_loop() noexcept;
 
       private:
         struct State;

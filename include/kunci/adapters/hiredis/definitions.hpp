@@ -141,8 +141,8 @@ KUNCI_INLINE bool HiredisConnection::Poller::take_failover() noexcept {
     return state_->take_failover();
 }
 
-KUNCI_INLINE void HiredisConnection::Poller::leave_loop() noexcept {
-    state_->leave_loop();
+KUNCI_INLINE void HiredisConnection::Poller::note_end_of_loop() noexcept {
+    state_->note_end_of_loop();
 }
 
 }  // namespace kunci

@@ -127,8 +127,8 @@ class PolledNodes final : public NodesOf<C> {
     }
 
     void note_end_of_loop() noexcept override {
-        if constexpr (requires(typename C::Poller & poller) { poller.leave_loop(); }) {
-            for (Link& each : links_) each.poller.leave_loop();
+        if constexpr (requires(typename C::Poller & poller) { poller.note_end_of_loop(); }) {
+            for (Link& each : links_) each.poller.note_end_of_loop();
         }
     }
 

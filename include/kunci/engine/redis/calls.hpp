@@ -75,7 +75,7 @@ class Calls {
         for (bool polled = false; true; polled = true) {
             waker_.arm();
             const TimePoint now = SteadyClock::now();
-            multiplexers_.collect(ended_, [now](Multiplexer& each, Multiplexer::Calls& settled) {
+            multiplexers_.collect(ended_, [now](Multiplexer& each, Multiplexer::CallList& settled) {
                 if (each.in_flight() != 0) each.process(now, settled);
             });
             if (!ended_.empty() || !multiplexers_.has_calls()) return;
@@ -99,7 +99,7 @@ class Calls {
     Waker waker_;
     std::atomic<bool> woken_{false};
     Multiplexers multiplexers_{waker_};
-    Multiplexer::Calls ended_;  // settled calls that next() has not returned yet
+    Multiplexer::CallList ended_;  // settled calls that next() has not returned yet
     std::vector<pollfd> polls_;
 };
 

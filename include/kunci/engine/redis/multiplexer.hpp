@@ -29,12 +29,12 @@
 namespace kunci::detail::redis {
 
 /// The asynchronous calls of one thread to one server. While the thread waits for them, it reads and writes
-/// for other callers, like any caller of `Client`. It never connects: the client's helper thread does that.
+/// for other callers, like any caller of `NodeClient`. It never connects: the client's helper thread does that.
 ///
 /// Only the owning thread may use this class. The members that other threads touch are guarded by the
 /// client's mutex.
 class Multiplexer {
-    /// A base class of `Call`, so that it is constructed before the `Slot` that refers to it.
+    /// A base class of `Call`, so that it is constructed before the `PendingCall` that refers to it.
     struct Request {
         Command own_command;
         std::uint64_t own_tag;
@@ -42,17 +42,17 @@ class Multiplexer {
 
   public:
     class Call;
-    using Calls = std::list<Call>;
+    using CallList = std::list<Call>;
 
-    class Call final : private Request, public Slot {
+    class Call final : private Request, public PendingCall {
       public:
         Call(Multiplexer& multiplexer, const Command& command, Deadline deadline, std::uint64_t tag,
-             const Way& on)
+             const Redirection& on)
             : Request{command, tag},
-              Slot{own_command, nullptr, deadline, &multiplexer},
-              way{on},
+              PendingCall{own_command, nullptr, deadline, &multiplexer},
+              redirection{on},
               multiplexer_{multiplexer} {
-            is_asking = way.is_asking;
+            is_asking = redirection.is_asking;
         }
 
         /// Returns the outcome. If there was no memory to store it, returns a `maybe_executed` fault.
@@ -69,10 +69,10 @@ class Multiplexer {
             return multiplexer_.waker_.notify();
         }
 
-        using Slot::outcome;
+        using PendingCall::outcome;
 
-        Calls::iterator position;
-        Way way;  ///< Only the owning thread uses it.
+        CallList::iterator position;
+        Redirection redirection;  ///< Only the owning thread uses it.
 
       private:
         void on_settled(ClientLock& /*lock*/) noexcept override {
@@ -84,7 +84,7 @@ class Multiplexer {
     };
 
     /// REQUIRES: `client` outlives the calls, and `waker` outlives this object.
-    Multiplexer(Client& client, Waker& waker) : client_{client}, waker_{waker} {}
+    Multiplexer(NodeClient& client, Waker& waker) : client_{client}, waker_{waker} {}
     Multiplexer(const Multiplexer&) = delete;
     Multiplexer& operator=(const Multiplexer&) = delete;
     /// Abandons the calls in flight. Commands that have not been sent never will be.
@@ -92,21 +92,21 @@ class Multiplexer {
         if (in_flight_ == 0) return;
         ClientLock lock{dispatcher().mutex};
         for (Call& each : open_) {
-            if (each.channel() != nullptr) each.channel()->abandon(each);
+            if (each.pipeline() != nullptr) each.pipeline()->abandon(each);
         }
-        dispatcher().queue.take_out([this](const Slot& each) { return each.owner() == this; });
+        dispatcher().queue.take_out([this](const PendingCall& each) { return each.owner() == this; });
         dispatcher().hand_over(lock);
     }
 
-    [[nodiscard]] const Client& client() const noexcept { return client_; }
+    [[nodiscard]] const NodeClient& client() const noexcept { return client_; }
     /// The number of calls that `process()` has not handed out yet. While it is 0, the client is not
     /// accessed.
     [[nodiscard]] std::size_t in_flight() const noexcept { return in_flight_; }
 
     /// Adds a command. It is sent together with the others when the thread waits.
-    void add(const Command& command, Deadline deadline, std::uint64_t tag, const Way& way) {
-        fresh_.emplace_back(*this, command, deadline, tag, way);
-        is_in_cluster_ = way.through != nullptr;
+    void add(const Command& command, Deadline deadline, std::uint64_t tag, const Redirection& redirection) {
+        fresh_.emplace_back(*this, command, deadline, tag, redirection);
+        is_in_cluster_ = redirection.through != nullptr;
         fresh_.back().position = std::prev(fresh_.end());
         ++in_flight_;
     }
@@ -116,8 +116,8 @@ class Multiplexer {
         if (in_flight_ == 0) return;
         ClientLock lock{dispatcher().mutex};
         enqueue_fresh(lock);
-        if (is_in_cluster_) end_ways(tag);
-        dispatcher().queue.take_out([&](Slot& each) {
+        if (is_in_cluster_) forbid_redirects(tag);
+        dispatcher().queue.take_out([&](PendingCall& each) {
             const bool meant = each.owner() == this && (!tag || static_cast<const Call&>(each).tag() == *tag);
             if (meant) dispatcher().withdraw(each, lock);
             return meant;
@@ -127,13 +127,13 @@ class Multiplexer {
     // ---- while the thread waits -----------------------------------------------------------------------
 
     /// Does all work that needs no waiting. Appends the settled calls to `ended`.
-    void process(TimePoint now, Calls& ended) {
+    void process(TimePoint now, CallList& ended) {
         ClientLock lock{dispatcher().mutex};
         in_charge_ = true;
         release_roles();
         enqueue_fresh(lock);
-        while (Channel* channel = dispatcher().sessions.find(&Channel::has_undelivered)) {
-            dispatcher().deliver(*channel, no_time, lock);
+        while (Pipeline* pipeline = dispatcher().sessions.find(&Pipeline::has_undelivered)) {
+            dispatcher().deliver(*pipeline, no_time, lock);
         }
         if (now >= next_end_) end_late_ones(now, lock);
         send(now, lock);
@@ -148,17 +148,17 @@ class Multiplexer {
         Deadline until = (std::min)(next_end_, retry_at_);
         poll_entries_.reserve(dispatcher().sessions.count());  // nothing below may throw
         polls.reserve(polls.size() + dispatcher().sessions.count());
-        dispatcher().sessions.for_each([&](Channel& channel) {
-            if (channel.needs_cleanup()) until = (Deadline::min)();
+        dispatcher().sessions.for_each([&](Pipeline& pipeline) {
+            if (pipeline.needs_cleanup()) until = (Deadline::min)();
             // The helper thread reads the first reply itself: it has time to find out why none arrives.
-            const bool is_tried = !channel.proven && !channel.retired && client_.is_connecting_for_others();
-            const bool reads = !channel.reading && channel.awaited() != 0 && !is_tried;
-            const bool needs_room = channel.is_blocked() && channel.wants_writer();
+            const bool is_tried = !pipeline.proven && !pipeline.retired && client_.is_connecting_for_others();
+            const bool reads = !pipeline.reading && pipeline.awaited() != 0 && !is_tried;
+            const bool needs_room = pipeline.is_blocked() && pipeline.wants_writer();
             if (!reads && !needs_room) return;
             const int events = (reads ? POLLIN : 0) | (needs_room ? POLLOUT : 0);
-            (reads ? channel.reading : channel.writing) = true;
-            poll_entries_.push_back({&channel, polls.size(), reads});
-            polls.push_back({channel.session().fd(), static_cast<short>(events), 0});
+            (reads ? pipeline.reading : pipeline.writing) = true;
+            poll_entries_.push_back({&pipeline, polls.size(), reads});
+            polls.push_back({pipeline.session().fd(), static_cast<short>(events), 0});
         });
         return until;
     }
@@ -168,12 +168,12 @@ class Multiplexer {
         for (PollEntry& each : poll_entries_) {
             const short ready = polls[each.poll].revents;
             each.has_room = each.reads ? (ready & POLLOUT) != 0 : ready != 0;
-            if (each.reads && (ready & ~POLLOUT) != 0) each.channel->receive();
+            if (each.reads && (ready & ~POLLOUT) != 0) each.pipeline->receive();
         }
     }
 
     /// Appends the settled calls to `ended`, and does nothing else.
-    void take_settled(Calls& ended) {
+    void take_settled(CallList& ended) {
         const ClientLock lock{dispatcher().mutex};
         in_flight_ -= settled_.size();
         ended.splice(ended.end(), settled_);
@@ -182,10 +182,10 @@ class Multiplexer {
     /// Closes the sessions that nobody needs. Calls `use(number, fd)` for each of the others.
     template <typename Use>
     void list_sessions(Use use) {
-        std::unique_ptr<Channel> dead;  // closed after the mutex is unlocked
+        std::unique_ptr<Pipeline> dead;  // closed after the mutex is unlocked
         const ClientLock lock{dispatcher().mutex};
         dead = dispatcher().sessions.take_dead();
-        dispatcher().sessions.for_each([&](const Channel& each) { use(each.number, each.session().fd()); });
+        dispatcher().sessions.for_each([&](const Pipeline& each) { use(each.number, each.session().fd()); });
     }
 
     /// Hands the thread's roles over to other threads. Call it when the thread stops waiting.
@@ -197,10 +197,10 @@ class Multiplexer {
     }
 
   private:
-    /// A channel that the thread polls for all callers. The thread is its reader if `reads` is set, and its
+    /// A pipeline that the thread polls for all callers. The thread is its reader if `reads` is set, and its
     /// writer otherwise.
     struct PollEntry {
-        Channel* channel;
+        Pipeline* pipeline;
         std::size_t poll;  // the index in `polls`
         bool reads;
         bool has_room = false;
@@ -225,16 +225,16 @@ class Multiplexer {
     }
 
     /// A command that was sent may be redirected, and must not be sent to the next node either.
-    void end_ways(std::optional<std::uint64_t> tag) noexcept {
-        for (Calls* calls : {&open_, &settled_}) {
-            for (Call& each : *calls) each.way.is_withdrawn |= !tag || each.tag() == *tag;
+    void forbid_redirects(std::optional<std::uint64_t> tag) noexcept {
+        for (CallList* calls : {&open_, &settled_}) {
+            for (Call& each : *calls) each.redirection.is_withdrawn |= !tag || each.tag() == *tag;
         }
     }
 
     void release_roles() noexcept {
         for (const PollEntry& each : poll_entries_) {
-            (each.reads ? each.channel->reading : each.channel->writing) = false;
-            if (each.has_room) each.channel->note_room();
+            (each.reads ? each.pipeline->reading : each.pipeline->writing) = false;
+            if (each.has_room) each.pipeline->note_room();
         }
         poll_entries_.clear();
     }
@@ -255,29 +255,29 @@ class Multiplexer {
 
     void send(TimePoint now, ClientLock& lock) {
         Sessions& sessions = dispatcher().sessions;
-        while (Channel* finished = sessions.find(&Channel::needs_cleanup)) {
+        while (Pipeline* finished = sessions.find(&Pipeline::needs_cleanup)) {
             dispatcher().poll_input(*finished, now, no_time, lock);  // read what the server sent last
         }
         while (!dispatcher().queue.is_empty()) {
-            Channel* channel = sessions.current();
-            if (channel == nullptr || !channel->can_send()) break;
-            if (channel->needs_poll(now)) {
-                dispatcher().poll_input(*channel, now, no_time, lock);
-            } else if (channel->is_overdue(now) && sessions.may_replace_one()) {
-                sessions.retire(*channel);
+            Pipeline* pipeline = sessions.current();
+            if (pipeline == nullptr || !pipeline->can_send()) break;
+            if (pipeline->needs_poll(now)) {
+                dispatcher().poll_input(*pipeline, now, no_time, lock);
+            } else if (pipeline->is_overdue(now) && sessions.may_replace_one()) {
+                sessions.retire(*pipeline);
             } else {
-                dispatcher().send(*channel, now, lock);
+                dispatcher().send(*pipeline, now, lock);
             }
         }
-        while (Channel* channel = sessions.find(&Channel::should_send))
-            dispatcher().send(*channel, now, lock);
+        while (Pipeline* pipeline = sessions.find(&Pipeline::should_send))
+            dispatcher().send(*pipeline, now, lock);
         retry_at_ = (Deadline::max)();
         if (sessions.current() == nullptr) reach_server(now, lock);
     }
 
     void reach_server(TimePoint now, ClientLock& lock) {
         const Outage& outage = dispatcher().sessions.outage();
-        dispatcher().queue.take_out([&](Slot& each) {
+        dispatcher().queue.take_out([&](PendingCall& each) {
             const Fault* last = outage.answer(now, each.limit().deadline());
             if (last != nullptr) each.settle(*last, lock);
             return last != nullptr;
@@ -285,13 +285,13 @@ class Multiplexer {
         if (dispatcher().sessions.connecting()) return;  // the connecting thread will send the queue
         Deadline longest = (Deadline::min)();
         for (const Call& each : open_) {
-            if (each.channel() == nullptr) longest = (std::max)(longest, each.limit().deadline());
+            if (each.pipeline() == nullptr) longest = (std::max)(longest, each.limit().deadline());
         }
         if (longest == (Deadline::min)()) return;
         if (now < outage.retry_at()) {
             retry_at_ = outage.retry_at();
         } else if (const std::optional<Fault> fault = client_.connect_for_others(longest)) {
-            dispatcher().queue.take_out([&](Slot& each) {
+            dispatcher().queue.take_out([&](PendingCall& each) {
                 const bool own = each.owner() == this;  // other callers can connect by themselves
                 if (own) each.settle(*fault, lock);
                 return own;
@@ -299,17 +299,17 @@ class Multiplexer {
         }
     }
 
-    Client& client_;
+    NodeClient& client_;
     Waker& waker_;
     std::size_t in_flight_ = 0;
     bool is_in_cluster_ = false;
     bool in_charge_ = false;  // other threads may rely on this one, until hand_over()
-    Calls fresh_;             // not enqueued yet
+    CallList fresh_;          // not enqueued yet
     std::vector<PollEntry> poll_entries_;
     Deadline retry_at_ = (Deadline::max)();  // when to connect again
     Deadline next_end_ = (Deadline::max)();  // no call is late before this; guarded by the mutex
-    Calls open_;                             // guarded by the mutex
-    Calls settled_;                          // guarded by the mutex
+    CallList open_;                          // guarded by the mutex
+    CallList settled_;                       // guarded by the mutex
 };
 
 }  // namespace kunci::detail::redis

@@ -34,19 +34,20 @@ class Multiplexers {
     /// `server` must outlive the call. `forgets_idle`: the clients without calls may have been destroyed.
     void add(Server& server, const Command& command, Deadline deadline, std::uint64_t tag,
              bool forgets_idle) {
-        const Way way = server.cluster ? server.cluster->way_of(command) : Way{};
-        Client& client = server.cluster ? server.cluster->client_on(way) : *server.client;
-        multiplexer_for(client, forgets_idle).add(command, deadline, tag, way);
+        const Redirection redirection =
+            server.cluster ? server.cluster->first_hop_of(command) : Redirection{};
+        NodeClient& client = server.cluster ? server.cluster->client_for(redirection) : *server.client;
+        multiplexer_for(client, forgets_idle).add(command, deadline, tag, redirection);
     }
 
     /// Calls `settle(multiplexer, ended)` for each multiplexer, which appends its settled calls. Repeats that
     /// until no call has been redirected, so that all are sent before the owner sleeps.
     template <typename Settle>
-    void collect(Multiplexer::Calls& ended, Settle settle) {
+    void collect(Multiplexer::CallList& ended, Settle settle) {
         for (bool again = true; again;) {
             again = false;
             for (Multiplexer& each : all_) {
-                Multiplexer::Calls settled;
+                Multiplexer::CallList settled;
                 settle(each, settled);
                 if (settled.remove_if([this](Multiplexer::Call& call) { return sends_on(call); }) != 0) {
                     if (each.in_flight() == 0) each.hand_over();
@@ -58,7 +59,7 @@ class Multiplexers {
     }
 
   private:
-    [[nodiscard]] Multiplexer& multiplexer_for(Client& client, bool forgets_idle) {
+    [[nodiscard]] Multiplexer& multiplexer_for(NodeClient& client, bool forgets_idle) {
         for (Multiplexer& each : all_) {
             if (&each.client() == &client) return each;
         }
@@ -67,12 +68,12 @@ class Multiplexers {
     }
 
     [[nodiscard]] bool sends_on(Multiplexer::Call& call) noexcept {
-        Cluster* cluster = call.way.through;
+        Cluster* cluster = call.redirection.through;
         if (cluster == nullptr || !call.outcome()) return false;
         try {
-            if (!cluster->goes_on(call.way, *call.outcome(), call.limit())) return false;
-            multiplexer_for(cluster->client_on(call.way), false)
-                .add(call.command(), call.limit().deadline(), call.tag(), call.way);
+            if (!cluster->goes_on(call.redirection, *call.outcome(), call.limit())) return false;
+            multiplexer_for(cluster->client_for(call.redirection), false)
+                .add(call.command(), call.limit().deadline(), call.tag(), call.redirection);
             return true;
         } catch (const std::exception&) {  // out of memory
             call.outcome().reset();

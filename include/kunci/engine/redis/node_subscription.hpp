@@ -67,17 +67,17 @@ class NodeSubscription {
                 if (!is_push(reply, "message")) break;
                 return reply.elements()[2];
             }
-            if (ending_) break;
+            if (error_) break;
             replies_.clear();
             taken_ = 0;
             pollfd interest{fd(), POLLIN, 0};
             if (!wait_idly({&interest, 1}, until)) return std::nullopt;
-            ending_ = session_->receive(replies_);
-            if (!ending_ && replies_.empty() && SteadyClock::now() >= until) return std::nullopt;
+            error_ = session_->receive(replies_);
+            if (!error_ && replies_.empty() && SteadyClock::now() >= until) return std::nullopt;
         }
         close();
-        if (ending_ && ending_->code == Errc::bad_reply)
-            return Fault::maybe_executed(route_.connector().where() + ending_->error, Errc::bad_reply);
+        if (error_ && error_->code == Errc::bad_reply)
+            return Fault::maybe_executed(route_.connector().where() + error_->why, Errc::bad_reply);
         return Fault::maybe_executed(route_.connector().where() + "the subscription has ended",
                                      Errc::connection_lost);
     }
@@ -110,8 +110,8 @@ class NodeSubscription {
     std::mutex mutex_;                  // guards the setting of session_
     std::unique_ptr<Session> session_;  // null until the server has confirmed the subscription
     std::vector<Reply> replies_;
-    std::size_t taken_ = 0;         // how many of replies_
-    std::optional<Ending> ending_;  // it counts when replies_ are taken
+    std::size_t taken_ = 0;              // how many of replies_
+    std::optional<SessionError> error_;  // it counts when replies_ are taken
     // The old master stays up after a failover by hand, but no message comes there. Declared last: it uses the rest.
     std::optional<std::stop_callback<Closer<NodeSubscription>>> on_failover_;
 };

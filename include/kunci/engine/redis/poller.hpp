@@ -46,7 +46,7 @@ class Poller {
     void withdraw(std::uint64_t tag) {
         for (Multiplexer& each : multiplexers_) each.withdraw(tag);
         multiplexers_.collect(
-            ended_, [](Multiplexer& each, Multiplexer::Calls& settled) { each.take_settled(settled); });
+            ended_, [](Multiplexer& each, Multiplexer::CallList& settled) { each.take_settled(settled); });
     }
 
     [[nodiscard]] Deadline poll(std::vector<Descriptor>& descriptors) {
@@ -55,7 +55,7 @@ class Poller {
         const bool can_be_woken = waker_.fd() >= 0;  // before the sleep: this call makes the descriptor
         do {
             waker_.arm();
-            multiplexers_.collect(ended_, [now](Multiplexer& each, Multiplexer::Calls& settled) {
+            multiplexers_.collect(ended_, [now](Multiplexer& each, Multiplexer::CallList& settled) {
                 each.process(now, settled);
             });
             if (!subscription_.empty()) subscription_.front().receive(has_message, messages_);
@@ -97,7 +97,7 @@ class Poller {
     }
 
     [[nodiscard]] bool take_failover() noexcept { return failover_.take(); }
-    void leave_loop() noexcept { server_.credentials->freeze(); }
+    void note_end_of_loop() noexcept { server_.credentials->freeze(); }
 
   private:
     /// Wakes the event loop at a failover, and remembers it until `take()`.
@@ -178,7 +178,7 @@ class Poller {
     const detail::AtFork at_fork_{[this] { waker_.leave_to_parent(); }};
     FailoverFlag failover_{server_.listeners, waker_};
     Multiplexers multiplexers_{waker_};
-    Multiplexer::Calls ended_;  // settled calls that next() has not returned yet
+    Multiplexer::CallList ended_;  // settled calls that next() has not returned yet
     std::vector<pollfd> polls_;
     Deadline until_ = (Deadline::max)();
     std::list<PolledSubscription> subscription_;  // at most one

@@ -81,7 +81,7 @@ struct Server {
     FailoverListeners listeners;
     std::unique_ptr<Sentinels> sentinels;  ///< Null without a Sentinel URL.
     std::unique_ptr<Cluster> cluster;      ///< Null without a cluster URL.
-    std::optional<Client> client;          ///< Empty with a cluster URL.
+    std::optional<NodeClient> client;      ///< Empty with a cluster URL.
     std::optional<FailoverListeners::Entry> client_listens;
 };
 

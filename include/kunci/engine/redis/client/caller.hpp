@@ -22,13 +22,13 @@
 
 namespace kunci::detail::redis {
 
-/// The slot of one blocking call. It lives on the stack of the calling thread.
+/// One blocking call. It lives on the stack of the calling thread.
 ///
 /// Requires the client's mutex, except for `is_settled()`, and for `take()` once the call is settled.
-class Caller final : public Slot {
+class Caller final : public PendingCall {
   public:
     Caller(const Command& command, const Recall* recall, const Limit& limit, TimePoint now)
-        : Slot{command, recall, limit}, now_{now} {}
+        : PendingCall{command, recall, limit}, now_{now} {}
 
     /// The time when the thread last read the clock.
     [[nodiscard]] TimePoint now() const noexcept { return now_; }
@@ -52,7 +52,7 @@ class Caller final : public Slot {
 
     /// Unlocks the mutex and sleeps until the call is notified, settled or late, or until `until`. Locks the
     /// mutex again unless the call is settled on wake-up. Notices a `pthread_cancel` within a second.
-    /// If `yielder` is not null, the thread yields before it sleeps. Pass one when the channel is contended.
+    /// If `yielder` is not null, the thread yields before it sleeps. Pass one when the pipeline is contended.
     void sleep(ClientLock& lock, Deadline until, AdaptiveYield* yielder = nullptr) {
         until = (std::min)({until, limit().deadline(), reply_deadline()});
         state_.store(about_to_sleep);

@@ -55,104 +55,105 @@ class Dispatcher {
 
     /// Settles a late call with a fault. Either its limit has passed, or its reply deadline has, which means
     /// that a link that had been idle seems dead. Only the thread that waits for the call may use this.
-    void give_up(Slot& slot, TimePoint now, ClientLock& lock) {
-        const Fault fault = reason_to_give_up(slot, now);
-        Channel* channel = slot.channel();
-        if (channel == nullptr) {
-            queue.remove(slot);
-            return slot.settle(fault, lock);
+    void give_up(PendingCall& call, TimePoint now, ClientLock& lock) {
+        const Fault fault = reason_to_give_up(call, now);
+        Pipeline* pipeline = call.pipeline();
+        if (pipeline == nullptr) {
+            queue.remove(call);
+            return call.settle(fault, lock);
         }
-        const bool late = slot.limit().has_passed(now);
-        if (!late) sessions.note_forgotten(*channel, now);
-        if (now >= slot.limit().deadline()) channel->note_missed_deadline(now);
-        const Recall* undoing = late ? slot.recall() : nullptr;
-        const bool is_asking = slot.is_asking;
-        channel->abandon(slot);
-        slot.settle(fault, lock);  // first, because the steps below may run out of memory
-        if (undoing != nullptr) recall(*channel, *undoing, is_asking, lock);
-        if (!channel->retired && (!late || channel->is_overdue(now))) {
-            sessions.note_failure(*channel, fault);
-            if (sessions.may_replace_one()) sessions.retire(*channel);
+        const bool late = call.limit().has_passed(now);
+        if (!late) sessions.note_forgotten(*pipeline, now);
+        if (now >= call.limit().deadline()) pipeline->note_missed_deadline(now);
+        const Recall* undoing = late ? call.recall() : nullptr;
+        const bool is_asking = call.is_asking;
+        pipeline->abandon(call);
+        call.settle(fault, lock);  // first, because the steps below may run out of memory
+        if (undoing != nullptr) recall(*pipeline, *undoing, is_asking, lock);
+        if (!pipeline->retired && (!late || pipeline->is_overdue(now))) {
+            sessions.note_failure(*pipeline, fault);
+            if (sessions.may_replace_one()) sessions.retire(*pipeline);
         }
     }
 
     /// Settles all queued calls that are late, in one pass.
     void give_up_unsent(TimePoint now, ClientLock& lock) {
-        queue.take_out([&](Slot& slot) {
-            const bool late = slot.is_late(now);
-            if (late) settle_late(slot, now, lock);
+        queue.take_out([&](PendingCall& call) {
+            const bool late = call.is_late(now);
+            if (late) settle_late(call, now, lock);
             return late;
         });
     }
 
     /// Settles an unsent call that is no longer needed. The calling code must remove it from the queue.
-    void withdraw(Slot& slot, ClientLock& lock) const noexcept {
-        settle_unsent(slot, lock, [this] {
+    void withdraw(PendingCall& call, ClientLock& lock) const noexcept {
+        settle_unsent(call, lock, [this] {
             return unsent(Errc::not_sent_in_time, "it was not needed any more before it could be sent");
         });
     }
 
     /// Forgets a call whose thread has stopped waiting. Sends no recall.
-    void abandon(Slot& slot) noexcept {
-        if (slot.channel() != nullptr) slot.channel()->abandon(slot);
-        queue.remove(slot);
+    void abandon(PendingCall& call) noexcept {
+        if (call.pipeline() != nullptr) call.pipeline()->abandon(call);
+        queue.remove(call);
     }
 
-    /// Sends the channel's unsent bytes and, unless it is retired, all queued commands.
+    /// Sends the pipeline's unsent bytes and, unless it is retired, all queued commands.
     /// REQUIRES: no thread is writing.
-    void send(Channel& channel, TimePoint now, ClientLock& lock) {
-        if (!channel.retired) load_queue(channel, now, lock);
-        flush(channel, lock);
+    void send(Pipeline& pipeline, TimePoint now, ClientLock& lock) {
+        if (!pipeline.retired) load_queue(pipeline, now, lock);
+        flush(pipeline, lock);
     }
 
     /// Reads and delivers the input that arrived while no thread was reading: late replies, or the end of the
     /// session. Runs before anything else is sent.
     /// REQUIRES: no thread is reading.
-    void poll_input(Channel& channel, TimePoint now, const Limit& limit, ClientLock& lock) {
-        channel.note_poll(now);
-        const ScopedFlag polling{channel.polling};
+    void poll_input(Pipeline& pipeline, TimePoint now, const Limit& limit, ClientLock& lock) {
+        pipeline.note_poll(now);
+        const ScopedFlag polling{pipeline.polling};
         bool came = false;
         {
-            const ScopedRole role{channel.reading, lock};
-            came = channel.receive();
+            const ScopedRole role{pipeline.reading, lock};
+            came = pipeline.receive();
         }
-        deliver(channel, limit, lock);
-        if (came) channel.suspect = true;  // more may follow, such as the end of the session
+        deliver(pipeline, limit, lock);
+        if (came) pipeline.suspect = true;  // more may follow, such as the end of the session
     }
 
     /// Delivers the replies that have been read. If the session has ended without any reply, finding the
     /// cause may block until `limit`.
-    void deliver(Channel& channel, const Limit& limit, ClientLock& lock) {
-        std::optional<Ending> ending = channel.take_ending();
-        if (!channel.replies().empty()) {
-            for (Reply& reply : channel.replies()) {
-                if (!channel.proven && reply.is(Reply::Kind::error) && refuses_the_connection(reply.text())) {
+    void deliver(Pipeline& pipeline, const Limit& limit, ClientLock& lock) {
+        std::optional<SessionError> error = pipeline.take_error();
+        if (!pipeline.replies().empty()) {
+            for (Reply& reply : pipeline.replies()) {
+                if (!pipeline.proven && reply.is(Reply::Kind::error) &&
+                    refuses_the_connection(reply.text())) {
                     const Fault refusal = sessions.server().refusal(reply.text());
-                    channel.replies().clear();
-                    return fail_channel(channel, refusal, lock);
+                    pipeline.replies().clear();
+                    return fail_pipeline(pipeline, refusal, lock);
                 }
-                sessions.note_reply(channel, reply);
+                sessions.note_reply(pipeline, reply);
                 if (replicas_ != 0) {
-                    deliver_if_acknowledged(channel, std::move(reply), lock);
-                } else if (Slot* slot = channel.take_first()) {
-                    slot->settle(std::move(reply), channel.number, lock);
+                    deliver_if_acknowledged(pipeline, std::move(reply), lock);
+                } else if (PendingCall* call = pipeline.take_first()) {
+                    call->settle(std::move(reply), pipeline.number, lock);
                 }
             }
-            channel.replies().clear();
-            if (replicas_ != 0) channel.add_wait(replicas_);
-            if (channel.in_flight() != 0 || !detail::os::kernel_times_replies)
-                channel.note_heard(SteadyClock::now());
+            pipeline.replies().clear();
+            if (replicas_ != 0) pipeline.add_wait(replicas_);
+            if (pipeline.in_flight() != 0 || !detail::os::kernel_times_replies)
+                pipeline.note_heard(SteadyClock::now());
         }
-        if (ending) return end(channel, *ending, limit, lock);
+        if (error) return end(pipeline, *error, limit, lock);
         // A reply may have retired the session. The queued calls then need a thread to connect again.
-        if (channel.retired && sessions.current() == nullptr) queue.notify_sender(lock);
+        if (pipeline.retired && sessions.current() == nullptr) queue.notify_sender(lock);
     }
 
     /// Notifies other threads to take over the work of a thread that leaves. Unlocks the mutex.
     void hand_over(ClientLock& lock) noexcept {
-        const std::unique_ptr<Channel> dead = sessions.take_dead();  // closed after the mutex is unlocked
+        const std::unique_ptr<Pipeline> dead = sessions.take_dead();  // closed after the mutex is unlocked
         sessions.notify_waiters(lock);
-        const Channel* current = sessions.current();
+        const Pipeline* current = sessions.current();
         if (!queue.is_empty() && !(current != nullptr ? current->writing : sessions.connecting())) {
             queue.notify_sender(lock);
         }
@@ -162,43 +163,43 @@ class Dispatcher {
   private:
     /// Delivers a reply, but holds back a grant until the reply to WAIT. A refusal needs no replicas: a holder
     /// must learn of a loss even if the new master has none yet.
-    void deliver_if_acknowledged(Channel& channel, Reply&& reply, ClientLock& lock) {
-        if (channel.is_wait_first()) return end_wait(channel, reply, lock);
-        Slot* slot = channel.take_first();
-        if (slot == nullptr) return;
-        const Command::GrantTest grants = slot->command().grant_test();
-        if (grants != nullptr && grants(reply)) return channel.hold(*slot, std::move(reply));
-        slot->settle(std::move(reply), channel.number, lock);
+    void deliver_if_acknowledged(Pipeline& pipeline, Reply&& reply, ClientLock& lock) {
+        if (pipeline.is_wait_first()) return end_wait(pipeline, reply, lock);
+        PendingCall* call = pipeline.take_first();
+        if (call == nullptr) return;
+        const Command::GrantTest grants = call->command().grant_test();
+        if (grants != nullptr && grants(reply)) return pipeline.hold(*call, std::move(reply));
+        call->settle(std::move(reply), pipeline.number, lock);
     }
 
-    void end_wait(Channel& channel, const Reply& reply, ClientLock& lock) noexcept {
-        static_cast<void>(channel.take_first());
-        if (ReplicaWait::is_enough(reply, replicas_)) return channel.settle_held(nullptr, lock);
+    void end_wait(Pipeline& pipeline, const Reply& reply, ClientLock& lock) noexcept {
+        static_cast<void>(pipeline.take_first());
+        if (ReplicaWait::is_enough(reply, replicas_)) return pipeline.settle_held(nullptr, lock);
         Fault fault;
         try {
             fault = ReplicaWait::shortfall(reply, replicas_, sessions.server().where());
         } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): the fault lacks its message
         }
-        channel.settle_held(&fault, lock);
-        sessions.note_missing_replicas(channel);
+        pipeline.settle_held(&fault, lock);
+        sessions.note_missing_replicas(pipeline);
     }
 
-    void settle_late(Slot& slot, TimePoint now, ClientLock& lock) const noexcept {
-        settle_unsent(slot, lock, [&] { return reason_to_give_up(slot, now); });
+    void settle_late(PendingCall& call, TimePoint now, ClientLock& lock) const noexcept {
+        settle_unsent(call, lock, [&] { return reason_to_give_up(call, now); });
     }
 
     template <typename Reason>
-    static void settle_unsent(Slot& slot, ClientLock& lock, Reason reason) noexcept {
+    static void settle_unsent(PendingCall& call, ClientLock& lock, Reason reason) noexcept {
         try {
-            slot.settle(reason(), lock);
+            call.settle(reason(), lock);
         } catch (const std::bad_alloc&) {
-            slot.settle_without_memory(lock);
+            call.settle_without_memory(lock);
         }
     }
 
-    [[nodiscard]] Fault reason_to_give_up(const Slot& slot, TimePoint now) const {
-        const bool sent = slot.channel() != nullptr;
-        if (slot.limit().is_stopped()) {
+    [[nodiscard]] Fault reason_to_give_up(const PendingCall& call, TimePoint now) const {
+        const bool sent = call.pipeline() != nullptr;
+        if (call.limit().is_stopped()) {
             return cancelled(sent ? Fault::Delivery::maybe_executed : Fault::Delivery::not_sent);
         }
         if (!sent && sessions.current() == nullptr) {
@@ -207,13 +208,13 @@ class Dispatcher {
             return unsent(Errc::connect_timeout, "no connection before the deadline");
         }
         if (!sent) return unsent(Errc::not_sent_in_time, "the deadline came before it could be sent");
-        if (slot.is_held()) {
+        if (call.is_held()) {
             return Fault::maybe_executed(
                 sessions.server().where() +
                     "the replicas have not confirmed it before the deadline (acknowledged_by)",
                 Errc::unacknowledged);
         }
-        if (slot.limit().has_passed(now)) {
+        if (call.limit().has_passed(now)) {
             return Fault::maybe_executed(sessions.server().where() + "no answer before the deadline",
                                          Errc::no_answer);
         }
@@ -223,97 +224,97 @@ class Dispatcher {
     }
 
     /// Sends the recall of a command that was given up, behind that command on the same session.
-    void recall(Channel& channel, const Recall& undoing, bool is_asking, ClientLock& lock) {
+    void recall(Pipeline& pipeline, const Recall& undoing, bool is_asking, ClientLock& lock) {
         try {
             const Command command = undoing.command();
-            is_asking ? add_asking(channel, command) : channel.add(command);
+            is_asking ? add_asking(pipeline, command) : pipeline.add(command);
         } catch (const std::bad_alloc&) {
             return;  // the lock's TTL will expire the key instead
         }
-        if (channel.can_send()) flush(channel, lock);
+        if (pipeline.can_send()) flush(pipeline, lock);
     }
 
-    void load_queue(Channel& channel, TimePoint now, ClientLock& lock) {
-        channel.open(now);
-        queue.empty_into([&](Slot& each) {
+    void load_queue(Pipeline& pipeline, TimePoint now, ClientLock& lock) {
+        pipeline.open(now);
+        queue.empty_into([&](PendingCall& each) {
             // The thread of a late call may not have removed it yet.
             if (each.limit().has_passed(now)) return settle_late(each, now, lock);
             try {
-                if (replicas_ != 0 && each.command().grant_test() != nullptr) channel.note_grant(each);
-                each.is_asking ? add_asking(channel, each) : channel.add(each);
+                if (replicas_ != 0 && each.command().grant_test() != nullptr) pipeline.note_grant(each);
+                each.is_asking ? add_asking(pipeline, each) : pipeline.add(each);
                 // The thread must wake earlier than it had planned.
                 if (each.reply_deadline() != (Deadline::max)()) each.notify(lock);
             } catch (const std::bad_alloc&) {
                 each.settle_without_memory(lock);
             }
         });
-        if (replicas_ != 0) channel.add_wait(replicas_);
+        if (replicas_ != 0) pipeline.add_wait(replicas_);
     }
 
-    /// Without memory the channel breaks, because an ASKING on its own would count for another command.
-    template <typename SlotOrCommand>
-    [[gnu::cold]] static void add_asking(Channel& channel, SlotOrCommand& next) {
-        channel.add(Command{"ASKING"});
+    /// Without memory the pipeline breaks, because an ASKING on its own would count for another command.
+    template <typename CallOrCommand>
+    [[gnu::cold]] static void add_asking(Pipeline& pipeline, CallOrCommand& next) {
+        pipeline.add(Command{"ASKING"});
         try {
-            channel.add(next);
+            pipeline.add(next);
         } catch (const std::bad_alloc&) {
-            channel.mark_broken();
+            pipeline.mark_broken();
             throw;
         }
     }
 
-    static void flush(Channel& channel, ClientLock& lock) {
-        channel.load();
+    static void flush(Pipeline& pipeline, ClientLock& lock) {
+        pipeline.load();
         const auto send = [&] {
-            const ScopedRole role{channel.writing, lock};
-            return channel.send();
+            const ScopedRole role{pipeline.writing, lock};
+            return pipeline.send();
         };
-        channel.note_sent(send());
+        pipeline.note_sent(send());
     }
 
     // ---- the end of a session -------------------------------------------------------------------------
 
-    void end(Channel& channel, const Ending& ending, const Limit& limit, ClientLock& lock) {
-        sessions.retire(channel);
-        channel.mark_broken();
-        const std::optional<Fault> foreign = sessions.diagnose_not_redis(channel, ending, limit, lock);
-        fail_channel(
-            channel,
-            foreign ? *foreign : Fault::maybe_executed(sessions.server().where() + ending.error, ending.code),
+    void end(Pipeline& pipeline, const SessionError& error, const Limit& limit, ClientLock& lock) {
+        sessions.retire(pipeline);
+        pipeline.mark_broken();
+        const std::optional<Fault> foreign = sessions.diagnose_not_redis(pipeline, error, limit, lock);
+        fail_pipeline(
+            pipeline,
+            foreign ? *foreign : Fault::maybe_executed(sessions.server().where() + error.why, error.code),
             lock);
     }
 
-    /// Retires the channel and fails its calls with `fault`. A call that was certainly not sent fails as
+    /// Retires the pipeline and fails its calls with `fault`. A call that was certainly not sent fails as
     /// `not_sent` instead, or is enqueued again if the session had been working.
-    void fail_channel(Channel& channel, const Fault& fault, ClientLock& lock) {
-        sessions.retire(channel);
-        channel.mark_broken();
-        sessions.note_failure(channel, fault);
+    void fail_pipeline(Pipeline& pipeline, const Fault& fault, ClientLock& lock) {
+        sessions.retire(pipeline);
+        pipeline.mark_broken();
+        sessions.note_failure(pipeline, fault);
         const Fault never_sent =
-            Fault::not_sent(Errc::unreachable, fault.message);  // may throw, so before any slot is removed
+            Fault::not_sent(Errc::unreachable, fault.message);  // may throw, so before any call is removed
         const bool turned_away = fault.delivery == Fault::Delivery::not_sent;
-        channel.settle_held(&fault, lock);
-        while (channel.in_flight() != 0) {
-            const bool maybe_sent = channel.has_sent_first();
-            Slot* slot = channel.take_first();
-            if (slot == nullptr) continue;
+        pipeline.settle_held(&fault, lock);
+        while (pipeline.in_flight() != 0) {
+            const bool maybe_sent = pipeline.has_sent_first();
+            PendingCall* call = pipeline.take_first();
+            if (call == nullptr) continue;
             if (maybe_sent || turned_away) {
-                slot->settle(fault, lock);
-            } else if (channel.proven) {
-                send_elsewhere(*slot, lock);
+                call->settle(fault, lock);
+            } else if (pipeline.proven) {
+                send_elsewhere(*call, lock);
             } else {
-                slot->settle(never_sent, lock);
+                call->settle(never_sent, lock);
             }
         }
     }
 
     /// Enqueues the call again. No byte of it was sent, so this does not repeat the command.
-    void send_elsewhere(Slot& slot, ClientLock& lock) {
-        slot.leave_channel();
+    void send_elsewhere(PendingCall& call, ClientLock& lock) {
+        call.leave_pipeline();
         try {
-            queue.add(slot);
+            queue.add(call);
         } catch (const std::bad_alloc&) {
-            slot.settle_without_memory(lock);
+            call.settle_without_memory(lock);
         }
     }
 

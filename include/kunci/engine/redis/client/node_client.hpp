@@ -35,7 +35,7 @@ namespace kunci::detail::redis {
 
 /// Implements `HiredisConnection`: a client for one server, shared by many threads.
 ///
-/// There is no I/O thread. Each call has a `Slot`, and the calling threads share the work in three roles:
+/// There is no I/O thread. Each call is a `PendingCall`, and the calling threads share the work in three roles:
 /// - The writer sends all queued commands in one write.
 /// - The reader reads the replies for all callers, until its own has arrived.
 /// - One thread connects, if there is no session.
@@ -46,21 +46,21 @@ namespace kunci::detail::redis {
 ///
 /// The client starts threads only to connect: for calls that cannot wait for the attempt, and to replace a
 /// session that is getting too old. "The mutex" is `Dispatcher::mutex`.
-class Client final : public FailoverListener {
+class NodeClient final : public FailoverListener {
   public:
     /// See `Route`.
-    Client(const Target& target, MasterFinder* finder)
+    NodeClient(const Target& target, MasterFinder* finder)
         : dispatcher_{target, finder}, renewal_{dispatcher_, checked_max_connection_age(target.options)} {}
-    Client(const Client&) = delete;
-    Client& operator=(const Client&) = delete;
-    ~Client() {
+    NodeClient(const NodeClient&) = delete;
+    NodeClient& operator=(const NodeClient&) = delete;
+    ~NodeClient() {
         const detail::os::CancellationDeferred deferred;
         stop_.request_stop();
         if (helper_.joinable()) helper_.join();
     }
 
     /// Executes the command as the Connection requirements specify. `recall` may be null. Thread-safe.
-    /// `is_asking`: see `Slot`.
+    /// `is_asking`: see `PendingCall`.
     [[nodiscard]] Outcome execute(const Command& command, const Limit& limit, const Recall* recall,
                                   bool is_asking = false) {
         Caller caller{command, recall, limit, SteadyClock::now()};
@@ -86,9 +86,9 @@ class Client final : public FailoverListener {
     /// Makes further commands use a new session, unless the limit on open sessions is reached. Thread-safe.
     void reconnect() noexcept {
         ClientLock lock{dispatcher_.mutex};
-        Channel* channel = dispatcher_.sessions.current();
-        if (channel != nullptr && dispatcher_.sessions.may_replace_one())
-            dispatcher_.sessions.retire(*channel);
+        Pipeline* pipeline = dispatcher_.sessions.current();
+        if (pipeline != nullptr && dispatcher_.sessions.may_replace_one())
+            dispatcher_.sessions.retire(*pipeline);
         dispatcher_.hand_over(lock);
     }
 
@@ -137,8 +137,8 @@ class Client final : public FailoverListener {
 
     /// Runs the next step of the helper, a caller without a command. Returns false if nothing is left to do.
     [[nodiscard]] bool help_on(Caller& helper, ClientLock& lock) {
-        Channel* channel = dispatcher_.sessions.current();
-        if (channel == nullptr) {
+        Pipeline* pipeline = dispatcher_.sessions.current();
+        if (pipeline == nullptr) {
             if (dispatcher_.queue.is_empty() || dispatcher_.sessions.connecting()) return false;
             if (!may_connect(helper, lock)) return true;
             const Deadline end =
@@ -146,11 +146,11 @@ class Client final : public FailoverListener {
             connect(helper, {end, helper.limit().stop()}, lock);
             return true;
         }
-        if (channel->proven || channel->reading) return false;
-        if ((!dispatcher_.queue.is_empty() || channel->has_unsent()) && channel->can_send()) {
-            dispatcher_.send(*channel, helper.now(), lock);
-        } else if (channel->awaited() != 0) {
-            read(*channel, helper, lock);
+        if (pipeline->proven || pipeline->reading) return false;
+        if ((!dispatcher_.queue.is_empty() || pipeline->has_unsent()) && pipeline->can_send()) {
+            dispatcher_.send(*pipeline, helper.now(), lock);
+        } else if (pipeline->awaited() != 0) {
+            read(*pipeline, helper, lock);
         } else {
             return false;
         }
@@ -160,33 +160,33 @@ class Client final : public FailoverListener {
     /// Locks the mutex and enqueues a call. Calls `leave()` on every exit, also on an exception or a
     /// cancellation.
     struct CallScope {
-        CallScope(Client& c, Caller& s) : client{c}, caller{s}, lock{c.dispatcher_.mutex} {
+        CallScope(NodeClient& c, Caller& s) : client{c}, caller{s}, lock{c.dispatcher_.mutex} {
             client.dispatcher_.queue.add(caller);
         }
         CallScope(const CallScope&) = delete;
         CallScope& operator=(const CallScope&) = delete;
         ~CallScope() { client.leave(caller, lock); }
 
-        Client& client;
+        NodeClient& client;
         Caller& caller;
         ClientLock lock;
     };
 
     /// Does the next piece of work that no other thread is doing. Sleeps if there is none.
     void advance(Caller& caller, ClientLock& lock) {
-        const bool sent = caller.channel() != nullptr;
-        Channel* channel = sent ? caller.channel() : dispatcher_.sessions.current();
-        if (channel == nullptr) return reach_server(caller, lock);
-        if (!sent && channel->needs_poll(caller.now())) {
-            return dispatcher_.poll_input(*channel, caller.now(), caller.limit(), lock);
+        const bool sent = caller.pipeline() != nullptr;
+        Pipeline* pipeline = sent ? caller.pipeline() : dispatcher_.sessions.current();
+        if (pipeline == nullptr) return reach_server(caller, lock);
+        if (!sent && pipeline->needs_poll(caller.now())) {
+            return dispatcher_.poll_input(*pipeline, caller.now(), caller.limit(), lock);
         }
-        if (!sent && channel->is_overdue(caller.now()) && dispatcher_.sessions.may_replace_one()) {
-            return dispatcher_.sessions.retire(*channel);
+        if (!sent && pipeline->is_overdue(caller.now()) && dispatcher_.sessions.may_replace_one()) {
+            return dispatcher_.sessions.retire(*pipeline);
         }
-        if ((!sent || channel->has_unsent()) && channel->can_send()) return write(*channel, caller, lock);
-        if (!channel->reading && (sent || channel->is_broken())) return read(*channel, caller, lock);
-        if (channel->wants_writer() && channel->is_blocked()) return await_room(*channel, caller, lock);
-        caller.sleep(lock, (Deadline::max)(), channel->is_contended() ? &yielder_ : nullptr);
+        if ((!sent || pipeline->has_unsent()) && pipeline->can_send()) return write(*pipeline, caller, lock);
+        if (!pipeline->reading && (sent || pipeline->is_broken())) return read(*pipeline, caller, lock);
+        if (pipeline->wants_writer() && pipeline->is_blocked()) return await_room(*pipeline, caller, lock);
+        caller.sleep(lock, (Deadline::max)(), pipeline->is_contended() ? &yielder_ : nullptr);
     }
 
     void leave(Caller& caller, ClientLock& lock) noexcept {
@@ -231,7 +231,7 @@ class Client final : public FailoverListener {
             dispatcher_.queue.remove(caller);
             caller.settle(*fault, lock);
         } else {
-            dispatcher_.queue.take_out([&](Slot& each) {
+            dispatcher_.queue.take_out([&](PendingCall& each) {
                 const bool concerned = each.awaits_attempt;
                 if (concerned) each.settle(*fault, lock);
                 return concerned;
@@ -240,61 +240,62 @@ class Client final : public FailoverListener {
     }
 
     /// Sends all queued commands in one write. Repeats for commands that are enqueued meanwhile.
-    void write(Channel& channel, const Caller& caller, ClientLock& lock) {
+    void write(Pipeline& pipeline, const Caller& caller, ClientLock& lock) {
         do {
             // Other callers are about to enqueue too. One write for all is cheaper than one for each.
-            if (channel.is_contended()) {
-                const ScopedRole role{channel.writing, lock};
+            if (pipeline.is_contended()) {
+                const ScopedRole role{pipeline.writing, lock};
                 yielder_.yield();
             }
-            if (channel.is_broken()) return;
-            dispatcher_.send(channel, caller.now(), lock);
-        } while (!channel.is_blocked() &&
-                 (channel.has_unsent() ||
-                  (!caller.is_settled() && !channel.retired && !dispatcher_.queue.is_empty())));
+            if (pipeline.is_broken()) return;
+            dispatcher_.send(pipeline, caller.now(), lock);
+        } while (!pipeline.is_blocked() &&
+                 (pipeline.has_unsent() ||
+                  (!caller.is_settled() && !pipeline.retired && !dispatcher_.queue.is_empty())));
     }
 
-    static void await_room(Channel& channel, Caller& caller, ClientLock& lock) {
+    static void await_room(Pipeline& pipeline, Caller& caller, ClientLock& lock) {
         const Limit limit = wait_limit(caller);
         short ready = 0;
         {
-            const ScopedRole role{channel.writing, lock};
-            ready = wait_ready(channel.session().fd(), POLLOUT, limit);
+            const ScopedRole role{pipeline.writing, lock};
+            ready = wait_ready(pipeline.session().fd(), POLLOUT, limit);
         }
-        if (ready != 0) channel.note_room();
+        if (ready != 0) pipeline.note_room();
         caller.update_now();
     }
 
     /// Waits for replies and delivers them.
-    void read(Channel& channel, Caller& caller, ClientLock& lock) {
-        const bool wants_room = channel.is_blocked() && !channel.writing;
+    void read(Pipeline& pipeline, Caller& caller, ClientLock& lock) {
+        const bool wants_room = pipeline.is_blocked() && !pipeline.writing;
         const auto events = static_cast<short>(wants_room ? POLLIN | POLLOUT : POLLIN);
-        const bool broken = channel.is_broken();  // if so, read what is left, but do not wait
+        const bool broken = pipeline.is_broken();  // if so, read what is left, but do not wait
         const Limit limit = wait_limit(caller);
         const bool reads_first = !is_slow_ && limit.longest_sleep(caller.now()) >= 2 * brief_wait;
         short ready = 0;
         {
-            const ScopedRole role{channel.reading, lock};
+            const ScopedRole role{pipeline.reading, lock};
             if (broken) {
-                channel.receive();
+                pipeline.receive();
             } else {
-                ready = listen(channel, events, limit, reads_first);
+                ready = listen(pipeline, events, limit, reads_first);
             }
         }
-        if ((ready & POLLOUT) != 0) channel.note_room();
-        dispatcher_.deliver(channel, caller.limit(), lock);
+        if ((ready & POLLOUT) != 0) pipeline.note_room();
+        dispatcher_.deliver(pipeline, caller.limit(), lock);
         if (!caller.is_settled()) caller.update_now();
         is_slow_ = caller.now() >= limit.deadline();
     }
 
     /// Waits until `limit` for one of `events`, and reads the available input. Returns the events that
     /// poll(2) reported, or 0 if it was not needed.
-    [[nodiscard]] static short listen(Channel& channel, short events, const Limit& limit, bool reads_first) {
+    [[nodiscard]] static short listen(Pipeline& pipeline, short events, const Limit& limit,
+                                      bool reads_first) {
         ::pthread_testcancel();  // with prompt replies, this is the only cancellation point
         // Most replies arrive soon. A brief blocking read then takes one system call instead of two.
-        if (reads_first && events == POLLIN && channel.receive(Wait::briefly)) return 0;
-        const short ready = wait_ready(channel.session().fd(), events, limit);
-        if ((ready & ~POLLOUT) != 0) channel.receive();
+        if (reads_first && events == POLLIN && pipeline.receive(Blocking::briefly)) return 0;
+        const short ready = wait_ready(pipeline.session().fd(), events, limit);
+        if ((ready & ~POLLOUT) != 0) pipeline.receive();
         return ready;
     }
 

@@ -18,7 +18,7 @@
 
 namespace kunci::detail::redis {
 
-class Channel;
+class Pipeline;
 
 /// One thread's lock on the client's mutex, like `std::unique_lock`. It also defers wake-ups until the mutex
 /// is unlocked, because each woken thread would try to lock it at once.
@@ -86,15 +86,15 @@ class ScopedRole {
     ClientLock& lock_;
 };
 
-/// The state of one call: its command, its limit and its outcome. A slot waits in the `Queue`, then for its
-/// reply in a `Channel`. It is "settled" once the call has ended. Guarded by the client's mutex.
-class Slot {
+/// The state of one call: its command, its limit and its outcome. It waits in the `Queue`, then for its
+/// reply in a `Pipeline`. It is "settled" once the call has ended. Guarded by the client's mutex.
+class PendingCall {
   public:
     /// REQUIRES: the command, the recall and the limit's stop token outlive this object.
-    Slot(const Command& command, const Recall* recall, const Limit& limit, const void* owner = nullptr)
+    PendingCall(const Command& command, const Recall* recall, const Limit& limit, const void* owner = nullptr)
         : command_{command}, recall_{recall}, limit_{limit}, owner_{owner} {}
-    Slot(const Slot&) = delete;
-    Slot& operator=(const Slot&) = delete;
+    PendingCall(const PendingCall&) = delete;
+    PendingCall& operator=(const PendingCall&) = delete;
 
     [[nodiscard]] const Command& command() const noexcept { return command_; }
     [[nodiscard]] const Recall* recall() const noexcept { return recall_; }
@@ -102,24 +102,24 @@ class Slot {
     /// Identifies the `Multiplexer` whose calls may be given up together. Null for a blocking call.
     [[nodiscard]] const void* owner() const noexcept { return owner_; }
 
-    /// The channel that has taken the command, or null while the command is queued.
-    [[nodiscard]] Channel* channel() const noexcept { return channel_; }
-    void enter(Channel& channel, std::uint64_t number, Deadline reply_deadline) noexcept {
-        channel_ = &channel;
+    /// The pipeline that has taken the command, or null while the command is queued.
+    [[nodiscard]] Pipeline* pipeline() const noexcept { return pipeline_; }
+    void enter(Pipeline& pipeline, std::uint64_t number, Deadline reply_deadline) noexcept {
+        pipeline_ = &pipeline;
         number_ = number;
         reply_deadline_ = reply_deadline;
     }
-    /// The command's sequence number in its channel.
+    /// The command's sequence number in its pipeline.
     [[nodiscard]] std::uint64_t number() const noexcept { return number_; }
-    /// Detaches the slot from its channel.
-    void leave_channel() noexcept {
-        channel_ = nullptr;
+    /// Detaches the call from its pipeline.
+    void leave_pipeline() noexcept {
+        pipeline_ = nullptr;
         clear_reply_deadline();
     }
     /// Called when the link is known to be alive.
     void clear_reply_deadline() noexcept { reply_deadline_ = (Deadline::max)(); }
 
-    /// Whether the slot was queued when the last attempt to connect started. A later slot gets another
+    /// Whether the call was queued when the last attempt to connect started. A later call gets another
     /// attempt, because the server may be back by then.
     bool awaits_attempt = false;
     /// Whether ASKING must go directly before the command. It counts for the next command of a session only.
@@ -149,25 +149,25 @@ class Slot {
         on_settled(lock);
     }
 
-    /// Stores a reply that counts only once replicas have the command. `confirm()` or a fault settles the slot.
+    /// Stores a reply that counts only once replicas have the command. `confirm()` or a fault settles the call.
     void hold(Reply&& reply, std::uint64_t origin) noexcept {
         outcome_.emplace(std::move(reply), origin);
         clear_reply_deadline();
     }
-    /// REQUIRES: the slot is not settled.
+    /// REQUIRES: the call is not settled.
     [[nodiscard]] bool is_held() const noexcept { return outcome_.has_value(); }
     void confirm(ClientLock& lock) noexcept { on_settled(lock); }
 
     void settle_without_memory(ClientLock& lock) noexcept { on_settled(lock); }
 
   protected:
-    ~Slot() = default;
+    ~PendingCall() = default;
 
     /// Empty if there was no memory to store the outcome.
     [[nodiscard]] std::optional<Outcome>& outcome() noexcept { return outcome_; }
 
   private:
-    /// Notifies the waiting thread. After this call, only that thread may touch the slot.
+    /// Notifies the waiting thread. From then on, only that thread may touch the call.
     virtual void on_settled(ClientLock& lock) noexcept = 0;
 
     const Command& command_;
@@ -175,7 +175,7 @@ class Slot {
     Limit limit_;
     const void* owner_;
     Deadline reply_deadline_ = (Deadline::max)();
-    Channel* channel_ = nullptr;
+    Pipeline* pipeline_ = nullptr;
     std::uint64_t number_ = 0;
     std::optional<Outcome> outcome_;
 };

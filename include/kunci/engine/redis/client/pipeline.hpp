@@ -28,21 +28,21 @@
 
 namespace kunci::detail::redis {
 
-/// A session with a pipeline of commands in flight. Replies arrive in the order of the commands. So each
+/// A session and its commands in flight. Replies arrive in the order of the commands. So each
 /// command keeps its entry until its reply arrives, even if its caller has stopped waiting.
 ///
 /// Guarded by the client's mutex, with two exceptions. The thread that has set `writing` calls `send()`
 /// without the mutex. The thread that has set `reading` calls `receive()` without it.
-class Channel {
+class Pipeline {
   public:
     /// `connecting` is the time it took to establish the session.
-    Channel(std::unique_ptr<Session> session, TimePoint now, Duration connecting)
+    Pipeline(std::unique_ptr<Session> session, TimePoint now, Duration connecting)
         : session_{std::move(session)}, connecting_{connecting}, made_at_{now}, used_at_{now} {}
-    Channel(const Channel&) = delete;
-    Channel& operator=(const Channel&) = delete;
+    Pipeline(const Pipeline&) = delete;
+    Pipeline& operator=(const Pipeline&) = delete;
     /// Sends the remaining commands as far as the socket has room. Closes the session so that the bytes
     /// already sent are still delivered.
-    ~Channel() {
+    ~Pipeline() {
         const detail::os::CancellationDeferred deferred;
         try {
             // Two rounds: the rest of the last write, then the commands added since.
@@ -58,15 +58,15 @@ class Channel {
     /// After a longer idle time than this, the link may be dead.
     Duration sound_for = link_is_sound_for;
 
-    std::uint64_t number = 0;            ///< Numbers the sessions of the client, from 1.
-    bool writing = false;                ///< A thread is sending.
-    bool reading = false;                ///< A thread is waiting for replies, or reading them.
-    bool proven = false;                 ///< The server has replied to a command on this session.
-    bool suspect = false;                ///< Must be polled before its next use.
-    bool polling = false;                ///< A thread is polling for late replies.
-    bool retired = false;                ///< Accepts no further commands.
-    std::stop_token replaced;            ///< Is stopped once the server is no longer the master.
-    std::unique_ptr<Channel> next_dead;  ///< Links the list that `Sessions::take_dead()` returns.
+    std::uint64_t number = 0;             ///< Numbers the sessions of the client, from 1.
+    bool writing = false;                 ///< A thread is sending.
+    bool reading = false;                 ///< A thread is waiting for replies, or reading them.
+    bool proven = false;                  ///< The server has replied to a command on this session.
+    bool suspect = false;                 ///< Must be polled before its next use.
+    bool polling = false;                 ///< A thread is polling for late replies.
+    bool retired = false;                 ///< Accepts no further commands.
+    std::stop_token replaced;             ///< Is stopped once the server is no longer the master.
+    std::unique_ptr<Pipeline> next_dead;  ///< Links the list that `Sessions::take_dead()` returns.
 
     [[nodiscard]] const Session& session() const noexcept { return *session_; }
     [[nodiscard]] TimePoint made_at() const noexcept { return made_at_; }
@@ -86,33 +86,33 @@ class Channel {
         last_batch_ = 0;
     }
 
-    /// Appends the slot's command. Changes nothing if it throws.
-    void add(Slot& slot) {
-        append(slot.command(), &slot);
+    /// Appends the call's command. Changes nothing if it throws.
+    void add(PendingCall& call) {
+        append(call.command(), &call);
         ++awaited_;
         ++last_batch_;
-        slot.enter(*this, first_number_ + pending_.size() - 1,
-                   maybe_dead_ ? wait_on_idle_link(used_at_, slot.limit().deadline(), connecting_)
+        call.enter(*this, first_number_ + pending_.size() - 1,
+                   maybe_dead_ ? wait_on_idle_link(used_at_, call.limit().deadline(), connecting_)
                                : (Deadline::max)());
     }
 
     /// Appends a command whose reply is discarded.
     void add(const Command& command) { append(command, nullptr); }
 
-    /// Stops waiting for the slot's reply. The reply is discarded when it arrives.
-    void abandon(Slot& slot) noexcept {
-        if (slot.is_held()) {
-            replica_wait_.abandon(slot);
+    /// Stops waiting for the call's reply. The reply is discarded when it arrives.
+    void abandon(PendingCall& call) noexcept {
+        if (call.is_held()) {
+            replica_wait_.abandon(call);
         } else {
-            pending_[slot.number() - first_number_].slot = nullptr;
+            pending_[call.number() - first_number_].call = nullptr;
         }
         --awaited_;
     }
 
-    /// The number of commands without a reply, and the number of callers that wait on this channel.
+    /// The number of commands without a reply, and the number of callers that wait on this pipeline.
     [[nodiscard]] std::size_t in_flight() const noexcept { return pending_.size() - answered_; }
     [[nodiscard]] std::size_t awaited() const noexcept { return awaited_; }
-    /// Estimates whether many callers use the channel now. The callers of one batch tend to call again
+    /// Estimates whether many callers use the pipeline now. The callers of one batch tend to call again
     /// together.
     [[nodiscard]] bool is_contended() const noexcept {
         constexpr std::size_t threshold = 4;
@@ -120,28 +120,28 @@ class Channel {
     }
     /// Notifies the first sleeping thread among those that wait for a reply.
     void notify_waiter(ClientLock& lock) const noexcept {
-        for (Slot* each : replica_wait_.held()) {
+        for (PendingCall* each : replica_wait_.held()) {
             if (each->notify(lock)) return;
         }
         for (std::size_t i = answered_; i < pending_.size(); ++i) {
-            if (pending_[i].slot != nullptr && pending_[i].slot->notify(lock)) return;
+            if (pending_[i].call != nullptr && pending_[i].call->notify(lock)) return;
         }
     }
 
-    /// Removes the oldest command in flight. Returns its slot, or null if no caller waits for the reply.
-    [[nodiscard]] Slot* take_first() noexcept {
-        Slot* slot = pending_[answered_].slot;
-        if (slot != nullptr) --awaited_;
+    /// Removes the oldest command in flight. Returns its call, or null if no caller waits for the reply.
+    [[nodiscard]] PendingCall* take_first() noexcept {
+        PendingCall* call = pending_[answered_].call;
+        if (call != nullptr) --awaited_;
         ++answered_;
         if (answered_ == pending_.size()) {
             pending_.clear();
         } else if (answered_ > 64 && answered_ > pending_.size() / 2) {
             pending_.erase(pending_.begin(), pending_.begin() + static_cast<std::ptrdiff_t>(answered_));
         } else {
-            return slot;
+            return call;
         }
         first_number_ += std::exchange(answered_, 0);
-        return slot;
+        return call;
     }
 
     /// Whether any byte of the oldest command in flight may have been sent.
@@ -150,9 +150,11 @@ class Channel {
     // ---- waiting for replicas; see `ReplicaWait` -------------------------------------------------------
 
     /// Call it before `add()`, for a command that may grant a lock.
-    void note_grant(const Slot& slot) { replica_wait_.note_grant(slot.limit().deadline(), in_flight()); }
+    void note_grant(const PendingCall& call) {
+        replica_wait_.note_grant(call.limit().deadline(), in_flight());
+    }
 
-    /// Appends a WAIT if one is due. Without memory the channel breaks, because no grant may count.
+    /// Appends a WAIT if one is due. Without memory the pipeline breaks, because no grant may count.
     void add_wait(int replicas) noexcept {
         if (!replica_wait_.is_due()) return;
         if (awaited_ == 0)
@@ -170,17 +172,17 @@ class Channel {
         return replica_wait_.number() == first_number_ + answered_;
     }
 
-    /// Holds a slot from `take_first()` until `settle_held()`.
-    void hold(Slot& slot, Reply&& reply) {
-        replica_wait_.hold(slot);
-        slot.hold(std::move(reply), number);
+    /// Holds a call from `take_first()` until `settle_held()`.
+    void hold(PendingCall& call, Reply&& reply) {
+        replica_wait_.hold(call);
+        call.hold(std::move(reply), number);
         ++awaited_;
     }
 
-    /// Ends the WAIT. Settles the held slots with `fault`, or with their replies if it is null.
+    /// Ends the WAIT. Settles the held calls with `fault`, or with their replies if it is null.
     void settle_held(const Fault* fault, ClientLock& lock) noexcept {
         awaited_ -= replica_wait_.held().size();
-        for (Slot* each : replica_wait_.held())
+        for (PendingCall* each : replica_wait_.held())
             fault != nullptr ? each->settle(*fault, lock) : each->confirm(lock);
         replica_wait_.end();
     }
@@ -229,7 +231,7 @@ class Channel {
     [[nodiscard]] bool is_broken() const noexcept {
         return broken_ || (!writing && sending_) || (!reading && receiving_);
     }
-    /// Whether the channel is broken and no thread is retiring it or settling its calls.
+    /// Whether the pipeline is broken and no thread is retiring it or settling its calls.
     [[nodiscard]] bool needs_cleanup() const noexcept {
         return !reading && !writing && is_broken() && (!retired || in_flight() != 0 || awaited_ != 0);
     }
@@ -284,32 +286,32 @@ class Channel {
     // ---- receiving ------------------------------------------------------------------------------------
 
     /// Reads the available input. Returns true if there is a reply to deliver or the session has ended.
-    bool receive(Wait wait = Wait::no) {
+    bool receive(Blocking blocking = Blocking::no) {
         if (std::exchange(receiving_, true)) {
-            ending_ = Ending{cut_short};
+            error_ = SessionError{cut_short};
         } else {
-            ending_ = session_->receive(replies_, wait);
+            error_ = session_->receive(replies_, blocking);
         }
         receiving_ = false;
-        return ending_ || !replies_.empty();
+        return error_ || !replies_.empty();
     }
 
     /// Whether replies or the end of the session have been read, and no thread is delivering them.
-    [[nodiscard]] bool has_undelivered() const noexcept { return !reading && (ending_ || !replies_.empty()); }
+    [[nodiscard]] bool has_undelivered() const noexcept { return !reading && (error_ || !replies_.empty()); }
 
     /// The replies that `receive()` has read, in order. The first belongs to the oldest command in flight.
     [[nodiscard]] std::vector<Reply>& replies() noexcept { return replies_; }
 
     /// Returns why no further replies will arrive, or nothing if the session continues.
-    [[nodiscard]] std::optional<Ending> take_ending() {
+    [[nodiscard]] std::optional<SessionError> take_error() {
         // With more input than the commands account for, replies cannot be matched to commands.
         if (replies_.size() > in_flight() || (replies_.size() == in_flight() && session_->has_more())) {
             return end_now({"malformed reply: more than one", Errc::bad_reply});
         }
-        if (!is_broken()) return std::exchange(ending_, std::nullopt);
+        if (!is_broken()) return std::exchange(error_, std::nullopt);
         if (is_cut_) return end_now({"the server is no longer the master"});
-        if (!ending_) return Ending{write_error_.empty() ? cut_short : write_error_};
-        return std::exchange(ending_, std::nullopt);
+        if (!error_) return SessionError{write_error_.empty() ? cut_short : write_error_};
+        return std::exchange(error_, std::nullopt);
     }
 
     /// Records that the server has replied, so the link is alive.
@@ -317,13 +319,13 @@ class Channel {
         quiet_since_ = now;
         if (!std::exchange(maybe_dead_, false)) return;
         for (std::size_t i = answered_; i < pending_.size(); ++i) {
-            if (pending_[i].slot != nullptr) pending_[i].slot->clear_reply_deadline();
+            if (pending_[i].call != nullptr) pending_[i].call->clear_reply_deadline();
         }
     }
 
   private:
     struct PendingReply {
-        Slot* slot;               // null if no caller waits for the reply
+        PendingCall* call;        // null if no caller waits for the reply
         std::uint64_t begins_at;  // the command's offset among all bytes ever added
     };
 
@@ -339,15 +341,15 @@ class Channel {
     }
 
     /// Discards all input.
-    [[nodiscard]] Ending end_now(Ending ending) noexcept {
+    [[nodiscard]] SessionError end_now(SessionError error) noexcept {
         replies_.clear();
-        ending_.reset();
-        return ending;
+        error_.reset();
+        return error;
     }
 
-    void append(const Command& command, Slot* slot) {
+    void append(const Command& command, PendingCall* call) {
         const std::string_view wire = command.wire();
-        pending_.push_back({slot, accepted_});
+        pending_.push_back({call, accepted_});
         try {
             fresh_.insert(fresh_.end(), wire.begin(), wire.end());
         } catch (const std::bad_alloc&) {
@@ -370,7 +372,7 @@ class Channel {
     std::size_t answered_ = 0;
     std::uint64_t first_number_ = 0;  // the sequence number of pending_[0]
     std::size_t awaited_ = 0;
-    std::size_t last_batch_ = 0;  // the number of slots added since the last open()
+    std::size_t last_batch_ = 0;  // the number of calls added since the last open()
     ReplicaWait replica_wait_;
 
     std::vector<char> fresh_;     // added, but not yet loaded for send()
@@ -385,8 +387,8 @@ class Channel {
     bool sending_ = false;  // owned by the writer
     std::string write_error_;
 
-    std::vector<Reply> replies_;  // owned by the reader, as is ending_
-    std::optional<Ending> ending_;
+    std::vector<Reply> replies_;  // owned by the reader, as is error_
+    std::optional<SessionError> error_;
     bool receiving_ = false;  // owned by the reader
 };
 

@@ -66,17 +66,17 @@ class Renewal {
     /// established meanwhile is not due before that time.
     [[nodiscard]] TimePoint step(const std::stop_token& stop, ClientLock& lock) {
         const TimePoint now = SteadyClock::now();
-        Channel* channel = dispatcher_.sessions.current();
-        if (channel == nullptr) return saturating_add(now, max_age_ / 4);
+        Pipeline* pipeline = dispatcher_.sessions.current();
+        if (pipeline == nullptr) return saturating_add(now, max_age_ / 4);
         // The server's count includes the login. The cap leaves a slowly established session some time for
         // use.
-        const TimePoint born = channel->made_at() - (std::min)(channel->connecting_took(), max_age_ / 2);
+        const TimePoint born = pipeline->made_at() - (std::min)(pipeline->connecting_took(), max_age_ / 2);
         const TimePoint due = saturating_add(born, max_age_ - max_age_ / 4);
         const TimePoint end =
             saturating_add(born, max_age_ - max_age_ / 20);  // leaves time for the last replies
         if (now < due) return due;
         if (now >= end) {
-            dispatcher_.sessions.retire(*channel);
+            dispatcher_.sessions.retire(*pipeline);
             return now;
         }
         if (replace({end, &stop}, lock)) return now;

@@ -18,7 +18,7 @@
 
 namespace kunci::detail::redis {
 
-/// Implements `HiredisOptions::acknowledged_by` for one channel: the grants that wait for replicas, and the
+/// Implements `HiredisOptions::acknowledged_by` for one pipeline: the grants that wait for replicas, and the
 /// WAIT that asks for them. Guarded by the client's mutex.
 ///
 /// WAIT covers everything that its own connection wrote before it, so one serves a whole batch. It also blocks
@@ -48,7 +48,7 @@ class ReplicaWait {
         return Command{"WAIT"}.add(replicas).add(limit / shortest);
     }
 
-    /// `number`: the sequence number of the WAIT in its channel.
+    /// `number`: the sequence number of the WAIT in its pipeline.
     void note_added(std::uint64_t number) noexcept {
         number_ = number;
         latest_deadline_.reset();
@@ -56,12 +56,12 @@ class ReplicaWait {
     /// The sequence number of the WAIT in flight, if there is one.
     [[nodiscard]] std::optional<std::uint64_t> number() const noexcept { return number_; }
 
-    /// Keeps a slot that has its reply until the next WAIT is answered.
-    void hold(Slot& slot) { held_.push_back(&slot); }
-    void abandon(Slot& slot) noexcept { std::erase(held_, &slot); }
-    [[nodiscard]] const std::vector<Slot*>& held() const noexcept { return held_; }
+    /// Keeps a call that has its reply until the next WAIT is answered.
+    void hold(PendingCall& call) { held_.push_back(&call); }
+    void abandon(PendingCall& call) noexcept { std::erase(held_, &call); }
+    [[nodiscard]] const std::vector<PendingCall*>& held() const noexcept { return held_; }
 
-    /// Call it when the WAIT in flight has ended, and the held slots are settled.
+    /// Call it when the WAIT in flight has ended, and the held calls are settled.
     void end() noexcept {
         number_.reset();
         held_.clear();
@@ -85,7 +85,7 @@ class ReplicaWait {
     std::optional<Deadline>
         latest_deadline_;  // of the grants that no WAIT follows yet; empty if there are none
     std::optional<std::uint64_t> number_;
-    std::vector<Slot*> held_;
+    std::vector<PendingCall*> held_;
 };
 
 }  // namespace kunci::detail::redis

@@ -42,22 +42,22 @@ class Sessions {
     /// The fault for a call that ends while a thread is connecting.
     [[nodiscard]] Fault not_yet() const { return route_.not_yet(); }
 
-    /// The channel that takes new commands, or null.
-    [[nodiscard]] Channel* current() const noexcept { return current_; }
+    /// The pipeline that takes new commands, or null.
+    [[nodiscard]] Pipeline* current() const noexcept { return current_; }
 
-    /// Calls `use` with each channel.
+    /// Calls `use` with each pipeline.
     template <typename Use>
     void for_each(Use use) {
-        for (const auto& channel : channels_) use(*channel);
+        for (const auto& pipeline : pipelines_) use(*pipeline);
     }
 
-    [[nodiscard]] std::size_t count() const noexcept { return channels_.size(); }
+    [[nodiscard]] std::size_t count() const noexcept { return pipelines_.size(); }
 
-    /// Returns the first channel for which `predicate` is true, or null.
-    [[nodiscard]] Channel* find(bool (Channel::*predicate)() const noexcept) const noexcept {
+    /// Returns the first pipeline for which `predicate` is true, or null.
+    [[nodiscard]] Pipeline* find(bool (Pipeline::*predicate)() const noexcept) const noexcept {
         const auto found =
-            std::ranges::find_if(channels_, [&](const auto& each) { return ((*each).*predicate)(); });
-        return found != channels_.end() ? found->get() : nullptr;
+            std::ranges::find_if(pipelines_, [&](const auto& each) { return ((*each).*predicate)(); });
+        return found != pipelines_.end() ? found->get() : nullptr;
     }
 
     // ---- connecting -----------------------------------------------------------------------------------
@@ -77,7 +77,7 @@ class Sessions {
         const Deadline wanted_by = (connect_time_.was_cut_off() ? limit : caller.limit()).deadline();
         std::unique_ptr<Session> session;
         std::optional<Fault> fault;
-        std::unique_ptr<Channel> dead = take_dead();
+        std::unique_ptr<Pipeline> dead = take_dead();
         {
             const ScopedRole role{connecting_, lock};
             dead.reset();
@@ -114,12 +114,12 @@ class Sessions {
 
     // ---- health ---------------------------------------------------------------------------------------
 
-    /// Updates the health of the server and of the channel from a reply.
-    void note_reply(Channel& channel, const Reply& reply) {
+    /// Updates the health of the server and of the pipeline from a reply.
+    void note_reply(Pipeline& pipeline, const Reply& reply) {
         // After some errors the server closes the connection.
-        channel.suspect = reply.is(Reply::Kind::error);
-        if (channel.suspect) note_error(channel, reply.text());
-        if (!std::exchange(channel.proven, true)) {
+        pipeline.suspect = reply.is(Reply::Kind::error);
+        if (pipeline.suspect) note_error(pipeline, reply.text());
+        if (!std::exchange(pipeline.proven, true)) {
             outage_.ended();
             route_.connector().served();
         }
@@ -127,100 +127,100 @@ class Sessions {
 
     /// Records that a session is overdue or has ended. If it never got a reply, that counts as a failure to
     /// connect. The session with a replaced master says nothing about the new one.
-    void note_failure(const Channel& channel, const Fault& fault) {
-        if (channel.replaced.stop_requested()) return;
+    void note_failure(const Pipeline& pipeline, const Fault& fault) {
+        if (pipeline.replaced.stop_requested()) return;
         route_.look_again();
-        if (!channel.proven) outage_.failed(fault, channel.made_at());
+        if (!pipeline.proven) outage_.failed(fault, pipeline.made_at());
     }
 
-    /// Retires the channel because its server has too few replicas. It may be a replaced master, whose replicas
+    /// Retires the pipeline because its server has too few replicas. It may be a replaced master, whose replicas
     /// now follow the new one.
-    void note_missing_replicas(Channel& channel) noexcept {
+    void note_missing_replicas(Pipeline& pipeline) noexcept {
         route_.look_again();
         // This may still be the right server. The pause avoids a new connection for each command.
         constexpr Duration pause = std::chrono::seconds{1};
         const TimePoint now = SteadyClock::now();
-        if (channel.retired || now < keep_despite_missing_replicas_until_) return;
+        if (pipeline.retired || now < keep_despite_missing_replicas_until_) return;
         keep_despite_missing_replicas_until_ = now + pause;
-        retire(channel);
+        retire(pipeline);
     }
 
     /// Ends the sessions with a replaced master. Its failures must not delay the first attempt at the new one.
     void leave_old_master() noexcept {
-        for (const auto& channel : channels_) {
-            if (!channel->replaced.stop_requested()) continue;
-            retire(*channel);
-            channel->cut();
+        for (const auto& pipeline : pipelines_) {
+            if (!pipeline->replaced.stop_requested()) continue;
+            retire(*pipeline);
+            pipeline->cut();
         }
         outage_.ended();
     }
 
     /// Records that a link which had been idle did not answer. Retires the link's successor if that has
     /// become idle too: the command is retried only once, and must not meet a second dead link.
-    void note_forgotten(const Channel& channel, TimePoint now) noexcept {
+    void note_forgotten(const Pipeline& pipeline, TimePoint now) noexcept {
         network_forgets_ = true;
-        const bool has_successor = current_ != nullptr && current_ != &channel;
+        const bool has_successor = current_ != nullptr && current_ != &pipeline;
         if (has_successor && current_->may_be_forgotten(now) && may_replace_one()) retire(*current_);
     }
 
-    /// Stops giving commands to the channel. If it was current, further commands go to a new session.
-    void retire(Channel& channel) noexcept {
-        channel.retired = true;
-        if (current_ == &channel) current_ = nullptr;
+    /// Stops giving commands to the pipeline. If it was current, further commands go to a new session.
+    void retire(Pipeline& pipeline) noexcept {
+        pipeline.retired = true;
+        if (current_ == &pipeline) current_ = nullptr;
     }
     /// Whether another session may be opened. The number is limited, because more sessions do not help with a
     /// stalled server.
-    [[nodiscard]] bool may_replace_one() const noexcept { return channels_.size() < most; }
+    [[nodiscard]] bool may_replace_one() const noexcept { return pipelines_.size() < most; }
 
     /// For a session that ended without any reply: returns a fault if no Redis can have read its commands.
     /// The check may open another connection, and unlocks the mutex meanwhile.
-    [[nodiscard]] std::optional<Fault> diagnose_not_redis(Channel& channel, const Ending& ending,
+    [[nodiscard]] std::optional<Fault> diagnose_not_redis(Pipeline& pipeline, const SessionError& error,
                                                           const Limit& limit, ClientLock& lock) {
-        if (channel.proven || connecting_) return std::nullopt;
-        const ScopedFlag still_reading{channel.reading};  // keeps the other callers waiting for the result
+        if (pipeline.proven || connecting_) return std::nullopt;
+        const ScopedFlag still_reading{pipeline.reading};  // keeps the other callers waiting for the result
         const ScopedRole role{connecting_, lock};
-        return route_.connector().not_redis(channel.session(), ending, limit);
+        return route_.connector().not_redis(pipeline.session(), error, limit);
     }
 
     // ---- for a thread that leaves ---------------------------------------------------------------------
 
-    /// Notifies a waiting thread on each channel that lacks a reader, or has unsent bytes and no writer.
+    /// Notifies a waiting thread on each pipeline that lacks a reader, or has unsent bytes and no writer.
     void notify_waiters(ClientLock& lock) noexcept {
-        for (const auto& channel : channels_) {
-            if (channel->awaited() == 0) continue;
-            if (!channel->reading || (channel->has_unsent() && !channel->writing))
-                channel->notify_waiter(lock);
+        for (const auto& pipeline : pipelines_) {
+            if (pipeline->awaited() == 0) continue;
+            if (!pipeline->reading || (pipeline->has_unsent() && !pipeline->writing))
+                pipeline->notify_waiter(lock);
         }
     }
 
-    /// Removes the retired channels that no thread uses, and returns them as a list. Destroy the list without
+    /// Removes the retired pipelines that no thread uses, and returns them as a list. Destroy the list without
     /// the mutex.
-    [[nodiscard]] std::unique_ptr<Channel> take_dead() noexcept {
-        std::unique_ptr<Channel> dead;
-        for (auto& channel : channels_) {
-            if (!channel->retired || channel->reading || channel->writing || channel->awaited() != 0)
+    [[nodiscard]] std::unique_ptr<Pipeline> take_dead() noexcept {
+        std::unique_ptr<Pipeline> dead;
+        for (auto& pipeline : pipelines_) {
+            if (!pipeline->retired || pipeline->reading || pipeline->writing || pipeline->awaited() != 0)
                 continue;
-            channel->next_dead = std::move(dead);
-            dead = std::move(channel);
+            pipeline->next_dead = std::move(dead);
+            dead = std::move(pipeline);
         }
-        if (dead) std::erase(channels_, nullptr);
+        if (dead) std::erase(pipelines_, nullptr);
         return dead;
     }
 
   private:
     static constexpr std::size_t most = 8;
 
-    /// Retires the channel if the address may lead to another master by now.
-    void note_error(Channel& channel, std::string_view text) {
-        if (is_no_replicas_error(text)) return note_missing_replicas(channel);
+    /// Retires the pipeline if the address may lead to another master by now.
+    void note_error(Pipeline& pipeline, std::string_view text) {
+        if (is_no_replicas_error(text)) return note_missing_replicas(pipeline);
         if (!is_replica_error(text)) return;
         route_.look_again();
-        retire(channel);
+        retire(pipeline);
     }
 
     void open(std::unique_ptr<Session> session, TimePoint now, Duration connecting) {
-        channels_.push_back(std::make_unique<Channel>(std::move(session), now, connecting));
-        current_ = channels_.back().get();
+        pipelines_.push_back(std::make_unique<Pipeline>(std::move(session), now, connecting));
+        current_ = pipelines_.back().get();
         current_->number = ++opened_;
         current_->replaced = route_.replaced();
         if (network_forgets_) current_->sound_for = forgettable_link_is_sound_for;
@@ -233,8 +233,8 @@ class Sessions {
     bool network_forgets_ = false;
     TimePoint keep_despite_missing_replicas_until_ = (TimePoint::min)();
     std::uint64_t opened_ = 0;
-    Channel* current_ = nullptr;
-    std::vector<std::unique_ptr<Channel>> channels_;
+    Pipeline* current_ = nullptr;
+    std::vector<std::unique_ptr<Pipeline>> pipelines_;
 };
 
 }  // namespace kunci::detail::redis

@@ -29,7 +29,7 @@
 namespace kunci::detail::redis {
 
 /// Sends each command to the master of its slot, and follows MOVED and ASK. Each place of the routing table has
-/// a `Client`, from its first command on. Thread-safe.
+/// a `NodeClient`, from its first command on. Thread-safe.
 ///
 /// A command goes on to another node only if the last one has certainly not executed it.
 class Cluster {
@@ -48,37 +48,39 @@ class Cluster {
     /// The map's thread uses the clients, and their threads use the map.
     ~Cluster() { map_.stop(); }
 
-    /// Like `Client::execute()`.
+    /// Like `NodeClient::execute()`.
     [[nodiscard, gnu::noinline]] Outcome execute(const Command& command, const Limit& limit,
                                                  const Recall* recall) {
-        Way way = way_of(command);
+        Redirection redirection = first_hop_of(command);
         while (true) {
-            Outcome outcome = client_on(way).execute(command, limit, recall, way.is_asking);
-            if (!goes_on(way, outcome, limit)) return outcome;
+            Outcome outcome = client_for(redirection).execute(command, limit, recall, redirection.is_asking);
+            if (!goes_on(redirection, outcome, limit)) return outcome;
         }
     }
 
     /// A command without a key has the slot 0.
-    [[nodiscard]] Way way_of(const Command& command) {
+    [[nodiscard]] Redirection first_hop_of(const Command& command) {
         const std::uint16_t slot = detail::hash_slot_of(command.routing_key());
         return {.through = this, .slot = slot, .place = map_.place_of(slot)};
     }
 
-    [[nodiscard]] Client& client_on(const Way& way) { return node_at(way.place).client; }
+    [[nodiscard]] NodeClient& client_for(const Redirection& redirection) {
+        return node_at(redirection.place).client;
+    }
 
-    /// Returns true if the command must be sent again, on the changed `way`. Otherwise `outcome` is now the one
-    /// for the caller.
-    [[nodiscard]] bool goes_on(Way& way, Outcome& outcome, const Limit& limit) {
-        if (!outcome.has_reply()) return finds_another_master(way, outcome.fault(), limit);
-        outcome.set_origin(origin_of(node_at(way.place), outcome.origin()));
+    /// Returns true if the command must be sent again, as the changed `redirection` says. Otherwise `outcome`
+    /// is now the one for the caller.
+    [[nodiscard]] bool goes_on(Redirection& redirection, Outcome& outcome, const Limit& limit) {
+        if (!outcome.has_reply()) return finds_another_master(redirection, outcome.fault(), limit);
+        outcome.set_origin(origin_of(node_at(redirection.place), outcome.origin()));
         if (!outcome.reply().is(Reply::Kind::error)) return false;
         // A master that is cut off from the others says this. They may have replaced it.
-        if (outcome.reply().text().starts_with("CLUSTERDOWN")) map_.look_again(way.place);
-        return cluster::is_redirect(outcome.reply().text()) && follows(way, outcome);
+        if (outcome.reply().text().starts_with("CLUSTERDOWN")) map_.look_again(redirection.place);
+        return cluster::is_redirect(outcome.reply().text()) && follows(redirection, outcome);
     }
 
     void reconnect() noexcept {
-        for_each_client([](Client& each) { each.reconnect(); });
+        for_each_client([](NodeClient& each) { each.reconnect(); });
     }
 
     // ---- for subscriptions ----------------------------------------------------------------------------
@@ -105,7 +107,7 @@ class Cluster {
         ClusterMap& map;
         const Place place;
         std::atomic<std::uint64_t> session{0};  // the newest that has replied
-        Client client;
+        NodeClient client;
     };
 
     [[nodiscard]] Node& node_at(Place place) {
@@ -142,36 +144,40 @@ class Cluster {
     }
 
     /// Whether the command was not sent, and the table has changed meanwhile.
-    [[nodiscard]] bool finds_another_master(Way& way, const Fault& fault, const Limit& limit) {
-        if (fault.delivery != Fault::Delivery::not_sent || way.is_asking || way.is_withdrawn) return false;
-        const Place place = map_.place_of(way.slot);
-        if (place == way.place || way.hops == most_hops || limit.has_passed(SteadyClock::now())) return false;
-        way.place = place;
-        ++way.hops;
+    [[nodiscard]] bool finds_another_master(Redirection& redirection, const Fault& fault,
+                                            const Limit& limit) {
+        if (fault.delivery != Fault::Delivery::not_sent || redirection.is_asking || redirection.is_withdrawn)
+            return false;
+        const Place place = map_.place_of(redirection.slot);
+        if (place == redirection.place || redirection.hops == most_hops ||
+            limit.has_passed(SteadyClock::now()))
+            return false;
+        redirection.place = place;
+        ++redirection.hops;
         return true;
     }
 
-    [[nodiscard]] bool follows(Way& way, Outcome& outcome) {
-        const auto redirect = map_.follow(outcome.reply().text(), way.place, way.place);
+    [[nodiscard]] bool follows(Redirection& redirection, Outcome& outcome) {
+        const auto redirect = map_.follow(outcome.reply().text(), redirection.place, redirection.place);
         if (!redirect) {
             map_.look_again(cluster::nowhere);
             outcome = map_.fault(Errc::cluster_down, "the master of this slot has no known address (" +
                                                          outcome.reply().text() + ")");
             return false;
         }
-        if (way.is_withdrawn) {
+        if (redirection.is_withdrawn) {
             outcome = map_.fault(Errc::not_sent_in_time, "it was not needed any more when it was redirected");
             return false;
         }
-        if (way.hops++ == most_hops) {
+        if (redirection.hops++ == most_hops) {
             outcome =
                 map_.fault(Errc::cluster_down, "the nodes keep sending the command on, at last by " +
                                                    outcome.reply().text() +
                                                    " (do they disagree, or does the user lack +asking?)");
             return false;
         }
-        way.slot = redirect->slot;
-        way.is_asking = redirect->is_once;
+        redirection.slot = redirect->slot;
+        redirection.is_asking = redirect->is_once;
         return true;
     }
 

@@ -8,8 +8,8 @@ namespace kunci::detail::redis {
 
 class Cluster;
 
-/// The way of one command through a cluster.
-struct Way {
+/// Where one command goes in a cluster, and how often it has been sent on.
+struct Redirection {
     Cluster* through = nullptr;  ///< Null if the server is no cluster.
     std::uint16_t slot = 0;
     cluster::Place place = cluster::nowhere;  ///< Where the command goes next, or has gone last.

@@ -36,21 +36,21 @@ using SeemsForeign = std::function<bool(const cluster::Layout&)>;
                                                    const SeemsForeign& seems_foreign, const Limit& limit) {
     constexpr std::size_t largest_table = std::size_t{64} << 20U;  // four times one with each slot apart
     std::vector<Reply> replies;
-    std::optional<Ending> ending;
+    std::optional<SessionError> error;
     const auto has_answer = [&](std::string_view subcommand) {
         replies.clear();
         session.limit_replies(largest_table);
         // Read even if sending fails: a server that refuses a connection says why before it closes.
         static_cast<void>(session.send(Command{"CLUSTER"}.add(subcommand).wire(), limit));
-        ending = session.receive(replies, limit);
+        error = session.receive(replies, limit);
         session.limit_replies(large_reply_limit);
         return !replies.empty();
     };
-    if (!has_answer("SLOTS")) return connector.trouble_of(session, *ending, limit);
+    if (!has_answer("SLOTS")) return connector.trouble_of(session, *error, limit);
     cluster::Answer answer = cluster::answer_in(replies.front(), asked_host);
     auto* layout = std::get_if<cluster::Layout>(&answer);
     if (layout == nullptr || !seems_foreign(*layout)) return answer;
-    if (!has_answer("NODES")) return connector.trouble_of(session, *ending, limit);
+    if (!has_answer("NODES")) return connector.trouble_of(session, *error, limit);
     layout->further_ids = cluster::node_ids_in(replies.front());
     return answer;
 }

@@ -103,9 +103,9 @@ class Connector {
 
     /// Returns a fault if the peer of the latest session was not a Redis that could read its commands. `last`
     /// is the reason why that session ended. The check may open another connection and take a second.
-    [[nodiscard]] std::optional<Fault> not_redis(const Session& session, const Ending& last,
+    [[nodiscard]] std::optional<Fault> not_redis(const Session& session, const SessionError& last,
                                                  const Limit& limit) {
-        if (last.code == Errc::not_redis) return Fault::not_sent(last.code, where_ + last.error);
+        if (last.code == Errc::not_redis) return Fault::not_sent(last.code, where_ + last.why);
         return last.code == Errc::connection_lost ? tls_wanted(session, *reached_, limit) : std::nullopt;
     }
 
@@ -115,9 +115,10 @@ class Connector {
     }
 
     /// Explains a session that has ended without a reply. The arguments are those of `not_redis`.
-    [[nodiscard]] detail::Trouble trouble_of(const Session& session, const Ending& last, const Limit& limit) {
+    [[nodiscard]] detail::Trouble trouble_of(const Session& session, const SessionError& last,
+                                             const Limit& limit) {
         const std::optional<Fault> foreign = not_redis(session, last, limit);
-        return foreign ? trouble_of(*foreign) : detail::Trouble{last.code, last.error};
+        return foreign ? trouble_of(*foreign) : detail::Trouble{last.code, last.why};
     }
 
     /// The fault for the error `text`, with which the server closed a new session.
@@ -136,8 +137,8 @@ class Connector {
         connected.socket.allow_brief_waits();
         std::optional<Stream> stream;
         if (!plain_) step_ = Step::tls;
-        if (const auto ending = streams_.open(std::move(connected.socket), endpoint, limit, stream)) {
-            return Fault::not_sent(ending->code, where_ + ending->error);
+        if (const auto error = streams_.open(std::move(connected.socket), endpoint, limit, stream)) {
+            return Fault::not_sent(error->code, where_ + error->why);
         }
         auto made = std::make_unique<Session>(*std::move(stream));
         std::optional<Fault> fault = credentials_.has_function() ? log_in(*made, endpoint, limit)

@@ -118,12 +118,12 @@ class Login {
         session.limit_replies(small_reply_limit);
         const std::string unsent = session.send(bytes_, limit);
         std::vector<Reply> replies;
-        std::optional<Ending> ending;
+        std::optional<SessionError> error;
         bool lacks_role = false;
         for (std::size_t i = 0; i < steps_.size(); ++i) {
             // Read even if sending failed: a server that refuses a connection says why before it closes.
-            while (replies.size() <= i && !ending) ending = session.receive(replies, limit);
-            if (replies.size() <= i) return no_answer(steps_[i], *ending, unsent, where);
+            while (replies.size() <= i && !error) error = session.receive(replies, limit);
+            if (replies.size() <= i) return no_answer(steps_[i], *error, unsent, where);
             if (steps_[i] == "ROLE" && is_forbidden(replies[i])) {
                 lacks_role = true;
             } else if (std::optional<Fault> fault = check_reply(steps_[i], replies[i], where)) {
@@ -157,8 +157,8 @@ class Login {
                                                          const Limit& limit) const {
         const std::string unsent = session.send(Command{"HELLO"}.add(2).wire(), limit);
         std::vector<Reply> replies;
-        const std::optional<Ending> ending = session.receive(replies, limit);
-        return replies.empty() ? no_answer("HELLO", *ending, unsent, where)
+        const std::optional<SessionError> error = session.receive(replies, limit);
+        return replies.empty() ? no_answer("HELLO", *error, unsent, where)
                                : check_reply("ROLE", replies[0], where);
     }
 
@@ -190,12 +190,12 @@ class Login {
                                                     std::to_string(min_uptime_.count()) + " s (min_uptime)");
     }
 
-    [[nodiscard]] Fault no_answer(std::string_view step, const Ending& ending, const std::string& unsent,
+    [[nodiscard]] Fault no_answer(std::string_view step, const SessionError& error, const std::string& unsent,
                                   const std::string& where) const {
-        if (ending.code == Errc::not_redis) return Fault::not_sent(ending.code, where + ending.error);
-        if (ending.code == Errc::tls_failed) return Fault::not_sent(ending.code, where + ending.error);
-        return Fault::not_sent(ending.code == Errc::no_answer ? Errc::connect_timeout : Errc::unreachable,
-                               where + std::string{step} + ": " + (unsent.empty() ? ending.error : unsent));
+        if (error.code == Errc::not_redis) return Fault::not_sent(error.code, where + error.why);
+        if (error.code == Errc::tls_failed) return Fault::not_sent(error.code, where + error.why);
+        return Fault::not_sent(error.code == Errc::no_answer ? Errc::connect_timeout : Errc::unreachable,
+                               where + std::string{step} + ": " + (unsent.empty() ? error.why : unsent));
     }
 
     void add_step(std::string_view step, const Command& command) {

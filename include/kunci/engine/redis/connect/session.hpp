@@ -47,14 +47,15 @@ class Session {
 
     /// Reads the available input and appends the completed replies. Returns why the session has ended, or
     /// nothing if it continues. In that case no input stays hidden from poll().
-    [[nodiscard]] std::optional<Ending> receive(std::vector<Reply>& replies, Wait wait = Wait::no) {
+    [[nodiscard]] std::optional<SessionError> receive(std::vector<Reply>& replies,
+                                                      Blocking blocking = Blocking::no) {
         std::array<char, 16 * 1024> buffer;  // NOLINT: filled by receive()
         while (true) {
-            const IoResult result = stream_.receive(buffer.data(), buffer.size(), wait);
+            const IoResult result = stream_.receive(buffer.data(), buffer.size(), blocking);
             if (result.status == IoResult::Status::again) return std::nullopt;
-            if (result.status != IoResult::Status::done) return ending_of(result);
-            std::optional<Ending> ending = parse({buffer.data(), result.bytes}, replies);
-            if (ending || !stream_.has_more()) return ending;
+            if (result.status != IoResult::Status::done) return error_of(result);
+            std::optional<SessionError> error = parse({buffer.data(), result.bytes}, replies);
+            if (error || !stream_.has_more()) return error;
         }
     }
 
@@ -82,26 +83,26 @@ class Session {
 
     /// Waits for at least one reply. Keeps the limit even if bytes keep arriving. Polls once even if the
     /// limit has passed.
-    [[nodiscard]] std::optional<Ending> receive(std::vector<Reply>& replies, const Limit& limit) {
+    [[nodiscard]] std::optional<SessionError> receive(std::vector<Reply>& replies, const Limit& limit) {
         const std::size_t before = replies.size();
         while (stream_.has_more() || wait_ready(fd(), POLLIN, limit) != 0) {
-            if (std::optional<Ending> ending = receive(replies)) return ending;
+            if (std::optional<SessionError> error = receive(replies)) return error;
             if (replies.size() != before) return std::nullopt;
             if (limit.has_passed(SteadyClock::now())) break;
         }
-        return Ending{"no answer before the deadline", Errc::no_answer};
+        return SessionError{"no answer before the deadline", Errc::no_answer};
     }
 
   private:
-    [[nodiscard]] static Ending ending_of(const IoResult& result) {
+    [[nodiscard]] static SessionError error_of(const IoResult& result) {
         if (result.status == IoResult::Status::failed) return {result.error.str(), result.code};
         return {"the server closed the connection before it had answered"};
     }
 
-    [[nodiscard]] std::optional<Ending> parse(std::string_view bytes, std::vector<Reply>& replies) {
+    [[nodiscard]] std::optional<SessionError> parse(std::string_view bytes, std::vector<Reply>& replies) {
         if (std::exchange(silent_, false)) {
             const std::string_view foreign = foreign_protocol(bytes);
-            if (!foreign.empty()) return Ending{not_redis_but(foreign), Errc::not_redis};
+            if (!foreign.empty()) return SessionError{not_redis_but(foreign), Errc::not_redis};
         }
         while (parser_.is_at_rest() && take_short_reply(bytes, replies)) {
             if (bytes.empty()) return std::nullopt;
@@ -110,8 +111,8 @@ class Session {
     }
 
     /// Not inlined, so that the short replies of a lock do not pay for its registers.
-    [[nodiscard, gnu::noinline]] std::optional<Ending> parse_by_hiredis(std::string_view bytes,
-                                                                        std::vector<Reply>& replies) {
+    [[nodiscard, gnu::noinline]] std::optional<SessionError> parse_by_hiredis(std::string_view bytes,
+                                                                              std::vector<Reply>& replies) {
         for (; true; bytes = {}) {
             switch (parser_.advance(bytes)) {
                 case ReplyParser::Progress::complete:
@@ -121,7 +122,7 @@ class Session {
                 case ReplyParser::Progress::incomplete:
                     return std::nullopt;
                 case ReplyParser::Progress::malformed:
-                    return Ending{"malformed reply: " + parser_.error(), Errc::bad_reply};
+                    return SessionError{"malformed reply: " + parser_.error(), Errc::bad_reply};
             }
         }
     }

@@ -35,8 +35,9 @@ class StreamFactory {
     void redirect(const Target& /*target*/) const noexcept {}
 
     /// Sets `stream`. Never fails in a build without TLS.
-    [[nodiscard]] std::optional<Ending> open(Socket socket, const Endpoint& /*endpoint*/,
-                                             const Limit& /*limit*/, std::optional<Stream>& stream) const {
+    [[nodiscard]] std::optional<SessionError> open(Socket socket, const Endpoint& /*endpoint*/,
+                                                   const Limit& /*limit*/,
+                                                   std::optional<Stream>& stream) const {
         stream.emplace(std::move(socket));
         return std::nullopt;
     }

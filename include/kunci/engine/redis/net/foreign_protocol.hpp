@@ -41,7 +41,7 @@ inline constexpr std::string_view wants_tls = "a server that wants TLS: should t
 }
 
 /// The error for a server that was expected to speak TLS but sent these first bytes.
-[[nodiscard]] inline Ending ending_without_tls(std::string_view first_bytes) {
+[[nodiscard]] inline SessionError error_without_tls(std::string_view first_bytes) {
     const std::string_view foreign = foreign_protocol(first_bytes);
     if (!foreign.empty()) return {not_redis_but(foreign), Errc::not_redis};
     return {"this server does not speak TLS: should the URL begin with redis://?", Errc::tls_failed};

@@ -51,8 +51,8 @@ struct IoResult {
 };
 
 /// Why a session has ended, or could not be established.
-struct Ending {
-    std::string error;
+struct SessionError {
+    std::string why;
     /// `no_answer` means only that the limit has passed. `not_redis` means that the first bytes are not from
     /// Redis.
     Errc code = Errc::connection_lost;
@@ -63,9 +63,9 @@ struct Ending {
 }
 
 /// Whether `receive()` waits if no input is available.
-enum class Wait { no, briefly };
+enum class Blocking { no, briefly };
 
-/// The length of `Wait::briefly`. The kernel counts it in ticks, so the wait may take twice as long.
+/// The length of `Blocking::briefly`. The kernel counts it in ticks, so the wait may take twice as long.
 inline constexpr std::chrono::milliseconds brief_wait{10};
 
 /// A connected stream socket without TLS. Owns its descriptor, which is close-on-exec. Never raises SIGPIPE.
@@ -97,7 +97,7 @@ class Socket {
     /// Whether input is buffered outside the kernel, where poll() cannot see it.
     [[nodiscard]] static constexpr bool has_more() noexcept { return false; }
 
-    /// Enables `Wait::briefly`. Without this call, or if the system cannot do it, `receive()` never waits.
+    /// Enables `Blocking::briefly`. Without this call, or if the system cannot do it, `receive()` never waits.
     void allow_brief_waits() const { detail::os::let_receive_wait(fd(), brief_wait); }
 
     /// Sends as many bytes as possible without waiting. REQUIRES: `bytes` is not empty.
@@ -113,13 +113,13 @@ class Socket {
     }
 
     /// Receives the available bytes. A signal ends a wait early. REQUIRES: `size` is not 0.
-    [[nodiscard]] IoResult receive(char* buffer, std::size_t size, Wait wait = Wait::no) {
-        const int flags = wait == Wait::no ? MSG_DONTWAIT : 0;
+    [[nodiscard]] IoResult receive(char* buffer, std::size_t size, Blocking blocking = Blocking::no) {
+        const int flags = blocking == Blocking::no ? MSG_DONTWAIT : 0;
         while (true) {
             const long got = detail::os::receive_bytes(fd(), buffer, size, flags);
             if (got > 0) return IoResult::done(static_cast<std::size_t>(got));
             if (got == 0) return IoResult::closed();
-            if (errno == EINTR && wait == Wait::no) continue;
+            if (errno == EINTR && blocking == Blocking::no) continue;
             if (errno == EINTR || detail::os::would_block(errno)) return IoResult::again();
             return IoResult::failed("receive: " + error_text(errno));
         }

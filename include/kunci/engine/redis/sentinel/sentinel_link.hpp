@@ -134,11 +134,11 @@ class SentinelLink {
         static_cast<void>(session.send(query.ask(), limit));
         while (true) {
             std::vector<Reply> replies;
-            std::optional<Ending> ending = session.receive(replies, limit);
+            std::optional<SessionError> error = session.receive(replies, limit);
             for (const Reply& each : replies) query.take(each);
             if (const sentinel::Answer* answer = query.answer()) return *answer;
-            if (!ending && limit.has_passed(SteadyClock::now())) ending = {"no answer", Errc::no_answer};
-            if (ending) return dialer_.connector().trouble_of(session, *ending, limit);
+            if (!error && limit.has_passed(SteadyClock::now())) error = {"no answer", Errc::no_answer};
+            if (error) return dialer_.connector().trouble_of(session, *error, limit);
         }
     }
 

@@ -67,7 +67,7 @@ class TlsSocket {
 
     /// Runs the handshake, which verifies the server. Returns nothing on success. After `connect_timeout`,
     /// another call resumes the handshake.
-    [[nodiscard]] std::optional<Ending> handshake(const Limit& limit) {
+    [[nodiscard]] std::optional<SessionError> handshake(const Limit& limit) {
         do {
             const int state = advance_handshake();
             if (state == SSL_ERROR_NONE) {
@@ -82,9 +82,9 @@ class TlsSocket {
             if (result.status == IoResult::Status::again) continue;
             if (result.status != IoResult::Status::done) return give_up_handshake(result);
             unread_ = {records_.data(), result.bytes};
-            if (std::exchange(silent_, false) && !begins_tls(unread_)) return ending_without_tls(unread_);
+            if (std::exchange(silent_, false) && !begins_tls(unread_)) return error_without_tls(unread_);
         } while (!limit.has_passed(SteadyClock::now()));  // even if the server never stops sending
-        return Ending{"TLS: no answer before the deadline", Errc::connect_timeout};
+        return SessionError{"TLS: no answer before the deadline", Errc::connect_timeout};
     }
 
     /// Whether no byte has been received yet.
@@ -104,11 +104,11 @@ class TlsSocket {
     }
 
     /// Like `Socket::receive()`. REQUIRES: `size` is not 0.
-    [[nodiscard]] IoResult receive(char* buffer, std::size_t size, Wait wait) {
-        if (ending_) return *ending_;
+    [[nodiscard]] IoResult receive(char* buffer, std::size_t size, Blocking blocking) {
+        if (last_result_) return *last_result_;
         std::size_t came = 0;
         if (!has_more_) {
-            IoResult result = socket_.receive(records_.data(), records_.size(), wait);
+            IoResult result = socket_.receive(records_.data(), records_.size(), blocking);
             if (result.status != IoResult::Status::done) return result;
             came = result.bytes;
         }
@@ -145,7 +145,7 @@ class TlsSocket {
         return result == 1 ? SSL_ERROR_NONE : ::SSL_get_error(session_.get(), result);
     }
 
-    [[nodiscard]] Ending give_up_handshake(const IoResult& why) const {
+    [[nodiscard]] SessionError give_up_handshake(const IoResult& why) const {
         const bool closed = why.status == IoResult::Status::closed;
         if (!closed && why.code == Errc::tls_failed) return {why.error.str(), why.code};
         std::string message =
@@ -165,7 +165,7 @@ class TlsSocket {
                 IoResult why = failure(::SSL_get_error(session_.get(), result));
                 has_more_ = why.status != IoResult::Status::again;
                 if (total == 0) return why;
-                if (has_more_) ending_ = std::move(why);  // reported after the data that preceded it
+                if (has_more_) last_result_ = std::move(why);  // reported after the data that preceded it
                 return IoResult::done(total);
             }
             total += bytes;
@@ -270,7 +270,7 @@ class TlsSocket {
 
     // The remaining members are owned by the receiving thread.
     std::array<char, 16 * 1024> records_;  // NOLINT: filled by receive()
-    std::optional<IoResult> ending_;
+    std::optional<IoResult> last_result_;
     bool has_more_ = false;
     bool silent_ = true;
 };

@@ -40,10 +40,10 @@ class Stream {
             return tls_->send(bytes);
         return plain_.send(bytes);
     }
-    [[nodiscard]] IoResult receive(char* buffer, std::size_t size, Wait wait) {
+    [[nodiscard]] IoResult receive(char* buffer, std::size_t size, Blocking blocking) {
         if (tls_) [[unlikely]]
-            return tls_->receive(buffer, size, wait);
-        return plain_.receive(buffer, size, wait);
+            return tls_->receive(buffer, size, blocking);
+        return plain_.receive(buffer, size, blocking);
     }
     [[nodiscard]] bool has_more() const noexcept { return tls_ && tls_->has_more(); }
     void finish() { tls_ ? tls_->finish() : plain_.finish(); }
@@ -66,24 +66,24 @@ class StreamFactory {
 
     /// Sets `stream`, or returns why the handshake failed. `endpoint` is the socket's peer.
     /// REQUIRES: the target is no placeholder.
-    [[nodiscard]] std::optional<Ending> open(Socket socket, const Endpoint& endpoint, const Limit& limit,
-                                             std::optional<Stream>& stream) {
+    [[nodiscard]] std::optional<SessionError> open(Socket socket, const Endpoint& endpoint,
+                                                   const Limit& limit, std::optional<Stream>& stream) {
         if (!target_.url.tls) {
             stream.emplace(std::move(socket));
             return std::nullopt;
         }
         renew_context();
         auto tls = std::make_unique<TlsSocket>(std::move(socket), context());
-        std::optional<Ending> ending = tls->handshake(soon(limit));
-        if (ending && ending->code == Errc::connect_timeout && !limit.has_passed(SteadyClock::now())) {
+        std::optional<SessionError> error = tls->handshake(soon(limit));
+        if (error && error->code == Errc::connect_timeout && !limit.has_passed(SteadyClock::now())) {
             // A Redis without TLS waits forever for the end of a line. Only a probe distinguishes it from a
             // slow server.
             const auto answer =
                 tls->is_silent() && !knows_tls_ ? probe_for_tls(endpoint, limit, tls->fd()) : std::nullopt;
-            if (answer && !answer->empty() && !begins_tls(*answer)) return ending_without_tls(*answer);
-            ending = tls->handshake(limit);
+            if (answer && !answer->empty() && !begins_tls(*answer)) return error_without_tls(*answer);
+            error = tls->handshake(limit);
         }
-        if (ending) return ending;
+        if (error) return error;
         knows_tls_ = true;
         stream.emplace(std::move(tls));
         return std::nullopt;
