@@ -3,7 +3,6 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/detail/os/poll.hpp>
-#include <kunci/engine/redis/multiplexer.hpp>
 #include <kunci/engine/redis/multiplexers.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/waker.hpp>
@@ -34,21 +33,15 @@ class Calls {
     void leave_to_parent() noexcept {}
 
     void submit(Server& server, const Command& command, Deadline deadline, std::uint64_t tag) {
-        multiplexers_.add(server, command, deadline, tag, /*forgets_idle=*/true);
+        multiplexers_.add(server, command, deadline, tag);
     }
 
     [[nodiscard]] std::optional<Completion> next(Deadline until) {
-        if (ended_.empty()) wait(until);
-        if (ended_.empty()) return std::nullopt;
-        Completion first = ended_.front().take();
-        ended_.pop_front();
-        return first;
+        if (!multiplexers_.has_ended()) wait(until);
+        return multiplexers_.next();
     }
 
-    /// Withdraws the unsent commands. If `tag` is set, withdraws only those that were submitted with it.
-    void withdraw(std::optional<std::uint64_t> tag) {
-        for (Multiplexer& each : multiplexers_) each.withdraw(tag);
-    }
+    void withdraw(std::optional<std::uint64_t> tag) { multiplexers_.withdraw(tag); }
 
     /// Thread-safe.
     void wake() noexcept {
@@ -65,7 +58,7 @@ class Calls {
         WaitScope& operator=(const WaitScope&) = delete;
         ~WaitScope() {
             calls.waker_.disarm();  // first, so that the thread does not notify itself
-            for (Multiplexer& each : calls.multiplexers_) each.hand_over();
+            calls.multiplexers_.hand_over();
         }
         Calls& calls;
     };
@@ -73,12 +66,9 @@ class Calls {
     void wait(Deadline until) {
         const WaitScope scope{*this};
         for (bool polled = false; true; polled = true) {
-            waker_.arm();
             const TimePoint now = SteadyClock::now();
-            multiplexers_.collect(ended_, [now](Multiplexer& each, Multiplexer::CallList& settled) {
-                if (each.in_flight() != 0) each.process(now, settled);
-            });
-            if (!ended_.empty() || !multiplexers_.has_calls()) return;
+            multiplexers_.process(now);
+            if (multiplexers_.has_ended() || !multiplexers_.has_calls()) return;
             if (now >= until ? polled : woken_.exchange(false)) return;
             sleep(until, now);
         }
@@ -86,20 +76,17 @@ class Calls {
 
     void sleep(Deadline until, TimePoint now) {
         polls_.assign(1, {waker_.fd(), POLLIN, 0});
-        for (Multiplexer& each : multiplexers_) {
-            if (each.in_flight() != 0) until = (std::min)(until, each.prepare_poll(polls_));
-        }
+        until = (std::min)(until, multiplexers_.prepare_poll(polls_));
         Duration time = waker_.fall_asleep() ? Limit{until}.longest_sleep(now) : Duration::zero();
         if (polls_.front().fd < 0) time = (std::min)(time, Waker::longest_sleep_without_descriptor);
         if (detail::os::poll_for(polls_.data(), polls_.size(), time) <= 0) return;
         if (polls_.front().revents != 0) waker_.clear();
-        for (Multiplexer& each : multiplexers_) each.receive(polls_);
+        multiplexers_.receive(polls_);
     }
 
     Waker waker_;
     std::atomic<bool> woken_{false};
-    Multiplexers multiplexers_{waker_};
-    Multiplexer::CallList ended_;  // settled calls that next() has not returned yet
+    Multiplexers multiplexers_{waker_, Multiplexers::Idle::forgotten};
     std::vector<pollfd> polls_;
 };
 

@@ -21,7 +21,6 @@
 #include <iterator>
 #include <list>
 #include <memory>
-#include <new>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -216,11 +215,7 @@ class Multiplexer {
             Call& call = fresh_.front();
             open_.splice(open_.end(), fresh_, call.position);
             next_end_ = (std::min)(next_end_, call.limit().deadline());
-            try {
-                dispatcher().queue.add(call);
-            } catch (const std::bad_alloc&) {
-                call.settle_without_memory(lock);
-            }
+            dispatcher().queue.add_or_settle(call, lock);
         }
     }
 
@@ -261,13 +256,8 @@ class Multiplexer {
         while (!dispatcher().queue.is_empty()) {
             Pipeline* pipeline = sessions.current();
             if (pipeline == nullptr || !pipeline->can_send()) break;
-            if (pipeline->needs_poll(now)) {
-                dispatcher().poll_input(*pipeline, now, no_time, lock);
-            } else if (pipeline->is_overdue(now) && sessions.may_replace_one()) {
-                sessions.retire(*pipeline);
-            } else {
+            if (!dispatcher().poll_or_retire(*pipeline, now, no_time, lock))
                 dispatcher().send(*pipeline, now, lock);
-            }
         }
         while (Pipeline* pipeline = sessions.find(&Pipeline::should_send))
             dispatcher().send(*pipeline, now, lock);
@@ -276,26 +266,22 @@ class Multiplexer {
     }
 
     void reach_server(TimePoint now, ClientLock& lock) {
-        const Outage& outage = dispatcher().sessions.outage();
-        dispatcher().queue.take_out([&](PendingCall& each) {
-            const Fault* last = outage.answer(now, each.limit().deadline());
-            if (last != nullptr) each.settle(*last, lock);
-            return last != nullptr;
+        const Sessions& sessions = dispatcher().sessions;
+        dispatcher().queue.fail(lock, [&](const PendingCall& each) {
+            return sessions.outage().answer(now, each.limit().deadline());
         });
-        if (dispatcher().sessions.connecting()) return;  // the connecting thread will send the queue
+        if (sessions.connecting()) return;
         Deadline longest = (Deadline::min)();
         for (const Call& each : open_) {
             if (each.pipeline() == nullptr) longest = (std::max)(longest, each.limit().deadline());
         }
         if (longest == (Deadline::min)()) return;
-        if (now < outage.retry_at()) {
-            retry_at_ = outage.retry_at();
+        if (now < sessions.next_attempt()) {
+            retry_at_ = sessions.next_attempt();
         } else if (const std::optional<Fault> fault = client_.connect_for_others(longest)) {
-            dispatcher().queue.take_out([&](PendingCall& each) {
-                const bool own = each.owner() == this;  // other callers can connect by themselves
-                if (own) each.settle(*fault, lock);
-                return own;
-            });
+            // Other callers can connect by themselves.
+            dispatcher().queue.fail(
+                lock, [&](const PendingCall& each) { return each.owner() == this ? &*fault : nullptr; });
         }
     }
 

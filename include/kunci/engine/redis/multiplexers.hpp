@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/command.hpp>
+#include <kunci/connection/connection.hpp>
 #include <kunci/engine/redis/client/node_client.hpp>
 #include <kunci/engine/redis/cluster/cluster.hpp>
 #include <kunci/engine/redis/cluster/redirection.hpp>
@@ -9,11 +10,15 @@
 #include <kunci/engine/redis/server.hpp>
 #include <kunci/time.hpp>
 
+#include <poll.h>
+
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
 #include <exception>
 #include <list>
 #include <optional>
+#include <vector>
 
 namespace kunci::detail::redis {
 
@@ -21,8 +26,14 @@ namespace kunci::detail::redis {
 /// of a cluster redirects moves from one to another. Not thread-safe.
 class Multiplexers {
   public:
+    /// What becomes of a multiplexer without calls.
+    enum class Idle {
+        kept,       ///< It takes part in each turn, so that an event loop keeps its sockets.
+        forgotten,  ///< Its client may have been destroyed.
+    };
+
     /// `waker` must outlive this.
-    explicit Multiplexers(Waker& waker) : waker_{waker} {}
+    Multiplexers(Waker& waker, Idle idle) : waker_{waker}, idle_{idle} {}
 
     [[nodiscard]] auto begin() noexcept { return all_.begin(); }
     [[nodiscard]] auto end() noexcept { return all_.end(); }
@@ -31,39 +42,88 @@ class Multiplexers {
         return std::ranges::any_of(all_, [](const Multiplexer& each) { return each.in_flight() != 0; });
     }
 
-    /// `server` must outlive the call. `forgets_idle`: the clients without calls may have been destroyed.
-    void add(Server& server, const Command& command, Deadline deadline, std::uint64_t tag,
-             bool forgets_idle) {
-        const Redirection redirection =
-            server.cluster ? server.cluster->first_hop_of(command) : Redirection{};
-        NodeClient& client = server.cluster ? server.cluster->client_for(redirection) : *server.client;
-        multiplexer_for(client, forgets_idle).add(command, deadline, tag, redirection);
+    /// `server` must outlive the call.
+    void add(Server& server, const Command& command, Deadline deadline, std::uint64_t tag) {
+        const Redirection hop = server.cluster ? server.cluster->first_hop_of(command) : Redirection{};
+        NodeClient& client = server.cluster ? server.cluster->client_for(hop) : *server.client;
+        const std::size_t before = all_.size();
+        multiplexer_for(client).add(command, deadline, tag, hop);
+        if (all_.size() != before)
+            all_.remove_if([this](const Multiplexer& each) { return is_forgotten(each); });
     }
 
-    /// Calls `settle(multiplexer, ended)` for each multiplexer, which appends its settled calls. Repeats that
+    /// Withdraws the unsent commands. If `tag` is set, withdraws only those that were submitted with it.
+    void withdraw(std::optional<std::uint64_t> tag) {
+        for (Multiplexer& each : all_) each.withdraw(tag);
+    }
+
+    [[nodiscard]] bool has_ended() const noexcept { return !ended_.empty(); }
+
+    /// Returns the next of the calls that have been collected.
+    [[nodiscard]] std::optional<Completion> next() {
+        if (ended_.empty()) return std::nullopt;
+        std::optional<Completion> first{ended_.front().take()};
+        ended_.pop_front();
+        return first;
+    }
+
+    /// Collects the calls that are settled, and does nothing else.
+    void take_settled() {
+        collect([](Multiplexer& each, Multiplexer::CallList& settled) { each.take_settled(settled); });
+    }
+
+    // ---- a turn: process, prepare the poll, sleep and receive; see `Multiplexer` -----------------------
+
+    /// Arms the waker first, so that no notification is missed.
+    void process(TimePoint now) {
+        waker_.arm();
+        collect([now](Multiplexer& each, Multiplexer::CallList& settled) { each.process(now, settled); });
+    }
+
+    [[nodiscard]] Deadline prepare_poll(std::vector<pollfd>& polls) {
+        Deadline until = (Deadline::max)();
+        for (Multiplexer& each : all_) {
+            if (!is_forgotten(each)) until = (std::min)(until, each.prepare_poll(polls));
+        }
+        return until;
+    }
+
+    void receive(const std::vector<pollfd>& polls) {
+        for (Multiplexer& each : all_) each.receive(polls);
+    }
+
+    void hand_over() noexcept {
+        for (Multiplexer& each : all_) each.hand_over();
+    }
+
+  private:
+    [[nodiscard]] bool is_forgotten(const Multiplexer& multiplexer) const noexcept {
+        return idle_ == Idle::forgotten && multiplexer.in_flight() == 0;
+    }
+
+    /// Calls `settle(multiplexer, settled)` for each multiplexer, which appends its settled calls. Repeats that
     /// until no call has been redirected, so that all are sent before the owner sleeps.
     template <typename Settle>
-    void collect(Multiplexer::CallList& ended, Settle settle) {
+    void collect(Settle settle) {
         for (bool again = true; again;) {
             again = false;
             for (Multiplexer& each : all_) {
+                if (is_forgotten(each)) continue;
                 Multiplexer::CallList settled;
                 settle(each, settled);
                 if (settled.remove_if([this](Multiplexer::Call& call) { return sends_on(call); }) != 0) {
                     if (each.in_flight() == 0) each.hand_over();
                     again = true;
                 }
-                ended.splice(ended.end(), settled);
+                ended_.splice(ended_.end(), settled);
             }
         }
     }
 
-  private:
-    [[nodiscard]] Multiplexer& multiplexer_for(NodeClient& client, bool forgets_idle) {
+    [[nodiscard]] Multiplexer& multiplexer_for(NodeClient& client) {
         for (Multiplexer& each : all_) {
             if (&each.client() == &client) return each;
         }
-        if (forgets_idle) all_.remove_if([](const Multiplexer& each) { return each.in_flight() == 0; });
         return all_.emplace_back(client, waker_);
     }
 
@@ -72,7 +132,7 @@ class Multiplexers {
         if (cluster == nullptr || !call.outcome()) return false;
         try {
             if (!cluster->goes_on(call.redirection, *call.outcome(), call.limit())) return false;
-            multiplexer_for(cluster->client_for(call.redirection), false)
+            multiplexer_for(cluster->client_for(call.redirection))
                 .add(call.command(), call.limit().deadline(), call.tag(), call.redirection);
             return true;
         } catch (const std::exception&) {  // out of memory
@@ -82,7 +142,9 @@ class Multiplexers {
     }
 
     Waker& waker_;
+    const Idle idle_;
     std::list<Multiplexer> all_;
+    Multiplexer::CallList ended_;  // settled calls that next() has not returned yet
 };
 
 }  // namespace kunci::detail::redis

@@ -35,18 +35,15 @@ class Poller {
     explicit Poller(Server& server) : server_{server} {}
     Poller(const Poller&) = delete;
     Poller& operator=(const Poller&) = delete;
-    ~Poller() {
-        for (Multiplexer& each : multiplexers_) each.hand_over();
-    }
+    ~Poller() { multiplexers_.hand_over(); }
 
     void submit(const Command& command, Deadline deadline, std::uint64_t tag) {
-        multiplexers_.add(server_, command, deadline, tag, /*forgets_idle=*/false);
+        multiplexers_.add(server_, command, deadline, tag);
     }
 
     void withdraw(std::uint64_t tag) {
-        for (Multiplexer& each : multiplexers_) each.withdraw(tag);
-        multiplexers_.collect(
-            ended_, [](Multiplexer& each, Multiplexer::CallList& settled) { each.take_settled(settled); });
+        multiplexers_.withdraw(tag);
+        multiplexers_.take_settled();
     }
 
     [[nodiscard]] Deadline poll(std::vector<Descriptor>& descriptors) {
@@ -54,14 +51,10 @@ class Poller {
         const bool has_message = receive(descriptors, now);
         const bool can_be_woken = waker_.fd() >= 0;  // before the sleep: this call makes the descriptor
         do {
-            waker_.arm();
-            multiplexers_.collect(ended_, [now](Multiplexer& each, Multiplexer::CallList& settled) {
-                each.process(now, settled);
-            });
+            multiplexers_.process(now);
             if (!subscription_.empty()) subscription_.front().receive(has_message, messages_);
             polls_.clear();
-            until_ = (Deadline::max)();
-            for (Multiplexer& each : multiplexers_) until_ = (std::min)(until_, each.prepare_poll(polls_));
+            until_ = multiplexers_.prepare_poll(polls_);
         } while (may_be_notified() && !waker_.fall_asleep());
         if (!closed_.empty())
             closed_.remove_if([](const PolledSubscription& each) { return !each.has_thread(); });
@@ -70,12 +63,7 @@ class Poller {
         return can_be_woken ? until_ : (std::min)(until_, now + Waker::longest_sleep_without_descriptor);
     }
 
-    [[nodiscard]] std::optional<Completion> next() {
-        if (ended_.empty()) return std::nullopt;
-        std::optional<Completion> first{ended_.front().take()};
-        ended_.pop_front();
-        return first;
-    }
+    [[nodiscard]] std::optional<Completion> next() { return multiplexers_.next(); }
 
     void subscribe(std::string_view channel, Deadline deadline) {
         unsubscribe();
@@ -144,7 +132,7 @@ class Poller {
             const int ready = (each.has_input || is_late ? POLLIN : 0) | (each.has_room ? POLLOUT : 0);
             polled->revents = static_cast<short>(ready & polled->events);
         }
-        for (Multiplexer& each : multiplexers_) each.receive(polls_);
+        multiplexers_.receive(polls_);
         return has_message;
     }
 
@@ -177,8 +165,7 @@ class Poller {
     Waker waker_;
     const detail::AtFork at_fork_{[this] { waker_.leave_to_parent(); }};
     FailoverFlag failover_{server_.listeners, waker_};
-    Multiplexers multiplexers_{waker_};
-    Multiplexer::CallList ended_;  // settled calls that next() has not returned yet
+    Multiplexers multiplexers_{waker_, Multiplexers::Idle::kept};
     std::vector<pollfd> polls_;
     Deadline until_ = (Deadline::max)();
     std::list<PolledSubscription> subscription_;  // at most one

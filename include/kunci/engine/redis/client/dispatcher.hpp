@@ -72,7 +72,7 @@ class Dispatcher {
         if (undoing != nullptr) recall(*pipeline, *undoing, is_asking, lock);
         if (!pipeline->retired && (!late || pipeline->is_overdue(now))) {
             sessions.note_failure(*pipeline, fault);
-            if (sessions.may_replace_one()) sessions.retire(*pipeline);
+            sessions.try_to_retire(*pipeline);
         }
     }
 
@@ -96,6 +96,15 @@ class Dispatcher {
     void abandon(PendingCall& call) noexcept {
         if (call.pipeline() != nullptr) call.pipeline()->abandon(call);
         queue.remove(call);
+    }
+
+    /// Polls the current pipeline or retires it, if that is due before it takes the queue. Returns false if
+    /// neither is. Otherwise the caller must look for the current pipeline again.
+    [[nodiscard]] bool poll_or_retire(Pipeline& pipeline, TimePoint now, const Limit& limit,
+                                      ClientLock& lock) {
+        if (!pipeline.needs_poll(now)) return pipeline.is_overdue(now) && sessions.try_to_retire(pipeline);
+        poll_input(pipeline, now, limit, lock);
+        return true;
     }
 
     /// Sends the pipeline's unsent bytes and, unless it is retired, all queued commands.
@@ -301,20 +310,11 @@ class Dispatcher {
             if (maybe_sent || turned_away) {
                 call->settle(fault, lock);
             } else if (pipeline.proven) {
-                send_elsewhere(*call, lock);
+                call->leave_pipeline();  // no byte of it was sent, so this does not repeat the command
+                queue.add_or_settle(*call, lock);
             } else {
                 call->settle(never_sent, lock);
             }
-        }
-    }
-
-    /// Enqueues the call again. No byte of it was sent, so this does not repeat the command.
-    void send_elsewhere(PendingCall& call, ClientLock& lock) {
-        call.leave_pipeline();
-        try {
-            queue.add(call);
-        } catch (const std::bad_alloc&) {
-            call.settle_without_memory(lock);
         }
     }
 

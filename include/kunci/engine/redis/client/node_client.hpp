@@ -86,9 +86,8 @@ class NodeClient final : public FailoverListener {
     /// Makes further commands use a new session, unless the limit on open sessions is reached. Thread-safe.
     void reconnect() noexcept {
         ClientLock lock{dispatcher_.mutex};
-        Pipeline* pipeline = dispatcher_.sessions.current();
-        if (pipeline != nullptr && dispatcher_.sessions.may_replace_one())
-            dispatcher_.sessions.retire(*pipeline);
+        if (Pipeline* pipeline = dispatcher_.sessions.current())
+            dispatcher_.sessions.try_to_retire(*pipeline);
         dispatcher_.hand_over(lock);
     }
 
@@ -177,12 +176,7 @@ class NodeClient final : public FailoverListener {
         const bool sent = caller.pipeline() != nullptr;
         Pipeline* pipeline = sent ? caller.pipeline() : dispatcher_.sessions.current();
         if (pipeline == nullptr) return reach_server(caller, lock);
-        if (!sent && pipeline->needs_poll(caller.now())) {
-            return dispatcher_.poll_input(*pipeline, caller.now(), caller.limit(), lock);
-        }
-        if (!sent && pipeline->is_overdue(caller.now()) && dispatcher_.sessions.may_replace_one()) {
-            return dispatcher_.sessions.retire(*pipeline);
-        }
+        if (!sent && dispatcher_.poll_or_retire(*pipeline, caller.now(), caller.limit(), lock)) return;
         if ((!sent || pipeline->has_unsent()) && pipeline->can_send()) return write(*pipeline, caller, lock);
         if (!pipeline->reading && (sent || pipeline->is_broken())) return read(*pipeline, caller, lock);
         if (pipeline->wants_writer() && pipeline->is_blocked()) return await_room(*pipeline, caller, lock);
@@ -210,15 +204,14 @@ class NodeClient final : public FailoverListener {
     /// Returns true if the caller should connect now. Otherwise the caller has slept, or has been settled
     /// with the fault of the last attempt.
     [[nodiscard]] bool may_connect(Caller& caller, ClientLock& lock) {
-        const Outage& outage = dispatcher_.sessions.outage();
-        if (const Fault* last = outage.answer(caller.now(), caller.limit().deadline())) {
+        const Sessions& sessions = dispatcher_.sessions;
+        if (const Fault* last = sessions.outage().answer(caller.now(), caller.limit().deadline())) {
             dispatcher_.queue.remove(caller);
             caller.settle(*last, lock);
             return false;
         }
-        const bool another_does = dispatcher_.sessions.connecting();
-        if (!another_does && caller.now() >= outage.retry_at()) return true;
-        caller.sleep(lock, another_does ? (Deadline::max)() : outage.retry_at());
+        if (caller.now() >= sessions.next_attempt()) return true;
+        caller.sleep(lock, sessions.next_attempt());
         return false;
     }
 
@@ -229,14 +222,10 @@ class NodeClient final : public FailoverListener {
         if (!fault) return;
         if (limit.has_passed(caller.now())) {  // fail only this call: others may have more time
             dispatcher_.queue.remove(caller);
-            caller.settle(*fault, lock);
-        } else {
-            dispatcher_.queue.take_out([&](PendingCall& each) {
-                const bool concerned = each.awaits_attempt;
-                if (concerned) each.settle(*fault, lock);
-                return concerned;
-            });
+            return caller.settle(*fault, lock);
         }
+        dispatcher_.queue.fail(
+            lock, [&](const PendingCall& each) { return each.awaits_attempt ? &*fault : nullptr; });
     }
 
     /// Sends all queued commands in one write. Repeats for commands that are enqueued meanwhile.

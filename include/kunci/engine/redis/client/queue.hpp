@@ -1,8 +1,10 @@
 #pragma once
 
+#include <kunci/connection/outcome.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
 
 #include <cstddef>
+#include <new>
 #include <vector>
 
 namespace kunci::detail::redis {
@@ -21,12 +23,17 @@ class Queue {
 
     void add(PendingCall& call) {
         call.awaits_attempt = false;
-        if (call.command().is_urgent()) {
-            calls_.insert(calls_.begin() + urgent_, &call);
-        } else {
-            calls_.push_back(&call);
+        if (!call.command().is_urgent()) return calls_.push_back(&call);
+        calls_.insert(calls_.begin() + urgent_, &call);
+        ++urgent_;
+    }
+    /// Like `add()`, but settles the call if there is no memory.
+    void add_or_settle(PendingCall& call, ClientLock& lock) noexcept {
+        try {
+            add(call);
+        } catch (const std::bad_alloc&) {
+            call.settle_without_memory(lock);
         }
-        if (call.command().is_urgent()) ++urgent_;
     }
     /// Does nothing if the call is not in the queue.
     void remove(const PendingCall& call) noexcept {
@@ -46,6 +53,16 @@ class Queue {
             return out;
         });
         urgent_ = urgent;
+    }
+
+    /// Removes and settles each call for which `fault_of` returns a fault, and not null.
+    template <typename FaultOf>
+    void fail(ClientLock& lock, FaultOf fault_of) {
+        take_out([&](PendingCall& each) {
+            const Fault* fault = fault_of(each);
+            if (fault != nullptr) each.settle(*fault, lock);
+            return fault != nullptr;
+        });
     }
 
     /// Marks all queued calls as waiting for the attempt to connect that starts now.

@@ -64,7 +64,11 @@ class Sessions {
 
     /// Whether a thread is connecting.
     [[nodiscard]] bool connecting() const noexcept { return connecting_; }
-    /// Why there is no session, and when to retry.
+    /// When a thread may begin to connect. Never, while another one does: that thread will send the queue.
+    [[nodiscard]] TimePoint next_attempt() const noexcept {
+        return connecting_ ? (TimePoint::max)() : outage_.retry_at();
+    }
+    /// Why there is no session.
     [[nodiscard]] const Outage& outage() const noexcept { return outage_; }
     [[nodiscard]] const ConnectTime& connect_time() const noexcept { return connect_time_; }
 
@@ -160,7 +164,7 @@ class Sessions {
     void note_forgotten(const Pipeline& pipeline, TimePoint now) noexcept {
         network_forgets_ = true;
         const bool has_successor = current_ != nullptr && current_ != &pipeline;
-        if (has_successor && current_->may_be_forgotten(now) && may_replace_one()) retire(*current_);
+        if (has_successor && current_->may_be_forgotten(now)) try_to_retire(*current_);
     }
 
     /// Stops giving commands to the pipeline. If it was current, further commands go to a new session.
@@ -171,6 +175,12 @@ class Sessions {
     /// Whether another session may be opened. The number is limited, because more sessions do not help with a
     /// stalled server.
     [[nodiscard]] bool may_replace_one() const noexcept { return pipelines_.size() < most; }
+    /// Retires the pipeline if another session may be opened. Returns whether it has done so.
+    bool try_to_retire(Pipeline& pipeline) noexcept {
+        if (!may_replace_one()) return false;
+        retire(pipeline);
+        return true;
+    }
 
     /// For a session that ended without any reply: returns a fault if no Redis can have read its commands.
     /// The check may open another connection, and unlocks the mutex meanwhile.
