@@ -28,7 +28,7 @@ lock        | distributed_lock.hpp redlock.hpp fenced_store.hpp | face factory t
 kunci       | kunci.hpp                | lock face connection clock vocabulary
 
 settings    | adapters/hiredis/options.hpp adapters/hiredis/redis_url.hpp | connection clock vocabulary
-contacts    | engine/redis/net/announced_address.hpp engine/redis/net/url_hosts.hpp | connection vocabulary
+contacts    | engine/redis/net/reply_parts.hpp engine/redis/net/url_hosts.hpp | connection vocabulary
 sockets     | engine/redis/net/*       | settings contacts connection clock vocabulary
 tls         | engine/redis/tls/*       | sockets settings connection clock vocabulary
 connect     | engine/redis/connect/*   | tls sockets settings contacts connection clock vocabulary

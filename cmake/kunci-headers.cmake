@@ -176,7 +176,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/redis/cluster/slot_table.hpp
     include/kunci/engine/redis/cluster/table_answer.hpp
     include/kunci/engine/redis/cluster/table_search.hpp
-    include/kunci/engine/redis/net/announced_address.hpp
+    include/kunci/engine/redis/net/reply_parts.hpp
     include/kunci/engine/redis/net/url_hosts.hpp
     include/kunci/engine/redis/sentinel/answer.hpp
     include/kunci/engine/redis/sentinel/master_choice.hpp
@@ -305,7 +305,6 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/redis/cluster/table_link.hpp
     include/kunci/engine/redis/connect/connector.hpp
     include/kunci/engine/redis/connect/credential_source.hpp
-    include/kunci/engine/redis/connect/dialer.hpp
     include/kunci/engine/redis/connect/login.hpp
     include/kunci/engine/redis/connect/master_finder.hpp
     include/kunci/engine/redis/connect/reply_parser.hpp

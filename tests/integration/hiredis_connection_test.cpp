@@ -1034,7 +1034,7 @@ TEST(Login, hears_why_a_server_closed_the_connection_before_it_was_greeted) {
 
 TEST(Login, gives_a_server_the_age_that_it_has_for_certain) {
     using namespace detail::redis;
-    const Login login{parse_redis_url("redis://h/1"), 60s};
+    const Login login{parse_redis_url("redis://h/1"), {.min_uptime = 60s}};
     const auto refusal_of = [&](const std::string& info) {
         SocketPair pair;
         const std::string size = std::to_string(info.size());

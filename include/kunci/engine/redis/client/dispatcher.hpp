@@ -15,6 +15,7 @@
 #include <kunci/engine/redis/connect/master_finder.hpp>
 #include <kunci/engine/redis/connect/session.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
+#include <kunci/engine/redis/net/reply_parts.hpp>
 #include <kunci/engine/redis/net/socket.hpp>
 #include <kunci/engine/redis/net/target.hpp>
 #include <kunci/error.hpp>
@@ -135,8 +136,7 @@ class Dispatcher {
         std::optional<SessionError> error = pipeline.take_error();
         if (!pipeline.replies().empty()) {
             for (Reply& reply : pipeline.replies()) {
-                if (!pipeline.proven && reply.is(Reply::Kind::error) &&
-                    refuses_the_connection(reply.text())) {
+                if (!pipeline.proven && reply.is(Reply::Kind::error) && connection_refusal(reply.text())) {
                     const Fault refusal = sessions.server().refusal(reply.text());
                     pipeline.replies().clear();
                     return fail_pipeline(pipeline, refusal, lock);

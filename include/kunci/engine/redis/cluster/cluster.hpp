@@ -158,23 +158,21 @@ class Cluster {
     }
 
     [[nodiscard]] bool follows(Redirection& redirection, Outcome& outcome) {
-        const auto redirect = map_.follow(outcome.reply().text(), redirection.place, redirection.place);
+        const std::string& error = outcome.reply().text();
+        const auto fail = [&](Errc code, const std::string& why) {
+            outcome = placeholder_.unsent(code, why);
+            return false;
+        };
+        const auto redirect = map_.follow(error, redirection.place, redirection.place);
         if (!redirect) {
             map_.look_again(cluster::nowhere);
-            outcome = map_.fault(Errc::cluster_down, "the master of this slot has no known address (" +
-                                                         outcome.reply().text() + ")");
-            return false;
+            return fail(Errc::cluster_down, "the master of this slot has no known address (" + error + ")");
         }
-        if (redirection.is_withdrawn) {
-            outcome = map_.fault(Errc::not_sent_in_time, "it was not needed any more when it was redirected");
-            return false;
-        }
+        if (redirection.is_withdrawn)
+            return fail(Errc::not_sent_in_time, "it was not needed any more when it was redirected");
         if (redirection.hops++ == most_hops) {
-            outcome =
-                map_.fault(Errc::cluster_down, "the nodes keep sending the command on, at last by " +
-                                                   outcome.reply().text() +
-                                                   " (do they disagree, or does the user lack +asking?)");
-            return false;
+            return fail(Errc::cluster_down, "the nodes keep sending the command on, at last by " + error +
+                                                " (do they disagree, or does the user lack +asking?)");
         }
         redirection.slot = redirect->slot;
         redirection.is_asking = redirect->is_once;

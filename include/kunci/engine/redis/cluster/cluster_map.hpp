@@ -55,9 +55,7 @@ class ClusterMap {
 
     /// `target` must outlive this.
     ClusterMap(const Target& target, OnChange on_change)
-        : target_{target}, on_change_{std::move(on_change)}, link_{target}, names_{target, [this] {
-                                                                                       on_addresses();
-                                                                                   }} {}
+        : target_{target}, on_change_{std::move(on_change)}, link_{target} {}
     ClusterMap(const ClusterMap&) = delete;
     ClusterMap& operator=(const ClusterMap&) = delete;
     ~ClusterMap() { stop(); }
@@ -109,7 +107,8 @@ class ClusterMap {
         std::unique_lock lock{mutex_};
         if (std::optional<Fault> fault = await_table(lock, limit)) return fault;
         const HostAndPort* address = table_.master_at(place);
-        if (address == nullptr) return fault(Errc::cluster_down, "the table of slots has just changed");
+        if (address == nullptr)
+            return target_.unsent(Errc::cluster_down, "the table of slots has just changed");
         master = {*address, replaced_[place].get_token()};
         return std::nullopt;
     }
@@ -144,10 +143,6 @@ class ClusterMap {
         wanted_.notify_one();
     }
 
-    [[nodiscard]] Fault fault(Errc code, const std::string& why) const {
-        return Fault::not_sent(code, where_of(target_.url) + why);
-    }
-
   private:
     using Lock = std::unique_lock<std::mutex>;
 
@@ -156,7 +151,7 @@ class ClusterMap {
         const char* what = code == Errc::witnesses_disagree
                                ? "the hosts of the URL are in different clusters ("
                                : "no node has told where the slots are (";
-        return fault(code, what + search_.answers() + ")");
+        return target_.unsent(code, what + search_.answers() + ")");
     }
 
     [[nodiscard]] std::optional<Fault> await_table(Lock& lock, const Limit& limit) {
@@ -167,7 +162,8 @@ class ClusterMap {
             search_.note_hosts(names_.hosts());
             if (!thread_.joinable()) thread_ = detail::start_thread([this] { run(); });
         } catch (const std::system_error& error) {
-            return fault(Errc::unreachable, std::string{"no thread to ask for the slots: "} + error.what());
+            return target_.unsent(Errc::unreachable,
+                                  std::string{"no thread to ask for the slots: "} + error.what());
         }
         search_.note_trouble(nullptr);
         wanted_.notify_one();
@@ -267,7 +263,7 @@ class ClusterMap {
     std::map<Place, std::stop_source> replaced_;
     std::vector<Place> announced_;  // the masters when `masters_changed_` was made
     std::stop_source masters_changed_;
-    HostNames names_;
+    HostNames names_{target_, [this] { on_addresses(); }};
     std::thread thread_;
 };
 

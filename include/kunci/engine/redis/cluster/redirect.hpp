@@ -3,7 +3,7 @@
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/whole_number.hpp>
-#include <kunci/engine/redis/net/announced_address.hpp>
+#include <kunci/engine/redis/net/reply_parts.hpp>
 
 #include <cstddef>
 #include <cstdint>

@@ -3,7 +3,7 @@
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/companion_key.hpp>
-#include <kunci/engine/redis/net/announced_address.hpp>
+#include <kunci/engine/redis/net/reply_parts.hpp>
 
 #include <algorithm>
 #include <cstddef>

@@ -6,6 +6,7 @@
 #include <kunci/detail/trouble.hpp>
 #include <kunci/engine/redis/cluster/layout.hpp>
 #include <kunci/engine/redis/cluster/slot_ranges.hpp>
+#include <kunci/engine/redis/net/reply_parts.hpp>
 #include <kunci/errc.hpp>
 
 #include <algorithm>
@@ -34,8 +35,8 @@ using Answer = std::variant<Layout, Trouble>;
     if (code == Errc::acl_denied) return {*code, text + " (a cluster URL needs +cluster|slots +asking)"};
     if (code) return {*code, text};
     if (kunci::detail::proxy_error(text)) return {Errc::unreachable, text};
-    if (text.starts_with("ERR max ")) return {Errc::too_many_clients, text};
-    if (text.starts_with("DENIED ")) return {Errc::not_permitted, text};
+    if (const auto refused = kunci::detail::connection_refusal(text)) return {*refused, text};
+    if (text.starts_with("ERR max ")) return {Errc::too_many_clients, text};  // no limit shows a wrong URL
     return {Errc::misconfigured, text + " (if this is no cluster, leave +cluster out of the URL)"};
 }
 

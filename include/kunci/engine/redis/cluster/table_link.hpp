@@ -4,7 +4,6 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/engine/redis/cluster/table_answer.hpp>
 #include <kunci/engine/redis/connect/connector.hpp>
-#include <kunci/engine/redis/connect/dialer.hpp>
 #include <kunci/engine/redis/connect/reply_parser.hpp>
 #include <kunci/engine/redis/connect/session.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
@@ -23,7 +22,6 @@
 #include <string_view>
 #include <utility>
 #include <variant>
-#include <vector>
 
 namespace kunci::detail::redis {
 
@@ -35,23 +33,23 @@ using SeemsForeign = std::function<bool(const cluster::Layout&)>;
                                                    std::string_view asked_host,
                                                    const SeemsForeign& seems_foreign, const Limit& limit) {
     constexpr std::size_t largest_table = std::size_t{64} << 20U;  // four times one with each slot apart
-    std::vector<Reply> replies;
-    std::optional<SessionError> error;
-    const auto has_answer = [&](std::string_view subcommand) {
-        replies.clear();
+    Reply reply = Reply::nil();
+    const auto ask = [&](std::string_view subcommand) {
         session.limit_replies(largest_table);
-        // Read even if sending fails: a server that refuses a connection says why before it closes.
-        static_cast<void>(session.send(Command{"CLUSTER"}.add(subcommand).wire(), limit));
-        error = session.receive(replies, limit);
+        auto trouble =
+            connector.ask(session, Command{"CLUSTER"}.add(subcommand).wire(), limit, [&](auto& replies) {
+                if (!replies.empty()) reply = std::move(replies.front());
+                return !replies.empty();
+            });
         session.limit_replies(large_reply_limit);
-        return !replies.empty();
+        return trouble;
     };
-    if (!has_answer("SLOTS")) return connector.trouble_of(session, *error, limit);
-    cluster::Answer answer = cluster::answer_in(replies.front(), asked_host);
+    if (auto trouble = ask("SLOTS")) return *std::move(trouble);
+    cluster::Answer answer = cluster::answer_in(reply, asked_host);
     auto* layout = std::get_if<cluster::Layout>(&answer);
     if (layout == nullptr || !seems_foreign(*layout)) return answer;
-    if (!has_answer("NODES")) return connector.trouble_of(session, *error, limit);
-    layout->further_ids = cluster::node_ids_in(replies.front());
+    if (auto trouble = ask("NODES")) return *std::move(trouble);
+    layout->further_ids = cluster::node_ids_in(reply);
     return answer;
 }
 
@@ -66,16 +64,15 @@ class TableLink {
         Open& open = open_[last_];
         // A session that has input was closed by the server.
         if (open.session && (open.node != node || is_ready(open.session->fd(), POLLIN))) open.session.reset();
-        Dialer& dialer = dialer_for(node);
+        Connector& connector = connector_for(node);
         if (!open.session) {
             open.node = node;
-            if (std::optional<cluster::Trouble> trouble = dialer.connect(node, open.session, limit)) {
+            if (std::optional<cluster::Trouble> trouble = connector.dial(node, open.session, limit)) {
                 last_ = 1 - last_;  // the next node takes this place, and not that of a working session
                 return *trouble;
             }
         }
-        cluster::Answer answer =
-            ask_for_table(*open.session, dialer.connector(), node.name(), seems_foreign, limit);
+        cluster::Answer answer = ask_for_table(*open.session, connector, node.name(), seems_foreign, limit);
         if (std::holds_alternative<cluster::Trouble>(answer)) open.session.reset();
         return answer;
     }
@@ -90,21 +87,22 @@ class TableLink {
         std::unique_ptr<Session> session;
     };
 
-    /// A node keeps its dialer, and so a look-up that was too slow for the last question.
-    [[nodiscard]] Dialer& dialer_for(const detail::Contact& node) {
+    /// A node keeps its connector, and so a look-up that was too slow for the last question.
+    [[nodiscard]] Connector& connector_for(const detail::Contact& node) {
         constexpr std::size_t most = 32;
-        const auto found = std::ranges::find(dialers_, node, &std::pair<detail::Contact, Dialer>::first);
-        if (found != dialers_.end()) {
-            dialers_.splice(dialers_.begin(), dialers_, found);
+        const auto found =
+            std::ranges::find(connectors_, node, &std::pair<detail::Contact, Connector>::first);
+        if (found != connectors_.end()) {
+            connectors_.splice(connectors_.begin(), connectors_, found);
         } else {
-            dialers_.emplace_front(node, target_);
+            connectors_.emplace_front(node, target_);
         }
-        if (dialers_.size() > most) dialers_.pop_back();
-        return dialers_.front().second;
+        if (connectors_.size() > most) connectors_.pop_back();
+        return connectors_.front().second;
     }
 
     const Target target_;
-    std::list<std::pair<detail::Contact, Dialer>> dialers_;  // the last one used comes first
+    std::list<std::pair<detail::Contact, Connector>> connectors_;  // the last one used comes first
     std::array<Open, 2> open_;
     std::size_t last_ = 0;  // the index of the one that was used last
 };

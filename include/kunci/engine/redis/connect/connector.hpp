@@ -2,7 +2,9 @@
 
 #include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/adapters/hiredis/redis_url.hpp>
+#include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/connection/reply.hpp>
 #include <kunci/detail/trouble.hpp>
 #include <kunci/engine/redis/connect/credential_source.hpp>
 #include <kunci/engine/redis/connect/login.hpp>
@@ -14,6 +16,7 @@
 #include <kunci/engine/redis/net/resolver.hpp>
 #include <kunci/engine/redis/net/socket.hpp>
 #include <kunci/engine/redis/net/target.hpp>
+#include <kunci/engine/redis/net/url_hosts.hpp>
 #include <kunci/error.hpp>
 #include <kunci/time.hpp>
 
@@ -24,9 +27,11 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <stdexcept>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 namespace kunci::detail::redis {
 
@@ -36,26 +41,33 @@ class Connector {
   public:
     /// Does not block. Throws `std::invalid_argument` if the target is unusable.
     explicit Connector(const Target& target)
-        : streams_{target},
+        : target_{target},
+          streams_{target},
           resolver_{target.url, target.look_up},
-          url_{target.url},
-          min_uptime_{checked_min_uptime(target.options)},
-          is_renewed_{target.options.max_connection_age != TimeSpan{}},
-          uses_wait_{target.options.acknowledged_by != 0},
-          login_{login_for(url_)},
+          login_{target.url, target.options},
           credentials_{target.options.credentials},
-          plain_{!target.url.tls},
           where_{where_of(target.url)} {}
 
-    /// Leads further sessions to another server. Throws like the constructor.
-    /// REQUIRES: `target` differs from the first one only in its hosts.
-    void redirect(const Target& target) {
-        streams_.redirect(target);
-        resolver_ = Resolver{target.url, target.look_up};
+    /// Leads further sessions to one server behind the target, or returns why it cannot. A late name look-up is
+    /// kept for as long as the address stays the same.
+    [[nodiscard]] std::optional<Trouble> lead_to(const Contact& server) {
+        const std::optional<Target> target = target_.reaching(server);
+        if (!target) return Trouble{Errc::unreachable, "map_address has thrown for " + server.address.text()};
+        HostAndPort address{target->url.host, target->url.port};
+        if (address == leads_to_) return std::nullopt;
+        leads_to_.reset();
+        try {
+            streams_ = StreamFactory{*target};
+        } catch (const std::invalid_argument& error) {
+            return Trouble{Errc::misconfigured, error.what()};
+        }
+        resolver_ = Resolver{target->url, target->look_up};
         served();
-        std::string where = where_of(target.url);
+        std::string where = where_of(target->url);
         const std::lock_guard lock{where_mutex_};
         where_.swap(where);
+        leads_to_ = std::move(address);
+        return std::nullopt;
     }
 
     /// The prefix of every message about this server.
@@ -92,7 +104,7 @@ class Connector {
         const Step step = step_;
         const std::array<std::string_view, 5> names{
             "name look-up", "connect", "TLS", "credentials",
-            credentials_.has_function() ? "AUTH" : login_.first_step()};
+            target_.options.credentials ? "AUTH" : login_.first_step()};
         return Fault::not_sent(
             step == Step::name ? Errc::name_not_found : Errc::connect_timeout,
             where() + std::string{names[static_cast<std::size_t>(step)]} + ": no answer before the deadline");
@@ -109,25 +121,45 @@ class Connector {
         return last.code == Errc::connection_lost ? tls_wanted(session, *reached_, limit) : std::nullopt;
     }
 
-    /// Returns a fault of this connector without its prefix, for a message that lists several servers.
-    [[nodiscard]] detail::Trouble trouble_of(const Fault& fault) const {
-        return {fault.code, fault.message.substr(where().size())};
-    }
-
-    /// Explains a session that has ended without a reply. The arguments are those of `not_redis`.
-    [[nodiscard]] detail::Trouble trouble_of(const Session& session, const SessionError& last,
-                                             const Limit& limit) {
-        const std::optional<Fault> foreign = not_redis(session, last, limit);
-        return foreign ? trouble_of(*foreign) : detail::Trouble{last.code, last.why};
-    }
-
     /// The fault for the error `text`, with which the server closed a new session.
     [[nodiscard]] Fault refusal(const std::string& text) const {
         return login_.refusal("refused", text, where());
     }
 
+    // ---- for a server that is only asked where the locks are; a `Trouble` has no prefix ----------------
+
+    /// Leads to `server` and connects. Sets `session`, or returns why that has failed.
+    [[nodiscard]] std::optional<Trouble> dial(const Contact& server, std::unique_ptr<Session>& session,
+                                              const Limit& limit) {
+        if (std::optional<Trouble> trouble = lead_to(server)) return trouble;
+        const std::optional<Fault> fault = connect(session, limit, limit.deadline());
+        return fault ? std::optional{trouble_of(*fault)} : std::nullopt;
+    }
+
+    /// Sends `question`, and passes the replies to `is_answered` as they come, until that returns true. Otherwise
+    /// returns why the session has ended.
+    template <typename IsAnswered>
+    [[nodiscard]] std::optional<Trouble> ask(Session& session, std::string_view question, const Limit& limit,
+                                             IsAnswered is_answered) {
+        // Read even if sending fails: a server that refuses a connection says why before it closes.
+        static_cast<void>(session.send(question, limit));
+        while (true) {
+            std::vector<Reply> replies;
+            std::optional<SessionError> error = session.receive(replies, limit);
+            if (is_answered(replies)) return std::nullopt;
+            if (!error && limit.has_passed(SteadyClock::now())) error = {"no answer", Errc::no_answer};
+            if (!error) continue;
+            const std::optional<Fault> foreign = not_redis(session, *error, limit);
+            return foreign ? trouble_of(*foreign) : Trouble{error->code, error->why};
+        }
+    }
+
   private:
     enum class Step { name, socket, tls, credentials, login };
+
+    [[nodiscard]] Trouble trouble_of(const Fault& fault) const {
+        return {fault.code, fault.message.substr(where_.size())};
+    }
 
     [[nodiscard]] std::optional<Fault> try_address(std::unique_ptr<Session>& session,
                                                    const Endpoint& endpoint, const Limit& limit) {
@@ -136,12 +168,12 @@ class Connector {
         if (!connected.error.empty()) return Fault::not_sent(connected.code, where_ + connected.error);
         connected.socket.allow_brief_waits();
         std::optional<Stream> stream;
-        if (!plain_) step_ = Step::tls;
+        if (target_.url.tls) step_ = Step::tls;
         if (const auto error = streams_.open(std::move(connected.socket), endpoint, limit, stream)) {
             return Fault::not_sent(error->code, where_ + error->why);
         }
         auto made = std::make_unique<Session>(*std::move(stream));
-        std::optional<Fault> fault = credentials_.has_function() ? log_in(*made, endpoint, limit)
+        std::optional<Fault> fault = target_.options.credentials ? log_in(*made, endpoint, limit)
                                                                  : send_login(login_, *made, endpoint, limit);
         if (fault) return fault;
         session = std::move(made);
@@ -155,10 +187,10 @@ class Connector {
         step_ = Step::credentials;
         RedisCredentials given;
         if (std::optional<Fault> fault = credentials_.ask(given, where_, limit)) return fault;
-        RedisUrl login = url_;
+        RedisUrl login = target_.url;
         if (!given.user.empty()) login.user = std::move(given.user);
         login.password = std::move(given.password);
-        return send_login(login_for(login), session, endpoint, limit);
+        return send_login(Login{login, target_.options}, session, endpoint, limit);
     }
 
     [[nodiscard]] std::optional<Fault> send_login(const Login& login, Session& session,
@@ -170,16 +202,10 @@ class Connector {
         return reason ? reason : fault;
     }
 
-    /// With renewal, the login always needs a reply. A new session must not replace a working one before
-    /// that: the server may have reached its limit of clients.
-    [[nodiscard]] Login login_for(const RedisUrl& login) const {
-        return Login{login, min_uptime_, is_renewed_, uses_wait_};
-    }
-
     /// Returns a fault if the server closed the connection silently because it requires TLS.
     [[nodiscard]] std::optional<Fault> tls_wanted(const Session& session, const Endpoint& endpoint,
                                                   const Limit& limit) {
-        if (!plain_ || !session.is_silent() || known_without_tls_.load(std::memory_order_relaxed) ||
+        if (target_.url.tls || !session.is_silent() || known_without_tls_.load(std::memory_order_relaxed) ||
             limit.has_passed(SteadyClock::now())) {
             return std::nullopt;
         }
@@ -192,15 +218,12 @@ class Connector {
         return Fault::not_sent(Errc::not_redis, where_ + not_redis_but(wants_tls));
     }
 
+    const Target target_;
     StreamFactory streams_;
     Resolver resolver_;
-    RedisUrl url_;
-    std::chrono::seconds min_uptime_;
-    bool is_renewed_;
-    bool uses_wait_;
-    Login login_;  // with the credentials from the URL
+    std::optional<HostAndPort> leads_to_;  // set by lead_to()
+    Login login_;                          // with the credentials from the URL
     CredentialSource credentials_;
-    bool plain_;
     mutable std::mutex where_mutex_;  // the connecting thread needs it only to write
     std::string where_;
     std::optional<Endpoint> reached_;       // the address of the latest session

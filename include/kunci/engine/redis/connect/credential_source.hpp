@@ -31,8 +31,6 @@ class CredentialSource {
     /// connection.
     ~CredentialSource() { join(); }
 
-    [[nodiscard]] bool has_function() const noexcept { return static_cast<bool>(function_); }
-
     /// Sets `credentials`, or returns a fault whose message starts with `where`.
     ///
     /// A call that exceeds the limit keeps running, and the next attempt uses its result. So slow calls do

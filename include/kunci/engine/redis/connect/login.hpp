@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/error_phrases.hpp>
@@ -11,7 +12,9 @@
 #include <kunci/engine/redis/connect/reply_parser.hpp>
 #include <kunci/engine/redis/connect/session.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
+#include <kunci/engine/redis/net/reply_parts.hpp>
 #include <kunci/error.hpp>
+#include <kunci/time.hpp>
 
 #include <algorithm>
 #include <chrono>
@@ -20,7 +23,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <vector>
 
 namespace kunci::detail::redis {
@@ -31,11 +33,6 @@ inline constexpr std::string_view asking_for_uptime = "INFO for min_uptime";
 /// The same for the step that tests WAIT.
 inline constexpr std::string_view trying_wait = "WAIT for acknowledged_by";
 
-/// Whether the error says that the server has reached its limit of connections.
-[[nodiscard]] inline bool is_max_clients_error(std::string_view text) {
-    return text.starts_with("ERR max ") && kunci::detail::has_phrase_for(Errc::too_many_clients, text);
-}
-
 /// Returns the code for a refused login. `text` is the server's error reply to `step`.
 [[nodiscard]] inline Errc classify_refusal(std::string_view step, std::string_view text) {
     const std::string_view word = server_error_word(text);
@@ -43,19 +40,12 @@ inline constexpr std::string_view trying_wait = "WAIT for acknowledged_by";
     // The login changes no key, so it does not matter whether the proxy has passed it on.
     if (const auto away = kunci::detail::proxy_error(text))
         return group_of(*away) == Errc::unreachable ? *away : Errc::unreachable;
-    if (word == "DENIED") return Errc::not_permitted;  // protected mode
-    if (is_max_clients_error(text)) return Errc::too_many_clients;
+    if (const auto refused = connection_refusal(text)) return *refused;
     if (text.starts_with("ERR WAIT cannot be used with ")) return Errc::read_only;  // "... replica instances"
     // The server lacks the command, permanently.
     if (step == asking_for_uptime || step == trying_wait || step == "ROLE") return Errc::misconfigured;
     if (word == "ERR" && step == "AUTH") return Errc::not_permitted;
     return word == "ERR" && step == "SELECT" ? Errc::no_such_database : Errc::server_refused;
-}
-
-/// Whether the error rejects the whole connection. If no login was sent, such an error arrives in place of
-/// the first reply. No command was executed then.
-[[nodiscard]] inline bool refuses_the_connection(std::string_view text) {
-    return is_max_clients_error(text) || text.starts_with("DENIED ");
 }
 
 /// Whether the error comes from a replica. The address may lead to the new master by now.
@@ -79,25 +69,20 @@ inline constexpr std::string_view trying_wait = "WAIT for acknowledged_by";
     return std::chrono::seconds{(std::max)(*told, std::int64_t{1}) - 1};
 }
 
-/// Returns the role in a reply to ROLE or to HELLO, or an empty view if it has none.
-[[nodiscard]] inline std::string_view role_in(const Reply& reply) {
-    const std::vector<Reply>& parts = reply.elements();
-    for (std::size_t i = 0; i + 1 < parts.size(); i += 2) {
-        if (parts[i].text() == "role") return parts[i + 1].text();
-    }
-    return parts.empty() ? std::string_view{} : parts.front().text();
+/// Returns the role in a reply to ROLE or to HELLO. Empty if it has none.
+[[nodiscard]] inline std::string role_in(const Reply& reply) {
+    const std::string named = field_in(reply, "role");
+    return named.empty() && !reply.elements().empty() ? reply.elements().front().text() : named;
 }
 
 /// The commands that start every new connection: AUTH, SELECT, ROLE, INFO, WAIT and PING, each only if needed.
 /// They go out in one write. If none is needed, nothing is sent.
 class Login {
   public:
-    /// A server with less uptime than `min_uptime` is rejected; 0 disables the check. If `needs_answer` is
-    /// set and no other command is needed, the login sends PING. `uses_wait`: a server that refuses WAIT is
-    /// rejected. A server that sentinels have named must be a master.
-    explicit Login(const RedisUrl& url, std::chrono::seconds min_uptime = {}, bool needs_answer = false,
-                   bool uses_wait = false)
-        : password_{url.password}, has_user_{!url.user.empty()}, min_uptime_{min_uptime} {
+    /// It rejects a server that is younger than `min_uptime`, or refuses the WAIT of `acknowledged_by`. A server
+    /// that sentinels have named must be a master. Throws `std::invalid_argument` if `min_uptime` is negative.
+    explicit Login(const RedisUrl& url, const HiredisOptions& options = {})
+        : password_{url.password}, has_user_{!url.user.empty()}, min_uptime_{checked_min_uptime(options)} {
         if (url.has_credentials()) {
             Command auth{"AUTH"};
             if (!url.user.empty()) auth.add(url.user);
@@ -106,9 +91,11 @@ class Login {
         if (url.database != 0) add_step("SELECT", Command{"SELECT"}.add(url.database));
         if (url.is_sentinel()) add_step("ROLE", Command{"ROLE"});
         if (min_uptime_.count() != 0) add_step(asking_for_uptime, Command{"INFO"}.add("server"));
-        if (uses_wait) add_step(trying_wait, Command{"WAIT"}.add(0).add(1));
-        // With TLS 1.3, only a reply shows that the server has accepted the client's certificate.
-        if ((url.tls || needs_answer) && steps_.empty()) add_step("PING", Command{"PING"});
+        if (options.acknowledged_by != 0) add_step(trying_wait, Command{"WAIT"}.add(0).add(1));
+        // With TLS 1.3, only a reply shows that the server has accepted the client's certificate. With renewal, a
+        // new session must not replace a working one before a reply: the server may have reached its limit of clients.
+        const bool needs_reply = url.tls || options.max_connection_age != TimeSpan{};
+        if (needs_reply && steps_.empty()) add_step("PING", Command{"PING"});
     }
 
     /// Sends the login and checks the replies. On failure, returns a fault whose message starts with `where`.
@@ -192,8 +179,8 @@ class Login {
 
     [[nodiscard]] Fault no_answer(std::string_view step, const SessionError& error, const std::string& unsent,
                                   const std::string& where) const {
-        if (error.code == Errc::not_redis) return Fault::not_sent(error.code, where + error.why);
-        if (error.code == Errc::tls_failed) return Fault::not_sent(error.code, where + error.why);
+        if (error.code == Errc::not_redis || error.code == Errc::tls_failed)
+            return Fault::not_sent(error.code, where + error.why);
         return Fault::not_sent(error.code == Errc::no_answer ? Errc::connect_timeout : Errc::unreachable,
                                where + std::string{step} + ": " + (unsent.empty() ? error.why : unsent));
     }

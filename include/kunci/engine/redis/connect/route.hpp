@@ -12,7 +12,6 @@
 
 #include <memory>
 #include <optional>
-#include <stdexcept>
 #include <stop_token>
 #include <utility>
 
@@ -67,26 +66,14 @@ class Route {
     [[nodiscard]] std::optional<Fault> find_master(const Limit& limit) {
         master_ = {};
         if (std::optional<Fault> fault = finder_->await_master(master_, limit)) return fault;
-        const std::optional<Target> master = target_.reaching({master_.address});
-        if (!master)
-            return Fault::not_sent(Errc::unreachable, where_of(target_.url) + unmapped(master_.address));
-        const HostAndPort address{master->url.host, master->url.port};
-        if (address == connector_leads_to_) return std::nullopt;
-        try {
-            connector_leads_to_ = {};
-            connector_.redirect(*master);
-            connector_leads_to_ = address;
-        } catch (const std::invalid_argument& error) {
-            return Fault::not_sent(Errc::misconfigured, connector_.where() + error.what());
-        }
-        return std::nullopt;
+        const std::optional<Trouble> trouble = connector_.lead_to({master_.address});
+        return trouble ? std::optional{target_.unsent(trouble->code, trouble->why)} : std::nullopt;
     }
 
     const Target& target_;
     MasterFinder* finder_;
     Connector connector_;
     MasterFinder::Master master_;
-    HostAndPort connector_leads_to_;
 };
 
 }  // namespace kunci::detail::redis

@@ -31,9 +31,6 @@ class StreamFactory {
         }
     }
 
-    /// Does nothing: without TLS, streams do not depend on the server.
-    void redirect(const Target& /*target*/) const noexcept {}
-
     /// Sets `stream`. Never fails in a build without TLS.
     [[nodiscard]] std::optional<SessionError> open(Socket socket, const Endpoint& /*endpoint*/,
                                                    const Limit& /*limit*/,

@@ -3,11 +3,13 @@
 #include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/connection/host_and_port.hpp>
+#include <kunci/connection/outcome.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/engine/redis/net/shared_look_ups.hpp>
 #include <kunci/engine/redis/net/tls_files.hpp>
 #include <kunci/engine/redis/net/tls_mode.hpp>
 #include <kunci/engine/redis/net/url_hosts.hpp>
+#include <kunci/errc.hpp>
 
 #include <memory>
 #include <mutex>
@@ -30,11 +32,6 @@ namespace kunci::detail::redis {
 /// The prefix of every message about the servers of `url`.
 [[nodiscard]] inline std::string where_of(const RedisUrl& url) {
     return "redis at " + url.address() + ": ";
-}
-
-/// Why a server was not dialled, if `Target::reaching` has returned nothing.
-[[nodiscard]] inline std::string unmapped(const HostAndPort& announced) {
-    return "map_address has thrown for " + announced.text();
 }
 
 class TlsContext;
@@ -70,6 +67,11 @@ struct Target {
         } else {
             reject_tls_options(options);
         }
+    }
+
+    /// A fault of all servers of the URL.
+    [[nodiscard]] Fault unsent(Errc code, const std::string& why) const {
+        return Fault::not_sent(code, where_of(url) + why);
     }
 
     /// Returns a target that shares nothing with this one. A forked child may find the parent's mutexes locked.
@@ -112,9 +114,9 @@ struct Target {
         return one;
     }
 
-    /// Returns the target for a connection that only asks where the locks are.
+    /// Returns the placeholder for a connection that only asks where the locks are.
     [[nodiscard]] Target for_asking() const {
-        Target one = *this;
+        Target one = placeholder();
         one.options.min_uptime = one.options.unnamed_seventh = one.options.max_connection_age = {};
         one.options.acknowledged_by = 0;
         return one;
@@ -137,8 +139,8 @@ struct Target {
     TlsFiles tls_files;
     std::shared_ptr<LoadedTls> loaded_tls;  ///< Shared by all copies. Null without TLS.
     SharedLookUps look_up;
-    /// If true, a `Connector` must be redirected before it connects. Only then does it load certificates, which
-    /// takes too long for a thread that must not block.
+    /// If true, a `Connector` must be led to a server before it connects. Only then does it load certificates,
+    /// which takes too long for a thread that must not block.
     bool is_placeholder = false;
 };
 

@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
-#include <kunci/engine/redis/connect/dialer.hpp>
+#include <kunci/engine/redis/connect/connector.hpp>
 #include <kunci/engine/redis/connect/session.hpp>
 #include <kunci/engine/redis/net/target.hpp>
 #include <kunci/engine/redis/sentinel/answer.hpp>
@@ -19,7 +19,7 @@ namespace kunci::detail::redis {
 class RoleProbe {
   public:
     /// `target` is that of a Sentinel URL.
-    explicit RoleProbe(const Target& target) : dialer_{target.for_asking()} {}
+    explicit RoleProbe(const Target& target) : connector_{target.for_asking()} {}
 
     /// Returns nothing if it has just asked that server. A sentinel in trouble is asked twenty times a second.
     [[nodiscard]] std::optional<sentinel::Role> role_of(const HostAndPort& server,
@@ -28,7 +28,7 @@ class RoleProbe {
         const TimePoint now = SteadyClock::now();
         if (server == asked_ && now < answered_at_ + timeout / 2) return std::nullopt;
         std::unique_ptr<Session> session;
-        const auto trouble = dialer_.connect({server}, session, {now + timeout, &stop});
+        const auto trouble = connector_.dial({server}, session, {now + timeout, &stop});
         answered_at_ = SteadyClock::now();
         asked_ = server;
         if (!trouble) return sentinel::Role::master;
@@ -36,7 +36,7 @@ class RoleProbe {
     }
 
   private:
-    Dialer dialer_;
+    Connector connector_;
     HostAndPort asked_;
     TimePoint answered_at_;
 };

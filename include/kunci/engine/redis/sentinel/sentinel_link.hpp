@@ -4,7 +4,7 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
-#include <kunci/engine/redis/connect/dialer.hpp>
+#include <kunci/engine/redis/connect/connector.hpp>
 #include <kunci/engine/redis/connect/session.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/target.hpp>
@@ -49,9 +49,7 @@ class SentinelLink {
     /// Starts the thread, and throws `std::system_error` if that fails. `target` is that of the Sentinel URL. It
     /// and `owner` must outlive this.
     SentinelLink(const Target& target, detail::Contact sentinel, Owner& owner)
-        : target_{target}, contact_{std::move(sentinel)}, owner_{owner}, thread_{detail::start_thread([this] {
-              run();
-          })} {}
+        : target_{target}, contact_{std::move(sentinel)}, owner_{owner} {}
     SentinelLink(const SentinelLink&) = delete;
     SentinelLink& operator=(const SentinelLink&) = delete;
     ~SentinelLink() {
@@ -103,7 +101,8 @@ class SentinelLink {
         const std::stop_token stop = stop_.get_token();
         note_asking();
         std::unique_ptr<Session> session;
-        if (auto trouble = connect(session, {asked_at_ + timeout, &stop})) {
+        if (auto trouble = connector_.dial(contact_, session, {asked_at_ + timeout, &stop})) {
+            if (trouble->code == Errc::password_required) trouble = sentinel::missing_password();
             owner_.on_answer(contact_, *std::move(trouble));
             return;
         }
@@ -123,23 +122,14 @@ class SentinelLink {
         is_wanted_ = true;  // an event may be lost with the connection
     }
 
-    [[nodiscard]] std::optional<sentinel::Trouble> connect(std::unique_ptr<Session>& session,
-                                                           const Limit& limit) {
-        std::optional<sentinel::Trouble> trouble = dialer_.connect(contact_, session, limit);
-        return trouble && trouble->code == Errc::password_required ? sentinel::missing_password() : trouble;
-    }
-
     [[nodiscard]] sentinel::Answer ask(Session& session, sentinel::SentinelQuery& query, const Limit& limit) {
-        // Read even if sending fails: a server that refuses a connection says why before it closes.
-        static_cast<void>(session.send(query.ask(), limit));
-        while (true) {
-            std::vector<Reply> replies;
-            std::optional<SessionError> error = session.receive(replies, limit);
-            for (const Reply& each : replies) query.take(each);
-            if (const sentinel::Answer* answer = query.answer()) return *answer;
-            if (!error && limit.has_passed(SteadyClock::now())) error = {"no answer", Errc::no_answer};
-            if (error) return dialer_.connector().trouble_of(session, *error, limit);
-        }
+        const auto trouble =
+            connector_.ask(session, query.ask(), limit, [&](const std::vector<Reply>& replies) {
+                for (const Reply& each : replies) query.take(each);
+                return query.answer() != nullptr;
+            });
+        const sentinel::Answer* answer = query.answer();
+        return answer != nullptr ? *answer : trouble.value_or(Trouble{});
     }
 
     /// Waits until the next question is due. Returns false if the connection has ended, or must end.
@@ -180,14 +170,14 @@ class SentinelLink {
     const Target& target_;
     const detail::Contact contact_;
     Owner& owner_;
-    Dialer dialer_{target_.of_sentinels()};  // owned by the thread, as are the next two
+    Connector connector_{target_.of_sentinels()};  // owned by the thread, as are the next two
     TimePoint asked_at_;
     Duration rest_{};
     std::atomic<bool> is_wanted_{false};
     std::atomic<bool> has_ended_{false};
     Waker waker_;
     std::stop_source stop_;
-    std::thread thread_;  // declared last: it uses the rest
+    std::thread thread_ = detail::start_thread([this] { run(); });  // declared last: it uses the rest
 };
 
 }  // namespace kunci::detail::redis

@@ -6,6 +6,7 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
 #include <kunci/detail/whole_number.hpp>
+#include <kunci/engine/redis/net/reply_parts.hpp>
 #include <kunci/engine/redis/sentinel/answer.hpp>
 #include <kunci/engine/redis/sentinel/sentinel_replies.hpp>
 #include <kunci/errc.hpp>
@@ -132,8 +133,7 @@ class SentinelQuery {
 
     void take_error(Part part, const std::string& text) {
         const std::string_view word = server_error_word(text);
-        if (word == "DENIED") return fail(Errc::not_permitted, text);
-        if (detail::has_phrase_for(Errc::too_many_clients, text)) return fail(Errc::too_many_clients, text);
+        if (const auto refused = detail::connection_refusal(text)) return fail(*refused, text);
         if (part == Part::description) report_.epoch.reset();
         if (part == Part::replicas) tells_replicas_ = false;
         if (part == Part::peers) tells_peers_ = false;

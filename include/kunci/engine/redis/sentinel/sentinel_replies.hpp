@@ -3,7 +3,7 @@
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/whole_number.hpp>
-#include <kunci/engine/redis/net/announced_address.hpp>
+#include <kunci/engine/redis/net/reply_parts.hpp>
 #include <kunci/engine/redis/sentinel/answer.hpp>
 
 #include <cstddef>
@@ -21,14 +21,7 @@ namespace kunci::sentinel {
 /// Of a longer list of replicas or sentinels, the rest is ignored. Sentinels never forget a dead one.
 inline constexpr std::size_t longest_list = 256;
 
-/// Returns a value from a list of names and values. Empty if it is missing.
-[[nodiscard]] inline std::string field_in(const Reply& fields, std::string_view name) {
-    const std::vector<Reply>& parts = fields.elements();
-    for (std::size_t i = 0; i + 1 < parts.size(); i += 2) {
-        if (parts[i].text() == name) return parts[i + 1].text();
-    }
-    return {};
-}
+using kunci::detail::field_in;
 
 [[nodiscard]] inline std::optional<HostAndPort> address_of(std::string_view host, std::string_view port) {
     return detail::announced_address(host, detail::whole_number<std::uint16_t>(port).value_or(0));

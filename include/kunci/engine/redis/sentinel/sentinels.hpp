@@ -58,7 +58,8 @@ class Sentinels final : public MasterFinder, SentinelLink::Owner {
                 if (std::optional<Fault> fault = await_choice(lock, limit)) return fault;
             }
         } catch (const std::system_error& error) {
-            return fault(Errc::unreachable, std::string{"no thread to ask a sentinel: "} + error.what());
+            return target_.unsent(Errc::unreachable,
+                                  std::string{"no thread to ask a sentinel: "} + error.what());
         }
         master = {*choice_.master(), replaced_.get_token()};
         return std::nullopt;
@@ -96,10 +97,6 @@ class Sentinels final : public MasterFinder, SentinelLink::Owner {
     /// Leaves room for links that are ending.
     static constexpr std::size_t most_links =
         HostNames::most_addresses + 2 * sentinel::SentinelRoster::most_learned;
-
-    [[nodiscard]] Fault fault(Errc code, const std::string& why) const {
-        return Fault::not_sent(code, where_of(target_.url) + why);
-    }
 
     // ---- for the other threads --------------------------------------------------------------------------
 
@@ -172,7 +169,7 @@ class Sentinels final : public MasterFinder, SentinelLink::Owner {
     [[nodiscard]] Fault without_master(Errc code) const {
         const char* what = code == Errc::witnesses_disagree ? "the sentinels disagree on the master ("
                                                             : "no master is known (";
-        return fault(code, what + choice_.roster().answers() + ")");
+        return target_.unsent(code, what + choice_.roster().answers() + ")");
     }
 
     void decide(TimePoint now) {

@@ -61,9 +61,6 @@ class StreamFactory {
         if (target_.url.tls && !target_.is_placeholder) static_cast<void>(context());
     }
 
-    /// Makes further streams for another server. Throws like the constructor.
-    void redirect(const Target& target) { *this = StreamFactory{target}; }
-
     /// Sets `stream`, or returns why the handshake failed. `endpoint` is the socket's peer.
     /// REQUIRES: the target is no placeholder.
     [[nodiscard]] std::optional<SessionError> open(Socket socket, const Endpoint& endpoint,
