@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
+#include <kunci/detail/whole_number.hpp>
 
 #include <arpa/inet.h>
 
@@ -9,12 +10,10 @@
 #include <charconv>
 #include <cstddef>
 #include <cstdint>
-#include <limits>
 #include <optional>
 #include <stdexcept>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -99,8 +98,8 @@ class RedisUrlParser {
     }
 
     static std::string forms() {
-        return "redis://[user[:password]@]host[:port][/db], the same with rediss://, valkey:// or "
-               "valkeys://, " +
+        return "redis://[user[:password]@]host[:port][/db], "
+               "the same with rediss://, valkey:// or valkeys://, " +
                std::string{sentinel_form} + ", " + std::string{cluster_form} +
                ", or unix://[user[:password]@]/path[?db=n]";
     }
@@ -272,13 +271,14 @@ class RedisUrlParser {
         if (colon && digits.find(':') != std::string_view::npos) {
             fail("has several colons behind its host; an IPv6 address must be in brackets");
         }
-        const std::optional<int> port = colon ? number(digits, 65535) : std::nullopt;
+        const auto port = colon ? whole_number<std::uint16_t>(digits) : std::nullopt;
         if (!port || *port == 0) fail("has a bad port; expected a number from 1 to 65535");
-        url_.port = static_cast<std::uint16_t>(*port);
+        url_.port = *port;
     }
 
     void parse_database(std::string_view digits, const std::string& place) {
-        const std::optional<int> database = number(digits, (std::numeric_limits<int>::max)());
+        const std::optional<int> database =
+            digits.starts_with('-') ? std::nullopt : whole_number<int>(digits);
         if (!database) fail("has a bad db " + place + "; expected a number, 0 or greater");
         url_.database = *database;
     }
@@ -304,15 +304,6 @@ class RedisUrlParser {
         const std::string start = "has the unknown query parameter '" + std::string{name} + "'; expected ";
         if (!url_.hosts.empty()) fail(start + form_with_hosts());
         fail(start + (url_.is_unix_socket() ? "?db=n only" : "none, and the db as redis://host:port/db"));
-    }
-
-    static std::optional<int> number(std::string_view digits, int most) {
-        int value = 0;
-        const char* end = digits.data() + digits.size();
-        const auto [stop, error] = std::from_chars(digits.data(), end, value);
-        if (error != std::errc{} || stop != end || value < 0 || value > most) return std::nullopt;
-        if (digits.front() == '-') return std::nullopt;  // "-0"
-        return value;
     }
 
     static std::string decode(std::string_view text, const std::string& part) {

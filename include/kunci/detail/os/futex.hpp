@@ -44,24 +44,19 @@ inline void sleep_on(const Futex& word, std::uint32_t value, std::chrono::nanose
 #endif
 }
 
-/// Wakes the thread that sleeps on the word. Only the address is used, so the word may already be destroyed.
-/// The call may then wake a thread that sleeps on a new word at that address. Every sleeper must tolerate
-/// that. REQUIRES: the word was changed before.
-inline void wake_sleeper(const Futex* word) noexcept {
+/// Wakes `count` threads that sleep on the word, or more. Only the address is used, so the word may already be
+/// destroyed. The call may then wake a thread that sleeps on a new word at that address. Every sleeper must
+/// tolerate that. REQUIRES: the word was changed before.
+inline void wake_sleeper(const Futex* word, [[maybe_unused]] int count = 1) noexcept {
 #ifdef KUNCI_OS_LINUX_CALLS
-    ::syscall(futex_call, word, futex_wake_private, 1, nullptr, nullptr, 0);
+    ::syscall(futex_call, word, futex_wake_private, count, nullptr, nullptr, 0);
 #else
     sleepers_at(word).wake_all();
 #endif
 }
 
-/// Like `wake_sleeper()`, for a word on which several threads may sleep.
 inline void wake_all_sleepers(const Futex* word) noexcept {
-#ifdef KUNCI_OS_LINUX_CALLS
-    ::syscall(futex_call, word, futex_wake_private, INT32_MAX, nullptr, nullptr, 0);
-#else
-    sleepers_at(word).wake_all();
-#endif
+    wake_sleeper(word, INT32_MAX);
 }
 
 }  // namespace kunci::detail::os

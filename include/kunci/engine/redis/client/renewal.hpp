@@ -72,8 +72,8 @@ class Renewal {
         // use.
         const TimePoint born = pipeline->made_at() - (std::min)(pipeline->connecting_took(), max_age_ / 2);
         const TimePoint due = saturating_add(born, max_age_ - max_age_ / 4);
-        const TimePoint end =
-            saturating_add(born, max_age_ - max_age_ / 20);  // leaves time for the last replies
+        // This leaves time for the last replies.
+        const TimePoint end = saturating_add(born, max_age_ - max_age_ / 20);
         if (now < due) return due;
         if (now >= end) {
             dispatcher_.sessions.retire(*pipeline);

@@ -82,8 +82,7 @@ class ReplicaWait {
     }
 
   private:
-    std::optional<Deadline>
-        latest_deadline_;  // of the grants that no WAIT follows yet; empty if there are none
+    std::optional<Deadline> latest_deadline_;  // of the grants that no WAIT follows yet
     std::optional<std::uint64_t> number_;
     std::vector<PendingCall*> held_;
 };

@@ -9,6 +9,7 @@
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/target.hpp>
 #include <kunci/engine/redis/net/url_hosts.hpp>
+#include <kunci/time.hpp>
 
 #include <poll.h>
 
@@ -63,7 +64,9 @@ class TableLink {
         if (open_[last_].node != node) last_ = 1 - last_;
         Open& open = open_[last_];
         // A session that has input was closed by the server.
-        if (open.session && (open.node != node || is_ready(open.session->fd(), POLLIN))) open.session.reset();
+        if (open.session &&
+            (open.node != node || wait_ready(open.session->fd(), POLLIN, (TimePoint::min)()) != 0))
+            open.session.reset();
         Connector& connector = connector_for(node);
         if (!open.session) {
             open.node = node;

@@ -84,10 +84,9 @@ class TableSearch {
         if (entry == nullptr && round_->is_poll && awaits_names() && now < names_awaited_until())
             return std::nullopt;
         if (entry == nullptr && round_->is_poll) end_poll();
-        if (entry == nullptr && needs_more(now)) entry = order_.next(false, now);
         if (entry == nullptr) {
-            end_round(now);
-            return std::nullopt;
+            entry = order_.next(false, now);
+            if (ends_round(entry != nullptr, now) || entry == nullptr) return std::nullopt;
         }
         asked_ = entry->contact;
         asked_at_ = now;
@@ -198,11 +197,11 @@ class TableSearch {
 
     // ---- the vote ---------------------------------------------------------------------------------------
 
-    [[nodiscard]] LayoutVote vote(LayoutVote::Lone lone, TimePoint now) const {
+    [[nodiscard]] LayoutVote vote(TimePoint now) const {
         const LayoutVote::IsFailing is_failing = [&](const HostAndPort& node) {
             return order_.is_doubted(node, now);
         };
-        return {layout_, round_->ours, lone, is_failing};
+        return {layout_, round_->ours, lone_at(now), is_failing};
     }
 
     /// A node in doubt may hang, so a promotion does not wait for it.
@@ -213,11 +212,6 @@ class TableSearch {
         return now < entry->doubted_until ? LayoutVote::Lone::promotion : LayoutVote::Lone::nothing;
     }
 
-    [[nodiscard]] bool needs_more(TimePoint now) const {
-        if (round_->ours.empty()) return has_table_;
-        return independent(round_->ours).size() < most_opinions && !vote(lone_at(now), now).is_settled;
-    }
-
     /// Whether the cluster that we knew has gone, and `other` has taken its place.
     [[nodiscard]] bool has_replaced_ours(const std::vector<Opinion>& other, TimePoint now) const {
         const bool is_firm = witnesses_of(other) >= 2 || hosts_.count == 1;
@@ -225,8 +219,10 @@ class TableSearch {
         return now - silent_since_.value_or(now) >= (is_firm ? patience : patience_with_one);
     }
 
-    void end_round(TimePoint now) {
+    /// Ends the round and returns true, unless it needs a further answer and `can_ask` a node for that.
+    [[nodiscard]] bool ends_round(bool can_ask, TimePoint now) {
         if (round_->ours.empty() && has_table_) {
+            if (can_ask) return false;
             if (!silent_since_) silent_since_ = began_at_;
             std::vector<Opinion>* other = round_->strongest_other();
             if (other != nullptr && has_replaced_ours(*other, now)) adopt(*other);
@@ -241,13 +237,16 @@ class TableSearch {
                 ++failed_rounds_;
             }
         } else {
-            take_vote(now);
+            LayoutVote counted = vote(now);
+            if (can_ask && !counted.is_settled && independent(round_->ours).size() < most_opinions)
+                return false;
+            take_result(std::move(counted.result));
         }
         round_.reset();
+        return true;
     }
 
-    void take_vote(TimePoint now) {
-        Layout result = vote(lone_at(now), now).result;
+    void take_result(Layout result) {
         if (result != layout_) order_.update(result, hosts_);
         const auto names_master = [](const auto& each) {
             return each.second.is_master() && each.second.node.has_address();

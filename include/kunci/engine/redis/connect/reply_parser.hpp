@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/whole_number.hpp>
 
 #include <hiredis/hiredis.h>
 
@@ -59,12 +60,8 @@ class ReplyBuilder {
 
     void add(Reply reply) {
         grow(reply.text().size(), 1);
-        if (open_.empty()) {
-            complete_ = std::move(reply);
-        } else {
-            open_.back().elements.push_back(std::move(reply));
-            close_full_arrays();
-        }
+        place(std::move(reply));
+        close_full_arrays();
     }
 
     [[nodiscard]] Reply take() {
@@ -85,15 +82,16 @@ class ReplyBuilder {
         size_ += count * each;
     }
 
+    void place(Reply&& reply) {
+        if (!open_.empty()) return open_.back().elements.push_back(std::move(reply));
+        complete_ = std::move(reply);
+    }
+
     void close_full_arrays() {
         while (!open_.empty() && open_.back().elements.size() == open_.back().size) {
             Reply array = Reply::array(std::move(open_.back().elements));
             open_.pop_back();
-            if (open_.empty()) {
-                complete_ = std::move(array);
-            } else {
-                open_.back().elements.push_back(std::move(array));
-            }
+            place(std::move(array));
         }
     }
 
@@ -176,7 +174,7 @@ struct ReaderCallbacks {
     const std::size_t longest = (std::min)(bytes.size(), std::size_t{32});
     std::size_t end = 0;
     // Faster than memchr for three bytes. A lone '\n' ends the loop too, because hiredis 1.2 refuses it.
-    while (end<longest&& static_cast<unsigned char>(bytes[end])> '\r') ++end;
+    while (end != longest && static_cast<unsigned char>(bytes[end]) > '\r') ++end;
     if (end == longest || end < 2 || end + 1 >= bytes.size()) return false;
     if (std::memcmp(bytes.data() + end, "\r\n", 2) != 0) return false;
     const std::string_view text{bytes.data() + 1, end - 1};
@@ -184,10 +182,9 @@ struct ReaderCallbacks {
         replies.push_back(Reply::integer(text[0] - '0'));
     } else if (bytes[0] == ':') {
         if (text.starts_with('0') || text.starts_with("-0")) return false;  // hiredis refuses a leading zero
-        std::int64_t number = 0;
-        const auto [stop, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-        if (error != std::errc{} || stop != text.data() + text.size()) return false;
-        replies.push_back(Reply::integer(number));
+        const auto number = whole_number<std::int64_t>(text);
+        if (!number) return false;
+        replies.push_back(Reply::integer(*number));
     } else if (bytes[0] == '+') {
         replies.push_back(Reply::status(text));
     } else if (text == "-1" && (bytes[0] == '$' || bytes[0] == '*')) {

@@ -2,7 +2,6 @@
 
 #include <kunci/time.hpp>
 
-#include <errno.h>
 #include <poll.h>
 
 #include <algorithm>
@@ -108,11 +107,6 @@ inline void sleep_on(std::condition_variable& condition, std::unique_lock<std::m
                      const Limit& limit) {
     const std::chrono::milliseconds left{limit.poll_timeout(SteadyClock::now())};
     condition.wait_until(lock, std::chrono::steady_clock::now() + left);
-}
-
-/// Whether the descriptor has one of the events now.
-[[nodiscard]] inline bool is_ready(int fd, short events) {
-    return wait_ready(fd, events, (TimePoint::min)()) != 0;
 }
 
 }  // namespace kunci::detail::redis

@@ -100,8 +100,7 @@ template <typename Print>
         case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
             return which + " is signed by " + quoted(::X509_get_issuer_name(certificate)) +
                    ", which is not trusted: name its certificate with tls_ca_file; for one that everybody "
-                   "trusts, install "
-                   "ca-certificates";
+                   "trusts, install ca-certificates";
         default:
             return which + " is not accepted: " + reason;
     }
