@@ -58,7 +58,6 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/stop_at_fork.hpp
     include/kunci/detail/this_thread.hpp
     include/kunci/detail/traces.hpp
-    include/kunci/detail/trouble.hpp
     include/kunci/detail/whole_number.hpp
     include/kunci/distributed_lock.hpp
     include/kunci/distributed_mutex.hpp
@@ -287,12 +286,10 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/adapters/hiredis/options.hpp
     include/kunci/adapters/hiredis/redis_url.hpp
     include/kunci/engine/redis/calls.hpp
-    include/kunci/engine/redis/client/adaptive_yield.hpp
     include/kunci/engine/redis/client/caller.hpp
     include/kunci/engine/redis/client/dispatcher.hpp
     include/kunci/engine/redis/client/failover_listeners.hpp
     include/kunci/engine/redis/client/node_client.hpp
-    include/kunci/engine/redis/client/outage.hpp
     include/kunci/engine/redis/client/pending_call.hpp
     include/kunci/engine/redis/client/pipeline.hpp
     include/kunci/engine/redis/client/queue.hpp
@@ -301,7 +298,6 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/redis/client/sessions.hpp
     include/kunci/engine/redis/cluster/cluster.hpp
     include/kunci/engine/redis/cluster/cluster_map.hpp
-    include/kunci/engine/redis/cluster/redirection.hpp
     include/kunci/engine/redis/cluster/table_link.hpp
     include/kunci/engine/redis/connect/connector.hpp
     include/kunci/engine/redis/connect/credential_source.hpp
@@ -311,29 +307,23 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/redis/connect/route.hpp
     include/kunci/engine/redis/connect/session.hpp
     include/kunci/engine/redis/connect/stream.hpp
-    include/kunci/engine/redis/late_subscription.hpp
     include/kunci/engine/redis/multiplexer.hpp
     include/kunci/engine/redis/multiplexers.hpp
     include/kunci/engine/redis/net/backoff.hpp
-    include/kunci/engine/redis/net/connect_time.hpp
     include/kunci/engine/redis/net/endpoint.hpp
     include/kunci/engine/redis/net/foreign_protocol.hpp
     include/kunci/engine/redis/net/host_names.hpp
     include/kunci/engine/redis/net/idle_link.hpp
     include/kunci/engine/redis/net/limit.hpp
-    include/kunci/engine/redis/net/pem_text.hpp
     include/kunci/engine/redis/net/resolver.hpp
     include/kunci/engine/redis/net/shared_look_ups.hpp
-    include/kunci/engine/redis/net/sleep_state.hpp
     include/kunci/engine/redis/net/socket.hpp
     include/kunci/engine/redis/net/target.hpp
     include/kunci/engine/redis/net/tls_files.hpp
     include/kunci/engine/redis/net/tls_mode.hpp
     include/kunci/engine/redis/net/waker.hpp
     include/kunci/engine/redis/node_subscription.hpp
-    include/kunci/engine/redis/polled_subscription.hpp
     include/kunci/engine/redis/poller.hpp
-    include/kunci/engine/redis/sentinel/role_probe.hpp
     include/kunci/engine/redis/sentinel/sentinel_link.hpp
     include/kunci/engine/redis/sentinel/sentinels.hpp
     include/kunci/engine/redis/server.hpp
@@ -342,7 +332,6 @@ set(KUNCI_HIREDIS_HEADERS
 
 # Included only where there is OpenSSL.
 set(KUNCI_HIREDIS_TLS_HEADERS
-    include/kunci/engine/redis/tls/tls_call.hpp
     include/kunci/engine/redis/tls/tls_context.hpp
     include/kunci/engine/redis/tls/tls_refusal.hpp
     include/kunci/engine/redis/tls/tls_socket.hpp

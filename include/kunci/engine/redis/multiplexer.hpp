@@ -5,10 +5,10 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/engine/redis/client/dispatcher.hpp>
 #include <kunci/engine/redis/client/node_client.hpp>
-#include <kunci/engine/redis/client/outage.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
 #include <kunci/engine/redis/client/pipeline.hpp>
-#include <kunci/engine/redis/cluster/redirection.hpp>
+#include <kunci/engine/redis/client/sessions.hpp>
+#include <kunci/engine/redis/cluster/cluster.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/waker.hpp>
 #include <kunci/time.hpp>

@@ -4,7 +4,6 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/engine/redis/client/node_client.hpp>
 #include <kunci/engine/redis/cluster/cluster.hpp>
-#include <kunci/engine/redis/cluster/redirection.hpp>
 #include <kunci/engine/redis/multiplexer.hpp>
 #include <kunci/engine/redis/net/waker.hpp>
 #include <kunci/engine/redis/server.hpp>

@@ -6,13 +6,12 @@
 #include <kunci/connection/recall.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
-#include <kunci/engine/redis/client/adaptive_yield.hpp>
 #include <kunci/engine/redis/client/caller.hpp>
 #include <kunci/engine/redis/client/dispatcher.hpp>
-#include <kunci/engine/redis/client/outage.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
 #include <kunci/engine/redis/client/pipeline.hpp>
 #include <kunci/engine/redis/client/renewal.hpp>
+#include <kunci/engine/redis/client/sessions.hpp>
 #include <kunci/engine/redis/connect/master_finder.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/target.hpp>

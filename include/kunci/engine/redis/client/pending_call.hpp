@@ -6,7 +6,6 @@
 #include <kunci/detail/os/futex.hpp>
 #include <kunci/detail/small_mutex.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
-#include <kunci/engine/redis/net/sleep_state.hpp>
 #include <kunci/time.hpp>
 
 #include <array>
@@ -43,7 +42,7 @@ class ClientLock {
     }
 
     /// Wakes the thread that sleeps on `word` after the next unlock, or earlier if the list is full.
-    void wake_later(const Futex* word) noexcept {
+    void wake_later(const os::Futex* word) noexcept {
         if (count_ == sleepers_.size()) wake_all();
         sleepers_[count_++] = word;
     }
@@ -57,7 +56,7 @@ class ClientLock {
     detail::SmallMutex& mutex_;
     bool is_held_ = false;
     std::size_t count_ = 0;
-    std::array<const Futex*, 64> sleepers_;  // NOLINT: only the first count_ entries are read
+    std::array<const os::Futex*, 64> sleepers_;  // NOLINT: only the first count_ entries are read
 };
 
 /// Sets a flag for the lifetime of this object.

@@ -3,7 +3,6 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/engine/redis/client/caller.hpp>
-#include <kunci/engine/redis/client/outage.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
 #include <kunci/engine/redis/client/pipeline.hpp>
 #include <kunci/engine/redis/connect/connector.hpp>
@@ -11,10 +10,11 @@
 #include <kunci/engine/redis/connect/master_finder.hpp>
 #include <kunci/engine/redis/connect/route.hpp>
 #include <kunci/engine/redis/connect/session.hpp>
-#include <kunci/engine/redis/net/connect_time.hpp>
+#include <kunci/engine/redis/net/backoff.hpp>
 #include <kunci/engine/redis/net/idle_link.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/target.hpp>
+#include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -29,6 +29,90 @@
 #include <vector>
 
 namespace kunci::detail::redis {
+
+/// The state of a server that could not be reached: when to retry, and which fault to report until then. Not
+/// thread-safe.
+class Outage {
+  public:
+    /// The earliest time for the next attempt to connect.
+    [[nodiscard]] TimePoint retry_at() const noexcept { return backoff_.retry_at(); }
+
+    /// Returns the last attempt's fault if a call should fail without waiting for the next attempt, and null
+    /// otherwise. During the backoff, a call fails if its deadline comes first or if `wrong_server()` is set.
+    [[nodiscard]] const Fault* answer(TimePoint now, Deadline deadline) const noexcept {
+        if (now >= retry_at()) return nullptr;
+        return deadline <= retry_at() ? &last_ : wrong_server();
+    }
+
+    /// Returns the last attempt's fault if the server was not Redis or TLS failed, and null otherwise.
+    /// Waiting does not fix such a fault, and many callers may be waiting for it.
+    [[nodiscard]] const Fault* wrong_server() const noexcept {
+        return last_.code == Errc::not_redis || last_.code == Errc::tls_failed ? &last_ : nullptr;
+    }
+
+    /// Records a failed attempt. A session that never got a reply counts as one. The backoff counts from
+    /// `since`: the time when the failure was detected, or the start of an attempt that was itself slow.
+    void failed(const Fault& fault, TimePoint since) {
+        backoff_.failed(since);
+        last_ = fault;
+        if (fault.delivery == Fault::Delivery::maybe_executed) {  // but the next command is not sent at all
+            last_.delivery = Fault::Delivery::not_sent;
+            last_.code = fault.code == Errc::no_answer ? Errc::connect_timeout : Errc::unreachable;
+        }
+    }
+
+    /// Ends the outage. Only a reply on a new session proves that the server accepts this client.
+    void ended() noexcept {
+        backoff_.succeeded();
+        last_ = {};
+    }
+
+  private:
+    Backoff backoff_;
+    Fault last_;
+};
+
+/// Decides how long an attempt to connect may run, even beyond the deadline of the call that needs it.
+/// Otherwise calls with short deadlines would never complete a handshake. Not thread-safe.
+///
+/// The time is kept short, because an attempt whose packets were dropped delays the next one. While attempts
+/// keep timing out, it grows to a quarter of the outage so far. In an outage that a lease survives, that is
+/// no longer than the time a refresh has.
+class ConnectTime {
+  public:
+    /// Returns the deadline of an attempt that starts at `now` for a call with the deadline `of_call`.
+    [[nodiscard]] Deadline end(TimePoint now, Deadline of_call) const {
+        const Duration outage = cut_off_since_ ? now - *cut_off_since_ : Duration::zero();
+        // If the server was never reached, no lease depends on it, so the time may grow faster.
+        const Duration own = took_ ? (std::max)(4 * *took_, outage / 4) : at_first + 2 * outage;
+        return (std::max)(of_call, saturating_add(now, (std::min)(own, longest)));
+    }
+
+    /// Whether the attempt may have to continue after this call has ended.
+    [[nodiscard]] bool outlasts(const Limit& call, TimePoint now) const {
+        return end(now, call.deadline()) > call.deadline() || (call.stop() != nullptr && was_cut_off());
+    }
+
+    /// Whether the last attempt timed out or was cancelled.
+    [[nodiscard]] bool was_cut_off() const noexcept { return cut_off_since_.has_value(); }
+
+    void succeeded(Duration took) noexcept {
+        took_ = took;
+        cut_off_since_.reset();
+    }
+    void failed(TimePoint begun, bool cut_off) noexcept {
+        cut_off_since_ = cut_off ? std::optional{cut_off_since_.value_or(begun)} : std::nullopt;
+    }
+
+  private:
+    /// Less than the default `operation_timeout`, so that a typical call connects without a helper thread.
+    static constexpr Duration at_first = std::chrono::milliseconds{800};
+    /// TCP has sent its SYN three times by then.
+    static constexpr Duration longest = std::chrono::seconds{4};
+
+    std::optional<Duration> took_;  // the duration of the last successful attempt
+    std::optional<TimePoint> cut_off_since_;
+};
 
 /// The sessions with one server. At most one is current and takes new commands. The others are retired, and
 /// stay open while a caller waits for a reply on them. Guarded by the client's mutex, except where noted.

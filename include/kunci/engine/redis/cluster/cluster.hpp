@@ -9,7 +9,6 @@
 #include <kunci/engine/redis/client/node_client.hpp>
 #include <kunci/engine/redis/cluster/cluster_map.hpp>
 #include <kunci/engine/redis/cluster/redirect.hpp>
-#include <kunci/engine/redis/cluster/redirection.hpp>
 #include <kunci/engine/redis/cluster/slot_table.hpp>
 #include <kunci/engine/redis/connect/master_finder.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
@@ -27,6 +26,18 @@
 #include <vector>
 
 namespace kunci::detail::redis {
+
+class Cluster;
+
+/// Where one command goes in a cluster, and how often it has been sent on.
+struct Redirection {
+    Cluster* through = nullptr;  ///< Null if the server is no cluster.
+    std::uint16_t slot = 0;
+    cluster::Place place = cluster::nowhere;  ///< Where the command goes next, or has gone last.
+    std::uint8_t hops = 0;
+    bool is_asking = false;     ///< ASKING must go before the command.
+    bool is_withdrawn = false;  ///< The command must not be sent again.
+};
 
 /// Sends each command to the master of its slot, and follows MOVED and ASK. Each place of the routing table has
 /// a `NodeClient`, from its first command on. Thread-safe.

@@ -3,10 +3,10 @@
 #include <kunci/connection/error_phrases.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
-#include <kunci/detail/trouble.hpp>
 #include <kunci/engine/redis/cluster/layout.hpp>
 #include <kunci/engine/redis/cluster/slot_ranges.hpp>
 #include <kunci/engine/redis/net/reply_parts.hpp>
+#include <kunci/engine/redis/net/url_hosts.hpp>
 #include <kunci/errc.hpp>
 
 #include <algorithm>

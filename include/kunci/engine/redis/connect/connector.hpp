@@ -5,7 +5,6 @@
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
-#include <kunci/detail/trouble.hpp>
 #include <kunci/engine/redis/connect/credential_source.hpp>
 #include <kunci/engine/redis/connect/login.hpp>
 #include <kunci/engine/redis/connect/session.hpp>

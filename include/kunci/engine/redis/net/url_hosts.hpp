@@ -1,13 +1,19 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
-#include <kunci/detail/trouble.hpp>
+#include <kunci/errc.hpp>
 
 #include <cstddef>
 #include <string>
 #include <vector>
 
 namespace kunci::detail {
+
+/// Why a sentinel or a node of a cluster has not told where the locks are.
+struct Trouble {
+    Errc code = Errc::unreachable;
+    std::string why = {};  ///< Without the server's address.
+};
 
 /// A sentinel or a node of a cluster that can be asked where the locks are.
 struct Contact {

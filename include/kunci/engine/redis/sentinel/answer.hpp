@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
-#include <kunci/detail/trouble.hpp>
+#include <kunci/engine/redis/net/url_hosts.hpp>
 #include <kunci/errc.hpp>
 
 #include <cstdint>

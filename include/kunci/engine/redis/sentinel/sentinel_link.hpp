@@ -11,7 +11,6 @@
 #include <kunci/engine/redis/net/url_hosts.hpp>
 #include <kunci/engine/redis/net/waker.hpp>
 #include <kunci/engine/redis/sentinel/answer.hpp>
-#include <kunci/engine/redis/sentinel/role_probe.hpp>
 #include <kunci/engine/redis/sentinel/sentinel_query.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
@@ -30,6 +29,32 @@
 #include <vector>
 
 namespace kunci::detail::redis {
+
+/// Asks a server that a sentinel names whether it is a master, by logging in there. Not thread-safe.
+class RoleProbe {
+  public:
+    /// `target` is that of a Sentinel URL.
+    explicit RoleProbe(const Target& target) : connector_{target.for_asking()} {}
+
+    /// Returns nothing if it has just asked that server. A sentinel in trouble is asked twenty times a second.
+    [[nodiscard]] std::optional<sentinel::Role> role_of(const HostAndPort& server,
+                                                        const std::stop_token& stop) {
+        constexpr Duration timeout = std::chrono::seconds{1};
+        const TimePoint now = SteadyClock::now();
+        if (server == asked_ && now < answered_at_ + timeout / 2) return std::nullopt;
+        std::unique_ptr<Session> session;
+        const auto trouble = connector_.dial({server}, session, {now + timeout, &stop});
+        answered_at_ = SteadyClock::now();
+        asked_ = server;
+        if (!trouble) return sentinel::Role::master;
+        return trouble->code == Errc::read_only ? sentinel::Role::replica : sentinel::Role::silent;
+    }
+
+  private:
+    Connector connector_;
+    HostAndPort asked_;
+    TimePoint answered_at_;
+};
 
 /// Keeps asking one sentinel for the master: each second, after its events, and on request. It has its own
 /// thread, so a sentinel that hangs delays no other. Thread-safe.

@@ -6,7 +6,6 @@
 #include <kunci/engine/redis/net/foreign_protocol.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/socket.hpp>
-#include <kunci/engine/redis/tls/tls_call.hpp>
 #include <kunci/engine/redis/tls/tls_context.hpp>
 #include <kunci/engine/redis/tls/tls_refusal.hpp>
 #include <kunci/errc.hpp>
