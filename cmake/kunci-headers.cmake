@@ -316,7 +316,6 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/redis/net/idle_link.hpp
     include/kunci/engine/redis/net/limit.hpp
     include/kunci/engine/redis/net/resolver.hpp
-    include/kunci/engine/redis/net/shared_look_ups.hpp
     include/kunci/engine/redis/net/socket.hpp
     include/kunci/engine/redis/net/target.hpp
     include/kunci/engine/redis/net/tls_files.hpp

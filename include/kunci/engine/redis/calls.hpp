@@ -79,7 +79,7 @@ class Calls {
         until = (std::min)(until, multiplexers_.prepare_poll(polls_));
         Duration time = waker_.fall_asleep() ? Limit{until}.longest_sleep(now) : Duration::zero();
         if (polls_.front().fd < 0) time = (std::min)(time, Waker::longest_sleep_without_descriptor);
-        if (detail::os::poll_for(polls_.data(), polls_.size(), time) <= 0) return;
+        if (os::poll_for(polls_.data(), polls_.size(), time) <= 0) return;
         if (polls_.front().revents != 0) waker_.clear();
         multiplexers_.receive(polls_);
     }

@@ -9,7 +9,6 @@
 #include <kunci/engine/redis/client/pipeline.hpp>
 #include <kunci/engine/redis/client/sessions.hpp>
 #include <kunci/engine/redis/cluster/cluster.hpp>
-#include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/waker.hpp>
 #include <kunci/time.hpp>
 

@@ -42,8 +42,7 @@ class PolledSubscription {
     /// `waker` is notified when connecting has ended. It and `server` must outlive this. Throws
     /// `std::system_error` if no thread can be started.
     PolledSubscription(Server& server, Waker& waker, std::string channel, Deadline deadline)
-        : subscription_{server},
-          thread_{detail::start_thread([this, &waker, name = std::move(channel), deadline] {
+        : subscription_{server}, thread_{start_thread([this, &waker, name = std::move(channel), deadline] {
               state_ = connect(name, deadline) ? State::connected : State::failed;
               waker.notify();
           })} {}
@@ -51,7 +50,7 @@ class PolledSubscription {
     PolledSubscription& operator=(const PolledSubscription&) = delete;
     /// Blocks for up to 50 ms while `has_thread()`.
     ~PolledSubscription() {
-        const detail::os::CancellationDeferred deferred;
+        const os::CancellationDeferred deferred;
         close();
         thread_.join();
     }
@@ -236,7 +235,7 @@ class Poller {
 
     Server& server_;
     Waker waker_;
-    const detail::AtFork at_fork_{[this] { waker_.leave_to_parent(); }};
+    const AtFork at_fork_{[this] { waker_.leave_to_parent(); }};
     FailoverFlag failover_{server_.listeners, waker_};
     Multiplexers multiplexers_{waker_, Multiplexers::Idle::kept};
     std::vector<pollfd> polls_;

@@ -49,12 +49,12 @@ class LateSubscription final : MasterFinder {
           channel_{channel},
           timeout_{timeout},
           whole_{std::move(whole)},
-          thread_{detail::start_thread([this] { run(); })} {}
+          thread_{start_thread([this] { run(); })} {}
     LateSubscription(const LateSubscription&) = delete;
     LateSubscription& operator=(const LateSubscription&) = delete;
     /// Blocks for up to 50 ms while `is_running()`.
     ~LateSubscription() {
-        const detail::os::CancellationDeferred deferred;
+        const os::CancellationDeferred deferred;
         whole_.request_stop();
         thread_.join();
     }

@@ -93,7 +93,7 @@ class Caller final : public PendingCall {
         lock.unlock();
         {
             const auto wake = [this] {
-                if (mark_notified(state_) == asleep) detail::os::wake_sleeper(&state_);
+                if (mark_notified(state_) == asleep) os::wake_sleeper(&state_);
             };
             std::optional<std::stop_callback<decltype(wake)>> on_stop;
             if (limit().stop() != nullptr) on_stop.emplace(*limit().stop(), wake);
@@ -107,7 +107,7 @@ class Caller final : public PendingCall {
 
   private:
     void on_settled(ClientLock& lock) noexcept override {
-        const Futex* word = &state_;
+        const os::Futex* word = &state_;
         // After the exchange the calling thread may return and destroy this object.
         if (state_.exchange(settled, std::memory_order_acq_rel) == asleep) lock.wake_later(word);
     }
@@ -122,13 +122,13 @@ class Caller final : public PendingCall {
         std::uint32_t expected = about_to_sleep;
         state_.compare_exchange_strong(expected, asleep);
         for (update_now(); now_ < until && state_.load() == asleep; update_now()) {
-            detail::os::sleep_on(state_, asleep, (std::min)(saturating_until(now_, until), longest));
+            os::sleep_on(state_, asleep, (std::min)(saturating_until(now_, until), longest));
             ::pthread_testcancel();
         }
     }
 
     TimePoint now_;
-    Futex state_{awake};
+    os::Futex state_{awake};
 };
 
 }  // namespace kunci::detail::redis

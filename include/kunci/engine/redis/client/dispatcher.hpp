@@ -11,14 +11,12 @@
 #include <kunci/engine/redis/client/queue.hpp>
 #include <kunci/engine/redis/client/replica_wait.hpp>
 #include <kunci/engine/redis/client/sessions.hpp>
-#include <kunci/engine/redis/connect/login.hpp>
 #include <kunci/engine/redis/connect/master_finder.hpp>
-#include <kunci/engine/redis/connect/session.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/reply_parts.hpp>
 #include <kunci/engine/redis/net/socket.hpp>
 #include <kunci/engine/redis/net/target.hpp>
-#include <kunci/error.hpp>
+#include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
 #include <memory>
@@ -43,7 +41,7 @@ class Dispatcher {
     Dispatcher(const Target& target, MasterFinder* finder)
         : sessions{target, finder}, replicas_{target.options.acknowledged_by} {}
 
-    detail::SmallMutex mutex;
+    SmallMutex mutex;
     Queue queue;        ///< Guarded by the mutex.
     Sessions sessions;  ///< Guarded by the mutex, except where noted.
 
@@ -150,7 +148,7 @@ class Dispatcher {
             }
             pipeline.replies().clear();
             if (replicas_ != 0) pipeline.add_wait(replicas_);
-            if (pipeline.in_flight() != 0 || !detail::os::kernel_times_replies)
+            if (pipeline.in_flight() != 0 || !os::kernel_times_replies)
                 pipeline.note_heard(SteadyClock::now());
         }
         if (error) return end(pipeline, *error, limit, lock);

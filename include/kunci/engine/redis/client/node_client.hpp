@@ -15,14 +15,13 @@
 #include <kunci/engine/redis/connect/master_finder.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/target.hpp>
-#include <kunci/error.hpp>
+#include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
 #include <poll.h>
 #include <pthread.h>
 
 #include <algorithm>
-#include <chrono>
 #include <new>
 #include <optional>
 #include <stop_token>
@@ -53,7 +52,7 @@ class NodeClient final : public FailoverListener {
     NodeClient(const NodeClient&) = delete;
     NodeClient& operator=(const NodeClient&) = delete;
     ~NodeClient() {
-        const detail::os::CancellationDeferred deferred;
+        const os::CancellationDeferred deferred;
         stop_.request_stop();
         if (helper_.joinable()) helper_.join();
     }
@@ -101,7 +100,7 @@ class NodeClient final : public FailoverListener {
         if (helping_) return std::nullopt;
         try {
             if (helper_.joinable()) helper_.join();  // the old helper no longer needs the mutex
-            helper_ = detail::start_thread([this, deadline] { help(deadline); });
+            helper_ = start_thread([this, deadline] { help(deadline); });
         } catch (const std::system_error& error) {
             return dispatcher_.unsent(Errc::unreachable,
                                       std::string{"no thread to connect: "} + error.what());

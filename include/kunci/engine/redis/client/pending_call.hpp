@@ -23,7 +23,7 @@ class Pipeline;
 /// is unlocked, because each woken thread would try to lock it at once.
 class ClientLock {
   public:
-    explicit ClientLock(detail::SmallMutex& mutex) : mutex_{mutex} { lock(); }
+    explicit ClientLock(SmallMutex& mutex) : mutex_{mutex} { lock(); }
     ClientLock(const ClientLock&) = delete;
     ClientLock& operator=(const ClientLock&) = delete;
     ~ClientLock() {
@@ -49,11 +49,11 @@ class ClientLock {
 
   private:
     void wake_all() noexcept {
-        for (std::size_t i = 0; i < count_; ++i) detail::os::wake_sleeper(sleepers_[i]);
+        for (std::size_t i = 0; i < count_; ++i) os::wake_sleeper(sleepers_[i]);
         count_ = 0;
     }
 
-    detail::SmallMutex& mutex_;
+    SmallMutex& mutex_;
     bool is_held_ = false;
     std::size_t count_ = 0;
     std::array<const os::Futex*, 64> sleepers_;  // NOLINT: only the first count_ entries are read

@@ -43,7 +43,7 @@ class Pipeline {
     /// Sends the remaining commands as far as the socket has room. Closes the session so that the bytes
     /// already sent are still delivered.
     ~Pipeline() {
-        const detail::os::CancellationDeferred deferred;
+        const os::CancellationDeferred deferred;
         try {
             // Two rounds: the rest of the last write, then the commands added since.
             for (int i = 0; i < 2 && !is_broken() && has_unsent(); ++i) {

@@ -32,7 +32,7 @@ class Renewal {
     Renewal(const Renewal&) = delete;
     Renewal& operator=(const Renewal&) = delete;
     ~Renewal() {
-        const detail::os::CancellationDeferred deferred;
+        const os::CancellationDeferred deferred;
         stop_.request_stop();
         wakeup_.signal();
         if (thread_.joinable()) thread_.join();
@@ -43,7 +43,7 @@ class Renewal {
     [[nodiscard]] std::optional<Fault> start() {
         if (max_age_ == Duration::zero() || thread_.joinable()) return std::nullopt;
         try {
-            thread_ = detail::start_thread([this] { run(); });
+            thread_ = start_thread([this] { run(); });
         } catch (const std::system_error& error) {
             return dispatcher_.unsent(Errc::unreachable,
                                       std::string{"no thread for max_connection_age: "} + error.what());

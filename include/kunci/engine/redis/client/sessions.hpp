@@ -18,7 +18,6 @@
 #include <kunci/time.hpp>
 
 #include <algorithm>
-#include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>

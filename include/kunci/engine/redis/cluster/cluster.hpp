@@ -71,7 +71,7 @@ class Cluster {
 
     /// A command without a key has the slot 0.
     [[nodiscard]] Redirection first_hop_of(const Command& command) {
-        const std::uint16_t slot = detail::hash_slot_of(command.routing_key());
+        const std::uint16_t slot = hash_slot_of(command.routing_key());
         return {.through = this, .slot = slot, .place = map_.place_of(slot)};
     }
 

@@ -62,7 +62,7 @@ class ClusterMap {
 
     /// Ends the thread for good.
     void stop() noexcept {
-        const detail::os::CancellationDeferred deferred;
+        const os::CancellationDeferred deferred;
         {
             const std::lock_guard lock{mutex_};
             stop_.request_stop();
@@ -128,7 +128,7 @@ class ClusterMap {
             return Fault::not_sent(Errc::cluster_down,
                                    connector.where() + "a node of another cluster has this address");
         }
-        const auto& [code, why] = std::get<cluster::Trouble>(answer);
+        const auto& [code, why] = std::get<Trouble>(answer);
         if (code == Errc::no_answer) return Fault::not_sent(Errc::connect_timeout, connector.where() + why);
         if (group_of(code) == Errc::maybe_executed)
             return Fault::not_sent(Errc::unreachable, connector.where() + why);
@@ -160,7 +160,7 @@ class ClusterMap {
             if (stop_.stop_requested()) return without_table(Errc::unreachable);
             names_.refresh(HostNames::Urgency::awaited);
             search_.note_hosts(names_.hosts());
-            if (!thread_.joinable()) thread_ = detail::start_thread([this] { run(); });
+            if (!thread_.joinable()) thread_ = start_thread([this] { run(); });
         } catch (const std::system_error& error) {
             return target_.unsent(Errc::unreachable,
                                   std::string{"no thread to ask for the slots: "} + error.what());

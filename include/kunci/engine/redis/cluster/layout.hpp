@@ -5,7 +5,6 @@
 #include <kunci/engine/redis/cluster/slot_ranges.hpp>
 
 #include <algorithm>
-#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <map>

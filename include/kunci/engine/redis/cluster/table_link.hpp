@@ -59,7 +59,7 @@ class TableLink {
   public:
     explicit TableLink(const Target& cluster) : target_{cluster.for_asking()} {}
 
-    [[nodiscard]] cluster::Answer ask(const detail::Contact& node, const SeemsForeign& seems_foreign,
+    [[nodiscard]] cluster::Answer ask(const Contact& node, const SeemsForeign& seems_foreign,
                                       const Limit& limit) {
         if (open_[last_].node != node) last_ = 1 - last_;
         Open& open = open_[last_];
@@ -70,13 +70,13 @@ class TableLink {
         Connector& connector = connector_for(node);
         if (!open.session) {
             open.node = node;
-            if (std::optional<cluster::Trouble> trouble = connector.dial(node, open.session, limit)) {
+            if (std::optional<Trouble> trouble = connector.dial(node, open.session, limit)) {
                 last_ = 1 - last_;  // the next node takes this place, and not that of a working session
                 return *trouble;
             }
         }
         cluster::Answer answer = ask_for_table(*open.session, connector, node.name(), seems_foreign, limit);
-        if (std::holds_alternative<cluster::Trouble>(answer)) open.session.reset();
+        if (std::holds_alternative<Trouble>(answer)) open.session.reset();
         return answer;
     }
 
@@ -86,15 +86,14 @@ class TableLink {
 
   private:
     struct Open {
-        detail::Contact node;
+        Contact node;
         std::unique_ptr<Session> session;
     };
 
     /// A node keeps its connector, and so a look-up that was too slow for the last question.
-    [[nodiscard]] Connector& connector_for(const detail::Contact& node) {
+    [[nodiscard]] Connector& connector_for(const Contact& node) {
         constexpr std::size_t most = 32;
-        const auto found =
-            std::ranges::find(connectors_, node, &std::pair<detail::Contact, Connector>::first);
+        const auto found = std::ranges::find(connectors_, node, &std::pair<Contact, Connector>::first);
         if (found != connectors_.end()) {
             connectors_.splice(connectors_.begin(), connectors_, found);
         } else {
@@ -105,7 +104,7 @@ class TableLink {
     }
 
     const Target target_;
-    std::list<std::pair<detail::Contact, Connector>> connectors_;  // the last one used comes first
+    std::list<std::pair<Contact, Connector>> connectors_;  // the last one used comes first
     std::array<Open, 2> open_;
     std::size_t last_ = 0;  // the index of the one that was used last
 };

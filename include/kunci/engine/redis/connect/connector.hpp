@@ -16,7 +16,7 @@
 #include <kunci/engine/redis/net/socket.hpp>
 #include <kunci/engine/redis/net/target.hpp>
 #include <kunci/engine/redis/net/url_hosts.hpp>
-#include <kunci/error.hpp>
+#include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
 #include <array>

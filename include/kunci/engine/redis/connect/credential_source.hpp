@@ -66,11 +66,11 @@ class CredentialSource {
     void start() {
         result_.reset();
         ended_.store(false);
-        thread_ = detail::start_thread([this] { call(); });
+        thread_ = start_thread([this] { call(); });
     }
 
     void call() {
-        const detail::os::CancellationDeferred deferred;  // so that the catch below sees only real exceptions
+        const os::CancellationDeferred deferred;  // so that the catch below sees only real exceptions
         try {
             result_ = function_();
         } catch (...) {  // NOLINT(bugprone-empty-catch): the empty result reports the failure
@@ -91,7 +91,7 @@ class CredentialSource {
     }
 
     void join() noexcept {
-        const detail::os::CancellationDeferred deferred;
+        const os::CancellationDeferred deferred;
         if (thread_.joinable()) thread_.join();
     }
 

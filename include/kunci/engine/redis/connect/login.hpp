@@ -13,7 +13,7 @@
 #include <kunci/engine/redis/connect/session.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/reply_parts.hpp>
-#include <kunci/error.hpp>
+#include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -38,7 +38,7 @@ inline constexpr std::string_view trying_wait = "WAIT for acknowledged_by";
     const std::string_view word = server_error_word(text);
     if (const auto known = not_executed_error(word)) return *known;
     // The login changes no key, so it does not matter whether the proxy has passed it on.
-    if (const auto away = kunci::detail::proxy_error(text))
+    if (const auto away = proxy_error(text))
         return group_of(*away) == Errc::unreachable ? *away : Errc::unreachable;
     if (const auto refused = connection_refusal(text)) return *refused;
     if (text.starts_with("ERR WAIT cannot be used with ")) return Errc::read_only;  // "... replica instances"
@@ -63,7 +63,7 @@ inline constexpr std::string_view trying_wait = "WAIT for acknowledged_by";
 /// Returns a lower bound of the server's uptime from its INFO reply, or nothing if the reply has no valid
 /// uptime.
 [[nodiscard]] inline std::optional<std::chrono::seconds> least_uptime(std::string_view info) {
-    const auto told = detail::whole_number<std::int64_t>(info_field(info, "uptime_in_seconds").value_or(""));
+    const auto told = whole_number<std::int64_t>(info_field(info, "uptime_in_seconds").value_or(""));
     if (!told) return std::nullopt;
     // Redis subtracts two times in whole seconds: from 0.9 to 2.0 it counts two.
     return std::chrono::seconds{(std::max)(*told, std::int64_t{1}) - 1};

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/engine/redis/connect/connector.hpp>
 #include <kunci/engine/redis/connect/master_finder.hpp>

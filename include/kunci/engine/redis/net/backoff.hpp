@@ -40,7 +40,7 @@ class Backoff {
     Duration delay_ = first_;
     TimePoint retry_at_ = (TimePoint::min)();
     // The jitter need not be secret. The clock gives each client a different seed.
-    detail::Jitter jitter_{static_cast<std::uint64_t>(SteadyClock::now().time_since_epoch().count())};
+    Jitter jitter_{static_cast<std::uint64_t>(SteadyClock::now().time_since_epoch().count())};
 };
 
 }  // namespace kunci::detail::redis

@@ -48,7 +48,7 @@ class HostNames {
 
     /// Ends the threads. REQUIRES: nobody calls `refresh` any more.
     void stop() noexcept {
-        const detail::os::CancellationDeferred deferred;
+        const os::CancellationDeferred deferred;
         stop_.request_stop();
         for (Host& each : hosts_) {
             if (each.thread.joinable()) each.thread.join();
@@ -71,22 +71,22 @@ class HostNames {
             const bool is_missed = urgency == Urgency::awaited && each.addresses.empty();
             if (!is_missed && now < saturating_add(each.begun_at, pause)) continue;
             const std::lock_guard lock{mutex_};  // the thread must not end before it is marked
-            each.thread = detail::start_thread([this, &each] { look_up(each); });
+            each.thread = start_thread([this, &each] { look_up(each); });
             each.begun_at = now;
             each.is_running = true;
             each.error.clear();
         }
     }
 
-    [[nodiscard]] detail::UrlHosts hosts() const {
+    [[nodiscard]] UrlHosts hosts() const {
         const std::lock_guard lock{mutex_};
-        detail::UrlHosts all{hosts_.size()};
+        UrlHosts all{hosts_.size()};
         for (const Host& host : hosts_) {
             // A name with many addresses leaves room for the other hosts.
             const std::size_t taken = (std::min)(host.addresses.size(), most_addresses / hosts_.size());
             for (std::size_t i = 0; i < taken; ++i) {
                 const HostAndPort address{host.addresses[i], host.name.port};
-                if (std::ranges::find(all.contacts, address, &detail::Contact::address) == all.contacts.end())
+                if (std::ranges::find(all.contacts, address, &Contact::address) == all.contacts.end())
                     all.contacts.push_back({address, host.name.host});
             }
             if (taken != 0) continue;

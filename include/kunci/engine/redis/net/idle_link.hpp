@@ -14,7 +14,7 @@ namespace kunci::detail::redis {
 /// without a response.
 inline void keep_link_alive(int fd) {
     using std::chrono::seconds;
-    detail::os::set_keepalive(fd, {.idle = seconds{30}, .interval = seconds{10}, .probes = 3});
+    os::set_keepalive(fd, {.idle = seconds{30}, .interval = seconds{10}, .probes = 3});
 }
 
 /// Hardly any network forgets a link that has been idle for less than this.
@@ -27,7 +27,7 @@ inline constexpr Duration forgettable_link_is_sound_for = std::chrono::milliseco
 /// `measured_wait`: see `os::last_reply_took`.
 [[nodiscard, gnu::cold]] inline bool is_idle_link(int fd, Duration unused, Duration measured_wait,
                                                   Duration sound_for) {
-    const std::optional<Duration> wait = detail::os::last_reply_took(fd, measured_wait);
+    const std::optional<Duration> wait = os::last_reply_took(fd, measured_wait);
     return wait && unused - (std::max)(*wait, Duration::zero()) > sound_for;
 }
 

@@ -8,7 +8,6 @@
 #include <kunci/engine/redis/net/idle_link.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/errc.hpp>
-#include <kunci/time.hpp>
 
 #include <errno.h>
 #include <netinet/in.h>
@@ -40,7 +39,7 @@ struct IoResult {
 
     Status status;
     std::size_t bytes = 0;
-    detail::RareText error = {};
+    RareText error = {};
     /// The error code if the status is `failed`. `tls_failed` means that the peer has read no command.
     Errc code = Errc::connection_lost;
 
@@ -81,7 +80,7 @@ class Socket {
         try {
             if (descriptor >= 0) open_ = std::make_unique<Open>(descriptor);
         } catch (const std::bad_alloc&) {
-            detail::os::close_descriptor(descriptor);
+            os::close_descriptor(descriptor);
             throw;
         }
     }
@@ -98,16 +97,16 @@ class Socket {
     [[nodiscard]] static constexpr bool has_more() noexcept { return false; }
 
     /// Enables `Blocking::briefly`. Without this call, or if the system cannot do it, `receive()` never waits.
-    void allow_brief_waits() const { detail::os::let_receive_wait(fd(), brief_wait); }
+    void allow_brief_waits() const { os::let_receive_wait(fd(), brief_wait); }
 
     /// Sends as many bytes as possible without waiting. REQUIRES: `bytes` is not empty.
     [[nodiscard]] IoResult send(std::string_view bytes) {
         while (true) {
-            const long sent = detail::os::send_bytes(fd(), bytes.data(), bytes.size());
+            const long sent = os::send_bytes(fd(), bytes.data(), bytes.size());
             if (sent > 0) return IoResult::done(static_cast<std::size_t>(sent));
             // A signal interrupts the call only before the first byte, so nothing is sent twice.
             if (sent < 0 && errno == EINTR) continue;
-            if (sent == 0 || detail::os::would_block(errno)) return IoResult::again();
+            if (sent == 0 || os::would_block(errno)) return IoResult::again();
             return IoResult::failed("send: " + error_text(errno));
         }
     }
@@ -116,11 +115,11 @@ class Socket {
     [[nodiscard]] IoResult receive(char* buffer, std::size_t size, Blocking blocking = Blocking::no) {
         const int flags = blocking == Blocking::no ? MSG_DONTWAIT : 0;
         while (true) {
-            const long got = detail::os::receive_bytes(fd(), buffer, size, flags);
+            const long got = os::receive_bytes(fd(), buffer, size, flags);
             if (got > 0) return IoResult::done(static_cast<std::size_t>(got));
             if (got == 0) return IoResult::closed();
             if (errno == EINTR && blocking == Blocking::no) continue;
-            if (errno == EINTR || detail::os::would_block(errno)) return IoResult::again();
+            if (errno == EINTR || os::would_block(errno)) return IoResult::again();
             return IoResult::failed("receive: " + error_text(errno));
         }
     }
@@ -149,8 +148,8 @@ class Socket {
         explicit Open(int descriptor) : fd{descriptor} {}
 
         int fd;
-        const detail::AtFork at_fork{[this] {
-            if (fd >= 0) detail::os::close_descriptor(std::exchange(fd, -1));
+        const AtFork at_fork{[this] {
+            if (fd >= 0) os::close_descriptor(std::exchange(fd, -1));
         }};
     };
 
@@ -158,7 +157,7 @@ class Socket {
     void close() noexcept {
         const int closed = fd();
         open_ = nullptr;
-        if (closed >= 0) detail::os::close_descriptor(closed);
+        if (closed >= 0) os::close_descriptor(closed);
     }
 
     std::unique_ptr<Open> open_;
@@ -208,7 +207,7 @@ inline void prepare_tcp(int fd) {
 
 /// Connects, and waits no longer than the limit.
 [[nodiscard]] inline Connected connect_to(const Endpoint& endpoint, const Limit& limit) {
-    Socket socket{detail::os::open_socket(endpoint.family())};
+    Socket socket{os::open_socket(endpoint.family())};
     if (socket.fd() < 0) return {{}, "socket: " + error_text(errno), code_of_connect_error(errno)};
     const bool tcp = endpoint.family() != AF_UNIX;
     if (tcp) prepare_tcp(socket.fd());

@@ -5,7 +5,7 @@
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/os/cancellation.hpp>
-#include <kunci/engine/redis/net/shared_look_ups.hpp>
+#include <kunci/engine/redis/net/resolver.hpp>
 #include <kunci/engine/redis/net/tls_files.hpp>
 #include <kunci/engine/redis/net/tls_mode.hpp>
 #include <kunci/engine/redis/net/url_hosts.hpp>
@@ -92,14 +92,14 @@ struct Target {
 
     /// Returns the target for an address of the URL, or for one that a server has announced. Returns nothing if
     /// `map_address` throws.
-    [[nodiscard]] std::optional<Target> reaching(const detail::Contact& server) const {
+    [[nodiscard]] std::optional<Target> reaching(const Contact& server) const {
         if (server.is_listed()) {
             Target one = at(server.address);
             if (options.tls_server_name.empty()) one.options.tls_server_name = server.listed_as;
             return one;
         }
         if (!options.map_address) return at(server.address);
-        const detail::os::CancellationDeferred deferred;
+        const os::CancellationDeferred deferred;
         try {
             return at(options.map_address(server.address));
         } catch (...) {

@@ -9,8 +9,6 @@
 
 namespace kunci::detail::redis {
 
-using detail::os::Futex;
-
 /// A thread's sleep state, as other threads see it.
 enum SleepState : std::uint32_t {
     awake,
@@ -22,7 +20,7 @@ enum SleepState : std::uint32_t {
 
 /// Changes the state from `about_to_sleep` or `asleep` to `notified`. Returns the previous state. If that is
 /// `asleep`, the caller must wake the thread.
-inline std::uint32_t mark_notified(Futex& state) noexcept {
+inline std::uint32_t mark_notified(os::Futex& state) noexcept {
     std::uint32_t before = state.load();
     while ((before == about_to_sleep || before == asleep) && !state.compare_exchange_weak(before, notified)) {
     }
@@ -63,8 +61,8 @@ class Waker {
     void leave_to_parent() noexcept { descriptor_.close(); }
 
   private:
-    Futex state_{awake};
-    detail::os::WakeDescriptor descriptor_;
+    os::Futex state_{awake};
+    os::WakeDescriptor descriptor_;
 };
 
 }  // namespace kunci::detail::redis

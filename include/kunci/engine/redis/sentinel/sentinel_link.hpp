@@ -64,7 +64,7 @@ class SentinelLink {
     class Owner {
       public:
         /// Returns true if the server that the sentinel names should be asked for its role.
-        virtual bool on_answer(const detail::Contact& sentinel, sentinel::Answer answer) = 0;
+        virtual bool on_answer(const Contact& sentinel, sentinel::Answer answer) = 0;
         virtual void on_role(const HostAndPort& server, sentinel::Role role) = 0;
 
       protected:
@@ -73,17 +73,17 @@ class SentinelLink {
 
     /// Starts the thread, and throws `std::system_error` if that fails. `target` is that of the Sentinel URL. It
     /// and `owner` must outlive this.
-    SentinelLink(const Target& target, detail::Contact sentinel, Owner& owner)
+    SentinelLink(const Target& target, Contact sentinel, Owner& owner)
         : target_{target}, contact_{std::move(sentinel)}, owner_{owner} {}
     SentinelLink(const SentinelLink&) = delete;
     SentinelLink& operator=(const SentinelLink&) = delete;
     ~SentinelLink() {
-        const detail::os::CancellationDeferred deferred;
+        const os::CancellationDeferred deferred;
         request_stop();
         thread_.join();
     }
 
-    [[nodiscard]] const detail::Contact& contact() const noexcept { return contact_; }
+    [[nodiscard]] const Contact& contact() const noexcept { return contact_; }
     /// Whether the destructor would return at once.
     [[nodiscard]] bool has_ended() const noexcept { return has_ended_; }
 
@@ -164,7 +164,7 @@ class SentinelLink {
             std::vector<Reply> replies;
             if (session.receive(replies)) return false;
             for (const Reply& each : replies) query.take(each);
-            if (std::get_if<sentinel::Trouble>(query.answer()) != nullptr) return false;
+            if (std::get_if<Trouble>(query.answer()) != nullptr) return false;
         }
         return !stop_.stop_requested();
     }
@@ -193,7 +193,7 @@ class SentinelLink {
     }
 
     const Target& target_;
-    const detail::Contact contact_;
+    const Contact contact_;
     Owner& owner_;
     Connector connector_{target_.of_sentinels()};  // owned by the thread, as are the next two
     TimePoint asked_at_;
@@ -202,7 +202,7 @@ class SentinelLink {
     std::atomic<bool> has_ended_{false};
     Waker waker_;
     std::stop_source stop_;
-    std::thread thread_ = detail::start_thread([this] { run(); });  // declared last: it uses the rest
+    std::thread thread_ = start_thread([this] { run(); });  // declared last: it uses the rest
 };
 
 }  // namespace kunci::detail::redis

@@ -1,8 +1,6 @@
 #pragma once
 
 #include <kunci/connection/command.hpp>
-#include <kunci/connection/error_phrases.hpp>
-#include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
 #include <kunci/detail/whole_number.hpp>

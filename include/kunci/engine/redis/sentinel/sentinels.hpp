@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/engine/redis/client/failover_listeners.hpp>
@@ -100,10 +99,10 @@ class Sentinels final : public MasterFinder, SentinelLink::Owner {
 
     // ---- for the other threads --------------------------------------------------------------------------
 
-    bool on_answer(const detail::Contact& sentinel, sentinel::Answer answer) override {
+    bool on_answer(const Contact& sentinel, sentinel::Answer answer) override {
         bool wants_role = false;
         change([&](TimePoint now) {
-            has_trouble_ |= sentinel.is_listed() && std::holds_alternative<sentinel::Trouble>(answer);
+            has_trouble_ |= sentinel.is_listed() && std::holds_alternative<Trouble>(answer);
             choice_.note(sentinel, std::move(answer), now);
             wants_role = choice_.wants_role(sentinel, now);
             // The others have answered before there was a dispute.

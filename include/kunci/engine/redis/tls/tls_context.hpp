@@ -33,17 +33,17 @@ namespace kunci::detail::redis {
 /// scope.
 class OpensslCall {
   public:
-    OpensslCall() noexcept { detail::at_thread_end = &free_state_of_thread; }
+    OpensslCall() noexcept { at_thread_end = &free_state_of_thread; }
 
   private:
     /// Otherwise OpenSSL does this itself when the thread exits, under a global mutex and outside any scope.
     static void free_state_of_thread() {
-        const detail::ForkDeferred deferred;
+        const ForkDeferred deferred;
         ::OPENSSL_thread_stop();
     }
 
-    detail::os::CancellationDeferred cancellation_;
-    detail::ForkDeferred fork_;
+    os::CancellationDeferred cancellation_;
+    ForkDeferred fork_;
 };
 
 /// A deleter that calls the given OpenSSL free function.

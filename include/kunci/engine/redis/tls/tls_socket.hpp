@@ -261,7 +261,7 @@ class TlsSocket {
 
     std::mutex mutex_;        // guards what both directions share: the session and the state of its callbacks
     OpensslSession session_;  // destroyed before record_io_
-    detail::RareText trouble_;  // the socket's last error
+    RareText trouble_;        // the socket's last error
     std::string bad_certificate_;
     std::string_view unread_;  // the part of records_ that OpenSSL has not consumed
     bool record_is_cut_ = false;

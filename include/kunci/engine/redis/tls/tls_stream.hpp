@@ -22,7 +22,6 @@
 #include <mutex>
 #include <optional>
 #include <stdexcept>
-#include <string>
 #include <string_view>
 #include <utility>
 
@@ -108,7 +107,7 @@ class StreamFactory {
     /// Reloads the TLS files, because certificates are renewed while a program runs. Keeps the old context if
     /// the files cannot be read or do not match each other yet.
     void renew_context() const {
-        const detail::os::CancellationDeferred deferred;
+        const os::CancellationDeferred deferred;
         try {
             TlsFiles files = read_tls_files(target_.options, O_NONBLOCK);  // a drained pipe must not block
             LoadedTls& loaded = *target_.loaded_tls;
