@@ -32,7 +32,7 @@ contacts    | engine/redis/net/reply_parts.hpp engine/redis/net/url_hosts.hpp | 
 sockets     | engine/redis/net/*       | settings contacts connection clock vocabulary
 tls         | engine/redis/tls/*       | sockets settings connection clock vocabulary
 connect     | engine/redis/connect/*   | tls sockets settings contacts connection clock vocabulary
-client      | engine/redis/client/*    | connect sockets settings connection clock vocabulary
+client      | engine/redis/client/*    | connect sockets settings contacts connection clock vocabulary
 finders     | engine/redis/sentinel/sentinels.hpp engine/redis/sentinel/sentinel_link.hpp engine/redis/cluster/cluster*.hpp engine/redis/cluster/table_link.hpp | sentinel cluster client connect sockets settings contacts connection clock vocabulary
 sentinel    | engine/redis/sentinel/*  | contacts connection vocabulary
 cluster     | engine/redis/cluster/*   | contacts connection vocabulary
