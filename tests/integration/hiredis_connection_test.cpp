@@ -56,8 +56,8 @@ namespace {
 
 using namespace std::chrono_literals;
 using namespace std::string_view_literals;
-using detail::redis::foreign_protocol;
-using detail::redis::wants_tls;
+using kunci::detail::redis::foreign_protocol;
+using kunci::detail::redis::wants_tls;
 
 std::string tcp_url(int port, const std::string& database = "0") {
     return scheme() + "127.0.0.1:" + std::to_string(port) + "/" + database;
@@ -693,7 +693,7 @@ TEST(HiredisConnection, has_time_for_a_new_connection_when_an_idle_one_is_silent
                            ScriptedServer::answer("two\r\n", "+OK\r\n")}};
     HiredisConnection connection{plain_url(server.port())};
     EXPECT_EQ(text(run(connection, {"ECHO", "one"})), "OK");
-    let_pass(std::chrono::ceil<std::chrono::milliseconds>(detail::redis::link_is_sound_for) + 10ms);
+    let_pass(std::chrono::ceil<std::chrono::milliseconds>(kunci::detail::redis::link_is_sound_for) + 10ms);
     const Command command = make({"ECHO", "two"});
     const Deadline deadline = within(4s);
     const Outcome outcome = connection.execute(command, deadline, Command{"QUIT"});
@@ -959,7 +959,7 @@ TEST(HiredisConnection, serves_many_threads_though_each_reply_makes_it_look_whet
 TEST(PollTimeout, is_rounded_up_and_never_overflows) {
     const TimePoint now = SteadyClock::now();
     const auto poll_timeout = [](TimePoint at, Deadline deadline) {
-        return detail::redis::Limit{deadline}.poll_timeout(at);
+        return kunci::detail::redis::Limit{deadline}.poll_timeout(at);
     };
     EXPECT_EQ(poll_timeout(now, now + 1ns), 1);
     EXPECT_EQ(poll_timeout(now, now + 3ms), 3);
@@ -976,12 +976,12 @@ struct SocketPair {
         if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, fds) != 0) {
             throw std::runtime_error("socketpair");
         }
-        ours = detail::redis::Socket{fds[0]};
-        theirs = detail::redis::Socket{fds[1]};
+        ours = kunci::detail::redis::Socket{fds[0]};
+        theirs = kunci::detail::redis::Socket{fds[1]};
     }
 
-    detail::redis::Socket ours;
-    detail::redis::Socket theirs;
+    kunci::detail::redis::Socket ours;
+    kunci::detail::redis::Socket theirs;
 };
 
 TEST(Socket, delivers_its_last_words_although_there_are_bytes_that_nobody_read) {
@@ -995,7 +995,7 @@ TEST(Socket, delivers_its_last_words_although_there_are_bytes_that_nobody_read) 
 }
 
 TEST(Session, looks_once_after_the_deadline_however_much_there_is_to_read) {
-    using namespace detail::redis;
+    using namespace kunci::detail::redis;
     SocketPair pair;
     const int ours = pair.ours.fd();
     EXPECT_TRUE(ScriptedServer::write(pair.theirs.fd(), "$1000000\r\n" + std::string(100000, 'x')));
@@ -1010,7 +1010,7 @@ TEST(Session, looks_once_after_the_deadline_however_much_there_is_to_read) {
 }
 
 TEST(Session, gives_a_reply_that_is_there_already_however_late_it_is_asked_for) {
-    using namespace detail::redis;
+    using namespace kunci::detail::redis;
     SocketPair pair;
     EXPECT_TRUE(ScriptedServer::write(pair.theirs.fd(), ":7\r\n"));
     Session session{Stream{std::move(pair.ours)}};
@@ -1020,7 +1020,7 @@ TEST(Session, gives_a_reply_that_is_there_already_however_late_it_is_asked_for) 
 }
 
 TEST(Login, hears_why_a_server_closed_the_connection_before_it_was_greeted) {
-    using namespace detail::redis;
+    using namespace kunci::detail::redis;
     SocketPair pair;
     EXPECT_TRUE(ScriptedServer::write(pair.theirs.fd(), "-ERR max number of clients reached\r\n"));
     pair.theirs.finish();
@@ -1033,7 +1033,7 @@ TEST(Login, hears_why_a_server_closed_the_connection_before_it_was_greeted) {
 }
 
 TEST(Login, gives_a_server_the_age_that_it_has_for_certain) {
-    using namespace detail::redis;
+    using namespace kunci::detail::redis;
     const Login login{parse_redis_url("redis://h/1"), {.min_uptime = 60s}};
     const auto refusal_of = [&](const std::string& info) {
         SocketPair pair;
@@ -1058,7 +1058,7 @@ TEST(Login, gives_a_server_the_age_that_it_has_for_certain) {
 }
 
 TEST(Login, tells_the_refusals_of_a_server_apart) {
-    using detail::redis::classify_refusal;
+    using kunci::detail::redis::classify_refusal;
     EXPECT_EQ(classify_refusal("AUTH", "WRONGPASS invalid"), Errc::wrong_password);
     EXPECT_EQ(classify_refusal("AUTH", "ERR invalid password"), Errc::not_permitted);
     EXPECT_EQ(classify_refusal("AUTH", "ERR max number of clients reached"), Errc::too_many_clients);
@@ -1097,7 +1097,7 @@ TEST(ForeignProtocol, finds_nothing_foreign_in_what_a_redis_may_say) {
 }
 
 TEST(IdleLink, has_half_of_the_time_only_where_the_other_half_is_enough_to_connect) {
-    using detail::redis::wait_on_idle_link;
+    using kunci::detail::redis::wait_on_idle_link;
     const TimePoint now = SteadyClock::now();
     EXPECT_EQ(wait_on_idle_link(now, now + 1s, 1ms), now + 500ms);
     EXPECT_EQ(wait_on_idle_link(now, now + 1s, 125ms), now + 500ms);
@@ -1107,7 +1107,7 @@ TEST(IdleLink, has_half_of_the_time_only_where_the_other_half_is_enough_to_conne
 }
 
 TEST(Backoff, grows_from_10_to_250_ms_with_jitter_and_starts_again_after_a_success) {
-    detail::redis::Backoff backoff;
+    kunci::detail::redis::Backoff backoff;
     EXPECT_EQ(backoff.retry_at(), TimePoint::min());
     const TimePoint now = SteadyClock::now();
     for (int round = 0; round < 2; ++round) {
@@ -1130,7 +1130,7 @@ struct NameServer {
     int asked = 0;         // guarded by mutex
     bool takes_signals = false;
 
-    detail::redis::Addresses look_up(const std::string& /*host*/, std::uint16_t port) {
+    kunci::detail::redis::Addresses look_up(const std::string& /*host*/, std::uint16_t port) {
         sigset_t blocked;
         ::pthread_sigmask(SIG_BLOCK, nullptr, &blocked);
         std::unique_lock lock{mutex};
@@ -1139,7 +1139,7 @@ struct NameServer {
         changed.notify_all();
         changed.wait(lock, [this] { return answers; });
         if (fails) return {{}, "name look-up: try again", true};
-        return detail::redis::get_addresses("127.0.0.1", port, AI_NUMERICHOST);
+        return kunci::detail::redis::get_addresses("127.0.0.1", port, AI_NUMERICHOST);
     }
 
     void set(bool& flag, bool value) {
@@ -1155,7 +1155,7 @@ class SlowNames : public ::testing::Test {
     ~SlowNames() override { names->set(names->answers, true); }
 
     std::shared_ptr<NameServer> names = std::make_shared<NameServer>();
-    detail::redis::Resolver resolver{
+    kunci::detail::redis::Resolver resolver{
         parse_redis_url("redis://slow.example"),
         [names = names](const std::string& host, std::uint16_t port) { return names->look_up(host, port); }};
 };

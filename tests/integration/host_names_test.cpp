@@ -21,8 +21,8 @@ namespace kunci::test::host_names {
 namespace {
 
 using namespace std::chrono_literals;
-using detail::redis::Addresses;
-using detail::redis::HostNames;
+using kunci::detail::redis::Addresses;
+using kunci::detail::redis::HostNames;
 
 std::atomic<bool> is_slow{false};  // the name "slow" has no answer meanwhile
 std::atomic<int> slow_look_ups{0};
@@ -30,14 +30,14 @@ std::atomic<int> slow_look_ups{0};
 /// "both" is 127.0.0.2 and 127.0.0.1, "slow" is 127.0.0.1, and no other name exists.
 Addresses look_up(const std::string& host, std::uint16_t port, int /*flags*/) {
     if (host != "both" && host != "slow") return {{}, "name look-up: unknown"};
-    Addresses addresses = detail::redis::get_addresses("127.0.0.1", port, AI_NUMERICHOST);
+    Addresses addresses = kunci::detail::redis::get_addresses("127.0.0.1", port, AI_NUMERICHOST);
     if (host == "slow") {
         ++slow_look_ups;
         is_slow.wait(true);
     } else {
         addresses.endpoints.insert(
             addresses.endpoints.begin(),
-            detail::redis::get_addresses("127.0.0.2", port, AI_NUMERICHOST).endpoints.at(0));
+            kunci::detail::redis::get_addresses("127.0.0.2", port, AI_NUMERICHOST).endpoints.at(0));
     }
     return addresses;
 }
@@ -55,9 +55,9 @@ class NamesInUrl : public ::testing::Test {
         is_slow.notify_all();
     }
 
-    static detail::redis::Target target_of(const std::string& url) {
-        detail::redis::Target target{url, {}};
-        target.look_up = detail::redis::SharedLookUps{look_up};
+    static kunci::detail::redis::Target target_of(const std::string& url) {
+        kunci::detail::redis::Target target{url, {}};
+        target.look_up = kunci::detail::redis::SharedLookUps{look_up};
         return target;
     }
 };
@@ -96,7 +96,7 @@ TEST_F(NamesInUrl, are_looked_up_once_at_a_time_and_a_late_answer_brings_the_tab
     }};
     port = node.port();
     const auto target = target_of("redis+cluster://slow:1,slow:" + std::to_string(port));
-    detail::redis::ClusterMap map{target, [](const auto& /*left*/) {}};
+    kunci::detail::redis::ClusterMap map{target, [](const auto& /*left*/) {}};
     for (int i = 0; i < 3; ++i) EXPECT_TRUE(map.await_masters(within(20ms)).places.empty());
     EXPECT_TRUE(poll_until([] { return slow_look_ups > 0; }, patience));
     EXPECT_EQ(slow_look_ups, 1);
@@ -108,9 +108,9 @@ TEST_F(NamesInUrl, lead_to_the_sentinel_at_each_of_their_addresses) {
     const RedisServer master;
     const Sentinel sentinel{lagging_behind("m", master) + "\nbind 127.0.0.1 127.0.0.2"};
     const auto target = target_of("redis+sentinel://both:" + std::to_string(sentinel.port()) + ",slow/m");
-    detail::redis::FailoverListeners listeners;
-    detail::redis::Sentinels sentinels{target, listeners};
-    detail::redis::MasterFinder::Master found;
+    kunci::detail::redis::FailoverListeners listeners;
+    kunci::detail::redis::Sentinels sentinels{target, listeners};
+    kunci::detail::redis::MasterFinder::Master found;
     EXPECT_FALSE(sentinels.await_master(found, within(patience)));
     EXPECT_EQ(found.address.port, master.port());
     for (const std::string each : {"laddr=127.0.0.1:", "laddr=127.0.0.2:"})

@@ -73,11 +73,11 @@ TEST(RefusalWords, that_a_full_server_cannot_send_before_the_handshake_are_guess
 }
 
 TEST(RecordIo, has_one_type_that_openssl_gives_to_nobody_else) {
-    const int type = detail::redis::record_io_type();
+    const int type = kunci::detail::redis::record_io_type();
     const int index = type & ~BIO_TYPE_SOURCE_SINK;
     EXPECT_GE(index, BIO_TYPE_START);
     EXPECT_GT(::BIO_get_new_index(), index);
-    EXPECT_EQ(detail::redis::record_io_type(), type);
+    EXPECT_EQ(kunci::detail::redis::record_io_type(), type);
 }
 
 #endif

@@ -184,8 +184,8 @@ TEST_F(Tls, finds_authorities_by_their_hash_in_a_directory) {
 
 TEST_F(Tls, asks_the_server_for_the_name_that_it_expects_unless_that_is_an_address) {
     const auto asked = [](const std::string& url, const HiredisOptions& options = {}) {
-        const detail::redis::Target target{url, options};
-        const auto session = detail::redis::TlsContext{target}.start();
+        const kunci::detail::redis::Target target{url, options};
+        const auto session = kunci::detail::redis::TlsContext{target}.start();
         const char* name = ::SSL_get_servername(session.get(), TLSEXT_NAMETYPE_host_name);
         return std::string{name != nullptr ? name : ""};
     };
