@@ -27,8 +27,8 @@ set(examples
     23_service.cpp
     cron_worker.cpp)
 kunci_check_list("${CMAKE_CURRENT_SOURCE_DIR}" "*.cpp" ${examples}
-    kunci/doctor.cpp kunci/main.cpp kunci/release.cpp kunci/run.cpp kunci/status.cpp kunci/supervisor.cpp
-    kunci/watchdog.cpp)
+    kunci/doctor/doctor.cpp kunci/main.cpp kunci/release.cpp kunci/run/run.cpp kunci/run/supervisor.cpp
+    kunci/run/watchdog.cpp kunci/status/status.cpp)
 
 if(NOT TARGET kunci::hiredis)
     message(STATUS "kunci: no examples, since they use kunci::hiredis")

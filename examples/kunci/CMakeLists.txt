@@ -1,13 +1,15 @@
 # The program `kunci`, for shells and crontabs: what others see of it is in kunci.1.
+#
+# run/, status/ and doctor/ hold what only that subcommand uses, and none includes another. What several use is here.
 
 add_executable(kunci_command
-    doctor.cpp
+    doctor/doctor.cpp
     main.cpp
     release.cpp
-    run.cpp
-    status.cpp
-    supervisor.cpp
-    watchdog.cpp)
+    run/run.cpp
+    run/supervisor.cpp
+    run/watchdog.cpp
+    status/status.cpp)
 set_target_properties(kunci_command PROPERTIES
     OUTPUT_NAME kunci CXX_STANDARD 20 CXX_STANDARD_REQUIRED ON CXX_EXTENSIONS OFF)
 if(NOT CMAKE_EXPORT_COMPILE_COMMANDS)  # linters and editors need a command for each file

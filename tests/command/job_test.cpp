@@ -1,5 +1,5 @@
 // Which processes belong to the job of `kunci run`, and how often they hear a signal.
-#include "../../examples/kunci/signal_filter.hpp"
+#include "../../examples/kunci/run/signal_filter.hpp"
 #include "fixtures.hpp"
 #include "program.hpp"
 #include "support/temporary_directory.hpp"

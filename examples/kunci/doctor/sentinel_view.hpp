@@ -9,11 +9,11 @@
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
-#include "answers.hpp"
-#include "host_addresses.hpp"
-#include "options.hpp"
-#include "servers.hpp"
-#include "url_text.hpp"
+#include "../answers.hpp"
+#include "../host_addresses.hpp"
+#include "../options.hpp"
+#include "../servers.hpp"
+#include "../url_text.hpp"
 
 #include <algorithm>
 #include <cstddef>

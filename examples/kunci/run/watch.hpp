@@ -2,8 +2,8 @@
 
 #include <kunci/time.hpp>
 
+#include "../messages.hpp"
 #include "job.hpp"
-#include "messages.hpp"
 #include "signal_filter.hpp"
 #include "signals.hpp"
 #include "timer.hpp"

@@ -1,13 +1,13 @@
 // `kunci doctor`: checks whether the servers are fit for locks, and gives advice if not. The checks of a
 // single server are in examination.hpp, and those of a whole cluster in cluster_checks.hpp.
 
-#include "answers.hpp"
+#include "../answers.hpp"
+#include "../cluster_survey.hpp"
+#include "../cluster_view.hpp"
+#include "../findings.hpp"
+#include "../options.hpp"
 #include "cluster_checks.hpp"
-#include "cluster_survey.hpp"
-#include "cluster_view.hpp"
 #include "examination.hpp"
-#include "findings.hpp"
-#include "options.hpp"
 
 #include <algorithm>
 #include <cstddef>

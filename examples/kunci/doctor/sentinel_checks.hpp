@@ -6,15 +6,15 @@
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
-#include "answers.hpp"
-#include "durations.hpp"
-#include "findings.hpp"
-#include "host_addresses.hpp"
-#include "options.hpp"
+#include "../answers.hpp"
+#include "../durations.hpp"
+#include "../findings.hpp"
+#include "../host_addresses.hpp"
+#include "../options.hpp"
+#include "../url_text.hpp"
 #include "patient.hpp"
 #include "sentinel_dissent.hpp"
 #include "sentinel_view.hpp"
-#include "url_text.hpp"
 
 #include <algorithm>
 #include <chrono>

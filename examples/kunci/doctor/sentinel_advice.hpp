@@ -5,13 +5,13 @@
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
-#include "answers.hpp"
-#include "findings.hpp"
+#include "../answers.hpp"
+#include "../findings.hpp"
+#include "../servers.hpp"
+#include "../url_text.hpp"
 #include "info_checks.hpp"
 #include "patient.hpp"
 #include "sentinel_view.hpp"
-#include "servers.hpp"
-#include "url_text.hpp"
 
 #include <cstdint>
 #include <optional>

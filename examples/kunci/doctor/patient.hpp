@@ -4,10 +4,10 @@
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
-#include "answers.hpp"
-#include "cluster_view.hpp"
-#include "options.hpp"
-#include "servers.hpp"
+#include "../answers.hpp"
+#include "../cluster_view.hpp"
+#include "../options.hpp"
+#include "../servers.hpp"
 
 #include <algorithm>
 #include <optional>

@@ -4,16 +4,16 @@
 #include <kunci/engine/protocol/node/script_errors.hpp>
 #include <kunci/kunci.hpp>
 
-#include "copies.hpp"
-#include "durations.hpp"
-#include "last_runs.hpp"
-#include "messages.hpp"
-#include "options.hpp"
+#include "../copies.hpp"
+#include "../durations.hpp"
+#include "../last_runs.hpp"
+#include "../messages.hpp"
+#include "../options.hpp"
+#include "../record.hpp"
+#include "../schedule.hpp"
+#include "../server_set.hpp"
+#include "../slots.hpp"
 #include "pauses.hpp"
-#include "record.hpp"
-#include "schedule.hpp"
-#include "server_set.hpp"
-#include "slots.hpp"
 
 #include <algorithm>
 #include <chrono>

@@ -2,17 +2,17 @@
 
 #include <kunci/kunci.hpp>
 
-#include "answers.hpp"
-#include "cluster_survey.hpp"
-#include "copies.hpp"
-#include "history.hpp"
-#include "last_runs.hpp"
-#include "messages.hpp"
-#include "options.hpp"
-#include "server_set.hpp"
-#include "servers.hpp"
-#include "slots.hpp"
-#include "url_text.hpp"
+#include "../answers.hpp"
+#include "../cluster_survey.hpp"
+#include "../copies.hpp"
+#include "../history.hpp"
+#include "../last_runs.hpp"
+#include "../messages.hpp"
+#include "../options.hpp"
+#include "../server_set.hpp"
+#include "../servers.hpp"
+#include "../slots.hpp"
+#include "../url_text.hpp"
 
 #include <algorithm>
 #include <array>

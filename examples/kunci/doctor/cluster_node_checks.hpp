@@ -4,13 +4,13 @@
 
 #include <kunci/kunci.hpp>
 
-#include "answers.hpp"
-#include "cluster_view.hpp"
-#include "findings.hpp"
+#include "../answers.hpp"
+#include "../cluster_view.hpp"
+#include "../findings.hpp"
+#include "../url_text.hpp"
 #include "info_checks.hpp"
 #include "patient.hpp"
 #include "replica_checks.hpp"
-#include "url_text.hpp"
 
 #include <algorithm>
 #include <cstddef>

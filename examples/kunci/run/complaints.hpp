@@ -5,13 +5,13 @@
 
 #include <kunci/kunci.hpp>
 
-#include "durations.hpp"
-#include "history.hpp"
-#include "lock_state.hpp"
-#include "lock_text.hpp"
-#include "options.hpp"
-#include "record.hpp"
-#include "server_set.hpp"
+#include "../durations.hpp"
+#include "../history.hpp"
+#include "../lock_state.hpp"
+#include "../lock_text.hpp"
+#include "../options.hpp"
+#include "../record.hpp"
+#include "../server_set.hpp"
 
 #include <algorithm>
 #include <chrono>

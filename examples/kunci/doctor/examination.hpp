@@ -2,11 +2,12 @@
 
 #include <kunci/error.hpp>
 
-#include "answers.hpp"
+#include "../answers.hpp"
+#include "../findings.hpp"
+#include "../options.hpp"
+#include "../url_text.hpp"
 #include "cluster_node_checks.hpp"
-#include "findings.hpp"
 #include "info_checks.hpp"
-#include "options.hpp"
 #include "patient.hpp"
 #include "replica_checks.hpp"
 #include "rights_check.hpp"
@@ -15,7 +16,6 @@
 #include "sentinel_checks.hpp"
 #include "sentinel_view.hpp"
 #include "trial_checks.hpp"
-#include "url_text.hpp"
 
 #include <cstddef>
 #include <exception>

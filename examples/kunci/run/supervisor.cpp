@@ -2,8 +2,8 @@
 
 #include <kunci/time.hpp>
 
+#include "../messages.hpp"
 #include "job.hpp"
-#include "messages.hpp"
 
 #include <poll.h>
 #include <signal.h>

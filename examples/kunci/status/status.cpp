@@ -1,13 +1,13 @@
 // `kunci status`: prints the state of the given locks, or lists all that are held.
 
-#include "answers.hpp"
-#include "durations.hpp"
+#include "../answers.hpp"
+#include "../durations.hpp"
+#include "../lock_state.hpp"
+#include "../lock_text.hpp"
+#include "../messages.hpp"
+#include "../options.hpp"
+#include "../server_set.hpp"
 #include "key_scan.hpp"
-#include "lock_state.hpp"
-#include "lock_text.hpp"
-#include "messages.hpp"
-#include "options.hpp"
-#include "server_set.hpp"
 
 #include <unistd.h>
 

@@ -6,12 +6,12 @@
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
-#include "cluster_survey.hpp"
-#include "cluster_view.hpp"
-#include "findings.hpp"
-#include "host_addresses.hpp"
+#include "../cluster_survey.hpp"
+#include "../cluster_view.hpp"
+#include "../findings.hpp"
+#include "../host_addresses.hpp"
+#include "../url_text.hpp"
 #include "patient.hpp"
-#include "url_text.hpp"
 
 #include <algorithm>
 #include <optional>

@@ -4,9 +4,9 @@
 
 #include <kunci/kunci.hpp>
 
-#include "answers.hpp"
-#include "findings.hpp"
-#include "history.hpp"
+#include "../answers.hpp"
+#include "../findings.hpp"
+#include "../history.hpp"
 #include "info_checks.hpp"
 #include "patient.hpp"
 

@@ -2,7 +2,7 @@
 
 #include <kunci/time.hpp>
 
-#include "environment.hpp"
+#include "../environment.hpp"
 #include "signals.hpp"
 
 #include <errno.h>

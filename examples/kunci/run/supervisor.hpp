@@ -3,7 +3,7 @@
 #include <kunci/lock_guard.hpp>
 #include <kunci/time.hpp>
 
-#include "options.hpp"
+#include "../options.hpp"
 #include "service_manager.hpp"
 #include "signals.hpp"
 #include "terminal.hpp"

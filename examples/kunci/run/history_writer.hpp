@@ -2,14 +2,14 @@
 
 #include <kunci/kunci.hpp>
 
-#include "copies.hpp"
-#include "durations.hpp"
-#include "history.hpp"
-#include "lock_state.hpp"
-#include "options.hpp"
+#include "../copies.hpp"
+#include "../durations.hpp"
+#include "../history.hpp"
+#include "../lock_state.hpp"
+#include "../options.hpp"
+#include "../record.hpp"
+#include "../server_set.hpp"
 #include "pauses.hpp"
-#include "record.hpp"
-#include "server_set.hpp"
 
 #include <chrono>
 #include <optional>

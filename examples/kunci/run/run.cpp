@@ -2,15 +2,15 @@
 
 #include <kunci/kunci.hpp>
 
-#include "answers.hpp"
+#include "../answers.hpp"
+#include "../lock_state.hpp"
+#include "../messages.hpp"
+#include "../options.hpp"
+#include "../server_set.hpp"
 #include "complaints.hpp"
 #include "history_writer.hpp"
-#include "lock_state.hpp"
-#include "messages.hpp"
 #include "once_per.hpp"
-#include "options.hpp"
 #include "pauses.hpp"
-#include "server_set.hpp"
 #include "supervisor.hpp"
 
 #include <errno.h>
