@@ -57,7 +57,7 @@ double run_here(SomeWays& them, void (SomeWays::*way)(), int cycles) {
     return times.p50();
 }
 
-/// A client in another language: see `--beside`.
+/// A client in a process of its own: see `--beside`.
 class Stranger {
   public:
     Stranger(const std::string& command, const std::string& url)
