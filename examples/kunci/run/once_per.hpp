@@ -12,7 +12,7 @@
 #include "../record.hpp"
 #include "../schedule.hpp"
 #include "../server_set.hpp"
-#include "../slots.hpp"
+#include "../window_keys.hpp"
 #include "pauses.hpp"
 
 #include <algorithm>
@@ -39,14 +39,14 @@ class OncePer {
     /// Throws `std::invalid_argument` if the period is out of range.
     OncePer(const RunOptions& options, ServerSet& servers, LockOperations& locks)
         : options_{options}, servers_{servers}, locks_{locks}, period_{checked_period(options.once_per)} {
-        if (const auto suffix = slot_suffix(::time(nullptr), period_)) slot_key_ = lock_key_ + *suffix;
+        if (const auto suffix = window_suffix(::time(nullptr), period_)) window_key_ = lock_key_ + *suffix;
     }
 
     /// Throws `HasHadItsRun` if there is no point in taking the lock. Ignores errors: `begin` decides.
     void check(const std::stop_token& cancel) const {
         const Haste haste{true, cancel};
         std::vector<std::string> keys{record_key_};
-        if (slot_key_) keys.push_back(*slot_key_);
+        if (window_key_) keys.push_back(*window_key_);
         const std::vector<Copies> copies = read_copies(servers_, keys, haste);
         if (copies.front().answered() < servers_.quorum()) return;
         const Record record{copies.front()};
@@ -55,7 +55,7 @@ class OncePer {
         } catch (const Error&) {  // NOLINT(bugprone-empty-catch): the next firing tries again
         }
         require_due(last_of(last_runs_in(record)));
-        if (slot_key_ && is_claimed(copies.back())) refuse_claimed_slot();
+        if (window_key_ && is_claimed(copies.back())) refuse_claimed_window();
     }
 
     /// Records that the job begins, or throws `HasHadItsRun`. Retries after server errors until the wait is
@@ -79,8 +79,9 @@ class OncePer {
 
     /// Undoes `begin`, because the job has not run.
     void take_back() {
-        std::error_code ignored;  // a mark that stays only makes 0.1.0 skip the slot
-        if (has_marked_) static_cast<void>(locks_.release(LockToken{slot_key_.value_or(""), mark_}, ignored));
+        std::error_code ignored;  // a mark that stays only makes 0.1.0 skip the window
+        if (has_marked_)
+            static_cast<void>(locks_.release(LockToken{window_key_.value_or(""), mark_}, ignored));
         if (!own_) return;
         if (const auto error = replace_own(before_)) {
             say(options_.key + " has not run, but may count as run until " +
@@ -122,9 +123,9 @@ class OncePer {
         throw HasHadItsRun{options_.key + ' ' + describe(*last) + "; without --once-per it runs now"};
     }
 
-    [[noreturn]] void refuse_claimed_slot() const {
+    [[noreturn]] void refuse_claimed_window() const {
         throw HasHadItsRun{options_.key + " has had its run under an older kunci, as the key " +
-                           slot_key_.value_or("") + " says; without --once-per it runs now"};
+                           window_key_.value_or("") + " says; without --once-per it runs now"};
     }
 
     [[nodiscard]] Record read(const Haste& haste) const {
@@ -151,7 +152,7 @@ class OncePer {
         const std::optional<LastRun> last = last_of(last_runs_in(record));
         require_due(last);
         if (!last || last->id != id_) before_ = last;  // otherwise an earlier try has got through
-        if (slot_key_) close_slot(*slot_key_, haste);
+        if (window_key_) close_window(*window_key_, haste);
         const Moment now = this_moment();
         own_ = {period_, id_, options_.servers.client.label, now, next_run(before_, period_, fired_at_, now)};
         try {
@@ -173,14 +174,14 @@ class OncePer {
         });
     }
 
-    /// 0.1.0 claims the slot first, and gives it back if it finds the lock held. So a claim may be about to
-    /// vanish, and skipping at once would leave the slot without a run.
-    void close_slot(const std::string& key, const Haste& haste) {
+    /// 0.1.0 claims the window first, and gives it back if it finds the lock held. So a claim may be about to
+    /// vanish, and skipping at once would leave the window without a run.
+    void close_window(const std::string& key, const Haste& haste) {
         using namespace std::chrono_literals;
         has_marked_ = true;
         const TimePoint until = SteadyClock::now() + 2s;
-        while (!mark_slot(servers_, key, mark_, period_, haste)) {
-            if (SteadyClock::now() >= until) refuse_claimed_slot();
+        while (!mark_window(servers_, key, mark_, period_, haste)) {
+            if (SteadyClock::now() >= until) refuse_claimed_window();
             pause_for(10ms, haste.cancel);
         }
     }
@@ -209,8 +210,8 @@ class OncePer {
     const std::string id_{detail::RandomToken{}.view()};
     const std::string lock_key_ = servers_.key_prefix() + options_.key;
     const std::string record_key_ = lock_key_ + std::string{last_runs_suffix};
-    const std::string mark_ = std::string{slot_mark} + id_;
-    std::optional<std::string> slot_key_;
+    const std::string mark_ = std::string{window_mark} + id_;
+    std::optional<std::string> window_key_;
     bool has_marked_ = false;        // some server may have our mark
     std::optional<LastRun> before_;  // the run that ours replaces
     std::optional<LastRun> own_;     // set as soon as some server may have it

@@ -11,8 +11,8 @@
 #include "../options.hpp"
 #include "../server_set.hpp"
 #include "../servers.hpp"
-#include "../slots.hpp"
 #include "../url_text.hpp"
+#include "../window_keys.hpp"
 
 #include <algorithm>
 #include <array>
@@ -124,7 +124,7 @@ class KeyScan {
         };
         constexpr std::array<std::string_view, 4> prefixes{
             "fence:", "fenced:", "fenced-value:", history_prefix};
-        return key.ends_with(last_runs_suffix) || is_slot_key(key) ||
+        return key.ends_with(last_runs_suffix) || is_window_key(key) ||
                std::ranges::any_of(prefixes, is_companion);
     }
 

@@ -1,8 +1,10 @@
 #pragma once
 
-// kunci 0.1.0 implements --once-per with one key for each time slot, such as lock:job@2026-12-20T13:00:00Z.
+// kunci 0.1.0 implements --once-per with one key for each window of time, such as lock:job@2026-12-20T13:00:00Z.
 // It runs the job if it can create the key with a token in it. This version honours such a key, and creates
 // one with a mark in it when it runs the job. So the two can share a crontab line.
+//
+// kunci.1 calls a window a time slot. In the code, a slot is always one of a cluster.
 
 #include <kunci/kunci.hpp>
 
@@ -24,9 +26,9 @@
 
 namespace kunci::command {
 
-/// Returns the suffix of the key for the slot that contains `now`. Slots of up to an hour are counted in UTC,
+/// Returns the suffix of the key for the window that contains `now`. Windows of up to an hour are counted in UTC,
 /// longer ones in local time. Returns nullopt for a `length` that 0.1.0 refuses.
-[[nodiscard]] inline std::optional<std::string> slot_suffix(std::time_t now, milliseconds length) {
+[[nodiscard]] inline std::optional<std::string> window_suffix(std::time_t now, milliseconds length) {
     const auto seconds = std::chrono::floor<std::chrono::seconds>(length);
     if (seconds != length || std::chrono::hours{24} % seconds != std::chrono::seconds{0}) return std::nullopt;
     const bool is_local = seconds > std::chrono::hours{1};
@@ -41,7 +43,7 @@ namespace kunci::command {
     return text.data();
 }
 
-[[nodiscard]] inline bool is_slot_key(std::string_view key) {
+[[nodiscard]] inline bool is_window_key(std::string_view key) {
     constexpr std::string_view form = "@0000-00-00T00:00:00";
     if (key.ends_with('Z')) key.remove_suffix(1);
     const auto fits = [](char wanted, char found) {
@@ -50,30 +52,30 @@ namespace kunci::command {
     return key.size() >= form.size() && std::ranges::equal(form, key.substr(key.size() - form.size()), fits);
 }
 
-/// The value of a slot key begins with this if this version has created it.
-inline constexpr std::string_view slot_mark = "see-last-run/";
+/// The value of a window key begins with this if this version has created it.
+inline constexpr std::string_view window_mark = "see-last-run/";
 
-[[nodiscard]] inline std::size_t count_marks(const Copies& slot) {
-    const auto is_mark = [](const Copy& copy) { return copy.value.value_or("").starts_with(slot_mark); };
-    return static_cast<std::size_t>(std::ranges::count_if(slot.found, is_mark));
+[[nodiscard]] inline std::size_t count_marks(const Copies& window) {
+    const auto is_mark = [](const Copy& copy) { return copy.value.value_or("").starts_with(window_mark); };
+    return static_cast<std::size_t>(std::ranges::count_if(window.found, is_mark));
 }
 
-/// True if 0.1.0 has claimed the slot.
-[[nodiscard]] inline bool is_claimed(const Copies& slot) {
-    return slot.found.size() - count_marks(slot) >= slot.quorum();
+/// True if 0.1.0 has claimed the window.
+[[nodiscard]] inline bool is_claimed(const Copies& window) {
+    return window.found.size() - count_marks(window) >= window.quorum();
 }
 
-/// Creates the slot key with `mark` where it does not exist. Returns true if a quorum now has a mark, so that
-/// 0.1.0 cannot claim the slot. Throws an `Error` if too few servers answer.
-[[nodiscard]] inline bool mark_slot(ServerSet& servers, const std::string& key, const std::string& mark,
-                                    milliseconds length, const Haste& haste) {
+/// Creates the window key with `mark` where it does not exist. Returns true if a quorum now has a mark, so that
+/// 0.1.0 cannot claim the window. Throws an `Error` if too few servers answer.
+[[nodiscard]] inline bool mark_window(ServerSet& servers, const std::string& key, const std::string& mark,
+                                      milliseconds length, const Haste& haste) {
     constexpr std::chrono::hours longest_clock_error{24};
     Command set{"SET"};
     set.add_key(key).add(mark).add("NX").add("PX").add((length + longest_clock_error).count());
     servers.ask_quorum(set, haste);
-    const Copies slot = read_copies(servers, {key}, haste).front();
-    slot.require_quorum();
-    return count_marks(slot) >= slot.quorum();
+    const Copies window = read_copies(servers, {key}, haste).front();
+    window.require_quorum();
+    return count_marks(window) >= window.quorum();
 }
 
 }  // namespace kunci::command
