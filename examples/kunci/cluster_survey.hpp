@@ -9,8 +9,8 @@
 
 #include "answers.hpp"
 #include "cluster_view.hpp"
-#include "findings.hpp"
 #include "host_addresses.hpp"
+#include "messages.hpp"
 #include "options.hpp"
 #include "servers.hpp"
 #include "url_text.hpp"

@@ -9,7 +9,7 @@
 #include <kunci/kunci.hpp>
 
 #include "answers.hpp"
-#include "findings.hpp"
+#include "messages.hpp"
 #include "options.hpp"
 #include "servers.hpp"
 #include "url_text.hpp"

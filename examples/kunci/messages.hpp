@@ -12,6 +12,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace kunci::command {
 
@@ -36,6 +37,14 @@ inline void hide_password(std::span<char> text) {
 /// Escapes a key, a label or a server's words, so that a terminal does not obey them.
 [[nodiscard]] inline std::string printable(std::string_view bytes) {
     return detail::escaped(bytes);
+}
+
+/// Returns, for example, "1, 2, 3, ...".
+[[nodiscard]] inline std::string first_few(const std::vector<std::string>& items) {
+    constexpr std::size_t most = 3;
+    std::string text;
+    for (std::size_t i = 0; i < items.size() && i < most; ++i) text += (i == 0 ? "" : ", ") + items[i];
+    return items.size() > most ? text + ", ..." : text;
 }
 
 /// Prints one line to stderr. A single write keeps the lines of several processes from mixing. If stderr is

@@ -8,9 +8,10 @@
 
 #include "../cluster_survey.hpp"
 #include "../cluster_view.hpp"
-#include "../findings.hpp"
 #include "../host_addresses.hpp"
+#include "../messages.hpp"
 #include "../url_text.hpp"
+#include "findings.hpp"
 #include "patient.hpp"
 
 #include <algorithm>

@@ -6,8 +6,9 @@
 
 #include "../answers.hpp"
 #include "../cluster_view.hpp"
-#include "../findings.hpp"
+#include "../messages.hpp"
 #include "../url_text.hpp"
+#include "findings.hpp"
 #include "info_checks.hpp"
 #include "patient.hpp"
 #include "replica_checks.hpp"

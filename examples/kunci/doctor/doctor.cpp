@@ -4,10 +4,10 @@
 #include "../answers.hpp"
 #include "../cluster_survey.hpp"
 #include "../cluster_view.hpp"
-#include "../findings.hpp"
 #include "../options.hpp"
 #include "cluster_checks.hpp"
 #include "examination.hpp"
+#include "findings.hpp"
 
 #include <algorithm>
 #include <cstddef>

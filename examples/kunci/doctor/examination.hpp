@@ -3,10 +3,10 @@
 #include <kunci/error.hpp>
 
 #include "../answers.hpp"
-#include "../findings.hpp"
 #include "../options.hpp"
 #include "../url_text.hpp"
 #include "cluster_node_checks.hpp"
+#include "findings.hpp"
 #include "info_checks.hpp"
 #include "patient.hpp"
 #include "replica_checks.hpp"

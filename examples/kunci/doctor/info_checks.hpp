@@ -5,7 +5,7 @@
 
 #include <kunci/connection/server_info.hpp>
 
-#include "../findings.hpp"
+#include "findings.hpp"
 
 #include <array>
 #include <optional>

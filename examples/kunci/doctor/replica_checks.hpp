@@ -2,7 +2,7 @@
 
 // The checks of `kunci doctor` on how well the replicas protect locks in a failover.
 
-#include "../findings.hpp"
+#include "findings.hpp"
 #include "info_checks.hpp"
 
 #include <algorithm>

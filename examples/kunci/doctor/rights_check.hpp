@@ -7,7 +7,7 @@
 #include <kunci/connection/server_error.hpp>
 #include <kunci/errc.hpp>
 
-#include "../findings.hpp"
+#include "findings.hpp"
 #include "patient.hpp"
 
 #include <optional>

@@ -4,7 +4,7 @@
 
 #include <kunci/kunci.hpp>
 
-#include "../findings.hpp"
+#include "findings.hpp"
 #include "patient.hpp"
 #include "trial_checks.hpp"
 

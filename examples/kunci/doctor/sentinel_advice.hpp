@@ -6,9 +6,9 @@
 #include <kunci/kunci.hpp>
 
 #include "../answers.hpp"
-#include "../findings.hpp"
 #include "../servers.hpp"
 #include "../url_text.hpp"
+#include "findings.hpp"
 #include "info_checks.hpp"
 #include "patient.hpp"
 #include "sentinel_view.hpp"

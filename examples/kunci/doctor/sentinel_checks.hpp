@@ -8,10 +8,10 @@
 
 #include "../answers.hpp"
 #include "../durations.hpp"
-#include "../findings.hpp"
 #include "../host_addresses.hpp"
 #include "../options.hpp"
 #include "../url_text.hpp"
+#include "findings.hpp"
 #include "patient.hpp"
 #include "sentinel_dissent.hpp"
 #include "sentinel_view.hpp"

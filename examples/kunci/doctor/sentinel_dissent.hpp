@@ -6,7 +6,7 @@
 #include <kunci/engine/redis/sentinel/master_vote.hpp>
 #include <kunci/kunci.hpp>
 
-#include "../findings.hpp"
+#include "findings.hpp"
 #include "sentinel_view.hpp"
 
 #include <algorithm>

@@ -5,8 +5,8 @@
 #include <kunci/kunci.hpp>
 
 #include "../answers.hpp"
-#include "../findings.hpp"
 #include "../history.hpp"
+#include "findings.hpp"
 #include "info_checks.hpp"
 #include "patient.hpp"
 

@@ -163,8 +163,8 @@ void Supervisor::take(const Watchdog::Report& report) {
             say("the command runs as another user, and cannot be ended: let that one run kunci");
             break;
         case Kind::hidden:
-            say("processes have left the command's group, and cannot be ended without /proc; waiting for "
-                "them");
+            say("processes have left the command's group, and cannot be ended without /proc; "
+                "waiting for them");
             break;
         case Kind::ended:
             result_.status = static_cast<int>(report.value);

@@ -36,14 +36,6 @@ struct Diagnosis {
     return std::to_string(count) + ' ' + noun + (count == 1 ? "" : "s");
 }
 
-/// Returns, for example, "1, 2, 3, ...".
-[[nodiscard]] inline std::string first_few(const std::vector<std::string>& items) {
-    constexpr std::size_t most = 3;
-    std::string text;
-    for (std::size_t i = 0; i < items.size() && i < most; ++i) text += (i == 0 ? "" : ", ") + items[i];
-    return items.size() > most ? text + ", ..." : text;
-}
-
 /// Returns the ACL command that grants `rights` to `user`. Each right in `rights` has a space before it.
 [[nodiscard]] inline std::string grant(const std::string& user, const std::string& rights) {
     return "ACL SETUSER " + (user.empty() ? "default" : user) + rights;
