@@ -31,10 +31,10 @@ class ClusterSurvey {
   public:
     /// Asks the nodes. `servers` must outlive this. REQUIRES: `url` is a cluster URL.
     ClusterSurvey(RedisUrl url, const ServerOptions& servers) : url_{std::move(url)}, servers_{servers} {
-        views_ = concurrently(addresses_of(url_, servers.client.operation_timeout), [this](const HostAddress&
-                                                                                               each) {
+        const auto ask_seed = [this](const HostAddress& each) {
             return each.error ? NodeView{each.contact, each.error} : ask_node(each.contact, url_, servers_);
-        });
+        };
+        views_ = concurrently(addresses_of(url_, servers.client.operation_timeout), ask_seed);
         choose_cluster();
         if (!has_table()) return;
         const auto ask_one = [this](const Contact& each) { return ask_node(each, url_, servers_); };
@@ -97,7 +97,7 @@ class ClusterSurvey {
     }
 
   private:
-    static constexpr std::size_t most_opinions = 3;  // of a `LayoutVote`
+    static constexpr std::size_t most_opinions = cluster::LayoutVote::most_opinions;
 
     void choose_cluster() {
         cluster::SearchRound round;

@@ -5,6 +5,7 @@
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/engine/redis/net/endpoint.hpp>
 #include <kunci/engine/redis/net/resolver.hpp>
+#include <kunci/engine/redis/net/url_hosts.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
@@ -30,7 +31,7 @@ struct HostAddress {
 [[nodiscard]] inline std::vector<HostAddress> addresses_of(
     const RedisUrl& url, TimeSpan timeout,
     const detail::redis::Resolver::NameLookUp& look_up = detail::redis::SharedLookUps{}) {
-    constexpr std::size_t most_addresses = 32;  // a client asks no more
+    constexpr std::size_t most_addresses = detail::UrlHosts::most_addresses;
     const auto resolve = [&](const HostAndPort& host) {
         RedisUrl one;
         one.host = host.host;

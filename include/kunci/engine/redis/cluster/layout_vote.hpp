@@ -45,6 +45,8 @@ class LayoutVote {
     };
     using IsFailing = std::function<bool(const HostAndPort&)>;
 
+    static constexpr std::size_t most_opinions = 3;
+
     /// REQUIRES: `opinions` is not empty.
     LayoutVote(const Layout& current, const std::vector<Opinion>& opinions, Lone lone,
                const IsFailing& is_failing)

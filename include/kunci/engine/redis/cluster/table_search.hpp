@@ -133,7 +133,7 @@ class TableSearch {
     static constexpr Duration rare_pause = std::chrono::seconds{5};
     static constexpr Duration shortest_timeout = std::chrono::milliseconds{400};
     static constexpr Duration longest_timeout = std::chrono::seconds{3};
-    static constexpr std::size_t most_opinions = 3;
+    static constexpr std::size_t most_opinions = LayoutVote::most_opinions;
 
     void begin_round(TimePoint now) {
         if (order_.begin_round(now)) suspect_until_ = now + NodeOrder::doubt_lasts;

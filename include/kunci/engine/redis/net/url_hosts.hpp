@@ -35,6 +35,9 @@ struct Contact {
 
 /// What the hosts of a Sentinel or cluster URL stand for at one moment. Value type.
 struct UrlHosts {
+    /// Bounds the threads and the questions of a connection. Further addresses are ignored.
+    static constexpr std::size_t most_addresses = 32;
+
     std::size_t count = 0;               ///< How many hosts the URL has.
     std::vector<Contact> contacts = {};  ///< Each address once.
     std::vector<Trouble> failures = {};  ///< For each name without an address. `why` begins with the name.
