@@ -3,7 +3,6 @@
 // Asks each sentinel by itself, for `kunci doctor`. A connection with a Sentinel URL hides which of them fail.
 
 #include <kunci/connection/host_and_port.hpp>
-#include <kunci/detail/whole_number.hpp>
 #include <kunci/engine/redis/sentinel/answer.hpp>
 #include <kunci/engine/redis/sentinel/sentinel_replies.hpp>
 #include <kunci/hiredis.hpp>
@@ -17,7 +16,6 @@
 
 #include <algorithm>
 #include <cstddef>
-#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -89,9 +87,7 @@ class SentinelInterview {
     void ask_for_master() {
         view_.state = ask({"SENTINEL", "MASTER", name_});
         if (is_error(view_.state, "NOPERM")) check(connection_, view_.state);
-        const std::string epoch = field_in(view_.state, "config-epoch");
-        view_.report.epoch = detail::whole_number<std::uint64_t>(epoch);
-        if (!view_.report.epoch && !epoch.empty())
+        if (!sentinel::read_epoch(view_.state, view_.report))
             throw Error{Errc::bad_reply, "its config-epoch is no number"};
         // During a failover, this has the new address a second earlier than SENTINEL MASTER.
         const Reply address = ask({"SENTINEL", "GET-MASTER-ADDR-BY-NAME", name_});
@@ -100,9 +96,7 @@ class SentinelInterview {
         if (address.text().starts_with("ERR unknown command"))
             throw Error{Errc::misconfigured, "it is not a sentinel"};
         check(connection_, address);
-        const std::vector<Reply>& parts = address.elements();
-        const auto master =
-            parts.size() == 2 ? sentinel::address_of(parts[0].text(), parts[1].text()) : std::nullopt;
+        const auto master = sentinel::master_in(address);
         if (!master || !fits_in_url(*master))
             throw Error{Errc::bad_reply, "it gave no valid address for the master"};
         view_.report.master = *master;

@@ -2,6 +2,7 @@
 
 // The checks of `kunci doctor` that send commands of their own.
 
+#include <kunci/detail/whole_number.hpp>
 #include <kunci/kunci.hpp>
 
 #include "../answers.hpp"
@@ -12,7 +13,6 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <chrono>
 #include <cstdint>
 #include <optional>
@@ -61,10 +61,7 @@ namespace kunci::command {
 /// Returns the number in `reply`, which may be an integer or a string.
 [[nodiscard]] inline std::optional<std::int64_t> number_in(const Reply& reply) {
     if (reply.is(Reply::Kind::integer)) return reply.integer();
-    std::int64_t number = 0;
-    const char* end = reply.text().data() + reply.text().size();
-    const auto [stop, error] = std::from_chars(reply.text().data(), end, number);
-    return error == std::errc{} && stop == end ? std::optional{number} : std::nullopt;
+    return detail::whole_number<std::int64_t>(reply.text());
 }
 
 /// Returns the time since 1970 from a reply to TIME. Redis sends two strings, Dragonfly two integers. The

@@ -3,7 +3,6 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
-#include <kunci/detail/whole_number.hpp>
 #include <kunci/engine/redis/net/reply_parts.hpp>
 #include <kunci/engine/redis/sentinel/answer.hpp>
 #include <kunci/engine/redis/sentinel/sentinel_replies.hpp>
@@ -11,7 +10,6 @@
 
 #include <array>
 #include <cstddef>
-#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -107,9 +105,7 @@ class SentinelQuery {
     }
 
     void take_description(const Reply& reply) {
-        const std::string epoch = field_in(reply, "config-epoch");
-        report_.epoch = detail::whole_number<std::uint64_t>(epoch);
-        if (!report_.epoch && !epoch.empty()) return fail(Errc::bad_reply, "its config-epoch is no number");
+        if (!read_epoch(reply, report_)) return fail(Errc::bad_reply, "its config-epoch is no number");
         report_.run_id = field_in(reply, "runid");
         std::string summary;
         for (const char* each : {"ip", "port", "num-slaves", "num-other-sentinels"})
@@ -123,8 +119,7 @@ class SentinelQuery {
 
     void take_address(const Reply& reply) {
         if (reply.is(Reply::Kind::nil)) return fail_without_master();
-        const auto& parts = reply.elements();
-        const auto master = parts.size() == 2 ? address_of(parts[0].text(), parts[1].text()) : std::nullopt;
+        const auto master = master_in(reply);
         if (!master) return fail(Errc::bad_reply, "it gave no valid address for the master");
         if (*master != report_.master) report_.former = std::exchange(report_.master, *master);
     }

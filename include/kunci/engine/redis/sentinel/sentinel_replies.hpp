@@ -31,6 +31,19 @@ using kunci::detail::field_in;
     return address_of(field_in(fields, "ip"), field_in(fields, "port"));
 }
 
+/// Reads the reply to SENTINEL GET-MASTER-ADDR-BY-NAME. Returns nothing if it has no valid address.
+[[nodiscard]] inline std::optional<HostAndPort> master_in(const Reply& reply) {
+    const std::vector<Reply>& parts = reply.elements();
+    return parts.size() == 2 ? address_of(parts[0].text(), parts[1].text()) : std::nullopt;
+}
+
+/// Sets the epoch of `report` from the reply to SENTINEL MASTER. Returns false if it has one that is no number.
+[[nodiscard]] inline bool read_epoch(const Reply& description, Report& report) {
+    const std::string epoch = field_in(description, "config-epoch");
+    report.epoch = detail::whole_number<std::uint64_t>(epoch);
+    return report.epoch || epoch.empty();
+}
+
 /// Reads the reply to SENTINEL MYID. Empty for an error.
 [[nodiscard]] inline std::string id_in(const Reply& reply) {
     return reply.is(Reply::Kind::string) ? reply.text() : std::string{};
