@@ -2,12 +2,12 @@
 
 // Turns the library's errors into text for a user of the command.
 
+#include <kunci/engine/redis/sentinel/answer.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/error.hpp>
 
 #include <cstddef>
 #include <string>
-#include <string_view>
 #include <system_error>
 
 namespace kunci::command {
@@ -16,9 +16,9 @@ namespace kunci::command {
 /// code is `unreachable` if only a few sentinels want the password, and the others are down.
 [[nodiscard]] inline std::string in_own_terms(const std::error_code& code, std::string message) {
     if (code != Errc::password_required && code != Errc::unreachable) return message;
-    constexpr std::string_view option = "set sentinel_password";
-    for (std::size_t at = 0; (at = message.find(option, at)) != std::string::npos;)
-        message.replace(at, option.size(), "set KUNCI_SENTINEL_PASSWORD");
+    const std::string advice = sentinel::missing_password().why;
+    for (std::size_t at = 0; (at = message.find(advice, at)) != std::string::npos;)
+        message.replace(at, advice.size(), "it wants a password: set KUNCI_SENTINEL_PASSWORD");
     return message;
 }
 

@@ -1,5 +1,6 @@
 // `kunci run`: acquires the lock, keeps it alive while the supervisor runs the command, and releases it.
 
+#include <kunci/connection/error_phrases.hpp>
 #include <kunci/kunci.hpp>
 
 #include "../answers.hpp"
@@ -58,7 +59,7 @@ using namespace std::chrono_literals;
 }
 
 [[nodiscard]] std::string advice_on(const Error& error) {
-    if (text_of(error).find("fencing tokens need scripts") == std::string::npos) return {};
+    if (text_of(error).find(detail::fencing_needs_scripts) == std::string::npos) return {};
     return "; --no-fencing works without scripts on Valkey 8.1, Redis 8.4 or later, but waiters then poll";
 }
 

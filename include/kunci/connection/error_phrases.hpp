@@ -24,6 +24,9 @@ inline constexpr std::string_view needs_scripts =
     " (kunci needs SET and Lua scripts: are they switched off, or is this a Sentinel's port? "
     "A Sentinel needs a redis+sentinel:// URL)";
 
+/// The command `kunci` looks for this hint, and adds advice of its own.
+inline constexpr const char* fencing_needs_scripts = " (fencing tokens need scripts)";
+
 inline constexpr std::array error_phrases{
     ErrorPhrase{"user executing the script can't", Errc::acl_denied, "NOPERM"},  // up to Redis 7.0
     ErrorPhrase{"ACL failure in script: ", Errc::acl_denied, "NOPERM"},          // Redis 7.2, Valkey

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/command.hpp>
+#include <kunci/connection/error_phrases.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
@@ -175,7 +176,7 @@ class Translation {
         if (original_.needs_script())
             return " (without scripts, a refresh must repeat the ttl of the acquire that made this "
                    "LockToken)";
-        return calls(original_, scripts::fenced_claim) ? " (fencing tokens need scripts)" : "";
+        return calls(original_, scripts::fenced_claim) ? kunci::detail::fencing_needs_scripts : "";
     }
 
     /// Returns false if the claim needs another command.
