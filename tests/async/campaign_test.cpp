@@ -2,6 +2,7 @@
 //
 // KUNCI_TEST_OPERATIONS and KUNCI_TEST_SEED make a longer campaign, or another one.
 #include "event_loop.hpp"
+#include "support/number_of.hpp"
 #include "support/server_faults.hpp"
 
 #include <gtest/gtest.h>
@@ -11,7 +12,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstdio>
-#include <cstdlib>
 #include <deque>
 #include <memory>
 #include <optional>
@@ -21,11 +21,6 @@
 #include <vector>
 
 namespace kunci::test::on_loop::campaign {
-
-[[nodiscard]] std::uint64_t number_from(const char* variable, std::uint64_t otherwise) {
-    const char* text = std::getenv(variable);
-    return text != nullptr ? std::stoull(text) : otherwise;
-}
 
 /// Several clients contend for a few locks. Each operation is cancelled at a random instant.
 ///

@@ -27,9 +27,9 @@ TEST_F(AsyncCancellation, of_a_wait_is_reported_in_each_form) {
     EXPECT_FALSE(answer.has_ended());
     throwing.cancel();
     with_code.cancel();
-    const Thrown thrown = thrown_by([&] { loop_.join(throwing); });
-    EXPECT_TRUE(thrown.is_abort());
-    EXPECT_EQ(thrown.code, Errc::cancelled);
+    const auto thrown = thrown_by([&] { loop_.join(throwing); });
+    EXPECT_TRUE(is_abort(thrown));
+    EXPECT_EQ(thrown.code(), Errc::cancelled);
     loop_.join(with_code);
     EXPECT_EQ(error, Errc::cancelled);
     ASSERT_TRUE(loop_.ends(answer));
@@ -112,7 +112,7 @@ TEST_F(AsyncCancellation, before_a_release_does_not_keep_the_lock) {
     EXPECT_TRUE(guard.held());
     for (const Job& each : jobs) {
         each.cancel();
-        EXPECT_TRUE(thrown_by([&] { loop_.join(each); }).is_abort());
+        EXPECT_TRUE(is_abort(thrown_by([&] { loop_.join(each); })));
     }
     EXPECT_FALSE(guard.held());
     EXPECT_TRUE(loop_.runs_dry());

@@ -4,13 +4,13 @@
 // KUNCI_TEST_ROUNDS and KUNCI_TEST_SEED make a longer run, or another one.
 #include "ends_scene.hpp"
 #include "event_loop.hpp"
+#include "support/number_of.hpp"
 
 #include <gtest/gtest.h>
 
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <cstdlib>
 #include <functional>
 #include <optional>
 #include <random>
@@ -21,11 +21,6 @@
 #include <vector>
 
 namespace kunci::test::on_loop::ends {
-
-[[nodiscard]] std::uint64_t number_from(const char* variable, std::uint64_t otherwise) {
-    const char* text = std::getenv(variable);
-    return text != nullptr ? std::stoull(text) : otherwise;
-}
 
 constexpr std::array<Order, 6> orders{{{Part::loop, Part::client, Part::guards},
                                        {Part::loop, Part::guards, Part::client},

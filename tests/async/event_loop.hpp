@@ -4,8 +4,10 @@
 #include <kunci/hiredis.hpp>
 
 #include "support/locks_on_redis.hpp"
+#include "support/mentions.hpp"
 #include "support/process_facts.hpp"
 #include "support/recording_observer.hpp"
+#include "support/thrown_by.hpp"
 
 #include <asio/experimental/awaitable_operators.hpp>
 #include <asio/io_context.hpp>
@@ -250,29 +252,8 @@ class Loop {
     asio::io_context context_;
 };
 
-/// The code and the text of an exception.
-struct Thrown {
-    std::error_code code;
-    std::string what;
-
-    [[nodiscard]] bool is_abort() const { return code == asio::error::operation_aborted; }
-};
-
-/// Fails the test unless `action` throws an `Expected`.
-template <typename Expected = std::system_error>
-[[nodiscard]] Thrown thrown_by(const std::function<void()>& action) {
-    try {
-        action();
-    } catch (const Expected& error) {
-        return {error.code(), error.what()};
-    }
-    ADD_FAILURE() << "nothing was thrown";
-    return {};
-}
-
-[[nodiscard]] inline ::testing::AssertionResult mentions(const std::string& text, std::string_view part) {
-    if (text.find(part) != std::string::npos) return ::testing::AssertionSuccess();
-    return ::testing::AssertionFailure() << '"' << part << "\" is not in \"" << text << '"';
+[[nodiscard]] inline bool is_abort(const std::system_error& error) {
+    return error.code() == asio::error::operation_aborted;
 }
 
 [[nodiscard]] inline std::int64_t keys_on(const RedisServer& server) {

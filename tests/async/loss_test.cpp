@@ -35,8 +35,8 @@ class AsyncLoss : public OneServer {
             EXPECT_FALSE(guard.held());
             EXPECT_TRUE(guard.stop_token().stop_requested());
         };
-        const Thrown thrown = thrown_by<LeaseLost>([&] { loop_.await(locks.with_lock("k", brief, work)); });
-        EXPECT_TRUE(mentions(thrown.what, "lock:k"));
+        const auto thrown = thrown_by<LeaseLost>([&] { loop_.await(locks.with_lock("k", brief, work)); });
+        EXPECT_TRUE(mentions(thrown.what(), "lock:k"));
         EXPECT_EQ(observer_.count(Kind::lost), 1U);
         EXPECT_LE(times.valid_until, times.promised);
         return times;
@@ -125,8 +125,8 @@ TEST_F(AsyncLoss, to_work_that_blocks_the_loop_is_explained_in_the_exception) {
         let_pass(1800ms);
         co_return;
     };
-    const Thrown thrown = thrown_by<LeaseLost>([&] { loop_.await(locks_.with_lock("k", brief, work)); });
-    EXPECT_TRUE(mentions(thrown.what, "the event loop was blocked for "));
+    const auto thrown = thrown_by<LeaseLost>([&] { loop_.await(locks_.with_lock("k", brief, work)); });
+    EXPECT_TRUE(mentions(thrown.what(), "the event loop was blocked for "));
     EXPECT_TRUE(loop_.runs_dry());
     EXPECT_TRUE(mentions(detail_of(Kind::trouble), "the event loop was blocked for "));
 }

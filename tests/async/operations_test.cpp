@@ -45,10 +45,11 @@ TEST_F(AsyncOperations, a_held_lock_throws_what_the_blocking_client_throws) {
     }
     server_.command({"PERSIST", "lock:k"});  // the texts then have no time in them
     Locks blocking = client(server_);
-    const Thrown expected = thrown_by([&] { static_cast<void>(blocking.lock("k")); });
-    EXPECT_EQ(thrown_by<LockAcquisitionFailed>([&] { loop_.await(locks_.lock("k")); }).what, expected.what);
-    EXPECT_EQ(thrown_by<LockAcquisitionFailed>([&] { loop_.await(locks_.acquire("k")); }).what,
-              expected.what);
+    const auto expected = thrown_by([&] { static_cast<void>(blocking.lock("k")); });
+    EXPECT_STREQ(thrown_by<LockAcquisitionFailed>([&] { loop_.await(locks_.lock("k")); }).what(),
+                 expected.what());
+    EXPECT_STREQ(thrown_by<LockAcquisitionFailed>([&] { loop_.await(locks_.acquire("k")); }).what(),
+                 expected.what());
 }
 
 TEST_F(AsyncOperations, a_held_lock_sets_the_code_unless_it_was_only_tried) {
@@ -83,11 +84,11 @@ TEST_F(AsyncOperations, a_server_error_is_a_failure_in_every_form) {
     AsyncLockGuard guard = loop_.await(locks_.lock("g"));
     const Demoted replica{server_};
     Locks blocking = client(server_);
-    EXPECT_EQ(thrown_by<ServerError>([&] { loop_.await(locks_.try_lock("k")); }).what,
-              thrown_by([&] { static_cast<void>(blocking.try_lock("k")); }).what);
-    EXPECT_EQ(thrown_by<ServerError>([&] { loop_.await(locks_.refresh(token, 1min)); }).code,
+    EXPECT_STREQ(thrown_by<ServerError>([&] { loop_.await(locks_.try_lock("k")); }).what(),
+                 thrown_by([&] { static_cast<void>(blocking.try_lock("k")); }).what());
+    EXPECT_EQ(thrown_by<ServerError>([&] { loop_.await(locks_.refresh(token, 1min)); }).code(),
               Errc::read_only);
-    EXPECT_EQ(thrown_by<ServerError>([&] { loop_.await(guard.release()); }).code, Errc::read_only);
+    EXPECT_EQ(thrown_by<ServerError>([&] { loop_.await(guard.release()); }).code(), Errc::read_only);
     std::error_code error;
     EXPECT_FALSE(loop_.await(locks_.release(token, error)));
     EXPECT_EQ(error, Errc::read_only);
@@ -157,7 +158,7 @@ TEST_F(AsyncOperations, a_future_has_the_guard_or_throws_the_code) {
     std::future<AsyncLockGuard> second = locks_.lock("k", {}, use_future);
     ASSERT_TRUE(loop_.run_until([&] { return second.wait_for(0s) == std::future_status::ready; }));
     EXPECT_TRUE(first.get().held());
-    EXPECT_EQ(thrown_by([&] { second.get(); }).code, Errc::lock_held);
+    EXPECT_EQ(thrown_by([&] { second.get(); }).code(), Errc::lock_held);
 }
 
 TEST_F(AsyncOperations, a_deferred_or_unawaited_operation_has_not_begun) {

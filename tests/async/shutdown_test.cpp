@@ -1,5 +1,6 @@
 // The ends that only an event loop has: `shutdown()`, and the loop's destruction.
 #include "event_loop.hpp"
+#include "support/at_destruction.hpp"
 #include "support/cluster.hpp"
 #include "support/server_faults.hpp"
 
@@ -31,12 +32,7 @@ using OnBool = std::function<void(std::error_code, bool)>;
 [[nodiscard]] std::error_code failure_of(auto future) {
     if (future.wait_for(in_the_end.now()) != std::future_status::ready)
         return make_error_code(std::errc::timed_out);
-    return thrown_by([&] { static_cast<void>(future.get()); }).code;
-}
-
-/// Calls a function when the last copy is destroyed.
-[[nodiscard]] std::shared_ptr<void> at_destruction(std::function<void()> action) {
-    return {nullptr, [due = std::move(action)](void*) { due(); }};
+    return thrown_by([&] { static_cast<void>(future.get()); }).code();
 }
 
 // ---- shutdown() ----
@@ -67,9 +63,10 @@ TEST_F(AsyncShutdown, cancels_waits_and_later_acquires) {
     ASSERT_TRUE(loop_.ends(waiter));
     EXPECT_EQ(waiter.error, Errc::cancelled);
 
-    EXPECT_EQ(thrown_by([&] { loop_.await(locks_.lock("later")); }).code, Errc::cancelled);
-    EXPECT_EQ(thrown_by([&] { loop_.await(locks_.try_acquire("later")); }).code, Errc::cancelled);
-    EXPECT_EQ(thrown_by([&] { loop_.await(locks_.with_lock("later", {}, yield())); }).code, Errc::cancelled);
+    EXPECT_EQ(thrown_by([&] { loop_.await(locks_.lock("later")); }).code(), Errc::cancelled);
+    EXPECT_EQ(thrown_by([&] { loop_.await(locks_.try_acquire("later")); }).code(), Errc::cancelled);
+    EXPECT_EQ(thrown_by([&] { loop_.await(locks_.with_lock("later", {}, yield())); }).code(),
+              Errc::cancelled);
     EXPECT_TRUE(loop_.runs_dry());
     EXPECT_FALSE(is_taken("later"));
 }
@@ -128,7 +125,7 @@ TEST_F(AsyncShutdown, cancels_the_work_of_with_lock) {
     ASSERT_TRUE(loop_.run_until([&] { return has_begun; }));
     EXPECT_TRUE(loop_.await(locks_.shutdown()));
     EXPECT_FALSE(is_taken());
-    EXPECT_TRUE(thrown_by([&] { loop_.join(job); }).is_abort());
+    EXPECT_TRUE(is_abort(thrown_by([&] { loop_.join(job); })));
     EXPECT_TRUE(loop_.runs_dry());
 }
 
@@ -240,8 +237,8 @@ TEST_F(AsyncLoopEnd, a_later_operation_is_cancelled_if_its_handler_has_an_execut
     orphan_.lock("k", lasting, bind_executor(loop_.executor(), answer.handler()));
     ASSERT_TRUE(loop_.ends(answer));
     EXPECT_EQ(answer.error, Errc::cancelled);
-    EXPECT_EQ(thrown_by([&] { loop_.await(orphan_.lock("k")); }).code, Errc::cancelled);
-    EXPECT_EQ(thrown_by([&] { loop_.await(orphan_.with_lock("k", {}, work)); }).code, Errc::cancelled);
+    EXPECT_EQ(thrown_by([&] { loop_.await(orphan_.lock("k")); }).code(), Errc::cancelled);
+    EXPECT_EQ(thrown_by([&] { loop_.await(orphan_.with_lock("k", {}, work)); }).code(), Errc::cancelled);
 
     EXPECT_FALSE(is_taken());
     EXPECT_LE(server_.command({"PTTL", "lock:token"}).integer(), 300'000);

@@ -166,7 +166,7 @@ TEST_F(AsyncThreads, leave_no_key_when_coroutines_on_strands_are_cancelled) {
             call_after(strand, i * (round + 1) * 100us, [job] { job.cancel(); });
         }
         loop_.run_on(4);
-        for (const Job& each : jobs) EXPECT_TRUE(thrown_by([&] { loop_.join(each); }).is_abort());
+        for (const Job& each : jobs) EXPECT_TRUE(is_abort(thrown_by([&] { loop_.join(each); })));
         ASSERT_EQ(keys_on(server_), 0) << round;
     }
 }

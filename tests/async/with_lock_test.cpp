@@ -71,7 +71,7 @@ TEST_F(WithLock, returns_the_value_of_an_awaitable_or_of_a_function) {
 TEST_F(WithLock, does_not_run_the_work_if_the_lock_is_held) {
     occupy();
     EXPECT_TRUE(mentions(
-        thrown_by<LockAcquisitionFailed>([&] { loop_.await(locks_.with_lock("k", {}, count_)); }).what,
+        thrown_by<LockAcquisitionFailed>([&] { loop_.await(locks_.with_lock("k", {}, count_)); }).what(),
         "lock:k"));
     EXPECT_FALSE(loop_.await(locks_.try_with_lock("k", {}, count_)));
     EXPECT_FALSE(loop_.await(locks_.try_with_lock("k", {}, receipt(1))));
@@ -118,7 +118,7 @@ TEST_F(WithLock, nests) {
     ASSERT_TRUE(loop_.run_until([&] { return runs_ == 1; }));
     EXPECT_EQ(keys_on(server_), 2);
     job.cancel();
-    EXPECT_TRUE(thrown_by([&] { loop_.join(job); }).is_abort());
+    EXPECT_TRUE(is_abort(thrown_by([&] { loop_.join(job); })));
     EXPECT_EQ(keys_on(server_), 0);
 }
 
@@ -163,7 +163,7 @@ TEST_F(WithLock, cancelled_while_it_waits_never_runs_the_work) {
     const Job job = loop_.spawn(locks_.with_lock("k", sleepy, count_));
     ASSERT_TRUE(queue_reaches(1));
     job.cancel();
-    EXPECT_TRUE(thrown_by([&] { loop_.join(job); }).is_abort());
+    EXPECT_TRUE(is_abort(thrown_by([&] { loop_.join(job); })));
     EXPECT_TRUE(queue_reaches(0));
     EXPECT_EQ(runs_, 0);
 }
@@ -175,7 +175,7 @@ TEST_F(WithLock, cancelled_in_the_work_ends_after_the_release) {
     loop_.run_for(50ms);
     EXPECT_FALSE(job.has_ended());
     server_.resume();
-    EXPECT_TRUE(thrown_by([&] { loop_.join(job); }).is_abort());
+    EXPECT_TRUE(is_abort(thrown_by([&] { loop_.join(job); })));
     EXPECT_FALSE(is_taken());
 }
 
@@ -222,7 +222,7 @@ TEST_F(WithLock, misses_no_cancellation_between_two_handlers) {
         int left = steps;
         ASSERT_TRUE(loop_.run_until([&] { return left-- == 0; }));
         job.cancel();
-        EXPECT_TRUE(thrown_by([&] { loop_.join(job); }).is_abort()) << steps;
+        EXPECT_TRUE(is_abort(thrown_by([&] { loop_.join(job); }))) << steps;
         ASSERT_TRUE(loop_.runs_dry());
         // Work that has not begun must not keep others from doing it.
         ASSERT_EQ(is_taken(), runs_ != 0) << steps;
@@ -236,8 +236,8 @@ TEST_F(WithLock, throws_a_loss_that_only_the_release_finds) {
         occupy();
         return yield();
     };
-    const Thrown thrown = thrown_by<LeaseLost>([&] { loop_.await(locks_.with_lock("k", {}, work)); });
-    EXPECT_TRUE(mentions(thrown.what, "before the work was done"));
+    const auto thrown = thrown_by<LeaseLost>([&] { loop_.await(locks_.with_lock("k", {}, work)); });
+    EXPECT_TRUE(mentions(thrown.what(), "before the work was done"));
     EXPECT_TRUE(is_taken());
     server_.command({"DEL", "lock:k"});
     std::error_code error;

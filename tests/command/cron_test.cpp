@@ -1,6 +1,7 @@
 // `kunci run` as what it is for: one cron job on several machines.
 
 #include "program.hpp"
+#include "support/number_of.hpp"
 #include "support/rounds.hpp"
 #include "support/slack.hpp"
 #include "support/wall_clock.hpp"
@@ -38,8 +39,8 @@ TEST(Cron, hears_signals_while_it_waits_for_the_server) {
 
 /// Up to 20, or what the environment says: `tests/run --long` asks for 200.
 int firings() {
-    const char* const wanted = std::getenv("KUNCI_TEST_FIRINGS");  // NOLINT(concurrency-mt-unsafe): read only
-    return wanted != nullptr ? std::atoi(wanted) : kunci::test::share_of_rounds(20);
+    return static_cast<int>(
+        kunci::test::number_from("KUNCI_TEST_FIRINGS", kunci::test::share_of_rounds(20U)));
 }
 
 TEST(Cron, runs_each_firing_once_on_50_machines) {

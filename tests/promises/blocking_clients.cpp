@@ -2,6 +2,7 @@
 
 #include "clients.hpp"
 #include "guard_of.hpp"
+#include "support/at_destruction.hpp"
 #include "support/process_facts.hpp"
 
 #include <thread>

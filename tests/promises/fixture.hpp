@@ -2,7 +2,9 @@
 
 #include "clients.hpp"
 #include "servers.hpp"
+#include "support/mentions.hpp"
 #include "support/recording_observer.hpp"
+#include "support/thrown_by.hpp"
 
 #include <gtest/gtest.h>
 
@@ -202,22 +204,6 @@ inline void share_out(std::size_t count, int threads, const std::function<void(s
 
 [[nodiscard]] inline std::string numbered(std::size_t number) {
     return "k" + std::to_string(number);
-}
-
-/// Fails the test unless `action` throws an `Expected`.
-template <typename Expected>
-[[nodiscard]] Expected thrown_by(const std::function<void()>& action) {
-    try {
-        action();
-    } catch (const Expected& error) {
-        return error;
-    }
-    throw std::logic_error("nothing was thrown");
-}
-
-[[nodiscard]] inline ::testing::AssertionResult mentions(const std::string& text, std::string_view part) {
-    if (text.find(part) != std::string::npos) return ::testing::AssertionSuccess();
-    return ::testing::AssertionFailure() << '"' << part << "\" is not in \"" << text << '"';
 }
 
 }  // namespace kunci::test::promises

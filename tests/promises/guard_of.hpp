@@ -1,8 +1,8 @@
 #pragma once
 
 #include "clients.hpp"
+#include "support/at_destruction.hpp"
 
-#include <functional>
 #include <memory>
 #include <stop_token>
 #include <utility>
@@ -27,11 +27,6 @@ class GuardOf : public Guard::Any {
   protected:
     Real guard_;
 };
-
-/// An object whose destructor calls `action`.
-[[nodiscard]] inline std::shared_ptr<void> at_destruction(std::function<void()> action) {
-    return {nullptr, [last = std::move(action)](void*) { last(); }};
-}
 
 /// An object whose destructor releases `guard`.
 [[nodiscard]] inline std::shared_ptr<void> releasing(Guard guard) {

@@ -2,6 +2,7 @@
 
 #include <charconv>
 #include <cstdint>
+#include <cstdlib>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -16,6 +17,12 @@ namespace kunci::test {
     if (error != std::errc{} || end != text.data() + text.size())
         throw std::invalid_argument("not a number: " + std::string{text});
     return number;
+}
+
+/// The number in an environment variable, or `otherwise` if that is not set.
+[[nodiscard]] inline std::uint64_t number_from(const char* variable, std::uint64_t otherwise) {
+    const char* text = std::getenv(variable);
+    return text != nullptr ? number_of(text) : otherwise;
 }
 
 }  // namespace kunci::test
