@@ -1,7 +1,7 @@
 #pragma once
 
-#include "support/loopback.hpp"
 #include "support/raw_client.hpp"
+#include "support/tcp_listener.hpp"
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -24,20 +24,13 @@ class ShortDelay {
   public:
     ShortDelay(int server_port, std::chrono::microseconds delay)
         : server_{test::RawClient::tcp(server_port)}, delay_{delay} {}
-    ShortDelay(const ShortDelay&) = delete;
-    ShortDelay& operator=(const ShortDelay&) = delete;
-    ~ShortDelay() {
-        ::shutdown(listener_, SHUT_RDWR);  // ends the wait for a client that never came
-        thread_.join();
-        ::close(listener_);
-    }
 
-    [[nodiscard]] int port() const { return port_; }
+    [[nodiscard]] int port() const { return listener_.port(); }
 
   private:
-    void run() const {
+    void run(const test::TcpListener& listener) const {
         ::prctl(PR_SET_TIMERSLACK, 1UL);  // by default, a sleep may take 50 us longer
-        const int client = ::accept4(listener_, nullptr, nullptr, SOCK_CLOEXEC);
+        const int client = listener.accept();
         if (client < 0) return;
         const int server = server_.native_handle();
         const int on = 1;
@@ -61,9 +54,7 @@ class ShortDelay {
 
     const test::RawClient server_;
     const std::chrono::microseconds delay_;
-    const int listener_ = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    const int port_ = test::listen_on_loopback(listener_);
-    std::thread thread_{[this] { run(); }};
+    const test::TcpListener listener_{[this](const test::TcpListener& listener) { run(listener); }};
 };
 
 }  // namespace kunci::benchmark

@@ -44,6 +44,15 @@ class HandOffFaults : public ::testing::Test {
         return owner != "(nil)" && !owner.ends_with("/next waiter");
     }
 
+    /// Lets `frozen` wait with this `ttl`, and one of `behind` after it. Then freezes it, and releases the lock.
+    void release_to_frozen_waiter(Actor& frozen, std::chrono::milliseconds ttl, Queued<>& behind) {
+        frozen.tell("lock k " + std::to_string(ttl.count()) + " 60000");
+        ASSERT_TRUE(queue_reaches(server_, 1));
+        behind.add(client(server_));
+        frozen.pause();
+        EXPECT_TRUE(holder_.release(held_));
+    }
+
     RedisServer server_;
     Relay first_link_{server_.port()};
     Relay second_link_{server_.port()};
@@ -157,11 +166,8 @@ TEST_F(HandOffFaults, queue_of_a_killed_waiter_expires) {
 
 TEST_F(HandOffFaults, frozen_waiter_costs_one_second_and_is_served_when_it_wakes) {
     Actor frozen{server_.url()};
-    frozen.tell("lock k 60000 60000");
-    ASSERT_TRUE(queue_reaches(server_, 1));
-    Queued waiters{server_, 1};
-    frozen.pause();
-    EXPECT_TRUE(holder_.release(held_));
+    Queued waiters{server_};
+    ASSERT_NO_FATAL_FAILURE(release_to_frozen_waiter(frozen, 1min, waiters));
     EXPECT_LT(time_of([&] { ASSERT_TRUE(waiters[0].gets_it()); }), 1s + slack);
     const std::string owner = owner_on(server_);
     frozen.resume();  // it reads the message of a turn that is over
@@ -173,11 +179,8 @@ TEST_F(HandOffFaults, frozen_waiter_costs_one_second_and_is_served_when_it_wakes
 
 TEST_F(HandOffFaults, frozen_waiter_costs_no_more_than_its_ttl) {
     Actor frozen{server_.url()};
-    frozen.tell("lock k 200 60000");
-    ASSERT_TRUE(queue_reaches(server_, 1));
-    Queued waiters{server_, 1};
-    frozen.pause();
-    EXPECT_TRUE(holder_.release(held_));
+    Queued waiters{server_};
+    ASSERT_NO_FATAL_FAILURE(release_to_frozen_waiter(frozen, 200ms, waiters));
     EXPECT_LT(time_of([&] { EXPECT_TRUE(waiters[0].gets_it()); }), 200ms + slack);
 }
 

@@ -108,7 +108,7 @@ class Life {
             return;
         static_cast<void>(acquisition.queue_entry().leave());
         lease_.renew("secret-" + std::to_string(++round_));
-        ledger_ = Ledger{terms_};
+        ledger_ = LeaseLedger{terms_};
     }
 
     void tell_news(Acquisition& acquisition) {
@@ -298,7 +298,7 @@ class Life {
     Input input_;
     const LeaseTerms terms_ = terms_from(input_);
     Lease lease_{LockKey{"lock:", "k"}, "secret-0", terms_, 42};
-    Ledger ledger_{terms_};
+    LeaseLedger ledger_{terms_};
     TimePoint now_{1h};
     std::vector<Flight> flights_;     // the oldest first
     std::optional<Flight> answered_;  // the last request of the lease that got an outcome

@@ -27,9 +27,9 @@ struct Flight {
 };
 
 /// What the replies to one token entitle a lease to believe. It reads them without the library's help.
-class Ledger {
+class LeaseLedger {
   public:
-    explicit Ledger(const protocol::LeaseTerms& terms)
+    explicit LeaseLedger(const protocol::LeaseTerms& terms)
         : validity_{terms.ttl - terms.ttl / 100 - std::chrono::milliseconds{2}}, nodes_(terms.nodes) {}
 
     void note_request(const Flight& flight) {

@@ -7,6 +7,7 @@
 #include "fuzz/checks.hpp"
 #include "fuzz/input.hpp"
 #include "fuzz/reply_readers.hpp"
+#include "support/wire_of.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -82,24 +83,15 @@ void check_splits(std::string_view bytes, const Parsed& expected) {
     require(parse_in_pieces(bytes, some) == expected, "large pieces give the same replies");
 }
 
-/// Returns the reply in wire format.
-std::string wire_of(const Reply& reply, std::size_t depth = 0) {
+void check_depth(const Reply& reply, std::size_t depth = 0) {
     require(depth <= detail::redis::ReplyBuilder::max_depth, "replies nest no deeper than the limit");
     nested.note(depth == 2);
-    const std::string& text = reply.text();
-    if (reply.is(Reply::Kind::nil)) return "$-1\r\n";
-    if (reply.is(Reply::Kind::status)) return '+' + text + "\r\n";
-    if (reply.is(Reply::Kind::error)) return '-' + text + "\r\n";
-    if (reply.is(Reply::Kind::integer)) return ':' + std::to_string(reply.integer()) + "\r\n";
-    if (reply.is(Reply::Kind::string)) return '$' + std::to_string(text.size()) + "\r\n" + text + "\r\n";
-    std::string wire = '*' + std::to_string(reply.elements().size()) + "\r\n";
-    for (const Reply& each : reply.elements()) wire += wire_of(each, depth + 1);
-    return wire;
+    for (const Reply& each : reply.elements()) check_depth(each, depth + 1);
 }
 
 void check_round_trip(const std::vector<Reply>& replies) {
     std::string wire;
-    for (const Reply& each : replies) wire += wire_of(each);
+    for (const Reply& each : replies) wire += test::wire_of(each);
     require(parse_at_once(wire) == Parsed{replies}, "replies that are written out read the same again");
 }
 
@@ -107,6 +99,7 @@ void run(std::string_view bytes) {
     const Parsed parsed = parse_at_once(bytes);
     malformed.note(parsed.is_malformed);
     check_splits(bytes, parsed);
+    for (const Reply& each : parsed.replies) check_depth(each);
     check_round_trip(parsed.replies);
     check_readers(parsed.replies);
     // A mutation of a bulk string rarely keeps its length right. So its readers also get the bare input.

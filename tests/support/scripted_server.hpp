@@ -1,6 +1,6 @@
 #pragma once
 
-#include "loopback.hpp"
+#include "tcp_listener.hpp"
 
 #include <sys/socket.h>
 #include <unistd.h>
@@ -8,7 +8,6 @@
 #include <functional>
 #include <string>
 #include <string_view>
-#include <thread>
 #include <utility>
 #include <vector>
 
@@ -19,17 +18,9 @@ class ScriptedServer {
   public:
     using Script = std::function<void(int)>;
 
-    explicit ScriptedServer(std::vector<Script> scripts)
-        : scripts_{std::move(scripts)}, thread_{[this] { serve(); }} {}
-    ScriptedServer(const ScriptedServer&) = delete;
-    ScriptedServer& operator=(const ScriptedServer&) = delete;
-    ~ScriptedServer() {
-        ::shutdown(listener_, SHUT_RDWR);
-        thread_.join();
-        ::close(listener_);
-    }
+    explicit ScriptedServer(std::vector<Script> scripts) : scripts_{std::move(scripts)} {}
 
-    [[nodiscard]] int port() const { return port_; }
+    [[nodiscard]] int port() const { return listener_.port(); }
 
     /// Reads until the end of the stream, or until `end` has come in.
     static std::string read(int fd, std::string_view end = {}) {
@@ -57,9 +48,9 @@ class ScriptedServer {
     }
 
   private:
-    void serve() {
+    void serve(const TcpListener& listener) {
         for (const Script& script : scripts_) {
-            const int fd = ::accept4(listener_, nullptr, nullptr, SOCK_CLOEXEC);
+            const int fd = listener.accept();
             if (fd < 0) return;
             script(fd);
             ::close(fd);
@@ -67,9 +58,7 @@ class ScriptedServer {
     }
 
     std::vector<Script> scripts_;
-    const int listener_ = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    const int port_ = listen_on_loopback(listener_);
-    std::thread thread_;
+    const TcpListener listener_{[this](const TcpListener& listener) { serve(listener); }};
 };
 
 }  // namespace kunci::test

@@ -2,10 +2,11 @@
 
 #include <kunci/connection/reply.hpp>
 
-#include "support/loopback.hpp"
 #include "support/raw_client.hpp"
 #include "support/redis_server.hpp"
 #include "support/resp_framer.hpp"
+#include "support/tcp_listener.hpp"
+#include "support/wire_of.hpp"
 
 #include <sys/socket.h>
 #include <unistd.h>
@@ -23,7 +24,7 @@
 namespace kunci::test {
 
 /// Plays a server that the tests cannot start, such as Dragonfly. It answers some requests as the test says, and passes all
-/// others to a real server of its own.
+/// others to a real server of its own. REQUIRES: its clients are destroyed first.
 class StandIn {
   public:
     /// Gets the bytes of a request. Returns the answer, or nothing to let the real server answer.
@@ -38,23 +39,15 @@ class StandIn {
               if (known == answers.end()) return std::nullopt;
               return known->second;
           }} {}
-    StandIn(const StandIn&) = delete;
-    StandIn& operator=(const StandIn&) = delete;
-    /// REQUIRES: its clients have gone.
-    ~StandIn() {
-        ::shutdown(listener_, SHUT_RDWR);
-        thread_.join();
-        ::close(listener_);
-    }
 
-    [[nodiscard]] int port() const { return port_; }
-    [[nodiscard]] std::string url() const { return "redis://127.0.0.1:" + std::to_string(port_); }
+    [[nodiscard]] int port() const { return listener_.port(); }
+    [[nodiscard]] std::string url() const { return "redis://127.0.0.1:" + std::to_string(port()); }
     [[nodiscard]] const RedisServer& real_server() const { return server_; }
 
   private:
-    void accept_clients() const {
+    void accept_clients(const TcpListener& listener) const {
         std::vector<std::jthread> clients;
-        for (int client = 0; (client = ::accept4(listener_, nullptr, nullptr, SOCK_CLOEXEC)) >= 0;) {
+        for (int client = 0; (client = listener.accept()) >= 0;) {
             clients.emplace_back([this, client] { serve(client); });
         }
     }
@@ -68,38 +61,16 @@ class StandIn {
             while (const auto request = requests.next()) {
                 const std::optional<Reply> own = rule_(*request);
                 if (!own) real.send_bytes(*request);
-                const std::string answer = bytes_of(own ? *own : real.read_reply());
+                const std::string answer = wire_of(own ? *own : real.read_reply());
                 ::send(client, answer.data(), answer.size(), MSG_NOSIGNAL);
             }
         }
         ::close(client);
     }
 
-    [[nodiscard]] static std::string bytes_of(const Reply& reply) {
-        switch (reply.kind()) {
-            case Reply::Kind::nil:
-                return "$-1\r\n";
-            case Reply::Kind::status:
-                return '+' + reply.text() + "\r\n";
-            case Reply::Kind::error:
-                return '-' + reply.text() + "\r\n";
-            case Reply::Kind::integer:
-                return ':' + std::to_string(reply.integer()) + "\r\n";
-            case Reply::Kind::string:
-                return '$' + std::to_string(reply.text().size()) + "\r\n" + reply.text() + "\r\n";
-            case Reply::Kind::array:
-                break;
-        }
-        std::string bytes = '*' + std::to_string(reply.elements().size()) + "\r\n";
-        for (const Reply& element : reply.elements()) bytes += bytes_of(element);
-        return bytes;
-    }
-
     const Rule rule_;
     const RedisServer server_;
-    const int listener_ = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    const int port_ = listen_on_loopback(listener_);
-    std::thread thread_{[this] { accept_clients(); }};
+    const TcpListener listener_{[this](const TcpListener& listener) { accept_clients(listener); }};
 };
 
 }  // namespace kunci::test
