@@ -1,4 +1,4 @@
-# Shell functions that tests/run, tests/matrix/run, examples/run and cmake/with-redis.sh share. To be sourced by bash.
+# Shell functions that the scripts in tests/, examples/ and cmake/ share. To be sourced by bash.
 # shellcheck shell=bash
 
 say() { printf '\n== %s\n' "$*"; }
@@ -150,6 +150,13 @@ start_redis() {
         wait "$redis_pid" || true # the port was taken: try another
     done
     die "redis-server does not start: $(cat "$1/log" 2>/dev/null)"
+}
+
+# choose_sanitizer_launcher: sets the array `launcher` to the words that go before a program with a sanitizer.
+# A sanitizer's shadow memory has no room where the kernel spreads addresses more than it expects.
+choose_sanitizer_launcher() {
+    launcher=(setarch "$(uname -m)" --addr-no-randomize)
+    "${launcher[@]}" true 2>/dev/null || launcher=() # a container may forbid it
 }
 
 # stop_process PID: asks it to end and waits for that.
