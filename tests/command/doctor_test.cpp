@@ -381,7 +381,7 @@ TEST(Doctor, sends_the_user_from_a_sentinel_to_its_master) {
     std::ofstream{directory.file("conf")} << "bind 127.0.0.1\nport " << port << "\ndir " << directory.path()
                                           << "\nlogfile log\nunixsocket " << directory.file("socket")
                                           << "\nsentinel monitor main 127.0.0.1 " << master.port() << " 1\n";
-    const ChildProcess sentinel{{detail::server_program(), directory.file("conf"), "--sentinel"}};
+    const ChildProcess sentinel{{support_detail::server_program(), directory.file("conf"), "--sentinel"}};
     ASSERT_TRUE(poll_until([&] { return std::filesystem::exists(directory.file("socket")); }, 60s))
         << content_of(directory.file("log"));
     const Diagnosis diagnosis = diagnose("redis://127.0.0.1:" + port);

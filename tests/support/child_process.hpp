@@ -46,7 +46,7 @@ bool poll_until(Predicate done, const Patience& longest_wait,
     }
 }
 
-namespace detail {
+namespace support_detail {
 
 /// Runs what forks on one thread that lives as long as the process: PR_SET_PDEATHSIG is about the *thread*
 /// that forked, so a child started by a short-lived thread would die with it.
@@ -86,7 +86,7 @@ class LastingThread {
     std::jthread thread_{[this](const std::stop_token& stop) { serve(stop); }};  // last: it uses the others
 };
 
-}  // namespace detail
+}  // namespace support_detail
 
 /// How a child process is started.
 struct ChildSettings {
@@ -114,7 +114,7 @@ class ChildProcess {
         std::vector<std::string> environment = merged(settings.environment);
         std::vector<char*> argv = pointers(arguments);
         std::vector<char*> envp = pointers(environment);
-        pid_ = detail::LastingThread::instance().run([&] {
+        pid_ = support_detail::LastingThread::instance().run([&] {
             const pid_t pid = ::fork();
             if (pid == 0) become(argv.data(), envp.data(), channel[1], pipe_ends[1]);
             return pid;

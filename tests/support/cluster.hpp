@@ -135,7 +135,7 @@ class Cluster {
     /// The masters vote to replace the same node only once in two node timeouts.
     void fail_over(const ClusterNode& replica) const {
         // Repeated, because the replica gives up after five seconds.
-        detail::require_soon("the failover", [&] {
+        support_detail::require_soon("the failover", [&] {
             replica.command({"CLUSTER", "FAILOVER"});
             return poll_until([&] { return replica.is_master(); }, std::chrono::seconds{6});
         });
@@ -145,7 +145,7 @@ class Cluster {
     /// Waits until all nodes that are up serve keys, and name another master than `old` for `slot`.
     ClusterNode& await_master_after(const ClusterNode& old, int slot) const {
         const auto names_old = [&](const Shard& each) { return each.has(slot) && each.master == old.id(); };
-        detail::require_soon("the failover", [&] {
+        support_detail::require_soon("the failover", [&] {
             return std::ranges::all_of(nodes_up(), [&](const ClusterNode* each) {
                 return std::ranges::none_of(each->table(), names_old) && each->serves_keys();
             });
@@ -155,26 +155,27 @@ class Cluster {
 
     /// Waits until all nodes agree on every slot and role, and the replicas are in sync. REQUIRES: all are up.
     void await_healthy() const {
-        detail::require_soon("all nodes agree", [&] {
-            if (poll_until([&] { return all_agree(); }, std::chrono::milliseconds{200}, detail::unhurried))
+        support_detail::require_soon("all nodes agree", [&] {
+            if (poll_until([&] { return all_agree(); }, std::chrono::milliseconds{200},
+                           support_detail::unhurried))
                 return true;
             let_all_meet();
             return false;
         });
-        detail::require_soon(
+        support_detail::require_soon(
             "all nodes serve keys",
             [&] {
                 return std::ranges::all_of(nodes_, [](const auto& each) { return each->sees_no_trouble(); });
             },
-            detail::unhurried);
+            support_detail::unhurried);
         await_sync();
     }
 
     /// Waits until the replicas of `master` have everything that it has now.
     void await_sync(const ClusterNode& master) const {
         // Twice, for the reason that `Replicas::await_sync` gives.
-        detail::require_soon("the replicas are in sync",
-                             [&] { return is_in_sync(master) && is_in_sync(master); });
+        support_detail::require_soon("the replicas are in sync",
+                                     [&] { return is_in_sync(master) && is_in_sync(master); });
     }
 
     /// The same for all masters.
@@ -240,8 +241,8 @@ class Cluster {
             is_refused(to.command({"CLUSTER", "MIGRATION", "IMPORT", least, most}))) {
             return false;
         }
-        detail::require_soon("the migration",
-                             [&] { return &master_of_slot(slots.first) == &to && all_agree(); });
+        support_detail::require_soon("the migration",
+                                     [&] { return &master_of_slot(slots.first) == &to && all_agree(); });
         return true;
     }
 
@@ -277,7 +278,7 @@ class Cluster {
     }
 
     static void follow(const ClusterNode& replica, const ClusterNode& master) {
-        detail::require_soon("the replica knows its master", [&] {
+        support_detail::require_soon("the replica knows its master", [&] {
             return replica.cli({"CLUSTER", "REPLICATE", master.id()}) == "OK";
         });
     }

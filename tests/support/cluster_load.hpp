@@ -77,7 +77,7 @@ class Turns {
 
     void await_more() const {
         const std::size_t wanted = count_ + 10;
-        test::detail::require_soon("turns on " + name_, [&] { return count_ >= wanted; });
+        test::support_detail::require_soon("turns on " + name_, [&] { return count_ >= wanted; });
     }
 
     /// Lets the lock be taken some more times, and ends the work.

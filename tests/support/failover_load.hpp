@@ -164,7 +164,8 @@ class Load {
     void await_more_locks() const {
         for (const Client& each : clients_) {
             const std::size_t wanted = each.count + 10;
-            test::detail::require_soon("each client gets locks", [&] { return each.count >= wanted; });
+            test::support_detail::require_soon("each client gets locks",
+                                               [&] { return each.count >= wanted; });
         }
     }
 
@@ -246,7 +247,7 @@ class Contest {
 
     void await_more_turns() const {
         const std::size_t wanted = turns_ + 20;
-        test::detail::require_soon("the lock changes hands", [&] { return turns_ >= wanted; });
+        test::support_detail::require_soon("the lock changes hands", [&] { return turns_ >= wanted; });
     }
 
     std::atomic<std::size_t> turns_{0};

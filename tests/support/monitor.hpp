@@ -19,7 +19,7 @@ struct MonitoredCommand {
     std::vector<std::string> arguments;
 };
 
-namespace detail {
+namespace support_detail {
 
 /// Undoes MONITOR's quoting of one argument; `at` stands on the opening quote and ends behind the closing
 /// one.
@@ -74,7 +74,7 @@ namespace detail {
     return command;
 }
 
-}  // namespace detail
+}  // namespace support_detail
 
 /// Records every command that the server executes, from the constructor until `stop()`. What scripts call
 /// inside the server is left out; what `RedisServer::command()` sends is not. One thread at a time.
@@ -99,7 +99,7 @@ class Monitor {
         server_.command({"ECHO", marker});
         std::vector<MonitoredCommand> commands;
         while (true) {
-            MonitoredCommand command = detail::parse_monitor_line(stream_->read_reply().text());
+            MonitoredCommand command = support_detail::parse_monitor_line(stream_->read_reply().text());
             if (command.arguments.size() == 2 && command.arguments[1] == marker) break;
             if (command.client != "lua") commands.push_back(std::move(command));
         }

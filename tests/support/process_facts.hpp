@@ -19,7 +19,7 @@
 
 namespace kunci::test {
 
-namespace detail {
+namespace support_detail {
 
 [[nodiscard]] inline std::size_t entries_of(const std::string& path) {
     std::size_t count = 0;
@@ -32,10 +32,10 @@ namespace detail {
     return "/proc/" + std::to_string(pid) + "/" + name;
 }
 
-}  // namespace detail
+}  // namespace support_detail
 
 [[nodiscard]] inline std::size_t threads_of(pid_t pid) {
-    return detail::entries_of(detail::proc(pid, "task"));
+    return support_detail::entries_of(support_detail::proc(pid, "task"));
 }
 [[nodiscard]] inline std::size_t threads_of_this_process() {
     return threads_of(::getpid());
@@ -84,7 +84,7 @@ namespace detail {
 }
 
 [[nodiscard]] inline std::size_t open_descriptors(pid_t pid) {
-    return detail::entries_of(detail::proc(pid, "fd"));
+    return support_detail::entries_of(support_detail::proc(pid, "fd"));
 }
 /// Of this process, without the one that the question takes.
 [[nodiscard]] inline std::size_t open_descriptors() {
@@ -118,7 +118,7 @@ inline constexpr bool children_can_have_threads = can_fork_among_threads;
 }
 
 [[nodiscard]] inline std::size_t resident_bytes(pid_t pid = ::getpid()) {
-    std::ifstream statm{detail::proc(pid, "statm")};
+    std::ifstream statm{support_detail::proc(pid, "statm")};
     std::size_t total = 0;
     std::size_t resident = 0;
     statm >> total >> resident;

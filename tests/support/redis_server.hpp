@@ -27,7 +27,7 @@
 
 namespace kunci::test {
 
-namespace detail {
+namespace support_detail {
 
 /// The program to start: "redis-server", or what the environment's KUNCI_TEST_REDIS_SERVER names.
 [[nodiscard]] inline std::string server_program() {
@@ -49,7 +49,7 @@ namespace detail {
     return answer;
 }
 
-}  // namespace detail
+}  // namespace support_detail
 
 /// A redis-server of this test alone: a free port of 127.0.0.1, a Unix socket and a directory of its own, no
 /// persistence unless the extra arguments ask for it. It is up when the constructor returns, and nothing of
@@ -65,7 +65,7 @@ class RedisServer {
         : extra_args_{std::move(extra_args)}, environment_{std::move(environment)} {
         if (start()) return;
         // Asked only now: that takes as long as to start the server.
-        has_debug_option_ = detail::knows_enable_debug_command();
+        has_debug_option_ = support_detail::knows_enable_debug_command();
         if (start()) return;
         throw std::runtime_error("redis-server does not start: " + log());
     }
@@ -153,7 +153,7 @@ class RedisServer {
     }
 
     [[nodiscard]] std::vector<std::string> command_line() const {
-        std::vector<std::string> line{detail::server_program()};
+        std::vector<std::string> line{support_detail::server_program()};
         const auto option = [&line](const char* name, std::string value) {
             line.emplace_back(name);
             line.push_back(std::move(value));

@@ -112,7 +112,7 @@ class Relay {
     /// on `count` connections. The command has been executed then.
     void drop_replies(int count, const std::string& command = {}) {
         if (tls_) throw std::logic_error("relay: with TLS nobody in between knows a reply");
-        change([&] { swallowed_ = {count, detail::SwallowedReplies::lower(command)}; });
+        change([&] { swallowed_ = {count, support_detail::SwallowedReplies::lower(command)}; });
     }
 
     /// Resets every open connection; new ones are welcome.
@@ -186,15 +186,15 @@ class Relay {
     }
 
   private:
-    using Clock = detail::RelayClock;
-    using Rules = detail::RelayRules;
+    using Clock = support_detail::RelayClock;
+    using Rules = support_detail::RelayRules;
 
     struct Link {
         Link(int client, int server, bool tls)
             : to_server{client, server, tls}, to_client{server, client, tls} {}
 
-        detail::RelayLane to_server;
-        detail::RelayLane to_client;
+        support_detail::RelayLane to_server;
+        support_detail::RelayLane to_client;
         std::deque<std::string> asked;  // the names of the commands without a reply
         bool held = false;              // on the way to the server
         bool doomed = false;            // to be reset
@@ -270,7 +270,7 @@ class Relay {
         return interests;
     }
 
-    static void add_interests(std::vector<pollfd>& interests, const detail::RelayLane& lane,
+    static void add_interests(std::vector<pollfd>& interests, const support_detail::RelayLane& lane,
                               const Rules& rules, Clock::time_point now) {
         if (lane.wants_to_read(rules)) interests.push_back({lane.source(), POLLIN, 0});
         const auto at = lane.next_write(rules);
@@ -376,7 +376,7 @@ class Relay {
     std::list<Link> links_;
     Rules to_server_;
     Rules to_client_;
-    detail::SwallowedReplies swallowed_;
+    support_detail::SwallowedReplies swallowed_;
     std::mt19937_64 random_{1};
     bool stopping_ = false;
     std::size_t accepted_ = 0;

@@ -18,7 +18,7 @@
 #include <string_view>
 #include <utility>
 
-namespace kunci::test::detail {
+namespace kunci::test::support_detail {
 
 using RelayClock = std::chrono::steady_clock;
 
@@ -174,4 +174,4 @@ class RelayLane {
     bool torn_ = false;  // a message was swallowed
 };
 
-}  // namespace kunci::test::detail
+}  // namespace kunci::test::support_detail

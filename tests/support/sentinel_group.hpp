@@ -24,7 +24,7 @@
 
 namespace kunci::test {
 
-namespace detail {
+namespace support_detail {
 
 /// The pause of a wait that lasts for seconds, asks many servers, and whose end is not timed.
 inline constexpr std::chrono::milliseconds unhurried{20};
@@ -37,7 +37,7 @@ void require_soon(const std::string& what, Condition condition,
         throw std::runtime_error("not in time: " + what);
 }
 
-}  // namespace detail
+}  // namespace support_detail
 
 /// A master and its replicas, all in sync when the constructor returns. Server 0 is the first master.
 class Replicas {
@@ -68,7 +68,8 @@ class Replicas {
         // Twice: a replica that has just loaded the data confirms the first write, but may get no further one
         // for a second.
         // NOLINTNEXTLINE(misc-redundant-expression)
-        detail::require_soon("the replicas are in sync", [&] { return is_confirmed() && is_confirmed(); });
+        support_detail::require_soon("the replicas are in sync",
+                                     [&] { return is_confirmed() && is_confirmed(); });
     }
 
   private:
@@ -102,7 +103,8 @@ class Sentinel {
 
     /// The same on a port that another server has left. `port()` stays its own.
     void restart_on(int other_port) {
-        std::vector<std::string> line{detail::server_program(), directory_.file("conf"), "--sentinel"};
+        std::vector<std::string> line{support_detail::server_program(), directory_.file("conf"),
+                                      "--sentinel"};
         const std::vector<std::string> port_options =
             over_tls() ? OwnCertificate::instance().server_options(other_port)
                        : std::vector<std::string>{"--port", std::to_string(other_port)};
@@ -110,7 +112,7 @@ class Sentinel {
         if (over_tls()) line.insert(line.end(), {"--tls-replication", "yes"});
         if (process_) process_->kill();
         process_ = std::make_unique<ChildProcess>(line);
-        detail::require_soon("the sentinel starts", [&] {
+        support_detail::require_soon("the sentinel starts", [&] {
             try {
                 return !command({"PING"}).text().empty();
             } catch (const std::runtime_error&) {
@@ -222,26 +224,27 @@ class SentinelGroup {
     /// Waits until each sentinel knows both replicas and both other sentinels. REQUIRES: all are running.
     void await_ready() const {
         for (const Sentinel& each : sentinels_) {
-            detail::require_soon(
+            support_detail::require_soon(
                 "the sentinels know the group",
                 [&] {
                     return each.healthy("REPLICAS", name) == size - 1 &&
                            each.healthy("SENTINELS", name) == size - 1;
                 },
-                detail::unhurried);
+                support_detail::unhurried);
         }
     }
 
     /// Starts a failover by hand, and returns at once. The old master stays a master for about ten seconds.
     void start_failover(std::size_t leader = 0) {
-        detail::require_soon("a sentinel accepts the failover", [&] {
+        support_detail::require_soon("a sentinel accepts the failover", [&] {
             return sentinel(leader).command({"SENTINEL", "FAILOVER", name}).text() == "OK";
         });
     }
 
     /// Waits until the sentinel `asked` names another master than `old`, and returns that one.
     RedisServer& await_master_after(const RedisServer& old, std::size_t asked = 0) {
-        detail::require_soon("the failover", [&] { return sentinel(asked).master_port(name) != old.port(); });
+        support_detail::require_soon("the failover",
+                                     [&] { return sentinel(asked).master_port(name) != old.port(); });
         return master(asked);
     }
 
@@ -251,7 +254,7 @@ class SentinelGroup {
         auto last_round = round;
         auto first = asked.end();
         const auto has_switched = [&](std::size_t i) { return sentinel(i).master_port(name) != old.port(); };
-        detail::require_soon("the failover", [&] {
+        support_detail::require_soon("the failover", [&] {
             last_round = std::exchange(round, std::chrono::steady_clock::now());
             first = std::ranges::find_if(asked, has_switched);
             return first != asked.end();
