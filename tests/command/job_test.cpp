@@ -2,6 +2,7 @@
 #include "../../examples/kunci/run/signal_filter.hpp"
 #include "fixtures.hpp"
 #include "program.hpp"
+#include "support/locks_on_redis.hpp"
 #include "support/temporary_directory.hpp"
 
 #include <gtest/gtest.h>

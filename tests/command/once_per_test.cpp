@@ -1,6 +1,7 @@
 // `kunci run --once-per`: one run in each period, whatever clocks, machines and servers do.
 #include "fixtures.hpp"
 #include "program.hpp"
+#include "support/locks_on_redis.hpp"
 #include "support/rounds.hpp"
 #include "support/stand_in.hpp"
 #include "support/temporary_directory.hpp"
