@@ -455,7 +455,7 @@ TEST(ModelRedis, is_compared_in_every_situation_that_matters_to_a_lock) {
              std::string{"EVALSHA claim: {0 -1 large }"},
              std::string{"EVALSHA claim: {0 large large }"},
              std::string{"EVALSHA claim: ERR kunci: the ttl must be at least 1 ms"},
-             std::string{"EVALSHA claim: ERR user_script:2: attempt to compare nil with number"},
+             std::string{"EVALSHA claim: ERR user_script:7: attempt to compare nil with number"},
              std::string{"EVALSHA claim: ERR value is not an integer or out of range"},
              "EVALSHA claim: " + wrong_type,
              std::string{"EVALSHA refresh: -2"},
@@ -475,12 +475,12 @@ TEST(ModelRedis, is_compared_in_every_situation_that_matters_to_a_lock) {
              std::string{"EVALSHA fenced_claim: ERR kunci: the fencing counter of this lock is no number"},
              std::string{"EVALSHA fenced_claim: ERR kunci: the next fencing token of this lock would be "
                          "beyond 2^53 - 1"},
-             std::string{"EVALSHA fenced_claim: ERR user_script:2: attempt to compare nil with number"},
-             std::string{"EVALSHA fenced_claim: ERR user_script:11: attempt to perform arithmetic on field "
-                         "'?' (a string value)"},
-             std::string{"EVALSHA fenced_claim: ERR user_script:11: bad argument #2 to 'min' (number "
+             std::string{"EVALSHA fenced_claim: ERR user_script:8: attempt to compare nil with number"},
+             std::string{"EVALSHA fenced_claim: ERR user_script:25: attempt to perform arithmetic on local "
+                         "'reach' (a string value)"},
+             std::string{"EVALSHA fenced_claim: ERR user_script:25: bad argument #2 to 'min' (number "
                          "expected, got nil)"},
-             std::string{"EVALSHA fenced_claim: ERR user_script:12: bad argument #1 to 'max' (number "
+             std::string{"EVALSHA fenced_claim: ERR user_script:26: bad argument #1 to 'max' (number "
                          "expected, got nil)"},
              "EVALSHA fenced_claim: " + wrong_type,
              std::string{"EVALSHA next_number: large"},
@@ -488,9 +488,9 @@ TEST(ModelRedis, is_compared_in_every_situation_that_matters_to_a_lock) {
              std::string{"EVALSHA fenced_get: {1 nil }"},
              std::string{"EVALSHA fenced_get: {1 text }"},
              std::string{"EVALSHA fenced_get: {0 text }"},
-             std::string{"EVALSHA fenced_get: ERR user_script:3: attempt to compare nil with number"},
-             std::string{"EVALSHA fenced_get: ERR user_script:3: attempt to compare number with nil"},
-             std::string{"EVALSHA fenced_get: ERR user_script:3: attempt to compare two nil values"},
+             std::string{"EVALSHA fenced_get: ERR user_script:8: attempt to compare nil with number"},
+             std::string{"EVALSHA fenced_get: ERR user_script:8: attempt to compare number with nil"},
+             std::string{"EVALSHA fenced_get: ERR user_script:8: attempt to compare two nil values"},
              "EVALSHA fenced_get: " + wrong_type,
              std::string{"EVALSHA fenced_set: {1 }"},
              std::string{"EVALSHA fenced_set: {0 text }"},

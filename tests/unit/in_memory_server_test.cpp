@@ -315,13 +315,13 @@ TEST_F(ModelScriptsTest, an_error_inside_a_script_names_the_script_and_the_line)
     ask({"RPUSH", "list", "a"});
     EXPECT_EQ(evaluate(scripts::release, {"list", "mine"}).text(),
               "WRONGTYPE Operation against a key holding the wrong kind of value script: " +
-                  std::string{scripts::release.sha1} + ", on @user_script:2.");
+                  std::string{scripts::release.sha1} + ", on @user_script:6.");
     EXPECT_EQ(evaluate(scripts::claim, {"k", "mine"}).text(),
-              "ERR user_script:2: attempt to compare nil with number script: " +
-                  std::string{scripts::claim.sha1} + ", on @user_script:2.");
+              "ERR user_script:7: attempt to compare nil with number script: " +
+                  std::string{scripts::claim.sha1} + ", on @user_script:7.");
     EXPECT_EQ(evaluate(scripts::claim, {"k", "mine", "1e5"}).text(),
               "ERR value is not an integer or out of range script: " + std::string{scripts::claim.sha1} +
-                  ", on @user_script:7.");
+                  ", on @user_script:18.");
 }
 
 // ----- The server around the model -----------------------------------------------------------------------

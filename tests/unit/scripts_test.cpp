@@ -5,6 +5,7 @@
 
 #include <gtest/gtest.h>
 
+#include <sstream>
 #include <string>
 #include <string_view>
 
@@ -46,6 +47,18 @@ TEST_P(EveryScript, states_its_contract_in_its_first_comment) {
     EXPECT_TRUE(first.starts_with("-- KEYS: ")) << first;
     EXPECT_NE(first.find("ARGV: "), std::string_view::npos) << first;
     EXPECT_NE(first.find("returns "), std::string_view::npos) << first;
+}
+
+TEST_P(EveryScript, has_short_lines_and_names_its_keys_and_arguments_at_its_top) {
+    std::istringstream text{std::string{GetParam().text}};
+    bool is_at_top = true;
+    for (std::string line; std::getline(text, line);) {
+        EXPECT_LE(line.size(), 104U) << line;
+        const bool has_index =
+            line.find("KEYS[") != std::string::npos || line.find("ARGV[") != std::string::npos;
+        is_at_top = is_at_top && (line.starts_with("--") || (has_index && line.starts_with("local ")));
+        EXPECT_TRUE(is_at_top || !has_index) << line;
+    }
 }
 
 TEST_P(EveryScript, is_called_by_digest_first_and_by_text_after_that) {

@@ -55,6 +55,8 @@ template <std::size_t... sizes>
     return text;
 }
 
+// Both scripts have these functions, and have named `lock` and `mark` before.
+//
 // `call_first` sends a message to the first waiter that is alive, and drops those ahead of it. `me` needs no
 // message. PUBLISH counts its receivers, so a killed process is skipped at once.
 //
@@ -63,8 +65,8 @@ template <std::size_t... sizes>
 // After a change of master nobody is counted, though the messages may still arrive through the old master. So
 // only one such waiter is told that it has the turn. And they keep their places if nobody else is found.
 inline constexpr char entry_functions[] =  // NOLINT(*-avoid-c-arrays): `joined` needs its size
-    R"lua(local lock, mark = KEYS[1], KEYS[2]
-local order, alive = 'waiters-order' .. mark:sub(8), 'waiters-alive' .. mark:sub(8)
+    R"lua(local order = 'waiters-order' .. mark:sub(8)
+local alive = 'waiters-alive' .. mark:sub(8)
 local time = redis.call('time')
 local now = time[1] * 1000000 + time[2]
 local grace = 2000
@@ -72,7 +74,8 @@ local function ms_until(at) return math.ceil((at - now) / 1000) end
 local function time_in(ms) return string.format('%.0f', now + ms * 1000) end
 local function name_at(rank) return redis.call('zrange', order, rank, rank)[1] end
 local function entry_of(name)
-  local ends, ttl, kind = (redis.call('hget', alive, name) or '0 0'):match('(%d+) (%d+) ?(%a*)')
+  local entry = redis.call('hget', alive, name) or '0 0'
+  local ends, ttl, kind = entry:match('(%d+) (%d+) ?(%a*)')
   return ms_until(ends), tonumber(ttl), kind
 end
 local function drop(name)
@@ -80,7 +83,8 @@ local function drop(name)
   redis.call('hdel', alive, name)
 end
 local function tell(word, name)
-  return redis.pcall('publish', 'kunci:' .. name:sub(1, 16), word .. ' ' .. name .. ' ' .. lock) ~= 0
+  local channel = 'kunci:' .. name:sub(1, 16)
+  return redis.pcall('publish', channel, word .. ' ' .. name .. ' ' .. lock) ~= 0
 end
 local function has_grace()
   local left = ms_until(redis.call('hget', alive, 'grace') or 0)
@@ -92,6 +96,10 @@ local function first_listener()
     if left > 0 and kind ~= 'polls' then return name end
   end
 end
+local function is_called(name, kind, word, deaf)
+  if (deaf == 0 or tell('first', name)) and tell(word, name) then return true end
+  return kind == 'polls' or has_grace()
+end
 local function call_first(me, word, word_for_old)
   local deaf = 0
   while true do
@@ -100,8 +108,7 @@ local function call_first(me, word, word_for_old)
     local left, ttl, kind = entry_of(name)
     if left <= 0 then
       drop(name)
-    elseif name == me or (deaf == 0 or tell('first', name)) and tell(kind == '' and word_for_old or word, name)
-        or kind == 'polls' or has_grace() then
+    elseif name == me or is_called(name, kind, kind == '' and word_for_old or word, deaf) then
       for _ = 1, deaf do drop(name_at(0)) end
       local listener = kind == 'polls' and first_listener()
       if listener and listener ~= me then tell('first', listener) end
@@ -113,7 +120,11 @@ local function call_first(me, word, word_for_old)
 end
 local function set_mark()
   local left = redis.call('pttl', order)
-  if left > 0 then redis.call('set', mark, 1, 'px', left) else redis.call('del', mark) end
+  if left > 0 then
+    redis.call('set', mark, 1, 'px', left)
+  else
+    redis.call('del', mark)
+  end
 end
 )lua";
 
@@ -127,7 +138,8 @@ end
 // - These times vary. A client that holds one lock and tries another needs their gaps at different times.
 // - A reservation after a gap counts from the gap's end, so that a frozen waiter does not cost twice.
 inline constexpr char turn_functions[] =  // NOLINT(*-avoid-c-arrays): `joined` needs its size
-    R"lua(local gap, gap_at = (redis.call('hget', alive, 'gap') or 'none 0'):match('(%a+) (%d+)')
+    R"lua(local gap_field = redis.call('hget', alive, 'gap') or 'none 0'
+local gap, gap_at = gap_field:match('(%a+) (%d+)')
 local gap_left = ms_until(gap_at)
 if gap_left > 1000 then gap = 'none' end -- the clock was set back
 local function set_gap(state, ms)
@@ -161,19 +173,28 @@ end
 )lua";
 
 inline constexpr auto queue_up_text = joined(
-    R"lua(-- KEYS: 1 lock key, 2 its mark of waiters, 3 and 4 the other keys of its queue
--- ARGV: 1 the waiter's name, 2 its ticket or 0, 3 the life of its entry, 4 the TTL of its reservation,
---   5 the rest of its wait, all in ms, 6 its kind,
---   7 if the master may have changed, 1 for the first waiter and 2 for the others, else 0 (5 to 7 may be missing)
--- returns {1 if the lock is reserved for it else 0, 1 if it was in the queue else 0,
---   the waiters ahead or -1 if it has no place, its ticket, the holder's TTL or when to look at the gap,
---   1 if the holder's release will send a message, else 2 for a gap or a reservation, 3 if this call began it, or 0,
+    R"lua(-- KEYS: the lock, its mark of waiters, and the two other keys of its queue
+-- ARGV: as named below, with spans in ms; the last three may be missing
+-- returns {
+--   1 if the lock is reserved for the waiter, else 0,
+--   1 if it was in the queue, else 0,
+--   the number of waiters ahead, or -1 if it has no place,
+--   its ticket,
+--   the holder's TTL, or when to look at the gap,
+--   the outlook: 3 if this call began a gap or a reservation, else 1 if the holder's release
+--     will send a message, else 2 for a gap or a reservation, else 0,
 --   a digest of the holder's token}
-local me, ticket, life, ttl = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])
-local rest, kind = tonumber(ARGV[5] or life), ARGV[6] or ''
-local owner = redis.pcall('get', KEYS[1])
+local lock, mark = KEYS[1], KEYS[2]
+local me = ARGV[1] -- the waiter's name
+local ticket = tonumber(ARGV[2]) -- 0 if it has none
+local life = tonumber(ARGV[3]) -- of its entry
+local ttl, ttl_text = tonumber(ARGV[4]), ARGV[4] -- of its reservation
+local rest = tonumber(ARGV[5] or life) -- of its wait
+local kind = ARGV[6] or ''
+local new_master = ARGV[7] or '0' -- if there may be one: 1 for the first waiter, 2 for the others
+local owner = redis.pcall('get', lock)
 if owner == me then
-  redis.call('pexpire', KEYS[1], ttl)
+  redis.call('pexpire', lock, ttl)
   return {1, 0, 0, ticket, -2, 0, 0}
 end
 )lua",
@@ -184,12 +205,15 @@ end
   return true
 end
 
-local rank, known = redis.call('zrank', order, me), redis.call('zscore', order, me)
+local rank = redis.call('zrank', order, me)
+local known = redis.call('zscore', order, me)
 local was_queued = known and 1 or 0
 if known then
   ticket = tonumber(known)
 else
-  if kind == 'polls' and ticket == 0 and not first_listener() then return {0, 0, -1, 0, -2, 0, 0} end
+  if kind == 'polls' and ticket == 0 and not first_listener() then
+    return {0, 0, -1, 0, -2, 0, 0}
+  end
   local last = redis.call('zrange', order, -1, -1, 'withscores')[2]
   if not last and not owner then gap = 'none' end
   if ticket == 0 then ticket = math.max(now, (last or 0) + 1) end
@@ -199,25 +223,32 @@ end
 
 life = math.max(life, 47 * math.min(rank, 1280))
 local left, old_ttl, old_kind = entry_of(me)
-local renews = left <= 0 or left < math.min(life * (rank == 0 and 0.5 or 0.6), rest - 20) or left > 2 * life
-  or ttl > old_ttl or 2 * ttl < old_ttl or kind ~= old_kind
 local has_lost_place = left <= 0
+local least = math.min(life * (rank == 0 and 0.5 or 0.6), rest - 20)
+local has_other_terms = ttl > old_ttl or 2 * ttl < old_ttl or kind ~= old_kind
+local renews = has_lost_place or left < least or left > 2 * life or has_other_terms
 if renews then left = math.min(life, rest) end
 local function ends_soon(key) return redis.call('pttl', key) < (renews and left or left / 2) end
 local keys_life = math.min(known and left + 12000 or left, rest)
 if ends_soon(order) then redis.call('pexpire', order, keys_life) end
 if renews then
-  redis.call('hset', alive, me, time_in(left) .. ' ' .. ARGV[4] .. ' ' .. kind)
+  redis.call('hset', alive, me, time_in(left) .. ' ' .. ttl_text .. ' ' .. kind)
 else
   redis.call('hdel', alive, '') -- changes nothing, but fails on a replica
 end
 if ends_soon(alive) then redis.call('pexpire', alive, keys_life) end
 if ends_soon(mark) then set_mark() end
-if ARGV[7] == '2' and has_lost_place and not owner and not has_grace() then set_gap('open', 300) end
-if ARGV[7] and ARGV[7] ~= '0' then redis.call('hset', alive, 'grace', time_in(grace)) end
+if new_master == '2' and has_lost_place and not owner and not has_grace() then
+  set_gap('open', 300)
+end
+if new_master ~= '0' then redis.call('hset', alive, 'grace', time_in(grace)) end
 
 for _ = 1, 100 do
-  if drop_overdue(rank - 1) then rank = rank - 1 elseif not drop_overdue(rank + 1) then break end
+  if drop_overdue(rank - 1) then
+    rank = rank - 1
+  elseif not drop_overdue(rank + 1) then
+    break
+  end
 end
 local between = (owner or is_in_gap()) and 2 or 3
 if owner then
@@ -226,17 +257,28 @@ elseif not is_in_gap() then
   local name, is_reserved = pass_on(me)
   set_mark()
   if is_reserved and name == me then return {1, was_queued, 0, ticket, -2, 0, 0} end
-  owner, rank = name, redis.call('zrank', order, me)
+  owner = name
+  rank = redis.call('zrank', order, me)
 end
 if rank > 0 and rank < 16 and first_listener() == me then rank = 0 end
 if is_in_gap() then
-  return {0, was_queued, rank, ticket, rank == 0 and math.min(gap_left, 9) or gap_left, between, 0}
+  local look_in = rank == 0 and math.min(gap_left, 9) or gap_left
+  return {0, was_queued, rank, ticket, look_in, between, 0}
 end
 if type(owner) ~= 'string' then owner = '' end
-local teller, digest = redis.call('hget', alive, 'teller'), redis.sha1hex(owner)
+local teller = redis.call('hget', alive, 'teller')
+local digest = redis.sha1hex(owner)
 local tells = teller and (teller == owner or teller:sub(17, 32) == digest:sub(1, 16))
-local outlook = between == 3 and 3 or tells and 1 or owner:sub(33) == '/next waiter' and 2 or 0
-return {0, was_queued, rank, ticket, redis.call('pttl', lock), outlook, tonumber(digest:sub(1, 8), 16)}
+local outlook = 0
+if between == 3 then
+  outlook = 3
+elseif tells then
+  outlook = 1
+elseif owner:sub(33) == '/next waiter' then
+  outlook = 2
+end
+local holder = tonumber(digest:sub(1, 8), 16)
+return {0, was_queued, rank, ticket, redis.call('pttl', lock), outlook, holder}
 )lua");
 
 /// Puts a waiter into the queue, or keeps it there. Passes a free lock on to the first waiter, which may be
@@ -254,25 +296,31 @@ return {0, was_queued, rank, ticket, redis.call('pttl', lock), outlook, tonumber
 /// KEYS 3 and 4 are named only for the server to see them. In a half-moved slot, the script would otherwise make
 /// them on the target while the source has them, and MIGRATE would fail.
 inline constexpr Script queue_up{
-    {queue_up_text.data(), queue_up_text.size()}, "0b5fcba2ded99632e433bbcfb5bf820ec941a7c3", 4};
+    {queue_up_text.data(), queue_up_text.size()}, "4e16d291497d57fbdbfcabb842ce9557bc030c52", 4};
 
 inline constexpr auto hand_over_text = joined(
-    R"lua(-- KEYS: 1 lock key, 2 its mark of waiters, 3 and 4 the other keys of its queue (or both missing)
--- ARGV: 1 token, or a waiter's name
--- returns 0 if it did not hold the lock, else 2 if the lock has a waiter, else 1; for a probe, 2 in a gap
-local owner = redis.call('get', KEYS[1])
-if owner == ARGV[1] then
-  if redis.call('del', KEYS[1], KEYS[2]) == 1 and not KEYS[3] then return 1 end
-elseif not owner and ARGV[1]:sub(1, 6) == 'probe:' then return redis.pcall('get', KEYS[2]) == '1' and 2 or 0
-elseif ARGV[1]:sub(33) ~= '/next waiter' then return 0 end
+    R"lua(-- KEYS: the lock, and its mark of waiters; then, or both missing, the other keys of its queue
+-- ARGV: the token, or a waiter's name
+-- returns 0 if it did not hold the lock, else 2 if the lock has a waiter, else 1;
+--   for a probe, 2 in a gap
+local lock, mark, has_queued = KEYS[1], KEYS[2], KEYS[3]
+local token = ARGV[1]
+local owner = redis.call('get', lock)
+if owner == token then
+  if redis.call('del', lock, mark) == 1 and not has_queued then return 1 end
+elseif not owner and token:sub(1, 6) == 'probe:' then
+  return redis.pcall('get', mark) == '1' and 2 or 0
+elseif token:sub(33) ~= '/next waiter' then
+  return 0
+end
 local _, has_waiter = pcall(function()
 )lua",
-    entry_functions, turn_functions, R"lua(if owner == ARGV[1] then
+    entry_functions, turn_functions, R"lua(if owner == token then
   if not is_in_gap() then note_holder() end
-  if KEYS[3] and gap == 'none' then gap, gap_left = 'due', 0 end
+  if has_queued and gap == 'none' then gap, gap_left = 'due', 0 end
 else
-  local was_first = redis.call('zrank', order, ARGV[1]) == 0
-  drop(ARGV[1])
+  local was_first = redis.call('zrank', order, token) == 0
+  drop(token)
   if owner and was_first then call_first(nil, 'first') end
   if owner then return set_mark() end
 end
@@ -285,14 +333,14 @@ redis.call('pexpire', order, left)
 redis.call('pexpire', alive, left)
 redis.call('del', mark)
 end)
-if owner ~= ARGV[1] then return 0 end
+if owner ~= token then return 0 end
 return has_waiter == true and 2 or 1
 )lua");
 
 /// Like `release`, but passes the lock on to the first waiter. A failure in the queue does not fail the release:
 /// the waiters then find the lock free when they poll.
 inline constexpr Script hand_over{
-    {hand_over_text.data(), hand_over_text.size()}, "e3d67d6e5c3701ea7754281131096d58daddd6f0", 2};
+    {hand_over_text.data(), hand_over_text.size()}, "f40e3e1483d9ada64d65056981fc16dfe1d62fc3", 2};
 
 /// The same script for a caller that has been in the queue. It names the keys of `queue_up`, because some servers
 /// refuse a key that is not named. If the field `gap` has expired during its tenure, a gap is due. If nobody

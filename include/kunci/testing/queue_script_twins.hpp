@@ -189,9 +189,9 @@ inline Reply queue_up_twin(const ScriptWorld& lua) {
 }
 
 inline Reply hand_over_twin(const ScriptWorld& lua) {
-    const Reply owner = lua.call(4, "get", {lua.key(1)});
+    const Reply owner = lua.call(7, "get", {lua.key(1)});
     const bool is_ours = holds(owner, lua.argument(1));
-    if (is_ours && lua.call(6, "del", {lua.key(1), lua.key(2)}).integer() == 1 && !lua.key(3))
+    if (is_ours && lua.call(9, "del", {lua.key(1), lua.key(2)}).integer() == 1 && !lua.key(3))
         return Reply::integer(1);
     if (owner.is(Reply::Kind::nil) && lua.argument(1).value_or("").starts_with("probe:"))
         return Reply::integer(holds(lua.try_call("get", {lua.key(2)}), "1") ? 2 : 0);

@@ -74,12 +74,13 @@ class ScriptWorld {
         return *value;
     }
 
-    /// ARGV[index], as an operand of a sum.
-    [[nodiscard]] double summand(int line, std::size_t index) const {
+    /// ARGV[index], which the script calls `name`, as an operand of a sum.
+    [[nodiscard]] double summand(int line, std::size_t index, const std::string& name) const {
         const Number value = to_number(argument(index));
         const std::string type = argument(index) ? "string" : "nil";
         if (!value)
-            raise_lua_error(line, "attempt to perform arithmetic on field '?' (a " + type + " value)");
+            raise_lua_error(line,
+                            "attempt to perform arithmetic on local '" + name + "' (a " + type + " value)");
         return *value;
     }
 
@@ -165,9 +166,9 @@ class ScriptWorld {
     return value.size() > 32 && value.substr(32) == scripts::waiter_suffix;
 }
 
-/// Returns the value of the lock key, or nil if the lock is reserved for the caller. Lines 3 and 4 of a claim.
-[[nodiscard]] inline Reply owner_for_claim(const ScriptWorld& lua) {
-    Reply owner = lua.call(3, "get", {lua.key(1)});
+/// Returns the value of the lock key, or nil if the lock is reserved for the caller.
+[[nodiscard]] inline Reply owner_for_claim(const ScriptWorld& lua, int line) {
+    Reply owner = lua.call(line, "get", {lua.key(1)});
     const std::string_view name = owner.text();
     if (!is_waiter(name)) return owner;
     const auto digest = scripts::sha1_hex(*lua.argument(1));
