@@ -54,11 +54,7 @@ class Acquisition {
   public:
     /// REQUIRES: `lease` is idle, and outlives this.
     Acquisition(Lease& lease, RetryPolicy policy, std::uint64_t seed)
-        : lease_{&lease},
-          policy_{policy},
-          give_up_at_{policy.ends_at()},
-          jitter_{seed},
-          poll_{lease, policy} {}
+        : lease_{&lease}, give_up_at_{policy.ends_at()}, jitter_{seed}, poll_{lease, policy} {}
 
     [[nodiscard]] std::optional<Request> next_request(TimePoint now) {
         if (result_ != LeaseTry::pending) return std::nullopt;
@@ -102,7 +98,7 @@ class Acquisition {
     /// When the wait ends. `TimePoint::max()` if `once()`: then only the timeout of each try applies.
     [[nodiscard]] TimePoint ends_at() const { return give_up_at_; }
     /// Whether the caller wants a single try, without waiting.
-    [[nodiscard]] bool once() const { return policy_.once(); }
+    [[nodiscard]] bool once() const { return retry_policy().once(); }
 
     /// Starts another try at once, unless the wait has ended. If `once()`, this allows one more try.
     /// REQUIRES: refused_at_first().
@@ -117,11 +113,13 @@ class Acquisition {
     /// Makes the first poll ask the queue. The exception is a brief wait after a pause. Such a client misses most
     /// of its turns, so it needs the gaps.
     void start_in_queue(const RecentQueue& recent) {
-        expects_free_lock_ = policy_.wait_timeout <= (std::min)(longest_brief_wait, 4 * recent.away_for);
+        expects_free_lock_ =
+            retry_policy().wait_timeout <= (std::min)(longest_brief_wait, 4 * recent.away_for);
         expects_others_ = true;
         poll_.queue().join_soon(recent.ticket);
         if (recent.pause == Duration::zero()) return;
-        not_before_ = after(policy_.started, (std::min)(recent.pause, policy_.wait_timeout / 4));
+        not_before_ =
+            after(retry_policy().started, (std::min)(recent.pause, retry_policy().wait_timeout / 4));
         schedule_poll(not_before_);
     }
 
@@ -163,7 +161,7 @@ class Acquisition {
     [[nodiscard]] bool keeps_token() const {
         if (poll_.asked_only_queue()) return true;
         if (result_ != LeaseTry::pending || !poll_.queue().is_queued()) return false;
-        return poll_.queue().pause_in_turn(policy_.retry_interval) ||
+        return poll_.queue().pause_in_turn(retry_policy().retry_interval) ||
                !lease_->owes_a_release(HolderIs::unaware);
     }
 
@@ -172,7 +170,8 @@ class Acquisition {
     /// Whether the wait is long enough to wait for another waiter's poll, and then still to poll if none
     /// came.
     [[nodiscard]] bool can_wait_for_others() const {
-        return (policy_.wait_timeout - RetryPolicy::shortest_first_try) / 2 >= policy_.retry_interval;
+        return (retry_policy().wait_timeout - RetryPolicy::shortest_first_try) / 2 >=
+               retry_policy().retry_interval;
     }
 
     /// Returns the result of this waiter's last poll, once. Empty while a poll is in flight. Also empty if
@@ -251,7 +250,7 @@ class Acquisition {
     /// The result of the whole wait. A cancelled wait has failed.
     [[nodiscard]] LeaseTry result() const { return result_; }
     [[nodiscard]] bool was_cancelled() const { return was_cancelled_; }
-    [[nodiscard]] const RetryPolicy& retry_policy() const { return policy_; }
+    [[nodiscard]] const RetryPolicy& retry_policy() const { return poll_.policy(); }
     [[nodiscard]] const LeaseTerms& terms() const { return lease_->terms(); }
     /// Whether the lock was found taken, and the wait continues.
     [[nodiscard]] bool waiting() const {
@@ -303,10 +302,10 @@ class Acquisition {
     void go_on_after(LeaseTry state, TimePoint now) {
         const bool has_tried = !poll_.asked_only_queue();
         ttl_is_unknown_ = has_tried && (tries_ <= 1 || lease_->set_was_refused());
-        std::optional<Duration> pause = poll_.queue().pause_in_turn(policy_.retry_interval);
+        std::optional<Duration> pause = poll_.queue().pause_in_turn(retry_policy().retry_interval);
         if (!pause && has_tried)
-            pause = split_votes_.note(lease_->vote_was_split(), time_for_poll_.last(), policy_.retry_interval,
-                                      jitter_);
+            pause = split_votes_.note(lease_->vote_was_split(), time_for_poll_.last(),
+                                      retry_policy().retry_interval, jitter_);
         if (pause) return schedule_poll(saturating_add(now, *pause));
         if (once() || failed_permanently() || now >= give_up_at_) return give_up();
         in_trouble_ = !report_.refused() && trouble_throttle_.is_news(report_.verdict().code, now);
@@ -329,9 +328,10 @@ class Acquisition {
     /// says.
     [[nodiscard]] TimePoint next_poll(TimePoint last, bool failed) {
         const auto& holder_ttl = report_.verdict().holder_ttl;
-        if (failed) return after(last, (std::min)(policy_.retry_interval, longest_pause_after_failure));
+        if (failed)
+            return after(last, (std::min)(retry_policy().retry_interval, longest_pause_after_failure));
         if (!holder_ttl && ttl_is_unknown_) return soon(last);
-        const TimePoint at = after(last, poll_.queue().pause(policy_.retry_interval));
+        const TimePoint at = after(last, poll_.queue().pause(retry_policy().retry_interval));
         if (!holder_ttl) return at;
         // Redis expires a key only after its last millisecond, so add one.
         const Duration margin = std::chrono::milliseconds{1} + poll_.queue().head_start_of_others();
@@ -340,14 +340,13 @@ class Acquisition {
 
     /// When to poll if the TTL of the holder's key is unknown.
     [[nodiscard]] TimePoint soon(TimePoint last) {
-        return after(last, (std::min)(policy_.retry_interval, longest_first_pause));
+        return after(last, (std::min)(retry_policy().retry_interval, longest_first_pause));
     }
     [[nodiscard]] TimePoint after(TimePoint last, Duration longest) {
         return saturating_add(last, longest - jitter_.up_to(longest / 2));
     }
 
     Lease* lease_;
-    RetryPolicy policy_;
     TimePoint give_up_at_;
     kunci::detail::Jitter jitter_;
     Poll poll_;

@@ -48,7 +48,7 @@ class Admission {
     /// Until when an acquire waits for room, or for an earlier release of its key. A single try has no wait of its
     /// own. It gets several timeouts, because a burst on a healthy server must not fail.
     [[nodiscard]] static Deadline latest_begin(const RetryPolicy& policy, Duration operation_timeout) {
-        if (!policy.once()) return policy.limit_of_try(policy.started, (Duration::max)(), true).deadline;
+        if (!policy.once()) return policy.end_of_first_try(policy.started);
         Deadline latest = policy.started;
         for (int i = 0; i < timeouts_of_single_try; ++i) latest = saturating_add(latest, operation_timeout);
         return latest;

@@ -32,10 +32,7 @@ class Poll {
     /// queue if it can. `estimate`: how long a poll takes.
     void start(TimePoint now, bool is_first, bool is_taken, const PollTime& estimate) {
         const LeaseTerms& terms = lease_->terms();
-        limits_ = policy_;
-        if (is_first && !policy_.once())  // for both steps together
-            limits_.wait_timeout =
-                (std::max)(policy_.wait_timeout, now - policy_.started + RetryPolicy::shortest_first_try);
+        ends_by_ = is_first ? policy_.end_of_first_try(now) : policy_.ends_at();
         is_running_ = true;
         // The queue paces a crowd whose subscriptions are late. Its tries would make them later still.
         if (is_taken && terms.hand_off) queue_.do_without_messages();
@@ -44,7 +41,7 @@ class Poll {
             return start_try(now);
         // The first poll of a Redlock must leave time for a try, in case the queue's node hangs.
         const Duration part =
-            is_first && terms.nodes > 1 ? saturating_until(now, limits_.ends_at()) / 2 : (Duration::max)();
+            is_first && terms.nodes > 1 ? saturating_until(now, ends_by_) / 2 : (Duration::max)();
         start_step(now, (std::min)(QueueEntry::poll_timeout(terms, estimate.last()), part));
         // The entry ends before the wait does, so that the lock is not reserved for a waiter that has gone.
         queue_.begin_poll(policy_.retry_interval,
@@ -75,6 +72,7 @@ class Poll {
     /// REQUIRES: is_running().
     [[nodiscard]] TimePoint wake_at() const { return asks_queue_ ? (TimePoint::max)() : lease_->wake_at(); }
 
+    [[nodiscard]] const RetryPolicy& policy() const { return policy_; }
     [[nodiscard]] QueueEntry& queue() { return queue_; }
     [[nodiscard]] const QueueEntry& queue() const { return queue_; }
 
@@ -118,7 +116,7 @@ class Poll {
     }
 
     void start_step(TimePoint now, Duration timeout) {
-        limit_ = limits_.limit_of_try(now, timeout, false);
+        limit_ = policy_.limit_of_try(now, timeout, ends_by_);
         began_ = now;
     }
 
@@ -136,7 +134,7 @@ class Poll {
         const QueueEntry::Answer answer = queue_.on_outcome(outcome, now);
         if (queue_.has_place() || answer == QueueEntry::Answer::queued) lease_->note_queue();
         if (!is_running_ || answer == QueueEntry::Answer::again) return;
-        const bool has_timed_out = !outcome.has_reply() && now >= limit_.deadline;
+        const bool has_timed_out = queue_.has_timed_out();
         // A poll that the end of the wait has cut off says nothing about the queue.
         if (has_timed_out && limit_.ends_with_wait) static_cast<void>(queue_.take_trouble());
         const bool is_hopeless = has_timed_out && (lease_->terms().nodes == 1 || limit_.ends_with_wait);
@@ -150,8 +148,8 @@ class Poll {
 
     Lease* lease_;
     RetryPolicy policy_;
-    RetryPolicy limits_;  // the policy, with the extra time of a first poll
     QueueEntry queue_;
+    Deadline ends_by_;  // for both steps of the poll together
     TryLimit limit_{};  // of the current step, or else of the last one
     TimePoint began_;
     bool is_running_ = false;

@@ -44,7 +44,7 @@ class PlainAcquire {
           token_{token},
           terms_{terms},
           sent_at_{sent_at},
-          limit_{policy.limit_of_try(sent_at_, terms.try_timeout(), true)},
+          limit_{policy.limit_of_try(sent_at_, terms.try_timeout(), policy.end_of_first_try(sent_at_))},
           valid_until_{saturating_add(sent_at_, terms.validity())} {}
 
     [[nodiscard]] Command command() const { return LockCommands{key_, token_}.set(terms_.ttl); }

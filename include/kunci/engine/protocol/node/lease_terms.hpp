@@ -128,11 +128,15 @@ struct RetryPolicy {
         return once() ? (TimePoint::max)() : saturating_add(started, wait_timeout);
     }
 
-    /// The limit of a try that starts `now`. `timeout`: see `LeaseTerms::try_timeout`.
-    [[nodiscard]] TryLimit limit_of_try(TimePoint now, Duration timeout, bool is_first) const {
+    /// When the wait ends for a first try that has `begun` then.
+    [[nodiscard]] TimePoint end_of_first_try(TimePoint begun) const {
+        return (std::max)(ends_at(), saturating_add(begun, shortest_first_try));
+    }
+
+    /// The limit of a try that starts `now`. `timeout`: see `LeaseTerms::try_timeout`. `by_wait`: when the wait
+    /// ends for this try.
+    [[nodiscard]] TryLimit limit_of_try(TimePoint now, Duration timeout, Deadline by_wait) const {
         const Deadline by_timeout = saturating_add(now, timeout);
-        const Deadline by_wait =
-            is_first ? (std::max)(ends_at(), saturating_add(now, shortest_first_try)) : ends_at();
         return {(std::min)(by_timeout, by_wait), once() || by_wait <= by_timeout, by_wait < by_timeout};
     }
 };

@@ -226,6 +226,8 @@ class QueueEntry {
 
     /// The result of the last poll, as if it had been a try.
     [[nodiscard]] const Verdict& verdict() const { return verdict_; }
+    /// Whether the last poll has reached its deadline without a reply. False once a try has ended since.
+    [[nodiscard]] bool has_timed_out() const { return has_timed_out_; }
 
     /// Returns once what the subscription must know about the last poll.
     [[nodiscard]] std::optional<QueueTrouble> take_trouble() { return std::exchange(trouble_, std::nullopt); }
