@@ -139,7 +139,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/queue/queue_entry.hpp
     include/kunci/engine/protocol/queue/queue_news.hpp
     include/kunci/engine/protocol/queue/queue_pace.hpp
-    include/kunci/engine/protocol/queue/quorum_checks.hpp
+    include/kunci/engine/protocol/queue/quorum_tries.hpp
     include/kunci/engine/protocol/queue/recent_queues.hpp
     include/kunci/engine/protocol/queue/subscription_plan.hpp
     include/kunci/engine/protocol/quorum/earlier_rounds.hpp

@@ -124,12 +124,13 @@ class Poll {
         if (!is_running_ || lease_->try_state() == LeaseTry::pending) return;
         is_running_ = false;
         queue_.end_try(lease_->try_state(), lease_->refusing_nodes());
-        if (lease_->tries_in_rounds()) queue_.note_check(lease_->quorum_is_held_by(queue_.verdict().holder));
+        if (lease_->tries_in_rounds())
+            queue_.note_quorum_try(lease_->quorum_is_held_by(queue_.verdict().holder));
         if (lease_->try_state() == LeaseTry::refused) queue_.note_holder(lease_->verdict().holder, now);
     }
 
-    /// A turn or a check goes on with a try. So does a failure of the queue, because only a try shows what is wrong
-    /// with the lock. The exception is a timeout, if no time or no other node is left.
+    /// `turn` and `quorum_try` go on with a try. So does a failure of the queue, because only a try shows what is
+    /// wrong with the lock. The exception is a timeout, if no time or no other node is left.
     void on_outcome_of_queue(const Outcome& outcome, TimePoint now) {
         const QueueEntry::Answer answer = queue_.on_outcome(outcome, now);
         if (queue_.has_place() || answer == QueueEntry::Answer::queued) lease_->note_queue();
@@ -142,7 +143,7 @@ class Poll {
             answer != QueueEntry::Answer::queued && answer != QueueEntry::Answer::unavailable;
         is_running_ = needs_try && !is_hopeless && verdict().code != Errc::cancelled;
         if (!is_running_) return;
-        if (answer == QueueEntry::Answer::check) lease_->await_every_refusal();
+        if (answer == QueueEntry::Answer::quorum_try) lease_->await_every_refusal();
         start_try(now);
     }
 

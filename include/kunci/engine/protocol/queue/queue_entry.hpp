@@ -11,7 +11,7 @@
 #include <kunci/engine/protocol/queue/pollers_place.hpp>
 #include <kunci/engine/protocol/queue/queue_news.hpp>
 #include <kunci/engine/protocol/queue/queue_pace.hpp>
-#include <kunci/engine/protocol/queue/quorum_checks.hpp>
+#include <kunci/engine/protocol/queue/quorum_tries.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
@@ -35,7 +35,7 @@ namespace kunci::protocol {
 ///
 /// In a Redlock, the queue sees only one node. That has two consequences:
 /// - A leftover key there may keep the queue from moving, though a quorum is free. So the first waiter also
-///   tries all nodes (`QuorumChecks`). It asks the queue first, or it would take a free lock in place of a gap.
+///   tries all nodes (`QuorumTries`). It asks the queue first, or it would take a free lock in place of a gap.
 /// - A turn may come before the release has reached the other nodes. So the waiter keeps its keys for a
 ///   few more tries. Otherwise the turn would go from waiter to waiter, and fail for each.
 class QueueEntry {
@@ -44,7 +44,7 @@ class QueueEntry {
         again,        ///< The request must be sent again at once.
         turn,         ///< The lock is reserved for this waiter.
         queued,       ///< The lock is taken. See `verdict()`.
-        check,        ///< The same, but a try of all nodes must confirm it.
+        quorum_try,   ///< The same, but a try of all nodes must confirm it.
         failed,       ///< The queue cannot be used. See `verdict()`.
         unavailable,  ///< The server takes no writes. See `verdict()`. A try could overtake the others later.
     };
@@ -134,7 +134,7 @@ class QueueEntry {
     [[nodiscard]] bool begin_try() {
         must_join_ = false;
         tries_in_turn_ = std::exchange(has_turn_, false) || keeps_turn_;
-        is_check_ &= !tries_in_turn_;
+        is_quorum_try_ &= !tries_in_turn_;
         return tries_in_turn_ || trace_;
     }
 
@@ -152,11 +152,11 @@ class QueueEntry {
         if (state == LeaseTry::granted) queue_terms_.ticket = 0;
         // A holder may have a quorum without the queue's node. Each failed round then gives the turn to the next
         // waiter. Without a pause, the waiters would pass it around as fast as they can.
-        must_join_ = is_refused && !had_its_node && !is_check_;
+        must_join_ = is_refused && !had_its_node && !is_quorum_try_;
     }
 
-    /// See `QuorumChecks::note_result`.
-    void note_check(bool holder_has_quorum) { checks_.note_result(holder_has_quorum); }
+    /// See `QuorumTries::note_result`.
+    void note_quorum_try(bool holder_has_quorum) { quorum_tries_.note_result(holder_has_quorum); }
 
     /// See `PollersPlace`.
     void note_holder(std::int64_t holder, TimePoint now) { pollers_place_.note_holder(holder, now); }
@@ -172,7 +172,7 @@ class QueueEntry {
 
     /// `useful_for`: how long a turn is still of use to the waiter. REQUIRES: can_poll().
     void begin_poll(Duration retry_interval, Duration useful_for, Duration time_for_poll) {
-        must_join_ = is_check_ = false;
+        must_join_ = is_quorum_try_ = false;
         form_ = scripts::Form::digest;
         is_unsent_ = true;
         ++pace_.polls;
@@ -235,8 +235,8 @@ class QueueEntry {
     /// Call when the wait ends, or gets a new token. Returns what must be removed from the server.
     [[nodiscard]] std::optional<Trace> leave() {
         has_turn_ = keeps_turn_ = false;
-        must_join_ |= is_check_;
-        if (std::exchange(is_check_, false)) checks_.note_cost(sent_at_);
+        must_join_ |= is_quorum_try_;
+        if (std::exchange(is_quorum_try_, false)) quorum_tries_.note_cost(sent_at_);
         queued_at_.reset();
         news_ = {.session = news_.session};  // the next news has the new name
         return std::exchange(trace_, std::nullopt);
@@ -309,10 +309,10 @@ class QueueEntry {
         barging_.note(can_be_barged ? part(holder_digest) : 0, now);
         queue_terms_.ticket = part(own_ticket);
         pollers_place_.note_queue();
-        checks_.note_holder(part(outlook) < between_holders ? part(holder_digest) : 0, now);
-        is_check_ = is_redlock_ && pace_.rank == 0 && part(was_queued) == 1 &&
-                    checks_.is_due(verdict_.holder_ttl, now);
-        return has_turn_ ? Answer::turn : is_check_ ? Answer::check : Answer::queued;
+        quorum_tries_.note_holder(part(outlook) < between_holders ? part(holder_digest) : 0, now);
+        is_quorum_try_ = is_redlock_ && pace_.rank == 0 && part(was_queued) == 1 &&
+                         quorum_tries_.is_due(verdict_.holder_ttl, now);
+        return has_turn_ ? Answer::turn : is_quorum_try_ ? Answer::quorum_try : Answer::queued;
     }
 
     Duration ttl_;
@@ -323,13 +323,13 @@ class QueueEntry {
     QueuePace pace_;
     Barging barging_;
     PollersPlace pollers_place_;
-    QuorumChecks checks_;
+    QuorumTries quorum_tries_;
     std::optional<Trace> trace_;
     // When the last poll was sent, if it has left the waiter listening in the queue.
     std::optional<TimePoint> queued_at_;
     bool leads_ = true;
     bool must_join_ = false;
-    bool is_check_ = false;  // the last poll has gone on with a try of all nodes
+    bool is_quorum_try_ = false;  // the last poll has gone on with a try of all nodes
     bool has_turn_ = false;
     bool keeps_turn_ = false;
     int retries_ = 0;

@@ -12,10 +12,10 @@ namespace kunci::protocol {
 
 /// Decides when the first waiter of a Redlock tries all nodes, though the node of the queue is taken. Value type.
 ///
-/// The key there may be a leftover, with a quorum free. A check that every node refuses writes nothing. Any other
-/// must be given back, and the waiter joins again under a new name. So those checks become rarer, as long as they
+/// The key there may be a leftover, with a quorum free. A try that every node refuses writes nothing. Any other
+/// must be given back, and the waiter joins again under a new name. So those tries become rarer, as long as they
 /// show that the key is no leftover.
-class QuorumChecks {
+class QuorumTries {
   public:
     /// Call after each poll of the queue. `holder`: a digest of the token there, or 0 in a gap or a reservation.
     void note_holder(std::int64_t holder, TimePoint now) {
@@ -24,10 +24,10 @@ class QuorumChecks {
         due_at_ = saturating_add(now, time_to_claim);
     }
 
-    /// Call after each check: whether the holder of the queue's node has refused it on a quorum.
+    /// Call after each such try: whether the holder of the queue's node has refused it on a quorum.
     void note_result(bool holder_has_quorum) { holder_has_quorum_ = holder_has_quorum; }
 
-    /// Call when a check must be given back. `at`: when it began.
+    /// Call when such a try must be given back. `at`: when it began.
     void note_cost(TimePoint at) {
         pause_ =
             holder_has_quorum_ ? std::clamp(2 * pause_, shortest_pause, longest_pause) : Duration::zero();
