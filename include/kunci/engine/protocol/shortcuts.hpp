@@ -24,8 +24,8 @@
 // after each system call.
 //
 // A shortcut sends the command that the lease would send first, and recognises only the plain reply. After
-// any other outcome the lease is built and catches up: by the driver's call of `catch_up`, or for a refresh in
-// `Tenure`. So every other decision is the lease's. tests/unit/shortcuts_test.cpp checks that both ways agree.
+// any other outcome the lease is built and catches up (`catch_up`). So every other decision is the lease's.
+// tests/unit/shortcuts_test.cpp checks that both ways agree.
 
 namespace kunci::protocol {
 
@@ -162,10 +162,11 @@ struct PlainRelease {
 };
 
 /// Tells a machine that has just begun that a shortcut has sent its first request after `sent_at`. `outcome`:
-/// what came of it at `now`. If that is null, the request stays in flight.
-template <typename Machine>
-void catch_up(Machine& machine, TimePoint sent_at, const Outcome* outcome, TimePoint now) {
-    const std::optional<Request> request = machine.next_request(sent_at);
+/// what came of it at `now`. If that is null, the request stays in flight. `more`: further arguments of
+/// `next_request`.
+template <typename Machine, typename... More>
+void catch_up(Machine& machine, TimePoint sent_at, const Outcome* outcome, TimePoint now, More... more) {
+    const std::optional<Request> request = machine.next_request(sent_at, more...);
     if (request && outcome != nullptr) machine.on_outcome(request->node, request->id, *outcome, now);
 }
 

@@ -131,7 +131,7 @@ class Tenure {
     [[nodiscard]] TimePoint watch_at(TimePoint now) const noexcept {
         const TimePoint end = held_until();
         if (!grant_.auto_refresh() || end <= now) return end;
-        const TimePoint tick = RefreshPlan::last_tick(grant_.terms(), end);
+        const TimePoint tick = RefreshPlan::last_tick(grant_.terms().refresh_interval(), end);
         return tick > now ? tick : end;
     }
 
@@ -314,7 +314,7 @@ class Tenure {
         }
         try {
             auto lease = std::make_unique<Lease>(grant_, plain.lease_before());
-            static_cast<void>(lease->next_request(plain.sent_at, {}, id));
+            catch_up(*lease, plain.sent_at, nullptr, now, kunci::detail::NodeSet{}, id);
             lease_ = std::move(lease);
         } catch (const std::bad_alloc&) {
             compact_.refresh_at = saturating_add(now, grant_.terms().refresh_retry_interval());

@@ -42,12 +42,13 @@ class RefreshPlan {
         if (!terms.auto_refresh) return std::nullopt;
         const Duration interval = terms.refresh_interval();
         const Duration jitter = jitter_.up_to(interval / 10 - interval / ticks_per_interval);
-        return if_allowed(last_tick(terms, saturating_add(sent_at, interval) - jitter));
+        return if_allowed(last_tick(interval, saturating_add(sent_at, interval) - jitter));
     }
 
-    /// Rounds `time` down to a tick. Many leases are then due at once, and share one wake-up and one write.
-    [[nodiscard]] static TimePoint last_tick(const LeaseTerms& terms, TimePoint time) {
-        const Duration tick = std::max<Duration>(terms.refresh_interval() / ticks_per_interval, Duration{1});
+    /// Rounds `time` down to a tick of the refresh `interval`. Many leases are then due at once, and share one
+    /// wake-up and one write.
+    [[nodiscard]] static TimePoint last_tick(Duration interval, TimePoint time) {
+        const Duration tick = std::max<Duration>(interval / ticks_per_interval, Duration{1});
         return time - time.time_since_epoch() % tick;
     }
 
