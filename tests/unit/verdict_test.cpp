@@ -50,6 +50,7 @@ TEST(Verdict, reads_the_plain_set) {
 
 TEST(Verdict, reads_the_claim_with_the_holders_remaining_time) {
     EXPECT_EQ(interpret(Verb::claim, pair(1, -2)).answer, Answer::yes);
+    EXPECT_EQ(kunci::protocol::interpret(Verb::claim, pair(1, -2), "t", true).answer, Answer::unknown);
     const auto refused = interpret(Verb::claim, pair(0, 1234));
     EXPECT_EQ(refused.answer, Answer::no);
     EXPECT_EQ(refused.holder_ttl, 1234ms);
@@ -252,6 +253,8 @@ TEST(Verdict, never_quotes_the_secret) {
 
 TEST(Verdict, hides_the_token_if_an_error_begins_with_it) {
     EXPECT_EQ(interpret(Verb::set, Reply::error("the-secret is unknown")).code_word, "<token>");
+    EXPECT_TRUE(
+        kunci::protocol::interpret(Verb::claim, Reply::error("TRYAGAIN later"), "A").is_slot_moving());
 }
 
 }  // namespace

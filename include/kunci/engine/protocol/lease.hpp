@@ -175,11 +175,10 @@ class Lease : public LeaseRecord {
         on_time(now);  // first, so that a late reply cannot revive an expired lease
         LeaseNode& node = nodes_[index];
         if (!node.exchange.awaits(id)) return nullptr;
-        if (!node.exchange.settle(outcome, token_.view())) {
+        if (!node.exchange.settle(outcome, token_.view(), claims_are_fenced())) {
             node.due = now;
             return nullptr;
         }
-        if (terms_.fencing) fencing_steps_.insist_on_number(node.exchange);
         node.exchange.came_from(index);
         node.note_doubt();
         if (hands_over(node) && ReleasePlan::falls_back(node, now)) return nullptr;

@@ -248,7 +248,7 @@ class LeaseRecord {
         const LockCommands commands{key_.view(), token_.view()};
         switch (verb) {
             case Verb::claim:
-                return terms_.fencing && !fencing_steps_.are_needed()
+                return claims_are_fenced()
                            ? fencing_.command(commands, form, terms_.ttl, vote().fencing_tolerance())
                            : commands.claim(form, terms_.ttl);
             case Verb::refresh:
@@ -266,6 +266,9 @@ class LeaseRecord {
         }
         return commands.set(terms_.ttl);
     }
+
+    /// False if the number has a step of its own.
+    [[nodiscard]] bool claims_are_fenced() const { return terms_.fencing && !fencing_steps_.are_needed(); }
 
     [[nodiscard]] bool hands_over(const LeaseNode& node) const {
         return terms_.hand_off && node.hand_over == LeaseNode::HandOver::possible;

@@ -32,12 +32,12 @@ class Exchange {
     void forget() { awaited_ = 0; }
 
     /// Records the outcome. Returns false if the server needs the text of the script: then the request must
-    /// be sent again at once.
-    bool settle(const Outcome& outcome, std::string_view secret) {
+    /// be sent again at once. `secret`, `is_fenced`: see `interpret`.
+    bool settle(const Outcome& outcome, std::string_view secret, bool is_fenced) {
         awaited_ = 0;
         // Constructed in place: moving a verdict would add one percent to the work of a lock.
         std::destroy_at(&verdict_);
-        ::new (&verdict_) Verdict(read(outcome, secret));
+        ::new (&verdict_) Verdict(read(outcome, secret, is_fenced));
         if (!verdict_.asks_for_text()) {
             form_ = scripts::Form::digest;
             return true;
@@ -71,9 +71,10 @@ class Exchange {
 
   private:
     // If there is no memory to interpret a reply, it counts as a lost reply: the outcome is unknown.
-    [[nodiscard]] Verdict read(const Outcome& outcome, std::string_view secret) const noexcept {
+    [[nodiscard]] Verdict read(const Outcome& outcome, std::string_view secret,
+                               bool is_fenced) const noexcept {
         try {
-            return interpret(verb_, outcome, secret);
+            return interpret(verb_, outcome, secret, is_fenced);
         } catch (const std::bad_alloc&) {
             return {};
         }

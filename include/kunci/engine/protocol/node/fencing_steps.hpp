@@ -32,15 +32,6 @@ class FencingSteps {
     /// Call when a try begins.
     void begin() { step_ = Step::claim; }
 
-    /// Overrules a grant without a number, unless the number has its own step. No Redis gives that reply.
-    void insist_on_number(Exchange& exchange) const {
-        const bool is_grant = exchange.verb() == Verb::claim && exchange.said(Verdict::Answer::yes);
-        if (are_needed_ || !is_grant || exchange.verdict().number != 0) return;
-        Verdict verdict = detail::unexpected_reply();
-        verdict.in_reply = true;
-        exchange.overrule(std::move(verdict));
-    }
-
     /// Call with each outcome of a try. Returns true if the next request follows at once. Otherwise the verdict
     /// of `exchange` is that of a fenced claim.
     [[nodiscard]] bool go_on(Exchange& exchange, Duration validity, TimePoint now) {

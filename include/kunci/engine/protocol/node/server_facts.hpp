@@ -2,9 +2,9 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
-#include <kunci/connection/reply.hpp>
 #include <kunci/engine/protocol/node/dialect.hpp>
 #include <kunci/engine/protocol/node/script_errors.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 
 #include <atomic>
@@ -39,7 +39,7 @@ class ServerFacts {
     /// Records an outcome. Returns true for the first reply with a new origin: the node may now be another
     /// server, which lacks our locks.
     [[nodiscard]] bool note(const Outcome& outcome) noexcept {
-        if (outcome.has_reply() && outcome.reply().is(Reply::Kind::error)) [[unlikely]] {
+        if (detail::is_error(outcome)) [[unlikely]] {
             note_error(outcome.reply().text());
             return false;
         }

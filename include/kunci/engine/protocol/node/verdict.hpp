@@ -179,12 +179,12 @@ namespace detail {
         Verdict::Answer::unknown, Errc::misconfigured, true, "the reply is not one that Redis gives", {}, {}};
 }
 
-[[nodiscard]] inline Verdict interpret_claim(const Reply& reply) {
+[[nodiscard]] inline Verdict interpret_claim(const Reply& reply, bool is_fenced) {
     const auto& parts = reply.elements();
     if (parts.size() < 2 || !parts[0].is(Reply::Kind::integer)) return unexpected_reply();
     if (grants_claim(reply)) {
         Verdict verdict{.answer = Verdict::Answer::yes, .was_ours = parts[1].integer() != no_key};
-        if (parts.size() == 2) return verdict;
+        if (parts.size() == 2 && !is_fenced) return verdict;
         if (parts.size() != 4 || !is_sound_number(parts[2]) || !is_sound_number(parts[3]))
             return unexpected_reply();
         verdict.number = static_cast<std::uint64_t>(parts[2].integer());
@@ -198,7 +198,7 @@ namespace detail {
     return verdict;
 }
 
-[[nodiscard]] inline Verdict interpret_reply(Verb verb, const Reply& reply) {
+[[nodiscard]] inline Verdict interpret_reply(Verb verb, const Reply& reply, bool is_fenced) {
     if (reply.is(Reply::Kind::error)) return interpret_error(reply.text());
     const auto yes_if = [verb](bool ours) {
         if (ours) return Verdict{.answer = Verdict::Answer::yes};
@@ -211,7 +211,7 @@ namespace detail {
             if (grants_set(reply)) return yes_if(true);
             break;
         case Verb::claim:
-            return interpret_claim(reply);
+            return interpret_claim(reply, is_fenced);
         case Verb::refresh:
             if (!reply.is(Reply::Kind::integer)) break;
             if (grants_refresh(reply)) return yes_if(true);
@@ -256,14 +256,17 @@ namespace detail {
 }  // namespace detail
 
 /// Interprets an outcome. This is the only place that decides whether a command may have been executed.
-/// Server text in the verdict never contains `secret`, which is the token.
-[[nodiscard]] inline Verdict interpret(Verb verb, const Outcome& outcome, std::string_view secret) {
-    Verdict verdict = outcome.has_reply() ? detail::interpret_reply(verb, outcome.reply())
+/// Server text in the verdict never contains `secret`, which is the token. `is_fenced`: the grant of a
+/// claim must come with a number.
+[[nodiscard]] inline Verdict interpret(Verb verb, const Outcome& outcome, std::string_view secret,
+                                       bool is_fenced = false) {
+    Verdict verdict = outcome.has_reply() ? detail::interpret_reply(verb, outcome.reply(), is_fenced)
                                           : detail::interpret_fault(outcome.fault());
     verdict.in_reply = outcome.has_reply();
     if (verdict.in_reply && !verdict.detail.empty()) {
         verdict.detail = detail::without_secret(verdict.detail.str(), secret);
-        // The word of an unknown error is any text that the server has put first.
+        // The word of an unknown error is any text that the server has put first. The other words are kunci's
+        // own. Decisions depend on them, so a short token must not change them.
         if (verdict.answer == Verdict::Answer::unknown)
             verdict.code_word = detail::without_secret(verdict.code_word.str(), secret);
     }
