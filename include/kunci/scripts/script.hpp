@@ -21,6 +21,11 @@ struct Script {
         }
     }
 
+    /// `argument`: the first one of EVAL or EVALSHA.
+    [[nodiscard]] constexpr bool is_named_by(std::string_view argument) const {
+        return argument == sha1 || argument == text;
+    }
+
     std::string_view text;
     std::string_view sha1;
     char keys;                         ///< The number of keys, as an ASCII digit.

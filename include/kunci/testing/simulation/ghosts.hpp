@@ -49,11 +49,9 @@ class Ghosts final : public Network::Observer {
     void on_sent(const Network::Link& link, const Command& command) override {
         if (!command.is_urgent()) return;
         const auto arguments = command.arguments();
-        const auto is = [&](const scripts::Script& each) {
-            return arguments[1] == each.sha1 || arguments[1] == each.text;
-        };
-        if (!is(scripts::release) && !is(scripts::hand_over)) return;
-        const std::string_view token = arguments[is(scripts::release) ? 4 : command.size() - 1];
+        const bool is_plain = scripts::release.is_named_by(arguments[1]);
+        if (!is_plain && !scripts::hand_over.is_named_by(arguments[1])) return;
+        const std::string_view token = arguments[is_plain ? 4 : command.size() - 1];
         if (token.ends_with(scripts::waiter_suffix)) return;  // a reservation is short-lived anyway
         if (released_.find(token) != released_.end()) return;
         // A client that was paused until just now may have started this release long ago.

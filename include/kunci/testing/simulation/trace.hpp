@@ -55,7 +55,7 @@ class Trace {
                                                 {scripts::queue_up, "queue_up"},
                                                 {scripts::hand_over, "hand_over"}}};
     for (const Name& each : names) {
-        if (argument == each.script.sha1 || argument == each.script.text) return std::string{each.name};
+        if (each.script.is_named_by(argument)) return std::string{each.name};
     }
     constexpr std::size_t longest = 24;
     return argument.size() <= longest ? std::string{argument} : std::string{argument.substr(0, 6)} + "..";

@@ -88,15 +88,13 @@ class Translation {
     // The arguments of EVAL and EVALSHA, for a script with one key.
     enum Argument : std::uint8_t { lua = 1, key = 3, token = 4, ttl = 5 };
 
-    [[nodiscard]] static bool calls(const Command& command, const scripts::Script& wanted) {
-        return ServerFacts::is_script(command) &&
-               (command[lua] == wanted.sha1 || command[lua] == wanted.text);
-    }
-
     [[nodiscard]] static Job job_of(const Command& command) {
-        if (calls(command, scripts::release)) return command.size() > ttl ? Job::release_later : Job::release;
-        if (calls(command, scripts::refresh) && !command.needs_script()) return Job::refresh;
-        return calls(command, scripts::claim) ? Job::claim : Job::other;
+        if (!ServerFacts::is_script(command)) return Job::other;
+        const std::string_view script = command[lua];
+        if (scripts::release.is_named_by(script))
+            return command.size() > ttl ? Job::release_later : Job::release;
+        if (scripts::refresh.is_named_by(script) && !command.needs_script()) return Job::refresh;
+        return scripts::claim.is_named_by(script) ? Job::claim : Job::other;
     }
 
     [[nodiscard]] Dialect& dialect() const { return facts_.dialect(); }
@@ -176,7 +174,7 @@ class Translation {
         if (original_.needs_script())
             return " (without scripts, a refresh must repeat the ttl of the acquire that made this "
                    "LockToken)";
-        return calls(original_, scripts::fenced_claim) ? kunci::detail::fencing_needs_scripts : "";
+        return scripts::fenced_claim.is_named_by(original_[lua]) ? kunci::detail::fencing_needs_scripts : "";
     }
 
     /// Returns false if the claim needs another command.
