@@ -27,7 +27,6 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/jitter.hpp
     include/kunci/detail/lock_rounds.hpp
     include/kunci/detail/mode.hpp
-    include/kunci/detail/one_or_many.hpp
     include/kunci/detail/os/cancellation.hpp
     include/kunci/detail/os/clock.hpp
     include/kunci/detail/os/descriptor.hpp
@@ -118,39 +117,30 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/node/lease_node.hpp
     include/kunci/engine/protocol/node/lease_states.hpp
     include/kunci/engine/protocol/node/lease_terms.hpp
-    include/kunci/engine/protocol/node/own_commands.hpp
     include/kunci/engine/protocol/node/refresh_plan.hpp
-    include/kunci/engine/protocol/node/release_backoff.hpp
     include/kunci/engine/protocol/node/release_plan.hpp
     include/kunci/engine/protocol/node/requests.hpp
     include/kunci/engine/protocol/node/script_errors.hpp
-    include/kunci/engine/protocol/node/script_text.hpp
     include/kunci/engine/protocol/node/server_facts.hpp
     include/kunci/engine/protocol/node/translation.hpp
     include/kunci/engine/protocol/node/verdict.hpp
     include/kunci/engine/protocol/node/vote.hpp
     include/kunci/engine/protocol/owed_releases.hpp
     include/kunci/engine/protocol/poll.hpp
-    include/kunci/engine/protocol/poll_time.hpp
     include/kunci/engine/protocol/queue/back_offs.hpp
-    include/kunci/engine/protocol/queue/barging.hpp
     include/kunci/engine/protocol/queue/channel.hpp
-    include/kunci/engine/protocol/queue/pollers_place.hpp
     include/kunci/engine/protocol/queue/queue_entry.hpp
     include/kunci/engine/protocol/queue/queue_news.hpp
     include/kunci/engine/protocol/queue/queue_pace.hpp
     include/kunci/engine/protocol/queue/quorum_tries.hpp
     include/kunci/engine/protocol/queue/recent_queues.hpp
     include/kunci/engine/protocol/queue/subscription_plan.hpp
-    include/kunci/engine/protocol/quorum/earlier_rounds.hpp
     include/kunci/engine/protocol/quorum/fencing_vote.hpp
-    include/kunci/engine/protocol/quorum/healing.hpp
     include/kunci/engine/protocol/quorum/node_health.hpp
     include/kunci/engine/protocol/quorum/quorum_vote.hpp
     include/kunci/engine/protocol/quorum/server_identities.hpp
     include/kunci/engine/protocol/quorum/servers.hpp
     include/kunci/engine/protocol/quorum/silent_nodes.hpp
-    include/kunci/engine/protocol/quorum/split_votes.hpp
     include/kunci/engine/protocol/quorum/stragglers.hpp
     include/kunci/engine/protocol/quorum/votes.hpp
     include/kunci/engine/protocol/refresh_queue.hpp
@@ -160,7 +150,6 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/stall.hpp
     include/kunci/engine/protocol/tenure.hpp
     include/kunci/engine/protocol/timers.hpp
-    include/kunci/engine/protocol/trouble_throttle.hpp
     include/kunci/engine/protocol/try_constraints.hpp
     include/kunci/engine/protocol/ttl_query.hpp
     include/kunci/engine/protocol/wait.hpp
@@ -263,7 +252,6 @@ set(KUNCI_CORE_HEADERS
     include/kunci/testing/simulation/fiber.hpp
     include/kunci/testing/simulation/ghosts.hpp
     include/kunci/testing/simulation/network.hpp
-    include/kunci/testing/simulation/recovery.hpp
     include/kunci/testing/simulation/rules.hpp
     include/kunci/testing/simulation/shrink.hpp
     include/kunci/testing/simulation/simulated_client.hpp

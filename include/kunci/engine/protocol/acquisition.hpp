@@ -5,13 +5,10 @@
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/poll.hpp>
-#include <kunci/engine/protocol/poll_time.hpp>
 #include <kunci/engine/protocol/queue/queue_entry.hpp>
 #include <kunci/engine/protocol/queue/queue_news.hpp>
 #include <kunci/engine/protocol/queue/queue_pace.hpp>
 #include <kunci/engine/protocol/queue/recent_queues.hpp>
-#include <kunci/engine/protocol/quorum/split_votes.hpp>
-#include <kunci/engine/protocol/trouble_throttle.hpp>
 #include <kunci/engine/protocol/try_constraints.hpp>
 #include <kunci/engine/protocol/wait_report.hpp>
 #include <kunci/error.hpp>

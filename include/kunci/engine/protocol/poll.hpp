@@ -1,21 +1,68 @@
 #pragma once
 
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/jitter.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
-#include <kunci/engine/protocol/poll_time.hpp>
 #include <kunci/engine/protocol/queue/queue_entry.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
+#include <chrono>
 #include <cstdint>
 #include <optional>
+#include <utility>
 
 namespace kunci::protocol {
+
+/// How long a waiter expects its next poll to take. Value type.
+class PollTime {
+  public:
+    /// An estimate is twice the time of a poll, plus this margin.
+    static constexpr Duration margin = std::chrono::milliseconds{1};
+
+    void note(Duration estimate) {
+        const Duration before = std::exchange(last_, estimate);
+        least_ =
+            (std::min)(estimate, std::exchange(is_first_, false) ? RetryPolicy::shortest_first_try : before);
+    }
+
+    [[nodiscard]] Duration last() const { return last_; }
+    /// The smaller of the last two estimates. One slow poll must not end the polling long before the wait.
+    [[nodiscard]] Duration least() const { return least_; }
+
+  private:
+    Duration last_ = margin;
+    Duration least_ = margin;
+    bool is_first_ = true;
+};
+
+/// Decides when to retry after a split vote, in which several clients tried at once and each got some of the
+/// nodes. The first client to retry gets all nodes. With one server, one of several simultaneous clients
+/// always gets the lock. A Redlock must give the same result, so even a single try is retried.
+class SplitVotes {
+  public:
+    /// Call after each try that was not granted. Returns the pause before the retry, if a split vote calls
+    /// for one. `time_for_try`: an estimate. `longest`: the limit of the pause.
+    [[nodiscard]] std::optional<Duration> note(bool was_split, Duration time_for_try, Duration longest,
+                                               kunci::detail::Jitter& jitter) {
+        in_a_row_ = was_split ? in_a_row_ + 1 : 0;
+        if (in_a_row_ == 0 || in_a_row_ > most_in_a_row) return std::nullopt;
+        // The first time, the cause may be a holder. The replies to the retry will show that.
+        if (in_a_row_ == 1) return Duration::zero();
+        return jitter.up_to((std::min)(longest, time_for_try * (1 << in_a_row_)));
+    }
+
+  private:
+    // More split votes than this are not chance: another client holds some of the nodes.
+    static constexpr int most_in_a_row = 16;
+
+    int in_a_row_ = 0;
+};
 
 /// The polls of one `Acquisition`, one at a time. A poll is a try of the `Lease`, or a request to the server's
 /// queue, or that request and then a try. It uses no clock, thread or socket. Not thread-safe.

@@ -5,7 +5,6 @@
 #include <kunci/testing/simulation/failover.hpp>
 #include <kunci/testing/simulation/ghosts.hpp>
 #include <kunci/testing/simulation/network.hpp>
-#include <kunci/testing/simulation/recovery.hpp>
 #include <kunci/testing/simulation/rules.hpp>
 #include <kunci/testing/simulation/simulated_client.hpp>
 #include <kunci/testing/simulation/simulated_server.hpp>

@@ -1,17 +1,56 @@
 #pragma once
 
-#include <kunci/detail/one_or_many.hpp>
 #include <kunci/engine/protocol/node/exchange.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
-#include <kunci/engine/protocol/node/release_backoff.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/error.hpp>
 #include <kunci/time.hpp>
 
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <utility>
+#include <vector>
 
 namespace kunci::protocol {
+
+/// The backoff between the attempts of a persistent release on one node. The pause doubles each time, up to
+/// the operation timeout and at most one second. It is reset when an outage begins or ends, because commands
+/// that the outage has delayed arrive then.
+class ReleaseBackoff {
+  public:
+    static constexpr Duration shortest = std::chrono::milliseconds{50};
+    static constexpr Duration longest = std::chrono::seconds{1};
+    /// A command that has not reached the server after this time never will. Kernels give up on a silent link
+    /// after a minute, and a server soon executes what it has received. The time counts from the first reply,
+    /// which shows that the server is working.
+    static constexpr Duration latest_arrival = std::chrono::seconds{90};
+
+    void restart() { *this = {}; }
+
+    /// Whether the release has been answered, and is repeated only in case an acquire is executed late.
+    [[nodiscard]] bool echoing() const { return echoing_; }
+
+    /// When the release no longer needs to be repeated.
+    [[nodiscard]] TimePoint ends_at() const { return ends_at_; }
+
+    /// Returns the pause before the next attempt. `answered`: the last attempt got a definite reply.
+    [[nodiscard]] Duration next(bool answered, TimePoint now, Duration operation_timeout) {
+        if (answered != std::exchange(echoing_, answered)) {
+            pause_ = shortest;
+            ends_at_ = answered ? saturating_add(now, latest_arrival) : (TimePoint::max)();
+        }
+        const Duration most = std::clamp(operation_timeout, shortest, longest);
+        return std::exchange(pause_, (std::min)(pause_ * 2, most));
+    }
+
+  private:
+    Duration pause_ = shortest;
+    TimePoint ends_at_ = (TimePoint::max)();
+    bool echoing_ = false;
+};
 
 /// One node of a lease: its current request, its last reply, and what is known about the key there.
 struct LeaseNode {
@@ -112,6 +151,23 @@ struct LeaseNode {
     }
 };
 
-using LeaseNodes = kunci::detail::OneOrMany<LeaseNode>;
+/// The nodes of a lease, at least one. The common case, a single node, needs no allocation.
+class LeaseNodes {
+  public:
+    explicit LeaseNodes(std::size_t size) : many_(size > 1 ? size : 0) {}
+
+    [[nodiscard]] std::size_t size() const noexcept { return many_.empty() ? 1 : many_.size(); }
+    [[nodiscard]] LeaseNode* begin() noexcept { return many_.empty() ? &one_ : many_.data(); }
+    [[nodiscard]] LeaseNode* end() noexcept { return begin() + size(); }
+    [[nodiscard]] const LeaseNode* begin() const noexcept { return many_.empty() ? &one_ : many_.data(); }
+    [[nodiscard]] const LeaseNode* end() const noexcept { return begin() + size(); }
+    [[nodiscard]] LeaseNode& operator[](std::size_t index) noexcept { return begin()[index]; }
+    [[nodiscard]] const LeaseNode& operator[](std::size_t index) const noexcept { return begin()[index]; }
+    [[nodiscard]] const LeaseNode& front() const noexcept { return *begin(); }
+
+  private:
+    LeaseNode one_;
+    std::vector<LeaseNode> many_;
+};
 
 }  // namespace kunci::protocol

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/detail/traces.hpp>
+#include <kunci/engine/protocol/node/exchange.hpp>
 #include <kunci/engine/protocol/node/fencing_claim.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
@@ -9,14 +10,14 @@
 #include <kunci/engine/protocol/node/refresh_plan.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/node/vote.hpp>
-#include <kunci/engine/protocol/quorum/earlier_rounds.hpp>
 #include <kunci/engine/protocol/quorum/fencing_vote.hpp>
-#include <kunci/engine/protocol/quorum/healing.hpp>
 #include <kunci/engine/protocol/quorum/stragglers.hpp>
 #include <kunci/engine/protocol/quorum/votes.hpp>
+#include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -25,6 +26,66 @@
 #include <utility>
 
 namespace kunci::protocol {
+
+/// Remembers the failed rounds of an acquire on several nodes. Each has had its own token. Its keys are
+/// released in the background, so the next round may still find one. Such a key does not mean that another
+/// client holds the lock.
+class EarlierRounds {
+  public:
+    void add(std::string_view token) { holders_[count_++ % holders_.size()] = scripts::holder_digest(token); }
+    [[nodiscard]] bool is_empty() const { return count_ == 0; }
+
+    /// Call after the reply to an acquire. If the reply names an earlier round as the holder, marks the
+    /// verdict with `holder_is_earlier_round`.
+    void recognise_holder(Exchange& exchange) const {
+        const std::int64_t holder = exchange.verdict().holder;
+        if (holder == 0 || std::ranges::find(holders_, holder) == holders_.end()) return;
+        Verdict verdict = exchange.verdict();
+        verdict.holder = 0;
+        verdict.holder_ttl.reset();
+        verdict.holder_is_earlier_round = true;
+        verdict.detail = "what an earlier round of this acquire was given is yet to be released";
+        exchange.overrule(std::move(verdict));
+    }
+
+  private:
+    // Token digests, as a claim returns them. The keys of older rounds were released long ago.
+    std::array<std::int64_t, 4> holders_{};
+    std::size_t count_ = 0;
+};
+
+// While a quorum holds the lease, the key is created again on a node that lacks it ("healing"). That keeps
+// the number of votes from shrinking, and does not extend the lease by itself.
+
+/// Refreshes that are due within this time are sent together, so that the thread wakes once for all nodes.
+[[nodiscard]] inline Duration refresh_batch_window(const LeaseTerms& terms) {
+    return terms.refresh_interval() / 10;
+}
+
+/// Delays the healing of a missing key until it is safe. Call after a reply of `node`, one of `nodes`.
+///
+/// Another owner of the token may have released the key on all nodes. So a missing key is created again only
+/// after a quorum has confirmed that it still has the key. A request that was sent at about the same time as
+/// the refused one counts.
+inline void ask_the_others_before_healing(LeaseNode& node, LeaseNodes& nodes, RefreshPlan& refreshes,
+                                          const LeaseTerms& terms, TimePoint now) {
+    if (node.exchange.verb() == Verb::refresh && node.exchange.said(Verdict::Answer::no)) {
+        node.missed_at = node.exchange.sent_at() - refresh_batch_window(terms);
+        for (LeaseNode& other : nodes) {
+            const bool is_to_be_asked = other.due && other.key.is(KeyRecord::KeyState::ours) &&
+                                        other.exchange.sent_at() < *node.missed_at;
+            if (is_to_be_asked) other.due = now;
+        }
+    }
+    const TimePoint confirmed_at = certain_until(nodes, terms.quorum()) - terms.validity();  // by send time
+    for (LeaseNode& each : nodes) {
+        if (!each.missed_at) continue;
+        each.due.reset();
+        if (confirmed_at < *each.missed_at) continue;
+        each.missed_at.reset();
+        refreshes.plan_next(each, terms, now);
+    }
+}
 
 /// The `Vote` of a Redlock: a result needs a quorum of the nodes.
 ///
