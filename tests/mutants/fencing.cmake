@@ -16,7 +16,7 @@ mutant(hint_unclamped "a client's clock moves a token only a little" ORACLE fenc
 change(${fencing_twins} "if (!lua.argument(4)) return number;" "if (MUTANT) return number; ORIGINAL")
 
 mutant(fence_without_raise "a quorum accepts the token" ORACLE fencing WITHIN 200 WORLD --servers 3 --ledger)
-change(engine/protocol/quorum/fencing_vote.hpp "if (has_granted(node) && !has_it(node)) node.reopen(now);"
+change(engine/protocol/quorum/fencing_vote.hpp "if (node.voted_yes() && !has_it(node)) node.reopen(now);"
     "if (MUTANT) return true; ORIGINAL")
 
 # The other servers are told of the token, and take it though they do not hold the lock for this tenure.

@@ -105,11 +105,13 @@ class ClientState {
         if (!lease.terms().unprobed.empty()) note_unprobed(lease.unprobed());
         if (lease.terms().fencing) time_of_day_.store(lease.time_of_day(), std::memory_order_relaxed);
         if (lacks_messages_ && lease.terms().was_queued) hand_off_.store(true, std::memory_order_relaxed);
-        note_rights(lease);
+        learn_from_release(lease);  // an acquire may have probed the release
     }
 
-    /// Call when a release has ended.
-    void learn_from_release(const Lease& lease) { note_rights(lease); }
+    /// Call when a release has ended. A client whose releases may not hand over stays out of the queue, too.
+    void learn_from_release(const Lease& lease) {
+        if (lease.hand_over_is_forbidden()) hand_off_.store(false, std::memory_order_relaxed);
+    }
     /// Call when a node may be another server. That one may allow what the last one has forbidden.
     void note_new_server() noexcept { hand_off_.store(wants_hand_off_, std::memory_order_relaxed); }
 
@@ -184,11 +186,6 @@ class ClientState {
         if (nodes_ - left.size() >= quorum_of(nodes_)) left = {};
         if (left.size() < unprobed_.load(std::memory_order_relaxed).size())
             unprobed_.store(left, std::memory_order_relaxed);
-    }
-
-    /// A client whose releases may not hand over stays out of the queue, too.
-    void note_rights(const Lease& lease) {
-        if (lease.hand_over_is_forbidden()) hand_off_.store(false, std::memory_order_relaxed);
     }
 
     [[nodiscard]] LeaseTerms terms_for(Duration ttl) const {

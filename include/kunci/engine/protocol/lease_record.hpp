@@ -77,7 +77,7 @@ class LeaseRecord {
     [[nodiscard]] kunci::detail::NodeSet refusing_nodes() const {
         kunci::detail::NodeSet found;
         for (std::size_t i = 0; i < nodes_.size(); ++i) {
-            if (nodes_[i].answered() && nodes_[i].exchange.said(Verdict::Answer::no)) found.add(i);
+            if (nodes_[i].voted_no()) found.add(i);
         }
         return found;
     }
@@ -85,8 +85,7 @@ class LeaseRecord {
     /// Whether a quorum has refused the last try in favour of the token with this digest.
     [[nodiscard]] bool quorum_is_held_by(std::int64_t holder) const {
         const auto names_it = [&](const LeaseNode& node) {
-            return node.answered() && node.exchange.said(Verdict::Answer::no) &&
-                   node.exchange.verdict().holder == holder;
+            return node.voted_no() && node.exchange.verdict().holder == holder;
         };
         return count_nodes(nodes_, names_it) >= terms_.quorum();
     }

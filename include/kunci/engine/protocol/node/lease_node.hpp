@@ -82,6 +82,9 @@ struct LeaseNode {
 
     [[nodiscard]] bool is_due(TimePoint now) const { return due && *due <= now && !exchange.in_flight(); }
     [[nodiscard]] bool answered() const { return progress == Progress::answered; }
+    /// The node's vote in the current operation, once it has `answered()`.
+    [[nodiscard]] bool voted_yes() const { return answered() && exchange.said(Verdict::Answer::yes); }
+    [[nodiscard]] bool voted_no() const { return answered() && exchange.said(Verdict::Answer::no); }
 
     /// Makes a new request due at `at`.
     void reopen(TimePoint at) {

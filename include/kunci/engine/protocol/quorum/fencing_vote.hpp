@@ -3,7 +3,6 @@
 #include <kunci/engine/protocol/node/fencing_claim.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
-#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/quorum/votes.hpp>
 #include <kunci/time.hpp>
 
@@ -39,20 +38,17 @@ inline constexpr Duration fencing_tolerance_of_quorum = std::chrono::millisecond
     std::uint64_t number = claim.token().value();
     const bool is_second_round = number != 0;
     if (state != LeaseTry::granted && !(is_second_round && state == LeaseTry::pending)) return true;
-    const auto has_granted = [](const LeaseNode& node) {
-        return node.answered() && node.exchange.said(Verdict::Answer::yes);
-    };
     const auto has_it = [&](const LeaseNode& node) {
-        return has_granted(node) && node.exchange.verdict().number == number;
+        return node.voted_yes() && node.exchange.verdict().number == number;
     };
     if (count_nodes(nodes, has_it) >= quorum) return true;
     for (const LeaseNode& node : nodes) {
-        if (has_granted(node)) number = (std::max)(number, node.exchange.verdict().number);
+        if (node.voted_yes()) number = (std::max)(number, node.exchange.verdict().number);
     }
     claim.choose(number);
     if (count_nodes(nodes, has_it) >= quorum) return true;
     for (LeaseNode& node : nodes) {
-        if (has_granted(node) && !has_it(node)) node.reopen(now);
+        if (node.voted_yes() && !has_it(node)) node.reopen(now);
     }
     return false;
 }

@@ -69,29 +69,18 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
 
 /// The state of a try, given the replies so far.
 [[nodiscard]] inline LeaseTry count_votes(const LeaseNodes& nodes, std::size_t quorum) {
-    std::size_t answered = 0;
-    std::size_t yes = 0;
-    std::size_t no = 0;
-    for (const auto& node : nodes) {
-        if (!node.answered()) continue;
-        ++answered;
-        if (node.exchange.said(Verdict::Answer::yes)) ++yes;
-        if (node.exchange.said(Verdict::Answer::no)) ++no;
-    }
+    const std::size_t yes = count_nodes(nodes, &LeaseNode::voted_yes);
     const std::size_t can_miss = nodes.size() - quorum;
     if (yes >= quorum) return LeaseTry::granted;
-    if (no > can_miss) return LeaseTry::refused;
-    return answered - yes > can_miss ? LeaseTry::failed : LeaseTry::pending;
+    if (count_nodes(nodes, &LeaseNode::voted_no) > can_miss) return LeaseTry::refused;
+    return count_nodes(nodes, &LeaseNode::answered) - yes > can_miss ? LeaseTry::failed : LeaseTry::pending;
 }
 
 /// Whether another client competes for the lock: a quorum has voted, and at least one node has refused.
 /// Neither client should then wait for nodes that may never reply, because each would block the other.
 [[nodiscard]] inline bool is_contended(const LeaseNodes& nodes, std::size_t quorum) {
     const auto voted = [](const LeaseNode& node) { return node.answered() && node.exchange.is_definite(); };
-    const auto refused = [](const LeaseNode& node) {
-        return node.answered() && node.exchange.said(Verdict::Answer::no);
-    };
-    return count_nodes(nodes, voted) >= quorum && count_nodes(nodes, refused) > 0;
+    return count_nodes(nodes, voted) >= quorum && std::ranges::any_of(nodes, &LeaseNode::voted_no);
 }
 
 /// The result of a release, given the replies so far. `unknown` if they do not decide it, or not yet. A
@@ -120,10 +109,10 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
     bool any_named = false;
     std::size_t most = 0;
     for (const LeaseNode& node : nodes) {
-        any_yes |= node.answered() && node.exchange.said(Verdict::Answer::yes);
+        any_yes |= node.voted_yes();
         any_named |= node.answered() && node.exchange.verdict().holder_is_earlier_round;
         const std::int64_t holder = node.exchange.verdict().holder;
-        if (!node.answered() || !node.exchange.said(Verdict::Answer::no) || holder == 0) continue;
+        if (!node.voted_no() || holder == 0) continue;
         any_named = true;
         most = (std::max)(most, count_nodes(nodes, [holder](const LeaseNode& other) {
                               return other.answered() && other.exchange.verdict().holder == holder;
