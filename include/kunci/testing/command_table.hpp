@@ -1,11 +1,11 @@
 #pragma once
 
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/whole_number.hpp>
 #include <kunci/testing/keyspace.hpp>
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -15,7 +15,6 @@
 #include <span>
 #include <string>
 #include <string_view>
-#include <system_error>
 
 namespace kunci::testing::detail {
 
@@ -79,11 +78,8 @@ struct CommandRow {
 
 /// Parses an integer as Redis does. Returns nullopt for a plus sign, spaces, leading zeros or a non-integer.
 [[nodiscard]] inline std::optional<std::int64_t> to_integer(std::string_view text) {
-    std::int64_t value = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-    if (error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
-    if (std::to_string(value) != text) return std::nullopt;
-    return value;
+    const auto value = kunci::detail::whole_number<std::int64_t>(text);
+    return value && std::to_string(*value) == text ? value : std::nullopt;
 }
 
 // Error replies, with the texts of Redis 7.0.

@@ -55,6 +55,9 @@ class FaultyConnection {
   private:
     using Kind = detail::PlannedFault::Kind;
 
+    // The time that a command gets to reach the server, once its caller has timed out.
+    static constexpr std::chrono::seconds grace{1};
+
     Outcome run(const Command& command, Deadline deadline, const Recall* recall) {
         if (plan_.link_is_cut()) return unreachable("the link is cut");
         if (passed(deadline)) return forward(command, deadline, recall);
@@ -101,7 +104,6 @@ class FaultyConnection {
 
     void keep(const Command& command) {
         plan_.keep([inner = inner_, command, clock = plan_.clock()] {
-            constexpr std::chrono::seconds grace{1};
             const Deadline late = clock != nullptr ? saturating_add(clock->now(), grace) : (Deadline::max)();
             static_cast<void>(inner->execute(command, late));
         });
@@ -133,7 +135,6 @@ class FaultyConnection {
     // Returns a later deadline, for a command that reaches the server after the caller has timed out.
     // REQUIRES: the plan has a clock.
     [[nodiscard]] Deadline late(Deadline deadline) const {
-        constexpr std::chrono::seconds grace{1};
         return saturating_add(std::max<Deadline>(plan_.clock()->now(), deadline), grace);
     }
 

@@ -16,21 +16,18 @@
 
 namespace kunci::testing::detail {
 
+[[nodiscard]] inline std::string formatted(double value, std::chars_format format, int precision) {
+    std::array<char, 320> digits{};
+    return {digits.data(),
+            std::to_chars(digits.data(), digits.data() + digits.size(), value, format, precision).ptr};
+}
 /// Formats a number as Lua's `string.format('%.0f')` does.
 [[nodiscard]] inline std::string lua_whole(double value) {
-    std::array<char, 320> digits{};
-    const auto end =
-        std::to_chars(digits.data(), digits.data() + digits.size(), value, std::chars_format::fixed, 0).ptr;
-    return {digits.data(), static_cast<std::size_t>(end - digits.data())};
+    return formatted(value, std::chars_format::fixed, 0);
 }
-
 /// Formats a number as Redis does when a script passes it to a command: "%.17g".
 [[nodiscard]] inline std::string lua_argument(double value) {
-    std::array<char, 40> digits{};
-    const auto end =
-        std::to_chars(digits.data(), digits.data() + digits.size(), value, std::chars_format::general, 17)
-            .ptr;
-    return {digits.data(), static_cast<std::size_t>(end - digits.data())};
+    return formatted(value, std::chars_format::general, 17);
 }
 
 /// Returns the fencing counter's value: 0 if it is missing, nullopt if it is not a number.

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/whole_number.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/testing/command_table.hpp>
@@ -8,7 +9,6 @@
 #include <kunci/testing/queue_commands.hpp>
 
 #include <array>
-#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
@@ -17,7 +17,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <system_error>
 
 // The parts of Lua and of Redis's scripting API that the model server's C++ scripts need.
 
@@ -46,11 +45,8 @@ class ScriptWorld {
     [[nodiscard]] static Number to_number(Value value) {
         if (!value) return std::nullopt;
         constexpr std::size_t exact = 15;  // a double represents every integer of 15 digits exactly
-        if (std::uint64_t whole = 0; value->size() <= exact) {
-            const auto [end, error] = std::from_chars(value->data(), value->data() + value->size(), whole);
-            if (error == std::errc{} && end == value->data() + value->size())
-                return static_cast<double>(whole);
-        }
+        const auto whole = kunci::detail::whole_number<std::uint64_t>(*value);
+        if (whole && value->size() <= exact) return static_cast<double>(*whole);
         const std::string text{*value};
         char* end = nullptr;
         const double number = std::strtod(text.c_str(), &end);

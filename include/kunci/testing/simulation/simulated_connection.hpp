@@ -5,6 +5,7 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
+#include <kunci/testing/immediate_calls.hpp>
 #include <kunci/testing/simulation/network.hpp>
 #include <kunci/testing/simulation/simulated_clock.hpp>
 #include <kunci/testing/simulation/threads.hpp>
@@ -85,11 +86,7 @@ class SimulatedConnection::Calls final : detail::Network::Inbox {
     /// then, if no command is in flight, or if `wake` was called.
     [[nodiscard]] std::optional<Completion> next(Deadline until) {
         while (true) {
-            if (!ended_.empty()) {
-                std::optional<Completion> first{std::move(ended_.front())};
-                ended_.pop_front();
-                return first;
-            }
+            if (!ended_.empty()) return detail::take_first(ended_);
             if (in_flight_.empty()) return std::nullopt;
             const auto earliest = std::ranges::min_element(in_flight_, {}, &InFlight::deadline);
             const TimePoint now = clock_->now();
@@ -185,9 +182,7 @@ class SimulatedConnection::Subscription final : detail::Network::Inbox {
             if (connection_.clock_->now() >= until) return std::nullopt;
             connection_.clock_->sleep_until(wakeup_, until);
         }
-        std::optional<Outcome> first{std::move(arrived_.front())};
-        arrived_.pop_front();
-        return first;
+        return detail::take_first(arrived_);
     }
 
     /// Makes the current call and all later calls fail.

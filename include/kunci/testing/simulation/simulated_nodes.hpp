@@ -4,6 +4,7 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/engine/threads/background_thread.hpp>
+#include <kunci/testing/immediate_calls.hpp>
 #include <kunci/testing/simulation/simulated_connection.hpp>
 #include <kunci/time.hpp>
 
@@ -81,10 +82,7 @@ class SimulatedNodes final : public kunci::detail::AsyncNodes, FailoverListener 
     }
 
     std::optional<Outcome> next_message() override {
-        if (listener_ == nullptr || listener_->messages.empty()) return std::nullopt;
-        std::optional<Outcome> first{std::move(listener_->messages.front())};
-        listener_->messages.pop_front();
-        return first;
+        return listener_ == nullptr ? std::nullopt : take_first(listener_->messages);
     }
 
   private:
