@@ -76,7 +76,7 @@ mutant(queue_without_gaps "a client that does not queue gets a turn" ORACLE serv
 change(${queue_twin} "gap == \"due\" && gap_left <= 0" "!MUTANT && ORIGINAL")
 
 mutant(poller_without_a_place "a place needs no subscription" ORACLE order served WITHIN 50 WORLD --unequal)
-change(engine/protocol/queue/pollers_place.hpp "has_reason_ && !paused_until_" "!MUTANT && ORIGINAL")
+change(${entry} "has_reason_ && !paused_until_" "!MUTANT && ORIGINAL")
 
 mutant(new_ticket_for_each_wait "short waits keep their place" ORACLE order served WITHIN 50 WORLD --unequal)
 change(engine/tasks/waiting_room.hpp "line_->ticket() != 0" "!MUTANT && ORIGINAL")
@@ -88,4 +88,4 @@ mutant(rounds_that_never_wait "std::lock gets both locks" ORACLE served WITHIN 5
 change(distributed_mutex.hpp "wait_in_order(rounds)" "(!MUTANT && ORIGINAL)")
 
 mutant(barging_that_never_ends "the queue wins the lock back" ORACLE served WITHIN 300 WORLD --unequal)
-change(engine/protocol/queue/barging.hpp "changes_ < 2" "MUTANT || ORIGINAL")
+change(${pace} "changes_ < 2" "MUTANT || ORIGINAL")
