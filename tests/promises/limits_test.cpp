@@ -93,8 +93,12 @@ TEST_P(Limits, a_restart_is_noticed_by_the_refresh_of_another_lock) {
     const Guard quick = locks.lock("quick", {.ttl = 3s, .wait_timeout = 10s});
     servers_.kill();
     servers_.restart();
-    ASSERT_TRUE(poll_until([&] { return is_told_lost(quick); }, in_the_end));
-    EXPECT_TRUE(poll_until([&] { return is_told_lost(slow); }, 1s + slack) || stood_still(500ms));
+    // A Redlock that reaches the servers one after the other may set its key again on each.
+    const auto has_noticed = [&](const Guard& guard, const std::string& key) {
+        return is_told_lost(guard) || (is_redlock() && servers_.copies(key) > servers_.size() / 2);
+    };
+    ASSERT_TRUE(poll_until([&] { return has_noticed(quick, "quick"); }, in_the_end));
+    EXPECT_TRUE(poll_until([&] { return has_noticed(slow, "slow"); }, 1s + slack) || stood_still(500ms));
 }
 
 // sewenew/redis-plus-plus#659
