@@ -13,6 +13,7 @@
 #include <chrono>
 #include <cstddef>
 #include <functional>
+#include <initializer_list>
 #include <iomanip>
 #include <iostream>
 #include <stdexcept>
@@ -30,7 +31,7 @@ using Locks = DistributedLock<HiredisConnection>;
 constexpr std::string_view usage =
     R"(usage: kunci_benchmark_threads [--quick]
 
-How many locks a second are taken and given back by 1, 4, 16 and 64 threads, each with a key of its own: by hand with
+How many locks a second are taken and given back by 1 to 64 threads, each with a key of its own: by hand with
 hiredis and with kunci through a connection each, and through one connection that all of them share. The runs take turns,
 and ratios are medians of what each came to, measured by the one by hand that went before it. Fairness is the fewest locks of
 a thread for the most of one. There are no bounds. --quick only shows that everything runs.
@@ -139,7 +140,7 @@ void measure(const std::string& url, const Scale& scale) {
     std::cout << "| threads | | locks/s: median | min | max | to by hand | fairness |\n"
                  "|---|---|---|---|---|---|---|\n"
               << std::fixed;
-    for (const std::size_t threads : {std::size_t{1}, std::size_t{4}, std::size_t{16}, Crowd::most}) {
+    for (const std::size_t threads : std::initializer_list<std::size_t>{1, 2, 4, 8, 16, Crowd::most}) {
         auto ways = crowd.ways();
         for (int round = 0; round < scale.rounds; ++round) {
             for (Way& each : ways) each.add(run(threads, scale.time, each.cycle));
