@@ -16,16 +16,16 @@ namespace kunci {
 namespace asio_detail {
 
 template <typename Net, EventLoopConnection C>
-[[nodiscard]] typename Client<Net>::Handle make_client(const typename Net::Executor& executor,
-                                                       std::vector<C> connections, bool is_quorum,
-                                                       ClientOptions options) {
+[[nodiscard]] typename AsioClient<Net>::Handle make_client(const typename Net::Executor& executor,
+                                                           std::vector<C> connections, bool is_quorum,
+                                                           ClientOptions options) {
     std::unique_ptr<Nodes> nodes;
     if constexpr (AsyncConnection<C>) {
         nodes.reset(new CallbackNodes<C>{std::move(connections)});
     } else {
         nodes.reset(new PolledNodes<Net, C>{executor, std::move(connections)});
     }
-    return Client<Net>::make(executor, std::move(nodes), is_quorum, std::move(options));
+    return AsioClient<Net>::make(executor, std::move(nodes), is_quorum, std::move(options));
 }
 
 template <typename C>

@@ -81,7 +81,7 @@ class BasicAsyncLockGuard {
   private:
     friend asio_detail::GuardAccess;
 
-    using Handle = typename asio_detail::Client<Net>::Handle;
+    using Handle = typename asio_detail::AsioClient<Net>::Handle;
     using Tenure = detail::AsyncTenure;
 
     BasicAsyncLockGuard(Handle client, std::shared_ptr<Tenure> tenure)

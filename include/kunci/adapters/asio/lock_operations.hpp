@@ -184,7 +184,7 @@ class BasicAsyncLockOperations {
 
   protected:
     /// \private
-    explicit BasicAsyncLockOperations(typename asio_detail::Client<Net>::Handle client)
+    explicit BasicAsyncLockOperations(typename asio_detail::AsioClient<Net>::Handle client)
         : client_{std::move(client)} {}
     /// Takes over another client.
     BasicAsyncLockOperations(BasicAsyncLockOperations&&) noexcept = default;
@@ -206,7 +206,7 @@ class BasicAsyncLockOperations {
         return asio_detail::launch<Net>(client_, std::move(operation), std::forward<Token>(token));
     }
 
-    typename asio_detail::Client<Net>::Handle client_;
+    typename asio_detail::AsioClient<Net>::Handle client_;
 };
 
 }  // namespace kunci

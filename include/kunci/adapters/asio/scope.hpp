@@ -76,7 +76,7 @@ template <typename Net, typename Value>
 /// shares that state.
 template <typename Net, typename Work, typename Handler, typename Finish>
 class Scope final : public std::enable_shared_from_this<Scope<Net, Work, Handler, Finish>> {
-    using Handle = typename Client<Net>::Handle;
+    using Handle = typename AsioClient<Net>::Handle;
     using Guard = BasicAsyncLockGuard<Net>;
     using Value = ValueOf<Net, Work>;
     using CancellationType = typename Net::CancellationType;

@@ -66,7 +66,7 @@ struct ScopeInitiation : InitiationOn<Net> {
 
 /// Starts a `Scope` that completes with `Signature`. `finish` makes those arguments from a `ScopeResult`.
 template <typename Net, typename Signature, typename Work, typename Finish, typename Token>
-[[nodiscard]] auto launch_scope(const typename Client<Net>::Handle& client, AcquireArguments arguments,
+[[nodiscard]] auto launch_scope(const typename AsioClient<Net>::Handle& client, AcquireArguments arguments,
                                 Work&& work, Finish finish, Token&& token) {
     // A completion token may make the call awaitable, too.
     static_assert(!is_destroyed_twice<Net, Work>,
@@ -83,7 +83,7 @@ template <typename Net, typename Signature, typename Work, typename Finish, type
 
 /// The form that says whether the work has run.
 template <typename Net, typename Work, typename Token>
-[[nodiscard]] auto launch_optional_scope(const typename Client<Net>::Handle& client,
+[[nodiscard]] auto launch_optional_scope(const typename AsioClient<Net>::Handle& client,
                                          AcquireArguments arguments, Work&& work, Token&& token) {
     using Result = ScopeResult<ValueOf<Net, std::decay_t<Work>>>;
     std::error_code* error = nullptr;
@@ -99,8 +99,8 @@ template <typename Net, typename Work, typename Token>
 
 /// The form that gives what the work returns.
 template <typename Net, typename Work, typename Token>
-[[nodiscard]] auto launch_plain_scope(const typename Client<Net>::Handle& client, AcquireArguments arguments,
-                                      Work&& work, Token&& token) {
+[[nodiscard]] auto launch_plain_scope(const typename AsioClient<Net>::Handle& client,
+                                      AcquireArguments arguments, Work&& work, Token&& token) {
     using Value = ValueOf<Net, std::decay_t<Work>>;
     if constexpr (std::is_void_v<Value>) {
         const auto finish = [](ScopeResult<void> result) { return std::tuple{std::move(result.exception)}; };

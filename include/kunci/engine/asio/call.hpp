@@ -63,7 +63,7 @@ template <typename Net>
 template <typename Net, typename Operation, typename Handler, typename Finish>
 class Call final : public detail::AsyncCall,
                    public std::enable_shared_from_this<Call<Net, Operation, Handler, Finish>> {
-    using Handle = typename Client<Net>::Handle;
+    using Handle = typename AsioClient<Net>::Handle;
 
   public:
     /// `throws`: see `AsyncCall`. REQUIRES: `start_if_possible` calls this.
@@ -135,8 +135,8 @@ struct CallOfNobody final : detail::AsyncCall {
 
 /// Calls `start` and returns true, unless the event loop is being destroyed or this is a forked child.
 template <typename Net, typename Start>
-[[nodiscard]] bool start_if_possible(Client<Net>& client, Start start) {
-    const typename Client<Net>::Visit visit{client};
+[[nodiscard]] bool start_if_possible(AsioClient<Net>& client, Start start) {
+    const typename AsioClient<Net>::Visit visit{client};
     if (!visit.has_loop() || client.is_inherited()) return false;
     start();
     return true;
@@ -153,7 +153,7 @@ inline void refuse(detail::AsyncCall& call, const Host& client) {
 
 /// Starts a release as a cancelled one, so that the client finishes it alone.
 template <typename Net, typename Operation>
-void release_without_handler(Client<Net>& client, const Operation& operation) noexcept {
+void release_without_handler(AsioClient<Net>& client, const Operation& operation) noexcept {
     try {
         client.begin([&](detail::AsyncEngine& engine) {
             const auto call = std::make_shared<CallOfNobody>();
@@ -174,7 +174,7 @@ struct InitiationOn {
         return executor ? executor : typename Net::SystemExecutor{};
     }
 
-    typename Client<Net>::Handle client;
+    typename AsioClient<Net>::Handle client;
 };
 
 /// Starts `operation` with a handler, as `async_initiate` wants it. Without a client, the operation has nothing
@@ -228,7 +228,8 @@ class AwaitedInitiation {
 
 /// Returns what an asynchronous operation returns for `token`, in one of its three forms.
 template <typename Net, typename Operation, typename Token>
-[[nodiscard]] auto launch(const typename Client<Net>::Handle& client, Operation operation, Token&& token) {
+[[nodiscard]] auto launch(const typename AsioClient<Net>::Handle& client, Operation operation,
+                          Token&& token) {
     using Value = decltype(operation.value(std::declval<detail::AsyncCall&>(), client));
     const auto initiation = [&](auto finish) {
         return Initiation<Net, Operation, decltype(finish)>{

@@ -33,14 +33,16 @@ namespace kunci::asio_detail {
 /// A mutex guards the engine, so that an operation needs no trip through a strand to begin. Nothing blocks
 /// while it is held. Only an active client has work in the event loop. A forked child neither runs nor destroys it.
 template <typename Net>
-class Client final : public Host, public ContextListener, public std::enable_shared_from_this<Client<Net>> {
+class AsioClient final : public Host,
+                         public ContextListener,
+                         public std::enable_shared_from_this<AsioClient<Net>> {
     using Lock = std::unique_lock<std::mutex>;
 
   public:
     using Executor = typename Net::Executor;
     /// A reference of the application, through a lock client, a guard or an operation. The engine is closed when
     /// the last one is gone. Never drop one with the mutex held.
-    using Handle = std::shared_ptr<Client>;
+    using Handle = std::shared_ptr<AsioClient>;
 
     /// Throws `std::invalid_argument` for invalid arguments.
     [[nodiscard]] static Handle make(const Executor& executor, std::unique_ptr<Nodes> nodes, bool is_quorum,
@@ -48,25 +50,27 @@ class Client final : public Host, public ContextListener, public std::enable_sha
         if (!executor) throw std::invalid_argument("kunci: a lock client needs an executor");
         auto engine =
             detail::make_async_engine(*nodes, is_quorum, SystemClock::instance(), std::move(options));
-        std::shared_ptr<Client> client{new Client{executor, std::move(nodes), std::move(engine)}, destroy};
+        std::shared_ptr<AsioClient> client{new AsioClient{executor, std::move(nodes), std::move(engine)},
+                                           destroy};
         client->nodes_->host = client;
         Net::template use_service<ContextService<Net>>(executor).add(client);
-        return Handle{client.get(), [client](Client*) mutable { std::exchange(client, nullptr)->close(); }};
+        return Handle{client.get(),
+                      [client](AsioClient*) mutable { std::exchange(client, nullptr)->close(); }};
     }
 
-    Client(const Executor& executor, std::unique_ptr<Nodes> nodes,
-           std::unique_ptr<detail::AsyncEngine> engine)
+    AsioClient(const Executor& executor, std::unique_ptr<Nodes> nodes,
+               std::unique_ptr<detail::AsyncEngine> engine)
         : Host{*nodes},
           executor_{executor},
           nodes_{std::move(nodes)},
           engine_{std::move(engine)},
           timer_{std::in_place, executor} {}
-    virtual ~Client() = default;
+    virtual ~AsioClient() = default;
 
     /// Keeps the event loop from ending while an operation starts, perhaps on another thread.
     class Visit {
       public:
-        explicit Visit(Client& client) : client_{client} { ++client_.visits_; }
+        explicit Visit(AsioClient& client) : client_{client} { ++client_.visits_; }
         Visit(const Visit&) = delete;
         Visit& operator=(const Visit&) = delete;
         ~Visit() { --client_.visits_; }
@@ -74,7 +78,7 @@ class Client final : public Host, public ContextListener, public std::enable_sha
         [[nodiscard]] bool has_loop() const { return client_.has_loop(); }
 
       private:
-        Client& client_;
+        AsioClient& client_;
     };
 
     /// Empty once the event loop is being destroyed.
@@ -121,12 +125,12 @@ class Client final : public Host, public ContextListener, public std::enable_sha
   private:
     /// Marks the calling thread as one that runs this client's handlers, and so is on its executor.
     struct DeliveringScope {
-        explicit DeliveringScope(const Client& client) : before{std::exchange(delivering, &client)} {}
+        explicit DeliveringScope(const AsioClient& client) : before{std::exchange(delivering, &client)} {}
         DeliveringScope(const DeliveringScope&) = delete;
         DeliveringScope& operator=(const DeliveringScope&) = delete;
         ~DeliveringScope() { delivering = before; }
 
-        const Client* const before;
+        const AsioClient* const before;
     };
 
     /// A lone command is sent at once. While others are in flight, commands gather until the next turn, and are
@@ -281,8 +285,8 @@ class Client final : public Host, public ContextListener, public std::enable_sha
     }
 
     /// A forked child leaks the client. It stays reachable from a static list, so leak checkers do not report it.
-    static void destroy(Client* client) noexcept {
-        static std::atomic<Client*> left{nullptr};
+    static void destroy(AsioClient* client) noexcept {
+        static std::atomic<AsioClient*> left{nullptr};
         if (client->is_inherited()) {
             client->next_left_ = left.exchange(client);
         } else {
@@ -356,8 +360,8 @@ class Client final : public Host, public ContextListener, public std::enable_sha
     StandIn stand_in_{*nodes_, *engine_};
     std::atomic<Stage> stage_{Stage::running};
     std::atomic<int> visits_{0};
-    std::shared_ptr<Client>
-        self_;  // the context may destroy the handlers that keep a client with releases alive
+    // The context may destroy the handlers that keep a client with releases alive.
+    std::shared_ptr<AsioClient> self_;
     TimePoint run_at_ = (TimePoint::max)();
     TimePoint alarm_ = (TimePoint::max)();
     bool has_timer_fired_ = false;
@@ -365,8 +369,8 @@ class Client final : public Host, public ContextListener, public std::enable_sha
     bool is_closed_ = false;
     std::thread::id notifier_;  // the thread that is calling the observer, if any
     std::condition_variable notified_;
-    Client* next_left_ = nullptr;
-    static inline thread_local const Client* delivering = nullptr;
+    AsioClient* next_left_ = nullptr;
+    static inline thread_local const AsioClient* delivering = nullptr;
 };
 
 }  // namespace kunci::asio_detail
