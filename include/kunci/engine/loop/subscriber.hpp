@@ -74,7 +74,7 @@ class LoopSubscriber final : public tasks::Subscriber, Runner {
         if (!check_)
             pump_.send_single({node_, channel_.check(plan_.last_key()), now(), deadline()}, check_.emplace());
         if (pump_.has_requests()) return true;
-        plan_.note_checked(protocol::Channel::is_heard(check_->outcome), now());
+        plan_.note_checked(protocol::Channel::is_heard(check_->outcome()), now());
         check_.reset();
         return false;
     }

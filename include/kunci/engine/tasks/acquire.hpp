@@ -20,7 +20,6 @@
 #include <kunci/observer.hpp>
 #include <kunci/time.hpp>
 
-#include <algorithm>
 #include <cstddef>
 #include <memory>
 #include <optional>
@@ -78,7 +77,7 @@ class Acquire final : protocol::Wait::Owner {
     /// At the end, the lock is granted unless there is a `failure()`, or the task was cancelled.
     [[nodiscard]] std::optional<TimePoint> advance() {
         if (!machines_ && !pump_.has_requests() && has_caller_ &&
-            shortcut_->is_granted_by(answer_.outcome, answer_.at)) [[likely]]
+            shortcut_->is_granted_by(answer_.outcome(), now())) [[likely]]
             return std::nullopt;
         return go_on();
     }
@@ -183,8 +182,7 @@ class Acquire final : protocol::Wait::Owner {
     void catch_up() {
         pump_.forget();
         auto made = std::make_unique<Machines>(*this);
-        const TimePoint sent_at = shortcut_->sent_at();
-        protocol::catch_up(made->acquisition, sent_at, &answer_.outcome, (std::max)(answer_.at, sent_at));
+        protocol::catch_up(made->acquisition, shortcut_->sent_at(), &answer_.outcome(), now());
         machines_ = std::move(made);  // only now, so that `give_back` starts over after an exception
         if (is_cancelled()) end_by(last_outcomes_by_);
     }

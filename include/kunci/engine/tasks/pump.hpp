@@ -35,14 +35,30 @@ class Waker {
 };
 
 /// Receives the outcome of a command that no state machine has sent.
-struct Answer {
-    void on_outcome(protocol::NodeIndex /*node*/, std::uint64_t /*id*/, const Outcome& came, TimePoint now) {
-        at = now;
-        outcome = came;
+class Answer {
+  public:
+    /// A fault if nothing has come, or if there was no memory for a copy.
+    [[nodiscard]] const Outcome& outcome() { return outcome_ ? *outcome_ : nothing(); }
+
+    void on_outcome(protocol::NodeIndex /*node*/, std::uint64_t /*id*/, const Outcome& came,
+                    TimePoint /*now*/) {
+        outcome_.emplace(came);
     }
 
-    Outcome outcome = Fault{};  ///< Stays a fault if nothing comes, or if there is no memory for a copy.
-    TimePoint at;
+    /// Builds the result of `make()` in place. Moving it would add 3 % to the instructions of a lone lock.
+    template <typename Make>
+    void take(Make make) {
+        struct Made {
+            operator Outcome() const { return make(); }  // NOLINT: implicit, for emplace
+            Make& make;
+        };
+        outcome_.emplace(Made{make});
+    }
+
+  private:
+    [[gnu::cold]] const Outcome& nothing() { return outcome_.emplace(Fault{}); }
+
+    std::optional<Outcome> outcome_;
 };
 
 /// Sends the requests of a task's state machine, and delivers the outcomes to it. Each outcome wakes the task. It

@@ -10,7 +10,6 @@
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
 
-#include <algorithm>
 #include <optional>
 #include <string_view>
 #include <utility>
@@ -29,7 +28,7 @@ class Release {
             if (!std::exchange(is_sent_, true))
                 pump_.send_single({0, plain_.command(), plain_.sent_at, plain_.deadline}, answer_);
             if (pump_.has_requests()) return (TimePoint::max)();
-            result_.was_ours = protocol::PlainRelease::is_released_by(answer_.outcome);
+            result_.was_ours = protocol::PlainRelease::is_released_by(answer_.outcome());
             if (result_.was_ours) [[likely]] {
                 client_.room.call(plain_.key);
                 return std::nullopt;
@@ -79,9 +78,7 @@ class Release {
 
     [[gnu::noinline]] protocol::Lease& make_lease() {
         protocol::Lease& lease = lease_.emplace(begin_lease());
-        if (is_sent_)
-            protocol::catch_up(lease, plain_.sent_at, &answer_.outcome,
-                               (std::max)(answer_.at, plain_.sent_at));
+        if (is_sent_) protocol::catch_up(lease, plain_.sent_at, &answer_.outcome(), client_.clock.now());
         return lease;
     }
 

@@ -71,14 +71,14 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
     template <typename Source>
     TenureKeeper(Source&& source, TimePoint now) : acquired_at_{now}, tenure_{std::forward<Source>(source)} {}
 
-    /// Has the lease watched and refreshed. Throws if memory or threads run out.
-    static void keep(const std::shared_ptr<TenureKeeper>& self) {
+    /// Has the lease watched and refreshed. Throws if memory or threads run out. The caller must own it, too.
+    static void keep(std::shared_ptr<TenureKeeper> self) {
         TenureKeeper& keeper = *self;
         Client& client = keeper.client();
         const auto [refresh_at, watch_at] = keeper.first_polls(*keeper.tenure());
         client.loss_timer().add(self, watch_at);
         if (!keeper.grant().auto_refresh()) return;
-        keeper.refresher().add(self, refresh_at);
+        keeper.refresher().add(std::move(self), refresh_at);
         // The loss timer has missed this guard if the server changed between the grant and now.
         const TimePoint new_server_at = client.nodes->new_server_at();
         if (!protocol::Tenure::may_be_older(new_server_at, keeper.held_until_, keeper.grant().ttl)) return;

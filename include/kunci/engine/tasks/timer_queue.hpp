@@ -25,11 +25,13 @@ class TimerQueue {
 
     /// May throw what `Waker::start` throws.
     void add(std::shared_ptr<Item> item, TimePoint at) {
-        std::unique_lock lock{mutex_};
-        if (!is_started_) poller_.start();
-        is_started_ = true;
-        const bool is_first = timers_.add(std::move(item), at);
-        lock.unlock();
+        bool is_first = false;
+        {
+            const std::lock_guard lock{mutex_};
+            if (!is_started_) poller_.start();
+            is_started_ = true;
+            is_first = timers_.add(std::move(item), at);
+        }
         if (is_first) wake();
     }
 

@@ -235,7 +235,7 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
         ThreadPump pump = client_->make_pump();
         tasks::GuardRelease task{*client_, pump, *this, client_->clock.now(), time};
         pump.run(task);
-        return task.result();
+        return std::move(task.result());
     }
 
     void stop_timer() {

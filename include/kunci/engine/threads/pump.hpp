@@ -39,9 +39,9 @@ class ThreadPump : public tasks::Pump {
     void signal() noexcept final { wakeup_.signal(); }
 
     void send_single(const Single& single, tasks::Answer& answer) final {
-        answer.outcome =
-            execute(transport_, single.node, single.command, single.deadline, single.recall, stop_);
-        answer.at = clock_.now();
+        answer.take([&] {
+            return execute(transport_, single.node, single.command, single.deadline, single.recall, stop_);
+        });
     }
 
     void withdraw(protocol::NodeIndex node, std::uint64_t id) final {

@@ -58,7 +58,8 @@ class LockCommands {
     LockCommands(std::string_view key, std::string_view token) : key_{key}, token_{token} {}
 
     /// `SET key token NX EX seconds`, with `PX milliseconds` where the TTL is not whole seconds.
-    [[nodiscard]] Command set(Duration ttl) const {
+    /// It is flattened, because a lone lock runs it, and g++ stops inlining in a unit as large as the engine.
+    [[nodiscard, gnu::flatten]] Command set(Duration ttl) const {
         Command command = Command::formatted("$3\r\nSET\r\n", 1);
         command.set_grant_test(&grants_set).add_key(key_).add(token_);
         if (ttl % std::chrono::seconds{1} == Duration::zero()) {
@@ -171,7 +172,9 @@ class LockCommands {
         return command;
     }
 
-    [[nodiscard]] Command call_with_mark(const scripts::Script& script, scripts::Form form) const {
+    /// Flattened, as `set` is.
+    [[nodiscard, gnu::flatten]] Command call_with_mark(const scripts::Script& script,
+                                                       scripts::Form form) const {
         Command command = scripts::call(script, form);
         command.add_key(key_);
         // Most keys need no more than braces. Writing those in place saves 5 % of a lone lock's instructions.

@@ -116,7 +116,8 @@ class Dispatcher {
     /// Reads and delivers the input that arrived while no thread was reading: late replies, or the end of the
     /// session. Runs before anything else is sent.
     /// REQUIRES: no thread is reading.
-    void poll_input(Pipeline& pipeline, TimePoint now, const Limit& limit, ClientLock& lock) {
+    [[gnu::noinline]] void poll_input(Pipeline& pipeline, TimePoint now, const Limit& limit,
+                                      ClientLock& lock) {
         pipeline.note_poll(now);
         const ScopedFlag polling{pipeline.polling};
         bool came = false;
