@@ -37,8 +37,8 @@ TEST(EndingTest, releases_the_lease_unless_a_callback_would_wait_for_a_lost_one)
 
 TEST(EndingTest, reports_only_a_loss_and_does_so_before_the_timer_stops) {
     for (const Ending ending : endings) {
-        EXPECT_EQ(has(ending.steps(), EndStep::report_loss), ending.was_lost);
-        EXPECT_EQ(in_order(ending.steps(), EndStep::report_loss, EndStep::stop_timer), ending.was_lost);
+        EXPECT_EQ(has(ending.steps(), EndStep::queue_loss), ending.was_lost);
+        EXPECT_EQ(in_order(ending.steps(), EndStep::queue_loss, EndStep::stop_timer), ending.was_lost);
     }
 }
 
@@ -66,7 +66,7 @@ TEST(EndingTest, gives_back_only_when_it_is_known_what_is_owed) {
 
 TEST(EndingTest, is_final_only_if_no_loss_is_reported_and_other_threads_were_awaited) {
     for (const Ending ending : endings)
-        EXPECT_EQ(ending.is_final(), !has(ending.steps(), EndStep::report_loss) && !ending.in_callback);
+        EXPECT_EQ(ending.is_final(), !has(ending.steps(), EndStep::queue_loss) && !ending.in_callback);
 }
 
 TEST(EndingTest, the_last_steps_stop_everything_themselves_and_wait_for_no_server) {

@@ -71,8 +71,7 @@ class StandIn {
         try {
             while (take_turn(lock)) {
             }
-        } catch (
-            const std::exception&) {  // NOLINT(bugprone-empty-catch): out of memory; the keys will expire
+        } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): no memory; the keys will expire
         }
         is_running_ = false;
         changed_.notify_all();

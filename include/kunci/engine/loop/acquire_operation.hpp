@@ -50,7 +50,7 @@ class AcquireOperation final : public Operation {
         if (const std::optional<TimePoint> until = task_->advance()) return until;
         if (!has_caller()) return std::nullopt;
         const protocol::Failure* failure = task_->failure();
-        if (failure == nullptr) hand_over();
+        if (failure == nullptr) give_to_caller();
         complete(failure != nullptr && failure->code == Errc::lock_held && purpose_.may_be_held ? nullptr
                                                                                                 : failure);
         return std::nullopt;
@@ -81,7 +81,7 @@ class AcquireOperation final : public Operation {
         return std::nullopt;
     }
 
-    void hand_over() {
+    void give_to_caller() {
         if (purpose_.token) {
             call().token = task_->make_token();
             return;

@@ -19,13 +19,13 @@ class EarlierReleases {
 
   public:
     /// Marks a release for as long as it lives. `all` must outlive it.
-    class Release {
+    class Mark {
       public:
-        Release(EarlierReleases& all, std::string_view key)
+        Mark(EarlierReleases& all, std::string_view key)
             : all_{all}, place_{all.releases_.emplace(key, nullptr)} {}
-        Release(const Release&) = delete;
-        Release& operator=(const Release&) = delete;
-        ~Release() {
+        Mark(const Mark&) = delete;
+        Mark& operator=(const Mark&) = delete;
+        ~Mark() {
             const auto ended = all_.releases_.extract(place_);
             if (all_.has(ended.key())) return;
             const auto [first, last] = all_.followers_.equal_range(ended.key());

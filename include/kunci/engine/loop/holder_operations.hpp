@@ -84,7 +84,7 @@ class GuardReleaseOperation final : public ReleaseOperation {
         link = next_;
         if (&link != &keeper_->release) return;  // it was cut short behind another, which has the tenure
         // A shutdown must know of a failed release, though the guard may still be there.
-        is_last_ || client_.is_shut_down() ? keeper_->abandon() : keeper_->give_back();
+        is_last_ || client_.is_shut_down() ? keeper_->leave_to_background() : keeper_->give_back();
         if (next_ != nullptr) next_->signal();
     }
 

@@ -40,7 +40,7 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
     } catch (...) {
         keeper->give_up_least_hold();
         keeper->end();
-        keeper->abandon();
+        keeper->leave_to_background();
         throw;
     }
 
@@ -92,7 +92,7 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
         const TimePoint now = client_.clock.now();
         client_.note_stall(now);  // the holder may be the one that has blocked the event loop
         tenure()->end(now);
-        report_loss();
+        queue_loss();
         if (extras_) extras_->in_children.reset();
         stop_refreshing();
         client_.loss_timer().cancel(*this);
@@ -100,8 +100,8 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
 
     void stop_refreshing() noexcept { client_.refresher().cancel(*this); }
 
-    /// Stops the holder's stop token, and cancels the work of `with_lock`.
-    void tell_holder() noexcept {
+    /// Has the loop stop the holder's stop token, and cancel the work of `with_lock`.
+    void queue_stop() noexcept {
         if (!extras_) return;
         try {
             if (extras_->holder) client_.losses.push_back(*extras_->holder);
@@ -111,7 +111,7 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
     }
 
     /// Call when the holder will not release the lease any more. REQUIRES: `end` was called.
-    void abandon() noexcept {
+    void leave_to_background() noexcept {
         tenure()->abandon(client_.clock.now());
         give_back();
     }
@@ -139,9 +139,9 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
 
     [[nodiscard]] bool is_to_be_stopped() { return was_lost() || client_.is_shut_down(); }
 
-    void report_loss() noexcept override {
+    void queue_loss() noexcept override {
         if (!tenure()->take_loss()) return;
-        tell_holder();
+        queue_stop();
         try {
             extras().cause = cause_of_loss();
             client_.notify(

@@ -78,7 +78,7 @@ class LockLoop final : public AsyncEngine {
             release(nullptr, tenure);
         } catch (...) {  // out of memory
             keeper.end();
-            keeper.abandon();
+            keeper.leave_to_background();
         }
         return true;
     }

@@ -40,10 +40,10 @@ class Called : public AsyncCall::Running {
     }
 
     [[nodiscard]] bool has_caller() const { return !call_.empty(); }
-    /// REQUIRES: has_caller(). So does the next.
+    /// REQUIRES: has_caller().
     [[nodiscard]] AsyncCall& call() const { return *call_.front(); }
 
-    /// Adds the call to the deliveries.
+    /// Adds the call to the deliveries. REQUIRES: has_caller().
     void end_call(std::error_code error) noexcept {
         call().error = error;
         call().running = nullptr;
@@ -121,7 +121,7 @@ class Operation : public Runner, public Called {
 
     Operations* running_in_ = nullptr;  // null after the end
     std::list<std::unique_ptr<Operation>>::iterator position_;
-    std::optional<EarlierReleases::Release> earlier_;
+    std::optional<EarlierReleases::Mark> earlier_;
     bool is_admitted_ = false;
     bool is_cut_short_ = false;
 };

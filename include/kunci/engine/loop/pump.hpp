@@ -63,8 +63,8 @@ class LoopPump final : public tasks::Pump {
 
     void signal() noexcept override { runner_.signal(); }
 
-    void send_single(const Single& single, tasks::Answer& answer) override {
-        deliver_to(answer);
+    void send_single(const Single& single, tasks::SingleOutcome& outcome) override {
+        deliver_to(outcome);
         submit({{single.node, single.sent_at, single.deadline}, this, 0}, single.command);
     }
 

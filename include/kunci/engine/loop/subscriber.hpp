@@ -15,7 +15,7 @@
 
 namespace kunci::detail::loop {
 
-/// Keeps the subscription of a client on the loop. Nothing else runs meanwhile, so it does without the mutex.
+/// Keeps the subscription of a client on the loop. Nothing else runs meanwhile, so its steps need no mutex.
 class LoopSubscriber final : public tasks::Subscriber, Runner {
   public:
     /// All references must outlive this.
@@ -74,7 +74,7 @@ class LoopSubscriber final : public tasks::Subscriber, Runner {
         if (!check_)
             pump_.send_single({node_, channel_.check(plan_.last_key()), now(), deadline()}, check_.emplace());
         if (pump_.has_requests()) return true;
-        plan_.note_checked(protocol::Channel::is_heard(check_->outcome()), now());
+        plan_.note_checked(protocol::Channel::is_heard(check_->get()), now());
         check_.reset();
         return false;
     }
@@ -90,7 +90,7 @@ class LoopSubscriber final : public tasks::Subscriber, Runner {
     protocol::NodeIndex node_ = 0;  // of the last subscription
     bool is_subscribing_ = false;   // the server has not confirmed it yet
     bool has_ended_ = false;
-    std::optional<tasks::Answer> check_;
+    std::optional<tasks::SingleOutcome> check_;
     LoopPump pump_;
 };
 

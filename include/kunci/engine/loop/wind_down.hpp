@@ -17,7 +17,7 @@ namespace kunci::detail::loop {
 /// The ways in which a client ends. `AsyncEngine` describes the functions.
 ///
 /// The releases take their usual way, but in a hurry. Once the holders are gone, the `protocol::LastWait` limits them.
-/// What locks nobody out gets only the last round of the background releaser.
+/// Releases whose keys block no client get only the last round of the background releaser.
 class WindDown {
   public:
     /// Both arguments must outlive this.
@@ -31,7 +31,7 @@ class WindDown {
         hurry();
         for_each_holder([](LoopKeeper& each) {
             each.stop_refreshing();
-            each.tell_holder();
+            each.queue_stop();
         });
     }
 
@@ -49,7 +49,7 @@ class WindDown {
 
     void leave_to_parent() noexcept {
         cancel_all();
-        for_each_holder([](LoopKeeper& each) { each.tell_holder(); });
+        for_each_holder([](LoopKeeper& each) { each.queue_stop(); });
     }
 
     /// Call after the operations have run. Returns when to be called again.

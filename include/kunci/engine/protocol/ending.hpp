@@ -10,7 +10,7 @@ namespace kunci::protocol {
 
 enum class EndStep : std::uint8_t {
     /// Starts to notify the holder of a loss. The timer would do that, but it is about to be stopped.
-    report_loss,
+    queue_loss,
     /// Afterwards no refresh is sent. It comes before the release, so that no refresh can follow that.
     stop_refreshes,
     /// Afterwards the loss timer no longer polls the tenure.
@@ -51,10 +51,10 @@ struct Ending {
                                            EndStep::stop_timer,     EndStep::finish_loss_report};
 
   private:
-    static constexpr std::array with_release{EndStep::report_loss,         EndStep::stop_refreshes,
+    static constexpr std::array with_release{EndStep::queue_loss,          EndStep::stop_refreshes,
                                              EndStep::stop_timer,          EndStep::release,
                                              EndStep::stop_refresh_events, EndStep::give_back};
-    static constexpr std::array without_release{EndStep::report_loss, EndStep::stop_refreshes,
+    static constexpr std::array without_release{EndStep::queue_loss, EndStep::stop_refreshes,
                                                 EndStep::stop_timer, EndStep::abandon, EndStep::give_back};
 };
 

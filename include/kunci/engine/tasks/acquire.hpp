@@ -34,7 +34,7 @@ namespace kunci::detail::tasks {
 /// 1. The shortcut: one SET, which is all that most locks need.
 /// 2. Otherwise the wait: the polls of a `protocol::Acquisition`, and what `protocol::Wait` does between them.
 /// 3. After a failure, its explanation. That may take one more command.
-/// 4. After a grant, the hand-over to a guard or a token.
+/// 4. After a grant, a guard or a token takes the lock over.
 ///
 /// The destructor gives back whatever no holder has taken over, also after an exception or a thread cancellation.
 class Acquire final : protocol::Wait::Owner {
@@ -77,7 +77,7 @@ class Acquire final : protocol::Wait::Owner {
     /// At the end, the lock is granted unless there is a `failure()`, or the task was cancelled.
     [[nodiscard]] std::optional<TimePoint> advance() {
         if (!machines_ && !pump_.has_requests() && has_caller_ &&
-            shortcut_->is_granted_by(answer_.outcome(), now())) [[likely]]
+            shortcut_->is_granted_by(outcome_.get(), now())) [[likely]]
             return std::nullopt;
         return go_on();
     }
@@ -96,7 +96,7 @@ class Acquire final : protocol::Wait::Owner {
     /// The polls of the wait. The shortcut counts only once it has failed.
     [[nodiscard]] std::size_t attempts() const { return machines_ ? machines_->acquisition.attempts() : 0; }
 
-    // ---- 4. the hand-over -------------------------------------------------------------------------------
+    // ---- 4. the holder ----------------------------------------------------------------------------------
 
     /// `client`: the first argument of a `Keeper`. The caller must start it, and then call `notify_acquired`.
     template <typename Keeper, typename ItsClient>
@@ -175,14 +175,14 @@ class Acquire final : protocol::Wait::Owner {
         const Recall recall{make_recall};
         pump_.send_single(
             {0, plain.command(), now, plain.deadline(), plain.may_be_recalled() ? &recall : nullptr},
-            answer_);
+            outcome_);
     }
 
     /// Makes the machines, as if they had sent the command of the shortcut.
     void catch_up() {
         pump_.forget();
         auto made = std::make_unique<Machines>(*this);
-        protocol::catch_up(made->acquisition, shortcut_->sent_at(), &answer_.outcome(), now());
+        protocol::catch_up(made->acquisition, shortcut_->sent_at(), &outcome_.get(), now());
         machines_ = std::move(made);  // only now, so that `give_back` starts over after an exception
         if (is_cancelled()) end_by(last_outcomes_by_);
     }
@@ -346,7 +346,7 @@ class Acquire final : protocol::Wait::Owner {
     const RandomToken token_;
     const WaitingRoom::Visit visit_;
     std::optional<protocol::PlainAcquire> shortcut_;  // set once its command may be sent
-    Answer answer_;                                   // to the shortcut
+    SingleOutcome outcome_;                           // to the shortcut
     std::unique_ptr<Machines> machines_;
     TimePoint last_outcomes_by_ = (TimePoint::max)();  // set by a cancellation
     bool has_caller_ = true;

@@ -13,12 +13,12 @@
 #include <utility>
 
 // A task is a job that goes on in steps. Its `advance()` does what is due, and returns when to be called again, or
-// nothing at its end. It never sleeps, and does no I/O of its own. A thread or the event loop runs it, and gives it
-// one of the two interfaces below.
+// nothing at its end. It never sleeps, and leaves all I/O to its pump. A thread or the event loop runs it, and gives
+// it one of the two interfaces below.
 
 namespace kunci::detail::tasks {
 
-/// Has a task advanced before the time that it has named. Thread-safe if a thread runs the task.
+/// Wakes a task before the time that it has named. Thread-safe if a thread runs the task.
 class Waker {
   public:
     Waker() = default;
@@ -35,10 +35,10 @@ class Waker {
 };
 
 /// Receives the outcome of a command that no state machine has sent.
-class Answer {
+class SingleOutcome {
   public:
     /// A fault if nothing has come, or if there was no memory for a copy.
-    [[nodiscard]] const Outcome& outcome() { return outcome_ ? *outcome_ : nothing(); }
+    [[nodiscard]] const Outcome& get() { return outcome_ ? *outcome_ : nothing(); }
 
     void on_outcome(protocol::NodeIndex /*node*/, std::uint64_t /*id*/, const Outcome& came,
                     TimePoint /*now*/) {
@@ -105,9 +105,9 @@ class Pump : public Waker {
         Deadline deadline;
         const Recall* recall = nullptr;
     };
-    /// `answer` must live until it has the outcome, or the command is forgotten. The pump of a thread has the
-    /// outcome before it returns, because that is the fastest way for a lone lock.
-    virtual void send_single(const Single& single, Answer& answer) = 0;
+    /// `outcome` must live until it has come, or the command is forgotten. The pump of a thread blocks until
+    /// then, because that is the fastest way for a lone lock.
+    virtual void send_single(const Single& single, SingleOutcome& outcome) = 0;
 
     /// Cancels a request if it is unsent. Its outcome comes later.
     virtual void withdraw(protocol::NodeIndex node, std::uint64_t id) = 0;

@@ -26,9 +26,9 @@ class Release {
     [[nodiscard]] std::optional<TimePoint> advance() {
         if (!lease_ && is_plain_) [[likely]] {
             if (!std::exchange(is_sent_, true))
-                pump_.send_single({0, plain_.command(), plain_.sent_at, plain_.deadline}, answer_);
+                pump_.send_single({0, plain_.command(), plain_.sent_at, plain_.deadline}, outcome_);
             if (pump_.has_requests()) return (TimePoint::max)();
-            result_.was_ours = protocol::PlainRelease::is_released_by(answer_.outcome());
+            result_.was_ours = protocol::PlainRelease::is_released_by(outcome_.get());
             if (result_.was_ours) [[likely]] {
                 client_.room.call(plain_.key);
                 return std::nullopt;
@@ -78,13 +78,13 @@ class Release {
 
     [[gnu::noinline]] protocol::Lease& make_lease() {
         protocol::Lease& lease = lease_.emplace(begin_lease());
-        if (is_sent_) protocol::catch_up(lease, plain_.sent_at, &answer_.outcome(), client_.clock.now());
+        if (is_sent_) protocol::catch_up(lease, plain_.sent_at, &outcome_.get(), client_.clock.now());
         return lease;
     }
 
     const bool is_plain_;
     bool is_sent_ = false;
-    Answer answer_;                         // to the plain release
+    SingleOutcome outcome_;                 // to the plain release
     std::optional<protocol::Lease> lease_;  // in place, so that a release needs no memory
     protocol::Result result_;
 };

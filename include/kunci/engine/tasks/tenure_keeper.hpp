@@ -71,7 +71,8 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
     template <typename Source>
     TenureKeeper(Source&& source, TimePoint now) : acquired_at_{now}, tenure_{std::forward<Source>(source)} {}
 
-    /// Has the lease watched and refreshed. Throws if memory or threads run out. The caller must own it, too.
+    /// Has the lease watched and refreshed. Throws if memory or threads run out.
+    /// REQUIRES: the caller keeps another reference to `self`.
     static void keep(std::shared_ptr<TenureKeeper> self) {
         TenureKeeper& keeper = *self;
         Client& client = keeper.client();
@@ -105,8 +106,8 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
   private:
     [[nodiscard]] virtual Client& client() const = 0;
     [[nodiscard]] virtual Refresher& refresher() = 0;
-    /// Starts to tell the holder, if `Tenure::take_loss` says so. It runs no code of the application.
-    virtual void report_loss() noexcept = 0;
+    /// Has the holder told soon, if `Tenure::take_loss` says so. It runs no code of the application.
+    virtual void queue_loss() noexcept = 0;
     /// The mutex ensures that no refresh is reported after the tenure has ended.
     virtual void report_refresh(const Locked& tenure, const protocol::Verdict& verdict, TimePoint now) = 0;
 
@@ -121,7 +122,7 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
             if (watch.refresh_is_sooner) refresher().poll_now(*this);
             return watch.again_at;
         }
-        report_loss();
+        queue_loss();
         give_back();
         return std::nullopt;
     }

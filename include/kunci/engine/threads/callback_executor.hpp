@@ -114,7 +114,7 @@ class CallbackExecutor {
         void await_workers(Predicate matches) {
             std::unique_lock lock{mutex};
             changed.wait(lock, [&] {
-                if (matches(stand_in) && stand_in_thread != this_thread()) return false;
+                if (matches(calling_worker) && calling_thread != this_thread()) return false;
                 return std::ranges::none_of(workers, [&](const Worker& worker) {
                     return matches(worker) && !worker.thread.is_current();
                 });
@@ -147,8 +147,8 @@ class CallbackExecutor {
         void start_or_run_here() noexcept {
             std::unique_lock lock{mutex};
             while (needs_thread() && !start_one() && !queue.empty() && mode == Mode::concurrent) {
-                stand_in_thread = this_thread();
-                run_callback(stand_in, pop(), lock);
+                calling_thread = this_thread();
+                run_callback(calling_worker, pop(), lock);
             }
         }
 
@@ -221,8 +221,8 @@ class CallbackExecutor {
         bool stopping = false;                        // guarded by mutex
 
         // The record and the id of a caller that runs callbacks because no thread starts. Guarded by mutex.
-        Worker stand_in;
-        ThreadId stand_in_thread = 0;
+        Worker calling_worker;
+        ThreadId calling_thread = 0;
     };
 
     std::shared_ptr<State> state_;

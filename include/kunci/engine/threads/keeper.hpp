@@ -196,8 +196,8 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
         Result result;
         for (const EndStep step : steps) {
             switch (step) {
-                case EndStep::report_loss:
-                    report_loss();
+                case EndStep::queue_loss:
+                    queue_loss();
                     break;
                 case EndStep::stop_refreshes:
                     stop_refreshes();
@@ -265,7 +265,7 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
 
     // The executor runs the application's callbacks, so the thread that found the loss (often the timer) does
     // not wait for them.
-    void report_loss() noexcept override {
+    void queue_loss() noexcept override {
         if (take_loss()) client_->loss_executor().submit(this->shared_from_this());
     }
 

@@ -38,8 +38,8 @@ class ThreadPump : public tasks::Pump {
 
     void signal() noexcept final { wakeup_.signal(); }
 
-    void send_single(const Single& single, tasks::Answer& answer) final {
-        answer.take([&] {
+    void send_single(const Single& single, tasks::SingleOutcome& outcome) final {
+        outcome.take([&] {
             return execute(transport_, single.node, single.command, single.deadline, single.recall, stop_);
         });
     }
