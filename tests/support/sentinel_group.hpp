@@ -67,9 +67,10 @@ class Replicas {
         };
         // Twice: a replica that has just loaded the data confirms the first write, but may get no further one
         // for a second.
-        // NOLINTNEXTLINE(misc-redundant-expression)
-        support_detail::require_soon("the replicas are in sync",
-                                     [&] { return is_confirmed() && is_confirmed(); });
+        const auto is_confirmed_twice = [&] {
+            return is_confirmed() && is_confirmed();  // NOLINT(misc-redundant-expression)
+        };
+        support_detail::require_soon("the replicas are in sync", is_confirmed_twice);
     }
 
   private:
