@@ -401,6 +401,40 @@ TEST(LockLoop, does_not_let_an_acquire_overtake_a_release_that_waits_for_room) {
     EXPECT_TRUE(bench.lock(std::to_string(tenures.size() - 1)));
 }
 
+/// Drops so many guards that most of their releases wait for room.
+void drop_many_guards(LoopBench& bench) {
+    std::vector<std::shared_ptr<kunci::detail::AsyncTenure>> tenures;
+    while (tenures.size() < 2000) tenures.push_back(bench.lock("held" + std::to_string(tenures.size())));
+    for (const auto& each : tenures) bench.engine->abandon(each);
+}
+
+TEST(LockLoop, keeps_the_order_of_two_waiters_of_which_only_the_first_has_waited_for_room) {
+    LoopBench bench;
+    const auto holder = bench.lock("k");
+    drop_many_guards(bench);
+    for (int i = 0; i < 600; ++i) bench.start_lock("other" + std::to_string(i), {.wait_timeout = 10s});
+    const auto first = bench.start_lock("k", {.wait_timeout = 10s});
+    bench.turn();
+    bench.engine->abandon(holder);
+    const auto second = bench.start_lock("k", {.wait_timeout = 10s});
+    bench.settle();
+    EXPECT_TRUE(first->tenure);
+    EXPECT_FALSE(second->is_complete);
+}
+
+TEST(LockLoop, fails_no_acquire_for_the_backlog_of_other_calls_when_the_loop_is_late) {
+    for (const Duration wait : {0ms, 100ms}) {
+        LoopBench bench;
+        drop_many_guards(bench);
+        bench.turn();
+        bench.nodes.answer();
+        const auto call = bench.start_lock("free", {.wait_timeout = wait});
+        bench.clock.advance(20s);
+        bench.settle();
+        EXPECT_TRUE(call->tenure) << call->error.message();
+    }
+}
+
 TEST(LockLoop, wakes_once_a_tick_for_locks_that_were_taken_one_after_another) {
     LoopBench bench;
     std::vector<std::shared_ptr<kunci::detail::AsyncTenure>> tenures(1000);

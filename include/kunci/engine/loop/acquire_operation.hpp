@@ -67,14 +67,16 @@ class AcquireOperation final : public Operation {
         if (!follows) {
             follower_.reset();
         } else if (!follower_) {
-            follower_.emplace(client_.earlier_releases, key_.view(), *this);
+            follower_.emplace(client_.earlier_releases, key_.view(), pump_.place.arrival(), *this);
             pump_.place.leave();
         }
         return follows;
     }
 
     [[nodiscard]] std::optional<TimePoint> await_room() {
-        if (client_.clock.now() < latest_begin()) return latest_begin();
+        // It does not fail in its first step, however late that is: the room may come in the same run.
+        if (!std::exchange(has_awaited_room_, true) || client_.clock.now() < latest_begin())
+            return latest_begin();
         const protocol::Failure failure = protocol::failure_of_backlog(key_.view());
         notify_failure(failure);
         complete(&failure);
@@ -115,6 +117,7 @@ class AcquireOperation final : public Operation {
     const LockOptions options_;
     const AcquirePurpose purpose_;
     const protocol::RetryPolicy policy_;
+    bool has_awaited_room_ = false;
     std::optional<EarlierReleases::Follower> follower_;
     std::optional<tasks::Acquire> task_;
 };

@@ -51,6 +51,7 @@ class Lanes {
             for (std::size_t* count : {&lanes_.awaiting_, &state().awaiting}) awaits ? ++*count : --*count;
         }
 
+        [[nodiscard]] std::uint64_t arrival() const { return arrival_; }
         [[nodiscard]] protocol::Lane lane() const { return lane_; }
         /// REQUIRES: the runner awaits no outcome, and waits for no room in another lane.
         void change_to(protocol::Lane lane) { lane_ = lane; }
