@@ -170,7 +170,7 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
     void on_outcome(protocol::NodeIndex node, std::uint64_t id, const Outcome& outcome,
                     TimePoint now) noexcept override {
         if (release != nullptr) release->signal();
-        TenureKeeper::on_outcome(node, id, outcome, now);
+        take_outcome<void>(node, id, outcome, now);
     }
 
     void report_refresh(const Locked& locked, const protocol::Verdict& verdict, TimePoint now) override {

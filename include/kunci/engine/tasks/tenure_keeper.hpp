@@ -87,12 +87,14 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
         keeper.refresher().poll_now(keeper);
     }
 
-    void on_outcome(protocol::NodeIndex node, std::uint64_t id, const Outcome& outcome,
-                    TimePoint now) noexcept override {
+    /// For `on_outcome`. It is a template, as `Tenure::on_outcome` is, and for the same reason.
+    template <typename OnDemand>
+    void take_outcome(protocol::NodeIndex node, std::uint64_t id, const Outcome& outcome,
+                      TimePoint now) noexcept {
         const Locked locked = tenure();
         try {
             const bool was_held = locked->is_held();
-            const protocol::Verdict* settled = locked->on_outcome(node, id, outcome, now);
+            const protocol::Verdict* settled = locked->on_outcome<OnDemand>(node, id, outcome, now);
             locked.publish();  // before the observer hears of it
             if (was_held && settled != nullptr && client().has_observer())
                 report_refresh(locked, *settled, now);

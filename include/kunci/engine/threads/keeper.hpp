@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/connection/outcome.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/process_mark.hpp>
 #include <kunci/detail/small_mutex.hpp>
@@ -24,6 +25,7 @@
 #include <kunci/time.hpp>
 
 #include <atomic>
+#include <cstdint>
 #include <exception>
 #include <memory>
 #include <mutex>
@@ -291,6 +293,11 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
     [[nodiscard]] AwaitedRefresher& refresher() override {
         const Extras* extras = find_extras();
         return extras != nullptr && extras->own_refresher ? **extras->own_refresher : client_->refresher();
+    }
+
+    void on_outcome(protocol::NodeIndex node, std::uint64_t id, const Outcome& outcome,
+                    TimePoint now) noexcept override {
+        take_outcome<OnDemand>(node, id, outcome, now);
     }
 
     void report_refresh(const Locked& locked, const protocol::Verdict& verdict, TimePoint now) override {
