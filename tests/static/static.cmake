@@ -115,6 +115,8 @@ set_tests_properties(static.headers_compile_alone static.reference_builds PROPER
 kunci_add_test(static.every_report_is_answered LABEL sources
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/reports_test.sh" "${CMAKE_CURRENT_SOURCE_DIR}")
 kunci_add_test(static.landing_plan LABEL sources COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/landing/plan_test.sh")
+kunci_add_test(static.failures_are_named LABEL sources
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/landing/failures_test.sh")
 kunci_add_test(static.shellcheck LABEL sources
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/shellcheck_test.sh" "${PROJECT_SOURCE_DIR}")
 if(TARGET kunci_command)
