@@ -118,7 +118,7 @@ describe_failures() {
             for (i = first; i <= count && i < first + 6; ++i) print "    " substr(output[i], 1, 200)
             is_failed = count = first = 0
         }
-        /^ *[0-9]+\/[0-9]+ +Test +#[0-9]+: / {
+        /^ *([0-9]+\/[0-9]+)? +Test +#[0-9]+: / {
             end_test()
             is_failed = !/( Passed|\*\*\*Skipped|\(Disabled\)) +[0-9.]+ sec$/
             sub(/^[^:]*: /, "")
