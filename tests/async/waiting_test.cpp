@@ -115,7 +115,7 @@ TEST_F(AsyncWaiting, serves_a_thousand_coroutines_in_their_order) {
     report("1000 turns", time_of([&] { EXPECT_TRUE(loop_.runs_dry(2min)); }));
     for (const Job& each : jobs) loop_.join(each);
     EXPECT_EQ(served.size(), std::size_t{count});
-    EXPECT_TRUE(std::ranges::is_sorted(served));
+    EXPECT_TRUE(hand_off::are_in_order(served));
     EXPECT_LT(server_.executed("set") + server_.executed("evalsha"), std::size_t{6 * count});
     EXPECT_EQ(keys_on(server_), 0);
 }

@@ -7,6 +7,7 @@
 #include <chrono>
 #include <cstddef>
 #include <deque>
+#include <functional>
 #include <optional>
 #include <stdexcept>
 #include <stop_token>
@@ -35,6 +36,17 @@ inline const LockOptions polling{.ttl = 5min, .wait_timeout = 10min};
 /// Whether a waiter may have missed its turn because the machine stood still. A reservation lasts 1 s.
 [[nodiscard]] inline bool may_have_missed_a_turn() {
     return stood_still(500ms);
+}
+
+/// Whether the waiters of one client had their `turns` in order. The next one polls for a waiter whose poll is overdue,
+/// and may overtake it. So each time that this process has stood still excuses one step back.
+template <typename Turns, typename TurnOf = std::identity>
+[[nodiscard]] bool are_in_order(const Turns& turns, TurnOf turn_of = {}) {
+    std::size_t steps_back = 0;
+    for (auto at = turns.begin();
+         (at = std::ranges::is_sorted_until(at, turns.end(), {}, turn_of)) != turns.end();)
+        ++steps_back;
+    return steps_back <= StallMeter::instance().stalls().size();
 }
 
 [[nodiscard]] inline Names texts_of(const Reply& reply) {

@@ -146,7 +146,7 @@ TEST_F(HandOff, gives_a_client_one_turn_however_many_of_its_threads_wait) {
     if (may_have_missed_a_turn()) return;
     EXPECT_LT(threads[0].turn(), lone[0].turn());
     EXPECT_LT(lone[0].turn(), threads[1].turn());
-    EXPECT_TRUE(std::ranges::is_sorted(threads, {}, &Contender::turn));
+    EXPECT_TRUE(are_in_order(threads, &Contender::turn));
 }
 
 TEST_F(HandOff, passes_the_place_of_a_thread_that_gives_up_to_the_next_thread) {
