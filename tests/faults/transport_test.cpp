@@ -70,18 +70,25 @@ TEST(Transport, keeps_every_limit_on_a_link_that_has_gone_silent_also_after_it_c
     Relay relay{server.port()};
     constexpr auto limit = 150ms;
     auto locks = client(relay, {.operation_timeout = limit});
-    auto guard = locks.lock("k", {.ttl = 900ms});
+    warm_up(locks);
+    auto guard = locks.lock("k", {.ttl = 900ms, .wait_timeout = 10s});
+    const std::size_t accepted_before = relay.accepted();
     relay.hold(Way::both);
-    for (int connection = 1; connection <= 3; ++connection) {
+    const auto expect_try_fails_in_time = [&] {
         std::error_code error;
         EXPECT_LT(time_of([&] { EXPECT_FALSE(locks.try_lock("other", {}, error)); }), limit + slack);
         EXPECT_TRUE(error == Errc::maybe_executed || error == Errc::unreachable) << error.message();
-    }
+    };
+    expect_try_fails_in_time();
     ASSERT_TRUE(poll_until([&] { return guard.stop_token().stop_requested(); }, 5s));
     EXPECT_LE(SteadyClock::now(), guard.valid_until() + slack);
+    const auto has_connected_twice = [&] {
+        expect_try_fails_in_time();
+        return relay.accepted() >= accepted_before + 2;
+    };
+    EXPECT_TRUE(poll_until(has_connected_twice, 30s));
     std::error_code error;
     EXPECT_LT(time_of([&] { EXPECT_FALSE(guard.release(error)); }), limit + slack);
-    EXPECT_GE(relay.accepted(), 3U);
 }
 
 /// What it takes to handle so long a key, on this machine and under a sanitizer, without any link.
@@ -158,17 +165,14 @@ TEST(Transport, limit_of_a_command_does_not_cut_a_wait_short) {
     server.command({"SET", "lock:k", "stranger", "PX", "600000"});
     auto locks = client(server, {.operation_timeout = 100ms});
     const auto took = time_of([&] {
-        std::jthread restart{[&] {
-            let_pass(300ms);
-            server.restart();
-            server.command({"SET", "lock:k", "stranger", "PX", "600000"});
+        const std::jthread restart{[&] {
+            let_pass(1s);
+            server.restart();  // without the stranger's key
         }};
         std::error_code error;
-        const auto guard = locks.lock("k", {.ttl = 10s, .wait_timeout = 1500ms}, error);
-        EXPECT_TRUE(guard || error == Errc::lock_held) << error.message();
-        if (guard) let_pass(1500ms);  // it was first at the restarted server
+        EXPECT_TRUE(locks.lock("k", {.ttl = 10s, .wait_timeout = 1min}, error)) << error.message();
     });
-    EXPECT_GE(took, 1500ms);
+    EXPECT_GE(took, 1s);
 }
 
 // redis/redis-rb#436

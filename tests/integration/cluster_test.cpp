@@ -68,13 +68,14 @@ void expect_bad_seeds_skipped(const Cluster& cluster) {
     hung.pause();
     for (const int bad : {dead.number(), hung.port()}) {
         const std::string url = Cluster::url_of({bad, cluster.first().port()});
+        // The bad seed must not get the 3 s of a last seed. TableSearchTest has its exact time, on a model's clock.
+        const auto is_skipped = [&] {
+            return time_of([&] { EXPECT_TRUE(client(url).try_lock("seed")); }) < 2s + slack;
+        };
         // On a busy machine the good seed may miss its own timeout, which costs a second round.
-        Duration least = (Duration::max)();
-        for (int i = 0; i < 3; ++i) {
-            const Duration took = time_of([&] { EXPECT_TRUE(client(url).try_lock("seed")); });
-            least = (std::min)(least, took);
-        }
-        EXPECT_LE(least, 500ms + slack) << url;
+        bool was_skipped = false;
+        for (int tries = 0; tries < 3 && !was_skipped; ++tries) was_skipped = is_skipped();
+        EXPECT_TRUE(was_skipped) << url;
     }
     hung.resume();
 }

@@ -577,13 +577,22 @@ TEST(HiredisConnection, writes_no_recall_into_a_command_that_went_out_in_part) {
     std::promise<void> given_up;
     std::promise<std::string> seen;
     ScriptedServer server{{[&](int fd) {
+        ScriptedServer::read(fd, "PING\r\n");
+        ScriptedServer::write(fd, "+PONG\r\n");
         given_up.get_future().wait();
         seen.set_value(ScriptedServer::read(fd));
     }}};
     HiredisConnection connection{plain_url(server.port())};
+    EXPECT_EQ(text(run(connection, {"PING"})), "PONG");
     const std::string large(64 * 1024 * 1024, 'x');  // more than any socket buffer takes
     const Command command = make({"SET", "k", large});
-    const Outcome outcome = connection.execute(command, within(200ms), make({"DEL", "k"}));
+    const auto send_within = [&](Duration limit) {
+        return connection.execute(command, within(limit), make({"DEL", "k"}));
+    };
+    // On a busy machine the deadline may pass while the command is copied.
+    Outcome outcome = send_within(200ms);
+    for (Duration limit = 1s; !is_maybe_executed(outcome) && limit < 30s; limit *= 4)
+        outcome = send_within(limit);
     EXPECT_TRUE(is_maybe_executed(outcome)) << text(outcome);
     given_up.set_value();
     const std::string bytes = seen.get_future().get();

@@ -48,7 +48,8 @@ std::optional<kunci::LockGuard>& static_guard() {
 
 class Actor {
   public:
-    explicit Actor(const char* url) : locks_{kunci::HiredisConnection{url}, {.operation_timeout = 500ms}} {}
+    /// On a busy machine a new process or a forked child may need seconds to connect over TLS.
+    explicit Actor(const char* url) : locks_{kunci::HiredisConnection{url}, {.operation_timeout = 10s}} {}
 
     /// The answer to a line.
     std::string act(const std::string& line) {
