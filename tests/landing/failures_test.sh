@@ -28,5 +28,5 @@ for expected in 'Failed|a.cpp:7: Failure|11|12|13|14|15|is_killed' 'hangs ***Tim
     [[ $one_line == *"$expected"* ]] || die "'$expected' is missing in: $one_line"
 done
 
-ctest -R passes --output-log log >/dev/null
+ctest -R passes --verbose --output-log log >/dev/null
 [ -z "$(describe_failures log)" ] || die 'a test that passes is named'
