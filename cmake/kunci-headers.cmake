@@ -56,6 +56,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/start_thread.hpp
     include/kunci/detail/stop_at_fork.hpp
     include/kunci/detail/this_thread.hpp
+    include/kunci/detail/token_kind.hpp
     include/kunci/detail/traces.hpp
     include/kunci/detail/whole_number.hpp
     include/kunci/distributed_lock.hpp
@@ -137,10 +138,12 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/queue/subscription_plan.hpp
     include/kunci/engine/protocol/quorum/fencing_vote.hpp
     include/kunci/engine/protocol/quorum/node_health.hpp
+    include/kunci/engine/protocol/quorum/queue_node.hpp
     include/kunci/engine/protocol/quorum/quorum_vote.hpp
     include/kunci/engine/protocol/quorum/server_identities.hpp
     include/kunci/engine/protocol/quorum/servers.hpp
     include/kunci/engine/protocol/quorum/silent_nodes.hpp
+    include/kunci/engine/protocol/quorum/split_votes.hpp
     include/kunci/engine/protocol/quorum/stragglers.hpp
     include/kunci/engine/protocol/quorum/votes.hpp
     include/kunci/engine/protocol/refresh_queue.hpp
@@ -222,10 +225,12 @@ set(KUNCI_CORE_HEADERS
     include/kunci/observer.hpp
     include/kunci/redlock.hpp
     include/kunci/scripts/fencing_scripts.hpp
+    include/kunci/scripts/group_functions.hpp
     include/kunci/scripts/lock_scripts.hpp
     include/kunci/scripts/queue_scripts.hpp
     include/kunci/scripts/script.hpp
     include/kunci/scripts/sha1.hpp
+    include/kunci/scripts/shared_scripts.hpp
     include/kunci/src.hpp
     include/kunci/testing.hpp
     include/kunci/testing/command_table.hpp

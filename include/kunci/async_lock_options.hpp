@@ -4,6 +4,7 @@
 #include <kunci/time.hpp>
 
 #include <chrono>
+#include <cstdint>
 #include <optional>
 #include <type_traits>
 
@@ -19,6 +20,8 @@ struct AsyncLockOptions {
     bool fencing = false;                                     ///< See `LockOptions::fencing`.
     std::optional<TimeSpan> max_hold = std::nullopt;          ///< See `LockOptions::max_hold`.
     TimeSpan hold_at_least = std::chrono::nanoseconds{0};     ///< See `LockOptions::hold_at_least`.
+    bool shared = false;                                      ///< See `LockOptions::shared`.
+    std::optional<std::int64_t> limit = std::nullopt;         ///< See `LockOptions::limit`.
 };
 
 // g++ 12 destroys a `{...}` twice if it stands in a `co_await` expression.
@@ -33,7 +36,9 @@ namespace detail {
             .auto_refresh = options.auto_refresh,
             .fencing = options.fencing,
             .max_hold = options.max_hold,
-            .hold_at_least = options.hold_at_least};
+            .hold_at_least = options.hold_at_least,
+            .shared = options.shared,
+            .limit = options.limit};
 }
 
 }  // namespace detail

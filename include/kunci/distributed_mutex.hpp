@@ -12,6 +12,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstddef>
 #include <memory>
 #include <mutex>
 #include <stop_token>
@@ -23,8 +24,9 @@
 
 namespace kunci {
 
-/// One distributed lock as a standard mutex. It meets the *TimedLockable* requirements, so it works with
-/// `std::unique_lock` and `std::scoped_lock`. The latter locks several mutexes without deadlock.
+/// One distributed lock as a standard mutex. It meets the *TimedLockable* and *SharedTimedLockable*
+/// requirements, so it works with `std::unique_lock`, `std::shared_lock` and `std::scoped_lock`. The last one locks
+/// several mutexes without deadlock.
 ///
 ///     kunci::DistributedMutex from{locks, "account:1"}, to{locks, "account:2"};
 ///     std::scoped_lock both{from, to};
@@ -51,9 +53,12 @@ class DistributedMutex {
     /// Creates an unlocked mutex for the lock `key`. `options.wait_timeout` limits how long `lock()` waits.
     /// Here its default of 0 means no limit, as with any mutex. Throws `std::invalid_argument` if the key or
     /// an option is invalid.
+    ///
+    /// `lock()` is always exclusive. `options.limit` counts for `lock_shared()`, and `options.shared` is ignored.
     DistributedMutex(LockOperations& locks, std::string_view key, LockOptions options = {})
         : locks_{locks}, key_{key}, options_{std::move(options)} {
-        locks_.validate(key_, options_);
+        locks_.validate(key_,
+                        options_of(options_.limit ? Mode::shared : Mode::exclusive, options_.wait_timeout));
     }
 
     DistributedMutex(const DistributedMutex&) = delete;
@@ -61,29 +66,16 @@ class DistributedMutex {
     ~DistributedMutex() = default;
 
     /// Blocks until the lock is acquired. Throws the same exceptions as `LockOperations::lock()`.
-    void lock() {
-        LockOptions options = options_;
-        if (options.wait_timeout == TimeSpan{}) options.wait_timeout = (TimeSpan::max)();
-        Rounds rounds{clock_};
-        rounds.note_wait(this);
-        keep(tenure_of(locks_.lock(key_, options)), rounds);
-    }
+    void lock() { lock(Mode::exclusive); }
 
     /// Tries to acquire the lock without waiting. Returns true on success, and false if the lock is already
     /// held. Throws an `Error` on any other failure.
-    [[nodiscard]] bool try_lock() {
-        Rounds rounds{clock_};
-        rounds.note_try(this);
-        return try_for(TimeSpan{}, rounds) || wait_in_order(rounds) ||
-               (rounds.goes_in_circles(this) && share(rounds));
-    }
+    [[nodiscard]] bool try_lock() { return try_lock(Mode::exclusive); }
 
     /// Like `try_lock()`, but waits for up to `limit`. A limit of 0 or less does not wait.
     template <typename Rep, typename Period>
     [[nodiscard]] bool try_lock_for(const std::chrono::duration<Rep, Period>& limit) {
-        Rounds::end();
-        Rounds rounds{clock_};
-        return try_for((std::max)(TimeSpan{limit}, TimeSpan{}), rounds);
+        return try_lock_for(Mode::exclusive, limit);
     }
 
     /// Like `try_lock()`, but waits until `limit`. The clock of `limit` is read only once, at the start.
@@ -98,12 +90,30 @@ class DistributedMutex {
     ///
     /// Another thread may call it too, for example after a `std::unique_lock` was moved. The call then ends a
     /// tenure that was lost, if there is one. Otherwise it ends the mutex's only tenure.
-    void unlock() noexcept {
-        Rounds rounds{clock_};
-        // The lock is released outside mutex_, which must not be held during I/O.
-        const std::shared_ptr<Tenure> ended = take();
-        if (rounds.note_unlock(ended) && ended.use_count() == 1) ended->guard.withdraw();
+    void unlock() noexcept { unlock(Mode::exclusive); }
+
+    /// Like `lock()`, but as a reader. See `LockOptions::shared`. Each thread has a tenure of its own.
+    void lock_shared() { lock(Mode::shared); }
+
+    /// Like `try_lock()`, but as a reader.
+    [[nodiscard]] bool try_lock_shared() { return try_lock(Mode::shared); }
+
+    /// Like `try_lock_for()`, but as a reader.
+    template <typename Rep, typename Period>
+    [[nodiscard]] bool try_lock_shared_for(const std::chrono::duration<Rep, Period>& limit) {
+        return try_lock_for(Mode::shared, limit);
     }
+
+    /// Like `try_lock_until()`, but as a reader.
+    template <typename ClockType, typename D>
+    [[nodiscard]] bool try_lock_shared_until(const std::chrono::time_point<ClockType, D>& limit) {
+        const auto now = ClockType::now();
+        return limit > now ? try_lock_shared_for(limit - now) : try_lock_shared();
+    }
+
+    /// Like `unlock()`, but as a reader. If another thread calls it, the mutex cannot know which tenure is meant.
+    /// That one then lasts until the other readers of this mutex have unlocked.
+    void unlock_shared() noexcept { unlock(Mode::shared); }
 
     /// Returns true if this thread acquired the lock and certainly still holds it. See `LockGuard::held()`.
     [[nodiscard]] bool held() const {
@@ -126,24 +136,64 @@ class DistributedMutex {
     }
 
   private:
+    enum class Mode { exclusive, shared };
+
     struct Tenure {
         LockGuard guard;
         LockOptions options;
     };
     using Rounds = detail::LockRounds<Tenure>;
 
-    // A tenure and its thread. There are several only after a loss: one thread has not unlocked yet, and
-    // another has acquired the lock.
+    // A tenure and its thread. There are several for readers, and after a loss: one thread has not unlocked
+    // yet, and another has acquired the lock.
     struct Owned {
+        [[nodiscard]] bool is_reader() const { return tenure->options.shared; }
+
         detail::ThreadId owner;
         std::shared_ptr<Tenure> tenure;
     };
 
-    [[nodiscard]] bool try_for(TimeSpan wait, Rounds& rounds) {
+    [[nodiscard]] LockOptions options_of(Mode mode, TimeSpan wait) const {
         LockOptions options = options_;
         options.wait_timeout = wait;
+        options.shared = mode == Mode::shared;
+        if (!options.shared) options.limit.reset();
+        return options;
+    }
+
+    void lock(Mode mode) {
+        const bool has_limit = options_.wait_timeout != TimeSpan{};
+        const LockOptions options = options_of(mode, has_limit ? options_.wait_timeout : (TimeSpan::max)());
+        Rounds rounds{clock_};
+        rounds.note_wait(this);
+        keep(tenure_of(locks_.lock(key_, options), options), rounds);
+    }
+
+    [[nodiscard]] bool try_lock(Mode mode) {
+        Rounds rounds{clock_};
+        rounds.note_try(this);
+        return try_with(options_of(mode, TimeSpan{}), rounds) || wait_in_order(mode, rounds) ||
+               (rounds.goes_in_circles(this) && share(mode, rounds));
+    }
+
+    [[nodiscard]] bool try_lock_for(Mode mode, TimeSpan limit) {
+        Rounds::end();
+        Rounds rounds{clock_};
+        return try_with(options_of(mode, (std::max)(limit, TimeSpan{})), rounds);
+    }
+
+    void unlock(Mode mode) noexcept {
+        Rounds rounds{clock_};
+        // The lock is released outside mutex_, which must not be held during I/O.
+        const std::shared_ptr<Tenure> ended = take(mode);
+        if (rounds.note_unlock(ended) && ended.use_count() == 1) ended->guard.withdraw();
+        while (take_spare()) {
+        }
+    }
+
+    [[nodiscard]] bool try_with(const LockOptions& options, Rounds& rounds) {
         auto guard = locks_.try_lock(key_, options);
-        if (guard) keep(tenure_of(std::move(*guard)), rounds);
+        if (guard) keep(tenure_of(std::move(*guard), options), rounds);
         return guard.has_value();
     }
 
@@ -172,25 +222,24 @@ class DistributedMutex {
     }
 
     /// Returns true if the lock is acquired.
-    [[nodiscard]] bool wait_in_order(Rounds& rounds) {
-        LockOptions options = options_;
-        options.wait_timeout = longest_wait(rounds);
+    [[nodiscard]] bool wait_in_order(Mode mode, Rounds& rounds) {
+        const LockOptions options = options_of(mode, longest_wait(rounds));
         if (options.wait_timeout <= TimeSpan{} || !rounds.has_waited_for(this) || !is_in_order(rounds))
             return false;
         locks_.engine_->give_first_place(key_);
         std::error_code error;  // the next round reports a failure that lasts
         auto guard = locks_.try_lock(key_, options, error);
-        if (guard) keep(tenure_of(std::move(*guard)), rounds);
+        if (guard) keep(tenure_of(std::move(*guard), options), rounds);
         return guard.has_value();
     }
 
     /// Shares the tenure of another mutex of this round, if that tenure is what blocks this mutex. Returns
     /// true if it is shared now.
-    [[nodiscard]] bool share(Rounds& rounds) {
+    [[nodiscard]] bool share(Mode mode, Rounds& rounds) {
         if (own()) return false;
         const auto twin = rounds.find_taken([this](const Tenure& each) { return is_of_this_lock(each); });
         if (!twin) return false;
-        if (!is_held_alike(twin->options, options_)) {
+        if (!is_held_alike(twin->options, options_of(mode, {}))) {
             throw std::system_error{std::make_error_code(std::errc::resource_deadlock_would_occur),
                                     "kunci: two mutexes for " + detail::printable(key_) +
                                         " with different options are locked together"};
@@ -201,7 +250,8 @@ class DistributedMutex {
 
     [[nodiscard]] static bool is_held_alike(const LockOptions& a, const LockOptions& b) {
         return a.ttl == b.ttl && a.auto_refresh == b.auto_refresh && a.fencing == b.fencing &&
-               a.max_hold == b.max_hold && a.hold_at_least == b.hold_at_least;
+               a.max_hold == b.max_hold && a.hold_at_least == b.hold_at_least && a.shared == b.shared &&
+               a.limit == b.limit;
     }
 
     /// Returns true if `tenure` holds this mutex's lock. An equal key is not enough: the tenure may belong to
@@ -212,8 +262,8 @@ class DistributedMutex {
                locks_.refresh(token, tenure.options.ttl);
     }
 
-    [[nodiscard]] std::shared_ptr<Tenure> tenure_of(LockGuard guard) const {
-        return std::make_shared<Tenure>(Tenure{std::move(guard), options_});
+    [[nodiscard]] static std::shared_ptr<Tenure> tenure_of(LockGuard guard, const LockOptions& options) {
+        return std::make_shared<Tenure>(Tenure{std::move(guard), options});
     }
 
     void keep(const std::shared_ptr<Tenure>& tenure, Rounds& rounds) {
@@ -242,20 +292,36 @@ class DistributedMutex {
         return newest;
     }
 
-    [[nodiscard]] const Owned* find_to_unlock() const {
+    [[nodiscard]] const Owned* find_to_unlock(Mode mode) const {
         if (const Owned* found = find_own()) return found;
+        if (mode == Mode::shared) return nullptr;
         for (const Owned& each : owned_) {
-            if (each.tenure->guard.valid_until() <= clock_.now()) return &each;
+            if (!each.is_reader() && each.tenure->guard.valid_until() <= clock_.now()) return &each;
         }
         return owned_.size() == 1 ? owned_.data() : nullptr;
     }
 
-    [[nodiscard]] std::shared_ptr<Tenure> take() noexcept {
+    [[nodiscard]] std::shared_ptr<Tenure> take(Mode mode) noexcept {
         const std::lock_guard lock{mutex_};
-        const Owned* found = find_to_unlock();
-        if (found == nullptr) return nullptr;
-        std::shared_ptr<Tenure> tenure = found->tenure;
-        owned_.erase(owned_.begin() + (found - owned_.data()));
+        const Owned* found = find_to_unlock(mode);
+        if (found == nullptr && mode == Mode::shared && spare_ < readers()) ++spare_;
+        return found != nullptr ? remove(*found) : nullptr;
+    }
+
+    /// Returns a reader's tenure, if other threads have unlocked for all that are left.
+    [[nodiscard]] std::shared_ptr<Tenure> take_spare() noexcept {
+        const std::lock_guard lock{mutex_};
+        spare_ = (std::min)(spare_, readers());
+        if (spare_ == 0 || spare_ < readers()) return nullptr;
+        --spare_;
+        return remove(*std::ranges::find_if(owned_, &Owned::is_reader));
+    }
+
+    [[nodiscard]] std::ptrdiff_t readers() const { return std::ranges::count_if(owned_, &Owned::is_reader); }
+
+    [[nodiscard]] std::shared_ptr<Tenure> remove(const Owned& found) noexcept {
+        std::shared_ptr<Tenure> tenure = found.tenure;
+        owned_.erase(owned_.begin() + (&found - owned_.data()));
         return tenure;
     }
 
@@ -265,6 +331,7 @@ class DistributedMutex {
     const LockOptions options_;
     mutable std::mutex mutex_;
     std::vector<Owned> owned_;  // the oldest first; guarded by mutex_
+    std::ptrdiff_t spare_ = 0;  // readers for which another thread has unlocked; guarded by mutex_
 };
 
 }  // namespace kunci

@@ -3,6 +3,7 @@
 #include <kunci/time.hpp>
 
 #include <chrono>
+#include <cstdint>
 #include <optional>
 #include <stop_token>
 
@@ -92,6 +93,20 @@ struct LockOptions {
     /// A `CancellableConnection`, such as `HiredisConnection`, is interrupted even in the middle of a
     /// command. With any other connection, the call may first wait for the command in flight.
     std::stop_token cancel = {};
+
+    /// Whether others may hold the lock too, if they also ask to share it. That makes the caller a reader. A
+    /// writer is an ordinary lock of the same key. Both wait in one queue, so neither starves.
+    ///
+    /// A reader cannot become a writer. One that asks again behind a waiting writer waits for itself. All readers
+    /// that overlap get one fencing token. A `Redlock` refuses `shared` with `fencing`.
+    bool shared = false;
+
+    /// The most tenures that may hold the lock at once, this one included. That makes the lock a semaphore, with or
+    /// without `shared`. It may be from 1 to 1 000 000 000, and 1 is the ordinary lock.
+    ///
+    /// If the holders differ, the lowest limit counts for as long as its holder stays. A `Redlock` refuses a limit
+    /// above 1.
+    std::optional<std::int64_t> limit = std::nullopt;
 };
 
 }  // namespace kunci

@@ -2,12 +2,12 @@
 
 #include <kunci/detail/random_bytes.hpp>
 #include <kunci/detail/small_bytes.hpp>
+#include <kunci/detail/token_kind.hpp>
 #include <kunci/detail/traces.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/time.hpp>
 
-#include <cstddef>
 #include <stdexcept>
 #include <string_view>
 #include <utility>
@@ -75,14 +75,13 @@ struct detail::TokenAccess {
     [[nodiscard]] static const KnownToken& known(const LockToken& token) noexcept { return token.known_; }
 };
 
-/// Returns the `ClientOptions::label` of a lock's holder. `token` is the value of the lock key in Redis. The
-/// result is empty if the holder has no label, or if kunci did not create the token. It is a view into
-/// `token`.
+/// Returns the `ClientOptions::label` of a lock's holder. `token` is the value of the lock key in Redis, or a
+/// member of that key if the lock is shared. The result is empty if the holder has no label, or if kunci did not
+/// create the token. It is a view into `token`.
 [[nodiscard]] inline std::string_view label_of(std::string_view token) noexcept {
-    constexpr std::size_t digits = detail::RandomToken::digits;
-    const bool labelled = token.size() > digits && token[digits] == '/' &&
-                          token.find_first_not_of("0123456789abcdef") == digits;
-    return labelled ? token.substr(digits + 1) : std::string_view{};
+    if (!detail::has_token_digits(token)) return {};
+    token.remove_prefix(detail::token_digits + detail::kind_of(token).size());
+    return token.starts_with('/') ? token.substr(1) : std::string_view{};
 }
 
 }  // namespace kunci

@@ -87,9 +87,14 @@ TEST(ClientStateTest, probes_the_nodes_with_an_address_until_a_quorum_has_passed
 
 TEST(ClientStateTest, has_one_first_contact_and_more_while_it_has_twins) {
     ClientState client = client_of({"a", "b", "c"});
-    EXPECT_TRUE(client.take_first_contact(false));
-    EXPECT_FALSE(client.take_first_contact(false));
-    EXPECT_TRUE(client.take_first_contact(true));
+    const auto is_first_contact = [&](bool has_twins) {
+        auto terms = client.terms_of({});
+        client.begin_acquire(terms, has_twins, {});
+        return terms.first_contact;
+    };
+    EXPECT_TRUE(is_first_contact(false));
+    EXPECT_FALSE(is_first_contact(false));
+    EXPECT_TRUE(is_first_contact(true));
 }
 
 TEST(ClientStateTest, learns_the_time_of_day_only_from_a_fenced_acquire) {

@@ -2,6 +2,7 @@
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/scripts/sha1.hpp>
+#include <kunci/scripts/shared_scripts.hpp>
 
 #include <gtest/gtest.h>
 
@@ -78,6 +79,8 @@ INSTANTIATE_TEST_SUITE_P(Scripts, EveryScript,
                                          kunci::scripts::release, kunci::scripts::fenced_claim,
                                          kunci::scripts::next_number, kunci::scripts::fenced_get,
                                          kunci::scripts::fenced_set, kunci::scripts::queue_up,
-                                         kunci::scripts::hand_over));
+                                         kunci::scripts::hand_over, kunci::scripts::shared_claim,
+                                         kunci::scripts::shared_refresh, kunci::scripts::shared_release,
+                                         kunci::scripts::shared_queue_up));
 
 }  // namespace

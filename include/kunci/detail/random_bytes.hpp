@@ -3,6 +3,7 @@
 #include <kunci/detail/os/random.hpp>
 #include <kunci/detail/scheduler.hpp>
 #include <kunci/detail/small_bytes.hpp>
+#include <kunci/detail/token_kind.hpp>
 
 #include <errno.h>
 
@@ -10,6 +11,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
+#include <string>
 #include <string_view>
 #include <system_error>
 
@@ -29,13 +31,14 @@ void fill_random(std::array<T, N>& values) {
     }
 }
 
-/// The secret token of one tenure: 128 random bits as 32 hexadecimal digits. If the holder has a label, "/"
-/// and the label follow. The label is not secret.
+/// The secret token of one tenure: 128 random bits as 32 hexadecimal digits. If the lock is shared, its
+/// `kind_of` follows. If the holder has a label, "/" and the label follow. The label is not secret.
 class RandomToken {
   public:
-    static constexpr std::size_t digits = 32;
+    static constexpr std::size_t digits = token_digits;
 
-    explicit RandomToken(std::string_view label = {}) {
+    /// `limit`: how many may hold the lock together.
+    explicit RandomToken(std::string_view label = {}, std::int64_t limit = 1) {
         std::array<std::uint64_t, 2> bits;  // NOLINT: filled next
         fill_random(bits);
         char* at = text_.extend(digits);
@@ -43,12 +46,14 @@ class RandomToken {
             at = write_digits(half & low_half_of_bytes, at);
             at = write_digits(half >> 4U & low_half_of_bytes, at);
         }
+        if (limit != 1) [[unlikely]]
+            add_kind(limit);
         if (label.empty()) return;
         text_.append("/");
         text_.append(label);
     }
 
-    /// Returns the whole token: the digits, then any label.
+    /// Returns the whole token: the digits, then any kind and label.
     [[nodiscard]] std::string_view view() const noexcept { return text_.view(); }
 
     /// Returns one of two seeds, so that every tenure has different jitter. `which` is 0 or 1.
@@ -61,6 +66,11 @@ class RandomToken {
   private:
     static constexpr std::uint64_t each_byte = 0x0101010101010101U;
     static constexpr std::uint64_t low_half_of_bytes = 0x0F * each_byte;
+
+    [[gnu::noinline]] void add_kind(std::int64_t limit) {
+        text_.append("*");
+        if (limit != no_limit) text_.append(std::to_string(limit));
+    }
 
     /// Writes eight hexadecimal digits, one for each byte of `values`. Returns the end of the output.
     static char* write_digits(std::uint64_t values, char* at) noexcept {

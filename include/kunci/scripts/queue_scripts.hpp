@@ -40,7 +40,7 @@ namespace kunci::scripts {
 
 /// A waiter's name is the id of its client, the start of the SHA-1 digest of its token, and this suffix. The id
 /// and the digest have 16 hexadecimal digits each. So a name looks like a token with a label, and every version
-/// of kunci shows a reserved lock as held by "next waiter".
+/// of kunci shows a reserved lock as held by "next waiter". The kind of a shared token stands before the suffix.
 inline constexpr std::string_view waiter_suffix = "/next waiter";
 /// A client's channel is this prefix and its id. A message is "turn", "gap", "first" or "near", the waiter's
 /// name, and the lock key, with a space between them.
@@ -55,7 +55,9 @@ template <std::size_t... sizes>
     return text;
 }
 
-// Both scripts have these functions, and have named `lock` and `mark` before.
+// NOLINTBEGIN(*-avoid-c-arrays): `joined` needs the sizes
+
+// Each script that uses the queue has these functions, and has named `lock` and `mark` before.
 //
 // `call_first` sends a message to the first waiter that is alive, and drops those ahead of it. `me` needs no
 // message. PUBLISH counts its receivers, so a killed process is skipped at once.
@@ -64,7 +66,7 @@ template <std::size_t... sizes>
 //
 // After a change of master nobody is counted, though the messages may still arrive through the old master. So
 // only one such waiter is told that it has the turn. And they keep their places if nobody else is found.
-inline constexpr char entry_functions[] =  // NOLINT(*-avoid-c-arrays): `joined` needs its size
+inline constexpr char entry_functions[] =
     R"lua(local order = 'waiters-order' .. mark:sub(8)
 local alive = 'waiters-alive' .. mark:sub(8)
 local time = redis.call('time')
@@ -137,7 +139,7 @@ end
 //   is then due after 250 ms, or when the queue has had the lock for as long as they had.
 // - These times vary. A client that holds one lock and tries another needs their gaps at different times.
 // - A reservation after a gap counts from the gap's end, so that a frozen waiter does not cost twice.
-inline constexpr char turn_functions[] =  // NOLINT(*-avoid-c-arrays): `joined` needs its size
+inline constexpr char turn_functions[] =
     R"lua(local gap_field = redis.call('hget', alive, 'gap') or 'none 0'
 local gap, gap_at = gap_field:match('(%a+) (%d+)')
 local gap_left = ms_until(gap_at)
@@ -151,6 +153,11 @@ local function is_in_gap() return (gap == 'open' or gap == 'used') and gap_left 
 local function note_holder()
   if gap == 'open' then set_gap('used', gap_left) end
 end
+local function plan_gap()
+  if gap == 'none' then set_gap('due', 970 - now % 397) end
+  if gap == 'open' then set_gap('due', 970 - now % 23) end
+  if gap == 'used' then set_gap('due', math.min(970, math.max(250, -gap_left)) - now % 97) end
+end
 local function pass_on(me)
   local stays_free = is_in_gap() or gap == 'due' and gap_left <= 0
   local name, ttl, kind = call_first(me, stays_free and 'gap' or 'turn', 'turn')
@@ -160,9 +167,7 @@ local function pass_on(me)
     return name
   end
   if gap == 'open' and name ~= me then ttl = math.min(ttl, math.max(100, ttl + gap_left)) end
-  if gap == 'none' then set_gap('due', 970 - now % 397) end
-  if gap == 'open' then set_gap('due', 970 - now % 23) end
-  if gap == 'used' then set_gap('due', math.min(970, math.max(250, -gap_left)) - now % 97) end
+  plan_gap()
   redis.call('set', lock, name, 'px', ttl)
   if kind == 'tells' then redis.call('hset', alive, 'teller', name) end
   drop(name)
@@ -172,7 +177,8 @@ local function pass_on(me)
 end
 )lua";
 
-inline constexpr auto queue_up_text = joined(
+// The three parts that `queue_up` and `shared_queue_up` have in common.
+inline constexpr char queue_up_arguments[] =
     R"lua(-- KEYS: the lock, its mark of waiters, and the two other keys of its queue
 -- ARGV: as named below, with spans in ms; the last three may be missing
 -- returns {
@@ -183,7 +189,7 @@ inline constexpr auto queue_up_text = joined(
 --   the holder's TTL, or when to look at the gap,
 --   the outlook: 3 if this call began a gap or a reservation, else 1 if the holder's release
 --     will send a message, else 2 for a gap or a reservation, else 0,
---   a digest of the holder's token}
+--   a digest of the holder's token, or 1 if the key is no string}
 local lock, mark = KEYS[1], KEYS[2]
 local me = ARGV[1] -- the waiter's name
 local ticket = tonumber(ARGV[2]) -- 0 if it has none
@@ -192,13 +198,11 @@ local ttl, ttl_text = tonumber(ARGV[4]), ARGV[4] -- of its reservation
 local rest = tonumber(ARGV[5] or life) -- of its wait
 local kind = ARGV[6] or ''
 local new_master = ARGV[7] or '0' -- if there may be one: 1 for the first waiter, 2 for the others
-local owner = redis.pcall('get', lock)
-if owner == me then
-  redis.call('pexpire', lock, ttl)
-  return {1, 0, 0, ticket, -2, 0, 0}
-end
-)lua",
-    entry_functions, turn_functions, R"lua(local function drop_overdue(rank)
+)lua";
+
+// The script has named `is_free` and `is_shared` before.
+inline constexpr char take_place[] =
+    R"lua(local function drop_overdue(rank)
   local name = rank >= 0 and name_at(rank)
   if not name or entry_of(name) > 0 then return false end
   drop(name)
@@ -211,11 +215,11 @@ local was_queued = known and 1 or 0
 if known then
   ticket = tonumber(known)
 else
-  if kind == 'polls' and ticket == 0 and not first_listener() then
+  if kind == 'polls' and ticket == 0 and not is_shared and not first_listener() then
     return {0, 0, -1, 0, -2, 0, 0}
   end
   local last = redis.call('zrange', order, -1, -1, 'withscores')[2]
-  if not last and not owner then gap = 'none' end
+  if not last and is_free and not is_shared then gap = 'none' end
   if ticket == 0 then ticket = math.max(now, (last or 0) + 1) end
   redis.call('zadd', order, ticket, me)
   rank = redis.call('zrank', order, me)
@@ -238,7 +242,7 @@ else
 end
 if ends_soon(alive) then redis.call('pexpire', alive, keys_life) end
 if ends_soon(mark) then set_mark() end
-if new_master == '2' and has_lost_place and not owner and not has_grace() then
+if new_master == '2' and has_lost_place and is_free and not has_grace() then
   set_gap('open', 300)
 end
 if new_master ~= '0' then redis.call('hset', alive, 'grace', time_in(grace)) end
@@ -250,17 +254,12 @@ for _ = 1, 100 do
     break
   end
 end
-local between = (owner or is_in_gap()) and 2 or 3
-if owner then
-  note_holder()
-elseif not is_in_gap() then
-  local name, is_reserved = pass_on(me)
-  set_mark()
-  if is_reserved and name == me then return {1, was_queued, 0, ticket, -2, 0, 0} end
-  owner = name
-  rank = redis.call('zrank', order, me)
-end
-if rank > 0 and rank < 16 and first_listener() == me then rank = 0 end
+local between = is_free and not is_in_gap() and 3 or 2
+)lua";
+
+// The script has named `owner` and `next_end` before.
+inline constexpr char reply_to_waiter[] =
+    R"lua(if rank > 0 and rank < 16 and first_listener() == me then rank = 0 end
 if is_in_gap() then
   local look_in = rank == 0 and math.min(gap_left, 9) or gap_left
   return {0, was_queued, rank, ticket, look_in, between, 0}
@@ -274,12 +273,33 @@ if between == 3 then
   outlook = 3
 elseif tells then
   outlook = 1
-elseif owner:sub(33) == '/next waiter' then
+elseif owner:sub(-12) == '/next waiter' then
   outlook = 2
 end
-local holder = tonumber(digest:sub(1, 8), 16)
-return {0, was_queued, rank, ticket, redis.call('pttl', lock), outlook, holder}
-)lua");
+local holder = owner == '' and 1 or tonumber(digest:sub(1, 8), 16)
+return {0, was_queued, rank, ticket, next_end(), outlook, holder}
+)lua";
+// NOLINTEND(*-avoid-c-arrays)
+
+inline constexpr auto queue_up_text = joined(queue_up_arguments, R"lua(local owner = redis.pcall('get', lock)
+if owner == me then
+  redis.call('pexpire', lock, ttl)
+  return {1, 0, 0, ticket, -2, 0, 0}
+end
+local is_free, is_shared = not owner, type(owner) == 'table'
+local function next_end() return redis.call('pttl', lock) end
+)lua",
+                                             entry_functions, turn_functions, take_place, R"lua(if owner then
+  note_holder()
+elseif not is_in_gap() then
+  local name, is_reserved = pass_on(me)
+  set_mark()
+  if is_reserved and name == me then return {1, was_queued, 0, ticket, -2, 0, 0} end
+  owner = name
+  rank = redis.call('zrank', order, me)
+end
+)lua",
+                                             reply_to_waiter);
 
 /// Puts a waiter into the queue, or keeps it there. Passes a free lock on to the first waiter, which may be
 /// the caller. Safe to repeat.
@@ -288,7 +308,7 @@ return {0, was_queued, rank, ticket, redis.call('pttl', lock), outlook, holder}
 ///   and so returns to its place.
 /// - If a new master has lost the entries and the lock is free, a longer gap lets those ahead return.
 /// - A waiter that polls gets a new place only beside one that listens. Among themselves such waiters are faster
-///   without a queue.
+///   without a queue. But they need it if the lock is shared, because readers never leave that free.
 /// - Most calls write nothing. An entry is renewed when about half of its life is over, and the keys every 13 s.
 ///   Far back in the queue, an entry lives for three of the pauses of `protocol::QueuePace`.
 /// - Each call drops the overdue waiters next to the caller. So they leave from any place, at a constant cost.
@@ -296,7 +316,7 @@ return {0, was_queued, rank, ticket, redis.call('pttl', lock), outlook, holder}
 /// KEYS 3 and 4 are named only for the server to see them. In a half-moved slot, the script would otherwise make
 /// them on the target while the source has them, and MIGRATE would fail.
 inline constexpr Script queue_up{
-    {queue_up_text.data(), queue_up_text.size()}, "4e16d291497d57fbdbfcabb842ce9557bc030c52", 4};
+    {queue_up_text.data(), queue_up_text.size()}, "d908c3616f44656894e9bf66e306884723ffd25f", 4};
 
 inline constexpr auto hand_over_text = joined(
     R"lua(-- KEYS: the lock, and its mark of waiters; then, or both missing, the other keys of its queue
@@ -305,7 +325,8 @@ inline constexpr auto hand_over_text = joined(
 --   for a probe, 2 in a gap
 local lock, mark, has_queued = KEYS[1], KEYS[2], KEYS[3]
 local token = ARGV[1]
-local owner = redis.call('get', lock)
+local is_waiter = has_queued and token:sub(33) == '/next waiter' -- may wait for a group
+local owner = (is_waiter and redis.pcall or redis.call)('get', lock)
 if owner == token then
   if redis.call('del', lock, mark) == 1 and not has_queued then return 1 end
 elseif not owner and token:sub(1, 6) == 'probe:' then
@@ -340,7 +361,7 @@ return has_waiter == true and 2 or 1
 /// Like `release`, but passes the lock on to the first waiter. A failure in the queue does not fail the release:
 /// the waiters then find the lock free when they poll.
 inline constexpr Script hand_over{
-    {hand_over_text.data(), hand_over_text.size()}, "f40e3e1483d9ada64d65056981fc16dfe1d62fc3", 2};
+    {hand_over_text.data(), hand_over_text.size()}, "09a303fcd2220eb3bdec76a6fab10a8a26d58b9f", 2};
 
 /// The same script for a caller that has been in the queue. It names the keys of `queue_up`, because some servers
 /// refuse a key that is not named. If the field `gap` has expired during its tenure, a gap is due. If nobody

@@ -46,4 +46,11 @@ enum class Form { digest, text };
     return command;
 }
 
+/// The same for a script that can do without some of its keys.
+[[nodiscard]] inline Command call(const Script& script, Form form, int key_count) {
+    Command command{form == Form::digest ? "EVALSHA" : "EVAL"};
+    command.add(form == Form::digest ? script.sha1 : script.text).add(key_count);
+    return command;
+}
+
 }  // namespace kunci::scripts

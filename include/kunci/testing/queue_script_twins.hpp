@@ -53,7 +53,7 @@ class QueueUpTwin {
         const Reply value = lua_.try_call("get", {lua_.key(1)});
         const std::string owner = value.is(Reply::Kind::string) ? value.text() : "";
         return reply(false, rank_, lua_.call_number(0, "pttl", {lua_.key(1)}), outlook_of(queue, owner),
-                     scripts::holder_digest(owner));
+                     owner.empty() ? 1 : scripts::holder_digest(owner));
     }
 
     [[nodiscard]] Reply reply(bool is_turn, std::int64_t ahead, double ttl = -2, std::int64_t outlook = 0,
@@ -69,7 +69,8 @@ class QueueUpTwin {
         if (is_known_) {
             ticket_ = QueueTwin::number_in(known.text());
         } else {
-            if (kind_ == "polls" && ticket_ == 0 && !queue.first_listener()) return false;
+            if (kind_ == "polls" && ticket_ == 0 && !owner_.is(Reply::Kind::error) && !queue.first_listener())
+                return false;
             join(queue);
         }
         rank_ = queue.call("zrank", {queue.order, me_}).integer();
@@ -140,7 +141,7 @@ class QueueUpTwin {
             is_waiter(teller) &&
             (teller == owner || teller.compare(16, 16, scripts::sha1_hex(owner).data(), 16) == 0);
         if (tells) return 1;
-        return is_waiter(owner) ? 2 : 0;
+        return owner.ends_with(scripts::waiter_suffix) ? 2 : 0;
     }
 
     const ScriptWorld& lua_;
@@ -189,9 +190,11 @@ inline Reply queue_up_twin(const ScriptWorld& lua) {
 }
 
 inline Reply hand_over_twin(const ScriptWorld& lua) {
-    const Reply owner = lua.call(7, "get", {lua.key(1)});
+    const bool may_wait_for_group = lua.key(3) && is_waiter(lua.argument(1).value_or(""));
+    const Reply owner =
+        may_wait_for_group ? lua.try_call("get", {lua.key(1)}) : lua.call(8, "get", {lua.key(1)});
     const bool is_ours = holds(owner, lua.argument(1));
-    if (is_ours && lua.call(9, "del", {lua.key(1), lua.key(2)}).integer() == 1 && !lua.key(3))
+    if (is_ours && lua.call(10, "del", {lua.key(1), lua.key(2)}).integer() == 1 && !lua.key(3))
         return Reply::integer(1);
     if (owner.is(Reply::Kind::nil) && lua.argument(1).value_or("").starts_with("probe:"))
         return Reply::integer(holds(lua.try_call("get", {lua.key(2)}), "1") ? 2 : 0);

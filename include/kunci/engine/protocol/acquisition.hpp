@@ -2,6 +2,7 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/detail/jitter.hpp>
+#include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/poll.hpp>
@@ -9,6 +10,7 @@
 #include <kunci/engine/protocol/queue/queue_news.hpp>
 #include <kunci/engine/protocol/queue/queue_pace.hpp>
 #include <kunci/engine/protocol/queue/recent_queues.hpp>
+#include <kunci/engine/protocol/quorum/split_votes.hpp>
 #include <kunci/engine/protocol/try_constraints.hpp>
 #include <kunci/engine/protocol/wait_report.hpp>
 #include <kunci/error.hpp>
@@ -32,29 +34,8 @@ struct PollResult {
     /// Set if the options of the polling waiter may have caused the failure.
     std::optional<TryConstraints> constraints = std::nullopt;
     std::int64_t ticket = 0;  ///< The waiter's `QueueEntry::ticket()` after the poll.
-};
-
-/// Decides when to retry after a split vote, in which several clients tried at once and each got some of the
-/// nodes. The first client to retry gets all nodes. With one server, one of several simultaneous clients
-/// always gets the lock. A Redlock must give the same result, so even a single try is retried.
-class SplitVotes {
-  public:
-    /// Call after each try that was not granted. Returns the pause before the retry, if a split vote calls
-    /// for one. `time_for_try`: an estimate. `longest`: the limit of the pause.
-    [[nodiscard]] std::optional<Duration> note(bool was_split, Duration time_for_try, Duration longest,
-                                               kunci::detail::Jitter& jitter) {
-        in_a_row_ = was_split ? in_a_row_ + 1 : 0;
-        if (in_a_row_ == 0 || in_a_row_ > most_in_a_row) return std::nullopt;
-        // The first time, the cause may be a holder. The replies to the retry will show that.
-        if (in_a_row_ == 1) return Duration::zero();
-        return jitter.up_to((std::min)(longest, time_for_try * (1 << in_a_row_)));
-    }
-
-  private:
-    // More split votes than this are not chance: another client holds some of the nodes.
-    static constexpr int most_in_a_row = 16;
-
-    int in_a_row_ = 0;
+    /// Who may get the lock too, because the poll was granted a shared one.
+    enum class Company : std::uint8_t { nobody, next, all } company = Company::nobody;
 };
 
 /// Tries to acquire a lock until it is granted, a permanent error occurs, or the wait ends. A state machine
@@ -175,6 +156,9 @@ class Acquisition {
         return true;
     }
 
+    /// Call when a reader of this client has got the lock. Its turn counts for this waiter too, for one try.
+    void follow() { poll_.follow(); }
+
     [[nodiscard]] QueueEntry& queue_entry() { return poll_.queue(); }
     /// Whether the next round of a Redlock keeps the token of the last one, and so the waiter's name. Such a
     /// round must not be given back.
@@ -209,7 +193,8 @@ class Acquisition {
         return PollResult{.at = polled_at_,
                           .verdict = {.answer = Verdict::Answer::no, .holder_ttl = lease_->terms().ttl},
                           .time_for_next = time_for_poll_.last(),
-                          .constraints = constraints};
+                          .constraints = constraints,
+                          .company = company()};
     }
 
     /// Takes over the report of the other waiters. `polls`: how many of their polls are new to this waiter.
@@ -331,6 +316,13 @@ class Acquisition {
         in_trouble_ = !report_.refused() && trouble_throttle_.is_news(report_.verdict().code, now);
         // If there was no reply, the timeout has served as the pause.
         schedule_poll(poll_.time_taken(now) ? next_poll(now, state == LeaseTry::failed) : now);
+    }
+
+    /// A reader that has followed takes nobody along, or the readers of one client could follow each other for ever.
+    [[nodiscard]] PollResult::Company company() const {
+        if (result_ != LeaseTry::granted || terms().limit == 1) return PollResult::Company::nobody;
+        const bool leads = terms().limit == kunci::detail::no_limit && !poll_.has_followed();
+        return leads ? PollResult::Company::all : PollResult::Company::next;
     }
 
     void give_up() { result_ = report_.refused() ? LeaseTry::refused : LeaseTry::failed; }

@@ -1,9 +1,11 @@
 #pragma once
 
 #include <kunci/client_options.hpp>
+#include <kunci/detail/token_kind.hpp>
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
+#include <kunci/engine/protocol/quorum/queue_node.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>
 #include <kunci/lock_key.hpp>
@@ -65,6 +67,26 @@ inline void check(const LockOptions& options) {
     }
 }
 
+/// Returns the `LeaseTerms::limit` of options that ask for a shared lock. Throws `std::invalid_argument` if it is out
+/// of range, or unsafe on that many nodes.
+[[nodiscard]] inline std::int64_t checked_limit(const LockOptions& options, std::size_t nodes) {
+    constexpr std::int64_t largest = 1'000'000'000;
+    if (!options.limit) {
+        if (nodes == 1 || !options.fencing) return kunci::detail::no_limit;
+        throw std::invalid_argument(
+            "kunci: a Redlock has no fencing token for a shared lock: its servers would not agree on the "
+            "number");
+    }
+    if (*options.limit < 1 || *options.limit > largest)
+        throw std::invalid_argument("kunci: limit must be from 1 to 1000000000, not " +
+                                    std::to_string(*options.limit));
+    if (nodes == 1 || *options.limit == 1) return *options.limit;
+    throw std::invalid_argument(
+        "kunci: a Redlock cannot keep a limit above 1: more holders than that could each get a quorum. Use "
+        "one "
+        "numbered lock for each place");
+}
+
 /// What a client has learnt about its nodes. Each of its leases starts from this. It uses no clock, thread or
 /// socket. Thread-safe.
 class ClientState {
@@ -78,7 +100,8 @@ class ClientState {
           nodes_{addresses.size()},
           nodes_id_{id_of_nodes(addresses)},
           wants_hand_off_{options.hand_off && can_subscribe},
-          lacks_messages_{options.hand_off && !can_subscribe && nodes_ == 1},
+          never_subscribes_{options.hand_off && !can_subscribe},
+          queue_node_{addresses},
           unprobed_{nodes_to_probe(addresses)},
           time_of_day_{time_of_day} {}
 
@@ -93,18 +116,27 @@ class ClientState {
         if (options.max_hold) terms.max_hold = options.max_hold->value();
         terms.time_of_day = time_of_day();
         terms.unprobed = unprobed_.load(std::memory_order_relaxed);
+        if (options.shared || options.limit) [[unlikely]] {
+            terms.limit = checked_limit(options, nodes_);
+            terms.heeds_queue = terms.limit > 1 && (terms.hand_off || never_subscribes_);
+        }
         return terms;
     }
 
-    /// Returns `LeaseTerms::first_contact` for an acquire that begins now. `has_twins`: two nodes were found
-    /// to be one server.
-    [[nodiscard]] bool take_first_contact(bool has_twins) { return !has_asked_.exchange(true) || has_twins; }
+    /// Adds the terms that only a Redlock needs, for an acquire that begins `now`. `has_twins`: two nodes were
+    /// found to be one server.
+    void begin_acquire(LeaseTerms& terms, bool has_twins, TimePoint now) {
+        terms.first_contact = !has_asked_.exchange(true) || has_twins;
+        if (terms.heeds_queue) terms.queue_node = static_cast<std::uint8_t>(queue_node_.at(now));
+    }
 
     /// Call when an acquire has ended.
     void learn_from(const Lease& lease) {
         if (!lease.terms().unprobed.empty()) note_unprobed(lease.unprobed());
         if (lease.terms().fencing) time_of_day_.store(lease.time_of_day(), std::memory_order_relaxed);
         if (lacks_messages_ && lease.terms().was_queued) hand_off_.store(true, std::memory_order_relaxed);
+        if (const auto at = lease.failure_of_queue_node())
+            queue_node_.note_failure(lease.terms().queue_node, *at);
         learn_from_release(lease);  // an acquire may have probed the release
     }
 
@@ -213,7 +245,9 @@ class ClientState {
     const std::size_t nodes_;
     const std::uint64_t nodes_id_;
     const bool wants_hand_off_;
-    const bool lacks_messages_;
+    const bool never_subscribes_;  // although it wants to hand off
+    const bool lacks_messages_ = never_subscribes_ && nodes_ == 1;
+    QueueNode queue_node_;
     // Relaxed: an old value costs a refused command, or a waiter polls. Exclusion does not depend on the
     // queue.
     std::atomic<bool> hand_off_{wants_hand_off_};

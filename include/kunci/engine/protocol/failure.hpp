@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/detail/printable.hpp>
+#include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/acquisition.hpp>
 #include <kunci/engine/protocol/lease_record.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
@@ -9,6 +10,7 @@
 
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <exception>
 #include <functional>
 #include <optional>
@@ -203,12 +205,15 @@ struct HolderFacts {
 
 /// The failure of an acquisition that has ended without the lock.
 [[nodiscard]] inline Failure failure_of_wait(std::string_view key, const Acquisition& acquisition,
-                                             const HolderFacts& holder, const AddressOf& address_of) {
+                                             HolderFacts holder, const AddressOf& address_of) {
     const WaitReport& report = acquisition.report();
     Failure failure;
     if (acquisition.was_cancelled()) {
         failure = failure_of_cancelled_wait(key, report, address_of);
     } else if (acquisition.result() == LeaseTry::refused) {
+        // A guard of this client is only one of the causes, if the lock has several places.
+        const std::int64_t limit = acquisition.terms().limit;
+        holder.is_this_client &= limit == 1 || limit == kunci::detail::no_limit;
         failure = failure_of_refusal(key, report.verdict(), holder, address_of);
     } else {
         failure = failure_of("acquire", key, report.verdict(), address_of, report.verdict().code);

@@ -39,7 +39,8 @@ using kunci::detail::KnownToken;
 /// - A fault or an error proves nothing, and leaves it unchanged.
 ///
 /// With one server, that time is `valid_until()`. A node holds only one token, so two clients never have
-/// valid leases at one instant. A Redlock differs only in its `Vote`.
+/// valid leases at one instant. Of a shared lock, it holds no more tokens than the lowest of their limits. A Redlock
+/// differs only in its `Vote`.
 class Lease : public LeaseRecord {
   public:
     Lease(LockKey&& key, std::string_view token, const LeaseTerms& terms, std::uint64_t seed)
@@ -66,8 +67,11 @@ class Lease : public LeaseRecord {
     /// Call when the wait has got a place in the queue. The release then hands over.
     void note_queue() { terms_.hand_off = terms_.was_queued = true; }
 
-    /// Makes the next try wait longer for slow nodes if it is refused. REQUIRES: tries_in_rounds().
-    void await_every_refusal() { quorum_->await_every_refusal(); }
+    /// Call before a try of a shared lock.
+    void set_manner(Manner manner) { manner_ = manner; }
+
+    /// See `QuorumVote::look_past_queue`. REQUIRES: tries_in_rounds().
+    void look_past_queue() { quorum_->look_past_queue(); }
 
     /// Call after a try that was not granted. The next try uses `token`. It prefers a claim to SET, because
     /// the reply to a claim identifies the holder. REQUIRES: tries_in_rounds().
@@ -181,7 +185,7 @@ class Lease : public LeaseRecord {
         }
         node.exchange.came_from(index);
         node.note_doubt();
-        if (hands_over(node) && ReleasePlan::falls_back(node, now)) return nullptr;
+        if (has_named_queue(node) && ReleasePlan::falls_back(node, now)) return nullptr;
         const bool is_probe = node.exchange.verb() == Verb::probe;
         if (is_probe || !node.exchange.said(Verdict::Answer::yes)) verbs_.note(index, node.exchange);
         if (is_probe && go_on_after_probe(node, now)) return nullptr;
@@ -307,9 +311,10 @@ class Lease : public LeaseRecord {
         return vote().follow_up(node, nodes_, phase_, refreshes_, terms_, now);
     }
 
-    /// In a Redlock, a node whose slot is being moved has no vote.
+    /// In a Redlock, a node whose slot is being moved has no vote. The number of a group is drawn only with its key.
     [[nodiscard]] bool may_need_steps() const {
-        return terms_.fencing && !quorum_ && phase_ == Phase::acquiring && try_state_ == Try::pending;
+        return terms_.fencing && !quorum_ && !is_shared() && phase_ == Phase::acquiring &&
+               try_state_ == Try::pending;
     }
 
     void apply_to_try(LeaseNode& node, TimePoint now) {

@@ -2,6 +2,7 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/detail/small_bytes.hpp>
+#include <kunci/detail/token_kind.hpp>
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/node/acquire_verbs.hpp>
@@ -94,7 +95,15 @@ class LeaseRecord {
     [[nodiscard]] bool tries_in_rounds() const { return quorum_.has_value(); }
     /// Whether the last try was refused although no client got the lock.
     [[nodiscard]] bool vote_was_split() const {
-        return quorum_ && try_state_ == Try::refused && protocol::vote_was_split(nodes_, terms_.quorum());
+        return quorum_ && try_state_ == Try::refused && !quorum_->was_vetoed() &&
+               protocol::vote_was_split(nodes_, terms_.quorum());
+    }
+    /// When the last try was sent to the node of the queue, if that node has given no vote.
+    [[nodiscard]] std::optional<TimePoint> failure_of_queue_node() const {
+        const LeaseNode& node = nodes_[terms_.queue_node];
+        const bool is_decided = try_state_ == Try::granted && terms_.heeds_queue;
+        if (!is_decided || node.voted_yes() || node.voted_no()) return std::nullopt;
+        return node.exchange.sent_at();
     }
 
     /// Whether any node refused the last operation, even if a quorum agreed.
@@ -128,6 +137,7 @@ class LeaseRecord {
     [[nodiscard]] const LockKey& key() const { return key_; }
     [[nodiscard]] std::string_view token() const { return token_.view(); }
     [[nodiscard]] const LeaseTerms& terms() const { return terms_; }
+    [[nodiscard]] bool is_shared() const { return kunci::detail::is_shared(token()); }
 
     /// The token-checked delete of this tenure, for a request with `Request::recall`.
     [[nodiscard]] Command recall_command() const { return LockCommands{key_.view(), token_.view()}.recall(); }
@@ -247,6 +257,8 @@ class LeaseRecord {
         const LockCommands commands{key_.view(), token_.view()};
         switch (verb) {
             case Verb::claim:
+                if (is_shared())
+                    return commands.shared_claim(form, terms_.ttl, manner_on(node), terms_.fencing);
                 return claims_are_fenced()
                            ? fencing_.command(commands, form, terms_.ttl, vote().fencing_tolerance())
                            : commands.claim(form, terms_.ttl);
@@ -273,6 +285,22 @@ class LeaseRecord {
         return terms_.hand_off && node.hand_over == LeaseNode::HandOver::possible;
     }
 
+    /// A holder that restores its key goes before the queue. Only the node of the queue has gaps.
+    [[nodiscard]] Manner manner_on(const LeaseNode& node) const {
+        const bool heeds_queue = terms_.heeds_queue && phase_ == Phase::acquiring &&
+                                 node.hand_over == LeaseNode::HandOver::possible &&
+                                 LockCommands::has_queue(key_.view());
+        if (!heeds_queue) return Manner::ignores_queue;
+        return &node == &nodes_[terms_.queue_node] ? manner_ : (std::min)(manner_, Manner::cannot_wait);
+    }
+
+    /// Whether the node's last command has named keys of the queue.
+    [[nodiscard]] bool has_named_queue(const LeaseNode& node) const {
+        const Verb verb = node.exchange.verb();
+        if (verb == Verb::claim) return manner_on(node) != Manner::ignores_queue;
+        return (verb == Verb::release || verb == Verb::probe) && hands_over(node);
+    }
+
     /// When the key on this node should expire, as a time since 1970. A refresh may shorten the key only if
     /// it carries this time.
     [[nodiscard]] std::optional<Duration> expected_end(const LeaseNode& node) const {
@@ -287,6 +315,7 @@ class LeaseRecord {
         const KeyRecord& key = nodes_[index].key;
         const bool is_held = phase_ == Phase::held;
         if (is_held && key.is(KeyRecord::KeyState::ours)) return Verb::refresh;
+        if (is_shared()) return Verb::claim;
         if (terms_.fencing)
             return !is_held && verbs_.looks_for_gap(index) ? Verb::probe : fencing_steps_.next();
         const Verb verb = verbs_.next(index, key, !is_held && !key.touched() && vote().has_first_token());
@@ -318,6 +347,7 @@ class LeaseRecord {
     Try try_state_ = Try::pending;
     Release release_state_ = Release::pending;
     TimePoint try_deadline_ = (TimePoint::max)();
+    Manner manner_ = Manner::cannot_wait;        // of the current try
     bool last_ = false;                          // no other try follows this one
     std::optional<Duration> usual_time_of_day_;  // see Lease::mend_clock_steps
     TimePoint resume_until_ = (TimePoint::max)();

@@ -59,7 +59,7 @@ class Poll {
         is_running_ = true;
         // The queue paces a crowd whose subscriptions are late. Its tries would make them later still.
         if (is_taken && terms.hand_off) queue_.do_without_messages();
-        if (!is_taken || !queue_.takes_next_poll(lease_->may_hold_a_key()) ||
+        if (!is_taken || follows_ || !queue_.takes_next_poll(lease_->may_hold_a_key()) ||
             has_one_trip_left(now, estimate))
             return start_try(now);
         // The first poll of a Redlock must leave time for a try, in case the queue's node hangs.
@@ -73,6 +73,9 @@ class Poll {
                           estimate.last());
         asks_queue_ = true;
     }
+
+    /// Makes the next poll a try that passes the queue. For a reader whose line has had its turn.
+    void follow() { follows_ = true; }
 
     /// REQUIRES: is_running().
     [[nodiscard]] std::optional<Request> next_request(TimePoint now) {
@@ -101,6 +104,8 @@ class Poll {
 
     // ---- the last poll, once it has ended --------------------------------------------------------------
 
+    /// Whether it has passed the queue.
+    [[nodiscard]] bool has_followed() const { return has_followed_; }
     /// Whether it had no try.
     [[nodiscard]] bool asked_only_queue() const { return asks_queue_; }
     [[nodiscard]] const Verdict& verdict() const {
@@ -131,8 +136,19 @@ class Poll {
                estimate.last() > saturating_until(now, policy_.ends_at());
     }
 
+    /// A gap must not make a wait fail. A group takes up to 0.9 s to empty before it.
+    [[nodiscard]] bool can_wait_for_gap(TimePoint now) const {
+        constexpr Duration shortest_wait = std::chrono::milliseconds{1200};
+        const bool can_queue = lease_->terms().hand_off || lease_->terms().lacks_messages;
+        return can_queue && !policy_.once() && saturating_until(now, policy_.ends_at()) >= shortest_wait;
+    }
+
     void start_try(TimePoint now) {
         start_step(now, lease_->terms().try_timeout());
+        has_followed_ = std::exchange(follows_, false);
+        lease_->set_manner(has_followed_           ? Manner::ignores_queue
+                           : can_wait_for_gap(now) ? Manner::can_wait
+                                                   : Manner::cannot_wait);
         if (queue_.begin_try()) lease_->note_reservation();
         lease_->begin(limit_.deadline, limit_.is_last);
         asks_queue_ = false;
@@ -166,7 +182,7 @@ class Poll {
             answer != QueueEntry::Answer::queued && answer != QueueEntry::Answer::unavailable;
         is_running_ = needs_try && !is_hopeless && verdict().code != Errc::cancelled;
         if (!is_running_) return;
-        if (answer == QueueEntry::Answer::quorum_try) lease_->await_every_refusal();
+        if (answer == QueueEntry::Answer::quorum_try) lease_->look_past_queue();
         start_try(now);
     }
 
@@ -178,6 +194,8 @@ class Poll {
     TimePoint began_;
     bool is_running_ = false;
     bool asks_queue_ = false;
+    bool follows_ = false;
+    bool has_followed_ = false;
 };
 
 }  // namespace kunci::protocol

@@ -34,7 +34,7 @@ class PlainAcquire {
   public:
     /// Whether a lease with these terms begins with SET, on its only node.
     [[nodiscard]] static bool fits(const LeaseTerms& terms) {
-        return terms.nodes == 1 && !terms.fencing && terms.unprobed.empty();
+        return terms.nodes == 1 && !terms.fencing && terms.limit == 1 && terms.unprobed.empty();
     }
 
     /// The command must be sent after `sent_at`. All arguments must outlive this. REQUIRES: fits(terms).

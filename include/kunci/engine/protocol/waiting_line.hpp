@@ -16,8 +16,8 @@
 
 namespace kunci::protocol {
 
-/// The waiters of one process for one lock, in order of arrival. Decides which waiter polls and when, and
-/// shares the poll results among them. It uses no clock, thread or I/O. Not thread-safe.
+/// The waiters of one process for one lock and one limit, in order of arrival. Decides which waiter polls and when,
+/// and shares the poll results among them. It uses no clock, thread or I/O. Not thread-safe.
 ///
 /// The oldest waiter polls for all. A later waiter polls only in these cases:
 /// - No waiter ahead of it polls at least as often as it wants to.
@@ -29,6 +29,7 @@ namespace kunci::protocol {
 /// number of waiters.
 ///
 /// Only the oldest waiter joins the server's queue. So a process has one turn, however many of its threads wait.
+/// Readers use that turn together. With a limit, the next waiter tries as soon as one has got a place.
 ///
 /// A failure that one waiter's options may have caused is shared only with waiters that have the same
 /// `TryConstraints`. The other waiters do not rely on the polls of those.
@@ -70,6 +71,7 @@ class WaitingLine {
         TimePoint reliable_until_ = (TimePoint::max)();
         bool poll_requested_ = false;  // it is asked to poll at once
         bool serves_request_ = false;  // it polls on that request, and has no result yet
+        bool follows_ = false;         // see Acquisition::follow
     };
 
     [[nodiscard]] bool empty() const { return first_ == nullptr; }
@@ -128,6 +130,12 @@ class WaitingLine {
         // The waiter schedules its next poll right after this call.
         set_reliable_until(place, saturating_add(result.at, grace_period()));
         if (!has_live_waiters()) wake_all();
+        // The waiter leaves, and passes the request on.
+        place.poll_requested_ |= result.company != PollResult::Company::nobody;
+        if (result.company != PollResult::Company::nobody) is_handed_over_ = false;
+        if (result.company != PollResult::Company::all) return;
+        for (Place* each = first_; each != nullptr; each = each->behind_) each->follows_ = true;
+        wake_all();
     }
 
     /// Asks the oldest waiter to poll at once, because the lock may just have been released. `handed_over`:
@@ -145,8 +153,11 @@ class WaitingLine {
             acquisition.hear(report_, new_polls, time_for_poll_);
         const Others others = others_for(place, now);
         acquisition.set_lead(&place == first_, ticket_, now);
+        const bool follows = std::exchange(place.follows_, false);
+        if (follows) acquisition.follow();
         const bool requested =
-            std::exchange(place.poll_requested_, false) && acquisition.note_call(is_handed_over_);
+            (std::exchange(place.poll_requested_, false) && acquisition.note_call(is_handed_over_)) ||
+            follows;
         if (!requested && !acquisition.must_poll_itself() && others.poll_until > now) {
             acquisition.leave_polling_to_others(others.poll_until);
             return set_reliable_until(place, (TimePoint::max)());

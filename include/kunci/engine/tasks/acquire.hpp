@@ -56,7 +56,7 @@ class Acquire final : protocol::Wait::Owner {
           policy_{policy},
           purpose_{purpose},
           terms_{client.state.terms_of(options)},
-          token_{client.options.label},
+          token_{client.options.label, terms_.limit},
           visit_{client.room} {
         terms_.auto_refresh &= !purpose.token;
     }
@@ -190,7 +190,7 @@ class Acquire final : protocol::Wait::Owner {
     // ---- 2. the wait ------------------------------------------------------------------------------------
 
     [[gnu::noinline]] void begin_wait(const std::optional<protocol::RecentQueue>& queue) {
-        terms_.first_contact = client_.state.take_first_contact(!why_no_quorum().empty());
+        client_.state.begin_acquire(terms_, !why_no_quorum().empty(), policy_.started);
         machines_ = std::make_unique<Machines>(*this);
         if (queue) machines_->acquisition.start_in_queue(*queue);
         machines_->wait.begin();
@@ -293,7 +293,7 @@ class Acquire final : protocol::Wait::Owner {
         client_.leave_queue(key_.view(), trace.name.view(), trace.node);
     }
     std::string why_no_quorum() override { return client_.nodes->why_no_quorum(); }
-    RandomToken new_token() override { return RandomToken{client_.options.label}; }
+    RandomToken new_token() override { return RandomToken{client_.options.label, terms_.limit}; }
 
     // ---- 3. the failure ---------------------------------------------------------------------------------
 

@@ -13,25 +13,32 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 namespace kunci::detail::tasks {
 
-/// Holds the waiters of this process for the locks of one client, in one line for each lock key. It only
-/// synchronises and wakes them. `protocol::WaitingLine` decides which waiter polls the lock, and
+/// Holds the waiters of this process for the locks of one client, in one line for each lock key and limit. It
+/// only synchronises and wakes them. `protocol::WaitingLine` decides which waiter polls the lock, and
 /// when. A forked child has its own lines. Thread-safe.
 class WaitingRoom {
+    /// A lock key and a limit.
+    using Name = std::pair<std::string_view, std::int64_t>;
+    struct ByName {
+        using is_transparent = void;  // NOLINT(readability-identifier-naming): as std::map wants it
+        bool operator()(const Name& a, const Name& b) const { return a < b; }
+    };
+
     struct Lines {
         void leave_to_parent() noexcept {}
 
         std::mutex mutex;
         // Guarded by mutex. No line is empty.
-        std::map<std::string, protocol::WaitingLine, std::less<>> of_key;
+        std::map<std::pair<std::string, std::int64_t>, protocol::WaitingLine, ByName> of_name;
     };
 
   public:
@@ -65,7 +72,7 @@ class WaitingRoom {
             : Place{acquisition.retry_policy().retry_interval, acquisition.terms()},
               visit_{visit},
               room_{visit.room()},
-              key_{key},
+              name_{key, acquisition.terms().limit},
               waiter_{waiter} {}
         Seat(const Seat&) = delete;
         Seat& operator=(const Seat&) = delete;
@@ -82,8 +89,8 @@ class WaitingRoom {
             if (!room_.has_lines()) return;
             Lines& lines = room_.lines_.get();
             const std::lock_guard lock{lines.mutex};
-            const auto line = lines.of_key.find(key_);
-            if (line == lines.of_key.end() || !line->second.has_live_waiters()) return;
+            const auto line = lines.of_name.find(name_);
+            if (line == lines.of_name.end() || !line->second.has_live_waiters()) return;
             join(lines, line->second, acquisition.queue_entry().ticket());
             line->second.welcome(acquisition, acquisition.retry_policy().started);
         }
@@ -93,9 +100,10 @@ class WaitingRoom {
             Lines& lines = room_.lines_.get();
             const std::lock_guard lock{lines.mutex};
             if (lines_ != &lines) {
-                const auto [line, is_first] = lines.of_key.try_emplace(std::string{key_});
+                const auto [line, is_first] =
+                    lines.of_name.try_emplace({std::string{name_.first}, name_.second});
                 join(lines, line->second, poll.ticket);
-                room_.size_ = lines.of_key.size();
+                room_.size_ = lines.of_name.size();
                 // A release right after the poll found no waiter to wake. It may have been a release of
                 // another lock, which costs one needless poll.
                 if (is_first && visit_.has_seen_a_release()) line_->call(poll.at);
@@ -132,14 +140,14 @@ class WaitingRoom {
             const TimePoint now = room_.clock_.now();
             line_->leave(*this, now);
             if (!line_->empty()) return;
-            if (line_->ticket() != 0) room_.recent_.note(key_, line_->ticket(), now);
-            lines_->of_key.erase(lines_->of_key.find(key_));
-            room_.size_ = lines_->of_key.size();
+            if (line_->ticket() != 0) room_.recent_.note(name_.first, line_->ticket(), now);
+            lines_->of_name.erase(lines_->of_name.find(name_));
+            room_.size_ = lines_->of_name.size();
         }
 
         const Visit& visit_;
         WaitingRoom& room_;
-        const std::string_view key_;
+        const Name name_;
         Waker& waiter_;
         Lines* lines_ = nullptr;  // null: not taken
         protocol::WaitingLine* line_ = nullptr;
@@ -170,8 +178,8 @@ class WaitingRoom {
             back_offs_.note_refusal(thread, acquisition.retry_policy().started, clock_.now());
     }
 
-    /// Wakes the oldest waiter for this lock, which may have just been released. Costs one atomic load if no
-    /// thread is acquiring any lock of this client. `handed_over`: see `WaitingLine::call`.
+    /// Wakes the oldest waiter of each line for this lock, which may have just been released. Costs one atomic load
+    /// if no thread is acquiring any lock of this client. `handed_over`: see `WaitingLine::call`.
     void call(std::string_view key, bool handed_over = false) {
         if (present_ == 0) return;
         ++releases_;
@@ -179,8 +187,9 @@ class WaitingRoom {
         Lines* lines = lines_.find();
         if (lines == nullptr) return;  // a forked child in which no thread has waited yet
         const std::lock_guard lock{lines->mutex};
-        const auto line = lines->of_key.find(key);
-        if (line != lines->of_key.end()) line->second.call(clock_.now(), handed_over);
+        auto line = lines->of_name.lower_bound(Name{key, 0});
+        for (; line != lines->of_name.end() && line->first.first == key; ++line)
+            line->second.call(clock_.now(), handed_over);
     }
 
     /// Calls the oldest waiter, if the release that `lease` has ended may have freed the lock.

@@ -72,6 +72,12 @@ struct LeaseTerms {
     bool lacks_messages = false;
     /// False for a refresh that must not shorten the key, because the tenure may have had another ttl.
     bool has_one_ttl = true;
+    /// Whether a shared acquire lets those in the queue go first. That needs no subscription.
+    bool heeds_queue = false;
+    /// The node that is thought to have the queue, if `heeds_queue`.
+    std::uint8_t queue_node = 0;
+    /// How many may hold the lock together, or `no_limit`. Only for an acquire: after that, the token says it.
+    std::int64_t limit = 1;
 
     /// The longest that one try to acquire may take. With several nodes, waiting for a quorum that does not
     /// come must not use up much of the lease.

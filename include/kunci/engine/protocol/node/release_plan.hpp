@@ -71,14 +71,12 @@ class ReleasePlan {
         node.progress = LeaseNode::Progress::answered;
     }
 
-    /// Call after an outcome on a node whose releases hand over. Returns true if a release or a probe is repeated
-    /// at once, in its plain form. The user may lack the right to the queue's keys, and must still be able to lock.
-    /// And a lock must not stay taken for as long as its slot is being moved.
+    /// Call after the outcome of a command that has named keys of the queue. Returns true if it is repeated at once,
+    /// in its plain form. The user may lack the right to those keys, and must still be able to lock. And a lock
+    /// must not stay taken for as long as its slot is being moved.
     [[nodiscard]] static bool falls_back(LeaseNode& node, TimePoint now) {
         const Verdict& said = node.exchange.verdict();
-        const bool may_hand_over =
-            node.exchange.verb() == Verb::release || node.exchange.verb() == Verb::probe;
-        if (!may_hand_over || !said.in_reply || !(said.permanent || said.is_slot_moving())) return false;
+        if (!said.in_reply || !(said.permanent || said.is_slot_moving())) return false;
         node.hand_over = said.permanent ? LeaseNode::HandOver::refused : LeaseNode::HandOver::slot_moving;
         node.due = now;
         return true;

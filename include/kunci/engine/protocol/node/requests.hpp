@@ -2,10 +2,12 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/detail/companion_key.hpp>
+#include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/scripts/fencing_scripts.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/scripts/queue_scripts.hpp>
+#include <kunci/scripts/shared_scripts.hpp>
 #include <kunci/time.hpp>
 
 #include <chrono>
@@ -50,7 +52,14 @@ struct QueueTerms {
     bool was_first = false;
 };
 
-/// Builds the commands that acquire, refresh and release a lock.
+/// How the claim of a shared lock treats the waiters of that lock. See `scripts::shared_claim`.
+enum class Manner : std::uint8_t {
+    ignores_queue,
+    cannot_wait,
+    can_wait,
+};
+
+/// Builds the commands that acquire, refresh and release a lock. The token says whether the lock is shared.
 /// REQUIRES: every duration is whole milliseconds, at least one.
 class LockCommands {
   public:
@@ -87,6 +96,21 @@ class LockCommands {
         return command;
     }
 
+    [[nodiscard]] Command shared_claim(scripts::Form form, Duration ttl, Manner manner,
+                                       bool is_fenced) const {
+        const bool with_queue = manner != Manner::ignores_queue;
+        Command command =
+            scripts::call(scripts::shared_claim, form, (with_queue ? 4 : 1) + (is_fenced ? 1 : 0));
+        command.add_key(key_);
+        if (with_queue) add_queue(command);
+        if (is_fenced) command.add(kunci::detail::fencing_counter(key_).view());
+        command.set_grant_test(&grants_claim)
+            .add(token_)
+            .add(in_ms(ttl))
+            .add(manner == Manner::can_wait ? "1" : "0");
+        return command;
+    }
+
     [[nodiscard]] Command next_number(scripts::Form form, Duration ttl) const {
         Command command = scripts::call(scripts::next_number, form);
         command.set_grant_test(&is_sound_number)
@@ -99,17 +123,17 @@ class LockCommands {
     /// a server clock that was set back. `has_one_ttl`: see `LeaseTerms`.
     [[nodiscard]] Command refresh(scripts::Form form, Duration ttl, std::optional<Duration> expected_end,
                                   bool has_one_ttl = true) const {
-        Command command = call(scripts::refresh, form);
+        Command command = call(is_shared() ? scripts::shared_refresh : scripts::refresh, form);
         command.set_grant_test(&grants_refresh).add(in_ms(ttl));
-        if (expected_end) command.add(in_ms(*expected_end));
-        if (!has_one_ttl) command.insist_on_script();
+        if (expected_end && !is_shared()) command.add(in_ms(*expected_end));
+        if (!has_one_ttl && !is_shared()) command.insist_on_script();
         command.make_urgent();
         return command;
     }
 
     /// `keep_for`: leaves the key taken for that long, instead of deleting it.
     [[nodiscard]] Command release(scripts::Form form, std::optional<Duration> keep_for) const {
-        Command command = call(scripts::release, form);
+        Command command = call(is_shared() ? scripts::shared_release : scripts::release, form);
         if (keep_for) command.add(in_ms(*keep_for));
         command.make_urgent();
         return command;
@@ -122,15 +146,16 @@ class LockCommands {
     /// A release that reserves the lock for the first waiter, if the lock can have a queue.
     [[nodiscard]] Command hand_over(scripts::Form form, bool was_queued = false) const {
         if (!has_queue(key_)) return release(form, std::nullopt);
-        Command command = was_queued ? call_with_queue(scripts::hand_over_in_queue, form)
-                                     : call_with_mark(scripts::hand_over, form);
+        Command command = is_shared()  ? call_with_queue(scripts::shared_release, form)
+                          : was_queued ? call_with_queue(scripts::hand_over_in_queue, form)
+                                       : call_with_mark(scripts::hand_over, form);
         command.make_urgent();
         return command;
     }
 
     /// Here the token is the name of a waiter.
     [[nodiscard]] Command queue_up(scripts::Form form, const QueueTerms& terms) const {
-        Command command = call_with_queue(scripts::queue_up, form);
+        Command command = call_with_queue(is_shared() ? scripts::shared_queue_up : scripts::queue_up, form);
         command.add(terms.ticket).add(in_ms(terms.life)).add(in_ms(terms.reservation));
         command.add(in_ms(terms.rest_of_wait)).add(terms.kind);
         command.add(!terms.master_may_be_new ? "0" : terms.was_first ? "1" : "2");
@@ -156,6 +181,13 @@ class LockCommands {
 
     [[nodiscard]] static std::int64_t in_ms(Duration time) { return time / std::chrono::milliseconds{1}; }
 
+    [[nodiscard]] bool is_shared() const { return kunci::detail::is_shared(token_); }
+
+    void add_queue(Command& command) const {
+        for (const std::string_view prefix : {"waiters:", "waiters-order:", "waiters-alive:"})
+            command.add(kunci::detail::companion_key(prefix, key_).view());
+    }
+
     [[nodiscard]] Command call(const scripts::Script& script, scripts::Form form) const {
         Command command = scripts::call(script, form);
         command.add_key(key_).add(token_);
@@ -164,10 +196,8 @@ class LockCommands {
 
     [[nodiscard, gnu::noinline]] Command call_with_queue(const scripts::Script& script,
                                                          scripts::Form form) const {
-        Command command = scripts::call(script, form);
-        command.add_key(key_);
-        for (const std::string_view prefix : {"waiters:", "waiters-order:", "waiters-alive:"})
-            command.add(kunci::detail::companion_key(prefix, key_).view());
+        Command command = scripts::call(script, form, 4);
+        add_queue(command.add_key(key_));
         command.add(token_);
         return command;
     }

@@ -14,6 +14,7 @@
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/scripts/script.hpp>
+#include <kunci/scripts/shared_scripts.hpp>
 
 #include <array>
 #include <cstddef>
@@ -33,7 +34,8 @@ namespace kunci::protocol {
     const auto arguments = command.arguments();
     for (const scripts::Script* script :
          {&scripts::claim, &scripts::refresh, &scripts::release, &scripts::fenced_claim,
-          &scripts::next_number, &scripts::queue_up, &scripts::hand_over}) {
+          &scripts::next_number, &scripts::queue_up, &scripts::hand_over, &scripts::shared_claim,
+          &scripts::shared_refresh, &scripts::shared_release, &scripts::shared_queue_up}) {
         if (arguments[1] != script->sha1) continue;
         Command by_text{"EVAL"};
         by_text.add(script->text).add(arguments[2]);
@@ -240,6 +242,7 @@ class Translation {
         if (original_.needs_script())
             return " (without scripts, a refresh must repeat the ttl of the acquire that made this "
                    "LockToken)";
+        if (scripts::shared_claim.is_named_by(original_[lua])) return " (shared locks need scripts)";
         return scripts::fenced_claim.is_named_by(original_[lua]) ? kunci::detail::fencing_needs_scripts : "";
     }
 

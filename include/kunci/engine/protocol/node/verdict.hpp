@@ -56,6 +56,8 @@ struct Verdict {
     std::int64_t holder = 0;
     /// With `no` to a claim: the key is left over from an earlier round of the same acquire.
     bool holder_is_earlier_round = false;
+    /// With `no` to a shared claim: the lock has room, but others wait for it.
+    bool others_wait = false;
     /// With `yes` to a fenced claim or to `Verb::number`: the number that the node has for this tenure.
     std::uint64_t number = 0;
     /// With `yes` to a fenced claim: the time since 1970 by the node's clock.
@@ -85,6 +87,9 @@ struct Verdict {
         return code == Errc::cluster_down && code_word.view() == "TRYAGAIN";
     }
 };
+
+/// The `Verdict::holder` of a key that is no string, such as that of a shared lock.
+inline constexpr std::int64_t holder_of_other_type = 1;
 
 /// Replaces a yes whose validity has run out. The key is still ours on the server, so it must be claimed again
 /// or released.
@@ -170,7 +175,10 @@ namespace detail {
     // A key of another type cannot hold our token, so it belongs to another client.
     // Kvrocks puts other words in front.
     if (server_error_word(text) == "WRONGTYPE" || text.find(": WRONGTYPE Operation") != std::string::npos)
-        return {.answer = Verdict::Answer::no, .code = Errc::lock_held, .detail = text, .holder = 1};
+        return {.answer = Verdict::Answer::no,
+                .code = Errc::lock_held,
+                .detail = "it is shared, or its key is no lock: " + text,
+                .holder = holder_of_other_type};
     return interpret_any_error(text);
 }
 
@@ -195,6 +203,8 @@ namespace detail {
                     .code = Errc::lock_held,
                     .holder_ttl = holder_ttl_of(parts[1].integer())};
     if (parts.size() > 2) verdict.holder = parts[2].integer();
+    verdict.others_wait = parts.size() > 3 && parts[3].integer() == 1;
+    if (verdict.others_wait) verdict.detail = "others wait for it, and go first";
     return verdict;
 }
 

@@ -3,6 +3,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/small_bytes.hpp>
+#include <kunci/detail/token_kind.hpp>
 #include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/scripts/sha1.hpp>
 
@@ -47,6 +48,7 @@ class Channel {
     [[nodiscard]] WaiterName name_of_waiter(std::string_view token) const {
         WaiterName name{id_.view()};
         name.append({scripts::sha1_hex(token).data(), digits});
+        name.append(kunci::detail::kind_of(token));
         name.append(scripts::waiter_suffix);
         return name;
     }
@@ -57,7 +59,8 @@ class Channel {
         const bool is_known = word == "turn" || word == "gap" || word == "first" || word == "near";
         if (!is_known || word == text) return std::nullopt;
         text.remove_prefix(word.size() + 1);
-        constexpr std::size_t size = 2 * digits + scripts::waiter_suffix.size();
+        const std::size_t size =
+            2 * digits + kunci::detail::kind_of(text).size() + scripts::waiter_suffix.size();
         if (text.size() < size + 2 || text[size] != ' ') return std::nullopt;
         const std::string_view name = text.substr(0, size);
         if (!name.starts_with(id_.view()) || !name.ends_with(scripts::waiter_suffix)) return std::nullopt;

@@ -26,8 +26,8 @@ namespace kunci::protocol {
 /// Decides whether a waiter without a subscription asks for a place in the queue. It uses no clock, thread or
 /// socket. Not thread-safe.
 ///
-/// It asks once it knows of a queue, or has seen the lock go to somebody else. Until then it only tries the lock.
-/// So a waiter that nobody passes over writes nothing, and needs no right to the queue.
+/// It asks once it knows of a queue, has seen the lock go to somebody else, or finds it shared. Until then it only
+/// tries the lock. So a waiter that nobody passes over writes nothing, and needs no right to the queue.
 class PollersPlace {
   public:
     [[nodiscard]] bool is_wanted() const { return has_reason_ && !paused_until_; }
@@ -39,7 +39,7 @@ class PollersPlace {
         if (paused_until_ && now >= *paused_until_) paused_until_.reset();
         if (holder == 0) return;
         const std::int64_t before = std::exchange(holder_, holder);
-        has_reason_ |= before != 0 && before != holder;
+        has_reason_ |= (before != 0 && before != holder) || holder == holder_of_other_type;
     }
 
     /// Call when the server has given no place, because nobody in the queue listens.
@@ -87,11 +87,13 @@ class QueueEntry {
         WaiterName name;
     };
 
-    /// Only a guard is sure to be released by its own client, and `hold_at_least` sends no message.
+    /// Only a guard is sure to be released by its own client, and `hold_at_least` sends no message. A shared
+    /// lock may have other holders.
     explicit QueueEntry(const LeaseTerms& terms)
         : ttl_{terms.ttl},
           is_redlock_{terms.nodes > 1},
-          will_tell_{!is_redlock_ && terms.auto_refresh && terms.hold_at_least == Duration::zero()} {}
+          will_tell_{!is_redlock_ && terms.auto_refresh && terms.hold_at_least == Duration::zero() &&
+                     terms.limit == 1} {}
 
     // ---- between two polls -----------------------------------------------------------------------------
 

@@ -38,12 +38,8 @@ class SubscriptionPlan {
         end,        ///< No thread has waited for a while. `next` need not be called until one does.
     };
 
-    SubscriptionPlan(const Addresses& addresses, std::uint64_t seed) : jitter_{seed} {
-        for (NodeIndex node = 0; node < addresses.size(); ++node) {
-            const auto is_later = [&](NodeIndex other) { return addresses[node] < addresses[other]; };
-            nodes_.insert(std::ranges::find_if(nodes_, is_later), node);
-        }
-    }
+    SubscriptionPlan(const Addresses& addresses, std::uint64_t seed)
+        : nodes_{nodes_by_address(addresses)}, jitter_{seed} {}
 
     // ---- for the waiters -------------------------------------------------------------------------------
 

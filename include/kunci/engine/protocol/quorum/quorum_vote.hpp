@@ -22,6 +22,7 @@
 #include <cstdint>
 #include <memory>
 #include <new>
+#include <optional>
 #include <string_view>
 #include <utility>
 
@@ -91,7 +92,11 @@ inline void ask_the_others_before_healing(LeaseNode& node, LeaseNodes& nodes, Re
 ///
 /// The lease is valid until the quorum-th largest of the times until which each node certainly holds our
 /// token. If two clients had valid leases at one instant, each would have its token on a quorum. Two quorums
-/// share a node, and a node holds only one token, so that cannot happen.
+/// share a node, and a node holds only one token, so that cannot happen. Nor does a node hold the tokens of a reader
+/// and a writer.
+///
+/// The queue is on one node, so readers could win the others for ever. That node therefore has a veto on a reader.
+/// Exclusion does not depend on it.
 class QuorumVote final : public Vote {
   public:
     explicit QuorumVote(const LeaseTerms& terms)
@@ -99,6 +104,7 @@ class QuorumVote final : public Vote {
           validity_{terms.validity()},
           batch_window_{refresh_batch_window(terms)},
           stragglers_{terms.ttl},
+          queue_node_{terms.heeds_queue ? std::optional<std::size_t>{terms.queue_node} : std::nullopt},
           fencing_{terms.fencing},
           first_contact_{terms.first_contact} {}
 
@@ -108,8 +114,13 @@ class QuorumVote final : public Vote {
         common_verdict_.reset();
     }
 
-    /// For the next try, whose caller is in no hurry. A node that has not replied would be owed a release.
-    void await_every_refusal() { awaits_refusals_ = true; }
+    /// For the next try, with which the first waiter finds out whether the key on the queue's node is a leftover.
+    /// That node has no veto then. And the try waits longer for refusals, because a node that has not replied
+    /// would be owed a release.
+    void look_past_queue() { looks_past_queue_ = true; }
+
+    /// Whether the last try was refused by a veto.
+    [[nodiscard]] bool was_vetoed() const { return was_vetoed_; }
 
     [[nodiscard]] TimePoint valid_until(const LeaseNodes& nodes) const override {
         return certain_until(nodes, quorum_);
@@ -125,14 +136,15 @@ class QuorumVote final : public Vote {
         const bool contended = phase == LeasePhase::acquiring &&
                                (state == LeaseTry::pending || state == LeaseTry::failed) &&
                                is_contended(nodes, quorum_);
-        if (contended) state = LeaseTry::refused;
+        was_vetoed_ = has_veto(nodes);
+        if (contended || was_vetoed_) state = LeaseTry::refused;
         if (state == LeaseTry::pending) return state;
         if (waits_for_stragglers(nodes, worth_of_stragglers(nodes, state, contended), now))
             return LeaseTry::pending;
         stragglers_.note_end(contended);
         stragglers_.forget();
         first_contact_ = false;  // only the first try waits to identify the servers
-        awaits_refusals_ = false;
+        looks_past_queue_ = false;
         return state;
     }
 
@@ -220,16 +232,27 @@ class QuorumVote final : public Vote {
     [[nodiscard]] Duration fencing_tolerance() const override { return fencing_tolerance_of_quorum; }
 
   private:
+    /// Another node may have the queue by now, and then says that others wait.
+    [[nodiscard]] bool has_veto(const LeaseNodes& nodes) const {
+        if (!queue_node_ || looks_past_queue_) return false;
+        const auto has_waiters = [](const LeaseNode& node) {
+            return node.voted_no() && node.exchange.verdict().others_wait;
+        };
+        return nodes[*queue_node_].voted_no() || std::ranges::any_of(nodes, has_waiters);
+    }
+
     /// Why to wait for the remaining nodes. `state`: the result of the vote. `contended`: the nodes that have
     /// replied disagree, so no quorum has decided.
     [[nodiscard]] Stragglers::Worth worth_of_stragglers(const LeaseNodes& nodes, LeaseTry state,
                                                         bool contended) const {
         if (contended) return Stragglers::Worth::votes;
         if (state == LeaseTry::failed) return Stragglers::Worth::reasons;
+        if (state == LeaseTry::granted && queue_node_ && !nodes[*queue_node_].answered())
+            return Stragglers::Worth::veto;
         const auto may_grant = [](const LeaseNode& node) {
             return !node.answered() && node.exchange.is_acquire();
         };
-        if (awaits_refusals_ && state == LeaseTry::refused && count_nodes(nodes, may_grant) > 0)
+        if (looks_past_queue_ && state == LeaseTry::refused && count_nodes(nodes, may_grant) > 0)
             return Stragglers::Worth::refusals;
         if (first_contact_) return Stragglers::Worth::identities;
         // A node that has granted the lock may have a second claim in flight, for the fencing token. Without
@@ -262,9 +285,11 @@ class QuorumVote final : public Vote {
     EarlierRounds earlier_rounds_;
     Stragglers stragglers_;
     std::shared_ptr<const Verdict> common_verdict_;
+    std::optional<std::size_t> queue_node_;  // set if it has a veto
     bool fencing_;
     bool first_contact_;
-    bool awaits_refusals_ = false;
+    bool looks_past_queue_ = false;
+    bool was_vetoed_ = false;
     bool was_granted_ = true;  // false if the release began while acquiring
 };
 

@@ -36,6 +36,16 @@ inline void check_nodes(const Addresses& addresses) {
     }
 }
 
+/// Returns the nodes in the order in which they get the queue. All clients with these addresses agree on it.
+[[nodiscard]] inline std::vector<std::size_t> nodes_by_address(const Addresses& addresses) {
+    std::vector<std::size_t> nodes;
+    for (std::size_t node = 0; node < addresses.size(); ++node) {
+        const auto is_later = [&](std::size_t other) { return addresses[node] < addresses[other]; };
+        nodes.insert(std::ranges::find_if(nodes, is_later), node);
+    }
+    return nodes;
+}
+
 /// Returns the `Traces::nodes_id` of a client. Clients with the same addresses in the same order get the same
 /// id. If an address is unknown, the id is unique. With one node the id is 0.
 [[nodiscard]] inline std::uint64_t id_of_nodes(const Addresses& addresses) {

@@ -23,6 +23,7 @@ class Stragglers {
         cleaning_up,  ///< A node that replies in time needs no cleanup in the background.
         refusals,     ///< The same, for a caller that is in no hurry.
         votes,        ///< The other nodes disagree, so these replies may decide the vote.
+        veto,         ///< A reader has its quorum, but the node of the queue may know of a writer.
         reasons,      ///< Too many nodes have failed, and the error lists each node's reply.
     };
 
@@ -64,6 +65,7 @@ class Stragglers {
     static constexpr Duration wait_for_reasons = std::chrono::milliseconds{50};
     // Enough for the zones of one region. If a node hangs, a turn that comes meanwhile is this much late.
     static constexpr Duration wait_for_refusals = std::chrono::milliseconds{10};
+    static constexpr Duration wait_for_veto = std::chrono::milliseconds{250};
     static constexpr Duration least_wait_for_votes = std::chrono::milliseconds{1};
     static constexpr int most_doublings = 7;
 
@@ -79,6 +81,8 @@ class Stragglers {
                 return (std::min)(wait_for_refusals, ttl_ / 10);
             case Worth::votes:
                 return least_wait_for_votes * (1 << doublings_);
+            case Worth::veto:
+                return (std::min)(wait_for_veto, ttl_ / 10);
             case Worth::reasons:
                 return wait_for_reasons;
         }

@@ -1,0 +1,34 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <string_view>
+
+// A token says how its lock is held. So a refresh or a release needs nothing else, even in another process.
+
+namespace kunci::detail {
+
+/// The number of hexadecimal digits with which a token and a waiter's name begin.
+inline constexpr std::size_t token_digits = 32;
+
+/// The limit of a reader.
+inline constexpr std::int64_t no_limit = (std::numeric_limits<std::int64_t>::max)();
+
+[[nodiscard]] constexpr bool has_token_digits(std::string_view token) noexcept {
+    return token.size() > token_digits && token.find_first_not_of("0123456789abcdef") == token_digits;
+}
+
+[[nodiscard]] constexpr bool is_shared(std::string_view token) noexcept {
+    return token.size() > token_digits && token[token_digits] == '*' && has_token_digits(token);
+}
+
+/// Returns what follows the digits of a shared token or a waiter's name: "*", and the limit if there is one. Empty
+/// for any other text.
+[[nodiscard]] constexpr std::string_view kind_of(std::string_view token) noexcept {
+    if (!is_shared(token)) return {};
+    token.remove_prefix(token_digits);
+    return token.substr(0, token.find_first_not_of("0123456789", 1));
+}
+
+}  // namespace kunci::detail

@@ -1,0 +1,164 @@
+#pragma once
+
+#include <kunci/scripts/group_functions.hpp>
+#include <kunci/scripts/queue_scripts.hpp>
+#include <kunci/scripts/script.hpp>
+
+// The scripts for a lock that has several holders. Their replies have the forms of those for one holder.
+//
+// Only `fits` decides who may hold the lock. The queue decides who is next, so a failure there is ignored.
+
+namespace kunci::scripts {
+
+inline constexpr auto shared_claim_text = joined(
+    R"lua(-- KEYS: the lock; then, or missing, the three keys of its queue; then, or missing, its fencing counter
+-- ARGV: the token, the ttl in ms, and 1 if the caller can wait for a gap, else 0
+-- returns the same as claim or fenced_claim; a refusal ends with 1 if only the queue is its cause
+local lock, mark = KEYS[1], KEYS[4] and KEYS[2]
+local counter = KEYS[5] or not KEYS[4] and KEYS[2]
+local token, ttl, can_wait = ARGV[1], tonumber(ARGV[2]), ARGV[3] == '1'
+if ttl < 1 then return redis.error_reply('ERR kunci: the ttl must be at least 1 ms') end
+)lua",
+    group_functions, R"lua(local left = left_of(token)
+local others_wait = mark and redis.pcall('get', mark) == '1'
+local joins_group = mark and can_wait and first_end()
+local is_behind = false
+if not left and (others_wait or joins_group) then pcall(function()
+)lua",
+    entry_functions, turn_functions, let_in_functions, R"lua(if others_wait then let_in() end
+local first = others_wait and name_at(0)
+if first then
+  is_behind = can_wait or not fits(first)
+  if not is_behind and fits(token) then note_holder() end
+elseif joins_group and fits(token) then
+  is_behind = is_closed(false)
+  if redis.call('pttl', alive) < 2000 then redis.call('pexpire', alive, 3000) end
+end
+end) end
+
+local place = stand_in(token, '/next waiter')
+local has_turn = left_of(place) and remove(place)
+if has_turn then set_expiry() end
+if not left then
+  local has_room = fits(token)
+  if not has_room or is_behind and not has_turn then
+    local holder = owner and owner ~= '' and tonumber(redis.sha1hex(owner):sub(1, 8), 16) or 1
+    return {0, next_end(), holder, has_room and 1 or 0}
+  end
+end
+
+local now = clock[1] * 1000000 + clock[2]
+local number = counter and tonumber(redis.call('zrangebyscore', lock, 0, 0)[1] or '')
+if counter and not number then
+  local last = redis.pcall('get', counter) or '0'
+  if type(last) ~= 'string' or not last:find('^%d+$') then
+    return redis.error_reply('ERR kunci: the fencing counter of this lock is no number')
+  end
+  number = math.max(now, last + 1)
+  if number > 9007199254740991 then
+    return redis.error_reply('ERR kunci: the next fencing token of this lock would be beyond 2^53 - 1')
+  end
+  local text, ahead = string.format('%.0f', number), math.floor((number - now) / 1000)
+  redis.call('set', counter, text, 'px', string.format('%.0f', ttl + 86400000 + ahead))
+  redis.call('zadd', lock, 0, text)
+end
+put(token, ms + math.max(left or 0, ttl))
+if redis.call('set', lock, 'released', 'nx', 'px', 1) then
+  redis.call('del', lock)
+  return redis.error_reply('ERR kunci: this server cannot share a lock: SET NX overwrites a sorted set')
+end
+return counter and {1, left or -2, number, now} or {1, left or -2}
+)lua");
+
+/// Admits a holder if it fits, or extends one that is a member already. Safe to repeat.
+///
+/// - A newcomer that can wait is refused while anybody waits. So neither readers nor writers starve.
+/// - Any other is refused only while the first waiter has no room. So it can use a gap, and a gap does not refuse it.
+/// - All members get the fencing token of their group. The first that asks for one draws it.
+/// - The last SET changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks.
+inline constexpr Script shared_claim{
+    {shared_claim_text.data(), shared_claim_text.size()}, "31b4e2643280b62c23fea2878384b12937ce4eea", 1};
+
+/// Moves the end of one member forward. It never revives a member, and leaves the others alone.
+///
+/// The expiry comes first here. ZADD XX cannot make the key, and passes under OOM only after another write.
+inline constexpr Script shared_refresh{
+    R"lua(-- KEYS: the lock
+-- ARGV: the token, and the ttl in ms
+-- returns the token's ttl before, or -2 if it does not hold the lock
+local lock = KEYS[1]
+local token, ttl = ARGV[1], tonumber(ARGV[2])
+if ttl < 1 then return redis.error_reply('ERR kunci: the ttl must be at least 1 ms') end
+if redis.call('type', lock).ok ~= 'zset' then return -2 end
+local clock = redis.call('time')
+local ms = clock[1] * 1000 + math.floor(clock[2] / 1000)
+local ends = tonumber(redis.call('zscore', lock, token) or 0)
+if ends <= ms then return -2 end
+local later = math.max(ends, ms + ttl)
+local last = tonumber(redis.call('zrange', lock, -1, -1, 'withscores')[2])
+redis.call('pexpire', lock, string.format('%.0f', math.max(later, last) - ms))
+redis.call('zadd', lock, 'xx', later, token)
+return ends - ms
+)lua",
+    "97c2cb9b1c7468278d89b8bbe161c0fa6c60e9c5", 1};
+
+inline constexpr auto shared_release_text = joined(
+    R"lua(-- KEYS: the lock; then, or missing, the three keys of its queue
+-- ARGV: the token, or a waiter's name; then, or missing, how long to leave its place taken, in ms
+-- returns 0 if it did not hold the lock, else 2 if the lock had a waiter, else 1
+local lock, mark, hash = KEYS[1], KEYS[2], KEYS[4]
+local token, keep_for = ARGV[1], ARGV[2]
+)lua",
+    group_functions, R"lua(local left = left_of(token)
+local is_waiter = token:sub(-12) == '/next waiter'
+if not owner and (remove(token) or is_waiter and remove(token:sub(17))) then
+  if left and keep_for then put(stand_in(token, '/released'), ms + keep_for) else set_expiry() end
+end
+local has_waiter = mark and redis.pcall('get', mark) == '1'
+if has_waiter then has_waiter = pcall(function()
+)lua",
+    entry_functions, turn_functions, let_in_functions, R"lua(if is_waiter then
+  local was_first = name_at(0) == token
+  drop(token)
+  if was_first then call_first(nil, 'first') end
+  set_mark()
+end
+let_in()
+end) elseif mark and left and not first_end() then
+  redis.pcall('pexpire', hash, 5)
+end
+return not left and 0 or has_waiter and 2 or 1
+)lua");
+
+/// Removes a holder, a waiter or its reservation, and lets the next waiters in.
+///
+/// The time of the next gap outlasts a group by 5 ms. Readers that all come back at once must not put it off.
+inline constexpr Script shared_release{
+    {shared_release_text.data(), shared_release_text.size()}, "453b079b0ac6e7b4dcc6c4d8627379b84a2c47a3", 1};
+
+inline constexpr auto shared_queue_up_text = joined(
+    queue_up_arguments, group_functions, R"lua(local place = me:sub(17)
+if left_of(place) then
+  put(place, ms + ttl)
+  return {1, 0, 0, ticket, -2, 0, 0}
+end
+local is_free, is_shared = not (owner or first_end()), true
+)lua",
+    entry_functions, turn_functions, let_in_functions, take_place, R"lua(if owner then note_holder() end
+let_in(me)
+if left_of(place) then return {1, was_queued, 0, ticket, -2, 0, 0} end
+rank = redis.call('zrank', order, me) or 0
+local end_of_member = next_end
+local function next_end()
+  local closed_for = time_to_empty()
+  return closed_for > 0 and math.min(closed_for, end_of_member()) or end_of_member()
+end
+)lua",
+    reply_to_waiter);
+
+/// `queue_up` for a waiter that will share the lock. Both kinds wait in one queue.
+inline constexpr Script shared_queue_up{{shared_queue_up_text.data(), shared_queue_up_text.size()},
+                                        "2103e14cc35258b8091a038d77ec3a11dd62f7c6",
+                                        4};
+
+}  // namespace kunci::scripts
