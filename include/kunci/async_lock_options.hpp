@@ -22,6 +22,7 @@ struct AsyncLockOptions {
     TimeSpan hold_at_least = std::chrono::nanoseconds{0};     ///< See `LockOptions::hold_at_least`.
     bool shared = false;                                      ///< See `LockOptions::shared`.
     std::optional<std::int64_t> limit = std::nullopt;         ///< See `LockOptions::limit`.
+    TimeSpan lock_delay = std::chrono::nanoseconds{0};        ///< See `LockOptions::lock_delay`.
 };
 
 // g++ 12 destroys a `{...}` twice if it stands in a `co_await` expression.
@@ -38,7 +39,8 @@ namespace detail {
             .max_hold = options.max_hold,
             .hold_at_least = options.hold_at_least,
             .shared = options.shared,
-            .limit = options.limit};
+            .limit = options.limit,
+            .lock_delay = options.lock_delay};
 }
 
 }  // namespace detail

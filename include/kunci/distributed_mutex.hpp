@@ -251,7 +251,7 @@ class DistributedMutex {
     [[nodiscard]] static bool is_held_alike(const LockOptions& a, const LockOptions& b) {
         return a.ttl == b.ttl && a.auto_refresh == b.auto_refresh && a.fencing == b.fencing &&
                a.max_hold == b.max_hold && a.hold_at_least == b.hold_at_least && a.shared == b.shared &&
-               a.limit == b.limit;
+               a.limit == b.limit && a.lock_delay == b.lock_delay;
     }
 
     /// Returns true if `tenure` holds this mutex's lock. An equal key is not enough: the tenure may belong to

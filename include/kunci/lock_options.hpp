@@ -107,6 +107,13 @@ struct LockOptions {
     /// If the holders differ, the lowest limit counts for as long as its holder stays. A `Redlock` refuses a limit
     /// above 1.
     std::optional<std::int64_t> limit = std::nullopt;
+
+    /// How much longer than `ttl` the lock stays taken if its holder dies or is cut off. That gives a holder that
+    /// has lost its lease the time to stop. A release still frees the lock at once, also after a loss.
+    ///
+    /// It may be from 0 to 100 years. It does not help if the server loses the key. A refresh adds it too, unless
+    /// the `LockToken` was rebuilt from its strings. `HiredisOptions::min_uptime` must cover `ttl` and this.
+    TimeSpan lock_delay = std::chrono::nanoseconds{0};
 };
 
 }  // namespace kunci

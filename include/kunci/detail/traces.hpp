@@ -66,6 +66,7 @@ struct KnownToken {
     TimePoint taken_until = (TimePoint::min)();  ///< The end of `hold_at_least`.
     Traces traces = {};
     Duration first_ttl{0};            ///< The ttl of the acquire. 0 if unknown.
+    Duration lock_delay{0};           ///< That of the acquire.
     std::uint64_t fencing_token = 0;  ///< Its `FencingToken::value()`.
     bool release_in_doubt = false;    ///< An earlier release got no reply.
     bool is_spent = false;    ///< A release was attempted, so the token must never hold the lock again.

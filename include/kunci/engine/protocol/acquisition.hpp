@@ -191,7 +191,7 @@ class Acquisition {
         }
         // The lock was granted, perhaps too late to be used. For the other waiters it is taken either way.
         return PollResult{.at = polled_at_,
-                          .verdict = {.answer = Verdict::Answer::no, .holder_ttl = lease_->terms().ttl},
+                          .verdict = {.answer = Verdict::Answer::no, .holder_ttl = terms().key_ttl()},
                           .time_for_next = time_for_poll_.last(),
                           .constraints = constraints,
                           .company = company()};

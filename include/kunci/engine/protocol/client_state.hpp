@@ -62,6 +62,9 @@ inline void check(const LockOptions& options) {
     if (options.hold_at_least < TimeSpan{} || options.hold_at_least.value() > longest_ttl) {
         throw std::invalid_argument("kunci: hold_at_least must be from 0 to 100 years");
     }
+    if (options.lock_delay < TimeSpan{} || options.lock_delay.value() > longest_ttl) {
+        throw std::invalid_argument("kunci: lock_delay must be from 0 to 100 years");
+    }
     if (options.max_hold && *options.max_hold <= TimeSpan{}) {
         throw std::invalid_argument("kunci: max_hold must be positive");
     }
@@ -113,6 +116,8 @@ class ClientState {
         terms.fencing = options.fencing;
         terms.lacks_messages = lacks_messages_;
         terms.hold_at_least = options.hold_at_least;
+        if (options.lock_delay != TimeSpan{})
+            terms.lock_delay = std::chrono::ceil<std::chrono::milliseconds>(options.lock_delay.value());
         if (options.max_hold) terms.max_hold = options.max_hold->value();
         terms.time_of_day = time_of_day();
         terms.unprobed = unprobed_.load(std::memory_order_relaxed);
@@ -188,6 +193,7 @@ class ClientState {
     [[nodiscard]] Lease start_refresh(const LockToken& token, TimeSpan ttl, TimePoint now) const {
         const KnownToken known = for_these_nodes(token);
         LeaseTerms terms = terms_for(checked_ttl(ttl, drift_factor_));
+        terms.lock_delay = known.lock_delay;
         terms.has_one_ttl =
             terms.ttl == known.first_ttl && known.valid_until <= saturating_add(now, terms.validity());
         Lease lease = lease_of(token, terms);

@@ -43,6 +43,7 @@ struct Grant {
     bool hand_off : 1;  // both fit into the padding of the name
     bool was_queued : 1;
     Duration ttl;
+    Duration lock_delay;
     double drift_factor;
     Duration operation_timeout;
     TimePoint refresh_until;  ///< No refresh is sent from then on. `TimePoint::min()`: no auto-refresh.
@@ -56,6 +57,7 @@ struct Grant {
                 .hand_off = terms.hand_off,
                 .was_queued = terms.was_queued,
                 .ttl = terms.ttl,
+                .lock_delay = terms.lock_delay,
                 .drift_factor = terms.drift_factor,
                 .operation_timeout = terms.operation_timeout,
                 .refresh_until = terms.auto_refresh ? refreshes.until() : (TimePoint::min)(),
@@ -63,6 +65,7 @@ struct Grant {
                 .fencing_token = fencing};
     }
 
+    [[nodiscard]] Duration key_ttl() const { return ttl + lock_delay; }
     [[nodiscard]] bool auto_refresh() const { return refresh_until != (TimePoint::min)(); }
 
     /// The terms of a lease on one node. Terms that matter only for acquiring keep their defaults.
@@ -72,7 +75,8 @@ struct Grant {
                 .operation_timeout = operation_timeout,
                 .auto_refresh = auto_refresh(),
                 .hand_off = hand_off,
-                .was_queued = was_queued};
+                .was_queued = was_queued,
+                .lock_delay = lock_delay};
     }
 };
 

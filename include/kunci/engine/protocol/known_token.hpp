@@ -21,6 +21,7 @@ using kunci::detail::KnownToken;
             .taken_until = lease.taken_until(),
             .traces = lease.traces(),
             .first_ttl = lease.terms().ttl,
+            .lock_delay = lease.terms().lock_delay,
             .fencing_token = lease.fencing_token().value(),
             .was_queued = lease.terms().was_queued};
 }
@@ -32,6 +33,7 @@ using kunci::detail::KnownToken;
     known.fencing_token = grant.fencing_token.value();
     known.taken_until = grant.taken_until;
     known.first_ttl = grant.ttl;
+    known.lock_delay = grant.lock_delay;
     known.was_queued = grant.was_queued;
     return token;
 }

@@ -203,7 +203,7 @@ class LeaseRecord {
 
     /// The `KeyRecord`s of all nodes, packed for a `LockToken`. A request in flight counts as unanswered.
     [[nodiscard]] kunci::detail::Traces traces() const {
-        kunci::detail::Traces traces{.nodes_id = terms_.nodes_id, .ttl = terms_.ttl};
+        kunci::detail::Traces traces{.nodes_id = terms_.nodes_id, .ttl = terms_.key_ttl()};
         for (std::size_t i = 0; i < nodes_.size(); ++i)
             nodes_[i].key_without_answer().leave_traces(traces, i);
         vote().add_certainty(traces, nodes_);
@@ -258,12 +258,12 @@ class LeaseRecord {
         switch (verb) {
             case Verb::claim:
                 if (is_shared())
-                    return commands.shared_claim(form, terms_.ttl, manner_on(node), terms_.fencing);
+                    return commands.shared_claim(form, terms_.key_ttl(), manner_on(node), terms_.fencing);
                 return claims_are_fenced()
-                           ? fencing_.command(commands, form, terms_.ttl, vote().fencing_tolerance())
-                           : commands.claim(form, terms_.ttl);
+                           ? fencing_.command(commands, form, terms_.key_ttl(), vote().fencing_tolerance())
+                           : commands.claim(form, terms_.key_ttl());
             case Verb::refresh:
-                return commands.refresh(form, terms_.ttl, expected_end(node), terms_.has_one_ttl);
+                return commands.refresh(form, terms_.key_ttl(), expected_end(node), terms_.has_one_ttl);
             case Verb::release:
                 if (const auto keep_for = release_.keep_for(now)) return commands.release(form, keep_for);
                 return hands_over(node) ? commands.hand_over(form, terms_.was_queued)
@@ -271,11 +271,11 @@ class LeaseRecord {
             case Verb::probe:
                 return commands.probe(hands_over(node));
             case Verb::number:
-                return commands.next_number(form, terms_.ttl);
+                return commands.next_number(form, terms_.key_ttl());
             case Verb::set:
                 break;
         }
-        return commands.set(terms_.ttl);
+        return commands.set(terms_.key_ttl());
     }
 
     /// False if the number has a step of its own.
@@ -306,7 +306,7 @@ class LeaseRecord {
     [[nodiscard]] std::optional<Duration> expected_end(const LeaseNode& node) const {
         const TimePoint end = node.key.certain_until();
         if (!usual_time_of_day_ || end == (TimePoint::min)()) return std::nullopt;
-        return end.time_since_epoch() + *usual_time_of_day_;
+        return end.time_since_epoch() + terms_.lock_delay + *usual_time_of_day_;
     }
 
     [[nodiscard]] Verb next_verb(NodeIndex index) const {

@@ -38,7 +38,7 @@ class OwedReleases {
     bool add(Lease&& lease, HolderIs holder, TimePoint now) {
         lease.forget_requests();
         if (holder == HolderIs::unaware) lease.give_up_least_hold();
-        lease.release(now, saturating_add(now, lease.terms().ttl), true);
+        lease.release(now, saturating_add(now, lease.terms().key_ttl()), true);
         if (is_duplicate(lease, now)) return false;
         const Lease& added = new_.emplace_back(std::move(lease));
         unfinished_.insert_or_assign(name_of(added), Unfinished{added, now});

@@ -47,7 +47,7 @@ class PlainAcquire {
           limit_{policy.limit_of_try(sent_at_, terms.try_timeout(), policy.end_of_first_try(sent_at_))},
           valid_until_{saturating_add(sent_at_, terms.validity())} {}
 
-    [[nodiscard]] Command command() const { return LockCommands{key_, token_}.set(terms_.ttl); }
+    [[nodiscard]] Command command() const { return LockCommands{key_, token_}.set(terms_.key_ttl()); }
     [[nodiscard]] TimePoint sent_at() const { return sent_at_; }
     [[nodiscard]] Deadline deadline() const { return limit_.deadline; }
     /// See `Request::recall`.
@@ -65,8 +65,9 @@ class PlainAcquire {
     [[nodiscard]] kunci::detail::KnownToken known_token() const {
         return {.valid_until = valid_until_,
                 .taken_until = terms_.taken_until(granted_at_),
-                .traces = {.ttl = terms_.ttl},
-                .first_ttl = terms_.ttl};
+                .traces = {.ttl = terms_.key_ttl()},
+                .first_ttl = terms_.ttl,
+                .lock_delay = terms_.lock_delay};
     }
 
     /// What a `Tenure` starts from. `seed`: as for a `Lease`. REQUIRES: the lock is granted.
@@ -100,9 +101,9 @@ struct PlainRefresh {
     [[nodiscard]] std::optional<Request> request(std::uint64_t id,
                                                  std::optional<Duration> time_of_day) const {
         const auto make = [&] {
-            if (time_of_day) *time_of_day += valid_until.time_since_epoch();
+            if (time_of_day) *time_of_day += valid_until.time_since_epoch() + grant.lock_delay;
             return LockCommands{grant.name.key(), grant.name.token()}.refresh(scripts::Form::digest,
-                                                                              grant.ttl, time_of_day);
+                                                                              grant.key_ttl(), time_of_day);
         };
         const Deadline deadline =
             (std::min)(saturating_add(sent_at, grant.terms().refresh_timeout()), valid_until);

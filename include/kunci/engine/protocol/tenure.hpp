@@ -230,8 +230,10 @@ class Tenure {
         if (cleaned_up_ || is_held() || is_releasing_) return false;
         // A holder that ended in time releases the lease itself. A background release could get there first,
         // and the holder's release would then report "not ours".
+        // After a loss, it would cut short the `lock_delay` in which the holder stops.
+        const bool is_left_to_holder = state_ == State::ended || grant_.lock_delay > Duration::zero();
         const bool was_released = lease_ && lease_->phase() == LeasePhase::over;
-        if (state_ == State::ended && !abandoned_ && !was_released) return false;
+        if (is_left_to_holder && !abandoned_ && !was_released) return false;
         if (!lease_) return compact_.key.is_owed_a_release(!abandoned_);
         return lease_->owes_a_release(abandoned_ ? HolderIs::gone : HolderIs::there);
     }
@@ -274,7 +276,7 @@ class Tenure {
     /// See `LeaseRecord::traces`.
     [[nodiscard]] kunci::detail::Traces traces() const {
         if (lease_) return lease_->traces();
-        kunci::detail::Traces traces{.ttl = grant_.ttl};
+        kunci::detail::Traces traces{.ttl = grant_.key_ttl()};
         compact_.key.leave_traces(traces, 0);
         return traces;
     }

@@ -78,6 +78,11 @@ struct LeaseTerms {
     std::uint8_t queue_node = 0;
     /// How many may hold the lock together, or `no_limit`. Only for an acquire: after that, the token says it.
     std::int64_t limit = 1;
+    /// How much longer than `ttl` the key lives. Whole milliseconds.
+    Duration lock_delay{0};
+
+    /// The TTL on the server. The lease and its refreshes follow `ttl`.
+    [[nodiscard]] Duration key_ttl() const { return ttl + lock_delay; }
 
     /// The longest that one try to acquire may take. With several nodes, waiting for a quorum that does not
     /// come must not use up much of the lease.
