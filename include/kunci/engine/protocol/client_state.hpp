@@ -103,7 +103,7 @@ class ClientState {
           nodes_{addresses.size()},
           nodes_id_{id_of_nodes(addresses)},
           wants_hand_off_{options.hand_off && can_subscribe},
-          never_subscribes_{options.hand_off && !can_subscribe},
+          lacks_messages_{options.hand_off && !can_subscribe && nodes_ == 1},
           queue_node_{addresses},
           unprobed_{nodes_to_probe(addresses)},
           time_of_day_{time_of_day} {}
@@ -121,10 +121,8 @@ class ClientState {
         if (options.max_hold) terms.max_hold = options.max_hold->value();
         terms.time_of_day = time_of_day();
         terms.unprobed = unprobed_.load(std::memory_order_relaxed);
-        if (options.shared || options.limit) [[unlikely]] {
-            terms.limit = checked_limit(options, nodes_);
-            terms.heeds_queue = terms.limit > 1 && (terms.hand_off || never_subscribes_);
-        }
+        if (options.shared || options.limit) [[unlikely]]
+            share(terms, checked_limit(options, nodes_));
         return terms;
     }
 
@@ -132,7 +130,7 @@ class ClientState {
     /// found to be one server.
     void begin_acquire(LeaseTerms& terms, bool has_twins, TimePoint now) {
         terms.first_contact = !has_asked_.exchange(true) || has_twins;
-        if (terms.heeds_queue) terms.queue_node = static_cast<std::uint8_t>(queue_node_.at(now));
+        if (terms.heeds_queue()) terms.queue_node = static_cast<std::uint8_t>(queue_node_.at(now));
     }
 
     /// Call when an acquire has ended.
@@ -147,13 +145,22 @@ class ClientState {
 
     /// Call when a release has ended. A client whose releases may not hand over stays out of the queue, too.
     void learn_from_release(const Lease& lease) {
-        if (lease.hand_over_is_forbidden()) hand_off_.store(false, std::memory_order_relaxed);
+        if (!lease.hand_over_is_forbidden()) return;
+        hand_off_.store(false, std::memory_order_relaxed);
+        may_use_queue_.store(false, std::memory_order_relaxed);
     }
     /// Call when a node may be another server. That one may allow what the last one has forbidden.
-    void note_new_server() noexcept { hand_off_.store(wants_hand_off_, std::memory_order_relaxed); }
+    void note_new_server() noexcept {
+        hand_off_.store(wants_hand_off_, std::memory_order_relaxed);
+        may_use_queue_.store(true, std::memory_order_relaxed);
+    }
 
     /// See `LeaseTerms::hand_off`.
     [[nodiscard]] bool hand_off() const { return hand_off_.load(std::memory_order_relaxed); }
+    /// The same for the release of `token`.
+    [[nodiscard]] bool hand_off(std::string_view token) const {
+        return kunci::detail::is_shared(token) ? may_use_queue_.load(std::memory_order_relaxed) : hand_off();
+    }
 
     [[nodiscard]] Duration time_of_day() const { return time_of_day_.load(std::memory_order_relaxed); }
 
@@ -168,6 +175,7 @@ class ClientState {
         const KnownToken known = for_these_nodes(token);
         const bool knows_ttl = known.traces.ttl > Duration::zero();
         LeaseTerms terms = terms_for(knows_ttl ? known.traces.ttl : most_of_unknown_ttl);
+        terms.hand_off = hand_off(token.token());
         terms.was_queued = known.was_queued;
         Lease lease = lease_of(token, terms);
         lease.release_known(now, saturating_add(now, operation_timeout_), known);
@@ -226,6 +234,14 @@ class ClientState {
             unprobed_.store(left, std::memory_order_relaxed);
     }
 
+    /// A shared lock uses the queue even without `ClientOptions::hand_off`. Its holders would starve all others.
+    void share(LeaseTerms& terms, std::int64_t limit) const {
+        if (limit == 1) return;
+        terms.limit = limit;
+        terms.hand_off = may_use_queue_.load(std::memory_order_relaxed);
+        terms.lacks_messages = terms.hand_off && !wants_hand_off_;
+    }
+
     [[nodiscard]] LeaseTerms terms_for(Duration ttl) const {
         return {.nodes = nodes_,
                 .nodes_id = nodes_id_,
@@ -251,12 +267,12 @@ class ClientState {
     const std::size_t nodes_;
     const std::uint64_t nodes_id_;
     const bool wants_hand_off_;
-    const bool never_subscribes_;  // although it wants to hand off
-    const bool lacks_messages_ = never_subscribes_ && nodes_ == 1;
+    const bool lacks_messages_;
     QueueNode queue_node_;
     // Relaxed: an old value costs a refused command, or a waiter polls. Exclusion does not depend on the
     // queue.
     std::atomic<bool> hand_off_{wants_hand_off_};
+    std::atomic<bool> may_use_queue_{true};
     // Relaxed: each value was the result of some acquire. An old one costs a probe that was made already.
     std::atomic<kunci::detail::NodeSet> unprobed_;
     std::atomic<bool> has_asked_{false};

@@ -67,6 +67,8 @@ class Lease : public LeaseRecord {
     /// Call when the wait has got a place in the queue. The release then hands over.
     void note_queue() { terms_.hand_off = terms_.was_queued = true; }
 
+    /// Call when readers have refused a try. Only a place in the queue makes them leave the lock free for long.
+    void note_readers() { terms_.lacks_messages |= !terms_.hand_off && !quorum_; }
     /// Call before a try of a shared lock.
     void set_manner(Manner manner) { manner_ = manner; }
 

@@ -101,7 +101,7 @@ class LeaseRecord {
     /// When the last try was sent to the node of the queue, if that node has given no vote.
     [[nodiscard]] std::optional<TimePoint> failure_of_queue_node() const {
         const LeaseNode& node = nodes_[terms_.queue_node];
-        const bool is_decided = try_state_ == Try::granted && terms_.heeds_queue;
+        const bool is_decided = try_state_ == Try::granted && terms_.heeds_queue();
         if (!is_decided || node.voted_yes() || node.voted_no()) return std::nullopt;
         return node.exchange.sent_at();
     }
@@ -287,7 +287,7 @@ class LeaseRecord {
 
     /// A holder that restores its key goes before the queue. Only the node of the queue has gaps.
     [[nodiscard]] Manner manner_on(const LeaseNode& node) const {
-        const bool heeds_queue = terms_.heeds_queue && phase_ == Phase::acquiring &&
+        const bool heeds_queue = terms_.heeds_queue() && phase_ == Phase::acquiring &&
                                  node.hand_over == LeaseNode::HandOver::possible &&
                                  LockCommands::has_queue(key_.view());
         if (!heeds_queue) return Manner::ignores_queue;

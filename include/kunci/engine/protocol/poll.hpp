@@ -139,8 +139,7 @@ class Poll {
     /// A gap must not make a wait fail. A group takes up to 0.9 s to empty before it.
     [[nodiscard]] bool can_wait_for_gap(TimePoint now) const {
         constexpr Duration shortest_wait = std::chrono::milliseconds{1200};
-        const bool can_queue = lease_->terms().hand_off || lease_->terms().lacks_messages;
-        return can_queue && !policy_.once() && saturating_until(now, policy_.ends_at()) >= shortest_wait;
+        return !policy_.once() && saturating_until(now, policy_.ends_at()) >= shortest_wait;
     }
 
     void start_try(TimePoint now) {
@@ -165,7 +164,9 @@ class Poll {
         queue_.end_try(lease_->try_state(), lease_->refusing_nodes());
         if (lease_->tries_in_rounds())
             queue_.note_quorum_try(lease_->quorum_is_held_by(queue_.verdict().holder));
-        if (lease_->try_state() == LeaseTry::refused) queue_.note_holder(lease_->verdict().holder, now);
+        if (lease_->try_state() != LeaseTry::refused) return;
+        queue_.note_holder(lease_->verdict().holder, now);
+        if (lease_->verdict().holder == holder_of_other_type && !lease_->is_shared()) lease_->note_readers();
     }
 
     /// `turn` and `quorum_try` go on with a try. So does a failure of the queue, because only a try shows what is

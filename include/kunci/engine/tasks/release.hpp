@@ -127,7 +127,7 @@ class TokenRelease final : public Release {
         : Release{client,
                   pump,
                   {token.key(), token.token(), now, saturating_add(now, client.options.operation_timeout),
-                   client.state.hand_off()},
+                   client.state.hand_off(token.token())},
                   client.state.has_plain_release(token, now)},
           token_{token} {}
     TokenRelease(const TokenRelease&) = delete;

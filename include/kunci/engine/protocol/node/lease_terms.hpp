@@ -68,19 +68,19 @@ struct LeaseTerms {
     bool hand_off = false;
     /// Whether this lease has had a place in that queue. In a Redlock, only if it had to wait there.
     bool was_queued = false;
-    /// Whether the client would take part, but cannot subscribe. It does so once it has had a `PollersPlace`.
+    /// Whether the client would take part, but has no subscription. It does so once it has had a `PollersPlace`.
     bool lacks_messages = false;
     /// False for a refresh that must not shorten the key, because the tenure may have had another ttl.
     bool has_one_ttl = true;
-    /// Whether a shared acquire lets those in the queue go first. That needs no subscription.
-    bool heeds_queue = false;
-    /// The node that is thought to have the queue, if `heeds_queue`.
+    /// The node that is thought to have the queue, if `heeds_queue()`.
     std::uint8_t queue_node = 0;
     /// How many may hold the lock together, or `no_limit`. Only for an acquire: after that, the token says it.
     std::int64_t limit = 1;
     /// How much longer than `ttl` the key lives. Whole milliseconds.
     Duration lock_delay{0};
 
+    /// Whether this is a shared acquire that lets those in the queue go first.
+    [[nodiscard]] bool heeds_queue() const { return limit > 1 && hand_off; }
     /// The TTL on the server. The lease and its refreshes follow `ttl`.
     [[nodiscard]] Duration key_ttl() const { return ttl + lock_delay; }
 

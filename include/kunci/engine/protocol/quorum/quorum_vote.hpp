@@ -104,7 +104,7 @@ class QuorumVote final : public Vote {
           validity_{terms.validity()},
           batch_window_{refresh_batch_window(terms)},
           stragglers_{terms.ttl},
-          queue_node_{terms.heeds_queue ? std::optional<std::size_t>{terms.queue_node} : std::nullopt},
+          queue_node_{terms.heeds_queue() ? std::optional<std::size_t>{terms.queue_node} : std::nullopt},
           fencing_{terms.fencing},
           first_contact_{terms.first_contact} {}
 
