@@ -42,6 +42,7 @@ set(unit_tests
     server_facts_test.cpp
     server_identities_test.cpp
     server_info_test.cpp
+    shared_lease_test.cpp
     shortcuts_test.cpp
     silent_nodes_test.cpp
     slot_table_test.cpp
@@ -51,6 +52,7 @@ set(unit_tests
     tenure_test.cpp
     time_test.cpp
     timers_test.cpp
+    token_kind_test.cpp
     translation_test.cpp
     verdict_test.cpp
     wait_report_test.cpp

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -17,8 +18,8 @@ namespace kunci::test {
 /// Drives a lease by hand: time is a number that the test sets, and every answer is said aloud.
 class LeaseScript {
   public:
-    explicit LeaseScript(protocol::LeaseTerms terms = {})
-        : lease{LockKey{"lock:", "k"}, "token", terms, 42} {}
+    explicit LeaseScript(protocol::LeaseTerms terms = {}, std::string_view token = "token")
+        : lease{LockKey{"lock:", "k"}, token, terms, 42} {}
 
     /// The only request that is due now; fails if there is none.
     protocol::Request request() {

@@ -30,6 +30,18 @@ TEST(ChannelTest, names_a_waiter_by_the_client_and_the_digest_of_the_token) {
     EXPECT_EQ(Channel{id}.name_of_waiter("abc").view(), waiter);
 }
 
+TEST(ChannelTest, keeps_the_kind_of_a_shared_token_in_the_name_and_reads_it_back) {
+    const Channel channel{id};
+    for (const std::string kind : {"*", "*3", "*1000000000"}) {
+        const std::string name{channel.name_of_waiter(std::string(32, 'a') + kind + "/host 1").view()};
+        EXPECT_EQ(name.substr(32), kind + "/next waiter");
+        const std::string text = message("turn", name, "lock:a b");
+        const QueueMessage read = channel.read(text).value();
+        EXPECT_EQ(read.name, name);
+        EXPECT_EQ(read.key, "lock:a b");
+    }
+}
+
 TEST(ChannelTest, is_heard_only_if_its_check_has_a_receiver) {
     const Channel channel{id};
     EXPECT_EQ(test::line_of(channel.check("lock:k")), "PUBLISH kunci:0123456789abcdef lock:k");

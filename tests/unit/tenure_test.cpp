@@ -218,4 +218,16 @@ TEST_F(TenureTest, leaves_to_the_background_what_was_abandoned_without_a_certain
     EXPECT_FALSE(tenure_.has_remains());
 }
 
+TEST_F(TenureTest, with_a_lock_delay_is_released_after_a_loss_only_when_its_holder_lets_go) {
+    tenure_ = granted(now_, {.ttl = 10s, .lock_delay = 5s});
+    const Request refresh = refresh_under_way();
+    EXPECT_EQ(refresh.command[5], "15000");
+    answer(refresh, LeaseScript::maybe_executed());
+    now_ += 10s;
+    ASSERT_FALSE(tenure_.held(now_));
+    EXPECT_FALSE(tenure_.has_remains());
+    tenure_.abandon(now_);
+    EXPECT_TRUE(tenure_.has_remains());
+}
+
 }  // namespace

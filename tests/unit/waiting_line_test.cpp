@@ -1,3 +1,4 @@
+#include <kunci/detail/random_bytes.hpp>
 #include <kunci/engine/protocol/waiting_line.hpp>
 
 #include "support/lease_script.hpp"
@@ -28,13 +29,14 @@ constexpr TimePoint beginning{1h};
 
 /// Somebody who waits, without a thread.
 struct Waiter final : WaitingLine::Place {
-    explicit Waiter(Duration interval, Duration wait = 100h)
+    explicit Waiter(Duration interval, Duration wait = 100h, std::int64_t limit = 1)
         : Place{interval, terms},
-          lease{kunci::LockKey{"", "k"}, "t", terms, 1},
+          terms{.hand_off = limit > 1, .limit = limit},
+          lease{kunci::LockKey{"", "k"}, kunci::detail::RandomToken{{}, limit}.view(), terms, 1},
           acquisition{lease, {beginning, wait, interval}, 1} {}
     void wake() noexcept override { woken = true; }
 
-    static constexpr kunci::protocol::LeaseTerms terms{};
+    const kunci::protocol::LeaseTerms terms;
     Lease lease;
     Acquisition acquisition;
     bool woken = false;
@@ -43,11 +45,11 @@ struct Waiter final : WaitingLine::Place {
 class WaitingLineTest : public testing::Test {
   protected:
     Waiter& join(Duration interval, TimePoint now = beginning, Duration wait = 100h) {
-        Waiter& waiter = waiters_.emplace_back(interval, wait);
+        Waiter& waiter = waiters_.emplace_back(interval, wait, limit_);
         const bool is_first = line_.empty();
         line_.join(waiter);
         if (is_first) {
-            look(waiter, now, LeaseScript::taken());
+            look(waiter, now, limit_ == 1 ? LeaseScript::taken() : LeaseScript::claim_refused(60'000));
         } else {
             line_.welcome(waiter.acquisition, now);
             line_.brief(waiter, waiter.acquisition, now);
@@ -68,9 +70,73 @@ class WaitingLineTest : public testing::Test {
         line_.brief(waiter, waiter.acquisition, now);
     }
 
+    /// Gives `waiter` the lock, and takes it out of the line.
+    void grant(Waiter& waiter) {
+        waiter.acquisition.schedule_poll(beginning);
+        const auto request = waiter.acquisition.next_request(beginning).value();
+        waiter.acquisition.on_outcome(0, request.id, LeaseScript::claimed(), beginning);
+        line_.note(waiter, waiter.acquisition.take_poll_result().value());
+        line_.leave(waiter, beginning);
+    }
+
+    [[nodiscard]] bool polls_at_once(Waiter& waiter) {
+        line_.brief(waiter, waiter.acquisition, beginning);
+        return waiter.acquisition.wake_at() == beginning;
+    }
+
+    /// Sends the next claim of `waiter`.
+    [[nodiscard]] static bool passes_the_queue(Waiter& waiter) {
+        return waiter.acquisition.next_request(beginning).value().command[2] == "1";
+    }
+
+    std::int64_t limit_ = 1;
     std::list<Waiter> waiters_;
     WaitingLine line_;
 };
+
+TEST_F(WaitingLineTest, lets_all_its_readers_use_the_turn_of_the_first) {
+    limit_ = kunci::detail::no_limit;
+    Waiter& first = join(50ms);
+    Waiter& second = join(50ms);
+    Waiter& third = join(50ms);
+    ASSERT_FALSE(polls_at_once(third));
+    grant(first);
+    for (Waiter* each : {&third, &second}) {
+        EXPECT_TRUE(each->woken);
+        ASSERT_TRUE(polls_at_once(*each));
+        EXPECT_TRUE(passes_the_queue(*each));
+    }
+}
+
+TEST_F(WaitingLineTest, lets_no_later_reader_follow_one_that_has_followed) {
+    limit_ = kunci::detail::no_limit;
+    Waiter& first = join(50ms);
+    Waiter& follower = join(50ms);
+    grant(first);
+    Waiter& late = join(50ms);
+    ASSERT_TRUE(polls_at_once(follower));
+    grant(follower);
+    ASSERT_TRUE(polls_at_once(late));
+    EXPECT_FALSE(passes_the_queue(late));
+}
+
+TEST_F(WaitingLineTest, asks_only_the_next_waiter_to_try_when_one_has_got_a_place) {
+    limit_ = 3;
+    Waiter& first = join(50ms);
+    Waiter& second = join(50ms);
+    Waiter& third = join(50ms);
+    grant(first);
+    ASSERT_TRUE(polls_at_once(second));
+    EXPECT_FALSE(polls_at_once(third));
+    EXPECT_FALSE(passes_the_queue(second));
+}
+
+TEST_F(WaitingLineTest, asks_nobody_to_try_when_one_has_got_an_ordinary_lock) {
+    Waiter& first = join(50ms);
+    Waiter& second = join(50ms);
+    grant(first);
+    EXPECT_FALSE(polls_at_once(second));
+}
 
 TEST_F(WaitingLineTest, counts_the_holders_ttl_from_the_look_that_has_told_it) {
     Waiter& first = join(1h);

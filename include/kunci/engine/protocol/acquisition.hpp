@@ -172,8 +172,9 @@ class Acquisition {
     // ---- waiting together with other waiters; call these only between two polls ----------------------
 
     /// Whether the wait is long enough to wait for another waiter's poll, and then still to poll if none
-    /// came.
+    /// came. The others of a shared lock may wait only for a gap.
     [[nodiscard]] bool can_wait_for_others() const {
+        if (terms().limit > 1 && !poll_.can_wait_for_gap(retry_policy().started)) return false;
         return (retry_policy().wait_timeout - RetryPolicy::shortest_first_try) / 2 >=
                retry_policy().retry_interval;
     }

@@ -94,6 +94,12 @@ class Poll {
     /// Ends the poll without a result.
     void cancel() { is_running_ = false; }
 
+    /// A gap must not make a wait fail. A group takes up to 0.9 s to empty before it.
+    [[nodiscard]] bool can_wait_for_gap(TimePoint now) const {
+        constexpr Duration shortest_wait = std::chrono::milliseconds{1200};
+        return !policy_.once() && saturating_until(now, policy_.ends_at()) >= shortest_wait;
+    }
+
     [[nodiscard]] bool is_running() const { return is_running_; }
     /// REQUIRES: is_running().
     [[nodiscard]] TimePoint wake_at() const { return asks_queue_ ? (TimePoint::max)() : lease_->wake_at(); }
@@ -134,12 +140,6 @@ class Poll {
         return queue_.is_queued() && !lease_->tries_in_rounds() &&
                estimate.least() >= RetryPolicy::shortest_first_try &&
                estimate.last() > saturating_until(now, policy_.ends_at());
-    }
-
-    /// A gap must not make a wait fail. A group takes up to 0.9 s to empty before it.
-    [[nodiscard]] bool can_wait_for_gap(TimePoint now) const {
-        constexpr Duration shortest_wait = std::chrono::milliseconds{1200};
-        return !policy_.once() && saturating_until(now, policy_.ends_at()) >= shortest_wait;
     }
 
     void start_try(TimePoint now) {
