@@ -25,6 +25,9 @@ set(examples
     21_sentinel.cpp
     22_cluster.cpp
     23_service.cpp
+    25_readers.cpp
+    26_semaphore.cpp
+    27_compute_once.cpp
     cron_worker.cpp)
 kunci_check_list("${CMAKE_CURRENT_SOURCE_DIR}" "*.cpp" ${examples}
     kunci/doctor/doctor.cpp kunci/main.cpp kunci/release.cpp kunci/run/run.cpp kunci/run/supervisor.cpp
