@@ -8,6 +8,7 @@ cd "$1"
 layers='
 vocabulary  | detail/os/system.hpp detail/os/clock.hpp detail/os/random.hpp detail/os/wiped_page.hpp |
 clock       | clock.hpp detail/os/* detail/at_fork.hpp detail/fork_deferred.hpp detail/lock_rounds.hpp detail/start_thread.hpp detail/stop_at_fork.hpp | vocabulary
+seam        | detail/held_locks.hpp    | clock vocabulary
 vocabulary  | version.hpp time.hpp errc.hpp error.hpp detail/* lock_key.hpp lock_token.hpp fencing_token.hpp fencing_gate.hpp observer.hpp lock_options.hpp async_lock_options.hpp client_options.hpp |
 connection  | connection/*             | vocabulary
 scripts     | scripts/*                | connection vocabulary
@@ -23,7 +24,7 @@ threads     | engine/threads/* driver/submitting.hpp | tasks wrappers protocol q
 loop        | engine/loop/*            | tasks wrappers protocol queue quorum node transport connection clock vocabulary
 factory     | engine/factory.hpp engine/definitions.hpp | threads wrappers transport seam clock vocabulary
 loop_factory | engine/async_factory.hpp engine/async_definitions.hpp | loop wrappers transport clock vocabulary
-face        | locks.hpp lock_guard.hpp lock_operations.hpp distributed_mutex.hpp | seam clock vocabulary
+face        | locks.hpp lock_guard.hpp multi_lock_guard.hpp lock_operations.hpp distributed_mutex.hpp | seam clock vocabulary
 lock        | distributed_lock.hpp redlock.hpp fenced_store.hpp | face factory transport connection clock vocabulary
 kunci       | kunci.hpp                | lock face connection clock vocabulary
 

@@ -5,6 +5,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/adapters/asio/clients.hpp
     include/kunci/adapters/asio/guard.hpp
     include/kunci/adapters/asio/lock_operations.hpp
+    include/kunci/adapters/asio/multi_guard.hpp
     include/kunci/adapters/asio/scope.hpp
     include/kunci/adapters/asio/with_lock.hpp
     include/kunci/async_lock_options.hpp
@@ -23,6 +24,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/at_fork.hpp
     include/kunci/detail/companion_key.hpp
     include/kunci/detail/fork_deferred.hpp
+    include/kunci/detail/held_locks.hpp
     include/kunci/detail/immortal.hpp
     include/kunci/detail/jitter.hpp
     include/kunci/detail/lock_rounds.hpp
@@ -49,6 +51,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/random_bytes.hpp
     include/kunci/detail/rare_text.hpp
     include/kunci/detail/scheduler.hpp
+    include/kunci/detail/several_keys.hpp
     include/kunci/detail/small_bytes.hpp
     include/kunci/detail/small_mutex.hpp
     include/kunci/detail/split_mix.hpp
@@ -88,12 +91,14 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/loop/earlier_releases.hpp
     include/kunci/engine/loop/holder_operations.hpp
     include/kunci/engine/loop/keeper.hpp
+    include/kunci/engine/loop/keepers.hpp
     include/kunci/engine/loop/lanes.hpp
     include/kunci/engine/loop/lock_loop.hpp
     include/kunci/engine/loop/node_transport.hpp
     include/kunci/engine/loop/operation.hpp
     include/kunci/engine/loop/pump.hpp
     include/kunci/engine/loop/runner.hpp
+    include/kunci/engine/loop/several_operations.hpp
     include/kunci/engine/loop/subscriber.hpp
     include/kunci/engine/loop/wind_down.hpp
     include/kunci/engine/protocol/acquisition.hpp
@@ -222,6 +227,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/lock_options.hpp
     include/kunci/lock_token.hpp
     include/kunci/locks.hpp
+    include/kunci/multi_lock_guard.hpp
     include/kunci/observer.hpp
     include/kunci/redlock.hpp
     include/kunci/scripts/fencing_scripts.hpp

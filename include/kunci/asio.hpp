@@ -24,6 +24,8 @@ using AsyncRedlock = BasicAsyncRedlock<asio_detail::StandaloneAsio>;
 using AsyncLockOperations = BasicAsyncLockOperations<asio_detail::StandaloneAsio>;
 /// See `BasicAsyncLockGuard`.
 using AsyncLockGuard = BasicAsyncLockGuard<asio_detail::StandaloneAsio>;
+/// See `BasicAsyncMultiLockGuard`.
+using AsyncMultiLockGuard = BasicAsyncMultiLockGuard<asio_detail::StandaloneAsio>;
 
 }  // namespace standalone_asio
 }  // namespace kunci

@@ -24,6 +24,8 @@ using AsyncRedlock = BasicAsyncRedlock<asio_detail::BoostAsio>;
 using AsyncLockOperations = BasicAsyncLockOperations<asio_detail::BoostAsio>;
 /// See `BasicAsyncLockGuard`.
 using AsyncLockGuard = BasicAsyncLockGuard<asio_detail::BoostAsio>;
+/// See `BasicAsyncMultiLockGuard`.
+using AsyncMultiLockGuard = BasicAsyncMultiLockGuard<asio_detail::BoostAsio>;
 
 }  // namespace boost_asio
 }  // namespace kunci

@@ -1,16 +1,21 @@
 #pragma once
 
+#include <kunci/detail/held_locks.hpp>
+#include <kunci/detail/several_keys.hpp>
 #include <kunci/engine/interface/engine.hpp>
 #include <kunci/error.hpp>
 #include <kunci/lock_guard.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
+#include <kunci/multi_lock_guard.hpp>
 
 #include <memory>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <system_error>
 #include <utility>
+#include <vector>
 
 namespace kunci {
 
@@ -21,6 +26,7 @@ namespace kunci {
 /// |-----------------|---------------------------|------------------------------------------|
 /// | `lock()`        | a `LockGuard`             | throws `LockAcquisitionFailed`           |
 /// | `try_lock()`    | an optional `LockGuard`   | returns `std::nullopt`                   |
+/// | `lock_all()`    | a `MultiLockGuard`        | throws `LockAcquisitionFailed`           |
 /// | `acquire()`     | a `LockToken`             | throws `LockAcquisitionFailed`           |
 /// | `try_acquire()` | an optional `LockToken`   | returns `std::nullopt`                   |
 ///
@@ -67,6 +73,47 @@ class LockOperations {
     [[nodiscard]] std::optional<LockGuard> try_lock(std::string_view key, const LockOptions& options,
                                                     std::error_code& error) {
         return guard_of(engine_->lock(key, options, IfHeld::return_empty, &error));
+    }
+
+    // ---- several keys under one guard -----------------------------------------------------------------
+
+    /// Acquires all of `keys` or none, and returns one guard for them. Throws like `lock()`.
+    ///
+    ///     auto both = locks.lock_all({from, to}, {.ttl = 5s, .wait_timeout = 2s});
+    ///
+    /// It takes the keys one after the other, in the order of their bytes. So two calls cannot deadlock, in whatever
+    /// order they name the keys. Earlier keys stay taken while it waits for a later one. A key that is named twice
+    /// counts once. There may be from 1 to 10 000 keys, in any slots of a cluster.
+    ///
+    /// All options apply to each key, but `LockOptions::wait_timeout` is for the whole call. When it is over, each
+    /// remaining key still gets one attempt. A failure releases what was taken, and ignores `hold_at_least`.
+    ///
+    /// If a key is lost before the last one is acquired, the call releases all and begins again. If the wait is over
+    /// by then, it throws `LeaseLost`.
+    [[nodiscard]] MultiLockGuard lock_all(const std::vector<std::string>& keys,
+                                          const LockOptions& options = {}) {
+        return *guard_all(keys, options, IfHeld::fail, nullptr);
+    }
+
+    /// Like `lock_all()`, but returns `std::nullopt` if one of the locks is still held after the wait.
+    [[nodiscard]] std::optional<MultiLockGuard> try_lock_all(const std::vector<std::string>& keys,
+                                                             const LockOptions& options = {}) {
+        return guard_all(keys, options, IfHeld::return_empty, nullptr);
+    }
+
+    /// Like `lock_all()`, but on failure sets `error` and returns `std::nullopt`. The error is `Errc::lock_held` if
+    /// one of the locks is still held after the wait.
+    [[nodiscard]] std::optional<MultiLockGuard> lock_all(const std::vector<std::string>& keys,
+                                                         const LockOptions& options, std::error_code& error) {
+        return guard_all(keys, options, IfHeld::fail, &error);
+    }
+
+    /// Like `try_lock_all()`, but on failure sets `error` and returns `std::nullopt`. A lock that is still held after
+    /// the wait is not a failure: the result is `std::nullopt`, and `error` is cleared.
+    [[nodiscard]] std::optional<MultiLockGuard> try_lock_all(const std::vector<std::string>& keys,
+                                                             const LockOptions& options,
+                                                             std::error_code& error) {
+        return guard_all(keys, options, IfHeld::return_empty, &error);
     }
 
     // ---- manually: with a token that may be stored and passed on --------------------------------------
@@ -186,6 +233,15 @@ class LockOperations {
     [[nodiscard]] static std::optional<LockGuard> guard_of(std::shared_ptr<detail::HeldLock>&& held) {
         if (!held) return std::nullopt;
         return LockGuard{std::move(held)};
+    }
+
+    [[nodiscard]] std::optional<MultiLockGuard> guard_all(const std::vector<std::string>& keys,
+                                                          const LockOptions& options, IfHeld if_held,
+                                                          std::error_code* error) {
+        auto locks = std::make_unique<detail::HeldLocks>(detail::SortedKeys{keys, options, *engine_},
+                                                         engine_->clock());
+        if (!locks->acquire(*engine_, options, if_held, error)) return std::nullopt;
+        return MultiLockGuard{std::move(locks)};
     }
 
     std::shared_ptr<detail::Engine> engine_;

@@ -8,6 +8,7 @@
 /// |-------------------------|-------------------------|-----------------------------------------------|
 /// | `lock_operations.hpp`   | kunci::LockOperations   | takes, refreshes and releases locks           |
 /// | `lock_guard.hpp`        | kunci::LockGuard        | holds a lock for a scope, and reports a loss  |
+/// | `multi_lock_guard.hpp`  | kunci::MultiLockGuard   | holds several locks as one                    |
 /// | `distributed_mutex.hpp` | kunci::DistributedMutex | one lock as a standard *TimedLockable*        |
 /// | `lock_token.hpp`        | kunci::LockToken        | one tenure as a value, for manual locking     |
 /// | `lock_options.hpp`      | kunci::LockOptions      | the TTL, waiting and refreshing               |
@@ -29,6 +30,7 @@
 #include <kunci/lock_operations.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
+#include <kunci/multi_lock_guard.hpp>
 #include <kunci/observer.hpp>
 #include <kunci/time.hpp>
 #include <kunci/version.hpp>

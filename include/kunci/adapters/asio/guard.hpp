@@ -87,6 +87,8 @@ class BasicAsyncLockGuard {
     BasicAsyncLockGuard(Handle client, std::shared_ptr<Tenure> tenure)
         : client_{std::move(client)}, tenure_{std::move(tenure)} {}
 
+    [[nodiscard]] const std::shared_ptr<Tenure>& tenure() const { return tenure_; }
+
     template <typename Answer>
     [[nodiscard]] Answer ask(Answer (Tenure::*question)()) const {
         return client_->read([&](auto&) { return ((*tenure_).*question)(); });

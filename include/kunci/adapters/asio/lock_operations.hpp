@@ -1,8 +1,10 @@
 #pragma once
 
 #include <kunci/adapters/asio/guard.hpp>
+#include <kunci/adapters/asio/multi_guard.hpp>
 #include <kunci/adapters/asio/with_lock.hpp>
 #include <kunci/async_lock_options.hpp>
+#include <kunci/detail/several_keys.hpp>
 #include <kunci/engine/asio/call.hpp>
 #include <kunci/engine/asio/client.hpp>
 #include <kunci/engine/asio/operations.hpp>
@@ -15,6 +17,7 @@
 #include <string_view>
 #include <type_traits>
 #include <utility>
+#include <vector>
 
 namespace kunci {
 
@@ -49,6 +52,8 @@ class BasicAsyncLockOperations {
     using executor_type = typename Net::Executor;  // NOLINT(readability-identifier-naming): as Asio wants it
     /// The type of the guards.
     using Guard = BasicAsyncLockGuard<Net>;
+    /// The type of the guards of several keys.
+    using MultiGuard = BasicAsyncMultiLockGuard<Net>;
 
     BasicAsyncLockOperations(const BasicAsyncLockOperations&) = delete;
     BasicAsyncLockOperations& operator=(const BasicAsyncLockOperations&) = delete;
@@ -71,13 +76,7 @@ class BasicAsyncLockOperations {
     /// thrown. With a completion token, the handler gets a `std::exception_ptr` first, as that of `co_spawn` does.
     template <typename Work, typename Token = Throwing>
     auto with_lock(std::string_view key, const AsyncLockOptions& options, Work&& work, Token&& token = {}) {
-        if constexpr (asio_detail::sets_error_code<Token>) {
-            return asio_detail::launch_optional_scope<Net>(client_, checked(key, options, {}),
-                                                           std::forward<Work>(work), token);
-        } else {
-            return asio_detail::launch_plain_scope<Net>(client_, checked(key, options, {}),
-                                                        std::forward<Work>(work), std::forward<Token>(token));
-        }
+        return launch_scope(checked(key, options, {}), std::forward<Work>(work), std::forward<Token>(token));
     }
 
     /// Like `with_lock()`, but a lock that is still held after the wait is no failure. The result says whether the
@@ -106,6 +105,49 @@ class BasicAsyncLockOperations {
         return launch(asio_detail::AcquireGuard<Guard, std::optional<Guard>>{checked(key, options,
                                                                                      {.may_be_held = true})},
                       std::forward<Token>(token));
+    }
+
+    // ---- several keys at once -------------------------------------------------------------------------
+
+    /// Like `with_lock()`, for all of `keys`. They are acquired as by `lock_all()`. The work may take an
+    /// `AsyncMultiLockGuard&`. The loss of any key cancels it.
+    template <typename Work, typename Token = Throwing>
+    auto with_lock_all(const std::vector<std::string>& keys, const AsyncLockOptions& options, Work&& work,
+                       Token&& token = {}) {
+        return launch_scope(checked_all(keys, options, {}), std::forward<Work>(work),
+                            std::forward<Token>(token));
+    }
+
+    /// Like `try_with_lock()`, for all of `keys`.
+    template <typename Work, typename Token = Throwing>
+    auto try_with_lock_all(const std::vector<std::string>& keys, const AsyncLockOptions& options, Work&& work,
+                           Token&& token = {}) {
+        return asio_detail::launch_optional_scope<Net>(client_,
+                                                       checked_all(keys, options, {.may_be_held = true}),
+                                                       std::forward<Work>(work), std::forward<Token>(token));
+    }
+
+    /// Acquires all of `keys` or none, as `LockOperations::lock_all()` does. The result is a `MultiGuard`, which holds
+    /// nothing after a failure. With a `std::error_code&`, it is an optional one. A failure or a cancellation does not
+    /// await the release of the keys that were taken, just as the destructor of a guard does not.
+    ///
+    /// g++ 12 rejects a list such as `{"a", "b"}` in a `co_await` expression, so name the vector first.
+    template <typename Token = Throwing>
+    auto lock_all(const std::vector<std::string>& keys, const AsyncLockOptions& options = {},
+                  Token&& token = {}) {
+        using Value =
+            std::conditional_t<asio_detail::sets_error_code<Token>, std::optional<MultiGuard>, MultiGuard>;
+        return launch(AcquireAll<Value>{checked_all(keys, options, {})}, std::forward<Token>(token));
+    }
+
+    /// Like `lock_all()`, but a lock that is still held after the wait is no failure. The result is an optional
+    /// `MultiGuard`.
+    template <typename Token = Throwing>
+    auto try_lock_all(const std::vector<std::string>& keys, const AsyncLockOptions& options = {},
+                      Token&& token = {}) {
+        return launch(
+            AcquireAll<std::optional<MultiGuard>>{checked_all(keys, options, {.may_be_held = true})},
+            std::forward<Token>(token));
     }
 
     // ---- manually: with a token that may be stored and passed on --------------------------------------
@@ -195,10 +237,31 @@ class BasicAsyncLockOperations {
     ~BasicAsyncLockOperations() = default;
 
   private:
+    template <typename Value>
+    using AcquireAll = asio_detail::AcquireGuard<MultiGuard, Value, asio_detail::AcquireAllArguments>;
+
     [[nodiscard]] asio_detail::AcquireArguments checked(std::string_view key, const AsyncLockOptions& options,
                                                         detail::AcquirePurpose purpose) const {
         validate(key, options);
         return {std::string{key}, options, purpose};
+    }
+
+    [[nodiscard]] asio_detail::AcquireAllArguments checked_all(const std::vector<std::string>& keys,
+                                                               const AsyncLockOptions& options,
+                                                               detail::AcquirePurpose purpose) const {
+        return {detail::SortedKeys{keys, detail::lock_options_of(options), client_->engine()}, options,
+                purpose};
+    }
+
+    template <typename Arguments, typename Work, typename Token>
+    auto launch_scope(Arguments arguments, Work&& work, Token&& token) const {
+        if constexpr (asio_detail::sets_error_code<Token>) {
+            return asio_detail::launch_optional_scope<Net>(client_, std::move(arguments),
+                                                           std::forward<Work>(work), token);
+        } else {
+            return asio_detail::launch_plain_scope<Net>(client_, std::move(arguments),
+                                                        std::forward<Work>(work), std::forward<Token>(token));
+        }
     }
 
     template <typename Operation, typename Token>

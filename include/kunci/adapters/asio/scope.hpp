@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/adapters/asio/guard.hpp>
+#include <kunci/adapters/asio/multi_guard.hpp>
 #include <kunci/engine/asio/call.hpp>
 #include <kunci/engine/asio/callers_executor.hpp>
 #include <kunci/engine/asio/client.hpp>
@@ -36,10 +37,15 @@ template <typename Work, typename Guard>
     }
 }
 
+/// The guard of an acquire with these `Arguments`.
+template <typename Net, typename Arguments>
+using GuardFor = std::conditional_t<std::is_same_v<Arguments, AcquireArguments>, BasicAsyncLockGuard<Net>,
+                                    BasicAsyncMultiLockGuard<Net>>;
+
 /// What `Work` returns.
-template <typename Net, typename Work>
+template <typename Net, typename Arguments, typename Work>
 using ValueOf = typename decltype(awaitable_of(std::declval<Work&>(),
-                                               std::declval<BasicAsyncLockGuard<Net>&>()))::value_type;
+                                               std::declval<GuardFor<Net, Arguments>&>()))::value_type;
 
 /// Whether `thrown` only says that an operation was cancelled.
 template <typename Net>
@@ -74,11 +80,11 @@ template <typename Net, typename Value>
 ///
 /// It is no coroutine. That would have to reset its cancellation state to await the release, and the caller
 /// shares that state.
-template <typename Net, typename Work, typename Handler, typename Finish>
-class Scope final : public std::enable_shared_from_this<Scope<Net, Work, Handler, Finish>> {
+template <typename Net, typename Arguments, typename Work, typename Handler, typename Finish>
+class Scope final : public std::enable_shared_from_this<Scope<Net, Arguments, Work, Handler, Finish>> {
     using Handle = typename AsioClient<Net>::Handle;
-    using Guard = BasicAsyncLockGuard<Net>;
-    using Value = ValueOf<Net, Work>;
+    using Guard = GuardFor<Net, Arguments>;
+    using Value = ValueOf<Net, Arguments, Work>;
     using CancellationType = typename Net::CancellationType;
 
   public:
@@ -95,7 +101,7 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Work, Handler
     }
 
     /// `throws`: see `detail::AsyncCall`. REQUIRES: `start_if_possible` calls this.
-    void start(AcquireArguments arguments, bool throws) {
+    void start(Arguments arguments, bool throws) {
         handler_.on_cancel([this] { return canceller(true); });
         auto on_acquired =
             on_strand([self = this->shared_from_this()](ScopeResult<Value> failure, Guard guard) {
@@ -106,7 +112,7 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Work, Handler
         const auto finish = [](const detail::AsyncCall& call, Guard guard) {
             return std::tuple{failure_of<Net, Value>(call), std::move(guard)};
         };
-        using Acquire = AcquireGuard<Guard, Guard>;
+        using Acquire = AcquireGuard<Guard, Guard, Arguments>;
         Call<Net, Acquire, decltype(on_acquired), std::remove_const_t<decltype(finish)>>::start(
             client_, Acquire{std::move(arguments)}, std::move(on_acquired), finish, throws);
     }

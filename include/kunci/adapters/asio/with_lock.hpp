@@ -14,7 +14,7 @@
 #include <type_traits>
 #include <utility>
 
-// The forms of `with_lock` and `try_with_lock`.
+// The forms of `with_lock` and `try_with_lock`, for one key and for several.
 
 namespace kunci::asio_detail {
 
@@ -25,10 +25,10 @@ inline constexpr bool destroys_lambdas_twice = false;
 #endif
 
 /// Whether the compiler would corrupt `Work`, as deduced from an argument, if the call is awaited.
-template <typename Net, typename Work>
+template <typename Net, typename Arguments, typename Work>
 inline constexpr bool is_destroyed_twice =
     destroys_lambdas_twice && !std::is_reference_v<Work> && !std::is_trivially_destructible_v<Work> &&
-    (std::is_invocable_v<Work&> || std::is_invocable_v<Work&, BasicAsyncLockGuard<Net>&>);
+    (std::is_invocable_v<Work&> || std::is_invocable_v<Work&, GuardFor<Net, Arguments>&>);
 
 /// Whether the work has run, with its value if it has one.
 template <typename Value>
@@ -40,14 +40,14 @@ template <typename Value>
     }
 }
 
-template <typename Net, typename Work, typename Finish>
+template <typename Net, typename Arguments, typename Work, typename Finish>
 struct ScopeInitiation : InitiationOn<Net> {
     using InitiationOn<Net>::client;
 
     template <typename Handler>
     void operator()(Handler&& handler) {
         const auto start = [&] {
-            std::make_shared<Scope<Net, Work, std::decay_t<Handler>, Finish>>(
+            std::make_shared<Scope<Net, Arguments, Work, std::decay_t<Handler>, Finish>>(
                 client, std::move(work), std::forward<Handler>(handler), finish)
                 ->start(std::move(arguments), throws);
         };
@@ -55,24 +55,25 @@ struct ScopeInitiation : InitiationOn<Net> {
         CallOfNobody call;
         refuse(call, *client);
         post_result<Net>(std::forward<Handler>(handler), client->executor_if_any(),
-                         finish(failure_of<Net, ValueOf<Net, Work>>(call)));
+                         finish(failure_of<Net, ValueOf<Net, Arguments, Work>>(call)));
     }
 
-    AcquireArguments arguments;
+    Arguments arguments;
     Work work;
     Finish finish;
     bool throws;
 };
 
 /// Starts a `Scope` that completes with `Signature`. `finish` makes those arguments from a `ScopeResult`.
-template <typename Net, typename Signature, typename Work, typename Finish, typename Token>
-[[nodiscard]] auto launch_scope(const typename AsioClient<Net>::Handle& client, AcquireArguments arguments,
+template <typename Net, typename Signature, typename Arguments, typename Work, typename Finish,
+          typename Token>
+[[nodiscard]] auto launch_scope(const typename AsioClient<Net>::Handle& client, Arguments arguments,
                                 Work&& work, Finish finish, Token&& token) {
     // A completion token may make the call awaitable, too.
-    static_assert(!is_destroyed_twice<Net, Work>,
+    static_assert(!is_destroyed_twice<Net, Arguments, Work>,
                   "kunci: g++ 12 destroys a lambda twice if it owns its captures and stands in a co_await "
                   "expression; name it first, and pass the name, or std::ref(name) if it cannot be copied");
-    ScopeInitiation<Net, std::decay_t<Work>, Finish> initiation{
+    ScopeInitiation<Net, Arguments, std::decay_t<Work>, Finish> initiation{
         {client}, std::move(arguments), std::forward<Work>(work), finish, !sets_error_code<Token>};
     if constexpr (throws<Token> || sets_error_code<Token>) {
         return Net::template initiate_awaitable<Signature>(std::move(initiation));
@@ -82,10 +83,10 @@ template <typename Net, typename Signature, typename Work, typename Finish, type
 }
 
 /// The form that says whether the work has run.
-template <typename Net, typename Work, typename Token>
-[[nodiscard]] auto launch_optional_scope(const typename AsioClient<Net>::Handle& client,
-                                         AcquireArguments arguments, Work&& work, Token&& token) {
-    using Result = ScopeResult<ValueOf<Net, std::decay_t<Work>>>;
+template <typename Net, typename Arguments, typename Work, typename Token>
+[[nodiscard]] auto launch_optional_scope(const typename AsioClient<Net>::Handle& client, Arguments arguments,
+                                         Work&& work, Token&& token) {
+    using Result = ScopeResult<ValueOf<Net, Arguments, std::decay_t<Work>>>;
     std::error_code* error = nullptr;
     if constexpr (sets_error_code<Token>) error = &token;
     const auto finish = [error](Result result) {
@@ -98,10 +99,10 @@ template <typename Net, typename Work, typename Token>
 }
 
 /// The form that gives what the work returns.
-template <typename Net, typename Work, typename Token>
-[[nodiscard]] auto launch_plain_scope(const typename AsioClient<Net>::Handle& client,
-                                      AcquireArguments arguments, Work&& work, Token&& token) {
-    using Value = ValueOf<Net, std::decay_t<Work>>;
+template <typename Net, typename Arguments, typename Work, typename Token>
+[[nodiscard]] auto launch_plain_scope(const typename AsioClient<Net>::Handle& client, Arguments arguments,
+                                      Work&& work, Token&& token) {
+    using Value = ValueOf<Net, Arguments, std::decay_t<Work>>;
     if constexpr (std::is_void_v<Value>) {
         const auto finish = [](ScopeResult<void> result) { return std::tuple{std::move(result.exception)}; };
         return launch_scope<Net, void(std::exception_ptr)>(

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/async_lock_options.hpp>
+#include <kunci/detail/several_keys.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
@@ -25,7 +26,7 @@ struct GuardAccess {
     }
     template <typename Guard>
     [[nodiscard]] static const std::shared_ptr<detail::AsyncTenure>& tenure_of(const Guard& guard) {
-        return guard.tenure_;
+        return guard.tenure();
     }
 };
 
@@ -43,9 +44,23 @@ struct AcquireArguments {
     detail::AcquirePurpose purpose;
 };
 
+struct AcquireAllArguments {
+    static constexpr bool is_acquire = true;
+    static constexpr bool is_of_guard = false;
+
+    [[nodiscard]] static bool is_release() { return false; }
+    void start(detail::AsyncEngine& engine, const CallPointer& call) const {
+        engine.acquire_all(call, keys, detail::lock_options_of(options), purpose);
+    }
+
+    detail::SortedKeys keys;
+    AsyncLockOptions options;
+    detail::AcquirePurpose purpose;
+};
+
 /// `Value` is a `Guard` or an optional one.
-template <typename Guard, typename Value>
-struct AcquireGuard : AcquireArguments {
+template <typename Guard, typename Value, typename Arguments = AcquireArguments>
+struct AcquireGuard : Arguments {
     [[nodiscard]] static Value value(detail::AsyncCall& call, const auto& client) {
         if (!call.tenure && !std::is_same_v<Value, Guard>) return {};
         return GuardAccess::make<Guard>(client, std::move(call.tenure));

@@ -3,6 +3,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/several_keys.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
@@ -15,6 +16,7 @@
 #include <list>
 #include <memory>
 #include <optional>
+#include <span>
 #include <stop_token>
 #include <string>
 #include <string_view>
@@ -83,8 +85,21 @@ class AsyncTenure {
     /// Returns a `LeaseLost` that says what is known of the cause.
     [[nodiscard]] virtual std::exception_ptr explain_loss() = 0;
 
+    /// Empty, unless this is an `AsyncTenures`.
+    [[nodiscard]] virtual std::span<const std::shared_ptr<AsyncTenure>> parts() const noexcept { return {}; }
+
   protected:
     ~AsyncTenure() = default;
+};
+
+/// The tenures of several keys as one. It is lost when any of them is. Its tokens are those of the first key.
+class AsyncTenures : public AsyncTenure {
+  public:
+    /// See `MultiLockGuard::fencing_token`. Thread-safe.
+    [[nodiscard]] virtual FencingToken fencing_token_of(std::string_view key) const = 0;
+
+  protected:
+    ~AsyncTenures() = default;
 };
 
 /// An operation as its caller sees it. The engine fills in the result, and returns it among the `Deliveries`.
@@ -110,6 +125,7 @@ class AsyncCall {
     virtual void complete(bool at_once) = 0;
 
     const bool wants_exception;
+    bool is_part = false;  ///< Of an operation on several keys. The engine completes such a call itself.
     Running* running = nullptr;  ///< Null before the operation has begun, and once it has a result.
 
     std::error_code error;
@@ -150,6 +166,9 @@ class AsyncEngine {
     /// Ignores `LockOptions::cancel` and `LockOptions::own_refresher`.
     virtual void acquire(const Call& call, std::string_view key, const LockOptions& options,
                          AcquirePurpose purpose) = 0;
+    /// The tenure of the call is an `AsyncTenures`.
+    virtual void acquire_all(const Call& call, SortedKeys keys, const LockOptions& options,
+                             AcquirePurpose purpose) = 0;
     /// `tenure` is null for a guard that holds nothing.
     virtual void release(const Call& call, const std::shared_ptr<AsyncTenure>& tenure) = 0;
     /// These two work on `call->token`.

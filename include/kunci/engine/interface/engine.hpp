@@ -19,6 +19,12 @@ namespace kunci::detail {
 //
 // On failure, a function sets `*error` and returns an empty value or false. If `error` is null, it throws.
 
+/// What the locks of one `MultiLockGuard` share while they are abandoned, one after the other.
+struct JointEnd {
+    bool is_used = true;      ///< If not, `hold_at_least` is ignored.
+    bool has_failed = false;  ///< A release has failed, so the later ones are left to the background.
+};
+
 /// The implementation interface of `LockGuard`. See that class for the functions. Thread-safe.
 class HeldLock {
   public:
@@ -38,6 +44,17 @@ class HeldLock {
     virtual void abandon() noexcept = 0;
     /// Like `abandon`, but ignores `hold_at_least`. For a lock that was never used.
     virtual void withdraw() noexcept = 0;
+
+    /// Like `abandon`, for one of several locks.
+    virtual void abandon_with_others(JointEnd& end) noexcept { end.is_used ? abandon() : withdraw(); }
+    /// Makes a loss stop `source`. The caller must keep the result, which may be null, until it has abandoned the lock.
+    /// REQUIRES: `stop_token` was not called, and `source` has no callback yet.
+    [[nodiscard]] virtual std::shared_ptr<void> stop_at_loss(const std::stop_source& source) {
+        const auto stop = [source] {
+            std::stop_source{source}.request_stop();
+        };  // a callback may destroy the link
+        return std::make_shared<std::stop_callback<decltype(stop)>>(stop_token(), stop);
+    }
 
   protected:
     ~HeldLock() = default;

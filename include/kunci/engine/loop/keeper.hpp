@@ -71,6 +71,13 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
         return is_to_be_stopped() ? stopped_token() : extras().work.emplace().get_token();
     }
 
+    /// Makes a loss of this tenure stop the tokens that `other` has given out.
+    void share_stop_sources_of(const LoopKeeper& other) {
+        if (!other.extras_) return;
+        extras().holder = other.extras_->holder;
+        extras_->work = other.extras_->work;
+    }
+
     void give_up_least_hold() noexcept override {
         if (!client_.is_inherited()) tenure()->give_up_least_hold();
     }

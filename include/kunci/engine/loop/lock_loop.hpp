@@ -2,13 +2,16 @@
 
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
+#include <kunci/detail/several_keys.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/engine/interface/transport.hpp>
 #include <kunci/engine/loop/acquire_operation.hpp>
 #include <kunci/engine/loop/client.hpp>
 #include <kunci/engine/loop/holder_operations.hpp>
 #include <kunci/engine/loop/keeper.hpp>
+#include <kunci/engine/loop/keepers.hpp>
 #include <kunci/engine/loop/operation.hpp>
+#include <kunci/engine/loop/several_operations.hpp>
 #include <kunci/engine/loop/wind_down.hpp>
 #include <kunci/engine/protocol/client_state.hpp>
 #include <kunci/lock_token.hpp>
@@ -45,8 +48,16 @@ class LockLoop final : public AsyncEngine {
         operations_.add<AcquireOperation>(call, key, options, purpose);
         if (client_.is_shut_down()) call->running->cancel();
     }
+    void acquire_all(const Call& call, SortedKeys keys, const LockOptions& options,
+                     AcquirePurpose purpose) override {
+        operations_.add<AcquireAllOperation>(call, *this, std::move(keys), options, purpose);
+        if (client_.is_shut_down()) call->running->cancel();
+    }
     void release(const Call& call, const std::shared_ptr<AsyncTenure>& tenure) override {
         if (!tenure) return client_.deliveries.calls.push_back(call);
+        if (!tenure->parts().empty())
+            return operations_.add<ReleaseAllOperation>(call, *this,
+                                                        std::static_pointer_cast<LoopKeepers>(tenure));
         operations_.add<GuardReleaseOperation>(call, std::static_pointer_cast<LoopKeeper>(tenure));
     }
     void release(const Call& call) override { operations_.add<TokenReleaseOperation>(call, *call->token); }
@@ -72,15 +83,11 @@ class LockLoop final : public AsyncEngine {
     }
 
     bool abandon(const std::shared_ptr<AsyncTenure>& tenure) noexcept override {
-        auto& keeper = static_cast<LoopKeeper&>(*tenure);
-        if (keeper.tenure()->is_finished()) return false;
-        try {
-            release(nullptr, tenure);
-        } catch (...) {  // out of memory
-            keeper.end();
-            keeper.leave_to_background();
-        }
-        return true;
+        const auto parts = tenure->parts();
+        if (parts.empty()) return abandon_one(tenure);
+        bool has_work = false;
+        for (auto each = parts.rbegin(); each != parts.rend(); ++each) has_work |= abandon_one(*each);
+        return has_work;
     }
 
     TimePoint run() noexcept override {
@@ -124,6 +131,18 @@ class LockLoop final : public AsyncEngine {
     void leave_to_parent() noexcept override { wind_down_.leave_to_parent(); }
 
   private:
+    bool abandon_one(const std::shared_ptr<AsyncTenure>& tenure) noexcept {
+        auto& keeper = static_cast<LoopKeeper&>(*tenure);
+        if (keeper.tenure()->is_finished()) return false;
+        try {
+            release(nullptr, tenure);
+        } catch (...) {  // out of memory
+            keeper.end();
+            keeper.leave_to_background();
+        }
+        return true;
+    }
+
     [[nodiscard]] bool has_callers_or_holders() const {
         return !operations_.empty() || client_.has_holders() || wind_down_.has_shutdowns();
     }

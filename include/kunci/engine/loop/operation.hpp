@@ -43,10 +43,14 @@ class Called : public AsyncCall::Running {
     /// REQUIRES: has_caller().
     [[nodiscard]] AsyncCall& call() const { return *call_.front(); }
 
-    /// Adds the call to the deliveries. REQUIRES: has_caller().
+    /// Adds the call to the deliveries, unless the engine has made it. REQUIRES: has_caller().
     void end_call(std::error_code error) noexcept {
         call().error = error;
         call().running = nullptr;
+        if (call().is_part) [[unlikely]] {
+            call().complete(true);
+            return call_.clear();
+        }
         client_.deliveries.calls.splice(client_.deliveries.calls.end(), call_);
     }
 

@@ -90,22 +90,42 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
     }
 
     void abandon() noexcept override {
+        JointEnd alone;
+        abandon_with_others(alone);
+    }
+    void withdraw() noexcept override {
+        JointEnd alone{.is_used = false};
+        abandon_with_others(alone);
+    }
+
+    void abandon_with_others(JointEnd& joint) noexcept override {
         if (!home_.is_of_this_process()) return leave_to_parent();
+        if (!joint.is_used) tenure()->give_up_least_hold();
         if (client_->is_kept_only_by_guards()) [[unlikely]]
             limit_last_round();
         if (is_done_.load(std::memory_order_acquire)) return;
         const os::CancellationDeferred deferred;
         try {
-            static_cast<void>(release_within(grant().terms().destructor_timeout()));
+            if (!joint.has_failed) {
+                joint.has_failed = release_within(grant().terms().destructor_timeout()).failure.has_value();
+            } else if (end()) {
+                queue_loss();
+            }
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; left to the releaser or the TTL
         }
         if (is_done_.load(std::memory_order_acquire)) return;
         static_cast<void>(follow(protocol::Ending::last_steps, Duration::zero()));
     }
 
-    void withdraw() noexcept override {
-        if (home_.is_of_this_process()) tenure()->give_up_least_hold();
-        abandon();
+    /// Shares the source, and needs no link. A callback that destroys the guard would have to wait for one.
+    [[nodiscard]] std::shared_ptr<void> stop_at_loss(const std::stop_source& source) override {
+        const Locked locked = tenure();
+        if (locked->was_lost()) {
+            std::stop_source{source}.request_stop();
+        } else {
+            extras(locked).notifier.share(source);
+        }
+        return nullptr;
     }
 
   private:

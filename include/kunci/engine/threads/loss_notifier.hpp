@@ -34,6 +34,9 @@ class LossNotifier {
         return lost_.get_token();
     }
 
+    /// Uses `source` in place of its own. REQUIRES: neither `stop_token` nor `notify` was called.
+    void share(const std::stop_source& source) noexcept { lost_ = source; }
+
     /// Stops the source, so that `stop_token` returns stopped tokens from now on.
     void stop() noexcept { lost_.request_stop(); }
 

@@ -1,0 +1,61 @@
+#pragma once
+
+#include <kunci/adapters/asio/guard.hpp>
+#include <kunci/engine/asio/call.hpp>
+#include <kunci/engine/asio/client.hpp>
+#include <kunci/engine/asio/operations.hpp>
+#include <kunci/engine/interface/async_engine.hpp>
+#include <kunci/fencing_token.hpp>
+#include <kunci/time.hpp>
+
+#include <memory>
+#include <stop_token>
+#include <string_view>
+#include <utility>
+
+namespace kunci {
+
+/// Holds several locks on an event loop. Its name in a program is `AsyncMultiLockGuard`. The locks count as lost as
+/// soon as one of them is. What `BasicAsyncLockGuard` says of moving, threads and the destructor holds here, too.
+template <typename Net>
+class BasicAsyncMultiLockGuard {
+  public:
+    /// Creates a guard that holds nothing.
+    BasicAsyncMultiLockGuard() = default;
+
+    /// See `MultiLockGuard::held()`.
+    [[nodiscard]] bool held() const { return all_.held(); }
+    /// See `MultiLockGuard::remaining()`.
+    [[nodiscard]] Duration remaining() const { return all_.remaining(); }
+    /// See `MultiLockGuard::valid_until()`.
+    [[nodiscard]] TimePoint valid_until() const { return all_.valid_until(); }
+    /// Returns a token that is stopped when any of the locks is lost. See `BasicAsyncLockGuard::stop_token()`.
+    [[nodiscard]] std::stop_token stop_token() const { return all_.stop_token(); }
+    /// See `MultiLockGuard::fencing_token()`.
+    [[nodiscard]] FencingToken fencing_token(std::string_view key) const {
+        return tenure() ? static_cast<const detail::AsyncTenures&>(*tenure()).fencing_token_of(key)
+                        : FencingToken{};
+    }
+
+    /// Starts the releases of all locks in reverse order, and ends when all have ended. The result is a `bool`: whether
+    /// all were held until now. The first failure is reported. See `BasicAsyncLockGuard::release()`.
+    template <typename Token = asio_detail::Throwing>
+    auto release(Token&& token = {}) {
+        return all_.release(std::forward<Token>(token));
+    }
+
+  private:
+    friend asio_detail::GuardAccess;
+
+    BasicAsyncMultiLockGuard(const typename asio_detail::AsioClient<Net>::Handle& client,
+                             std::shared_ptr<detail::AsyncTenure> tenure)
+        : all_{asio_detail::GuardAccess::make<BasicAsyncLockGuard<Net>>(client, std::move(tenure))} {}
+
+    [[nodiscard]] const std::shared_ptr<detail::AsyncTenure>& tenure() const {
+        return asio_detail::GuardAccess::tenure_of(all_);
+    }
+
+    BasicAsyncLockGuard<Net> all_;  // of an `AsyncTenures`
+};
+
+}  // namespace kunci

@@ -1,0 +1,116 @@
+#pragma once
+
+#include <kunci/clock.hpp>
+#include <kunci/detail/several_keys.hpp>
+#include <kunci/engine/interface/engine.hpp>
+#include <kunci/errc.hpp>
+#include <kunci/fencing_token.hpp>
+#include <kunci/lock_options.hpp>
+#include <kunci/time.hpp>
+
+#include <atomic>
+#include <cstddef>
+#include <exception>
+#include <memory>
+#include <stop_token>
+#include <string_view>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+namespace kunci::detail {
+
+/// Implements a `MultiLockGuard` with the single locks of any `Engine`. See that class for the functions. Thread-safe
+/// once `acquire` has returned.
+class HeldLocks {
+  public:
+    HeldLocks(SortedKeys keys, const Clock& clock) : keys_{std::move(keys)}, clock_{clock} {
+        tenures_.reserve(keys_.size());  // so that no grant is dropped for lack of memory
+    }
+    HeldLocks(const HeldLocks&) = delete;
+    HeldLocks& operator=(const HeldLocks&) = delete;
+    /// REQUIRES: `abandon` was called, if `acquire` has succeeded.
+    ~HeldLocks() {
+        if (!is_used_) abandon();
+    }
+
+    /// Returns whether all keys are held. Reports a failure as `Engine::lock` does. The destructor then withdraws the
+    /// keys that were taken.
+    [[nodiscard]] bool acquire(Engine& engine, const LockOptions& options, IfHeld if_held,
+                               std::error_code* error) {
+        KeyWalk walk{keys_, options, clock_.now()};
+        const auto is_held = [this](std::size_t index) {
+            return tenures_[index]->remaining() > Duration::zero();
+        };
+        for (auto step = KeyWalk::Step::acquire; step != KeyWalk::Step::succeed;
+             step = walk.after_grant(clock_.now(), is_held)) {
+            if (step == KeyWalk::Step::fail) {
+                if (error == nullptr) throw walk.loss();
+                *error = make_error_code(Errc::lease_lost);
+                return false;
+            }
+            if (step == KeyWalk::Step::begin_again) {
+                abandon();
+                tenures_.clear();
+            }
+            std::shared_ptr<HeldLock> tenure =
+                engine.lock(walk.key(), walk.options_at(clock_.now()), if_held, error);
+            if (!tenure) return false;
+            tenures_.push_back(std::move(tenure));
+        }
+        for (const auto& each : tenures_) {
+            if (std::shared_ptr<void> link = each->stop_at_loss(lost_)) links_.push_back(std::move(link));
+        }
+        is_used_ = true;
+        return true;
+    }
+
+    [[nodiscard]] Duration remaining() const {
+        return remaining_of_all(tenures_, [this] { return clock_.now(); });
+    }
+    [[nodiscard]] TimePoint valid_until() const { return valid_until_of_all(tenures_); }
+    [[nodiscard]] std::stop_token stop_token() const {
+        // Asking one tenure makes the token stop in a forked child, too.
+        const std::stop_token first = tenures_.front()->stop_token();
+        return first.stop_requested() ? first : lost_.get_token();
+    }
+    [[nodiscard]] FencingToken fencing_token(std::string_view key) const {
+        return tenures_[keys_.index_of(key)]->fencing_token();
+    }
+
+    /// REQUIRES: `*error` is clear, unless `error` is null.
+    [[nodiscard]] bool release(std::error_code* error) {
+        std::exception_ptr first_thrown;
+        bool were_ours = false;
+        for (auto each = tenures_.rbegin(); each != tenures_.rend(); ++each) {
+            std::error_code failure;
+            try {
+                if ((*each)->release(error != nullptr ? &failure : nullptr))
+                    were_ours = ++released_ == tenures_.size();
+            } catch (const std::exception&) {
+                if (!first_thrown) first_thrown = std::current_exception();
+            }
+            if (error != nullptr && !*error) *error = failure;
+        }
+        if (first_thrown) std::rethrow_exception(first_thrown);
+        return were_ours && (error == nullptr || !*error);
+    }
+
+    /// Call it once. It changes no member, because it waits for stop callbacks, which may use the guard.
+    void abandon() const noexcept {
+        JointEnd end{.is_used = is_used_};
+        for (auto each = tenures_.rbegin(); each != tenures_.rend(); ++each)
+            (*each)->abandon_with_others(end);
+    }
+
+  private:
+    const SortedKeys keys_;
+    const Clock& clock_;
+    std::vector<std::shared_ptr<HeldLock>> tenures_;  // in the order of the keys
+    std::stop_source lost_;
+    std::vector<std::shared_ptr<void>> links_;
+    std::atomic<std::size_t> released_{0};  // over all calls, because a repeated release finds some keys gone
+    bool is_used_ = false;
+};
+
+}  // namespace kunci::detail
