@@ -42,6 +42,7 @@ set(unit_tests
     server_facts_test.cpp
     server_identities_test.cpp
     server_info_test.cpp
+    several_keys_test.cpp
     shared_lease_test.cpp
     shortcuts_test.cpp
     silent_nodes_test.cpp

@@ -14,6 +14,7 @@ set(async_tests
     lost_race_test.cpp
     operations_test.cpp
     poller_test.cpp
+    several_keys_test.cpp
     shutdown_test.cpp
     waiting_test.cpp
     with_lock_test.cpp)

@@ -128,14 +128,15 @@ class AsioRuntime final : public Runtime {
     std::vector<std::jthread> threads_;
 };
 
-class AsioGuard final : public GuardOf<AsyncLockGuard> {
+template <typename Real>
+class AsioGuard final : public GuardOf<Real> {
   public:
-    AsioGuard(AsyncLockGuard guard, AsioRuntime& runtime) : GuardOf{std::move(guard)}, runtime_{runtime} {}
+    AsioGuard(Real guard, AsioRuntime& runtime) : GuardOf<Real>{std::move(guard)}, runtime_{runtime} {}
 
     bool release(std::error_code* error) override {
-        return error ? runtime_.await(guard_.release(*error)) : runtime_.await(guard_.release());
+        return error ? runtime_.await(this->guard_.release(*error)) : runtime_.await(this->guard_.release());
     }
-    void start_release() override { guard_.release(asio::detached); }
+    void start_release() override { this->guard_.release(asio::detached); }
 
   private:
     AsioRuntime& runtime_;
@@ -149,11 +150,25 @@ class AsioClient final : public Client::Any {
     std::optional<Guard> lock(std::string_view key, const LockOptions& given, Client::Busy busy,
                               std::error_code* error) override {
         const AsyncLockOptions options = options_of(given);
-        const auto await = [&](auto task) { return wrap(runtime_.await(std::move(task), given.cancel)); };
+        const auto await = [&](auto task) {
+            return wrap<AsyncLockGuard>(runtime_.await(std::move(task), given.cancel));
+        };
         if (busy == Client::Busy::no_failure)
             return error ? await(locks_->try_lock(key, options, *error))
                          : await(locks_->try_lock(key, options));
         return error ? await(locks_->lock(key, options, *error)) : await(locks_->lock(key, options));
+    }
+    std::optional<Guard> lock_all(const std::vector<std::string>& keys, const LockOptions& given,
+                                  Client::Busy busy, std::error_code* error) override {
+        const AsyncLockOptions options = options_of(given);
+        const auto await = [&](auto task) {
+            return wrap<AsyncMultiLockGuard>(runtime_.await(std::move(task), given.cancel));
+        };
+        if (busy == Client::Busy::no_failure)
+            return error ? await(locks_->try_lock_all(keys, options, *error))
+                         : await(locks_->try_lock_all(keys, options));
+        return error ? await(locks_->lock_all(keys, options, *error))
+                     : await(locks_->lock_all(keys, options));
     }
     std::optional<LockToken> acquire(std::string_view key, const LockOptions& given, Client::Busy busy,
                                      std::error_code* error) override {
@@ -201,9 +216,10 @@ class AsioClient final : public Client::Any {
                 .max_hold = options.max_hold,
                 .hold_at_least = options.hold_at_least};
     }
-    std::optional<Guard> wrap(std::optional<AsyncLockGuard> guard) {
+    template <typename Real>
+    std::optional<Guard> wrap(std::optional<Real> guard) {
         if (!guard) return std::nullopt;
-        return Guard{std::make_unique<AsioGuard>(*std::move(guard), runtime_)};
+        return Guard{std::make_unique<AsioGuard<Real>>(*std::move(guard), runtime_)};
     }
 
     std::shared_ptr<AsyncLockOperations> locks_;

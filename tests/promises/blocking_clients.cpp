@@ -10,12 +10,13 @@
 namespace kunci::test::promises {
 namespace blocking_clients {
 
-class BlockingGuard final : public GuardOf<LockGuard> {
+template <typename Real>
+class BlockingGuard final : public GuardOf<Real> {
   public:
-    using GuardOf::GuardOf;
+    using GuardOf<Real>::GuardOf;
 
     bool release(std::error_code* error) override {
-        return error ? guard_.release(*error) : guard_.release();
+        return error ? this->guard_.release(*error) : this->guard_.release();
     }
     void start_release() override {
         std::error_code ignored;
@@ -37,7 +38,14 @@ class BlockingClient final : public Client::Any {
         options.own_refresher |= own_refresher_;
         if (busy == Client::Busy::no_failure)
             return wrap(error ? locks_->try_lock(key, options, *error) : locks_->try_lock(key, options));
-        return error ? wrap(locks_->lock(key, options, *error)) : wrap(locks_->lock(key, options));
+        return wrap(error ? locks_->lock(key, options, *error) : locks_->lock(key, options));
+    }
+    std::optional<Guard> lock_all(const std::vector<std::string>& keys, const LockOptions& options,
+                                  Client::Busy busy, std::error_code* error) override {
+        if (busy == Client::Busy::no_failure)
+            return wrap(error ? locks_->try_lock_all(keys, options, *error)
+                              : locks_->try_lock_all(keys, options));
+        return wrap(error ? locks_->lock_all(keys, options, *error) : locks_->lock_all(keys, options));
     }
     std::optional<LockToken> acquire(std::string_view key, const LockOptions& options, Client::Busy busy,
                                      std::error_code* error) override {
@@ -71,9 +79,10 @@ class BlockingClient final : public Client::Any {
     void release_at_the_end(Guard guard) override { objects_.push_back(releasing(std::move(guard))); }
 
   private:
-    static std::optional<Guard> wrap(std::optional<LockGuard> guard) {
+    template <typename Real>
+    static std::optional<Guard> wrap(std::optional<Real> guard) {
         if (!guard) return std::nullopt;
-        return Guard{std::make_unique<BlockingGuard>(*std::move(guard))};
+        return Guard{std::make_unique<BlockingGuard<Real>>(*std::move(guard))};
     }
 
     std::shared_ptr<LockOperations> locks_;

@@ -17,7 +17,7 @@
 
 namespace kunci::test::promises {
 
-/// A `LockGuard` or an `AsyncLockGuard`.
+/// A guard of either client, for one key or for several.
 class Guard {
   public:
     class Any {
@@ -28,6 +28,7 @@ class Guard {
         [[nodiscard]] virtual TimePoint valid_until() const = 0;
         [[nodiscard]] virtual std::stop_token stop_token() const = 0;
         [[nodiscard]] virtual FencingToken fencing_token() const = 0;
+        [[nodiscard]] virtual FencingToken fencing_token(std::string_view key) const = 0;
         [[nodiscard]] virtual LockToken token() const = 0;
         /// Throws if `error` is null.
         virtual bool release(std::error_code* error) = 0;
@@ -41,6 +42,7 @@ class Guard {
     [[nodiscard]] TimePoint valid_until() const { return any_->valid_until(); }
     [[nodiscard]] std::stop_token stop_token() const { return any_->stop_token(); }
     [[nodiscard]] FencingToken fencing_token() const { return any_->fencing_token(); }
+    [[nodiscard]] FencingToken fencing_token(std::string_view key) const { return any_->fencing_token(key); }
     [[nodiscard]] LockToken token() const { return any_->token(); }
     bool release() { return any_->release(nullptr); }
     bool release(std::error_code& error) { return any_->release(&error); }
@@ -63,6 +65,9 @@ class Client {
         virtual ~Any() = default;
         virtual std::optional<Guard> lock(std::string_view key, const LockOptions& options, Busy busy,
                                           std::error_code* error) = 0;
+        virtual std::optional<Guard> lock_all(const std::vector<std::string>& keys,
+                                              const LockOptions& options, Busy busy,
+                                              std::error_code* error) = 0;
         virtual std::optional<LockToken> acquire(std::string_view key, const LockOptions& options, Busy busy,
                                                  std::error_code* error) = 0;
         virtual bool release(LockToken& token, std::error_code* error) = 0;
@@ -86,6 +91,21 @@ class Client {
     }
     std::optional<Guard> try_lock(std::string_view key, const LockOptions& options, std::error_code& error) {
         return any_->lock(key, options, Busy::no_failure, &error);
+    }
+
+    Guard lock_all(const std::vector<std::string>& keys, const LockOptions& options = {}) {
+        return any_->lock_all(keys, options, Busy::failure, nullptr).value();
+    }
+    std::optional<Guard> lock_all(const std::vector<std::string>& keys, const LockOptions& options,
+                                  std::error_code& error) {
+        return any_->lock_all(keys, options, Busy::failure, &error);
+    }
+    std::optional<Guard> try_lock_all(const std::vector<std::string>& keys, const LockOptions& options = {}) {
+        return any_->lock_all(keys, options, Busy::no_failure, nullptr);
+    }
+    std::optional<Guard> try_lock_all(const std::vector<std::string>& keys, const LockOptions& options,
+                                      std::error_code& error) {
+        return any_->lock_all(keys, options, Busy::no_failure, &error);
     }
 
     LockToken acquire(std::string_view key, const LockOptions& options = {}) {

@@ -4,14 +4,16 @@
 #include "support/at_destruction.hpp"
 
 #include <memory>
+#include <stdexcept>
 #include <stop_token>
+#include <string_view>
 #include <utility>
 
 // What the two kinds of `Runtime` share.
 
 namespace kunci::test::promises {
 
-/// The functions that both guards have alike.
+/// The functions that all guards have alike. Only a guard of one key has a token.
 template <typename Real>
 class GuardOf : public Guard::Any {
   public:
@@ -21,10 +23,22 @@ class GuardOf : public Guard::Any {
     [[nodiscard]] Duration remaining() const override { return guard_.remaining(); }
     [[nodiscard]] TimePoint valid_until() const override { return guard_.valid_until(); }
     [[nodiscard]] std::stop_token stop_token() const override { return guard_.stop_token(); }
-    [[nodiscard]] FencingToken fencing_token() const override { return guard_.fencing_token(); }
-    [[nodiscard]] LockToken token() const override { return guard_.token(); }
+    [[nodiscard]] FencingToken fencing_token() const override {
+        if constexpr (has_one_key) return guard_.fencing_token();
+        throw std::logic_error("name the key");
+    }
+    [[nodiscard]] FencingToken fencing_token([[maybe_unused]] std::string_view key) const override {
+        if constexpr (!has_one_key) return guard_.fencing_token(key);
+        throw std::logic_error("a guard of one key takes no key");
+    }
+    [[nodiscard]] LockToken token() const override {
+        if constexpr (has_one_key) return guard_.token();
+        throw std::logic_error("a guard of several keys has no token");
+    }
 
   protected:
+    static constexpr bool has_one_key = requires(const Real& guard) { guard.token(); };
+
     Real guard_;
 };
 

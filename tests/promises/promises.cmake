@@ -14,6 +14,7 @@ set(promises_tests
     refreshing_test.cpp
     room_test.cpp
     service_end_test.cpp
+    several_keys_test.cpp
     strands_test.cpp)
 kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*_test.cpp" ${promises_tests})
 list(APPEND promises_tests asio_clients.cpp blocking_clients.cpp)

@@ -71,6 +71,15 @@ fencing)
 older refused: 1
 rises: 1' "$program" "$url"
     ;;
+several_keys)
+    prints 'both held: 1
+each has a fencing token: 1
+one of them for another: 0
+a set that overlaps: 0
+it has left nothing behind: 1
+released: 1, held: 0
+100 transfers in opposite orders: 500 and 500' "$program" "$url"
+    ;;
 std_mutex)
     prints 'transfer
 timed: 1' "$program" "$url"

@@ -1,0 +1,226 @@
+// lock_all holds all of its keys or none, and its guard keeps the promises of a single lock.
+#include "fixture.hpp"
+#include "support/cluster.hpp"
+
+#include <future>
+
+namespace kunci::test::promises::several_keys {
+
+class SeveralKeys : public OnEachForm {
+  protected:
+    /// Starts a `lock_all` of "a" and "z", and returns when it has "a" and waits for a stranger's "z".
+    std::future<Guard> wait_for_z(Client& locks, const LockOptions& options) {
+        servers_.occupy("z");
+        auto result = std::async(std::launch::async, [&locks, options] {
+            return locks.lock_all({"z", "a"}, options);
+        });
+        EXPECT_TRUE(observer_.await(Kind::waiting));
+        EXPECT_TRUE(servers_.all_get("a"));
+        return result;
+    }
+};
+INSTANTIATE_TEST_SUITE_P(On, SeveralKeys, ::testing::ValuesIn(all_forms), name_of_form);
+
+TEST_P(SeveralKeys, are_held_and_released_together) {
+    Client locks = client();
+    Guard both = locks.lock_all({"b", "a", "b"}, {.wait_timeout = 10s, .fencing = true});
+    EXPECT_TRUE(both.held());
+    EXPECT_LE(both.remaining(), 30s);
+    EXPECT_GT(both.valid_until(), SteadyClock::now());
+    EXPECT_TRUE(servers_.is_taken("a") && servers_.is_taken("b"));
+    EXPECT_TRUE(both.fencing_token("a") && both.fencing_token("b"));
+    EXPECT_THROW(static_cast<void>(both.fencing_token("c")), std::invalid_argument);
+    const std::stop_token lost = both.stop_token();
+    EXPECT_TRUE(both.release());
+    EXPECT_FALSE(both.held() || lost.stop_requested());
+    EXPECT_FALSE(servers_.is_taken("a") || servers_.is_taken("b"));
+    EXPECT_FALSE(both.release());
+}
+
+TEST_P(SeveralKeys, are_released_by_the_destructor_which_obeys_hold_at_least) {
+    Client locks = client();
+    locks.lock_all({"a", "b"});
+    EXPECT_TRUE(is_given_back("a") && is_given_back("b"));
+    locks.lock_all({"a", "b"}, {.hold_at_least = 5min});
+    EXPECT_TRUE(poll_until([&] { return servers_.ttl_left("a") > 1min && servers_.ttl_left("b") > 1min; },
+                           in_the_end));
+}
+
+TEST_P(SeveralKeys, are_all_validated_before_anything_is_sent) {
+    Client locks = new_client(observed());
+    std::error_code error;
+    EXPECT_THROW(locks.lock_all({}), std::invalid_argument);
+    EXPECT_THROW(locks.try_lock_all({"a", ""}, {}, error), std::invalid_argument);
+    EXPECT_THROW(locks.lock_all({"a", "b"}, {.ttl = 0s}), std::invalid_argument);
+    EXPECT_TRUE(observer_.seen().empty());
+}
+
+// medusajs/medusa#16285
+TEST_P(SeveralKeys, leave_nothing_if_one_is_held) {
+    Client locks = client();
+    servers_.occupy("m");
+    const std::vector<std::string> keys{"z", "m", "b", "a"};
+    const LockOptions lasting{.ttl = 5min, .hold_at_least = 5min};
+    std::error_code error;
+    EXPECT_TRUE(
+        mentions(thrown_by<LockAcquisitionFailed>([&] { locks.lock_all(keys, lasting); }).what(), "lock:m"));
+    EXPECT_FALSE(locks.try_lock_all(keys, lasting));
+    EXPECT_FALSE(locks.lock_all(keys, lasting, error));
+    EXPECT_EQ(error, Errc::lock_held);
+    EXPECT_FALSE(locks.try_lock_all(keys, lasting, error));
+    EXPECT_FALSE(error);
+    EXPECT_TRUE(is_given_back("a") && is_given_back("b"));
+    EXPECT_EQ(servers_.keys(), servers_.size());
+}
+
+TEST_P(SeveralKeys, leave_nothing_if_the_wait_is_cancelled) {
+    Client locks = client(observed());
+    std::stop_source cancel;
+    auto result =
+        wait_for_z(locks, {.wait_timeout = 5min, .hold_at_least = 5min, .cancel = cancel.get_token()});
+    cancel.request_stop();
+    EXPECT_EQ(thrown_by([&] { result.get(); }).code(), Errc::cancelled);
+    EXPECT_TRUE(poll_until([&] { return servers_.keys() == servers_.size(); }, in_the_end));
+}
+
+// redisson/redisson#4050
+TEST_P(SeveralKeys, are_not_given_back_and_taken_again_during_the_wait) {
+    Client locks = client(observed());
+    const std::size_t releases = observer_.count(Kind::released);
+    auto result = wait_for_z(locks, {.ttl = 5min, .wait_timeout = 5min, .retry_interval = 5ms});
+    const std::string owner = servers_.owner("a");
+    servers_.command({"DEL", "lock:z"});
+    const Guard both = result.get();
+    EXPECT_TRUE(both.held());
+    EXPECT_EQ(servers_.owner("a"), owner);
+    EXPECT_EQ(observer_.count(Kind::released), releases);
+}
+
+// redisson/redisson#1160
+TEST_P(SeveralKeys, exclude_without_a_deadlock_in_whatever_order_they_are_named) {
+    const std::vector<std::vector<std::string>> sets{{"a", "b"}, {"b", "c"}, {"c", "a"}, {"c", "b", "a"}};
+    std::vector<Client> clients;
+    for (std::size_t i = 0; i < sets.size(); ++i) clients.push_back(new_client());
+    std::atomic<int> holders = 0;  // any two sets overlap
+    share_out(40, 4, [&](std::size_t i) {
+        Guard guard = clients[i % 4].lock_all(sets[i % 4], {.ttl = 5min, .wait_timeout = 5min});
+        EXPECT_EQ(++holders, 1);
+        EXPECT_TRUE(servers_.is_taken(sets[i % 4].front()));
+        --holders;
+        EXPECT_TRUE(guard.release());
+    });
+}
+
+TEST_P(SeveralKeys, are_taken_again_if_one_is_lost_during_the_wait) {
+    Client locks = client(observed());
+    auto result = wait_for_z(locks, {.ttl = 1s, .wait_timeout = 5min, .retry_interval = 5ms});
+    servers_.command({"DEL", "lock:a"});
+    EXPECT_TRUE(observer_.await(Kind::lost));
+    servers_.command({"DEL", "lock:z"});
+    const Guard both = result.get();
+    EXPECT_TRUE((both.held() && servers_.is_taken("a") && servers_.is_taken("z")) || stood_still(300ms));
+}
+
+TEST_P(SeveralKeys, fail_if_one_is_lost_and_the_wait_is_over) {
+    Client locks = relayed_client();
+    servers_.each_relay([](Relay& relay) { relay.delay(Way::to_client, 100ms, 100ms); });
+    const std::vector<std::string> keys{"a", "b", "c", "d", "e", "f"};
+    const LockOptions brief{.ttl = 500ms, .auto_refresh = false, .hold_at_least = 5min};
+    std::error_code error;
+    EXPECT_FALSE(locks.try_lock_all(keys, brief, error));
+    EXPECT_TRUE(error == Errc::lease_lost || stood_still(100ms)) << error.message();
+    EXPECT_TRUE(servers_.become_empty(in_the_end));
+}
+
+TEST_P(SeveralKeys, are_lost_with_any_of_them) {
+    Client locks = client();
+    for (const std::string key : {"a", "b", "c"}) {
+        Guard all = locks.lock_all({"a", "b", "c"}, {.ttl = 900ms, .wait_timeout = 10s});
+        StopTime stop{all.stop_token()};
+        servers_.command({"SET", "lock:" + key, "stranger"});
+        EXPECT_TRUE(stop.await());
+        EXPECT_FALSE(all.held());
+        EXPECT_LE(all.valid_until(), SteadyClock::now());
+        EXPECT_TRUE(all.stop_token().stop_requested());
+        EXPECT_FALSE(all.release());
+        servers_.command({"DEL", "lock:" + key});
+        EXPECT_TRUE(servers_.become_empty(in_the_end));
+    }
+}
+
+TEST_P(SeveralKeys, may_be_dropped_by_their_stop_callback) {
+    Client locks = client();
+    std::optional all{locks.lock_all({"a", "b"}, {.ttl = 900ms, .wait_timeout = 10s})};
+    std::atomic<bool> is_dropped = false;
+    const std::stop_callback drop{all->stop_token(), [&] {
+                                      all.reset();
+                                      is_dropped = true;
+                                  }};
+    servers_.command({"DEL", "lock:b"});
+    EXPECT_TRUE(poll_until([&] { return is_dropped.load(); }, in_the_end));
+    EXPECT_TRUE(servers_.become_empty(in_the_end));
+}
+
+TEST_P(SeveralKeys, are_all_tried_by_a_release_that_fails_and_may_be_repeated) {
+    Client locks = client();
+    Guard all = locks.lock_all({"a", "b", "c"}, {.ttl = 5min});
+    EXPECT_TRUE(servers_.all_get("a") && servers_.all_get("b") && servers_.all_get("c"));
+    servers_.command({"ACL", "SETUSER", "default", "resetkeys", "~*lock:[ac]*"});
+    EXPECT_THROW(all.release(), Error);
+    servers_.command({"ACL", "SETUSER", "default", "allkeys"});
+    EXPECT_FALSE(all.held());
+    EXPECT_FALSE(servers_.is_taken("a") || servers_.is_taken("c"));
+    std::error_code error;
+    // On a Redlock, the background may have repeated the release first.
+    EXPECT_TRUE(all.release(error) || is_redlock());
+    EXPECT_FALSE(error) << error.message();
+    EXPECT_FALSE(servers_.is_taken("b"));
+}
+
+TEST_P(SeveralKeys, do_not_each_delay_the_destructor_while_the_server_hangs) {
+    Client locks = client({.operation_timeout = 500ms});
+    std::vector<std::string> keys;
+    for (std::size_t i = 0; i < 200; ++i) keys.push_back(numbered(i));
+    std::optional all{locks.lock_all(keys, {.ttl = 5min, .wait_timeout = 1min})};
+    servers_.pause();
+    EXPECT_LT(time_of([&] { all.reset(); }), 1s + slack);
+    servers_.resume();
+    EXPECT_TRUE(servers_.become_empty(in_the_end));
+}
+
+TEST_P(SeveralKeys, stay_with_the_parent_of_a_fork) {
+    Client locks = client();
+    std::optional both{locks.lock_all({"a", "b"})};
+    EXPECT_TRUE(runtime_->holds_in_child([&] {
+        const bool is_lost = !both->held() && both->stop_token().stop_requested();
+        both.reset();
+        return is_lost;
+    }));
+    EXPECT_TRUE(both->release());
+}
+
+TEST_P(SeveralKeys, may_be_thousands) {
+    Client locks = client();
+    std::vector<std::string> keys;
+    for (std::size_t i = 0; i < (is_redlock() ? 500U : 10'000U); ++i) keys.push_back(numbered(i));
+    Guard all = locks.lock_all(keys, {.ttl = 1h});
+    EXPECT_TRUE(all.held() && !all.stop_token().stop_requested());
+    EXPECT_TRUE(poll_until([&] { return servers_.keys() == keys.size() * servers_.size(); }, in_the_end));
+    EXPECT_TRUE(all.release());
+    EXPECT_TRUE(servers_.become_empty(in_the_end));
+}
+
+// mike-marcacci/node-redlock#64
+TEST(SeveralKeysInACluster, may_be_on_different_masters) {
+    const Cluster cluster;
+    const std::vector<std::string> keys{cluster.key_of_first(), cluster.key_of_second()};
+    for (const auto& runtime : {blocking_runtime(false), asio_runtime()}) {
+        Client locks = runtime->client({cluster.url()}, unhurried);
+        Guard both = locks.lock_all(keys, {.wait_timeout = 10s, .fencing = true});
+        EXPECT_EQ(cluster.first().cli({"EXISTS", "lock:" + keys[0]}), "1");
+        EXPECT_EQ(cluster.second().cli({"EXISTS", "lock:" + keys[1]}), "1");
+        EXPECT_TRUE(both.release());
+    }
+}
+
+}  // namespace kunci::test::promises::several_keys
