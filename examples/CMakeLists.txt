@@ -25,6 +25,7 @@ set(examples
     21_sentinel.cpp
     22_cluster.cpp
     23_service.cpp
+    24_several_keys.cpp
     25_readers.cpp
     26_semaphore.cpp
     27_compute_once.cpp
