@@ -148,17 +148,14 @@ local is_free, is_shared = not (owner or first_end()), true
 let_in(me)
 if left_of(place) then return {1, was_queued, 0, ticket, -2, 0, 0} end
 rank = redis.call('zrank', order, me) or 0
-local end_of_member = next_end
-local function next_end()
-  local closed_for = time_to_empty()
-  return closed_for > 0 and math.min(closed_for, end_of_member()) or end_of_member()
-end
+local closed_for, look_in = time_to_empty(), next_end() -- before the reply changes the owner
+local function next_end() return closed_for > 0 and math.min(closed_for, look_in) or look_in end
 )lua",
     reply_to_waiter);
 
 /// `queue_up` for a waiter that will share the lock. Both kinds wait in one queue.
 inline constexpr Script shared_queue_up{{shared_queue_up_text.data(), shared_queue_up_text.size()},
-                                        "2103e14cc35258b8091a038d77ec3a11dd62f7c6",
+                                        "20ef61af61a0bd0356d4d3336f788e1dd9510d89",
                                         4};
 
 }  // namespace kunci::scripts
