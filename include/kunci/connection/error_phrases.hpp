@@ -32,6 +32,8 @@ inline constexpr std::array error_phrases{
     ErrorPhrase{"ACL failure in script: ", Errc::acl_denied, "NOPERM"},          // Redis 7.2, Valkey
     ErrorPhrase{"while the cluster is down", Errc::cluster_down, "CLUSTERDOWN"},
     ErrorPhrase{"slot not served", Errc::cluster_down, "CLUSTERDOWN"},
+    // The script has emptied a key in a slot that is being moved. The next try goes to the target.
+    ErrorPhrase{"non local key in a cluster node", Errc::cluster_down, "TRYAGAIN"},
     ErrorPhrase{" Out of memory", Errc::out_of_memory, "OOM"},  // Dragonfly
     ErrorPhrase{"ERR max number of clients", Errc::too_many_clients, "ERR"},
     ErrorPhrase{"ERR max concurrent connections exceeded", Errc::too_many_clients, "ERR"},  // Upstash

@@ -111,9 +111,11 @@ local token, keep_for = ARGV[1], ARGV[2]
 )lua",
     group_functions, R"lua(local left = left_of(token)
 local is_waiter = token:sub(-12) == '/next waiter'
-if not owner and (remove(token) or is_waiter and remove(token:sub(17))) then
-  if left and keep_for then put(stand_in(token, '/released'), ms + keep_for) else set_expiry() end
+if left and keep_for then
+  redis.call('zrem', lock, '@' .. token) -- ZADD passes under OOM only after another write
+  put(stand_in(token, '/released'), ms + keep_for)
 end
+if not owner and (remove(token) or is_waiter and remove(token:sub(17))) then pcall(set_expiry) end
 local has_waiter = mark and redis.pcall('get', mark) == '1'
 if has_waiter then has_waiter = pcall(function()
 )lua",
@@ -132,9 +134,10 @@ return not left and 0 or has_waiter and 2 or 1
 
 /// Removes a holder, a waiter or its reservation, and lets the next waiters in.
 ///
-/// The time of the next gap outlasts a group by 5 ms. Readers that all come back at once must not put it off.
+/// - The time of the next gap outlasts a group by 5 ms. Readers that all come back at once must not put it off.
+/// - In a slot that is being moved, a script cannot touch a key that it has emptied. So the token is removed last.
 inline constexpr Script shared_release{
-    {shared_release_text.data(), shared_release_text.size()}, "453b079b0ac6e7b4dcc6c4d8627379b84a2c47a3", 1};
+    {shared_release_text.data(), shared_release_text.size()}, "b43ce942edbfe68f40cb6a44a9d74c0ad5508566", 1};
 
 inline constexpr auto shared_queue_up_text = joined(
     queue_up_arguments, group_functions, R"lua(local place = me:sub(17)
