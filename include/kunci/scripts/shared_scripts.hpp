@@ -45,6 +45,11 @@ if not left then
     local holder = owner and owner ~= '' and tonumber(redis.sha1hex(owner):sub(1, 8), 16) or 1
     return {0, next_end(), holder, has_room and 1 or 0}
   end
+  if key_type == 'none' then
+    redis.call('zadd', lock, 'xx', 0, token)
+    remove(token)
+    set_expiry()
+  end
 end
 
 local now = clock[1] * 1000000 + clock[2]
@@ -74,10 +79,12 @@ return counter and {1, left or -2, number, now} or {1, left or -2}
 ///
 /// - A newcomer that can wait is refused while anybody waits. So neither readers nor writers starve.
 /// - Any other is refused only while the first waiter has no room. So it can use a gap, and a gap does not refuse it.
+/// - A new group begins with commands that change nothing. They fail if the user could not expire or release it.
+///   ZADD comes first, because it passes under OOM after another write.
 /// - All members get the fencing token of their group. The first that asks for one draws it.
 /// - The last SET changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks.
 inline constexpr Script shared_claim{
-    {shared_claim_text.data(), shared_claim_text.size()}, "31b4e2643280b62c23fea2878384b12937ce4eea", 1};
+    {shared_claim_text.data(), shared_claim_text.size()}, "929bb117c5a05afbcb15326497fc35d0217623d3", 1};
 
 /// Moves the end of one member forward. It never revives a member, and leaves the others alone.
 ///
