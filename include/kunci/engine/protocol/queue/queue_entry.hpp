@@ -92,8 +92,9 @@ class QueueEntry {
     explicit QueueEntry(const LeaseTerms& terms)
         : ttl_{terms.ttl},
           is_redlock_{terms.nodes > 1},
+          is_shared_{terms.limit > 1},
           will_tell_{!is_redlock_ && terms.auto_refresh && terms.hold_at_least == Duration::zero() &&
-                     terms.limit == 1} {}
+                     !is_shared_} {}
 
     // ---- between two polls -----------------------------------------------------------------------------
 
@@ -343,7 +344,8 @@ class QueueEntry {
         barging_.note(can_be_barged ? part(holder_digest) : 0, now);
         queue_terms_.ticket = part(own_ticket);
         pollers_place_.note_queue();
-        quorum_tries_.note_holder(part(outlook) < between_holders ? part(holder_digest) : 0, now);
+        quorum_tries_.note_holder(part(outlook) < between_holders ? part(holder_digest) : 0, now,
+                                  is_shared_ && part(holder_digest) == holder_of_other_type);
         is_quorum_try_ = is_redlock_ && pace_.rank == 0 && part(was_queued) == 1 &&
                          quorum_tries_.is_due(verdict_.holder_ttl, now);
         return has_turn_ ? Answer::turn : is_quorum_try_ ? Answer::quorum_try : Answer::queued;
@@ -351,6 +353,7 @@ class QueueEntry {
 
     Duration ttl_;
     bool is_redlock_;
+    bool is_shared_;
     bool will_tell_;  // as a holder, by a message at its release
     QueueNews news_;
     QueueTerms queue_terms_;

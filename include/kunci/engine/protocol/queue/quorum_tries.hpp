@@ -18,10 +18,11 @@ namespace kunci::protocol {
 class QuorumTries {
   public:
     /// Call after each poll of the queue. `holder`: a digest of the token there, or 0 in a gap or a reservation.
-    void note_holder(std::int64_t holder, TimePoint now) {
+    /// `may_be_emptying`: a reader waits for a group. It would take the other nodes in the gap that follows.
+    void note_holder(std::int64_t holder, TimePoint now, bool may_be_emptying = false) {
         if (std::exchange(holder_, holder) == holder) return;
         pause_ = Duration::zero();
-        due_at_ = saturating_add(now, time_to_claim);
+        due_at_ = saturating_add(now, may_be_emptying ? time_to_empty : time_to_claim);
     }
 
     /// Call after each such try: whether the holder of the queue's node has refused it on a quorum.
@@ -42,6 +43,8 @@ class QuorumTries {
   private:
     // A new holder may still be claiming the other nodes.
     static constexpr Duration time_to_claim = std::chrono::milliseconds{10};
+    // A group takes up to 0.9 s to empty before a gap.
+    static constexpr Duration time_to_empty = std::chrono::seconds{1};
     // The keys of one holder expire at slightly different times. A winner should get the queue's node, too.
     static constexpr Duration worth_awaiting = std::chrono::milliseconds{40};
     static constexpr Duration shortest_pause = std::chrono::milliseconds{100};
