@@ -128,6 +128,7 @@ set(faults_tests
     hand_off_faults_test.cpp
     hand_off_redlock_test.cpp
     hand_off_test.cpp
+    lock_delay_test.cpp
     process_life_test.cpp
     queue_upkeep_test.cpp
     recall_test.cpp
@@ -139,6 +140,11 @@ set(faults_tests
     server_conditions_test.cpp
     sessions_test.cpp
     shared_connection_test.cpp
+    shared_locks_test.cpp
+    shared_mutex_test.cpp
+    shared_redlock_test.cpp
+    shared_servers_test.cpp
+    shared_turns_test.cpp
     submissions_test.cpp
     transport_test.cpp
     unequal_clients_test.cpp
