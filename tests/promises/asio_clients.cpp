@@ -214,7 +214,10 @@ class AsioClient final : public Client::Any {
                 .auto_refresh = options.auto_refresh,
                 .fencing = options.fencing,
                 .max_hold = options.max_hold,
-                .hold_at_least = options.hold_at_least};
+                .hold_at_least = options.hold_at_least,
+                .shared = options.shared,
+                .limit = options.limit,
+                .lock_delay = options.lock_delay};
     }
     template <typename Real>
     std::optional<Guard> wrap(std::optional<Real> guard) {

@@ -2,6 +2,7 @@
 
 #include <kunci/kunci.hpp>
 
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -16,6 +17,9 @@
 // has ended. `LockOptions::cancel` works for both.
 
 namespace kunci::test::promises {
+
+/// Stands for the places of a lock that readers share.
+inline constexpr std::int64_t any_number = 1'000'000;
 
 /// A guard of either client, for one key or for several.
 class Guard {
@@ -80,47 +84,50 @@ class Client {
 
     explicit Client(std::unique_ptr<Any> any) : any_{std::move(any)} {}
 
+    /// Makes it a reader or the user of a semaphore, in each call whose options have no `limit`.
+    void share(std::int64_t places) { places_ = places; }
+
     Guard lock(std::string_view key, const LockOptions& options = {}) {
-        return any_->lock(key, options, Busy::failure, nullptr).value();
+        return any_->lock(key, of_kind(options), Busy::failure, nullptr).value();
     }
     std::optional<Guard> lock(std::string_view key, const LockOptions& options, std::error_code& error) {
-        return any_->lock(key, options, Busy::failure, &error);
+        return any_->lock(key, of_kind(options), Busy::failure, &error);
     }
     std::optional<Guard> try_lock(std::string_view key, const LockOptions& options = {}) {
-        return any_->lock(key, options, Busy::no_failure, nullptr);
+        return any_->lock(key, of_kind(options), Busy::no_failure, nullptr);
     }
     std::optional<Guard> try_lock(std::string_view key, const LockOptions& options, std::error_code& error) {
-        return any_->lock(key, options, Busy::no_failure, &error);
+        return any_->lock(key, of_kind(options), Busy::no_failure, &error);
     }
 
     Guard lock_all(const std::vector<std::string>& keys, const LockOptions& options = {}) {
-        return any_->lock_all(keys, options, Busy::failure, nullptr).value();
+        return any_->lock_all(keys, of_kind(options), Busy::failure, nullptr).value();
     }
     std::optional<Guard> lock_all(const std::vector<std::string>& keys, const LockOptions& options,
                                   std::error_code& error) {
-        return any_->lock_all(keys, options, Busy::failure, &error);
+        return any_->lock_all(keys, of_kind(options), Busy::failure, &error);
     }
     std::optional<Guard> try_lock_all(const std::vector<std::string>& keys, const LockOptions& options = {}) {
-        return any_->lock_all(keys, options, Busy::no_failure, nullptr);
+        return any_->lock_all(keys, of_kind(options), Busy::no_failure, nullptr);
     }
     std::optional<Guard> try_lock_all(const std::vector<std::string>& keys, const LockOptions& options,
                                       std::error_code& error) {
-        return any_->lock_all(keys, options, Busy::no_failure, &error);
+        return any_->lock_all(keys, of_kind(options), Busy::no_failure, &error);
     }
 
     LockToken acquire(std::string_view key, const LockOptions& options = {}) {
-        return any_->acquire(key, options, Busy::failure, nullptr).value();
+        return any_->acquire(key, of_kind(options), Busy::failure, nullptr).value();
     }
     std::optional<LockToken> acquire(std::string_view key, const LockOptions& options,
                                      std::error_code& error) {
-        return any_->acquire(key, options, Busy::failure, &error);
+        return any_->acquire(key, of_kind(options), Busy::failure, &error);
     }
     std::optional<LockToken> try_acquire(std::string_view key, const LockOptions& options = {}) {
-        return any_->acquire(key, options, Busy::no_failure, nullptr);
+        return any_->acquire(key, of_kind(options), Busy::no_failure, nullptr);
     }
     std::optional<LockToken> try_acquire(std::string_view key, const LockOptions& options,
                                          std::error_code& error) {
-        return any_->acquire(key, options, Busy::no_failure, &error);
+        return any_->acquire(key, of_kind(options), Busy::no_failure, &error);
     }
 
     bool release(LockToken& token) { return any_->release(token, nullptr); }
@@ -134,17 +141,27 @@ class Client {
     // What a service does until it ends. On Asio, that is the end of the loop. Otherwise it is that of this object.
 
     /// Takes the lock and keeps it: by `with_lock` on Asio, where the call returns before the grant.
-    void start_job(const std::string& key, const LockOptions& options) { any_->start_job(key, options); }
+    void start_job(const std::string& key, const LockOptions& options) {
+        any_->start_job(key, of_kind(options));
+    }
     /// Tries to take the lock: on Asio by a handler, otherwise on a thread of its own.
     void start_waiter(const std::string& key, const LockOptions& options) {
-        any_->start_waiter(key, options);
+        any_->start_waiter(key, of_kind(options));
     }
     /// Makes an object whose destructor releases the lock. On Asio, a pending handler owns it.
     void release_at_the_end(const LockToken& token) { any_->release_at_the_end(token); }
     void release_at_the_end(Guard guard) { any_->release_at_the_end(std::move(guard)); }
 
   private:
+    [[nodiscard]] LockOptions of_kind(LockOptions options) const {
+        if (options.limit || places_ == 1) return options;
+        options.shared = places_ == any_number;
+        if (!options.shared) options.limit = places_;
+        return options;
+    }
+
     std::unique_ptr<Any> any_;
+    std::int64_t places_ = 1;
 };
 
 /// Makes clients, and gives them what they run on: an `io_context` with two threads, or nothing.

@@ -5,7 +5,8 @@
 namespace kunci::test::promises::destructor {
 
 using Destructor = OnEachForm;
-INSTANTIATE_TEST_SUITE_P(On, Destructor, ::testing::ValuesIn(all_refreshers), name_of_form);
+INSTANTIATE_TEST_SUITE_P(On, Destructor, ::testing::ValuesIn(joined(all_refreshers, shared_forms)),
+                         name_of_form);
 
 // kenn/redis-mutex#14
 TEST_P(Destructor, releases_when_its_scope_is_left_by_an_exception_or_a_return) {
@@ -25,7 +26,9 @@ TEST_P(Destructor, comes_before_the_next_acquire_of_its_client) {
     Client locks = client();
     for (int i = 0; i < 100; ++i) {
         if (i % 10 == 0) servers_.each_server(forget_scripts);  // the release then takes two round trips
-        ASSERT_TRUE(locks.try_lock("k")) << i;
+        LockOptions options;
+        if (i % 2 == 1) options.limit = 1;  // of a shared lock, only a writer needs the release
+        ASSERT_TRUE(locks.try_lock("k", options)) << i;
     }
 }
 

@@ -8,7 +8,7 @@ namespace kunci::test::promises::durations {
 using std::chrono::milliseconds;
 
 using Durations = OnEachForm;
-INSTANTIATE_TEST_SUITE_P(On, Durations, ::testing::ValuesIn(all_forms), name_of_form);
+INSTANTIATE_TEST_SUITE_P(On, Durations, ::testing::ValuesIn(joined(all_forms, both_kinds)), name_of_form);
 
 // redis/redis-py#4279
 TEST_P(Durations, refresh_without_a_time_to_live_is_refused_and_changes_nothing) {
@@ -79,7 +79,8 @@ TEST_P(Durations, wait_and_ttl_know_nothing_of_each_other) {
     for (const TimeSpan wait : {TimeSpan{5s}, TimeSpan::max()}) {
         const std::string key = numbered(number++);
         const LockToken token = holder.acquire(key, {.ttl = 500ms, .wait_timeout = 10s});
-        const auto took = time_of([&] { waiter.lock(key, {.ttl = 300ms, .wait_timeout = wait}); });
+        const auto took =
+            time_of([&] { waiter.lock(key, {.ttl = 300ms, .wait_timeout = wait, .limit = 1}); });
         EXPECT_GE(SteadyClock::now(), token.valid_until());
         EXPECT_LE(took, 500ms + slack);
     }

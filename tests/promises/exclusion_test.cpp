@@ -1,40 +1,57 @@
-// Promise 1: from the return of an acquire until valid_until(), nobody else holds the lock.
+// Promise 1: from the return of an acquire until valid_until(), nobody else holds the lock, or no more
+// than its limit.
 #include "fixture.hpp"
 #include "support/rounds.hpp"
 
 namespace kunci::test::promises::exclusion {
 
-using Exclusion = OnEachForm;
-INSTANTIATE_TEST_SUITE_P(On, Exclusion, ::testing::ValuesIn(all_forms), name_of_form);
+class Exclusion : public OnEachForm {
+  protected:
+    /// Takes the lock once. Of a shared lock, every fourth turn is a writer's, who needs all places.
+    void take_turn(Client& locks, std::size_t turn) {
+        LockOptions options{.ttl = 10s, .wait_timeout = 60s, .retry_interval = 2ms};
+        const bool writes = !is_shared() || turn % 4 == 0;
+        if (writes) options.limit = 1;
+        const std::int64_t needed = writes ? form_.places : 1;
+        const Guard guard = locks.lock("k", options);
+        EXPECT_LE(taken_ += needed, form_.places);
+        if (writes) ++unprotected_;
+        if (!writes) let_pass(1ms);  // so that holders overlap
+        taken_ -= needed;
+    }
+
+    std::atomic<std::int64_t> taken_ = 0;
+    std::size_t unprotected_ = 0;  // a race on this would be seen by the count, and by ThreadSanitizer
+};
+INSTANTIATE_TEST_SUITE_P(On, Exclusion, ::testing::ValuesIn(joined(all_forms, shared_forms)), name_of_form);
 
 TEST_P(Exclusion, holds_among_many_clients) {
     constexpr std::size_t clients = 4;
     const auto turns = share_of_rounds<std::size_t>(50);
     std::vector<Client> all;
     for (std::size_t i = 0; i < clients; ++i) all.push_back(new_client());
-    std::size_t unprotected = 0;  // a race on this would be seen by the count, and by ThreadSanitizer
-    std::atomic<int> inside = 0;
     share_out(clients, clients, [&](std::size_t i) {
-        for (std::size_t turn = 0; turn < turns; ++turn) {
-            const Guard guard = all[i].lock("k", {.ttl = 10s, .wait_timeout = 60s, .retry_interval = 2ms});
-            EXPECT_EQ(++inside, 1);
-            ++unprotected;
-            --inside;
-        }
+        for (std::size_t turn = 0; turn < turns; ++turn) take_turn(all[i], turn);
     });
-    EXPECT_EQ(unprotected, clients * turns);
+    EXPECT_EQ(unprotected_, clients * (is_shared() ? (turns + 3) / 4 : turns));
 }
 
 TEST_P(Exclusion, holds_among_many_threads_of_one_client) {
     Client locks = new_client();
-    std::atomic<int> inside = 0;
-    share_out(share_of_rounds<std::size_t>(200), 8, [&](std::size_t) {
-        const Guard guard = locks.lock("k", {.ttl = 10s, .wait_timeout = 60s, .retry_interval = 2ms});
-        EXPECT_EQ(++inside, 1);
-        --inside;
-    });
+    share_out(share_of_rounds<std::size_t>(200), 8, [&](std::size_t turn) { take_turn(locks, turn); });
     EXPECT_TRUE(is_given_back());
-    EXPECT_TRUE(servers_.become_empty(is_asio() || is_redlock() ? Patience{20s} : Patience{0s}));
+    EXPECT_TRUE(
+        servers_.become_empty(is_asio() || is_redlock() || is_shared() ? Patience{20s} : Patience{0s}));
+}
+
+TEST_P(Exclusion, begins_when_all_places_are_taken) {
+    Client locks = client();
+    Client other = client();
+    const Guard first = locks.lock("k");
+    const std::optional<Guard> second = other.try_lock("k");
+    EXPECT_EQ(second.has_value(), form_.places > 1);
+    EXPECT_EQ(locks.try_lock("k").has_value(), form_.places > 2);
+    EXPECT_FALSE(other.try_lock("k", {.limit = 1}));
 }
 
 TEST_P(Exclusion, holds_for_a_job_that_outlives_its_ttl_three_times) {
@@ -43,7 +60,7 @@ TEST_P(Exclusion, holds_for_a_job_that_outlives_its_ttl_three_times) {
     Guard guard = locks.lock("k", {.ttl = 300ms, .wait_timeout = 10s});
     ASSERT_TRUE(servers_.all_get() || stood_still(100ms));
     for (const TimePoint end = within(1s); SteadyClock::now() < end;) {
-        ASSERT_TRUE(!stranger.try_lock("k") || stood_still(100ms));
+        ASSERT_TRUE(!stranger.try_lock("k", {.limit = 1}) || stood_still(100ms));
         ASSERT_TRUE(guard.held() || stood_still(100ms));
     }
     EXPECT_TRUE(!guard.stop_token().stop_requested() || stood_still(100ms));
@@ -51,13 +68,13 @@ TEST_P(Exclusion, holds_for_a_job_that_outlives_its_ttl_three_times) {
     EXPECT_LE(observer_.count(Kind::refreshed), 26 * servers_.size());  // each server's reply may be reported
     EXPECT_TRUE(observer_.count(Kind::trouble) == 0 || stood_still(25ms));
     EXPECT_TRUE(guard.release() || stood_still(100ms));
-    EXPECT_TRUE(stranger.try_lock("k", {.wait_timeout = is_redlock() ? 10s : 0s}));
+    EXPECT_TRUE(stranger.try_lock("k", {.wait_timeout = is_redlock() ? 10s : 0s, .limit = 1}));
 }
 
 TEST_P(Exclusion, makes_a_waiter_wait_for_its_turn) {
     Client holder = client();
     Client waiter = client(observed());
-    std::optional guard{holder.lock("k", {.ttl = 10s})};
+    std::optional guard{holder.lock("k", {.ttl = 10s, .limit = 1})};
     const std::jthread releases{[&] {
         ASSERT_TRUE(observer_.await(Kind::waiting));
         guard.reset();
@@ -102,7 +119,7 @@ TEST_P(Exclusion, outlasts_a_short_job_with_a_least_hold) {
     EXPECT_GT(servers_.ttl_left("released"), 9min);
     EXPECT_TRUE(first.try_lock("destroyed", {.ttl = 30s, .hold_at_least = 10min}));
     EXPECT_TRUE(poll_until([&] { return servers_.ttl_left("destroyed") > 9min; }, in_the_end));
-    for (const char* key : {"released", "destroyed"}) EXPECT_FALSE(second.try_lock(key)) << key;
+    for (const char* key : {"released", "destroyed"}) EXPECT_FALSE(second.try_lock(key, {.limit = 1})) << key;
 }
 
 }  // namespace kunci::test::promises::exclusion

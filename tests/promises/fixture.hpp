@@ -11,6 +11,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -34,16 +35,22 @@ using Way = Relay::Way;
 /// How long a test waits for what must come.
 inline const Bound in_the_end = 10s + slack;
 
-/// A kind of client, and the number of its servers.
+/// A kind of client, the number of its servers, and the kind of its locks.
 struct Form {
     const char* name;
     bool is_asio;
     std::size_t servers;
     bool own_refresher = false;
+    std::int64_t places = 1;  ///< See `Client::share`. A test asks for a writer with `.limit = 1`.
 };
 
 inline void PrintTo(const Form& form, std::ostream* out) {
     *out << form.name;
+}
+
+[[nodiscard]] inline std::vector<Form> joined(std::vector<Form> forms, const std::vector<Form>& more) {
+    forms.insert(forms.end(), more.begin(), more.end());
+    return forms;
 }
 
 inline const std::vector<Form> asio_forms{{"asio", true, 1}, {"asio_redlock", true, 3}};
@@ -51,11 +58,14 @@ inline const std::vector<Form> all_forms{
     {"blocking", false, 1}, {"blocking_redlock", false, 3}, asio_forms[0], asio_forms[1]};
 inline const std::vector<Form> redlock_forms{all_forms[1], all_forms[3]};
 /// For tests of refreshes and losses.
-inline const std::vector<Form> all_refreshers = [] {
-    std::vector<Form> forms = all_forms;
-    forms.push_back({"own_refresher", false, 1, true});
-    return forms;
-}();
+inline const std::vector<Form> all_refreshers = joined(all_forms, {{"own_refresher", false, 1, true}});
+/// One form for each kind of shared lock, for tests that are slow or that depend little on the kind.
+inline const std::vector<Form> both_kinds{{"blocking_reader", false, 1, false, any_number},
+                                          {"asio_semaphore", true, 1, false, 2}};
+inline const Form redlock_reader{"blocking_redlock_reader", false, 3, false, any_number};
+inline const std::vector<Form> shared_forms = joined(both_kinds, {{"asio_reader", true, 1, false, any_number},
+                                                                  {"blocking_semaphore", false, 1, false, 2},
+                                                                  redlock_reader});
 
 inline std::string name_of_form(const ::testing::TestParamInfo<Form>& each) {
     return each.param.name;
@@ -74,10 +84,17 @@ class Stage : public ::testing::Test {
 
     [[nodiscard]] bool is_asio() const { return form_.is_asio; }
     [[nodiscard]] bool is_redlock() const { return form_.servers > 1; }
+    [[nodiscard]] bool is_shared() const { return form_.places > 1; }
 
+    /// A client of this form for any servers. It has sent nothing yet.
+    [[nodiscard]] Client client_of(const std::vector<std::string>& urls, ClientOptions options) {
+        Client locks = runtime_->client(urls, std::move(options));
+        locks.share(form_.places);
+        return locks;
+    }
     /// A client that has sent nothing yet.
     [[nodiscard]] Client new_client(ClientOptions options = unhurried) {
-        return runtime_->client(servers_.urls(), std::move(options));
+        return client_of(servers_.urls(), std::move(options));
     }
     /// A client that is connected to all servers.
     [[nodiscard]] Client client(ClientOptions options = unhurried) {
@@ -87,7 +104,7 @@ class Stage : public ::testing::Test {
     }
     /// The same, through the relays.
     [[nodiscard]] Client relayed_client(ClientOptions options = unhurried) {
-        Client locks = runtime_->client(servers_.relay_urls(), std::move(options));
+        Client locks = client_of(servers_.relay_urls(), std::move(options));
         warm_up(locks);
         return locks;
     }

@@ -36,7 +36,8 @@ class ForkedChild : public OnEachForm {
     /// No refresh is due during a test.
     static inline const LockOptions lasting{.ttl = 10min};
 };
-INSTANTIATE_TEST_SUITE_P(On, ForkedChild, ::testing::ValuesIn(all_refreshers), name_of_form);
+INSTANTIATE_TEST_SUITE_P(On, ForkedChild, ::testing::ValuesIn(joined(all_refreshers, both_kinds)),
+                         name_of_form);
 
 TEST_P(ForkedChild, finds_the_stop_tokens_of_its_parents_locks_stopped) {
     Client locks = client();
@@ -85,6 +86,9 @@ TEST_P(ForkedChild, that_only_leaves_its_scope_sends_nothing_and_keeps_no_connec
     locks->start_job("job", lasting);
     ASSERT_TRUE(servers_.all_get("k") && servers_.all_get("job"));
     ASSERT_GE(connections(), servers_.size());
+    const LockOptions without_script{.ttl = lasting.ttl, .limit = 1};
+    locks->acquire("probe", without_script);  // the first such lock of a client does send one
+    ASSERT_TRUE(servers_.all_get("probe"));
     const std::size_t before = scripts();
     EXPECT_TRUE(runtime_->holds_in_child([&] {
         guard.reset();
@@ -92,7 +96,7 @@ TEST_P(ForkedChild, that_only_leaves_its_scope_sends_nothing_and_keeps_no_connec
         return connections() == 0;
     }));
     // The parent's next command is behind all that the child may have sent on the same connections.
-    locks->acquire("behind", lasting);
+    locks->acquire("behind", without_script);
     ASSERT_TRUE(servers_.all_get("behind"));
     EXPECT_EQ(scripts(), before);
     EXPECT_EQ(servers_.copies("k") + servers_.copies("job"), 2 * servers_.size());

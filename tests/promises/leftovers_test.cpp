@@ -22,7 +22,7 @@ class Leftovers : public OnEachForm {
 
     static inline const LockOptions lasting{.ttl = 5min, .hold_at_least = 5min};
 };
-INSTANTIATE_TEST_SUITE_P(On, Leftovers, ::testing::ValuesIn(all_forms), name_of_form);
+INSTANTIATE_TEST_SUITE_P(On, Leftovers, ::testing::ValuesIn(joined(all_forms, shared_forms)), name_of_form);
 
 // leandromoreira/redlock-rb#76, redisson/redisson#1966
 TEST_P(Leftovers, none_of_an_acquire_that_a_stopped_server_executes_later) {
@@ -36,7 +36,7 @@ TEST_P(Leftovers, none_of_an_acquire_that_a_stopped_server_executes_later) {
     EXPECT_LE(took, 400ms + slack);
     servers_.resume();
     EXPECT_TRUE(servers_.all_lose("k", 1s + slack));
-    EXPECT_TRUE(locks.try_lock("k", {.ttl = 30s, .wait_timeout = 10s}));
+    EXPECT_TRUE(locks.try_lock("k", {.ttl = 30s, .wait_timeout = 10s, .limit = 1}));
 }
 
 // redisson/redisson#1966
@@ -49,7 +49,8 @@ TEST_P(Leftovers, none_are_kept_alive_for_a_caller_who_never_got_the_lock) {
         EXPECT_TRUE(!locks.lock("k", {.ttl = 1s, .wait_timeout = 300ms}, error) || stood_still(200ms));
     }
     Client other = new_client();
-    EXPECT_LE(time_of([&] { EXPECT_TRUE(other.lock("k", {.wait_timeout = 5s}).held()); }), 1s + slack);
+    EXPECT_LE(time_of([&] { EXPECT_TRUE(other.lock("k", {.wait_timeout = 5s, .limit = 1}).held()); }),
+              1s + slack);
 }
 
 // spring-projects/spring-integration#1888
@@ -62,7 +63,7 @@ TEST_P(Leftovers, none_of_a_release_that_fails_on_the_wire_block_this_process) {
         EXPECT_FALSE(guard.release(error));
         EXPECT_TRUE(error == Errc::maybe_executed || stood_still(100ms)) << error.message();
     }
-    EXPECT_TRUE(locks.lock("k", {.ttl = 1s, .wait_timeout = 5s}).held());
+    EXPECT_TRUE(locks.lock("k", {.ttl = 1s, .wait_timeout = 5s, .limit = 1}).held());
 }
 
 TEST_P(Leftovers, none_of_a_thousand_tries_while_the_server_stands_still) {
@@ -162,7 +163,7 @@ TEST_P(Leftovers, none_of_a_cancelled_acquire_refuse_the_next_one_though_a_minor
         const std::string key = numbered(i);
         const std::size_t before = servers_[0].server.executed("set");
         cancel_when(locks, key, {}, [&] { return servers_[0].server.executed("set") > before; });
-        std::optional<Guard> next = locks.try_lock(key);
+        std::optional<Guard> next = locks.try_lock(key, {.limit = 1});
         ASSERT_TRUE(next) << i;
         EXPECT_TRUE(next->release());
     }

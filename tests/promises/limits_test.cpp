@@ -7,7 +7,9 @@
 namespace kunci::test::promises::limits {
 
 using Limits = OnEachForm;
-INSTANTIATE_TEST_SUITE_P(On, Limits, ::testing::ValuesIn(all_forms), name_of_form);
+INSTANTIATE_TEST_SUITE_P(On, Limits, ::testing::ValuesIn(joined(all_forms, both_kinds)), name_of_form);
+
+using Words = std::vector<std::string>;
 
 /// No refresh is due during a test.
 constexpr auto long_ttl = 10min;
@@ -21,7 +23,7 @@ TEST_P(Limits, a_holder_that_acts_after_its_lease_has_the_lower_fencing_token) {
     Client other = client();
     const Guard late =
         locks.lock("k", {.ttl = 100ms, .wait_timeout = 10s, .auto_refresh = false, .fencing = true});
-    Guard next = other.lock("k", {.wait_timeout = 10s, .fencing = true});
+    Guard next = other.lock("k", {.wait_timeout = 10s, .fencing = true, .limit = 1});
     EXPECT_FALSE(late.held());
     EXPECT_LT(FencingToken{}, late.fencing_token());
     EXPECT_LT(late.fencing_token(), next.fencing_token());
@@ -53,7 +55,10 @@ TEST_P(Limits, a_new_server_that_lacks_locks_has_their_holders_told_and_keeps_th
         kept.push_back(locks.lock("kept:" + numbered(i), options));
         missing.push_back(locks.lock("missing:" + numbered(i), options));
         const LockToken token = kept.back().token();
-        successors.command({"SET", std::string{token.key()}, std::string{token.token()}, "EX", "600"});
+        const std::string key{token.key()};
+        successors.command(is_shared()
+                               ? Words{"RESTORE", key, "600000", servers_[0].server.cli({"DUMP", key})}
+                               : Words{"SET", key, std::string{token.token()}, "EX", "600"});
     }
     warm_up(locks);  // no acquire is on its way to a slow server any more
     const TimePoint before = kept.back().valid_until();
@@ -65,7 +70,7 @@ TEST_P(Limits, a_new_server_that_lacks_locks_has_their_holders_told_and_keeps_th
             servers_[i].relay.lead_to(successors[i].server.port());
         }
     }
-    EXPECT_TRUE(locks.lock("reconnect", {.wait_timeout = 10s}).release());
+    EXPECT_TRUE(locks.lock("reconnect", {.wait_timeout = 10s, .limit = 1}).release());
 
     // A Redlock that reaches the new servers one after the other may set its key again on each.
     const auto is_settled = [&](const Guard& guard) {
@@ -80,7 +85,7 @@ TEST_P(Limits, a_new_server_that_lacks_locks_has_their_holders_told_and_keeps_th
         return guard.held() && guard.valid_until() > before;
     };
     EXPECT_TRUE(poll_until([&] { return std::ranges::all_of(kept, is_refreshed); }, in_the_end));
-    const std::size_t refreshes = successors[0].server.executed("pttl");
+    const std::size_t refreshes = successors[0].server.executed(is_shared() ? "zadd" : "pttl");
     for (Guard& each : kept) EXPECT_TRUE(each.release());
     if (is_redlock()) return;
     EXPECT_LE(refreshes, kept.size() + 1) << "one refresh each";
@@ -105,7 +110,7 @@ TEST_P(Limits, a_restart_is_noticed_by_the_refresh_of_another_lock) {
 TEST_P(Limits, a_step_of_the_servers_wall_clock_ends_the_lock_and_the_holder_is_told) {
     WallClock clock;
     const Servers stepping{servers_.size(), clock.environment()};
-    Client locks = runtime_->client(stepping.urls(), observed(200ms));
+    Client locks = client_of(stepping.urls(), observed(200ms));
     Guard guard = locks.lock("k", {.ttl = 900ms, .wait_timeout = 10s});
     ASSERT_TRUE(stepping.all_get());
     clock.step(1h);  // Redis counts a TTL on its wall clock
@@ -117,9 +122,12 @@ TEST_P(Limits, a_step_of_the_servers_wall_clock_ends_the_lock_and_the_holder_is_
 TEST_P(Limits, a_lock_is_not_reentrant_and_the_exception_says_so) {
     Client locks = client();
     const Guard guard = locks.lock("k");
-    EXPECT_FALSE(locks.try_lock("k"));
-    EXPECT_TRUE(mentions(thrown_by<LockAcquisitionFailed>([&] { locks.lock("k"); }).what(), "not reentrant"));
-    EXPECT_FALSE(mentions(thrown_by<LockAcquisitionFailed>([&] { client().lock("k"); }).what(), "reentrant"));
+    const LockOptions alone{.limit = 1};
+    EXPECT_FALSE(locks.try_lock("k", alone));
+    EXPECT_TRUE(
+        mentions(thrown_by<LockAcquisitionFailed>([&] { locks.lock("k", alone); }).what(), "not reentrant"));
+    EXPECT_FALSE(
+        mentions(thrown_by<LockAcquisitionFailed>([&] { client().lock("k", alone); }).what(), "reentrant"));
     EXPECT_TRUE(guard.held());
 }
 

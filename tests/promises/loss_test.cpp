@@ -29,6 +29,10 @@ INSTANTIATE_TEST_SUITE_P(On, LossInTime,
                          ::testing::Combine(::testing::ValuesIn(all_refreshers),
                                             ::testing::ValuesIn(silences)),
                          name_of_trouble);
+INSTANTIATE_TEST_SUITE_P(Shared, LossInTime,
+                         ::testing::Combine(::testing::ValuesIn(joined(both_kinds, {redlock_reader})),
+                                            ::testing::Values(silences[0], silences[4])),
+                         name_of_trouble);
 
 void expect_held_exactly_until_valid_until(const Guard& guard) {
     while (true) {
@@ -95,7 +99,7 @@ class Loss : public OnEachForm {
 
     StuckObserver stuck_;
 };
-INSTANTIATE_TEST_SUITE_P(On, Loss, ::testing::ValuesIn(all_refreshers), name_of_form);
+INSTANTIATE_TEST_SUITE_P(On, Loss, ::testing::ValuesIn(joined(all_refreshers, shared_forms)), name_of_form);
 
 TEST_P(Loss, is_counted_from_before_the_command_less_the_allowance) {
     Client locks = client();
@@ -147,7 +151,7 @@ TEST_P(Loss, is_told_past_an_observer_that_is_stuck) {
 TEST_P(Loss, on_hung_servers_delays_nothing_on_other_ones) {
     const Servers sound{servers_.size()};
     Client hung_locks = client({.operation_timeout = 100ms});
-    Client sound_locks = runtime_->client(sound.urls(), unhurried);
+    Client sound_locks = client_of(sound.urls(), unhurried);
     std::vector<Guard> lost;
     for (std::size_t i = 0; i < 20; ++i)
         lost.push_back(hung_locks.lock(numbered(i), {.ttl = 600ms, .wait_timeout = 10s}));
@@ -177,7 +181,8 @@ TEST_P(Loss, ends_the_hold_of_a_holder_that_is_stuck) {
     Client other = client();
     const Guard stuck = holder.lock("k", {.ttl = 300ms, .wait_timeout = 10s, .max_hold = 700ms});
     StopTime told{stuck.stop_token()};
-    const auto took = time_of([&] { EXPECT_TRUE(other.lock("k", {.wait_timeout = 10s}).held()); });
+    const auto took =
+        time_of([&] { EXPECT_TRUE(other.lock("k", {.wait_timeout = 10s, .limit = 1}).held()); });
     EXPECT_TRUE(took >= 500ms || stood_still(100ms));
     EXPECT_LE(took, 700ms + 300ms + slack);
     expect_told_in_time(stuck, told);

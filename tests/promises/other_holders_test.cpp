@@ -4,8 +4,16 @@
 
 namespace kunci::test::promises::other_holders {
 
-using OtherHolders = OnEachForm;
-INSTANTIATE_TEST_SUITE_P(On, OtherHolders, ::testing::ValuesIn(all_refreshers), name_of_form);
+class OtherHolders : public OnEachForm {
+  protected:
+    /// Takes the lock when its holder has expired. A shared lock would not wait for that by itself.
+    [[nodiscard]] Guard take_over(Client& locks) const {
+        EXPECT_TRUE(!is_shared() || servers_.all_lose("k", in_the_end));
+        return locks.lock("k", {.ttl = 30s, .wait_timeout = 5s});
+    }
+};
+INSTANTIATE_TEST_SUITE_P(On, OtherHolders, ::testing::ValuesIn(joined(all_refreshers, shared_forms)),
+                         name_of_form);
 
 const LockOptions expiring{.ttl = 100ms, .wait_timeout = 10s, .auto_refresh = false};
 
@@ -14,14 +22,14 @@ TEST_P(OtherHolders, are_safe_from_a_late_release_which_blocks_nobody) {
     Client first = client();
     Client second = client();
     Guard late = first.lock("k", expiring);
-    const Guard owner = second.lock("k", {.ttl = 30s, .wait_timeout = 5s});
+    const Guard owner = take_over(second);
     EXPECT_FALSE(late.release());
     EXPECT_EQ(servers_.owner(), owner.token().token());
-    EXPECT_FALSE(new_client().try_lock("k"));
+    EXPECT_FALSE(new_client().try_lock("k", {.limit = 1}));
     EXPECT_TRUE(owner.held());
     // Nothing in the first client's process is left locked either.
     EXPECT_TRUE(first.try_lock("another"));
-    EXPECT_FALSE(first.try_lock("k"));
+    EXPECT_FALSE(first.try_lock("k", {.limit = 1}));
 }
 
 // redis/redis-py#416
@@ -29,7 +37,7 @@ TEST_P(OtherHolders, are_safe_though_they_share_the_lock_object) {
     Client locks = client();
     Guard expired = locks.lock("k", expiring);
     std::optional<Guard> owner;
-    std::jthread{[&] { owner = locks.lock("k", {.ttl = 30s, .wait_timeout = 5s}); }}.join();
+    std::jthread{[&] { owner = take_over(locks); }}.join();
     EXPECT_FALSE(expired.release());
     EXPECT_EQ(servers_.owner(), owner.value().token().token());
 }

@@ -8,7 +8,7 @@
 namespace kunci::test::promises::outcomes {
 
 using Outcomes = OnEachForm;
-INSTANTIATE_TEST_SUITE_P(On, Outcomes, ::testing::ValuesIn(all_forms), name_of_form);
+INSTANTIATE_TEST_SUITE_P(On, Outcomes, ::testing::ValuesIn(joined(all_forms, shared_forms)), name_of_form);
 
 // bsm/redislock#79
 TEST_P(Outcomes, taken_and_broken_are_told_apart_and_say_why) {
@@ -44,7 +44,7 @@ TEST_P(Outcomes, a_dead_server_is_told_at_once) {
 // mike-marcacci/node-redlock#369
 TEST_P(Outcomes, a_client_is_not_refused_by_its_own_lost_reply) {
     Client locks = relayed_client({.operation_timeout = 200ms});
-    servers_.each_relay([](Relay& relay) { relay.drop_replies(1, "SET"); });
+    servers_.each_relay([&](Relay& relay) { relay.drop_replies(1, is_shared() ? "EVALSHA" : "SET"); });
     const auto took = time_of([&] {
         const Guard guard = locks.lock("k", {.ttl = 10s, .wait_timeout = 3s});
         EXPECT_TRUE(guard.held());
@@ -118,8 +118,8 @@ TEST_P(Outcomes, that_nobody_can_know_are_told_as_such_and_leave_no_ghost) {
             } else {
                 EXPECT_EQ(error, Errc::maybe_executed) << error.message();
             }
-            const auto own =
-                time_of([&] { EXPECT_TRUE(locks.lock("k", {.ttl = 30s, .wait_timeout = 10s}).held()); });
+            const auto own = time_of(
+                [&] { EXPECT_TRUE(locks.lock("k", {.ttl = 30s, .wait_timeout = 10s, .limit = 1}).held()); });
             EXPECT_LT(own, own_ghost + slack) << "locked out by itself";
             EXPECT_TRUE(servers_.all_lose("k", own_ghost + slack));
         }
@@ -149,8 +149,9 @@ class UnknownOutcomes : public OnEachForm {
             for (std::size_t i = 0; i < after.size(); ++i)
                 size = std::max(size, static_cast<std::size_t>(after[i] - before[i]));
             ASSERT_GT(size, 3U);
-            // A Redlock and a brief run take longer steps through the requests.
-            const std::size_t stretch = std::max(servers_.size(), 5 / share_of_rounds<std::size_t>(5));
+            // A Redlock, a brief run and the long requests of a shared lock take longer steps.
+            const std::size_t stretch = std::max(
+                {servers_.size(), 5 / share_of_rounds<std::size_t>(5), is_shared() ? size / step / 40 : 0});
             for (std::size_t bytes = 0; bytes <= size;
                  bytes += way == Way::to_server ? step * stretch : step) {
                 SCOPED_TRACE((way == Way::to_server ? "request cut behind byte " : "reply cut behind byte ") +
@@ -174,7 +175,8 @@ class UnknownOutcomes : public OnEachForm {
 
     Client locks_ = relayed_client({.operation_timeout = 2s});
 };
-INSTANTIATE_TEST_SUITE_P(On, UnknownOutcomes, ::testing::ValuesIn(all_forms), name_of_form);
+INSTANTIATE_TEST_SUITE_P(On, UnknownOutcomes, ::testing::ValuesIn(joined(all_forms, both_kinds)),
+                         name_of_form);
 
 TEST_P(UnknownOutcomes, of_an_acquire_that_was_cut_anywhere_is_found_out) {
     cut_at_every_byte([&](const std::string& key) {

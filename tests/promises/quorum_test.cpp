@@ -14,12 +14,13 @@ class Quorum : public OnEachForm {
         servers_[2].relay.cut();
     }
 };
-INSTANTIATE_TEST_SUITE_P(On, Quorum, ::testing::ValuesIn(redlock_forms), name_of_form);
+INSTANTIATE_TEST_SUITE_P(On, Quorum, ::testing::ValuesIn(joined(redlock_forms, {redlock_reader})),
+                         name_of_form);
 
 TEST_P(Quorum, works_with_one_server_down_and_names_both_when_two_are) {
     servers_[0].server.kill();
     Client locks = new_client(observed(500ms));
-    Guard guard = locks.lock("k", {.ttl = 3s, .wait_timeout = 10s, .fencing = true});
+    Guard guard = locks.lock("k", {.ttl = 3s, .wait_timeout = 10s, .fencing = !is_shared()});
     EXPECT_TRUE(observer_.await(Kind::refreshed));
     EXPECT_TRUE(guard.release());
     EXPECT_EQ(observer_.count(Kind::server_missed), 1U);
@@ -71,7 +72,7 @@ TEST_P(Quorum, gives_its_key_back_to_servers_that_restart_empty_one_after_the_ot
         EXPECT_TRUE(servers_.all_get()) << i;
         EXPECT_TRUE(guard.held());
     }
-    servers_.each_server([&](RedisServer& each) { EXPECT_EQ(each.cli({"GET", "lock:k"}), token); });
+    servers_.each_server([&](RedisServer& each) { EXPECT_EQ(Servers::owner_on(each, "k"), token); });
 }
 
 // go-redsync/redsync#147
@@ -105,7 +106,7 @@ TEST_P(Quorum, is_not_made_by_one_server_to_which_a_second_name_has_moved) {
     move_third_name();
     for (const std::size_t i : {0U, 2U}) occupy_on(i);
     std::error_code error;
-    EXPECT_FALSE(locks.lock("k", {.wait_timeout = 10s, .fencing = true}, error));
+    EXPECT_FALSE(locks.lock("k", {.wait_timeout = 10s, .fencing = !is_shared()}, error));
     EXPECT_EQ(error, make_error_code(Errc::misconfigured)) << error.message();
 }
 

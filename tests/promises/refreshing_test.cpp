@@ -19,7 +19,8 @@ class Refreshing : public OnEachForm {
   protected:
     ThrowingObserver throwing_;
 };
-INSTANTIATE_TEST_SUITE_P(On, Refreshing, ::testing::ValuesIn(all_refreshers), name_of_form);
+INSTANTIATE_TEST_SUITE_P(On, Refreshing, ::testing::ValuesIn(joined(all_refreshers, both_kinds)),
+                         name_of_form);
 
 // samcook/RedLock.net#64
 TEST_P(Refreshing, leaves_nothing_behind_a_release_though_the_link_is_slow_and_uneven) {
@@ -64,7 +65,7 @@ TEST_P(Refreshing, of_one_thread_is_not_disturbed_by_another_one_with_the_same_n
 TEST_P(Refreshing, counts_from_the_attempt_that_won_and_not_from_the_wait) {
     Client holder = client();
     Client waiter = client();
-    holder.acquire("k", {.ttl = 600ms, .wait_timeout = 10s});
+    holder.acquire("k", {.ttl = 600ms, .wait_timeout = 10s, .limit = 1});
     const Guard guard = waiter.lock("k", {.ttl = 600ms, .wait_timeout = 10s});
     const Duration left = guard.remaining();
     EXPECT_GT(left, 600ms - slack);
@@ -124,6 +125,10 @@ using TransientTrouble = InEachTrouble;
 INSTANTIATE_TEST_SUITE_P(On, TransientTrouble,
                          ::testing::Combine(::testing::ValuesIn(all_refreshers),
                                             ::testing::ValuesIn(outages)),
+                         name_of_trouble);
+INSTANTIATE_TEST_SUITE_P(Shared, TransientTrouble,
+                         ::testing::Combine(::testing::ValuesIn(both_kinds),
+                                            ::testing::Values(outages[1], outages[4], outages[6])),
                          name_of_trouble);
 
 // linagora/cozy-stack#4911, redisson/redisson#3897, redisson/redisson#5875, redis/redis-py#375

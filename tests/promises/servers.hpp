@@ -60,9 +60,9 @@ class Servers {
         return all;
     }
 
-    /// The value of the lock's key. It is "(nil)" also if no value has a quorum.
+    /// The value of the lock's key, or the member of a group that ends last. It is "(nil)" also if none has a quorum.
     [[nodiscard]] std::string owner(const std::string& key = "k") const {
-        const auto values = ask([&](const Bench& each) { return each.server.cli({"GET", "lock:" + key}); });
+        const auto values = ask([&](const Bench& each) { return owner_on(each.server, key); });
         for (const std::string& each : values) {
             if (static_cast<std::size_t>(std::ranges::count(values, each)) > size() / 2) return each;
         }
@@ -98,6 +98,13 @@ class Servers {
     }
     [[nodiscard]] bool become_empty(const Patience& time) const {
         return poll_until([&] { return keys() == 0; }, time);
+    }
+
+    [[nodiscard]] static std::string owner_on(const RedisServer& server, const std::string& key) {
+        const Reply value = server.command({"GET", "lock:" + key});
+        if (!value.is(Reply::Kind::error)) return to_text(value);
+        const Reply last = server.command({"ZRANGE", "lock:" + key, "-1", "-1"});
+        return last.elements().empty() ? "(nil)" : last.elements().front().text();
     }
 
   private:

@@ -30,7 +30,7 @@ class ServiceEnd : public OnEachForm {
     /// More than are ever in flight at once.
     static constexpr std::size_t many = 520;
 };
-INSTANTIATE_TEST_SUITE_P(On, ServiceEnd, ::testing::ValuesIn(all_forms), name_of_form);
+INSTANTIATE_TEST_SUITE_P(On, ServiceEnd, ::testing::ValuesIn(joined(all_forms, both_kinds)), name_of_form);
 
 // openconfig/gnmic#944, ybrs/single-beat#35, anchan828/nest-redlock#492
 TEST_P(ServiceEnd, releases_all_of_many_locks) {
