@@ -244,6 +244,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/testing/fault_plan.hpp
     include/kunci/testing/faulty_connection.hpp
     include/kunci/testing/fencing_script_twins.hpp
+    include/kunci/testing/group_twin.hpp
     include/kunci/testing/immediate_calls.hpp
     include/kunci/testing/in_memory_server.hpp
     include/kunci/testing/keyspace.hpp
@@ -255,6 +256,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/testing/script_commands.hpp
     include/kunci/testing/script_twins.hpp
     include/kunci/testing/script_world.hpp
+    include/kunci/testing/shared_script_twins.hpp
     include/kunci/testing/simulation.hpp
     include/kunci/testing/simulation/as_test.hpp
     include/kunci/testing/simulation/chance.hpp

@@ -23,8 +23,8 @@ namespace kunci::testing {
 /// It supports only these commands: GET, SET (NX, XX, EX, PX, KEEPTTL), DEL, EXISTS, TYPE, TTL, PTTL, EXPIRE,
 /// PEXPIRE, PERSIST, RPUSH, HSET, PING, ECHO, TIME, INFO (run_id and uptime_in_seconds), DBSIZE, FLUSHALL,
 /// FLUSHDB, SCRIPT LOAD, SCRIPT EXISTS, SCRIPT FLUSH, and EVAL and EVALSHA for kunci's own scripts. For
-/// the queue of waiters it has PUBLISH, and the simplest forms of HGET, HDEL, ZADD, ZREM, ZSCORE, ZRANK and
-/// ZRANGE.
+/// the queue of waiters and for shared locks it has PUBLISH, HGET, HDEL, ZREM, ZSCORE and ZRANK, and the simplest
+/// forms of ZADD, ZRANGE, ZRANGEBYSCORE and ZCOUNT.
 ///
 /// Value type: a copy is a snapshot. Not thread-safe.
 class ModelRedis {

@@ -18,44 +18,36 @@
 
 namespace kunci::testing::detail {
 
-/// One run of `queue_up`. Each step is a paragraph of the script.
-class QueueUpTwin {
+/// The parts that `queue_up` and `shared_queue_up` have in common. Each step is a paragraph of the script.
+class WaiterTwin {
   public:
-    explicit QueueUpTwin(const ScriptWorld& lua) : lua_{lua} {}
+    WaiterTwin(const ScriptWorld& lua, bool is_free, bool is_shared)
+        : lua_{lua}, is_free_{is_free}, is_shared_{is_shared} {}
 
-    [[nodiscard]] Reply run() {
-        if (holds(owner_, me_)) {
-            lua_.call(0, "pexpire", {lua_.key(1), lua_.argument(4)});
-            return reply(true, 0);
-        }
-        QueueTwin queue{lua_};
-        if (!find_place(queue)) return reply(false, -1);
+    /// Returns false if the waiter gets no place.
+    [[nodiscard]] bool take_place(QueueTwin& queue) {
+        if (!find_place(queue)) return false;
         keep_alive(queue);
         drop_overdue_neighbours(queue);
         between_ = !is_free_ || queue.is_in_gap() ? 2 : 3;
-        if (!is_free_) {
-            queue.note_holder();
-        } else if (!queue.is_in_gap()) {
-            const auto first = queue.pass_on(me_);
-            queue.set_mark();
-            if (first && first->is_reserved && first->name == me_) return reply(true, 0);
-            rank_ = queue.call("zrank", {queue.order, me_}).integer();
-        }
-        return reply_to_waiter(queue);
+        return true;
     }
 
-  private:
-    [[nodiscard]] Reply reply_to_waiter(const QueueTwin& queue) {
-        if (rank_ > 0 && rank_ < 16 && queue.first_listener() == me_) rank_ = 0;
+    [[nodiscard]] Reply no_place() const { return reply(false, -1); }
+    [[nodiscard]] Reply turn() const { return reply(true, 0); }
+
+    [[nodiscard]] Reply reply_to_waiter(const QueueTwin& queue, double next_end) const {
+        std::int64_t rank = queue.call("zrank", {queue.order, me_}).integer();
+        if (rank > 0 && rank < 16 && queue.first_listener() == me_) rank = 0;
         if (queue.is_in_gap())
-            return reply(false, rank_, rank_ == 0 ? (std::min)(queue.gap_left, 9.0) : queue.gap_left,
-                         between_);
+            return reply(false, rank, rank == 0 ? (std::min)(queue.gap_left, 9.0) : queue.gap_left, between_);
         const Reply value = lua_.try_call("get", {lua_.key(1)});
         const std::string owner = value.is(Reply::Kind::string) ? value.text() : "";
-        return reply(false, rank_, lua_.call_number(0, "pttl", {lua_.key(1)}), outlook_of(queue, owner),
+        return reply(false, rank, next_end, outlook_of(queue, owner),
                      owner.empty() ? 1 : scripts::holder_digest(owner));
     }
 
+  private:
     [[nodiscard]] Reply reply(bool is_turn, std::int64_t ahead, double ttl = -2, std::int64_t outlook = 0,
                               std::int64_t holder = 0) const {
         return Reply::array({Reply::integer(is_turn ? 1 : 0), Reply::integer(is_known_ ? 1 : 0),
@@ -69,8 +61,7 @@ class QueueUpTwin {
         if (is_known_) {
             ticket_ = QueueTwin::number_in(known.text());
         } else {
-            if (kind_ == "polls" && ticket_ == 0 && !owner_.is(Reply::Kind::error) && !queue.first_listener())
-                return false;
+            if (kind_ == "polls" && ticket_ == 0 && !is_shared_ && !queue.first_listener()) return false;
             join(queue);
         }
         rank_ = queue.call("zrank", {queue.order, me_}).integer();
@@ -80,7 +71,7 @@ class QueueUpTwin {
     void join(QueueTwin& queue) {
         const Reply last = queue.call("zrange", {queue.order, "-1", "-1", "withscores"});
         const bool is_empty = last.elements().empty();
-        if (is_empty && is_free_) queue.gap = "none";
+        if (is_empty && is_free_ && !is_shared_) queue.gap = "none";
         const double last_ticket = is_empty ? 0 : QueueTwin::number_in(last.elements()[1].text());
         if (ticket_ == 0) ticket_ = (std::max)(queue.now, last_ticket + 1);
         queue.call("zadd", {queue.order, lua_argument(ticket_), me_});
@@ -138,7 +129,7 @@ class QueueUpTwin {
         if (between_ == 3) return 3;
         const std::string teller = queue.field("teller");
         const bool tells =
-            is_waiter(teller) &&
+            teller.size() >= 32 &&
             (teller == owner || teller.compare(16, 16, scripts::sha1_hex(owner).data(), 16) == 0);
         if (tells) return 1;
         return owner.ends_with(scripts::waiter_suffix) ? 2 : 0;
@@ -151,15 +142,31 @@ class QueueUpTwin {
     const double ttl_ = lua_.number(0, 4);
     const double rest_ = ScriptWorld::to_number(lua_.argument(5)).value_or(life_);
     const std::string kind_{lua_.argument(6).value_or("")};
-    const Reply owner_ = lua_.try_call("get", {lua_.key(1)});
-    const bool is_free_ = owner_.is(Reply::Kind::nil);
+    const bool is_free_;
+    const bool is_shared_;
     bool is_known_ = false;
     std::int64_t rank_ = 0;
     std::int64_t between_ = 2;
 };
 
 inline Reply queue_up_twin(const ScriptWorld& lua) {
-    return QueueUpTwin{lua}.run();
+    const ScriptWorld::Value me = lua.argument(1);
+    const Reply owner = lua.try_call("get", {lua.key(1)});
+    WaiterTwin waiter{lua, owner.is(Reply::Kind::nil), owner.is(Reply::Kind::error)};
+    if (holds(owner, me)) {
+        lua.call(0, "pexpire", {lua.key(1), lua.argument(4)});
+        return waiter.turn();
+    }
+    QueueTwin queue{lua};
+    if (!waiter.take_place(queue)) return waiter.no_place();
+    if (!owner.is(Reply::Kind::nil)) {
+        queue.note_holder();
+    } else if (!queue.is_in_gap()) {
+        const auto first = queue.pass_on(me);
+        queue.set_mark();
+        if (first && first->is_reserved && first->name == me) return waiter.turn();
+    }
+    return waiter.reply_to_waiter(queue, lua.call_number(0, "pttl", {lua.key(1)}));
 }
 
 /// The function that `hand_over` runs with `pcall`. Returns whether it has passed the lock on.

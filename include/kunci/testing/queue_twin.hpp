@@ -15,7 +15,7 @@
 
 namespace kunci::testing::detail {
 
-/// The Lua functions that both scripts of the queue have, translated into C++.
+/// The Lua functions that each script of the queue has, translated into C++.
 class QueueTwin {
   public:
     struct Entry {
@@ -69,6 +69,12 @@ class QueueTwin {
         call("hdel", {alive, name});
     }
 
+    bool tell(std::string_view word, const std::string& name) const {
+        const std::string channel = "kunci:" + name.substr(0, 16);
+        const std::string message = std::string{word} + ' ' + name + ' ' + std::string{*lua_.key(1)};
+        return call("publish", {channel, message}).integer() > 0;
+    }
+
     [[nodiscard]] bool has_grace() const {
         const double left = ms_until(field("grace"));
         return left > 0 && left <= grace;
@@ -81,6 +87,11 @@ class QueueTwin {
             if (entry.left > 0 && entry.kind != "polls") return entry.name;
         }
         return std::nullopt;
+    }
+
+    [[nodiscard]] bool is_called(const Entry& entry, std::string_view word, std::int64_t deaf) const {
+        if ((deaf == 0 || tell("first", entry.name)) && tell(word, entry.name)) return true;
+        return entry.kind == "polls" || has_grace();
     }
 
     std::optional<Entry> call_first(ScriptWorld::Value me, std::string_view word = "first",
@@ -119,6 +130,12 @@ class QueueTwin {
         if (gap == "open") set_gap("used", gap_left);
     }
 
+    void plan_gap() {
+        if (gap == "none") set_gap("due", 970 - std::fmod(now, 397));
+        if (gap == "open") set_gap("due", 970 - std::fmod(now, 23));
+        if (gap == "used") set_gap("due", std::clamp(-gap_left, 250.0, 970.0) - std::fmod(now, 97));
+    }
+
     std::optional<Entry> pass_on(ScriptWorld::Value me) {
         const bool stays_free = is_in_gap() || (gap == "due" && gap_left <= 0);
         std::optional<Entry> first = call_first(me, stays_free ? "gap" : "turn", "turn");
@@ -153,17 +170,6 @@ class QueueTwin {
         return std::ceil((number_in(at) - now) / 1000);
     }
 
-    bool tell(std::string_view word, const std::string& name) const {
-        const std::string channel = "kunci:" + name.substr(0, 16);
-        const std::string message = std::string{word} + ' ' + name + ' ' + std::string{*lua_.key(1)};
-        return call("publish", {channel, message}).integer() > 0;
-    }
-
-    [[nodiscard]] bool is_called(const Entry& entry, std::string_view word, std::int64_t deaf) const {
-        if ((deaf == 0 || tell("first", entry.name)) && tell(word, entry.name)) return true;
-        return entry.kind == "polls" || has_grace();
-    }
-
     void tell_first_listener(ScriptWorld::Value me) const {
         if (const auto name = first_listener(); name && *name != me) tell("first", *name);
     }
@@ -171,9 +177,7 @@ class QueueTwin {
     void reserve(Entry& first, ScriptWorld::Value me) {
         if (gap == "open" && first.name != me)
             first.ttl = (std::min)(first.ttl, (std::max)(100.0, first.ttl + gap_left));
-        if (gap == "none") set_gap("due", 970 - std::fmod(now, 397));
-        if (gap == "open") set_gap("due", 970 - std::fmod(now, 23));
-        if (gap == "used") set_gap("due", std::clamp(-gap_left, 250.0, 970.0) - std::fmod(now, 97));
+        plan_gap();
         call("set", {lua_.key(1), first.name, "px", lua_argument(first.ttl)});
         first.is_reserved = true;
         if (first.kind == "tells") call("hset", {alive, "teller", first.name});

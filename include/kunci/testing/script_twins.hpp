@@ -5,9 +5,11 @@
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/scripts/script.hpp>
+#include <kunci/scripts/shared_scripts.hpp>
 #include <kunci/testing/fencing_script_twins.hpp>
 #include <kunci/testing/queue_script_twins.hpp>
 #include <kunci/testing/script_world.hpp>
+#include <kunci/testing/shared_script_twins.hpp>
 
 #include <algorithm>
 #include <array>
@@ -67,7 +69,7 @@ struct ScriptTwin {
     Reply (*run)(const ScriptWorld&);
 };
 
-inline constexpr std::array<ScriptTwin, 9> script_twins{{
+inline constexpr std::array<ScriptTwin, 13> script_twins{{
     {scripts::claim, claim_twin},
     {scripts::refresh, refresh_twin},
     {scripts::release, release_twin},
@@ -77,6 +79,10 @@ inline constexpr std::array<ScriptTwin, 9> script_twins{{
     {scripts::fenced_set, fenced_set_twin},
     {scripts::queue_up, queue_up_twin},
     {scripts::hand_over, hand_over_twin},
+    {scripts::shared_claim, shared_claim_twin},
+    {scripts::shared_refresh, shared_refresh_twin},
+    {scripts::shared_release, shared_release_twin},
+    {scripts::shared_queue_up, shared_queue_up_twin},
 }};
 
 [[nodiscard]] inline const ScriptTwin* find_twin_by_text(std::string_view text) {
