@@ -97,6 +97,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/loop/node_transport.hpp
     include/kunci/engine/loop/operation.hpp
     include/kunci/engine/loop/pump.hpp
+    include/kunci/engine/loop/query_operation.hpp
     include/kunci/engine/loop/runner.hpp
     include/kunci/engine/loop/several_operations.hpp
     include/kunci/engine/loop/subscriber.hpp
@@ -110,6 +111,8 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/events.hpp
     include/kunci/engine/protocol/failure.hpp
     include/kunci/engine/protocol/fenced_call.hpp
+    include/kunci/engine/protocol/holders_answer.hpp
+    include/kunci/engine/protocol/holders_query.hpp
     include/kunci/engine/protocol/known_token.hpp
     include/kunci/engine/protocol/last_wait.hpp
     include/kunci/engine/protocol/lease.hpp
@@ -184,6 +187,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/tasks/background_releaser.hpp
     include/kunci/engine/tasks/client.hpp
     include/kunci/engine/tasks/condition.hpp
+    include/kunci/engine/tasks/holders_read.hpp
     include/kunci/engine/tasks/loss_timer.hpp
     include/kunci/engine/tasks/notify.hpp
     include/kunci/engine/tasks/pump.hpp
@@ -222,6 +226,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/fencing_token.hpp
     include/kunci/kunci.hpp
     include/kunci/lock_guard.hpp
+    include/kunci/lock_holders.hpp
     include/kunci/lock_key.hpp
     include/kunci/lock_operations.hpp
     include/kunci/lock_options.hpp
@@ -232,6 +237,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/redlock.hpp
     include/kunci/scripts/fencing_scripts.hpp
     include/kunci/scripts/group_functions.hpp
+    include/kunci/scripts/holders_script.hpp
     include/kunci/scripts/lock_scripts.hpp
     include/kunci/scripts/queue_scripts.hpp
     include/kunci/scripts/script.hpp
@@ -245,6 +251,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/testing/faulty_connection.hpp
     include/kunci/testing/fencing_script_twins.hpp
     include/kunci/testing/group_twin.hpp
+    include/kunci/testing/holders_twin.hpp
     include/kunci/testing/immediate_calls.hpp
     include/kunci/testing/in_memory_server.hpp
     include/kunci/testing/keyspace.hpp

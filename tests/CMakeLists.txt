@@ -20,6 +20,7 @@ set(unit_tests
     fenced_store_test.cpp
     fencing_vote_test.cpp
     hand_off_test.cpp
+    holders_test.cpp
     lease_quorum_test.cpp
     lease_test.cpp
     lock_key_test.cpp
@@ -101,6 +102,7 @@ set(integration_tests
     fault_bench_test.cpp
     fenced_store_test.cpp
     hiredis_connection_test.cpp
+    holders_test.cpp
     host_names_test.cpp
     lock_test.cpp
     lone_master_test.cpp

@@ -5,6 +5,7 @@
 #include <kunci/engine/interface/engine.hpp>
 #include <kunci/error.hpp>
 #include <kunci/lock_guard.hpp>
+#include <kunci/lock_holders.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/multi_lock_guard.hpp>
@@ -200,6 +201,20 @@ class LockOperations {
     /// Like `refresh()` for a const token, but on failure sets `error` and returns false.
     [[nodiscard]] bool refresh(const LockToken& token, TimeSpan ttl, std::error_code& error) {
         return engine_->refresh(token, ttl, &error);
+    }
+
+    // ---- without taking a lock ------------------------------------------------------------------------
+
+    /// Returns who holds the lock `key`, and how many wait for it. It changes nothing, and tells no token. On a
+    /// `Redlock`, a holder counts if a quorum has it.
+    ///
+    /// Throws an `Error` if the server, or a quorum, does not answer within `ClientOptions::operation_timeout`. It
+    /// needs scripts. For an ordinary lock, the rights of such a lock are enough.
+    [[nodiscard]] LockHolders holders(std::string_view key) { return *engine_->holders(key, nullptr); }
+
+    /// Like `holders()`, but on failure sets `error` and returns `std::nullopt`.
+    [[nodiscard]] std::optional<LockHolders> holders(std::string_view key, std::error_code& error) {
+        return engine_->holders(key, &error);
     }
 
     /// Throws `std::invalid_argument` if `key` or an option is invalid. Sends nothing to the server.

@@ -9,6 +9,7 @@ set(async_tests
     ends_test.cpp
     failover_test.cpp
     fork_test.cpp
+    holders_test.cpp
     lifetime_test.cpp
     loss_test.cpp
     lost_race_test.cpp

@@ -1,4 +1,5 @@
 #include <kunci/scripts/fencing_scripts.hpp>
+#include <kunci/scripts/holders_script.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/scripts/sha1.hpp>
@@ -81,6 +82,6 @@ INSTANTIATE_TEST_SUITE_P(Scripts, EveryScript,
                                          kunci::scripts::fenced_set, kunci::scripts::queue_up,
                                          kunci::scripts::hand_over, kunci::scripts::shared_claim,
                                          kunci::scripts::shared_refresh, kunci::scripts::shared_release,
-                                         kunci::scripts::shared_queue_up));
+                                         kunci::scripts::shared_queue_up, kunci::scripts::holders));
 
 }  // namespace

@@ -2,11 +2,13 @@
 
 #include <kunci/connection/reply.hpp>
 #include <kunci/scripts/fencing_scripts.hpp>
+#include <kunci/scripts/holders_script.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/scripts/script.hpp>
 #include <kunci/scripts/shared_scripts.hpp>
 #include <kunci/testing/fencing_script_twins.hpp>
+#include <kunci/testing/holders_twin.hpp>
 #include <kunci/testing/queue_script_twins.hpp>
 #include <kunci/testing/script_world.hpp>
 #include <kunci/testing/shared_script_twins.hpp>
@@ -69,7 +71,7 @@ struct ScriptTwin {
     Reply (*run)(const ScriptWorld&);
 };
 
-inline constexpr std::array<ScriptTwin, 13> script_twins{{
+inline constexpr std::array<ScriptTwin, 14> script_twins{{
     {scripts::claim, claim_twin},
     {scripts::refresh, refresh_twin},
     {scripts::release, release_twin},
@@ -83,6 +85,7 @@ inline constexpr std::array<ScriptTwin, 13> script_twins{{
     {scripts::shared_refresh, shared_refresh_twin},
     {scripts::shared_release, shared_release_twin},
     {scripts::shared_queue_up, shared_queue_up_twin},
+    {scripts::holders, holders_twin},
 }};
 
 [[nodiscard]] inline const ScriptTwin* find_twin_by_text(std::string_view text) {

@@ -9,6 +9,7 @@
 #include <kunci/engine/asio/client.hpp>
 #include <kunci/engine/asio/operations.hpp>
 #include <kunci/error.hpp>
+#include <kunci/lock_holders.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
 
@@ -195,6 +196,21 @@ class BasicAsyncLockOperations {
     auto refresh(const LockToken& tenure, TimeSpan ttl, Token&& token = {}) {
         client_->engine().validate(ttl);
         return launch(asio_detail::UseToken{tenure, ttl}, std::forward<Token>(token));
+    }
+
+    // ---- without taking a lock ------------------------------------------------------------------------
+
+    /// Finds out who holds the lock `key`. The result is a `LockHolders`. In the forms that do not throw, it is an
+    /// optional one. A cancellation ends it at once, and so does a `shutdown()` that begins meanwhile.
+    template <typename Token = Throwing>
+    auto holders(std::string_view key, Token&& token = {}) {
+        validate(key, {});
+        asio_detail::ReadHolders operation{std::string{key}};
+        if constexpr (asio_detail::throws<Token>) {
+            return asio_detail::unwrap<Net, LockHolders>(launch(std::move(operation), token));
+        } else {
+            return launch(std::move(operation), std::forward<Token>(token));
+        }
     }
 
     // ---- the end of a service -------------------------------------------------------------------------

@@ -17,7 +17,7 @@
 
 // How an operation of the engine becomes one of Asio's. An operation is described by a class with these members:
 //
-//     static constexpr bool is_acquire;   // only an acquire has no effect if it is cancelled
+//     static constexpr bool is_acquire;   // only an acquire or a query has no effect if it is cancelled
 //     static constexpr bool is_of_guard;
 //     bool is_release() const;
 //     void start(detail::AsyncEngine& engine, const std::shared_ptr<detail::AsyncCall>& call);

@@ -3,6 +3,7 @@
 #include <kunci/async_lock_options.hpp>
 #include <kunci/detail/several_keys.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
+#include <kunci/lock_holders.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
 
@@ -95,6 +96,19 @@ struct ShutDown {
     [[nodiscard]] static bool value(const detail::AsyncCall& call, const auto& /*client*/) {
         return call.was_ours;
     }
+};
+
+struct ReadHolders {
+    static constexpr bool is_acquire = true;  // it has no effect, so every type of cancellation ends it
+    static constexpr bool is_of_guard = false;
+
+    [[nodiscard]] static bool is_release() { return false; }
+    void start(detail::AsyncEngine& engine, const CallPointer& call) const { engine.holders(call, key); }
+    [[nodiscard]] static std::optional<LockHolders> value(detail::AsyncCall& call, const auto& /*client*/) {
+        return call.holders ? std::optional{std::move(*call.holders)} : std::nullopt;
+    }
+
+    std::string key;
 };
 
 /// Releases a token, or refreshes it if `ttl` is set.

@@ -5,6 +5,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/several_keys.hpp>
 #include <kunci/fencing_token.hpp>
+#include <kunci/lock_holders.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
@@ -129,10 +130,11 @@ class AsyncCall {
     Running* running = nullptr;  ///< Null before the operation has begun, and once it has a result.
 
     std::error_code error;
-    std::exception_ptr exception;         ///< Set with `error`, if it is wanted. Not set for a cancellation.
-    bool was_ours = false;                ///< Of a release, a refresh or a shutdown.
-    std::shared_ptr<AsyncTenure> tenure;  ///< It must be passed to `AsyncEngine::abandon` in the end.
-    std::optional<LockToken> token;       ///< Acquired, or updated by a release or a refresh.
+    std::exception_ptr exception;          ///< Set with `error`, if it is wanted. Not set for a cancellation.
+    bool was_ours = false;                 ///< Of a release, a refresh or a shutdown.
+    std::shared_ptr<AsyncTenure> tenure;   ///< It must be passed to `AsyncEngine::abandon` in the end.
+    std::optional<LockToken> token;        ///< Acquired, or updated by a release or a refresh.
+    std::unique_ptr<LockHolders> holders;  ///< A pointer, so that the other calls stay small.
 };
 
 /// What the engine has for the application. The engine never runs the application's code itself.
@@ -174,6 +176,7 @@ class AsyncEngine {
     /// These two work on `call->token`.
     virtual void release(const Call& call) = 0;
     virtual void refresh(const Call& call, TimeSpan ttl) = 0;
+    virtual void holders(const Call& call, std::string_view key) = 0;
 
     /// See `BasicAsyncLockOperations::shutdown`.
     virtual void shut_down(const Call& call) = 0;

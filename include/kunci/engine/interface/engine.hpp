@@ -2,6 +2,7 @@
 
 #include <kunci/clock.hpp>
 #include <kunci/fencing_token.hpp>
+#include <kunci/lock_holders.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
@@ -78,6 +79,8 @@ class Engine {
     [[nodiscard]] virtual bool release(const LockToken& token, std::error_code* error) = 0;
     [[nodiscard]] virtual bool refresh(LockToken& token, TimeSpan ttl, std::error_code* error) = 0;
     [[nodiscard]] virtual bool refresh(const LockToken& token, TimeSpan ttl, std::error_code* error) = 0;
+    [[nodiscard]] virtual std::optional<LockHolders> holders(std::string_view key,
+                                                             std::error_code* error) = 0;
 
     /// Makes the next wait for `key` start at the front of its queue. For a caller that has not used its turn.
     virtual void give_first_place(std::string_view key) = 0;

@@ -11,6 +11,7 @@
 #include <kunci/engine/loop/keeper.hpp>
 #include <kunci/engine/loop/keepers.hpp>
 #include <kunci/engine/loop/operation.hpp>
+#include <kunci/engine/loop/query_operation.hpp>
 #include <kunci/engine/loop/several_operations.hpp>
 #include <kunci/engine/loop/wind_down.hpp>
 #include <kunci/engine/protocol/client_state.hpp>
@@ -63,6 +64,9 @@ class LockLoop final : public AsyncEngine {
     void release(const Call& call) override { operations_.add<TokenReleaseOperation>(call, *call->token); }
     void refresh(const Call& call, TimeSpan ttl) override {
         operations_.add<TokenRefreshOperation>(call, ttl);
+    }
+    void holders(const Call& call, std::string_view key) override {
+        operations_.add<QueryOperation>(call, key);
     }
 
     void shut_down(const Call& call) override { wind_down_.shut_down(call); }

@@ -62,7 +62,7 @@ class Called : public AsyncCall::Running {
 
 class Operations;
 
-/// Runs the task of one call: an acquire, a release or a refresh. It may outlast the call, to clean up.
+/// Runs the task of one call: an acquire, a release, a refresh or a query. It may outlast the call, to clean up.
 class Operation : public Runner, public Called {
   public:
     Operation(LoopClient& client, const Call& call, protocol::Lane lane)

@@ -7,11 +7,13 @@
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/tasks/acquire.hpp>
+#include <kunci/engine/tasks/holders_read.hpp>
 #include <kunci/engine/tasks/release.hpp>
 #include <kunci/engine/tasks/token_refresh.hpp>
 #include <kunci/engine/threads/client.hpp>
 #include <kunci/engine/threads/keeper.hpp>
 #include <kunci/engine/threads/pump.hpp>
+#include <kunci/lock_holders.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
@@ -73,6 +75,15 @@ class LockEngine final : public Engine {
         LockToken copy = token;
         TokenAccess::known(copy).valid_until = (TimePoint::min)();
         return refresh(copy, ttl, error);
+    }
+
+    std::optional<LockHolders> holders(std::string_view name, std::error_code* error) override {
+        const LockKey key{key_prefix(), name};
+        ThreadPump pump = client_->make_pump();
+        tasks::HoldersRead task{*client_, pump, key};
+        pump.run(task);
+        static_cast<void>(report(task.result, error));
+        return std::move(task.holders);
     }
 
     void give_first_place(std::string_view key) override {

@@ -11,6 +11,7 @@
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/scripts/fencing_scripts.hpp>
+#include <kunci/scripts/holders_script.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/scripts/script.hpp>
@@ -35,7 +36,7 @@ namespace kunci::protocol {
     for (const scripts::Script* script :
          {&scripts::claim, &scripts::refresh, &scripts::release, &scripts::fenced_claim,
           &scripts::next_number, &scripts::queue_up, &scripts::hand_over, &scripts::shared_claim,
-          &scripts::shared_refresh, &scripts::shared_release, &scripts::shared_queue_up}) {
+          &scripts::shared_refresh, &scripts::shared_release, &scripts::shared_queue_up, &scripts::holders}) {
         if (arguments[1] != script->sha1) continue;
         Command by_text{"EVAL"};
         by_text.add(script->text).add(arguments[2]);

@@ -1,0 +1,42 @@
+#pragma once
+
+#include <kunci/engine/protocol/failure.hpp>
+#include <kunci/engine/protocol/holders_query.hpp>
+#include <kunci/engine/tasks/client.hpp>
+#include <kunci/engine/tasks/pump.hpp>
+#include <kunci/lock_holders.hpp>
+#include <kunci/lock_key.hpp>
+#include <kunci/time.hpp>
+
+#include <optional>
+
+namespace kunci::detail::tasks {
+
+/// The task that finds out who holds a lock.
+class HoldersRead {
+  public:
+    /// The references must be valid in each `advance`.
+    HoldersRead(Client& client, Pump& pump, const LockKey& key)
+        : client_{client},
+          pump_{pump},
+          query_{key.view(), client.nodes->nodes(),
+                 saturating_add(client.clock.now(), client.options.operation_timeout)} {}
+
+    [[nodiscard]] std::optional<TimePoint> advance() {
+        if (pump_.drive(query_)) return query_.wake_at();
+        holders = query_.answer();
+        if (!holders) result.failure = query_.failure(client_.address_of());
+        return std::nullopt;
+    }
+
+    /// At the end of the task, there are either holders or a failure.
+    std::optional<LockHolders> holders;
+    protocol::Result result;
+
+  private:
+    Client& client_;
+    Pump& pump_;
+    protocol::HoldersQuery query_;
+};
+
+}  // namespace kunci::detail::tasks
