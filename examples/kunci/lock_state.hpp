@@ -2,6 +2,7 @@
 
 // Reads what the servers know about locks.
 
+#include <kunci/lock_holders.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_token.hpp>
 
@@ -18,9 +19,11 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <future>
 #include <map>
 #include <optional>
 #include <span>
+#include <stdexcept>
 #include <string>
 #include <utility>
 #include <vector>
@@ -51,12 +54,21 @@ struct LockState {
     History history = {};  ///< What `history_record` says.
     LastRuns last_runs = {};
     std::vector<Error> errors = {};  ///< Of the servers that did not answer.
+    /// Empty before `add_holders`, and if that has failed. A user with the rights to GET and PTTL gets all the rest.
+    std::optional<LockHolders> holders = {};
 
+    [[nodiscard]] bool is_shared() const { return holders && holders->shared; }
+    /// True if the key is no string, as that of a shared lock.
+    [[nodiscard]] bool has_other_type() const { return on_servers > 0 && !value; }
+    /// True if the key counts as foreign only because its holders could not be read. A shared lock always expires.
+    [[nodiscard]] bool may_be_shared() const {
+        return state == State::foreign && has_other_type() && !holders && !never_ends();
+    }
     [[nodiscard]] std::string holder() const { return std::string{label_of(value.value_or(""))}; }
     [[nodiscard]] bool never_ends() const { return on_servers > 0 && left == (milliseconds::max)(); }
     /// Returns what the history says about the current holder.
     [[nodiscard]] std::optional<History::Holder> recorded_holder() const {
-        return state == State::held ? history.holder_with(value.value_or("")) : std::nullopt;
+        return state == State::held && value ? history.holder_with(*value) : std::nullopt;
     }
     /// True if there is a sign that a lock of this name is in use.
     [[nodiscard]] bool is_in_use() const {
@@ -98,11 +110,13 @@ struct LockState {
     return last;
 }
 
+/// So many locks are read at once. Each round must fit into one operation timeout.
+inline constexpr std::size_t per_round_trip = 25;
+
 /// Reads the state of the locks named `keys`. Only the lock keys must be readable: the Redis user may lack
 /// the rights to the others.
 [[nodiscard]] inline std::vector<LockState> read_locks(ServerSet& servers, std::span<const std::string> keys,
                                                        const Haste& haste) {
-    constexpr std::size_t per_round_trip = 25;  // so that each round fits into one operation timeout
     std::vector<LockState> locks;
     while (locks.size() < keys.size()) {
         const auto some = keys.subspan(locks.size(), (std::min)(per_round_trip, keys.size() - locks.size()));
@@ -128,6 +142,43 @@ struct LockState {
     return read_locks(servers, {&key, 1}, haste).front();
 }
 
+[[nodiscard]] inline State state_of(const LockHolders& holders) {
+    if (!holders.locked) return State::free;
+    if (holders.count + holders.reserved > 0) return State::held;
+    if (holders.kept > 0) return State::released;
+    return holders.shared ? State::held : State::foreign;
+}
+
+inline void add_holders(LockOperations& client, LockState& lock) {
+    if (lock.state == State::unknown) return;
+    try {
+        const LockHolders& holders = lock.holders.emplace(client.holders(lock.key));
+        if (lock.state != State::foreign || !lock.has_other_type()) return;
+        lock.state = state_of(holders);
+        if (!holders.locked) lock.on_servers = 0;  // it has ended since the GET
+    } catch (const Error& error) {
+        if (lock.may_be_shared()) lock.errors.push_back(error);
+    }
+}
+
+/// Adds what GET cannot tell: the holders of a shared lock, and the waiters of any.
+inline void add_holders(const ServerSet& servers, std::span<LockState> locks) {
+    try {
+        servers.with_locks([&](LockOperations& client) {
+            for (std::size_t first = 0; first < locks.size(); first += per_round_trip) {
+                std::vector<std::future<void>> reads;
+                for (LockState& lock : locks.subspan(first, (std::min)(per_round_trip, locks.size() - first)))
+                    reads.push_back(
+                        std::async(std::launch::async, [&client, &lock] { add_holders(client, lock); }));
+                for (std::future<void>& each : reads) each.get();
+            }
+        });
+    } catch (
+        const std::
+            invalid_argument&) {  // NOLINT(bugprone-empty-catch): GET also serves servers that make no quorum
+    }
+}
+
 /// Returns `key` without the key prefix, if it begins with that, as the names that redis-cli shows do.
 [[nodiscard]] inline std::optional<std::string> without_prefix(const std::string& key,
                                                                const std::string& prefix) {
@@ -135,8 +186,8 @@ struct LockState {
     return key.substr(prefix.size());
 }
 
-/// Like `read_locks`, for names that a user has typed: "lock:job" means the lock "job". The exception is a
-/// lock that is really named "lock:job" and is in use.
+/// Like `read_locks` and `add_holders`, for names that a user has typed: "lock:job" means the lock "job". The
+/// exception is a lock that is really named "lock:job" and is in use.
 [[nodiscard]] inline std::vector<LockState> look_up(ServerSet& servers,
                                                     const std::vector<std::string>& keys) {
     std::vector<LockState> locks = read_locks(servers, keys, {});
@@ -151,6 +202,7 @@ struct LockState {
                 ", which is taken, say " + *shorter);
         }
     }
+    add_holders(servers, locks);
     return locks;
 }
 

@@ -40,13 +40,14 @@ struct Age {
     const auto until_now = [](Moment since, Moment now) { return (std::max)(now - since, milliseconds{0}); };
     if (const auto holder = lock.recorded_holder())
         return Age{until_now(holder->since, this_moment()), holder->is_exact ? "" : "at least"};
-    if (lock.state != State::held || lock.fencing_token <= 0) return std::nullopt;
+    if (lock.state != State::held || lock.is_shared() || lock.fencing_token <= 0) return std::nullopt;
     // A fencing token is the time of its grant in microseconds. A later holder may have come without one.
     return Age{until_now(Moment{lock.fencing_token / 1000}, wall_clock()), "at most"};
 }
 
-[[nodiscard]] inline std::string headline(State state) {
-    switch (state) {
+[[nodiscard]] inline std::string headline(const LockState& lock) {
+    if (lock.may_be_shared()) return "shared, or taken by something that is no lock of kunci";
+    switch (lock.state) {
         case State::released:
             return "released, but kept taken for a while";
         case State::foreign:
@@ -57,7 +58,43 @@ struct Age {
         case State::held:
             break;
     }
-    return state == State::free ? "free" : "held";
+    if (lock.state == State::free) return "free";
+    return lock.is_shared() ? "held, shared" : "held";
+}
+
+[[nodiscard]] inline std::string label_in_words(const std::string& label) {
+    return label.empty() ? "no label" : label;
+}
+
+/// Returns, for example, "2 holders (web-1, web-2), with a limit of 3".
+[[nodiscard]] inline std::string sharers_in_words(const LockHolders& holders) {
+    std::vector<std::string> labels;
+    for (const LockHolder& each : holders.list) labels.push_back(label_in_words(each.label));
+    std::ranges::sort(labels);
+    std::string text = counted(holders.count, "holder");
+    if (!labels.empty()) text += " (" + first_few(labels) + ')';
+    if (holders.reserved > 0) text += ", " + counted(holders.reserved, "place") + " reserved";
+    if (holders.kept > 0) text += ", " + counted(holders.kept, "place") + " kept taken";
+    return holders.limit ? text + ", with a limit of " + std::to_string(*holders.limit) : text;
+}
+
+/// Returns, for example, "; 2 in the queue". Empty if no waiter is known.
+[[nodiscard]] inline std::string note_on_waiters(const LockState& lock) {
+    const std::size_t waiters = lock.holders ? lock.holders->waiters.value_or(0) : 0;
+    return waiters > 0 ? "; " + std::to_string(waiters) + " in the queue" : "";
+}
+
+/// Calls `line` with the name and the text of each fact about a shared lock.
+void describe_sharers(const LockHolders& holders, const auto& line) {
+    line("holders", std::to_string(holders.count));
+    line("limit", holders.limit ? std::to_string(*holders.limit) : "none");
+    for (const LockHolder& each : holders.list)
+        line("holder",
+             printable(label_in_words(each.label)) + ", with " + readable(each.time_left) + " left");
+    if (holders.count > holders.list.size())
+        line("not listed", std::to_string(holders.count - holders.list.size()));
+    if (holders.reserved > 0) line("reserved", counted(holders.reserved, "place") + ", for waiters");
+    if (holders.kept > 0) line("kept taken", counted(holders.kept, "place") + ", after a release");
 }
 
 /// Returns a human-readable description, one fact per line.
@@ -66,9 +103,15 @@ struct Age {
     const auto line = [&text](const std::string& name, const std::string& fact) {
         text << "  " << std::left << std::setw(19) << name << ' ' << fact << '\n';
     };
-    text << printable(lock.key) << ": " << headline(lock.state) << '\n';
-    if (lock.state == State::held)
-        line("holder", lock.holder().empty() ? "no label" : printable(lock.holder()));
+    text << printable(lock.key) << ": " << headline(lock) << '\n';
+    const LockHolders holders = lock.holders.value_or(LockHolders{});
+    if (holders.shared) {
+        describe_sharers(holders, line);
+    } else if (lock.state == State::held) {
+        line("holder", printable(label_in_words(lock.holder())));
+    }
+    if (const std::size_t waiters = holders.waiters.value_or(0); waiters > 0)
+        line("waiters", std::to_string(waiters));
     if (const auto age = age_of(lock)) line("held for", age->text() + ", since " + age->since());
     if (const auto usual = lock.history.usual_duration()) line("usually takes", readable(*usual));
     const std::string endless = "unlimited: nobody else will ever get it; see kunci break";
@@ -96,7 +139,9 @@ struct Age {
     using Row = std::array<std::string, 5>;
     std::vector<Row> rows{{"KEY", "HOLDER", "SINCE", "FOR", "TIME LEFT"}};
     for (const LockState& lock : locks) {
-        const std::string label = lock.holder().empty() ? "no label" : printable(lock.holder());
+        const std::string label =
+            printable(lock.is_shared() ? sharers_in_words(*lock.holders) : label_in_words(lock.holder())) +
+            note_on_waiters(lock);
         const auto age = age_of(lock);
         rows.push_back({printable(lock.key),
                         lock.state == State::held ? label : '(' + Json(lock.state).get<std::string>() + ')',
@@ -116,6 +161,26 @@ struct Age {
     return table;
 }
 
+/// Returns the fields that come from `LockState::holders`.
+[[nodiscard]] inline Json json_of(const std::optional<LockHolders>& known) {
+    const LockHolders holders = known.value_or(LockHolders{});
+    Json list = Json::array();
+    for (const LockHolder& each : holders.list) {
+        list.push_back(
+            {{"label", each.label.empty() ? Json{} : Json(each.label)},
+             {"ttl_ms", each.time_left == (milliseconds::max)() ? Json{} : Json(each.time_left.count())}});
+    }
+    Json fields{{"shared", holders.shared},
+                {"limit", holders.limit ? Json(*holders.limit) : Json{}},
+                {"holder_count", holders.count},
+                {"holders", list},
+                {"reserved", holders.reserved},
+                {"kept", holders.kept},
+                {"waiters", holders.waiters ? Json(*holders.waiters) : Json{}}};
+    if (!known) std::fill(fields.begin(), fields.end(), Json{});
+    return fields;
+}
+
 /// Fields that are unknown or do not apply are null.
 [[nodiscard]] inline Json json_of(const LockState& lock) {
     const bool ends = lock.on_servers > 0 && !lock.never_ends();
@@ -129,18 +194,20 @@ struct Age {
                         {"next_at", on_wall_clock(run.next_at).count()},
                         {"exit_code", run.exit_code ? Json(*run.exit_code) : Json{}}});
     }
-    return {{"key", lock.key},
-            {"state", lock.state},
-            {"holder", lock.holder().empty() ? Json{} : Json(lock.holder())},
-            {"ttl_ms", ends ? Json(lock.left.count()) : Json{}},
-            {"never_ends", lock.never_ends()},
-            {"fencing_token", lock.fencing_token > 0 ? Json(lock.fencing_token) : Json{}},
-            {"on_servers", lock.on_servers},
-            {"servers", lock.servers},
-            {"held_ms", age ? Json(age->time.count()) : Json{}},
-            {"held_ms_is", age ? Json(age->bound.empty() ? "exact" : age->bound) : Json{}},
-            {"usual_ms", usual ? Json(usual->count()) : Json{}},
-            {"once_per", runs}};
+    Json fields{{"key", lock.key},
+                {"state", lock.state},
+                {"holder", lock.holder().empty() ? Json{} : Json(lock.holder())},
+                {"ttl_ms", ends ? Json(lock.left.count()) : Json{}},
+                {"never_ends", lock.never_ends()},
+                {"fencing_token", lock.fencing_token > 0 ? Json(lock.fencing_token) : Json{}},
+                {"on_servers", lock.on_servers},
+                {"servers", lock.servers},
+                {"held_ms", age ? Json(age->time.count()) : Json{}},
+                {"held_ms_is", age ? Json(age->bound.empty() ? "exact" : age->bound) : Json{}},
+                {"usual_ms", usual ? Json(usual->count()) : Json{}},
+                {"once_per", runs}};
+    fields.update(json_of(lock.holders));
+    return fields;
 }
 
 }  // namespace kunci::command

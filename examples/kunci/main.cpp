@@ -15,6 +15,7 @@
 #include <CLI/CLI.hpp>
 #include <unistd.h>
 
+#include <cstdint>
 #include <cstdlib>
 #include <exception>
 #include <functional>
@@ -112,6 +113,14 @@ void add_run(CLI::App& app, RunOptions& options) {
              options.lock.retry_interval);
     add_time(app, "--hold-at-least", "Keep it so long, however soon the command ends [0]",
              options.lock.hold_at_least);
+    add_time(app, "--lock-delay", "Keep it so much longer than the ttl if this machine dies [0]",
+             options.lock.lock_delay);
+    app.add_flag("--shared", options.lock.shared, "Run beside other commands that have this option");
+    const auto set_limit = [&options](std::int64_t limit) { options.lock.limit = limit; };
+    app.add_option_function<std::int64_t>("--limit", set_limit,
+                                          "At most so many run at once [1; with --shared, unlimited]")
+        ->check(CLI::Range(1, 1'000'000'000).description(""))
+        ->type_name("N");
     add_time(app, "--max-hold", "End the command after so long [unlimited]",
              [&options](kunci::TimeSpan time) { options.lock.max_hold = time; });
     add_time(app, "--once-per", "Run once per period on all machines: 1m, 1h, 1d", options.once_per);
@@ -171,7 +180,7 @@ class Subcommands {
             ->required();
         add_json(release_app, release_.json);
 
-        CLI::App& break_app = add(app, "break", "Take a lock away from its holder", break_, break_lock);
+        CLI::App& break_app = add(app, "break", "Take a lock away from all its holders", break_, break_lock);
         add_key(break_app, break_.key);
         break_app.add_flag("-y,--yes", break_.yes, "Do not ask");
         add_json(break_app, break_.json);
@@ -206,6 +215,11 @@ class Subcommands {
         if (run_.retry_failed && !is_periodic)
             throw std::invalid_argument("--retry-failed requires --once-per");
         if (run_.restart && is_periodic) throw std::invalid_argument("--restart excludes --once-per");
+        if (run_.shares() && is_periodic) {
+            throw std::invalid_argument(
+                std::string{run_.lock.limit ? "--limit" : "--shared"} +
+                " excludes --once-per: several holders could each run the job of a period");
+        }
         if (run_.restart && run_app_.count("--wait-timeout") == 0)
             run_.lock.wait_timeout = (kunci::TimeSpan::max)();
     }

@@ -39,6 +39,11 @@ inline void hide_password(std::span<char> text) {
     return detail::escaped(bytes);
 }
 
+/// Returns, for example, "1 replica" or "2 replicas".
+[[nodiscard]] inline std::string counted(std::size_t count, const std::string& noun) {
+    return std::to_string(count) + ' ' + noun + (count == 1 ? "" : "s");
+}
+
 /// Returns, for example, "1, 2, 3, ...".
 [[nodiscard]] inline std::string first_few(const std::vector<std::string>& items) {
     constexpr std::size_t most = 3;

@@ -52,6 +52,9 @@ struct RunOptions {
     int lost_exit_code = exit_code::lost;
     std::vector<std::string> command = {};
 
+    /// Whether others may hold the lock at the same time. A limit of 1 is the ordinary lock.
+    [[nodiscard]] bool shares() const { return lock.limit ? *lock.limit > 1 : lock.shared; }
+
     /// Whether to keep a `History`. With --no-fencing, users expect no key besides the lock.
     [[nodiscard]] bool keeps_history() const {
         return warn_after ? *warn_after != (TimeSpan::max)() : lock.fencing;

@@ -1,4 +1,4 @@
-// `kunci release`: releases a lock by its token. `kunci break`: takes a lock away from its holder.
+// `kunci release`: releases a lock by its token. `kunci break`: takes a lock away from its holders.
 
 #include <kunci/lock_token.hpp>
 
@@ -17,8 +17,12 @@
 
 #include <algorithm>
 #include <iostream>
+#include <optional>
+#include <set>
 #include <stdexcept>
 #include <string>
+#include <string_view>
+#include <vector>
 
 namespace kunci::command {
 
@@ -29,21 +33,30 @@ struct Ending {
     std::string text;
 };
 
-/// Deletes the key only where it still holds the token `seen`. A client that has acquired the lock since then
-/// keeps it.
-[[nodiscard]] Ending remove(const LockToken& seen, State state, const ServerOptions& servers) {
-    const auto answers = for_each_server(servers, [&](const std::string& url) {
-        return DistributedLock{connect(url, servers), servers.client}.release(seen);
-    });
+[[nodiscard]] Ending changed_hands() {
+    return {exit_code::failure, "not broken: it has ended or changed hands in the meantime"};
+}
+
+/// `answers`: whether each server has deleted the key.
+[[nodiscard]] Ending ending_of(const std::vector<Answer<bool>>& answers, const LockState& lock) {
     const auto silent = std::ranges::count_if(answers, [](const auto& answer) { return !answer.value; });
     const auto deleted =
         std::ranges::count_if(answers, [](const auto& answer) { return answer.value == true; });
     if (2 * silent > std::ssize(answers))
         return {exit_code::trouble, "too few servers answer; it may be broken or not"};
-    if (deleted == 0)
-        return {exit_code::failure, "not broken: it has ended or changed hands in the meantime"};
-    if (state != State::held) return {0, "broken"};
-    return {0, "broken; its holder notices at the next refresh, at most a third of the ttl later"};
+    if (deleted == 0) return changed_hands();
+    if (lock.state != State::held) return {0, "broken"};
+    return {0, std::string{lock.is_shared() ? "broken; each holder" : "broken; its holder"} +
+                   " notices at the next refresh, at most a third of the ttl later"};
+}
+
+/// Deletes the key only where it still holds the token `seen`. A client that has acquired the lock since then
+/// keeps it.
+[[nodiscard]] Ending remove(const LockToken& seen, const LockState& lock, const ServerOptions& servers) {
+    const auto release_on = [&](const std::string& url) {
+        return DistributedLock{connect(url, servers), servers.client}.release(seen);
+    };
+    return ending_of(for_each_server(servers, release_on), lock);
 }
 
 [[nodiscard]] bool is_confirmed(const BreakOptions& options) {
@@ -54,6 +67,43 @@ struct Ending {
     std::string answer;
     std::getline(std::cin, answer);
     return answer == "y" || answer == "Y";
+}
+
+/// Returns a command that deletes a shared lock, with all its holders, for as long as one of the present members
+/// stays. So those that come after all of them keep the lock. The lowest scores are those of the oldest members.
+[[nodiscard]] Command removal_of_group(ServerSet& servers, std::string_view key) {
+    constexpr std::string_view script = R"lua(if redis.call('type', KEYS[1]).ok ~= 'zset' then return 0 end
+for _, member in ipairs(ARGV) do
+  if redis.call('zscore', KEYS[1], member) then return redis.call('del', KEYS[1]) end
+end
+return 0
+)lua";
+    std::set<std::string> members;
+    const Replies replies = servers.ask_quorum(Command{"ZRANGE"}.add_key(key).add(0).add(99), {true});
+    for (const Reply& reply : replies.good) {
+        for (const Reply& member : reply.elements()) members.insert(member.text());
+    }
+    Command command{"EVAL"};
+    command.add(script).add(1).add_key(key);
+    for (const std::string& member : members) command.add(member);
+    return command;
+}
+
+[[nodiscard]] Ending break_group(ServerSet& servers, const LockState& lock, const BreakOptions& options) {
+    std::vector<Command> removal;
+    try {
+        removal.push_back(removal_of_group(servers, servers.key_prefix() + lock.key));
+    } catch (const Error& error) {
+        return {exit_code::trouble, "not broken: " + text_of(error)};
+    }
+    if (!is_confirmed(options)) return {exit_code::failure, "not broken"};
+    std::vector<Answer<bool>> answers;
+    for (const Outcomes& each : servers.ask(removal, {})) {
+        const Outcome& outcome = each.of_commands.front();
+        const bool has_failed = servers.error_in(answers.size(), outcome).has_value();
+        answers.push_back({has_failed ? std::nullopt : std::optional{outcome.reply().integer() == 1}});
+    }
+    return ending_of(answers, lock);
 }
 
 /// Writes an empty record. A deleted one would come back from a server that is down now.
@@ -79,15 +129,18 @@ struct Ending {
     return text;
 }
 
-[[nodiscard]] Ending try_to_break(const LockState& lock, const BreakOptions& options) {
+[[nodiscard]] Ending try_to_break(ServerSet& servers, const LockState& lock, const BreakOptions& options) {
     if (lock.on_servers == 0 && lock.state == State::free) return {0, "nothing to do"};
     if (lock.on_servers == 0) return {exit_code::trouble, "not broken"};
+    if (lock.has_other_type() && lock.is_shared()) return break_group(servers, lock, options);
+    if (lock.may_be_shared()) return {exit_code::trouble, "not broken, since its holders cannot be read"};
+    if (lock.has_other_type() && lock.state == State::held) return changed_hands();
     const std::string value = lock.value.value_or("");
     if (value.empty()) {  // there is no token to compare it with
         return {exit_code::failure, "not broken, since it is no lock; if it has to go, use redis-cli del"};
     }
     if (!is_confirmed(options)) return {exit_code::failure, "not broken"};
-    return remove({LockKey{options.servers.client.key_prefix, lock.key}.view(), value}, lock.state,
+    return remove({LockKey{options.servers.client.key_prefix, lock.key}.view(), value}, lock,
                   options.servers);
 }
 
@@ -125,7 +178,8 @@ int break_lock(const BreakOptions& options) {
         (options.json ? std::cerr : std::cout)
             << (is_record ? describe_runs(lock.key, record) : describe(lock)) << std::flush;
     }
-    const Ending ending = is_record ? forget_runs(servers, record, options) : try_to_break(lock, options);
+    const Ending ending =
+        is_record ? forget_runs(servers, record, options) : try_to_break(servers, lock, options);
     if (options.json) {
         Json document = json_of(lock);
         document["broken"] = ending.exit_code == 0 && lock.on_servers > 0;

@@ -64,6 +64,9 @@ class ServerSet {
         return use(static_cast<LockOperations&>(locks));
     }
 
+    /// The same with the client's options from the command line.
+    auto with_locks(const auto& use) const { return with_locks(options_.client, use); }
+
     /// Sends the same commands to all servers at once. Returns one entry for each server.
     [[nodiscard]] std::vector<Outcomes> ask(const std::vector<Command>& commands, const Haste& haste) {
         SharedConnection::Calls calls;

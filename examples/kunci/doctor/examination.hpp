@@ -15,6 +15,7 @@
 #include "sentinel_advice.hpp"
 #include "sentinel_checks.hpp"
 #include "sentinel_view.hpp"
+#include "sharing_check.hpp"
 #include "trial_checks.hpp"
 
 #include <cstddef>
@@ -76,9 +77,18 @@ class Examination {
         }
         if (!is_replica && locks_without_scripts()) return;
         if (!has_rights(is_replica) || is_replica || !patient_.keeps_locks()) return;
-        add(check_locks(patient_));
+        try_locks();
         for (const Finding& finding : check_optional_rights(patient_)) add(finding);
         add(check_database(patient_));
+    }
+
+    void try_locks() {
+        Finding locks = check_locks(patient_);
+        if (locks.grade != Grade::ok) return add(locks);
+        const std::optional<Finding> sharing = check_sharing(patient_);
+        if (!sharing) locks.found += ", and shared";
+        add(locks);
+        add(sharing);
     }
 
     void check_replication(const Info& info) {

@@ -2,7 +2,8 @@
 
 // The result of one check of `kunci doctor`.
 
-#include <cstddef>
+#include "../messages.hpp"
+
 #include <string>
 #include <vector>
 
@@ -30,11 +31,6 @@ struct Diagnosis {
     Findings findings = {};
     std::string error = {};  ///< Why the examination ended early. Empty if it completed.
 };
-
-/// Returns, for example, "1 replica" or "2 replicas".
-[[nodiscard]] inline std::string counted(std::size_t count, const std::string& noun) {
-    return std::to_string(count) + ' ' + noun + (count == 1 ? "" : "s");
-}
 
 /// Returns the ACL command that grants `rights` to `user`. Each right in `rights` has a space before it.
 [[nodiscard]] inline std::string grant(const std::string& user, const std::string& rights) {

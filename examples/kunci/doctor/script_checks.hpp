@@ -31,7 +31,8 @@ namespace kunci::command {
     const std::string rights = " +eval +evalsha +get +del +pttl +pexpire +time";
     return Finding{Grade::warn, "scripts",
                    std::string{is_forbidden ? "forbidden" : "missing"} +
-                       ": there are no fencing tokens, no --once-per and no history, and waiters poll",
+                       ": there are no fencing tokens, no shared locks, no --once-per and no history, "
+                       "and waiters poll",
                    "use kunci run --no-fencing, or " +
                        (is_forbidden ? grant(patient.url().user, rights) : "switch scripts on")};
 }

@@ -22,10 +22,12 @@ namespace kunci::command {
 
 /// Returns a complaint if the key is not that of a normal lock.
 [[nodiscard]] inline std::optional<std::string> complaint_about_key(const LockState& lock) {
-    const std::string cure = lock.value.value_or("").empty() ? "redis-cli del" : "kunci break";
+    if (lock.may_be_shared()) return std::nullopt;
+    const std::string cure =
+        lock.value.value_or("").empty() && !lock.is_shared() ? "redis-cli del" : "kunci break";
     const std::string rest = ", so the command cannot run; see kunci status, and " + cure;
     if (lock.state == State::foreign) {
-        return lock.key + " is " + headline(lock.state) + (lock.is_stuck ? " and has no expiry" : "") + rest;
+        return lock.key + " is " + headline(lock) + (lock.is_stuck ? " and has no expiry" : "") + rest;
     }
     if (lock.is_stuck) return "the lock " + lock.key + " has no expiry" + rest;
     return std::nullopt;
@@ -34,7 +36,9 @@ namespace kunci::command {
 /// Returns, for example, "job is held by web-3:4711".
 [[nodiscard]] inline std::string holder_in_words(const LockState& lock) {
     if (lock.state == State::released || lock.state == State::foreign)
-        return lock.key + " is " + headline(lock.state);
+        return lock.key + " is " + headline(lock);
+    if (lock.is_shared())
+        return lock.key + " is shared by " + sharers_in_words(*lock.holders) + note_on_waiters(lock);
     return lock.key + " is held by " + (lock.holder().empty() ? "somebody else" : lock.holder());
 }
 
@@ -55,15 +59,18 @@ namespace kunci::command {
 
 /// Returns a complaint if the holder has had the lock for too long, at most once a day for each holder. Notes
 /// a holder that the history does not know, so that a later firing can tell its age.
+///
+/// The history knows one holder. So those of a shared lock are never reported, and they note nobody.
 [[nodiscard]] inline std::optional<std::string> complaint_about_holder(const LockState& lock,
                                                                        const RunOptions& options,
                                                                        ServerSet& servers,
                                                                        const Haste& haste) {
-    if (lock.state != State::held || !options.keeps_history()) return std::nullopt;
+    if (lock.state != State::held || !lock.value || !options.keeps_history()) return std::nullopt;
     const Moment now = this_moment();
     History history = lock.history;
     const std::optional<History::Holder> known = lock.recorded_holder();
-    History::Holder holder{scripts::holder_digest(lock.value.value_or("")), now};
+    if (!known && options.shares()) return std::nullopt;
+    History::Holder holder{scripts::holder_digest(*lock.value), now};
     if (known) {
         holder = *known;
         // Less than a day, so that each firing of a daily job reports.

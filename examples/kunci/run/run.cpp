@@ -72,7 +72,7 @@ class Run final : public Observer {
         ClientOptions client = options_.servers.client;
         client.observer = this;
         const int code = servers_.with_locks(client, [this](LockOperations& locks) {
-            locks.validate(options_.key, options_.lock);
+            locks.validate(options_.key, lock_options());
             return options_.restart ? lead(locks) : run_once(locks);
         });
         supervisor_.die_if_interrupted(code);
@@ -86,7 +86,7 @@ class Run final : public Observer {
                 break;
             case Event::Kind::waiting:
                 if (is_watched() || options_.restart)
-                    announce_wait("waiting: " + holder_in_words(read_lock(servers_, options_.key, {true})));
+                    announce_wait("waiting: " + holder_in_words(look_at_lock({})));
                 break;
             case Event::Kind::trouble:
                 announce_wait("still waiting for " + options_.key + ": " + reason_of(event));
@@ -100,6 +100,20 @@ class Run final : public Observer {
     }
 
   private:
+    /// The readers of several servers get no fencing token, because those would not agree on it.
+    [[nodiscard]] LockOptions lock_options() const {
+        LockOptions wanted = options_.lock;
+        if (options_.shares() && servers_.size() > 1) wanted.fencing = false;
+        return wanted;
+    }
+
+    /// Reads the holders only if GET cannot tell them.
+    [[nodiscard]] LockState look_at_lock(const std::stop_token& cancel) {
+        LockState lock = read_lock(servers_, options_.key, {true, cancel});
+        if (lock.has_other_type()) add_holders(servers_, {&lock, 1});
+        return lock;
+    }
+
     /// Runs the command again and again, until a signal or an error that no restart cures.
     int lead(LockOperations& locks) {
         // Long enough for a waiting machine to take over.
@@ -170,7 +184,7 @@ class Run final : public Observer {
             try {
                 while (pause_for(1s, stop)) {
                     if (once_per != nullptr) once_per->check(stop);
-                    if (!has_complained_) complain(read_lock(servers_, options_.key, {true, stop}), stop);
+                    if (!has_complained_) complain(look_at_lock(stop), stop);
                 }
             } catch (...) {
                 if (!stop.stop_requested()) reason = std::current_exception();
@@ -179,7 +193,7 @@ class Run final : public Observer {
         };
         std::jthread lookout;
         if (wait.value() > 1s) lookout = std::jthread{keep_watch};
-        LockOptions wanted = options_.lock;
+        LockOptions wanted = lock_options();
         wanted.wait_timeout = wait;
         wanted.cancel = give_up.get_token();
         try {
@@ -198,7 +212,7 @@ class Run final : public Observer {
     /// A held lock is normal under cron, where any output becomes a mail.
     void explain_refusal(const std::stop_token& cancel) {
         if (has_complained_) return;
-        const LockState lock = read_lock(servers_, options_.key, {true, cancel});
+        const LockState lock = look_at_lock(cancel);
         complain(lock, cancel);
         if (!has_complained_ && (is_watched() || options_.restart)) say(holder_and_age(lock));
     }
@@ -241,7 +255,7 @@ class Run final : public Observer {
     void supervise(const LockGuard& guard) {
         const TimePoint start = SteadyClock::now();
         std::optional<HistoryWriter> history;
-        if (options_.keeps_history()) history.emplace(options_, servers_, guard);
+        if (options_.keeps_history() && !options_.shares()) history.emplace(options_, servers_, guard);
         result_ = supervisor_.run_command(guard);
         ran_for_ = SteadyClock::now() - start;
         if (history && result_.status == 0 && !result_.lost && !options_.restart) history->add_success();

@@ -122,8 +122,9 @@ class KeyScan {
         const auto is_companion = [key](std::string_view prefix) {
             return key.starts_with(prefix) && key.find_first_of("{:", prefix.size()) == prefix.size();
         };
-        constexpr std::array<std::string_view, 4> prefixes{
-            "fence:", "fenced:", "fenced-value:", history_prefix};
+        constexpr std::array<std::string_view, 7> prefixes{
+            "fence:",   "fenced:",        "fenced-value:", history_prefix,
+            "waiters:", "waiters-order:", "waiters-alive:"};
         return key.ends_with(last_runs_suffix) || is_window_key(key) ||
                std::ranges::any_of(prefixes, is_companion);
     }

@@ -36,6 +36,7 @@ struct Overview {
         // A dead server has cost its timeout once already.
         overview = {read_locks(servers, scan.keys, {.quorum_suffices = !scan.errors.empty()}), scan.errors,
                     scan.is_cut_off, scan.servers_read >= servers.quorum()};
+        add_holders(servers, overview.locks);
         std::erase_if(overview.locks,
                       [](const LockState& lock) { return lock.state == State::free && !lock.is_stuck; });
     } else {
