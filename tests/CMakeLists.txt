@@ -8,6 +8,7 @@ set(unit_tests
     admission_test.cpp
     back_offs_test.cpp
     campaign_checker_test.cpp
+    campaign_kinds_test.cpp
     channel_test.cpp
     client_state_test.cpp
     clock_test.cpp

@@ -4,16 +4,17 @@ kunci_needs(kunci_campaign KUNCI_WALL_CLOCK_SHIM kunci_wall_clock_shim)
 
 # Under a sanitizer what counts is that everything runs once; each class by itself is for the rules of a lock.
 if(KUNCI_SANITIZE)
-    set(campaign_classes everything)
+    set(campaign_classes everything kinds-everything)
     set(campaign_seconds 10)
     set(quorum_classes everything)
 else()
-    set(campaign_classes none links lost-replies stalls restarts errors workers clocks everything threads waiters)
+    set(campaign_classes none links lost-replies stalls restarts errors workers clocks everything threads waiters
+        kinds kinds-everything)
     set(campaign_seconds 20)
     if(KUNCI_BRIEF_TESTS)
         set(campaign_seconds 5)
     endif()
-    set(quorum_classes everything data-loss threads waiters)
+    set(quorum_classes everything data-loss threads waiters kinds kinds-everything)
 endif()
 
 function(add_campaign name)

@@ -2,6 +2,7 @@
 // they have seen, and what the server has recorded, is checked against the rules of a lock. See --help.
 #include "checker.hpp"
 #include "faults.hpp"
+#include "kind_rule.hpp"
 #include "service.hpp"
 #include "story.hpp"
 #include "support/built_file.hpp"
@@ -56,6 +57,9 @@ of killed ones for a while. With an odd seed both have sentinels, and with an ev
 
 In the class unequal, four processes keep the queues from emptying, and seven ask in other ways. Each must be served
 within 10 s, and the one on a slow link within 19 s. With --release, only the one with a plain wait runs the release.
+
+The classes kinds and kinds-everything mix writers, readers, semaphores, lock_delay and lock_all on the same keys.
+Several servers take no semaphores. The processes of a release are writers.
 )";
 
 struct Settings {
@@ -236,6 +240,21 @@ void judge_service(const Settings& settings, const FaultClass& faults, const His
     }
 }
 
+/// With all kinds of lock: tells how often they were shared, and how each kind has fared.
+void judge_kinds(const Settings& settings, const FaultClass& faults, const History& history, Gaps& gaps) {
+    for (const std::string& each : untested_kinds(history)) gaps.push_back(each);
+    if (settings.markdown) return;
+    const Company company = company_in(history);
+    std::cout << faults.name << ": " << company.joined << " joined a holder of another process, "
+              << company.filled << " took the last place, " << company.under_other_limit
+              << " met a lower limit than their own\n";
+    for (const Kind kind : kinds_on(history.servers)) {
+        const Service service = service_of(history, kind);
+        std::cout << faults.name << ": " << name_of(kind) << ": " << service.turns << " turns, longest wait "
+                  << in_ms(service.longest_wait) << '\n';
+    }
+}
+
 /// How much later than it was sent a command may be executed. A master hangs for as long as its failover takes.
 Duration longest_stall_in(const History& history) {
     Duration longest = longest_stall;
@@ -312,6 +331,7 @@ Verdict run(const Settings& settings, const FaultClass& faults, const std::strin
     if (scale.cluster) judge_cluster(settings, faults, history, checker, gaps);
     if (scale.neighbours) judge_visits(settings, faults, history, gaps);
     if (scale.unequal) judge_service(settings, faults, history, gaps);
+    if (scale.mixes_kinds) judge_kinds(settings, faults, history, gaps);
     if (settings.release) {
         judge_handovers(settings, faults, handovers_of(history.tenures, world.released()), gaps);
     }

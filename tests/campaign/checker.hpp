@@ -5,6 +5,8 @@
 #include "fencing.hpp"
 #include "ghosts.hpp"
 #include "history.hpp"
+#include "holders.hpp"
+#include "kind_rule.hpp"
 #include "neighbour_rule.hpp"
 #include "service.hpp"
 #include "tokens.hpp"
@@ -13,7 +15,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <map>
+#include <iterator>
 #include <set>
 #include <string>
 #include <string_view>
@@ -31,14 +33,19 @@ class Checker {
 
     [[nodiscard]] std::vector<Violation> check() {
         NeighbourRule{history_, tokens_, violations_}.check();  // first, because it explains the others
-        check_exclusion();
+        for_each_entry(history_,
+                       [this](const Tenure& each, const Holders& holders) { check_entry(each, holders); });
         for (const auto& each : history_.tenures) {
             check_loss_in_time(each);
             check_against_servers(each);
         }
         check_server();
         check_progress();
-        check_service(history_, violations_);
+        if (history_.mixes_kinds) {
+            KindRule{history_, tokens_, violations_}.check();
+        } else {
+            check_service(history_, violations_);
+        }
         FencingRule{history_, lost_, violations_}.check();
         failover_times_ = FailoverRule{history_, lost_, violations_}.check();
         cluster_times_ = ClusterRule{history_, tokens_, violations_}.check();
@@ -64,25 +71,16 @@ class Checker {
         violations_.push_back({std::move(rule), name_of(tenure) + ' ' + what, tenure.token});
     }
 
-    // A holder believed for certain from its acquire's return to the last time it was told so.
-    void check_exclusion() {
-        std::map<int, std::vector<const Tenure*>> of_lock;
-        for (const auto& each : history_.tenures) {
-            if (each.last_held != 0) of_lock[each.lock].push_back(&each);
-        }
-        for (auto& [lock, tenures] : of_lock) {
-            std::ranges::sort(tenures, {}, &Tenure::entered);
-            std::vector<const Tenure*> holders;
-            for (const Tenure* each : tenures) {
-                std::erase_if(holders, [each](const Tenure* one) { return one->last_held < each->entered; });
-                check_entry(*each, holders);
-                holders.push_back(each);
-            }
-        }
-    }
-
     // FailoverRule limits for how long the holder of a lost lock may believe in it.
-    void check_entry(const Tenure& tenure, const std::vector<const Tenure*>& holders) {
+    void check_entry(const Tenure& tenure, const Holders& holders) {
+        const std::int64_t limit = lowest_limit(tenure, holders);
+        if (std::ssize(holders) < limit) return;
+        if (limit > 1) {
+            return violate("exclusion", tenure,
+                           "entered at " + std::to_string(tenure.entered) + " beside " +
+                               std::to_string(holders.size()) + " others, though the lowest limit was " +
+                               std::to_string(limit));
+        }
         for (const Tenure* holder : holders) {
             if (!lost_.explains_overlap(*holder, tenure)) {
                 return violate("exclusion", tenure,
@@ -150,7 +148,7 @@ class Checker {
         // It is free when a quorum is free of it; of several servers, some may have dropped it by themselves.
         const int free = servers_where([&](const ServerTenure& key) {
             const bool expired = history_.servers > 1 && key.last_expiry <= to_wall(tenure.release_ended);
-            return key.end == End::deleted || expired;
+            return key.end == End::deleted || key.end == End::removed || expired;
         });
         // Across a failover, only the master of the moment need have got the release.
         const bool is_free = history_.has_replicas() ? free > 0 : made - free <= history_.servers - quorum;
@@ -168,7 +166,7 @@ class Checker {
             violate("own token", tenure, "was deleted by somebody else before its release");
         }
         const auto ended = tokens_.at(tenure.token).ended();
-        const auto most = to_wall(ended + history_.ttl + history_.longest_stall);
+        const auto most = to_wall(ended + history_.key_ttl(tenure.token) + history_.longest_stall);
         const auto outlived = [most](const ServerTenure& key) { return key.last_expiry > most; };
         if (ended != 0 && servers_where(outlived) > 0) {
             violate("ttl", tenure, "was kept alive after its end");

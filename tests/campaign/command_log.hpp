@@ -8,9 +8,14 @@
 #include <kunci/scripts/queue_scripts.hpp>
 #endif
 
+#ifndef KUNCI_TEST_BEFORE_KINDS
+#include <kunci/scripts/shared_scripts.hpp>
+#endif
+
 #include "log.hpp"
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
@@ -23,6 +28,13 @@
 #include <utility>
 
 namespace kunci::campaign {
+
+/// What a thread and its connections tell each other. A blocking client acquires on the thread of its caller.
+struct Caller {
+    std::int64_t lock_delay = 0;                          ///< That of its current call.
+    std::array<const CommandLog*, max_locks> acquires{};  ///< Its last one for each lock.
+};
+inline thread_local Caller this_caller;
 
 /// A connection that writes down what it was asked to send, and what became of it.
 class RecordingConnection {
@@ -108,10 +120,14 @@ class RecordingConnection {
             return command[1] == script.sha1 || command[1] == script.text;
         };
 #ifndef KUNCI_TEST_27C95EF
-        // With the name of a waiter it only leaves the queue.
-        if (is(scripts::hand_over))
-            return command[place_of_token(command)].ends_with(scripts::waiter_suffix) ? Asked::other
-                                                                                      : Asked::release;
+        // With the name of a waiter, a release only leaves the queue.
+        if (command[place_of_token(command)].ends_with(scripts::waiter_suffix)) return Asked::other;
+        if (is(scripts::hand_over)) return Asked::release;
+#endif
+#ifndef KUNCI_TEST_BEFORE_KINDS
+        if (is(scripts::shared_claim)) return Asked::claim;
+        if (is(scripts::shared_refresh)) return Asked::refresh;
+        if (is(scripts::shared_release)) return Asked::release;
 #endif
         return is(scripts::claim) || is(scripts::fenced_claim) ? Asked::claim
                : is(scripts::refresh)                          ? Asked::refresh
@@ -119,7 +135,7 @@ class RecordingConnection {
                                                                : Asked::other;
     }
 
-    /// Behind the keys, of which a script may have up to four.
+    /// Behind the keys, of which a script may have up to five.
     [[nodiscard]] static std::size_t place_of_token(const Command& command) {
         if (command.name() == "SET" || command.name() == "DELIFEQ") return 2;
         if (command.name() == "DELEX") return 3;
@@ -139,6 +155,10 @@ class RecordingConnection {
         entry->asked = asked;
         entry->by_text = command.name() == "EVAL";
         write(entry->token, token);
+        if ((asked == Asked::set || asked == Asked::claim) && entry->lock < first_own_lock) {
+            entry->lock_delay = this_caller.lock_delay;
+            this_caller.acquires.at(static_cast<std::size_t>(entry->lock)) = entry;
+        }
         entry->begun = now();
         entry->complete = true;
         return entry;

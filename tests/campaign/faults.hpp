@@ -68,6 +68,7 @@ class FaultSchedule {
     struct Action {
         std::string_view name;
         std::function<void()> inject;
+        bool is_of_worker = false;
     };
 
     void run(const std::vector<Action>& kinds, std::chrono::milliseconds time) {
@@ -79,7 +80,7 @@ class FaultSchedule {
             server_ = victims_.take(random_());
             const auto from = now();
             kind.inject();
-            injected_.push_back({std::string{kind.name} + place(), from, now()});
+            injected_.push_back({std::string{kind.name} + place(), from, now(), kind.is_of_worker});
             catch_up();
             victims_.give_back(server_);
         }
@@ -187,17 +188,23 @@ class FaultSchedule {
     }
 
     [[nodiscard]] std::vector<Action> workers() {
-        const Action pause{"a holder stopped", [this] {
+        const Action pause{"a holder stopped",
+                           [this] {
                                const std::lock_guard alone{victims_.workers};
                                const auto seat = some_seat();
                                world_.pause_worker(seat);
                                pass(stall());
                                world_.resume_worker(seat);
-                           }};
-        return {pause, pause, {"a holder killed", [this] {
-                                   const std::lock_guard alone{victims_.workers};
-                                   world_.replace_worker(some_seat());
-                               }}};
+                           },
+                           true};
+        return {pause,
+                pause,
+                {"a holder killed",
+                 [this] {
+                     const std::lock_guard alone{victims_.workers};
+                     world_.replace_worker(some_seat());
+                 },
+                 true}};
     }
 
     [[nodiscard]] std::vector<Action> clocks() {
@@ -265,6 +272,9 @@ inline constexpr Scale scale_with_cluster{.locks = locks_in_cluster,
                                           .ttl = std::chrono::seconds{4},
                                           .longest_stay = std::chrono::milliseconds{600},
                                           .cluster = true};
+// Each process has two more threads. A long stay holds up a whole queue, so it is only just longer than the TTL.
+inline constexpr Scale scale_with_kinds{
+    .threads = 2, .longest_stay = std::chrono::milliseconds{600}, .mixes_kinds = true};
 
 /// What kinds of faults belong together.
 struct FaultClass {
@@ -335,6 +345,10 @@ inline constexpr std::array fault_classes{
                true, links_and_stalls, Scale{.processes = 1, .threads = 64, .locks = 12}},
     FaultClass{"waiters", "all of these, for 12 processes of two threads that wait for one lock", true,
                every_kind, Scale{.processes = 12, .threads = 2, .locks = 1}},
+    FaultClass{"kinds", "holders killed, stopped and continued, for all kinds of lock", true,
+               [](FaultSchedule& schedule) { return schedule.workers(); }, scale_with_kinds},
+    FaultClass{"kinds-everything", "the faults of everything, for all kinds of lock", true, every_kind,
+               scale_with_kinds},
     // A release gets a sixth of the TTL, which must be enough for the slow link.
     FaultClass{"unequal",
                "clients that try, poll, wait briefly, are far away or need two keys, beside full queues",

@@ -21,6 +21,9 @@ namespace kunci::campaign {
 /// The rules for fencing tokens: no two tenures of a lock have the same, they rise in the order in which it was held, and a
 /// gate that asks for them refuses nobody who holds it.
 ///
+/// Only members of a group may have the same. By the order, those that hold the lock together must, and the token of
+/// a writer lies strictly between those of the groups before and after it.
+///
 /// A lock that a failover has lost is not held, whatever its holder believes. So a gate may refuse that holder. It
 /// may also refuse the true holder, if the old master has given a later token. But tokens follow the servers'
 /// clock, which is the same for all here. So they stay unique, and larger than all that were granted before the call.
@@ -58,7 +61,8 @@ class FencingRule {
         std::map<FencingToken, const Tenure*> owners;
         for (const Tenure* each : tenures) {
             const auto [owner, is_new] = owners.emplace(each->fencing_token, each);
-            if (!is_new) violate("fencing, unique", *each, "is also that of " + name_of(*owner->second));
+            if (is_new || (each->limit > 1 && owner->second->limit > 1)) continue;
+            violate("fencing, unique", *each, "is also that of " + name_of(*owner->second));
         }
     }
 

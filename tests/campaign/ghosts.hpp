@@ -57,9 +57,10 @@ class GhostRule {
         if (history_.was_killed(process)) return true;
         const std::int64_t seen = std::max(made_at(history_, key), of_token.ended());
         const std::int64_t gone = by_holders_clock(history_, key.last_expiry);
+        const std::int64_t ttl = history_.key_ttl(key.token);
         const std::int64_t soon =
-            seen + 2 * history_.operation_timeout + paused(history_, process, seen, seen + history_.ttl);
-        if (gone <= soon || seen > of_token.ended() + history_.ttl) return true;
+            seen + 2 * history_.operation_timeout + paused(history_, process, seen, seen + ttl);
+        if (gone <= soon || seen > of_token.ended() + ttl) return true;
         const auto ended = history_.clients_ended.find(process);
         if (ended != history_.clients_ended.end() && ended->second <= soon) return true;
         // Also of other tokens: the releases of one client wait for each other.

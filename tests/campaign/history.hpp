@@ -10,6 +10,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <iterator>
 #include <limits>
 #include <map>
@@ -42,6 +43,7 @@ struct Tenure {
     ReleaseResult release_result = ReleaseResult::none;
     std::int64_t release_ended = 0;
     bool auto_refresh = false;
+    std::int64_t limit = 1;
 };
 
 /// A command as the client that sent it saw it.
@@ -77,8 +79,9 @@ struct Sent {
     [[nodiscard]] bool is_in_doubt() const { return result == Result::unknown || result == Result::none; }
 };
 
-/// How a tenure ended on the server.
-enum class End { not_yet, deleted, expired, overwritten };
+/// How a tenure ended on the server. `removed` is for a member of a group: it was deleted or had expired, and the
+/// record does not show which.
+enum class End { not_yet, deleted, expired, overwritten, removed };
 
 /// A tenure as the server saw it.
 struct ServerTenure {
@@ -129,6 +132,7 @@ struct Injected {
     std::string name = {};
     std::int64_t from = 0;
     std::int64_t to = 0;
+    bool is_of_worker = false;  ///< It has left the servers and the links alone.
 };
 
 /// The sentinels have replaced the master, or a cluster has replaced one that was killed or hung.
@@ -191,11 +195,21 @@ struct History {
     bool cluster = false;  ///< Then `servers` is 1, too, and `server` has the records of all nodes.
     std::vector<Move> moves = {};
     std::uint64_t needless_errors = 0;               ///< See `Log`.
-    std::vector<Wait> waits = {};                    ///< Only of unequal clients.
+    std::vector<Wait> waits = {};                    ///< Only of unequal clients, or with `mixes_kinds`.
     std::map<int, std::int64_t> clients_begun = {};  ///< When each process was started.
     std::vector<Visit> visits = {};
     /// The words of each write that the second installation has executed.
     std::vector<std::vector<std::string>> foreign_writes = {};
+    bool mixes_kinds = false;  ///< The workers ask for all kinds of lock.
+    std::map<std::string, std::int64_t, std::less<>> lock_delays =
+        {};  ///< By token, for those that have one.
+
+    [[nodiscard]] std::int64_t lock_delay(std::string_view token) const {
+        const auto found = lock_delays.find(token);
+        return found != lock_delays.end() ? found->second : 0;
+    }
+    /// For how long a server keeps that token after a claim or a refresh.
+    [[nodiscard]] std::int64_t key_ttl(std::string_view token) const { return ttl + lock_delay(token); }
 
     [[nodiscard]] bool was_killed(int process) const {
         return std::ranges::find(killed, process) != killed.end();
@@ -217,7 +231,7 @@ struct History {
                        std::string{each.token_view()}, FencingToken{each.fencing_token}, each.called,
                        each.entered, each.last_held, each.valid_until, each.lost_at, each.valid_when_lost,
                        each.losses, each.release_begun, each.release_result, each.release_ended,
-                       each.auto_refresh});
+                       each.auto_refresh, each.limit});
     }
     return all;
 }
@@ -233,6 +247,14 @@ struct History {
                        each.ended, each.result, std::move(answer), each.by_text, each.recalled, each.server});
     }
     return all;
+}
+
+inline void read_lock_delays(const Log& log, History& history) {
+    for (std::size_t i = 0; i < log.command_count(); ++i) {
+        const CommandLog& each = log.commands[i];
+        if (each.complete && each.lock_delay != 0)
+            history.lock_delays.emplace(each.token_view(), each.lock_delay);
+    }
 }
 
 }  // namespace kunci::campaign

@@ -10,6 +10,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <limits>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -29,6 +30,12 @@ inline constexpr std::size_t max_commands = 8'000'000;
 inline constexpr std::chrono::milliseconds operation_timeout{150};
 
 using Instant = std::atomic<std::int64_t>;
+
+/// The limit of a reader.
+inline constexpr std::int64_t unlimited = std::numeric_limits<std::int64_t>::max();
+
+/// How a lock was asked for. `several` is `lock_all`, with any limit.
+enum class Kind : int { writer, reader, semaphore, several };
 
 enum class Phase : int {
     run,     ///< Take locks at random.
@@ -53,6 +60,7 @@ struct TenureLog {
     bool guarded;  ///< By a guard, which tells losses.
     bool fenced;   ///< With a fencing token.
     bool auto_refresh;
+    std::int64_t limit;
     std::array<char, 32> token;
     std::uint64_t fencing_token;
     Instant called;
@@ -90,6 +98,7 @@ struct CommandLog {
     bool recalled;  ///< Its release was to be sent behind it if its deadline came first.
     std::array<char, 32> token;
     std::array<char, 40> answer;  ///< What the server answered, or what went wrong.
+    std::int64_t lock_delay;      ///< That of the call for which it acquires.
     Instant begun;
     Instant ended;
     std::atomic<Result> result;
@@ -97,13 +106,14 @@ struct CommandLog {
     [[nodiscard]] std::string_view token_view() const { return {token.data(), token.size()}; }
 };
 
-/// For how long one of the unequal clients asked for a turn, in however many calls.
+/// For how long a client asked for a turn, in however many calls.
 struct Wait {
     int process = 0;
     int lock = 0;
     std::int64_t from = 0;
     std::int64_t to = 0;
     bool served = false;  ///< Before the end of the run, which empties the queues.
+    Kind kind = Kind::writer;
 };
 
 /// The part of a file that all processes see.

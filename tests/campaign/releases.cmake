@@ -34,11 +34,12 @@ function(add_campaign_with commit class)
     set_tests_properties(campaign.${class}-with-${commit} PROPERTIES LABELS released)
 endfunction()
 
-add_released_worker(27c95ef KUNCI_TEST_27C95EF)
+add_released_worker(27c95ef KUNCI_TEST_27C95EF KUNCI_TEST_BEFORE_KINDS)
 add_campaign_with(27c95ef everything)
 add_campaign_with(27c95ef unequal)  # it knows no queue, and lives on the gaps
 
-add_released_worker(c5b4313)
+add_released_worker(c5b4313 KUNCI_TEST_BEFORE_KINDS)
 add_campaign_with(c5b4313 everything)
 add_campaign_with(c5b4313 waiters)  # both versions stand in one queue
 add_campaign_with(c5b4313 unequal)  # and each gets its share of the turns
+add_campaign_with(c5b4313 kinds)  # its locks are writers beside readers and semaphores

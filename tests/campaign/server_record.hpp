@@ -3,6 +3,7 @@
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/scripts/queue_scripts.hpp>
 
+#include "group_record.hpp"
 #include "history.hpp"
 #include "support/resp_framer.hpp"
 
@@ -60,16 +61,15 @@ enum class Role { server, cluster_node };
 class RecordReader {
   public:
     explicit RecordReader(Role role = Role::server) : role_{role} {}
+    RecordReader(const RecordReader&) = delete;
+    RecordReader& operator=(const RecordReader&) = delete;
+    ~RecordReader() = default;
 
     void apply(const std::vector<std::string>& write) {
         const std::string name = upper(write.at(0));
-        if (role_ == Role::cluster_node && apply_move(name, write)) return;
-        if (name == "DEL" || name == "UNLINK")
-            return end_all(write, name == "DEL" ? End::deleted : End::expired);
-        if (write.size() > 1 && is_no_lock(write[1])) return;
-        if (name == "SET") return set(write);
-        if (name == "PEXPIREAT") return expire(write);
-        if (name != "SELECT" && name != "MULTI" && name != "EXEC") odd("an unexpected write", write);
+        if (name == "MULTI" || name == "EXEC") is_in_script_ = name == "MULTI";
+        apply(name, write);
+        if (!is_in_script_) groups_.end_script();
     }
 
     /// Takes a write of a snapshot, which has a SET and then a PEXPIREAT for each key.
@@ -82,6 +82,18 @@ class RecordReader {
     [[nodiscard]] ServerRecord take() { return std::move(record_); }
 
   private:
+    void apply(const std::string& name, const std::vector<std::string>& write) {
+        if (role_ == Role::cluster_node && apply_move(name, write)) return;
+        if (name == "DEL" || name == "UNLINK")
+            return end_all(write, name == "DEL" ? End::deleted : End::expired);
+        if (write.size() > 1 && is_no_lock(write[1])) return;
+        if (name == "SET") return set(write);
+        if (name == "PEXPIREAT") return expire(write);
+        if (name == "ZADD") return groups_.add(write);
+        if (name == "ZREM") return groups_.remove(write);
+        if (name != "SELECT" && name != "MULTI" && name != "EXEC") odd("an unexpected write", write);
+    }
+
     /// `test::Cluster` writes the last kind to see whether its replicas are in sync.
     [[nodiscard]] static bool is_no_lock(std::string_view key) {
         return is_fencing_counter(key) || is_of_a_queue(key) || key.starts_with("lock:in-sync");
@@ -98,6 +110,7 @@ class RecordReader {
     void set(const std::vector<std::string>& write) {
         if (write.size() != 5 || upper(write[3]) != "PXAT") return odd("a lock without expiry", write);
         if (auto* current = find(write[1])) current->end = End::overwritten;
+        groups_.end(write[1], End::overwritten);
         reserved_.erase(write[1]);
         if (write[2].ends_with(scripts::waiter_suffix)) return reserve(write[1]);
         current_[write[1]] = record_.tenures.size();
@@ -157,6 +170,7 @@ class RecordReader {
     }
 
     void expire(const std::vector<std::string>& write) {
+        if (groups_.expire(write)) return;
         if (reserved_.contains(write.at(1))) return;  // a waiter on a slow link extends its reservation
         auto* current = find(write.at(1));
         if (current == nullptr) return odd("a refresh of what is not there", write);
@@ -174,7 +188,7 @@ class RecordReader {
     }
 
     void end(const std::vector<std::string>& write, End how) {
-        if (reserved_.erase(write.at(1)) == 1) return;
+        if (reserved_.erase(write.at(1)) == 1 || groups_.end(write[1], how)) return;
         auto* current = find(write.at(1));
         if (current == nullptr) return odd("an end of what is not there", write);
         current->end = how;
@@ -194,6 +208,8 @@ class RecordReader {
 
     Role role_;
     ServerRecord record_;
+    GroupReader groups_{record_};
+    bool is_in_script_ = false;
     std::map<std::string, std::size_t> current_;  // by key
     std::set<std::string> reserved_;
     std::vector<std::string> restored_;  // the last SET of a snapshot

@@ -33,8 +33,13 @@ inline void check_service(const History& history, std::vector<Violation>& violat
     }
 }
 
-/// How one process has fared with one lock.
+/// How one process has fared with one lock, or how one kind of lock has.
 struct Service {
+    void add(const Wait& wait) {
+        if (wait.served) ++turns;
+        longest_wait = std::max(longest_wait, wait.to - wait.from);
+    }
+
     std::size_t turns = 0;
     std::int64_t longest_wait = 0;
 };
@@ -42,9 +47,15 @@ struct Service {
 [[nodiscard]] inline Service service_of(const History& history, int process, int lock) {
     Service service;
     for (const Wait& each : history.waits) {
-        if (each.process != process || each.lock != lock) continue;
-        if (each.served) ++service.turns;
-        service.longest_wait = std::max(service.longest_wait, each.to - each.from);
+        if (each.process == process && each.lock == lock) service.add(each);
+    }
+    return service;
+}
+
+[[nodiscard]] inline Service service_of(const History& history, Kind kind) {
+    Service service;
+    for (const Wait& each : history.waits) {
+        if (each.kind == kind) service.add(each);
     }
     return service;
 }

@@ -75,7 +75,11 @@ class Story {
             "process " + std::to_string(held.process) + ", thread " + std::to_string(held.thread) + ": ";
         const std::string fencing =
             held.fenced ? ", with fencing token " + std::to_string(held.fencing_token.value()) : "";
-        tell(held.entered, who + "the acquire has returned" + fencing);
+        const std::string limit = held.limit == 1 ? ""
+                                  : held.limit == unlimited
+                                      ? ", as a reader"
+                                      : ", with the limit " + std::to_string(held.limit);
+        tell(held.entered, who + "the acquire has returned" + fencing + limit);
         tell(held.last_held, who + "held for the last time");
         tell(held.valid_until, who + "valid_until");
         tell(held.lost_at, who + "told that it is lost, " + std::to_string(held.losses) + " times");
@@ -86,7 +90,8 @@ class Story {
 
     void tell_server(const ServerTenure& key) {
         constexpr const char* ends[] = {"in the end it is still there", "in the end it is deleted",
-                                        "in the end it expires", "in the end it is overwritten"};
+                                        "in the end it expires", "in the end it is overwritten",
+                                        "in the end it is removed"};
         const std::string token = " token " + short_form(key.token) +
                                   (history_.has_replicas() ? named(key.server) : on(key.server));
         tell(made_at(history_, key),

@@ -29,7 +29,19 @@ class TenureNotes {
         const LockOptions& how;
     };
 
+    [[nodiscard]] static std::int64_t limit_of([[maybe_unused]] const LockOptions& how) {
+#ifdef KUNCI_TEST_BEFORE_KINDS
+        return 1;
+#else
+        return how.limit.value_or(how.shared ? unlimited : 1);
+#endif
+    }
+
     [[nodiscard]] TenureLog* enter(const Asking& asking, const LockToken& got) {
+        return enter(asking, got.token(), got.fencing_token());
+    }
+
+    [[nodiscard]] TenureLog* enter(const Asking& asking, std::string_view token, FencingToken fencing_token) {
         const auto entered = now();
         TenureLog* tenure = log_.take();
         if (tenure == nullptr) return nullptr;
@@ -39,9 +51,9 @@ class TenureNotes {
         tenure->guarded = asking.guarded;
         tenure->fenced = asking.how.fencing;
         tenure->auto_refresh = asking.how.auto_refresh;
-        const std::string_view token = got.token();
+        tenure->limit = limit_of(asking.how);
         std::memcpy(tenure->token.data(), token.data(), std::min(token.size(), tenure->token.size()));
-        tenure->fencing_token = got.fencing_token().value();
+        tenure->fencing_token = fencing_token.value();
         tenure->called = asking.called;
         tenure->entered = entered;
         tenure->complete = true;
@@ -50,7 +62,8 @@ class TenureNotes {
 
     /// A yes is judged by the later of two readings. Meanwhile a refresh may move `valid_until` forward, and
     /// a loss may move it back to before the question.
-    [[nodiscard]] static std::pair<bool, TimePoint> state_of(const LockGuard& guard) {
+    template <typename Guard>
+    [[nodiscard]] static std::pair<bool, TimePoint> state_of(const Guard& guard) {
         const TimePoint before = guard.valid_until();
         const bool held = guard.held();
         const TimePoint after = guard.valid_until();

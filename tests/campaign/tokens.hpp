@@ -43,9 +43,10 @@ struct TokenHistory {
             const bool both = held->release_begun != 0 && held->lost_at != 0;
             return both ? std::min(held->release_begun, held->lost_at) : held->release_begun + held->lost_at;
         }
-        std::int64_t last = 0;  // the acquire was given up
+        std::int64_t last =
+            0;  // the acquire was given up; `lock_all` has refreshed its first keys until then
         for (const Sent* each : commands) {
-            if (each->is_acquire()) last = std::max({last, each->begun, each->ended});
+            if (each->asked != Asked::release) last = std::max({last, each->begun, each->ended});
         }
         return last;
     }
@@ -95,7 +96,7 @@ using Tokens = std::map<std::string_view, TokenHistory>;
 
 /// When a server made a key, to the millisecond, by the holders' clock.
 [[nodiscard]] inline std::int64_t made_at(const History& history, const ServerTenure& tenure) {
-    return by_holders_clock(history, tenure.first_expiry - history.ttl / 1'000'000);
+    return by_holders_clock(history, tenure.first_expiry - history.key_ttl(tenure.token) / 1'000'000);
 }
 
 }  // namespace kunci::campaign

@@ -51,29 +51,35 @@ struct WorkerSettings {
 };
 
 /// The threads of one process: they take locks, hold them for a while, and write down what they are told.
-class Worker : TenureNotes {
+class Worker : protected TenureNotes {
   public:
     Worker(WorkerSettings settings, Log& log)
         : TenureNotes{settings.process, log},
           settings_{std::move(settings)},
           log_{log},
           locks_{make_locks()} {}
+    Worker(const Worker&) = delete;
+    Worker& operator=(const Worker&) = delete;
+    virtual ~Worker() = default;
 
     void run() {
         {
             std::vector<std::jthread> threads;
             for (int t = 0; t < settings_.threads; ++t) threads.emplace_back([this, t] { work(t); });
-            if (has_scheme("+sentinel://") || has_scheme("+cluster://")) {
-                threads.emplace_back([this] { probe(); });
-                threads.emplace_back([this] { has_scheme("+cluster://") ? hold_many() : hold_quietly(); });
-            }
+            add_threads(threads);
         }
         locks_.reset();
         log_.clients_ended.at(static_cast<std::size_t>(settings_.process)) = now();
     }
 
-  private:
+  protected:
     using Random = std::mt19937_64;
+
+    virtual void add_threads(std::vector<std::jthread>& threads) {
+        if (!has_scheme("+sentinel://") && !has_scheme("+cluster://")) return;
+        threads.emplace_back([this] { probe(); });
+        threads.emplace_back([this] { has_scheme("+cluster://") ? hold_many() : hold_quietly(); });
+    }
 
     [[nodiscard]] static std::chrono::milliseconds up_to(std::chrono::milliseconds most, Random& random) {
         return std::chrono::milliseconds{random() % static_cast<std::uint64_t>(most.count() + 1)};
@@ -112,13 +118,13 @@ class Worker : TenureNotes {
                     by_hand(lock, thread, random);
                     break;
                 case 1:
-                    with_guard(lock, thread, random, false);
+                    with_guard(lock, thread, random, options(lock, random, false));
                     break;
                 case 2:
                     cancelled(lock, thread, random);
                     break;
                 default:
-                    with_guard(lock, thread, random, true);
+                    with_guard(lock, thread, random, options(lock, random, true));
                     break;
             }
         }
@@ -206,13 +212,15 @@ class Worker : TenureNotes {
         });
     }
 
-    static void note_loss(TenureLog& tenure, const LockGuard& guard) {
+    template <typename Guard>
+    static void note_loss(TenureLog& tenure, const Guard& guard) {
         tenure.valid_when_lost = guard.valid_until().time_since_epoch().count();
         tenure.lost_at = now();
         ++tenure.losses;
     }
 
-    [[nodiscard]] LockOptions options(Random& random, bool refresh) const {
+    /// For the next call of this thread.
+    [[nodiscard]] virtual LockOptions options(int /*lock*/, Random& random, bool refresh) const {
         return {.ttl = settings_.ttl,
                 .wait_timeout = up_to(std::chrono::milliseconds{1000}, random),
                 .retry_interval = std::chrono::milliseconds{10},
@@ -220,13 +228,15 @@ class Worker : TenureNotes {
                 .fencing = random() % 2 == 0};
     }
 
-    void with_guard(int lock, int thread, Random& random, bool refresh) {
-        const auto called = now();
-        const LockOptions how = options(random, refresh);
+    void with_guard(int lock, int thread, Random& random, const LockOptions& how) {
+        const Asking asking{lock, thread, now(), true, how};
         std::error_code error;
         auto guard = locks_->lock(key_of(lock), how, error);
-        if (!guard) return count(error);
-        TenureLog* tenure = enter({lock, thread, called, true, how}, guard->token());
+        guard ? hold(guard, asking, random) : count(error);
+    }
+
+    void hold(std::optional<LockGuard>& guard, const Asking& asking, Random& random) {
+        TenureLog* tenure = enter(asking, guard->token());
         if (tenure == nullptr) return;
         const LockToken copy = guard->token();
         {
@@ -239,6 +249,7 @@ class Worker : TenureNotes {
         }
         leave(*tenure, [&] {
             if (random() % 2 == 0) return end_scope(guard);
+            std::error_code error;
             const bool released = guard->release(error);
             return result_of(released, error);
         });
@@ -246,7 +257,7 @@ class Worker : TenureNotes {
 
     void by_hand(int lock, int thread, Random& random) {
         const auto called = now();
-        const LockOptions how = options(random, false);
+        const LockOptions how = options(lock, random, false);
         std::error_code error;
         auto token = locks_->acquire(key_of(lock), how, error);
         if (!token) return count(error);
@@ -292,7 +303,7 @@ class Worker : TenureNotes {
             ::poll(nullptr, 0, 20);
             source.request_stop();
         }};
-        LockOptions how = options(random, true);
+        LockOptions how = options(lock, random, true);
         how.wait_timeout = std::chrono::seconds{2};
         how.cancel = source.get_token();
         std::error_code error;
@@ -348,6 +359,7 @@ class Worker : TenureNotes {
     }
 
     void settle(int thread) {
+        this_caller.lock_delay = 0;
         for (int lock = 0; lock < settings_.locks; ++lock) {
             std::error_code error;
             const auto guard = locks_->lock(

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "kinds_worker.hpp"
 #include "log.hpp"
 #include "support/number_of.hpp"
 #include "unequal_worker.hpp"
@@ -25,6 +26,8 @@ inline void work(const std::vector<std::string>& arguments) {
                                   .acknowledged_by = static_cast<int>(test::number_of(arguments.at(8)))};
     if (arguments.at(9) == "unequal") {
         UnequalWorker{settings, *log}.run();
+    } else if (arguments.at(9) == "kinds") {
+        KindsWorker{settings, *log}.run();
     } else {
         Worker{settings, *log}.run();
     }

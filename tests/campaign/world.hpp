@@ -46,9 +46,10 @@ struct Scale {
     std::chrono::milliseconds longest_stay = 3 * ttl;
     bool sentinels = false;  ///< The one server is a master with replicas and sentinels.
     int acknowledged_by = 0;
-    bool cluster = false;     ///< The one server is a cluster.
-    bool unequal = false;     ///< The processes are those of the `cast`.
-    bool neighbours = false;  ///< A second group with sentinels, or a second cluster, runs beside the first.
+    bool cluster = false;      ///< The one server is a cluster.
+    bool unequal = false;      ///< The processes are those of the `cast`.
+    bool neighbours = false;   ///< A second group with sentinels, or a second cluster, runs beside the first.
+    bool mixes_kinds = false;  ///< The processes are `KindsWorker`s.
 };
 
 /// The programs that workers run.
@@ -176,9 +177,10 @@ class World {
         history.overloads = load_watch_.end();
         history.without_turn = broken_;
         history.needless_errors = log_->needless_errors;
-        if (scale_.unequal) {
-            history.waits.assign(log_->waits.data(), log_->waits.data() + log_->wait_count());
-        } else {
+        history.mixes_kinds = scale_.mixes_kinds;
+        read_lock_delays(*log_, history);
+        history.waits.assign(log_->waits.data(), log_->waits.data() + log_->wait_count());
+        if (!scale_.unequal) {
             for (const auto& seat : seats_) note_turns(seat.number, history);
         }
         for (std::size_t i = 0; i < servers_.size(); ++i) {
@@ -255,7 +257,9 @@ class World {
                                            std::to_string(scale_.min_uptime.count()),
                                            std::to_string(scale_.longest_stay.count()),
                                            std::to_string(scale_.acknowledged_by),
-                                           scale_.unequal ? "unequal" : "equal"};
+                                           scale_.unequal       ? "unequal"
+                                           : scale_.mixes_kinds ? "kinds"
+                                                                : "equal"};
         if (watched_) arguments.push_back(watched_->group().url());
         if (cluster_) arguments.push_back(cluster_->cluster().url());
         for (const auto& relay : relays_[seat]) arguments.push_back(relay->url());
