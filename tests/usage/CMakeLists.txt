@@ -1,6 +1,7 @@
 # The public face: programs as users write them, compiled as they are and compared with what they promise.
 
-set(usage_with_redis checkout.cpp cron.cpp fencing.cpp manual.cpp several_keys.cpp std_mutex.cpp)
+set(usage_with_redis checkout.cpp cron.cpp fencing.cpp manual.cpp semaphore.cpp several_keys.cpp shared_lock.cpp
+    std_mutex.cpp)
 set(usage_with_five_servers redlock.cpp)
 set(usage_without_redis unit_test_your_app.cpp)
 kunci_check_list("${CMAKE_CURRENT_SOURCE_DIR}" "*.cpp" ${usage_with_redis} ${usage_with_five_servers}

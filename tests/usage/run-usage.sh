@@ -80,6 +80,27 @@ it has left nothing behind: 1
 released: 1, held: 0
 100 transfers in opposite orders: 500 and 500' "$program" "$url"
     ;;
+semaphore)
+    prints 'a third of two: 0
+a third that asks for five: 0
+an ordinary lock: 0
+released: 1, again: 0
+room for one more: 1, for two: 0
+the place of a dead holder comes back: 1
+most of 8 threads at once: 3
+a limit of 0 is refused' "$program" "$url"
+    ;;
+shared_lock)
+    prints "two readers: 1
+one fencing token for both: 1
+writer while they read: 0
+new reader while a writer waits: 0
+the writer's token is larger: 1
+reader while it writes: 0
+std::shared_lock twice: 1
+std::unique_lock meanwhile: 0
+std::unique_lock afterwards: 1" "$program" "$url"
+    ;;
 std_mutex)
     prints 'transfer
 timed: 1' "$program" "$url"
