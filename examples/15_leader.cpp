@@ -31,6 +31,14 @@ void run_for_leader(kunci::LockOperations& locks, const std::stop_token& shutdow
 }
 // [/leader]
 
+// [who]
+/// For a status page. Each instance has its name as its `ClientOptions::label`.
+std::string who_leads(kunci::LockOperations& locks) {
+    const kunci::LockHolders holders = locks.holders("leader");
+    return holders.list.empty() ? "nobody" : holders.list.front().label;
+}
+// [/who]
+
 /// Records which instance led in each term.
 class Terms {
   public:
@@ -61,7 +69,7 @@ int main(int argc, char** argv) {
     const std::string url = argc > 1 ? argv[1] : "redis://127.0.0.1:6379/0";
     Terms terms;
     const auto instance = [&](const std::stop_token& shutdown, const std::string& name) {
-        kunci::RedisLock locks{url};
+        kunci::RedisLock locks{url, {.label = name}};
         run_for_leader(locks, shutdown, [&](const std::stop_token& stop) { terms.serve(name, stop); });
     };
 
@@ -80,5 +88,8 @@ int main(int argc, char** argv) {
 
     std::printf("%s leads, loses the lock, %s leads; a shuts down, %s leads\n", first.c_str(),
                 after_loss.c_str(), after_shutdown.c_str());
-    return first == "a" && after_loss == "a" && after_shutdown == "b" ? 0 : 1;
+    kunci::RedisLock status_page{url};
+    const std::string shown = who_leads(status_page);
+    std::printf("the status page shows %s\n", shown.c_str());
+    return shown == "b" && first == "a" && after_loss == "a" && after_shutdown == "b" ? 0 : 1;
 }
