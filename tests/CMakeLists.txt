@@ -93,8 +93,10 @@ set(threaded_unit_tests
 set(conformance_tests
     connection_conformance_test.cpp
     lock_conformance_test.cpp
+    mixed_scripts_test.cpp
     model_equals_redis_test.cpp
-    queue_scripts_test.cpp)
+    queue_scripts_test.cpp
+    shared_scripts_test.cpp)
 
 set(integration_tests
     cluster_test.cpp

@@ -186,6 +186,24 @@ TEST_F(ModelRedisTest, what_redis_could_do_and_the_model_cannot_is_an_error_that
     EXPECT_EQ(ask({"GET", "k"}), Reply::string("v"));
 }
 
+TEST_F(ModelRedisTest, a_sorted_set_takes_several_members_at_once_and_is_read_by_score) {
+    EXPECT_EQ(integer({"ZADD", "z", "XX", "1", "a"}), 0);
+    EXPECT_EQ(integer({"EXISTS", "z"}), 0);
+    EXPECT_EQ(integer({"ZADD", "z", "-5", "a", "2", "b", "3", "c"}), 3);
+    EXPECT_EQ(integer({"ZADD", "z", "XX", "9", "b", "4", "d"}), 0);
+    EXPECT_EQ(integer({"ZCOUNT", "z", "3", "+inf"}), 2);
+    EXPECT_EQ(ask({"ZRANGEBYSCORE", "z", "-inf", "3"}),
+              Reply::array({Reply::string("a"), Reply::string("c")}));
+    EXPECT_EQ(ask({"ZRANGEBYSCORE", "z", "0", "+inf", "WITHSCORES", "LIMIT", "0", "1"}),
+              Reply::array({Reply::string("c"), Reply::string("3")}));
+    EXPECT_EQ(error({"ZADD", "z", "1", "a", "2"}), "ERR syntax error");
+    for (const std::string& text : {error({"ZCOUNT", "z", "(1", "2"}), error({"ZADD", "z", "NX", "1", "a"}),
+                                    error({"ZRANGEBYSCORE", "z", "0", "9", "LIMIT", "1", "1"})})
+        EXPECT_TRUE(text.starts_with("ERR kunci's model server does not support ")) << text;
+    EXPECT_EQ(integer({"ZREM", "z", "a", "b", "c", "d"}), 3);
+    EXPECT_EQ(integer({"EXISTS", "z"}), 0);
+}
+
 struct BadCommand {
     std::vector<std::string_view> arguments;
     std::string_view error;
