@@ -272,6 +272,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/testing/simulation/fiber.hpp
     include/kunci/testing/simulation/ghosts.hpp
     include/kunci/testing/simulation/network.hpp
+    include/kunci/testing/simulation/recovery.hpp
     include/kunci/testing/simulation/rules.hpp
     include/kunci/testing/simulation/shrink.hpp
     include/kunci/testing/simulation/simulated_client.hpp

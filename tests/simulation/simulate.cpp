@@ -4,6 +4,7 @@
 #include "simulation/burst.hpp"
 #include "simulation/ledger.hpp"
 #include "simulation/lone_caller.hpp"
+#include "simulation/sharers.hpp"
 #include "simulation/turns.hpp"
 #include "simulation/unequal.hpp"
 #include "simulation/upkeep.hpp"
@@ -30,8 +31,8 @@ namespace {
 constexpr std::string_view usage =
     R"(usage: kunci_simulate [--servers N] [--clients N] [--threads N] [--seed N] [--schedules N | --seconds N]
                       [--storm] [--plain] [--far] [--long-holds] [--moving-names | --failovers]
-                      [--event-loop] [--own-refresher]
-                      [--burst | --ledger | --lone-caller | --turns | --unequal | --upkeep]
+                      [--event-loop] [--own-refresher] [--kinds] [--lock-delay]
+                      [--burst | --ledger | --lone-caller | --sharers | --turns | --unequal | --upkeep]
                       [--trace | --digest | --brief]
 
 Simulates clients that contend for a lock while much goes wrong, one schedule for each seed from N on (1), and looks after
@@ -49,6 +50,8 @@ test that shows the same; and exits with 1.
 --moving-names  now and then the name of one server leads to another
 --failovers  now and then a replica takes the place of a server, and may lack its latest writes
 --own-refresher  each guard has a refresher of its own
+--kinds      writers, readers and, on one server, holders with a limit of 2 or 3, in shorter breaks
+--lock-delay  a key outlives its lease by a second
 --event-loop  the clients run the engine of the asynchronous locks, and cancel some waits
 --trace      prints all that happens in the first schedule
 --digest     prints a number for all that happens in all of them: it is the same wherever this is compiled
@@ -58,6 +61,7 @@ Other workloads, with further rules:
 --burst      one client has thousands of locks on a server that takes its time, and nothing goes wrong
 --ledger     holders add to a value in a fenced store, and some are paused between read and write
 --lone-caller  one client asks for a free lock while many commands go wrong
+--sharers    beside readers or a semaphore that never leave the lock free, a writer waits or polls
 --turns      five waiters queue up, and one dies, freezes, gives up or misses a message
 --unequal    beside a queue that never empties, a client tries once, polls, is slow or needs two keys
 --upkeep     one client keeps a lock through short outages
@@ -76,6 +80,7 @@ struct Settings {
     std::string command;  // the program, and the arguments that describe the world
     Simulate simulate = testing::simulate;
     testing::World world;
+    bool mixes_kinds = false;
     std::uint64_t seed = 1;
     std::uint64_t schedules = 1000;
     std::chrono::seconds time{0};
@@ -112,6 +117,17 @@ void prepare_for_failovers(testing::World& world) {
     if (world.servers > 1) world.lock.fencing = false;
 }
 
+/// The breaks are so short that groups form. A Redlock has no limits, and no fencing tokens for readers.
+void mix_kinds(testing::World& world) {
+    world.longest_break /= 4;
+    world.kinds = {{}, {.shared = true}, {.shared = true}};
+    if (world.servers > 1) {
+        world.lock.fencing = false;
+    } else {
+        world.kinds.insert(world.kinds.end(), {{.limit = 2}, {.shared = true, .limit = 3}});
+    }
+}
+
 /// In a run in which nothing happens, every rule holds.
 std::uint64_t count_of(std::string_view text) {
     const std::uint64_t count = number_of(text);
@@ -138,9 +154,12 @@ std::vector<Option> options_of_world(Settings& settings) {
             {"--failovers", [&](auto) { world.likelihoods.failover = 4; }},
             {"--own-refresher", [&](auto) { world.lock.own_refresher = true; }},
             {"--event-loop", [&](auto) { world.event_loop = true; }},
+            {"--kinds", [&](auto) { settings.mixes_kinds = true; }},
+            {"--lock-delay", [&](auto) { world.lock.lock_delay = std::chrono::seconds{1}; }},
             {"--burst", [&](auto) { settings.simulate = simulate_other<Burst>; }},
             {"--ledger", [&](auto) { settings.simulate = simulate_other<Ledger>; }},
             {"--lone-caller", [&](auto) { settings.simulate = simulate_other<LoneCaller>; }},
+            {"--sharers", [&](auto) { settings.simulate = simulate_other<Sharers>; }},
             {"--turns", [&](auto) { settings.simulate = simulate_other<Turns>; }},
             {"--unequal", [&](auto) { settings.simulate = simulate_other<Unequal>; }},
             {"--upkeep", [&](auto) { settings.simulate = simulate_other<Upkeep>; }}};
@@ -176,6 +195,7 @@ Settings parse(std::string_view program, std::span<const std::string_view> argum
         arguments = arguments.subspan(taken);
     }
     if (settings.world.likelihoods.failover > 0) prepare_for_failovers(settings.world);
+    if (settings.mixes_kinds) mix_kinds(settings.world);
     return settings;
 }
 

@@ -17,6 +17,7 @@
 #include <stdexcept>
 #include <string>
 #include <system_error>
+#include <vector>
 
 namespace {
 
@@ -213,6 +214,49 @@ TEST_CASE("all rules hold with unusual options") {
     }
 }
 
+TEST_CASE("all rules hold for readers, limits and a lock_delay") {
+    const auto world = GENERATE(
+        World{.lock = {.ttl = 2s, .wait_timeout = 2s, .fencing = true, .shared = true}},
+        World{.servers = 3, .lock = {.ttl = 2s, .shared = true}},
+        World{.clients = 5, .lock = {.ttl = 2s, .wait_timeout = 2s, .hold_at_least = 3s, .limit = 2}},
+        World{.lock = {.ttl = 2s, .auto_refresh = false, .limit = 2}, .longest_hold = 5s, .event_loop = true},
+        World{.lock = {.ttl = 2s, .wait_timeout = 2s, .lock_delay = 1min}, .kinds = {{}, {.shared = true}}},
+        World{.servers = 3, .lock = {.ttl = 2s, .fencing = true, .lock_delay = 20s}});
+    kunci::testing::Experience all;
+    for (std::uint64_t seed = 0; seed < 10; ++seed) {
+        const Schedule schedule = simulate(world, seed);
+        INFO(seed << ": " << (schedule.broken ? schedule.broken->what : ""));
+        CHECK_FALSE(schedule.broken);
+        all += schedule.experience;
+    }
+    CHECK(all.acquired > 0);
+}
+
+TEST_CASE("more holders than one of them allows are found") {
+    const std::int64_t allowed = GENERATE(2, 3);
+    Simulation simulation{{.likelihoods = Likelihoods::none()}};
+    for (std::size_t i = 0; i < 3; ++i) {
+        simulation.client(i).start([&, i] {
+            auto& client = simulation.client(i);
+            const auto guard = client.locks().lock("job", {.shared = true});
+            const auto watch = simulation.watch(client, guard, {.limit = i == 0 ? allowed : 10});
+            client.sleep(1s);
+        });
+    }
+    simulation.run();
+    CHECK((simulation.broken() ? simulation.broken()->name : "") == (allowed == 2 ? "limit" : ""));
+}
+
+TEST_CASE("a written test keeps the kinds of lock") {
+    const World world{.lock = {.shared = true, .limit = 3, .lock_delay = 1s},
+                      .kinds = {{}, {.shared = true, .limit = 2}}};
+    std::ostringstream test;
+    kunci::testing::write_as_test(test, {.world = world, .seed = 1, .broken = {}});
+    CHECK(test.str().find("{.shared = true, .limit = 3, .lock_delay = std::chrono::milliseconds{1000}}") !=
+          std::string::npos);
+    CHECK(test.str().find(".kinds = {{}, {.shared = true, .limit = 2}}};") != std::string::npos);
+}
+
 // ---- beyond what locks on Redis can promise: examples/README.md, "What Redlock assumes" ----
 
 TEST_CASE("clocks that are further apart than their allowance break the rule that exclusion follows from") {
@@ -252,6 +296,27 @@ TEST_CASE("with two holders at once, the resource refuses the older one by its f
     world.run();
     CHECK(second_is_let_in);
     CHECK_FALSE(first_is_let_in);
+}
+
+TEST_CASE("a failover may bring a group back, and whoever joins it gets its old fencing token") {
+    Simulation simulation{{.likelihoods = Likelihoods::none()}};
+    simulation.fail_over(0, {.at = 3s, .lag = 2500ms});
+    auto& client = simulation.client(0);
+    std::vector<std::uint64_t> numbers;
+    client.start([&] {
+        for (const bool shared : {true, false, true}) {
+            const kunci::LockOptions options{.wait_timeout = 5s, .fencing = true, .shared = shared};
+            const auto guard = client.locks().lock("job", options);
+            const auto watch = simulation.watch(client, guard, options);
+            numbers.push_back(guard.fencing_token().value());
+            client.sleep(shared ? 1s : 3s);
+        }
+    });
+    simulation.run();
+    REQUIRE(numbers.size() == 3);
+    CHECK(numbers[1] > numbers[0]);
+    CHECK(numbers[2] == numbers[0]);
+    CHECK_FALSE(simulation.broken());
 }
 
 TEST_CASE("what breaks a rule is brought down to a test of a few lines") {

@@ -9,6 +9,7 @@
 #include <charconv>
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <ostream>
 #include <string_view>
 #include <vector>
@@ -42,6 +43,7 @@ class WorldWriter {
         if (world.only) write(*world.only);
         member("event_loop", world.event_loop, usual.event_loop);
         member("time_per_command", world.time_per_command, usual.time_per_command);
+        if (!world.kinds.empty()) write(world.kinds);
     }
 
   private:
@@ -49,6 +51,19 @@ class WorldWriter {
         out_ << between_ << ".only = std::vector<Mishap>{";
         for (const Mishap& mishap : only) out_ << "\n            " << mishap << ',';
         out_ << '}';
+    }
+
+    void write(const std::vector<LockKind>& kinds) {
+        out_ << between_ << ".kinds = {";
+        for (const LockKind& kind : kinds) {
+            out_ << (&kind == kinds.data() ? "{" : ", {");
+            between_ = nothing;
+            member("shared", kind.shared, false);
+            if (kind.limit) member("limit", *kind.limit, std::int64_t{-1});
+            out_ << '}';
+        }
+        out_ << '}';
+        between_ = line;
     }
 
     // Compares with the defaults of `LockOptions`, not of `World`: an omitted member gets the former.
@@ -64,6 +79,9 @@ class WorldWriter {
         member("fencing", lock.fencing, plain.fencing);
         if (lock.max_hold) member("max_hold", lock.max_hold->value(), Duration{-1});
         member("hold_at_least", lock.hold_at_least.value(), plain.hold_at_least.value());
+        member("shared", lock.shared, plain.shared);
+        if (lock.limit) member("limit", *lock.limit, std::int64_t{-1});
+        member("lock_delay", lock.lock_delay.value(), plain.lock_delay.value());
         out_ << '}';
         between_ = line;
     }

@@ -64,9 +64,10 @@ class DailyLife {
     /// Returns the longest wait for the lock after the faults have stopped. Servers may still be down then.
     /// Each thread may hold the lock twice: once in its loop, and once at the end.
     [[nodiscard]] static Duration longest_wait(const World& world) {
-        const Duration turn =
-            (std::max)(world.lock.ttl, world.lock.hold_at_least).value() + world.longest_hold;
-        return 8 * world.lock.ttl.value() + 2 * static_cast<int>(world.clients * world.threads) * turn;
+        const Duration life =
+            world.lock.ttl.value() + world.lock.lock_delay.value();  // of a dead holder's key
+        const Duration turn = (std::max)(life, world.lock.hold_at_least.value()) + world.longest_hold;
+        return 8 * life + 2 * static_cast<int>(world.clients * world.threads) * turn;
     }
     /// Returns the time by which every thread must have ended.
     [[nodiscard]] static Duration longest_life(const World& world) {
@@ -101,10 +102,20 @@ class DailyLife {
         return simulation_.world().event_loop && simulation_.chance().part(next()) < often;
     }
 
+    [[nodiscard]] LockOptions options_of_any_kind() {
+        const World& world = simulation_.world();
+        LockOptions options = world.lock;
+        if (world.kinds.empty()) return options;
+        const LockKind& kind = world.kinds[simulation_.chance().draw(next()) % world.kinds.size()];
+        options.shared = kind.shared;
+        options.limit = kind.limit;
+        return options;
+    }
+
     /// A cancellation comes either during the first commands, or at any time of the wait.
     [[nodiscard]] LockOptions next_options() {
         const World& world = simulation_.world();
-        LockOptions options = world.lock;
+        LockOptions options = options_of_any_kind();
         if (!is_impatient()) return options;
         const bool is_early = simulation_.chance().draw(next()) % 2 == 0;
         const Duration after =
@@ -131,9 +142,10 @@ class DailyLife {
 
     void keep_guard() {
         std::error_code error;
-        auto guard = watch_wait([&] { return client_.locks().lock(key, next_options(), error); });
+        const LockOptions options = next_options();
+        auto guard = watch_wait([&] { return client_.locks().lock(key, options, error); });
         if (!note(guard.has_value(), error)) return;
-        Simulation::Watch watch = simulation_.watch(client_, *guard);
+        Simulation::Watch watch = simulation_.watch(client_, *guard, options);
         work(
             [&](Duration pause) {
                 client_.sleep(pause);
@@ -160,9 +172,10 @@ class DailyLife {
 
     void keep_token() {
         std::error_code error;
-        auto token = watch_wait([&] { return client_.locks().acquire(key, next_options(), error); });
+        const LockOptions options = next_options();
+        auto token = watch_wait([&] { return client_.locks().acquire(key, options, error); });
         if (!note(token.has_value(), error)) return;
-        Simulation::Watch watch = simulation_.watch(client_, *token);
+        Simulation::Watch watch = simulation_.watch(client_, *token, options);
         work([&](Duration pause) { return keep(*token, pause); }, watch.tenure(), token->fencing_token());
         watch.end();
         // Unlike a guard, a token has no background thread that retries an unanswered release.
@@ -226,7 +239,7 @@ class DailyLife {
 
     void end() {
         const World& world = simulation_.world();
-        LockOptions patient = world.lock;
+        LockOptions patient = options_of_any_kind();
         patient.wait_timeout = longest_wait(world);
         // After a client finds two addresses that lead to one server, it refuses to lock for a while.
         if (world.likelihoods.moved_name > 0) client_.sleep(3 * world.lock.ttl.value());

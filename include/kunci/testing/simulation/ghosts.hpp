@@ -3,6 +3,8 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/scripts/queue_scripts.hpp>
+#include <kunci/scripts/shared_scripts.hpp>
+#include <kunci/testing/command_table.hpp>
 #include <kunci/testing/keyspace.hpp>
 #include <kunci/testing/simulation/network.hpp>
 #include <kunci/testing/simulation/rules.hpp>
@@ -13,15 +15,16 @@
 
 #include <cstddef>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <variant>
 
 namespace kunci::testing::detail {
 
-/// Detects ghosts. A ghost is a key that a late command created after its tenure ended, and that the client
-/// left to expire although it could have released it. The check runs only after the faults have stopped,
-/// because a fault could delay the release too.
+/// Detects ghosts. A ghost is a key or a member of a group that a late command created after its tenure
+/// ended, and that the client left to expire although it could have released it. The check runs only after the
+/// faults have stopped, because a fault could delay the release too.
 class Ghosts final : public Network::Observer {
   public:
     Ghosts(Timeline& timeline, Rules& rules, const World& world)
@@ -46,12 +49,20 @@ class Ghosts final : public Network::Observer {
         const Threads::Machine* by;
     };
 
+    /// Returns the first argument of a script behind its keys. Empty for another command.
+    [[nodiscard]] static std::string_view token_in(const Command& command) {
+        const auto arguments = command.arguments();
+        const auto keys = arguments[0].starts_with("EVAL") ? to_integer(arguments[2]) : std::nullopt;
+        return keys ? arguments.at(static_cast<std::size_t>(3 + *keys)) : std::string_view{};
+    }
+
     void on_sent(const Network::Link& link, const Command& command) override {
         if (!command.is_urgent()) return;
-        const auto arguments = command.arguments();
-        const bool is_plain = scripts::release.is_named_by(arguments[1]);
-        if (!is_plain && !scripts::hand_over.is_named_by(arguments[1])) return;
-        const std::string_view token = arguments[is_plain ? 4 : command.size() - 1];
+        const std::string_view script = command.arguments()[1];
+        if (!scripts::release.is_named_by(script) && !scripts::hand_over.is_named_by(script) &&
+            !scripts::shared_release.is_named_by(script))
+            return;
+        const std::string_view token = token_in(command);
         if (token.ends_with(scripts::waiter_suffix)) return;  // a reservation is short-lived anyway
         if (released_.find(token) != released_.end()) return;
         // A client that was paused until just now may have started this release long ago.
@@ -66,23 +77,32 @@ class Ghosts final : public Network::Observer {
         if (world_.likelihoods.moved_name > 0) return;  // a release may have gone to the wrong server
         const std::string_view key = message.command.routing_key();
         const Keyspace::Entry* entry = key.empty() ? nullptr : message.link->server->find(key);
-        const auto* token = entry == nullptr ? nullptr : std::get_if<std::string>(&entry->value);
-        if (token == nullptr) return;
+        if (entry == nullptr) return;
+        if (const auto* token = std::get_if<std::string>(&entry->value))
+            return look_at(message, *token, message.is_copy);
+        if (!entry->is_sorted_set) return;
+        for (const auto& [member, score] : std::get<Keyspace::Hash>(entry->value))
+            look_at(message, member, message.is_copy && member == token_in(message.command));
+    }
+
+    /// `token`: what `message` has found or left under its key.
+    void look_at(const Network::Message& message, const std::string& token, bool may_be_of_copy) {
         // The client cannot know about a duplicated command, so a key that it creates is left to expire.
-        if (message.is_copy) released_.insert_or_assign(*token, Release{long_ago(), message.link->machine});
-        const auto release = released_.find(*token);
+        if (may_be_of_copy) released_.insert_or_assign(token, Release{long_ago(), message.link->machine});
+        const auto release = released_.find(token);
         if (release == released_.end() || !is_still_retried(release->second)) return;
-        timeline_.plan(timeline_.now() + grace_period(), [this, link = message.link, epoch = message.epoch,
-                                                          key = std::string{key}, before = *entry, release] {
-            const Keyspace::Entry* now = link->server->find(key);
-            const bool is_the_same =
-                now != nullptr && now->value == before.value && now->expires_at == before.expires_at;
-            if (!is_calm_ || !is_the_same || release->second.since < Duration::zero()) return;
-            if (is_due_to_failover(*link->server, epoch, key, release->first)) return;
-            rules_.breaks("ghost", "client " + std::to_string(release->second.by->number) +
-                                       " has long released what locks others out at server " +
-                                       std::to_string(link->server_number));
-        });
+        const std::string key{message.command.routing_key()};
+        const auto end = message.link->server->end_of(key, token);
+        if (!end) return;
+        timeline_.plan(timeline_.now() + grace_period(),
+                       [this, link = message.link, epoch = message.epoch, key, end, release] {
+                           const bool is_the_same = link->server->end_of(key, release->first) == end;
+                           if (!is_calm_ || !is_the_same || release->second.since < Duration::zero()) return;
+                           if (is_due_to_failover(*link->server, epoch, key, release->first)) return;
+                           rules_.breaks("ghost", "client " + std::to_string(release->second.by->number) +
+                                                      " has long released what locks others out at server " +
+                                                      std::to_string(link->server_number));
+                       });
     }
 
     /// Returns true if a failover may have lost the release of `token`, or has kept it from the server.

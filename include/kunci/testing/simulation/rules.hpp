@@ -6,7 +6,8 @@
 #include <kunci/lock_guard.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
-#include <kunci/testing/simulation/network.hpp>
+#include <kunci/testing/group_twin.hpp>
+#include <kunci/testing/simulation/recovery.hpp>
 #include <kunci/testing/simulation/simulated_clock.hpp>
 #include <kunci/testing/simulation/simulated_server.hpp>
 #include <kunci/testing/simulation/threads.hpp>
@@ -25,6 +26,7 @@
 #include <optional>
 #include <stop_token>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -38,62 +40,6 @@ struct BrokenRule {
 };
 
 namespace detail {
-
-/// Tells the rules how long a client may take to recover from a failover.
-class Recovery {
-  public:
-    Recovery(const World& world, const std::deque<Network::Link>& links) : world_{world}, links_{links} {}
-
-    /// Returns true if `client` has switched to a new master at or after `time`.
-    [[nodiscard]] bool has_switched_since(std::size_t client, Duration time) const {
-        for (std::size_t server = 0; server < world_.servers; ++server) {
-            const Network::Link& link = link_of(client, server);
-            if (link.switched_at && *link.switched_at >= time) return true;
-        }
-        return false;
-    }
-
-    /// Returns the time by which `client` must have had an answer from the present master of `server`, about
-    /// a lock with this `ttl` that it has had or wanted from `since` on. That is a few round trips after its
-    /// switch. A fault after the switch adds a timeout and a retry.
-    [[nodiscard]] Duration answered_by(std::size_t client, std::size_t server, Duration since,
-                                       Duration ttl) const {
-        const Network::Link& link = link_of(client, server);
-        if (link.old_epoch || !link.server->is_up()) return (Duration::max)();
-        const Duration switched_at = link.switched_at.value_or(Duration::zero());
-        const Duration fault_at = (std::max)(
-            {link.troubled_at, link.cut_until, link.machine->paused_until, link.server->restarted_at()});
-        const Duration retried_at = fault_at + world_.client.operation_timeout.value() + ttl / 3;
-        const bool has_fault = fault_at > Duration::zero() && fault_at >= switched_at;
-        return (std::max)(since, has_fault ? retried_at : switched_at) +
-               round_trips * 2 * world_.longest_latency;
-    }
-
-    /// The same for all servers.
-    [[nodiscard]] Duration answered_by(std::size_t client, Duration since, Duration ttl) const {
-        Duration last{0};
-        for (std::size_t server = 0; server < world_.servers; ++server)
-            last = (std::max)(last, answered_by(client, server, since, ttl));
-        return last;
-    }
-
-    /// Returns how long before its end a wait may stop polling. A waiter expects a poll to take twice as long
-    /// as its last one, and sends none that would end too late.
-    [[nodiscard]] Duration longest_rest_of_wait() const {
-        return 2 * world_.client.operation_timeout.value();
-    }
-
-  private:
-    /// The old master's last reply, the script's digest, its text, and a Redlock's check of the server.
-    static constexpr int round_trips = 4;
-
-    [[nodiscard]] const Network::Link& link_of(std::size_t client, std::size_t server) const {
-        return links_[client * world_.servers + server];
-    }
-
-    const World& world_;
-    const std::deque<Network::Link>& links_;
-};
 
 /// The invariants of a simulation, which must hold under all faults. They are checked after every event. The
 /// checks use what no client or server knows: the true time, and the state of all machines at once.
@@ -111,37 +57,41 @@ class Rules {
       public:
         Watch(Rules& rules, const Threads::Machine& machine, const SimulatedClock& clock,
               const LockGuard& guard, const LockOptions& options)
-            : Watch{rules, machine, clock, guard.token(), [&guard] { return guard.valid_until(); }} {
+            : Watch{rules, machine, clock, guard.token(), options, [&guard] { return guard.valid_until(); }} {
             lost_ = guard.stop_token();
             if (options.auto_refresh && !options.max_hold) refreshed_ttl_ = options.ttl.value();
         }
         /// For a token without a guard. Its holder gets no notice of a loss, and must check the clock itself.
         Watch(Rules& rules, const Threads::Machine& machine, const SimulatedClock& clock,
-              const LockToken& token, const LockOptions& /*options*/)
-            : Watch{rules, machine, clock, token, [&token] { return token.valid_until(); }} {}
+              const LockToken& token, const LockOptions& options)
+            : Watch{rules, machine, clock, token, options, [&token] { return token.valid_until(); }} {}
         Watch(const Watch&) = delete;
         Watch& operator=(const Watch&) = delete;
         ~Watch() { end(); }
 
         void end() { std::erase(rules_.watches_, this); }
 
-        /// Returns the number of this tenure, counting from 1 in order of their start. Returns 0 if the lease
-        /// had already expired when the watch began, or a failover had lost it.
+        /// Returns the number of this tenure, counting from 1 in order of their start. Tenures with the fencing
+        /// token of one group have one number. Returns 0 if the lease had already expired when the watch began, or
+        /// a failover had lost it or brought its group back.
         [[nodiscard]] std::uint64_t tenure() const { return tenure_; }
 
       private:
         friend Rules;
 
         Watch(Rules& rules, const Threads::Machine& machine, const SimulatedClock& clock,
-              const LockToken& token, std::function<TimePoint()> valid_until)
+              const LockToken& token, const LockOptions& options, std::function<TimePoint()> valid_until)
             : rules_{rules},
               machine_{machine},
               clock_{clock},
               key_{token.key()},
               token_{token.token()},
+              fencing_token_{token.fencing_token()},
+              lock_delay_{options.lock_delay.value()},
               valid_until_{std::move(valid_until)} {
+            if (options.limit) limit_ = (std::min)(limit_, static_cast<double>(*options.limit));
             if (valid_until_() > clock_.now() && !rules_.is_lost_by_failover(*this))
-                rules_.note_tenure(*this, token.fencing_token());
+                rules_.note_tenure(*this);
             rules_.watches_.push_back(this);
         }
 
@@ -150,6 +100,9 @@ class Rules {
         const SimulatedClock& clock_;
         std::string key_;
         std::string token_;
+        FencingToken fencing_token_;
+        double limit_ = limit_of(token_);
+        Duration lock_delay_;
         std::function<TimePoint()> valid_until_;
         std::stop_token lost_;
         std::uint64_t tenure_ = 0;
@@ -209,6 +162,7 @@ class Rules {
         if (watches_.empty()) return;
         std::uint64_t changes = 0;
         for (const SimulatedServer& server : servers_) changes += server.changes();
+        bool has_group_changed = false;
         for (Watch* each : watches_) {
             const TimePoint until = each->valid_until_();
             const TimePoint now = each->clock_.now();
@@ -226,8 +180,11 @@ class Rules {
             if (std::exchange(each->certain_until_, until) == until &&
                 std::exchange(each->changes_, changes) == changes && !each->is_excused_)
                 continue;
-            check_containment(*each, each->clock_.true_time(until) - Duration{1});
+            // No allowance for drift covers the `lock_delay`, so only half of it is demanded.
+            check_containment(*each, each->clock_.true_time(until) + each->lock_delay_ / 2 - Duration{1});
+            has_group_changed |= each->limit_ > 1;
         }
+        if (has_group_changed) check_groups();
     }
 
     /// Records a use of the protected resource by a client that held the lock at its last check. Returns
@@ -250,9 +207,9 @@ class Rules {
         return "client " + std::to_string(watch.machine_.number);
     }
 
-    /// Checks that a quorum of servers stores the holder's token until `until`. Mutual exclusion follows from
-    /// this rule, because two tokens cannot both have a quorum (see `protocol::Lease`). So this check fails
-    /// no later than the moment when there are two holders.
+    /// Checks that a quorum of servers stores the holder's token until `until`. For ordinary locks, mutual
+    /// exclusion follows from this rule, because two tokens cannot both have a quorum (see `protocol::Lease`). So
+    /// this check fails no later than the moment when there are two holders.
     void check_containment(Watch& watch, Duration until) {
         const std::size_t keeping = count_keeping(watch, until);
         watch.is_excused_ = !is_quorum(keeping) && is_quorum(keeping + count_losses(watch, until, false));
@@ -265,6 +222,32 @@ class Rules {
                                   std::to_string(until / std::chrono::microseconds{1}) + " us, and " +
                                   std::to_string(keeping) + " of " + std::to_string(servers_.size()) +
                                   " servers keep its token that long");
+    }
+
+    /// Checks that no lock has more holders than the lowest of their limits, and that they have one fencing token.
+    /// A holder that no quorum keeps is left to `check_containment`.
+    void check_groups() {
+        struct Group {
+            double holders = 0;
+            double limit = unlimited;
+            FencingToken token;
+        };
+        std::map<std::string_view, Group> groups;  // by lock key
+        for (const Watch* each : watches_) {
+            if (each->valid_until_() <= each->clock_.now() ||
+                !is_quorum(count_keeping(*each, timeline_.now())))
+                continue;
+            Group& group = groups[each->key_];
+            group.limit = (std::min)(group.limit, each->limit_);
+            if (++group.holders > group.limit) {
+                breaks("limit", who(*each) + " is holder " + lua_whole(group.holders) +
+                                    " of a lock with the limit " + lua_whole(group.limit));
+            }
+            if (!each->fencing_token_ || each->tenure_ == 0) continue;
+            if (group.token && group.token.value() != each->fencing_token_.value())
+                breaks("fencing", who(*each) + " has another fencing token than the rest of its group");
+            group.token = each->fencing_token_;
+        }
     }
 
     [[nodiscard]] bool is_quorum(std::size_t count) const { return count > servers_.size() / 2; }
@@ -331,16 +314,37 @@ class Rules {
             breaks("loss_in_time", who(watch) + " was not told that it has lost the lock");
     }
 
-    void note_tenure(Watch& watch, FencingToken token) {
-        watch.tenure_ = ++tenures_;
-        if (!token) return;
-        FencingToken& newest = newest_tokens_[watch.key_];
-        if (token.value() <= newest.value()) {
-            breaks("fencing", who(watch) + " was given " + std::to_string(token.value()) + " after " +
-                                  std::to_string(newest.value()));
+    /// Only a member of a group may get the newest token again, and only if that is a group's.
+    void note_tenure(Watch& watch) {
+        const FencingToken token = watch.fencing_token_;
+        Newest& newest = newest_[watch.key_];
+        const bool is_shared = watch.limit_ > 1;
+        if (token && is_shared && newest.is_shared && token.value() == newest.token.value()) {
+            watch.tenure_ = newest.tenure;
+            return;
         }
-        newest = token;
+        const bool is_too_old = token && token.value() <= newest.token.value();
+        if (is_too_old && is_of_inherited_group(watch)) return;
+        watch.tenure_ = ++tenures_;
+        if (is_too_old) {
+            breaks("fencing", who(watch) + " was given " + std::to_string(token.value()) + " after " +
+                                  std::to_string(newest.token.value()));
+        }
+        if (token) newest = {token, watch.tenure_, is_shared};
     }
+
+    /// A failover may bring back a group that has ended. Whoever joins it gets its old token.
+    [[nodiscard]] bool is_of_inherited_group(const Watch& watch) const {
+        return std::ranges::any_of(servers_, [&](const SimulatedServer& server) {
+            return server.has_inherited(watch.key_, std::to_string(watch.fencing_token_.value()));
+        });
+    }
+
+    struct Newest {
+        FencingToken token;
+        std::uint64_t tenure = 0;
+        bool is_shared = false;
+    };
 
     const Timeline& timeline_;
     const std::deque<SimulatedServer>& servers_;
@@ -351,7 +355,7 @@ class Rules {
     std::optional<BrokenRule> broken_;
     std::uint64_t tenures_ = 0;
     std::uint64_t last_user_ = 0;
-    std::map<std::string, FencingToken> newest_tokens_;  // by lock key
+    std::map<std::string, Newest> newest_;  // by lock key
     FencingGate gate_;
 };
 

@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <initializer_list>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -123,24 +124,30 @@ class SimulatedServer {
     }
 
     /// \private
-    /// Returns true if `key` has the value `token` until `true_time`.
+    /// Returns true if `token` is the value of `key`, or a member of its group, until `true_time`.
     [[nodiscard]] bool keeps(std::string_view key, std::string_view token, Duration true_time) const {
-        return has_value(find(key, true_time), token);
+        return keeps(redis_.find(key), token, (std::max)(true_time, timeline_.now()));
+    }
+    /// \private
+    /// Returns the last millisecond of the server's time in which `token` is under `key`, if it is there now.
+    [[nodiscard]] std::optional<std::chrono::milliseconds> end_of(std::string_view key,
+                                                                  std::string_view token) const {
+        return keeps(key, token, timeline_.now()) ? end_in(redis_.find(key), token) : std::nullopt;
     }
     /// \private
     /// Returns true if an old master keeps `token` until `true_time`, and its replica had not received that.
     [[nodiscard]] bool has_lost(std::string_view key, std::string_view token, Duration true_time) const {
         return std::ranges::any_of(successions_, [&](const Succession& each) {
-            const Keyspace::Entry* copy = each.replica.find(key);
-            return each.old->keeps(key, token, true_time) &&
-                   !(has_value(copy, token) && lasts(*copy, true_time));
+            return each.old->keeps(key, token, true_time) && !keeps(each.replica.find(key), token, true_time);
         });
     }
     /// \private
-    /// Returns true if a replica had `token` under `key` when it became the master.
+    /// Returns true if a replica had `token` under `key` when it became the master. That may be the
+    /// fencing token of a group.
     [[nodiscard]] bool has_inherited(std::string_view key, std::string_view token) const {
-        return std::ranges::any_of(
-            successions_, [&](const Succession& each) { return has_value(each.replica.find(key), token); });
+        return std::ranges::any_of(successions_, [&](const Succession& each) {
+            return end_in(each.replica.find(key), token).has_value();
+        });
     }
 
   private:
@@ -149,9 +156,23 @@ class SimulatedServer {
         ModelRedis replica;  // what the new master began with
     };
 
-    [[nodiscard]] static bool has_value(const Keyspace::Entry* entry, std::string_view token) {
-        const auto* value = entry == nullptr ? nullptr : std::get_if<std::string>(&entry->value);
-        return value != nullptr && *value == token;
+    /// A member counts until the start of the millisecond that its score names, and a key until the end.
+    [[nodiscard]] static std::optional<std::chrono::milliseconds> end_in(const Keyspace::Entry* entry,
+                                                                         std::string_view token) {
+        if (entry == nullptr) return std::nullopt;
+        const auto end = entry->expires_at.value_or((std::chrono::milliseconds::max)());
+        if (const auto* value = std::get_if<std::string>(&entry->value))
+            return *value == token ? std::optional{end} : std::nullopt;
+        if (!entry->is_sorted_set) return std::nullopt;
+        const auto& scores = std::get<Keyspace::Hash>(entry->value);
+        const auto member = scores.find(token);
+        if (member == scores.end()) return std::nullopt;
+        return (std::min)(end, std::chrono::milliseconds{detail::to_integer(member->second).value_or(0) - 1});
+    }
+
+    [[nodiscard]] bool keeps(const Keyspace::Entry* entry, std::string_view token, Duration true_time) const {
+        const auto end = end_in(entry, token);
+        return end && std::chrono::floor<std::chrono::milliseconds>(time_of_day(true_time)) <= *end;
     }
 
     void start_anew() {

@@ -140,8 +140,9 @@ class Simulation {
     }
 
     /// Checks the lock's promises for `tenure` while the returned handle lives. `tenure` is a `LockGuard` or
-    /// a `LockToken` of `client`, and must outlive the handle. Its holder must be the only holder of that
-    /// lock among the watched tenures. A guard must also be notified when it loses the lock.
+    /// a `LockToken` of `client`, and must outlive the handle. Among the watched tenures, that lock must
+    /// have no more holders than this one allows: 1, its `limit`, or any number for a reader. A guard must also be
+    /// notified when it loses the lock.
     ///
     /// A lock that a failover has lost may have a second holder. For a guard that refreshes, that must end a
     /// few round trips after its client's switch. `World::lock` says whether it refreshes.
@@ -310,9 +311,9 @@ class Simulation {
         SimulatedServer& server = this->server(mishap.server);
         if (!server.is_up()) return;
         server.stop();
-        // The server may have granted a lease just before the crash. Wait one TTL, plus a margin for drift.
-        const Duration safe =
-            world_.lock.ttl.value() + world_.lock.ttl.value() / 10 + std::chrono::milliseconds{10};
+        // The server may have granted a lease just before the crash. Wait for its key, plus a margin for drift.
+        const Duration life = world_.lock.ttl.value() + world_.lock.lock_delay.value();
+        const Duration safe = life + life / 10 + std::chrono::milliseconds{10};
         const bool waits = world_.late_restart && !world_.persistent;
         const Duration away = (waits ? safe : Duration::zero()) + length_of(mishap, 1) / 2;
         timeline_.plan(now() + away, [this, &server, mishap, epoch = server.failovers()] {

@@ -2,10 +2,12 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/token_kind.hpp>
 #include <kunci/scripts/fencing_scripts.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/scripts/script.hpp>
+#include <kunci/scripts/shared_scripts.hpp>
 #include <kunci/testing/simulation/timeline.hpp>
 
 #include <array>
@@ -41,24 +43,30 @@ class Trace {
     std::ostream* out_;
 };
 
-/// Abbreviates an argument for the trace: a script to its name, a long string (a token) to its first digits.
+/// Abbreviates an argument for the trace: a script to its name, a long string (a token) to its first digits and
+/// its kind.
 [[nodiscard]] inline std::string in_words(std::string_view argument) {
     struct Name {
         const scripts::Script& script;
         std::string_view name;
     };
-    static constexpr std::array<Name, 7> names{{{scripts::claim, "claim"},
-                                                {scripts::refresh, "refresh"},
-                                                {scripts::release, "release"},
-                                                {scripts::fenced_claim, "fenced_claim"},
-                                                {scripts::next_number, "next_number"},
-                                                {scripts::queue_up, "queue_up"},
-                                                {scripts::hand_over, "hand_over"}}};
+    static constexpr std::array<Name, 11> names{{{scripts::claim, "claim"},
+                                                 {scripts::refresh, "refresh"},
+                                                 {scripts::release, "release"},
+                                                 {scripts::fenced_claim, "fenced_claim"},
+                                                 {scripts::next_number, "next_number"},
+                                                 {scripts::queue_up, "queue_up"},
+                                                 {scripts::hand_over, "hand_over"},
+                                                 {scripts::shared_claim, "shared_claim"},
+                                                 {scripts::shared_refresh, "shared_refresh"},
+                                                 {scripts::shared_release, "shared_release"},
+                                                 {scripts::shared_queue_up, "shared_queue_up"}}};
     for (const Name& each : names) {
         if (each.script.is_named_by(argument)) return std::string{each.name};
     }
     constexpr std::size_t longest = 24;
-    return argument.size() <= longest ? std::string{argument} : std::string{argument.substr(0, 6)} + "..";
+    if (argument.size() <= longest) return std::string{argument};
+    return std::string{argument.substr(0, 6)}.append("..").append(kunci::detail::kind_of(argument));
 }
 
 [[nodiscard]] inline std::string in_words(const Command& command) {

@@ -7,6 +7,7 @@
 
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <vector>
 
@@ -38,8 +39,14 @@ struct Likelihoods {
     }
 };
 
-/// The parameters of a simulation. An aggregate for designated initialisers. `threads`, `longest_hold` and
-/// `longest_break` describe the workload of `simulate`.
+/// One way to hold a lock, for `World::kinds`. An aggregate for designated initialisers. `{}` is the ordinary lock.
+struct LockKind {
+    bool shared = false;                               ///< See `LockOptions::shared`.
+    std::optional<std::int64_t> limit = std::nullopt;  ///< See `LockOptions::limit`.
+};
+
+/// The parameters of a simulation. An aggregate for designated initialisers. `threads`, `longest_hold`,
+/// `longest_break` and `kinds` describe the workload of `simulate`.
 struct World {
     /// The number of servers. The clients use a `DistributedLock` for 1 server, and a `Redlock` for more.
     std::size_t servers = 1;
@@ -89,6 +96,10 @@ struct World {
     bool event_loop = false;
     /// The least time between two commands of one client at one server.
     Duration time_per_command{0};
+
+    /// If not empty, each acquire takes its `shared` and `limit` from one of these at random, and not from `lock`.
+    /// `{{}, {.shared = true}}` gives as many writers as readers.
+    std::vector<LockKind> kinds = {};
 };
 
 }  // namespace kunci::testing
