@@ -56,7 +56,7 @@ set(node engine/protocol/node)
 set(lease engine/protocol/lease.hpp)
 set(twins testing/script_twins.hpp)
 set(queue_twins testing/queue_script_twins.hpp)
-foreach(subject lease refreshing redlock fencing waiting failover)
+foreach(subject lease refreshing redlock fencing waiting failover sharing)
     include("${CMAKE_CURRENT_LIST_DIR}/${subject}.cmake")
 endforeach()
 

@@ -69,8 +69,8 @@ mutant(no_poll_on_a_new_subscription "a new subscription polls at once" ${unfair
 change(${entry} "must_join_ |= has_changed" "if (!MUTANT) ORIGINAL")
 
 mutant(queue_on_any_server "all clients queue on the same server" ${unfair_or_slow} WITHIN 30 WORLD --servers 3 --turns)
-change(engine/protocol/queue/subscription_plan.hpp "addresses[node] < addresses[other]"
-    "MUTANT ? (seed >> node & 1) != 0 : ORIGINAL")
+change(engine/protocol/queue/subscription_plan.hpp "jitter_{seed} {}"
+    "jitter_{seed} { if (MUTANT) std::swap(nodes_.front(), nodes_[seed % nodes_.size()]); }")
 
 mutant(queue_without_gaps "a client that does not queue gets a turn" ORACLE served WITHIN 20 WORLD --unequal)
 change(${queue_twin} "gap == \"due\" && gap_left <= 0" "!MUTANT && ORIGINAL")
@@ -85,7 +85,7 @@ mutant(one_second_for_any_link "a slow link gets a longer reservation" ORACLE se
 change(${entry} "QueuePace::reservation(ttl_, time_for_poll)" "MUTANT ? QueuePace::reservation(ttl_, {}) : ORIGINAL")
 
 mutant(rounds_that_never_wait "std::lock gets both locks" ORACLE served WITHIN 50 WORLD --unequal)
-change(distributed_mutex.hpp "wait_in_order(rounds)" "(!MUTANT && ORIGINAL)")
+change(distributed_mutex.hpp "wait_in_order(mode, rounds)" "(!MUTANT && ORIGINAL)")
 
 mutant(barging_that_never_ends "the queue wins the lock back" ORACLE served WITHIN 300 WORLD --unequal)
 change(${pace} "changes_ < 2" "MUTANT || ORIGINAL")
