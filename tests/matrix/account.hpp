@@ -11,11 +11,13 @@
 
 namespace kunci::test {
 
-/// The rights that include/kunci/README.md lists: for locks, for all their options, and for the hand-off.
+/// The rights that include/kunci/README.md lists: for locks, for all their options, for the hand-off, and for sharing.
 inline const std::string rights_for_locks = "+set +get +del +pttl +pexpire +evalsha +eval ~lock:*";
 inline const std::string rights_for_everything = rights_for_locks + " +select +info +time ~fence*";
-inline const std::string rights_for_hand_off =
-    "+subscribe +publish +time +zadd +zrem +zscore +zrank +zrange +hset +hget +hdel ~waiters*";
+inline const std::string rights_for_queue =
+    "+time +zadd +zrem +zscore +zrank +zrange +hset +hget +hdel ~waiters*";
+inline const std::string rights_for_hand_off = "+subscribe +publish " + rights_for_queue;
+inline const std::string rights_for_sharing = rights_for_queue + " +type +zcount +zrangebyscore";
 inline const std::string channels_for_hand_off = "&kunci:*";  // Redis 6.0 has no rights to channels
 
 /// Makes a user with these rules of ACL SETUSER, and returns the URL that logs it in.

@@ -2,6 +2,7 @@
 set(matrix_tests
     acknowledged_test.cpp
     features_test.cpp
+    kinds_test.cpp
     own_commands_test.cpp
     proxy_errors_test.cpp
     refusals_test.cpp)

@@ -7,6 +7,7 @@
 
 #include "account.hpp"
 #include "fails_with.hpp"
+#include "has_waiters.hpp"
 #include "outcome_of.hpp"
 #include "setups.hpp"
 #include "support/locks_on_redis.hpp"
@@ -138,7 +139,7 @@ TEST(OwnCommands, refresh_a_token_and_keep_hold_at_least) {
 }
 
 /// Loses three locks to a key that `take_over` makes, and then tries everything on that key.
-void expect_untouched(Scene& scene, std::vector<std::string> take_over) {
+void expect_untouched(Scene& scene, const std::vector<std::string>& take_over) {
     Locks locks = scene.client();
     const auto lost = [&](const LockOptions& options) {
         scene.server.command({"DEL", "lock:k"});
@@ -155,11 +156,7 @@ void expect_untouched(Scene& scene, std::vector<std::string> take_over) {
     EXPECT_FALSE(locks.release(to_keep));
     EXPECT_EQ(scene.ttl_left(), -1ms);
 
-    take_over.at(1) = "twin";
-    scene.server.command(take_over);
-    const bool is_overwritten = scene.server.cli({"SET", "twin", "v", "NX"}) == "OK";
-    scene.server.command({"DEL", "twin"});
-    if (is_overwritten) return;  // SET NX of Kvrocks takes a key of another type for a free one
+    if (take_over.front() != "SET" && Abilities::of_server().overwrites) return;
     EXPECT_FALSE(locks.try_lock("k", {.wait_timeout = 100ms, .retry_interval = 10ms}));
     EXPECT_EQ(scene.ttl_left(), -1ms);
 }
@@ -279,6 +276,50 @@ TEST(OwnCommands, give_no_fencing_token) {
         }
         lock_and_release(locks);
     });
+}
+
+void expect_shared_or_refused(Scene& scene, const LockOptions& options) {
+    Locks locks = scene.client();
+    const auto share = [&] { return locks.lock("k", options); };
+    if (scene.setup.has_scripts() && !Abilities::of_server().overwrites) {
+        const std::array both{share(), share()};
+        EXPECT_FALSE(scene.client().try_lock("k"));
+        return;
+    }
+    if (scene.setup.has_scripts()) {
+        EXPECT_TRUE(fails_with(Errc::misconfigured, share, "this server cannot share a lock"));
+    } else {
+        EXPECT_TRUE(fails_with(scene.setup.refusal(), share, "shared locks need scripts"));
+    }
+    EXPECT_EQ(scene.server.cli({"KEYS", "*"}), "");
+    lock_and_release(locks);
+}
+
+TEST(OwnCommands, share_a_lock_only_by_scripts_and_only_where_that_keeps_a_writer_out) {
+    in_each_setup([](Scene& scene) {
+        expect_shared_or_refused(scene, {.shared = true});
+        expect_shared_or_refused(scene, {.wait_timeout = 20s, .limit = 2});
+        expect_shared_or_refused(scene, {.wait_timeout = 20s, .fencing = true, .shared = true});
+    });
+}
+
+TEST(OwnCommands, pass_the_turn_of_a_reader_on_even_if_the_server_cannot_share) {
+    const RedisServer server;
+    Locks locks = client(server);
+    const LockToken first = locks.acquire("k", {.ttl = 10min});
+    auto reading = std::async(std::launch::async, [&] {
+        std::error_code error;
+        static_cast<void>(client(server).try_lock("k", {.wait_timeout = 60s, .shared = true}, error));
+        return error;
+    });
+    EXPECT_TRUE(has_waiters(server, 1));
+    auto writing = std::async(std::launch::async, [&] { return locks.acquire("k", {.wait_timeout = 60s}); });
+    EXPECT_TRUE(has_waiters(server, 2));
+    EXPECT_TRUE(locks.release(first));
+    EXPECT_EQ(reading.get(),
+              Abilities::of_server().overwrites ? make_error_code(Errc::misconfigured) : std::error_code{});
+    EXPECT_TRUE(locks.release(writing.get()));
+    EXPECT_TRUE(gone(server, "lock:k", patience));
 }
 
 TEST(OwnCommands, never_refresh_with_another_ttl) {

@@ -4,6 +4,7 @@
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
+#include "has_waiters.hpp"
 #include "outcome_of.hpp"
 #include "real_proxy.hpp"
 #include "support/locks_on_redis.hpp"
@@ -106,6 +107,41 @@ TEST_P(BehindProxy, two_clients_take_turns) {
     auto other = std::async(std::launch::async, take_turns);
     take_turns();
     other.get();
+}
+
+TEST_P(BehindProxy, a_semaphore_keeps_its_limit_and_its_fencing_token) {
+    Locks locks = client(proxy.url());
+    const LockOptions of_two{.ttl = 60s, .fencing = true, .limit = 2};
+    LockToken first = locks.acquire("k", of_two);
+    const LockToken second = locks.acquire("k", of_two);
+    EXPECT_EQ(first.fencing_token(), second.fencing_token());
+    EXPECT_FALSE(locks.try_lock("k", of_two));
+    EXPECT_TRUE(locks.refresh(first, 10min));
+    EXPECT_GT(server.command({"PTTL", "lock:k"}).integer(), 500'000);
+    EXPECT_TRUE(locks.release(first));
+    EXPECT_TRUE(locks.release(second));
+    EXPECT_EQ(server.cli({"EXISTS", "lock:k"}), "0");
+}
+
+// Behind twemproxy, which has no subscriptions, the waiters poll for their turn.
+TEST_P(BehindProxy, readers_share_a_lock_and_queue_behind_a_writer) {
+    Locks readers = client(proxy.url());
+    Locks writers = client(proxy.url());
+    LockGuard first = readers.lock("k", {.shared = true});
+    LockGuard second = readers.lock("k", {.shared = true});
+    auto writing = std::async(std::launch::async, [&] { return writers.lock("k", patient); });
+    EXPECT_TRUE(has_waiters(server, 1));
+    EXPECT_FALSE(readers.try_lock("k", {.shared = true}));
+    auto reading = std::async(std::launch::async,
+                              [&] { return readers.lock("k", {.wait_timeout = 60s, .shared = true}); });
+    EXPECT_TRUE(has_waiters(server, 2));
+
+    EXPECT_TRUE(first.release());
+    EXPECT_TRUE(second.release());
+    LockGuard writer = writing.get();
+    EXPECT_EQ(server.cli({"GET", "lock:k"}), writer.token().token());
+    EXPECT_TRUE(writer.release());
+    EXPECT_TRUE(reading.get().release());
 }
 
 TEST_P(BehindProxy, guards_and_waits_outlast_a_restart_of_the_server) {

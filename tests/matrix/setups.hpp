@@ -27,6 +27,7 @@ struct Abilities {
     std::string deleting;              ///< The first of DELEX, DELIFEQ and CAD that it knows, in lower case.
     std::size_t unknown_deleting = 0;  ///< How many of those three come before that one.
     bool replaces = false;             ///< It has SET IFEQ or CAS, so it can refresh without a script.
+    bool overwrites = false;           ///< Its SET NX takes a key of another type for a free one.
     bool has_accounts = false;
     bool has_lua_module = false;
 
@@ -48,6 +49,8 @@ struct Abilities {
             if (found.deleting.empty()) ++found.unknown_deleting;
         }
         found.replaces = has({"SET", "k", "v", "IFEQ", "v"}) || has({"CAS", "k", "v", "v"});
+        server.command({"ZADD", "group", "1", "member"});
+        found.overwrites = server.cli({"SET", "group", "v", "NX"}) == "OK";
         found.has_accounts = has({"ACL", "WHOAMI"});
         found.has_lua_module = contains(server.cli({"MODULE", "LIST"}), "lua");
         return found;
