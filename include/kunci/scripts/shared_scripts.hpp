@@ -45,7 +45,7 @@ if not left then
     local holder = owner and owner ~= '' and tonumber(redis.sha1hex(owner):sub(1, 8), 16) or 1
     return {0, next_end(), holder, has_room and 1 or 0}
   end
-  if key_type == 'none' then
+  if key_type == 'none' then -- these change nothing, but need the rights
     redis.call('zadd', lock, 'xx', 0, token)
     remove(token)
     set_expiry()
@@ -54,6 +54,7 @@ end
 
 local now = clock[1] * 1000000 + clock[2]
 local number = counter and tonumber(redis.call('zrangebyscore', lock, 0, 0)[1] or '')
+local drawn
 if counter and not number then
   local last = redis.pcall('get', counter) or '0'
   if type(last) ~= 'string' or not last:find('^%d+$') then
@@ -63,14 +64,17 @@ if counter and not number then
   if number > 9007199254740991 then
     return redis.error_reply('ERR kunci: the next fencing token of this lock would be beyond 2^53 - 1')
   end
-  local text, ahead = string.format('%.0f', number), math.floor((number - now) / 1000)
-  redis.call('set', counter, text, 'px', string.format('%.0f', ttl + 86400000 + ahead))
-  redis.call('zadd', lock, 0, text)
+  drawn = string.format('%.0f', number)
+  redis.call('zadd', lock, 0, drawn)
 end
 put(token, ms + math.max(left or 0, ttl))
 if redis.call('set', lock, 'released', 'nx', 'px', 1) then
   redis.call('del', lock)
   return redis.error_reply('ERR kunci: this server cannot share a lock: SET NX overwrites a sorted set')
+end
+if drawn then
+  local ahead = math.floor((number - now) / 1000)
+  redis.call('set', counter, drawn, 'px', string.format('%.0f', ttl + 86400000 + ahead))
 end
 return counter and {1, left or -2, number, now} or {1, left or -2}
 )lua");
@@ -82,9 +86,10 @@ return counter and {1, left or -2, number, now} or {1, left or -2}
 /// - A new group begins with commands that change nothing. They fail if the user could not expire or release it.
 ///   ZADD comes first, because it passes under OOM after another write.
 /// - All members get the fencing token of their group. The first that asks for one draws it.
-/// - The last SET changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks.
+/// - SET NX changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks. The counter
+///   is written after it, so that this refusal leaves no key.
 inline constexpr Script shared_claim{
-    {shared_claim_text.data(), shared_claim_text.size()}, "929bb117c5a05afbcb15326497fc35d0217623d3", 1};
+    {shared_claim_text.data(), shared_claim_text.size()}, "0e7eef214cf5d15654fadd3b666e8f31640d40d8", 1};
 
 /// Moves the end of one member forward. It never revives a member, and leaves the others alone.
 ///
