@@ -77,7 +77,9 @@ using CompanionKey = SmallBytes<96>;
         companion.append(key);
         companion.append("}");
     } else {
-        companion.append("{" + std::to_string(number_in_slot(hash_slot_of(key))) + "}");
+        companion.append("{");
+        companion.append(std::to_string(number_in_slot(hash_slot_of(key))));
+        companion.append("}");
         companion.append(key);
     }
     return companion;
