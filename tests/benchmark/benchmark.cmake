@@ -1,6 +1,6 @@
 # The benchmarks. As tests they only have to run: what they measure, tests/benchmark/run prints.
 add_custom_target(kunci_benchmarks)
-set(benchmarks async cluster distance failover handoff held idle lone quorum release threads waiting)
+set(benchmarks async cluster distance failover handoff held idle kinds lone quorum release threads waiting)
 if(TARGET kunci_command)
     list(APPEND benchmarks command)
 endif()
@@ -22,3 +22,4 @@ kunci_add_program(kunci_contender 20 benchmark/contender.cpp)
 kunci_add_program(kunci_contender_by_hand 20 benchmark/contender_by_hand.cpp)
 kunci_needs(kunci_benchmark_handoff KUNCI_CONTENDER kunci_contender)
 kunci_needs(kunci_benchmark_handoff KUNCI_CONTENDER_BY_HAND kunci_contender_by_hand)
+kunci_needs(kunci_benchmark_kinds KUNCI_CONTENDER kunci_contender)

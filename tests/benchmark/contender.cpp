@@ -1,6 +1,6 @@
-// kunci as a contender of kunci_benchmark_handoff: see take_turns.hpp. With several URLs it uses a Redlock.
+// kunci as a contender of the benchmarks handoff and kinds: see take_turns.hpp. With several URLs it uses a Redlock.
 //
-// usage: kunci_contender KEY URL...
+// usage: kunci_contender [--limit N] KEY URL...
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
@@ -12,7 +12,6 @@
 #include <iostream>
 #include <stdexcept>
 #include <string>
-#include <string_view>
 #include <vector>
 
 namespace kunci::benchmark {
@@ -21,17 +20,21 @@ namespace {
 // Not from server.hpp: that would start the stall meter, whose thread would disturb the one core.
 const ClientOptions patient{.operation_timeout = std::chrono::minutes{1}};
 
-void contend(LockOperations& locks, std::string_view key) {
-    take_turns([&] { return locks.lock(key, {.wait_timeout = TimeSpan::max()}); });
-}
-
-void contend(const std::vector<std::string>& urls, std::string_view key) {
+void contend(std::vector<std::string> arguments) {
+    LockOptions options{.wait_timeout = TimeSpan::max()};
+    if (arguments.size() >= 2 && arguments[0] == "--limit") {
+        options.limit = std::stoll(arguments[1]);
+        arguments.erase(arguments.begin(), arguments.begin() + 2);
+    }
+    if (arguments.size() < 2) throw std::invalid_argument("usage: kunci_contender [--limit N] KEY URL...");
+    const std::string& key = arguments.front();
+    const std::vector<std::string> urls(arguments.begin() + 1, arguments.end());
     if (urls.size() == 1) {
         DistributedLock locks{HiredisConnection{urls.front()}, patient};
-        contend(locks, key);
+        take_turns([&] { return locks.lock(key, options); });
     } else {
         Redlock<HiredisConnection> locks{urls, patient};
-        contend(locks, key);
+        take_turns([&] { return locks.lock(key, options); });
     }
 }
 
@@ -40,8 +43,7 @@ void contend(const std::vector<std::string>& urls, std::string_view key) {
 
 int main(int argc, char** argv) {
     try {
-        if (argc < 3) throw std::invalid_argument("usage: kunci_contender KEY URL...");
-        kunci::benchmark::contend(std::vector<std::string>(argv + 2, argv + argc), argv[1]);
+        kunci::benchmark::contend({argv + 1, argv + argc});
         return EXIT_SUCCESS;
     } catch (const std::exception& e) {
         std::cerr << "kunci_contender: " << e.what() << '\n';

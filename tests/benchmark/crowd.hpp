@@ -3,6 +3,8 @@
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
+#include <sys/resource.h>
+
 #include <chrono>
 #include <cstddef>
 #include <functional>
@@ -14,6 +16,14 @@
 #include <vector>
 
 namespace kunci::benchmark {
+
+/// The usual limit of 1024 is too low for hundreds of clients.
+inline void allow_all_descriptors() {
+    rlimit limit{};
+    ::getrlimit(RLIMIT_NOFILE, &limit);
+    limit.rlim_cur = limit.rlim_max;
+    ::setrlimit(RLIMIT_NOFILE, &limit);
+}
 
 /// Threads that each repeat a step with a client of their own. To the server they are like as many processes.
 class Crowd {

@@ -25,8 +25,9 @@ struct Client {
 };
 
 /// Prints a table of the clients' times. The clients take turns, and the first one is the baseline.
-inline void measure_times(std::string_view what, std::vector<Client> clients, const Scale& scale,
-                          Judge& judge) {
+/// Returns them with their runs.
+inline std::vector<Client> measure_times(std::string_view what, std::vector<Client> clients,
+                                         const Scale& scale, Judge& judge) {
     for (Client& each : clients) each.run(scale.cycles / 10);  // connects
     for (int i = 0; i < scale.runs; ++i) {
         for (Client& each : clients) each.runs.add(each.run(scale.cycles));
@@ -43,6 +44,7 @@ inline void measure_times(std::string_view what, std::vector<Client> clients, co
             std::cout << '|';
         std::cout << " |\n";
     }
+    return clients;
 }
 
 }  // namespace kunci::benchmark

@@ -10,11 +10,10 @@
 #include "program.hpp"
 #include "registering.hpp"
 #include "server.hpp"
-#include "support/child_process.hpp"
+#include "stranger.hpp"
 #include "times.hpp"
 #include "ways.hpp"
 
-#include <chrono>
 #include <functional>
 #include <iomanip>
 #include <iostream>
@@ -56,21 +55,6 @@ double run_here(SomeWays& them, void (SomeWays::*way)(), int cycles) {
     for (int i = 0; i < cycles; ++i) times.measure([&] { (them.*way)(); });
     return times.p50();
 }
-
-/// A client in a process of its own: see `--beside`.
-class Stranger {
-  public:
-    Stranger(const std::string& command, const std::string& url)
-        : process_{{"sh", "-c", "exec " + command + " \"$0\"", url}, {.piped = true}} {}
-
-    double run(int cycles) {
-        process_.write_line(std::to_string(cycles));
-        return std::stod(process_.read_line(std::chrono::minutes{1}));
-    }
-
-  private:
-    test::ChildProcess process_;
-};
 
 /// Those that `--beside` names.
 class Strangers {

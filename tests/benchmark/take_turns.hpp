@@ -1,6 +1,6 @@
 #pragma once
 
-// The line protocol between kunci_benchmark_handoff and a contender, which is one process with one client.
+// The line protocol between a benchmark and a contender, which is one process with one client.
 //
 // A contender is started as `COMMAND KEY URL...`. All times are nanoseconds, and instants are of
 // CLOCK_MONOTONIC.

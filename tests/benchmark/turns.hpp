@@ -18,6 +18,10 @@ struct Turn {
 
 using Turns = std::vector<Turn>;
 
+[[nodiscard]] inline double a_second(std::size_t count, std::chrono::duration<double> time) {
+    return static_cast<double>(count) / time.count();
+}
+
 /// The microseconds from each release to the next owner, of the releases from `begin` to `end`.
 /// REQUIRES: the turns are in order.
 [[nodiscard]] inline std::vector<double> hand_overs(const Turns& turns, std::chrono::nanoseconds begin,

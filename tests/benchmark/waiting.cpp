@@ -16,7 +16,6 @@
 #include "turns.hpp"
 
 #include <sys/prctl.h>
-#include <sys/resource.h>
 
 #include <algorithm>
 #include <atomic>
@@ -75,10 +74,6 @@ struct Scale {
 };
 
 constexpr Scale quick_scale{2, 2, 4, 40ms, 40ms, 40ms};
-
-double a_second(std::size_t count, std::chrono::duration<double> time) {
-    return static_cast<double>(count) / time.count();
-}
 
 void print_gaps(const Scale& scale, Judge& judge) {
     const test::RedisServer server;
@@ -222,14 +217,6 @@ class Standby {
     std::size_t writes_before_ = 0;
     std::chrono::nanoseconds begin_{};
 };
-
-/// The usual limit of 1024 is too low for the long queue.
-void allow_all_descriptors() {
-    rlimit limit{};
-    ::getrlimit(RLIMIT_NOFILE, &limit);
-    limit.rlim_cur = limit.rlim_max;
-    ::setrlimit(RLIMIT_NOFILE, &limit);
-}
 
 /// Recent kernels size a process's table of sleeping threads by the number of processors. With thousands of threads,
 /// each wake-up then searches a long list, which clients in separate processes would not. Older kernels refuse this.
