@@ -93,7 +93,7 @@ TEST(SharedLease, waits_for_a_gap_only_if_that_cannot_end_its_wait) {
 }
 
 /// A reader's try that the two nodes without the queue have granted.
-class Veto : public testing::Test {
+class Veto : public ::testing::Test {
   protected:
     Veto() { s_.lease.begin(s_.now + 1s, false); }
 
