@@ -73,6 +73,15 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
         return refresh(copy, ttl, error);
     }
 
+    std::optional<LockHolders> holders(std::string_view key, std::error_code* error) override {
+        engine_->validate(key, {});
+        const auto call = std::make_shared<Call>(error);
+        engine_->holders(call, key);
+        await(*call);
+        call->report(error);
+        return call->holders ? std::optional{*call->holders} : std::nullopt;
+    }
+
     /// The asynchronous clients have no mutex, and so no way to the front.
     void give_first_place(std::string_view /*key*/) override {}
 
