@@ -33,13 +33,13 @@ local function limit_of(name)
   return digits and (tonumber(digits) or math.huge) or 1
 end
 local function score_from(least)
-  local found = redis.call('zrangebyscore', lock, least, '+inf', 'withscores', 'limit', 0, 1)
+  local found = redis.call('zrangebyscore', lock, least, '+inf', 'withscores', 'limit', '0', '1')
   return found[2] and tonumber(found[2])
 end
-local function last_member() return redis.call('zrange', lock, -1, -1, 'withscores') end
+local function last_member() return redis.call('zrange', lock, '-1', '-1', 'withscores') end
 local function set_expiry()
   local left = tonumber(last_member()[2] or 0) - ms
-  redis.call('pexpire', lock, string.format('%.0f', math.max(0, left)))
+  redis.call('pexpire', lock, left > 0 and string.format('%.0f', left) or '0')
 end
 local function put(member, ends)
   redis.call('zadd', lock, ends, member, ms - 2^43, '@' .. member)
@@ -66,7 +66,7 @@ end
 if owner then
   make_group()
 else
-  local dead = redis.call('zrangebyscore', lock, 1, ms, 'limit', 0, 16)
+  local dead = redis.call('zrangebyscore', lock, '1', ms, 'limit', '0', '16')
   for _, member in ipairs(dead) do remove(member) end
   if dead[1] then set_expiry() end
 end
@@ -75,7 +75,7 @@ local function left_of(member)
   return ends and ends > ms and ends - ms
 end
 local function limit_for(name)
-  local lowest = score_from(-2^31) or 0
+  local lowest = score_from('-2147483648') or 0
   return math.min(limit_of(name), lowest < 0 and lowest + 2^31 or math.huge)
 end
 local function fits(name)
@@ -104,7 +104,7 @@ inline constexpr char let_in_functions[] =
 local function time_to_empty()
   if not (is_gap_due() and first_end()) then return 0 end
   local oldest = ms - 2^43 - score_from('-inf')
-  return (score_from(-2^31) < 0 and 100 or 900) - math.max(oldest, -gap_left)
+  return (score_from('-2147483648') < 0 and 100 or 900) - math.max(oldest, -gap_left)
 end
 local function is_closed(leaves_place)
   if is_in_gap() or time_to_empty() > 0 then return true end
