@@ -177,9 +177,9 @@ TEST(Verdict, knows_when_a_proxy_has_not_passed_a_command_on) {
 }
 
 TEST(Verdict, leaves_the_outcome_open_where_a_proxy_has_lost_its_server) {
-    expect_passing(Answer::unknown, {"ERR Connection timed out", "ERR Broken pipe", "ERR No route to host",
-                                     "ERR unknown", "upstream failure", "upstream protocol error",
-                                     "ERR handle response, backend conn reset"});
+    expect_passing(Answer::unknown, {"ERR Connection timed out", "ERR Invalid argument", "ERR Broken pipe",
+                                     "ERR No route to host", "ERR unknown", "upstream failure",
+                                     "upstream protocol error", "ERR handle response, backend conn reset"});
 }
 
 TEST(Verdict, does_not_take_an_error_for_a_proxys_because_it_has_the_same_words) {

@@ -95,6 +95,7 @@ inline constexpr std::array proxy_errors{
     ProxyError{"ERR Address not available", Errc::maybe_executed},
     ProxyError{"ERR Too many open files", Errc::maybe_executed},
     ProxyError{"ERR Resource temporarily unavailable", Errc::maybe_executed},
+    ProxyError{"ERR Invalid argument", Errc::maybe_executed},  // the server has said LOADING, BUSY or OOM
     ProxyError{"ERR No such file or directory", Errc::maybe_executed},  // the server's Unix socket is gone
     ProxyError{"ERR unknown",
                Errc::connection_lost},  // the server has closed the connection without an error
