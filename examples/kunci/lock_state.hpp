@@ -173,9 +173,8 @@ inline void add_holders(const ServerSet& servers, std::span<LockState> locks) {
                 for (std::future<void>& each : reads) each.get();
             }
         });
-    } catch (
-        const std::
-            invalid_argument&) {  // NOLINT(bugprone-empty-catch): GET also serves servers that make no quorum
+        // NOLINTNEXTLINE(bugprone-empty-catch): GET also serves servers that make no quorum
+    } catch (const std::invalid_argument&) {
     }
 }
 

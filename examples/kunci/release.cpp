@@ -18,7 +18,6 @@
 #include <algorithm>
 #include <iostream>
 #include <optional>
-#include <set>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -73,20 +72,17 @@ struct Ending {
 /// stays. So those that come after all of them keep the lock. The lowest scores are those of the oldest members.
 [[nodiscard]] Command removal_of_group(ServerSet& servers, std::string_view key) {
     constexpr std::string_view script = R"lua(if redis.call('type', KEYS[1]).ok ~= 'zset' then return 0 end
-for _, member in ipairs(ARGV) do
+for member in ARGV[1]:gmatch('[^\n]+') do
   if redis.call('zscore', KEYS[1], member) then return redis.call('del', KEYS[1]) end
 end
 return 0
 )lua";
-    std::set<std::string> members;
+    std::string members;  // one on each line, because a command has room for few arguments
     const Replies replies = servers.ask_quorum(Command{"ZRANGE"}.add_key(key).add(0).add(99), {true});
     for (const Reply& reply : replies.good) {
-        for (const Reply& member : reply.elements()) members.insert(member.text());
+        for (const Reply& member : reply.elements()) members += member.text() + '\n';
     }
-    Command command{"EVAL"};
-    command.add(script).add(1).add_key(key);
-    for (const std::string& member : members) command.add(member);
-    return command;
+    return Command{"EVAL"}.add(script).add(1).add_key(key).add(members);
 }
 
 [[nodiscard]] Ending break_group(ServerSet& servers, const LockState& lock, const BreakOptions& options) {

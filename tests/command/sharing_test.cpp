@@ -204,6 +204,12 @@ TEST_F(Sharing, release_ends_one_holder_and_break_ends_all) {
     EXPECT_FALSE(locks_.refresh(late.value(), 1h));
 }
 
+TEST_F(Sharing, break_ends_a_large_group) {
+    for (int i = 0; i < 200; ++i) static_cast<void>(locks_.acquire("k", {.ttl = 1h, .shared = true}));
+    EXPECT_EQ(kunci_on(server_, {"break", "k", "--yes"}).exit_code, 0);
+    EXPECT_FALSE(locks_.holders("k").locked);
+}
+
 TEST_F(Sharing, break_spares_those_that_came_after_all_that_it_has_shown) {
     LockToken token = place_of("a");
     for (const bool shared : {true, false}) {
