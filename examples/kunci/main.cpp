@@ -1,6 +1,7 @@
 // The program `kunci`: runs a command under a distributed lock, and inspects and manages locks. See kunci.1
 // or `kunci --help`.
 
+#include <kunci/detail/whole_number.hpp>
 #include <kunci/error.hpp>
 #include <kunci/version.hpp>
 
@@ -116,10 +117,13 @@ void add_run(CLI::App& app, RunOptions& options) {
     add_time(app, "--lock-delay", "Keep it so much longer than the ttl if this machine dies [0]",
              options.lock.lock_delay);
     app.add_flag("--shared", options.lock.shared, "Run beside other commands that have this option");
-    const auto set_limit = [&options](std::int64_t limit) { options.lock.limit = limit; };
-    app.add_option_function<std::int64_t>("--limit", set_limit,
-                                          "At most so many run at once [1; with --shared, unlimited]")
-        ->check(CLI::Range(1, 1'000'000'000).description(""))
+    const auto set_limit = [&options](const std::string& text) {  // CLI11 would read 010 as 8
+        options.lock.limit = kunci::detail::whole_number<std::int64_t>(text).value_or(0);
+        if (*options.lock.limit < 1 || *options.lock.limit > 1'000'000'000)
+            throw CLI::ValidationError{"--limit", "it must be a number from 1 to 1000000000"};
+    };
+    app.add_option_function<std::string>("--limit", set_limit,
+                                         "At most so many run at once [1; with --shared, unlimited]")
         ->type_name("N");
     add_time(app, "--max-hold", "End the command after so long [unlimited]",
              [&options](kunci::TimeSpan time) { options.lock.max_hold = time; });

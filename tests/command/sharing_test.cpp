@@ -141,7 +141,7 @@ TEST_F(Sharing, options_that_make_no_sense_are_usage_errors) {
     for (const Arguments& options :
          {Arguments{"--shared", "--once-per", "1h"}, Arguments{"--limit", "2", "--once-per", "1h"},
           Arguments{"--limit", "0"}, Arguments{"--limit", "1000000001"}, Arguments{"--limit", "many"},
-          Arguments{"--lock-delay", "soon"}}) {
+          Arguments{"--limit", "0x10"}, Arguments{"--lock-delay", "soon"}}) {
         const Result result = fire(options);
         EXPECT_EQ(result.exit_code, 64) << options[1];
         EXPECT_PRED2(contains, result.err, options[0]);
