@@ -46,7 +46,7 @@ struct ClientOptions {
     /// `SubscribingConnection`, such as `HiredisConnection`, opens a second connection for that while threads wait.
     ///
     /// If false, waiters poll in no particular order. Beside a queue, they get the lock in the gaps that it leaves.
-    /// A lock with several holders has a queue all the same, in which these waiters poll for their turn.
+    /// On one server, a lock with several holders has a queue all the same. These waiters poll for their turn there.
     bool hand_off = true;
 };
 

@@ -87,7 +87,8 @@ class LockOperations {
     /// counts once. There may be from 1 to 10 000 keys, in any slots of a cluster.
     ///
     /// All options apply to each key, but `LockOptions::wait_timeout` is for the whole call. When it is over, each
-    /// remaining key still gets one attempt. A failure releases what was taken, and ignores `hold_at_least`.
+    /// remaining key still gets one attempt. A failure releases what was taken, and ignores `hold_at_least`. The times
+    /// of a key count from its own grant, so `max_hold`, or a `ttl` without refresh, must cover the wait.
     ///
     /// If a key is lost before the last one is acquired, the call releases all and begins again. If the wait is over
     /// by then, it throws `LeaseLost`.

@@ -1,4 +1,6 @@
 // Neither readers nor writers starve, whatever their clients can do. The simulation checks how soon each is served.
+#include <kunci/scripts/shared_scripts.hpp>
+
 #include "shared_bench.hpp"
 #include "support/server_faults.hpp"
 
@@ -213,6 +215,45 @@ TEST_F(SharedTurns, semaphore_serves_in_the_order_of_arrival) {
     Queued waiters{server_, 4, one_of(2, sleepy)};
     EXPECT_TRUE(leaves.release());
     EXPECT_TRUE(waiters.are_served_in_order());
+}
+
+TEST_F(SharedTurns, writer_hears_when_only_a_dead_reader_is_left) {
+    LockGuard alive = locks_.lock("k", {.ttl = 1h, .shared = true});
+    Queued writer{server_, 1};
+    // It passes the queue, as one that had come before the writer and had ended sooner.
+    const std::string dead = std::string(32, 'a') + '*';
+    server_.command({"EVAL", std::string{scripts::shared_claim.text}, "1", "lock:k", dead, "300", "0"});
+    EXPECT_TRUE(alive.release());
+    EXPECT_TRUE(writer[0].gets_it());
+}
+
+TEST_F(SharedTurns, killed_writer_refuses_no_reader_that_tries) {
+    const LockGuard stays = locks_.lock("k", reading());
+    Relay link{server_.port()};
+    Queued doomed{server_};
+    doomed.add(client(link, {}));
+    // Only a waiter that has said that it listens can be found out.
+    const auto listens = [&] {
+        return server_.cli({"HVALS", "waiters-alive:{lock:k}"}).find("tells") != std::string::npos;
+    };
+    ASSERT_TRUE(poll_until(listens, in_the_end));
+    EXPECT_FALSE(locks_.try_lock("k", {.shared = true}));
+    link.refuse();
+    link.cut();
+    ASSERT_TRUE(channels_reach(server_, 0));
+    EXPECT_TRUE(locks_.try_lock("k", {.shared = true}));
+}
+
+TEST_F(SharedTurns, full_semaphore_says_so) {
+    const LockGuard first = locks_.lock("k", {.limit = 2});
+    const LockGuard second = locks_.lock("k", {.limit = 2});
+    try {
+        static_cast<void>(locks_.lock("k", {.limit = 2}));
+        ADD_FAILURE() << "a third got a place";
+    } catch (const LockAcquisitionFailed& refusal) {
+        EXPECT_NE(std::string{refusal.what()}.find("no place is free for a limit of 2"), std::string::npos)
+            << refusal.what();
+    }
 }
 
 /// Runs with the options of a waiter that the server loses sight of, as if it had been killed.

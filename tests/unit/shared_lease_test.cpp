@@ -92,6 +92,18 @@ TEST(SharedLease, waits_for_a_gap_only_if_that_cannot_end_its_wait) {
     EXPECT_TRUE(can_wait(2s));
 }
 
+TEST(SharedLease, with_a_short_wait_tries_first_though_its_client_has_just_left_the_queue) {
+    const auto first_script = [](Duration wait) {
+        LeaseScript s{reader, token};
+        Acquisition acquisition{s.lease, {s.now, wait}, 1};
+        acquisition.start_in_queue({.ticket = 0, .away_for = 0s});
+        acquisition.hear_from_queue({.node = 0, .name = Channel::of_nobody().name_of_waiter(token)}, s.now);
+        return std::string{acquisition.next_request(s.now).value().command[1]};
+    };
+    EXPECT_EQ(first_script(300ms), scripts::shared_claim.sha1);
+    EXPECT_EQ(first_script(2s), scripts::shared_queue_up.sha1);
+}
+
 /// A reader's try that the two nodes without the queue have granted.
 class Veto : public ::testing::Test {
   protected:

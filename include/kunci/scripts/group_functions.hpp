@@ -93,7 +93,7 @@ end
 // The script has the functions of the queue and of the group before.
 //
 // `let_in` reserves a place for each waiter at the head of the queue that fits, for up to 32. It starts from a free
-// lock as `hand_over` does.
+// lock as `hand_over` does. With `pings`, it drops a killed waiter that has no room. Clients ignore that message.
 //
 // Holders that overlap never leave the lock free, and a writer that only sends SET NX leaves no trace. So when a gap
 // is due, a group lets nobody in who can wait, until it is empty. That is done only while it is cheap:
@@ -131,7 +131,7 @@ local function reserve_place(name, me)
   local near = name_at(64)
   if near then tell('near', near) end
 end
-local function let_in(me)
+local function let_in(me, pings)
   if not (owner or first_end() or is_in_gap()) then
     local name, is_reserved = pass_on(me)
     set_mark()
@@ -142,8 +142,14 @@ local function let_in(me)
   local was_first, was_in_gap = name_at(0), is_in_gap()
   for _ = 1, 32 do
     local name = first_waiter()
-    if not (name and fits(name)) or is_closed(limit_for(name) < math.huge) then break end
-    reserve_place(name, me)
+    if not name then break end
+    if fits(name) then
+      if is_closed(limit_for(name) < math.huge) then break end
+      reserve_place(name, me)
+    else
+      if not pings or is_called(name, select(3, entry_of(name)), 'ping', 0) then break end
+      drop(name)
+    end
   end
   if name_at(0) ~= was_first or is_in_gap() ~= was_in_gap then
     call_first(me, is_in_gap() and 'gap' or 'first', 'first')

@@ -25,7 +25,7 @@ local joins_group = mark and can_wait and first_end()
 local is_behind = false
 if not left and (others_wait or joins_group) then pcall(function()
 )lua",
-    entry_functions, turn_functions, let_in_functions, R"lua(if others_wait then let_in() end
+    entry_functions, turn_functions, let_in_functions, R"lua(if others_wait then let_in(nil, fits(token)) end
 local first = others_wait and name_at(0)
 if first then
   is_behind = can_wait or not fits(first)
@@ -89,7 +89,7 @@ return counter and {1, left or -2, number, now} or {1, left or -2}
 /// - SET NX changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks. The counter
 ///   is written after it, so that this refusal leaves no key.
 inline constexpr Script shared_claim{
-    {shared_claim_text.data(), shared_claim_text.size()}, "cd4b3adca2bf2dd11b888081eb76136e0d3572e6", 1};
+    {shared_claim_text.data(), shared_claim_text.size()}, "e578bc6a2c1b73240d62233e9673926ef90776e8", 1};
 
 /// Moves the end of one member forward. It never revives a member, and leaves the others alone.
 ///
@@ -131,6 +131,7 @@ end
 )lua",
     group_functions, R"lua(local left = left_of(token)
 local is_waiter = token:sub(-12) == '/next waiter'
+local ended_last = has_waiter and left and last_member()[1] == token
 if left and keep_for then
   redis.call('zrem', lock, '@' .. token) -- ZADD passes under OOM only after another write
   put(stand_in(token, '/released'), ms + keep_for)
@@ -138,12 +139,11 @@ end
 if not owner and (remove(token) or is_waiter and remove(token:sub(17))) then pcall(set_expiry) end
 if has_waiter then has_waiter = pcall(function()
 )lua",
-    entry_functions, turn_functions, let_in_functions, R"lua(if is_waiter then
-  local was_first = name_at(0) == token
-  drop(token)
-  if was_first then call_first(nil, 'first') end
-  set_mark()
-end
+    entry_functions, turn_functions, let_in_functions,
+    R"lua(local has_news = is_waiter and name_at(0) == token or ended_last and first_end()
+if is_waiter then drop(token) end
+if has_news then call_first(nil, 'first') end
+if is_waiter or has_news then set_mark() end
 let_in()
 end) elseif mark and left and not first_end() then
   redis.pcall('pexpire', hash, '5')
@@ -154,10 +154,11 @@ return not left and 0 or has_waiter and 2 or 1
 /// Removes a holder, a waiter or its reservation, and lets the next waiters in.
 ///
 /// - The only holder of a lock without waiters just deletes the key. That saves a quarter of its time on the server.
+/// - The first waiter hears if the group will expire sooner. The holders that are left may be dead.
 /// - The time of the next gap outlasts a group by 5 ms. Readers that all come back at once must not put it off.
 /// - In a slot that is being moved, a script cannot touch a key that it has emptied. So the token is removed last.
 inline constexpr Script shared_release{
-    {shared_release_text.data(), shared_release_text.size()}, "4bc7815e80b0260158a44fba7d21c5bd9b537f13", 1};
+    {shared_release_text.data(), shared_release_text.size()}, "0914c467579471d42a6f39e5f96ff9d2cb0b34d1", 1};
 
 inline constexpr auto shared_queue_up_text = joined(
     queue_up_arguments, group_functions, R"lua(local place = me:sub(17)
@@ -178,7 +179,7 @@ local function next_end() return closed_for > 0 and math.min(closed_for, look_in
 
 /// `queue_up` for a waiter that will share the lock. Both kinds wait in one queue.
 inline constexpr Script shared_queue_up{{shared_queue_up_text.data(), shared_queue_up_text.size()},
-                                        "bbbb18743d60e4df2cd329589b2e7e0f13df40c2",
+                                        "e065b47f367c691ca5f0254bdc69b5245026432d",
                                         4};
 
 }  // namespace kunci::scripts

@@ -113,6 +113,10 @@ class GroupTwin {
         return owner ? std::nullopt : score_from(lua_argument(ms + 1));
     }
 
+    /// REQUIRES: the group has a member.
+    [[nodiscard]] bool ends_with(std::string_view member) const {
+        return last_member().elements()[0].text() == member;
+    }
     [[nodiscard]] bool is_free() const { return !owner && !first_end(); }
 
     [[nodiscard]] double next_end() const {
@@ -162,7 +166,7 @@ class GroupQueueTwin : public QueueTwin {
         return false;
     }
 
-    void let_in(ScriptWorld::Value me) {
+    void let_in(ScriptWorld::Value me, bool pings = false) {
         if (group_.is_free() && !is_in_gap()) {
             const std::optional<Entry> first = pass_on(me);
             set_mark();
@@ -173,9 +177,7 @@ class GroupQueueTwin : public QueueTwin {
         const std::optional<std::string> was_first = name_at(0);
         const bool was_in_gap = is_in_gap();
         for (int i = 0; i < 32; ++i) {
-            const std::optional<std::string> name = first_waiter();
-            if (!name || !group_.fits(*name) || is_closed(group_.limit_for(*name) < unlimited)) break;
-            reserve_place(entry_of(*name), me);
+            if (!moves_first_waiter(me, pings)) break;
         }
         if (name_at(0) == was_first && is_in_gap() == was_in_gap) return;
         call_first(me, is_in_gap() ? "gap" : "first");
@@ -189,6 +191,19 @@ class GroupQueueTwin : public QueueTwin {
         std::optional<std::string> name = name_at(0);
         for (; name && entry_of(*name).left <= 0; name = name_at(0)) drop(*name);
         return name;
+    }
+
+    [[nodiscard]] bool moves_first_waiter(ScriptWorld::Value me, bool pings) {
+        const std::optional<std::string> name = first_waiter();
+        if (!name) return false;
+        if (group_.fits(*name)) {
+            if (is_closed(group_.limit_for(*name) < unlimited)) return false;
+            reserve_place(entry_of(*name), me);
+        } else {
+            if (!pings || is_called(entry_of(*name), "ping", 0)) return false;
+            drop(*name);
+        }
+        return true;
     }
 
     void reserve_place(const Entry& waiter, ScriptWorld::Value me) const {

@@ -50,7 +50,7 @@ class SharedClaimTwin {
         const bool joins_group = can_wait && group_.first_end();
         if (!others_wait && !joins_group) return;
         GroupQueueTwin queue{lua_, group_};
-        if (others_wait) queue.let_in(std::nullopt);
+        if (others_wait) queue.let_in(std::nullopt, group_.fits(token_));
         if (const auto first = others_wait ? queue.name_at(0) : std::nullopt) {
             is_behind_ = can_wait || !group_.fits(*first);
             if (!is_behind_ && group_.fits(token_)) queue.note_holder();
@@ -120,15 +120,14 @@ inline Reply shared_refresh_twin(const ScriptWorld& lua) {
 
 /// The function that `shared_release` runs with `pcall`. Returns false if it has failed.
 [[nodiscard]] inline bool move_queue_of_group(const ScriptWorld& lua, GroupTwin& group,
-                                              const std::string& token) {
+                                              const std::string& token, bool ended_last) {
     try {
         GroupQueueTwin queue{lua, group};
-        if (token.ends_with(scripts::waiter_suffix)) {
-            const bool was_first = queue.name_at(0) == token;
-            queue.drop(token);
-            if (was_first) queue.call_first(std::nullopt);
-            queue.set_mark();
-        }
+        const bool leaves = token.ends_with(scripts::waiter_suffix);
+        const bool has_news = (leaves && queue.name_at(0) == token) || (ended_last && group.first_end());
+        if (leaves) queue.drop(token);
+        if (has_news) queue.call_first(std::nullopt);
+        if (leaves || has_news) queue.set_mark();
         queue.let_in(std::nullopt);
         return true;
     } catch (const ScriptError&) {
@@ -140,6 +139,7 @@ inline Reply shared_release_twin(const ScriptWorld& lua) {
     const std::string token{lua.argument(1).value_or("")};
     GroupTwin group{lua};
     const bool has_held = group.left_of(token).has_value();
+    const bool ended_last = has_held && group.ends_with(token);
     const bool is_name = token.ends_with(scripts::waiter_suffix);
     if (!group.owner && (group.remove(token) || (is_name && group.remove(place_of(token))))) {
         if (has_held && lua.argument(2)) {
@@ -150,7 +150,7 @@ inline Reply shared_release_twin(const ScriptWorld& lua) {
     }
     bool has_waiter = lua.key(2) && holds(lua.try_call("get", {lua.key(2)}), "1");
     if (has_waiter) {
-        has_waiter = move_queue_of_group(lua, group, token);
+        has_waiter = move_queue_of_group(lua, group, token, ended_last);
     } else if (lua.key(4) && has_held && !group.first_end()) {
         lua.call(0, "pexpire", {lua.key(4), "5"});
     }

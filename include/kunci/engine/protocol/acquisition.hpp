@@ -112,10 +112,11 @@ class Acquisition {
     // ---- waiting in the server's queue; call these only between two polls -----------------------------
 
     /// Makes the first poll ask the queue. The exception is a brief wait after a pause. Such a client misses most
-    /// of its turns, so it needs the gaps.
+    /// of its turns, so it needs the gaps. So is a shared wait that is too short for a gap of its group.
     void start_in_queue(const RecentQueue& recent) {
         expects_free_lock_ =
-            retry_policy().wait_timeout <= (std::min)(longest_brief_wait, 4 * recent.away_for);
+            retry_policy().wait_timeout <= (std::min)(longest_brief_wait, 4 * recent.away_for) ||
+            must_pass_gap();
         expects_others_ = true;
         poll_.queue().join_soon(recent.ticket);
         if (recent.pause == Duration::zero()) return;
@@ -174,7 +175,7 @@ class Acquisition {
     /// Whether the wait is long enough to wait for another waiter's poll, and then still to poll if none
     /// came. The others of a shared lock may wait only for a gap.
     [[nodiscard]] bool can_wait_for_others() const {
-        if (terms().limit > 1 && !poll_.can_wait_for_gap(retry_policy().started)) return false;
+        if (must_pass_gap()) return false;
         return (retry_policy().wait_timeout - RetryPolicy::shortest_first_try) / 2 >=
                retry_policy().retry_interval;
     }
@@ -324,6 +325,10 @@ class Acquisition {
         if (result_ != LeaseTry::granted || terms().limit == 1) return PollResult::Company::nobody;
         const bool leads = terms().limit == kunci::detail::no_limit && !poll_.has_followed();
         return leads ? PollResult::Company::all : PollResult::Company::next;
+    }
+
+    [[nodiscard]] bool must_pass_gap() const {
+        return terms().limit > 1 && !poll_.can_wait_for_gap(retry_policy().started);
     }
 
     void give_up() { result_ = report_.refused() ? LeaseTry::refused : LeaseTry::failed; }

@@ -191,30 +191,34 @@ struct HolderFacts {
     bool is_this_client = false;
 };
 
-/// The failure of a wait that found the lock taken.
+/// The failure of a wait that found the lock taken. `limit`: see `LeaseTerms`.
 [[nodiscard]] inline Failure failure_of_refusal(std::string_view key, const Verdict& verdict,
-                                                const HolderFacts& holder, const AddressOf& address_of) {
+                                                const HolderFacts& holder, const AddressOf& address_of,
+                                                std::int64_t limit = 1) {
     Failure failure = failure_of("acquire", key, verdict, address_of, Errc::lock_held);
-    if (holder.is_this_client) failure.what += ": held by this process; locks are not reentrant";
+    if (limit != 1 && limit != kunci::detail::no_limit) {
+        if (!verdict.others_wait)
+            failure.what += ": no place is free for a limit of " + std::to_string(limit);
+    } else if (holder.is_this_client) {
+        failure.what += ": held by this process; locks are not reentrant";
+    }
     if (const auto ttl = verdict.holder_ttl ? verdict.holder_ttl : holder.ttl) {
         failure.holder_ttl = std::chrono::ceil<std::chrono::milliseconds>(*ttl);
-        failure.what += ": its key lives on for " + std::to_string(failure.holder_ttl->count()) + " ms";
+        failure.what += (limit == 1 ? ": its key lives on for " : ": a holder has it for ") +
+                        std::to_string(failure.holder_ttl->count()) + " ms";
     }
     return failure;
 }
 
 /// The failure of an acquisition that has ended without the lock.
 [[nodiscard]] inline Failure failure_of_wait(std::string_view key, const Acquisition& acquisition,
-                                             HolderFacts holder, const AddressOf& address_of) {
+                                             const HolderFacts& holder, const AddressOf& address_of) {
     const WaitReport& report = acquisition.report();
     Failure failure;
     if (acquisition.was_cancelled()) {
         failure = failure_of_cancelled_wait(key, report, address_of);
     } else if (acquisition.result() == LeaseTry::refused) {
-        // A guard of this client is only one of the causes, if the lock has several places.
-        const std::int64_t limit = acquisition.terms().limit;
-        holder.is_this_client &= limit == 1 || limit == kunci::detail::no_limit;
-        failure = failure_of_refusal(key, report.verdict(), holder, address_of);
+        failure = failure_of_refusal(key, report.verdict(), holder, address_of, acquisition.terms().limit);
     } else {
         failure = failure_of("acquire", key, report.verdict(), address_of, report.verdict().code);
     }
