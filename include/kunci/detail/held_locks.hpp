@@ -82,10 +82,10 @@ class HeldLocks {
     [[nodiscard]] bool release(std::error_code* error) {
         std::exception_ptr first_thrown;
         bool were_ours = false;
-        for (auto each = tenures_.rbegin(); each != tenures_.rend(); ++each) {
+        for (std::size_t i = tenures_.size(); i-- > 0;) {
             std::error_code failure;
             try {
-                if ((*each)->release(error != nullptr ? &failure : nullptr))
+                if (tenures_[i]->release(error != nullptr ? &failure : nullptr))
                     were_ours = ++released_ == tenures_.size();
             } catch (const std::exception&) {
                 if (!first_thrown) first_thrown = std::current_exception();
@@ -99,8 +99,7 @@ class HeldLocks {
     /// Call it once. It changes no member, because it waits for stop callbacks, which may use the guard.
     void abandon() const noexcept {
         JointEnd end{.is_used = is_used_};
-        for (auto each = tenures_.rbegin(); each != tenures_.rend(); ++each)
-            (*each)->abandon_with_others(end);
+        for (std::size_t i = tenures_.size(); i-- > 0;) tenures_[i]->abandon_with_others(end);
     }
 
   private:

@@ -51,9 +51,8 @@ class HeldLock {
     /// Makes a loss stop `source`. The caller must keep the result, which may be null, until it has abandoned the lock.
     /// REQUIRES: `stop_token` was not called, and `source` has no callback yet.
     [[nodiscard]] virtual std::shared_ptr<void> stop_at_loss(const std::stop_source& source) {
-        const auto stop = [source] {
-            std::stop_source{source}.request_stop();
-        };  // a callback may destroy the link
+        // It stops a copy, because a callback may destroy the link.
+        const auto stop = [source] { std::stop_source{source}.request_stop(); };
         return std::make_shared<std::stop_callback<decltype(stop)>>(stop_token(), stop);
     }
 

@@ -60,8 +60,8 @@ class LoopKeepers final : public AsyncTenures {
     }
 
     const SortedKeys keys;
-    std::vector<std::shared_ptr<AsyncTenure>>
-        tenures;  ///< In the order of the keys. Fixed once a guard has them.
+    /// In the order of the keys. Fixed once a guard has them.
+    std::vector<std::shared_ptr<AsyncTenure>> tenures;
 
   private:
     [[nodiscard]] AsyncTenure* find_lost() const {

@@ -19,6 +19,7 @@
 #include <kunci/time.hpp>
 
 #include <algorithm>
+#include <cstddef>
 #include <memory>
 #include <optional>
 #include <stop_token>
@@ -90,7 +91,7 @@ class LockLoop final : public AsyncEngine {
         const auto parts = tenure->parts();
         if (parts.empty()) return abandon_one(tenure);
         bool has_work = false;
-        for (auto each = parts.rbegin(); each != parts.rend(); ++each) has_work |= abandon_one(*each);
+        for (std::size_t i = parts.size(); i-- > 0;) has_work |= abandon_one(parts[i]);
         return has_work;
     }
 

@@ -132,8 +132,8 @@ class ReleaseAllOperation final : public Operation {
                         std::shared_ptr<LoopKeepers> keepers)
         : Operation{client, call, protocol::Lane::holders}, keepers_{std::move(keepers)} {
         parts_.reserve(keepers_->tenures.size());
-        for (auto each = keepers_->tenures.rbegin(); each != keepers_->tenures.rend(); ++each)
-            engine.release(parts_.emplace_back(*this, call->wants_exception).shared(), *each);
+        for (std::size_t i = keepers_->tenures.size(); i-- > 0;)
+            engine.release(parts_.emplace_back(*this, call->wants_exception).shared(), keepers_->tenures[i]);
     }
 
   private:
