@@ -112,7 +112,7 @@ class Acquisition {
     // ---- waiting in the server's queue; call these only between two polls -----------------------------
 
     /// Makes the first poll ask the queue. The exception is a brief wait after a pause. Such a client misses most
-    /// of its turns, so it needs the gaps. So is a shared wait that is too short for a gap of its group.
+    /// of its turns, so it needs the gaps. A shared wait that is too short for a gap also tries first.
     void start_in_queue(const RecentQueue& recent) {
         expects_free_lock_ =
             retry_policy().wait_timeout <= (std::min)(longest_brief_wait, 4 * recent.away_for) ||

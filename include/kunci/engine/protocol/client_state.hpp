@@ -77,17 +77,15 @@ inline void check(const LockOptions& options) {
     if (!options.limit) {
         if (nodes == 1 || !options.fencing) return kunci::detail::no_limit;
         throw std::invalid_argument(
-            "kunci: a Redlock has no fencing token for a shared lock: its servers would not agree on the "
-            "number");
+            "kunci: a Redlock has no fencing token for a shared lock: its servers would not agree on it");
     }
     if (*options.limit < 1 || *options.limit > largest)
         throw std::invalid_argument("kunci: limit must be from 1 to 1000000000, not " +
                                     std::to_string(*options.limit));
     if (nodes == 1 || *options.limit == 1) return *options.limit;
     throw std::invalid_argument(
-        "kunci: a Redlock cannot keep a limit above 1: more holders than that could each get a quorum. Use "
-        "one "
-        "numbered lock for each place");
+        "kunci: a Redlock cannot keep a limit above 1: more holders than that could each get a quorum. "
+        "Use one numbered lock for each place");
 }
 
 /// What a client has learnt about its nodes. Each of its leases starts from this. It uses no clock, thread or

@@ -64,8 +64,8 @@ class DailyLife {
     /// Returns the longest wait for the lock after the faults have stopped. Servers may still be down then.
     /// Each thread may hold the lock twice: once in its loop, and once at the end.
     [[nodiscard]] static Duration longest_wait(const World& world) {
-        const Duration life =
-            world.lock.ttl.value() + world.lock.lock_delay.value();  // of a dead holder's key
+        // The life of a dead holder's key.
+        const Duration life = world.lock.ttl.value() + world.lock.lock_delay.value();
         const Duration turn = (std::max)(life, world.lock.hold_at_least.value()) + world.longest_hold;
         return 8 * life + 2 * static_cast<int>(world.clients * world.threads) * turn;
     }
