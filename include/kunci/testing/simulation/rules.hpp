@@ -333,7 +333,7 @@ class Rules {
         if (token) newest = {token, watch.tenure_, is_shared};
     }
 
-    /// A failover may bring back a group that has ended. Whoever joins it gets its old token.
+    /// A failover may bring back a group that has ended. Its new members get its old token.
     [[nodiscard]] bool is_of_inherited_group(const Watch& watch) const {
         return std::ranges::any_of(servers_, [&](const SimulatedServer& server) {
             return server.has_inherited(watch.key_, std::to_string(watch.fencing_token_.value()));
