@@ -234,7 +234,7 @@ TEST_F(SharedTurns, killed_writer_refuses_no_reader_that_tries) {
     doomed.add(client(link, {}));
     // Only a waiter that has said that it listens can be found out.
     const auto listens = [&] {
-        return server_.cli({"HVALS", "waiters-alive:{lock:k}"}).find("tells") != std::string::npos;
+        return server_.cli({"HVALS", "waiters-alive:{lock:k}"}).find("listens") != std::string::npos;
     };
     ASSERT_TRUE(poll_until(listens, in_the_end));
     EXPECT_FALSE(locks_.try_lock("k", {.shared = true}));
