@@ -17,24 +17,35 @@
 
 namespace kunci::protocol {
 
-/// The lock key and the token of a lease, in one allocation of exactly their size.
+/// The lock key and the token of a lease, in one allocation of exactly their size. A `lock_delay` stands behind them,
+/// so that only the few locks that have one pay for it.
 class LeaseName {
   public:
-    LeaseName(std::string_view key, std::string_view token)
-        : bytes_{new char[key.size() + token.size()]},
+    LeaseName(std::string_view key, std::string_view token, Duration lock_delay)
+        : bytes_{new char[key.size() + token.size() +
+                          (lock_delay != Duration::zero() ? sizeof lock_delay : 0)]},
           key_size_{static_cast<std::uint32_t>(key.size())},
-          token_size_{static_cast<std::uint16_t>(token.size())} {
+          token_size_{static_cast<std::uint16_t>(token.size())},
+          has_delay_{lock_delay != Duration::zero()} {
         std::memcpy(bytes_.get(), key.data(), key.size());
         std::memcpy(bytes_.get() + key.size(), token.data(), token.size());
+        const Duration::rep count = lock_delay.count();
+        if (has_delay_) std::memcpy(bytes_.get() + key.size() + token.size(), &count, sizeof count);
     }
 
     [[nodiscard]] std::string_view key() const noexcept { return {bytes_.get(), key_size_}; }
     [[nodiscard]] std::string_view token() const noexcept { return {bytes_.get() + key_size_, token_size_}; }
+    [[nodiscard]] Duration lock_delay() const noexcept {
+        Duration::rep count = 0;
+        if (has_delay_) std::memcpy(&count, bytes_.get() + key_size_ + token_size_, sizeof count);
+        return Duration{count};
+    }
 
   private:
     std::unique_ptr<char[]> bytes_;
     std::uint32_t key_size_;    // at most max_key_length
     std::uint16_t token_size_;  // 32 digits and a label
+    bool has_delay_;
 };
 
 /// The part of a lease's state that stays constant while the lease is held.
@@ -43,7 +54,6 @@ struct Grant {
     bool hand_off : 1;  // both fit into the padding of the name
     bool was_queued : 1;
     Duration ttl;
-    Duration lock_delay;
     double drift_factor;
     Duration operation_timeout;
     TimePoint refresh_until;  ///< No refresh is sent from then on. `TimePoint::min()`: no auto-refresh.
@@ -53,11 +63,10 @@ struct Grant {
     /// `refreshes`: the plan of the lease, which has begun.
     [[nodiscard]] static Grant of(std::string_view key, std::string_view token, const LeaseTerms& terms,
                                   const RefreshPlan& refreshes, TimePoint taken_until, FencingToken fencing) {
-        return {.name = {key, token},
+        return {.name = {key, token, terms.lock_delay},
                 .hand_off = terms.hand_off,
                 .was_queued = terms.was_queued,
                 .ttl = terms.ttl,
-                .lock_delay = terms.lock_delay,
                 .drift_factor = terms.drift_factor,
                 .operation_timeout = terms.operation_timeout,
                 .refresh_until = terms.auto_refresh ? refreshes.until() : (TimePoint::min)(),
@@ -65,7 +74,7 @@ struct Grant {
                 .fencing_token = fencing};
     }
 
-    [[nodiscard]] Duration key_ttl() const { return ttl + lock_delay; }
+    [[nodiscard]] Duration key_ttl() const { return ttl + name.lock_delay(); }
     [[nodiscard]] bool auto_refresh() const { return refresh_until != (TimePoint::min)(); }
 
     /// The terms of a lease on one node. Terms that matter only for acquiring keep their defaults.
@@ -76,7 +85,7 @@ struct Grant {
                 .auto_refresh = auto_refresh(),
                 .hand_off = hand_off,
                 .was_queued = was_queued,
-                .lock_delay = lock_delay};
+                .lock_delay = name.lock_delay()};
     }
 };
 

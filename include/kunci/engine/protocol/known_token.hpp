@@ -33,7 +33,7 @@ using kunci::detail::KnownToken;
     known.fencing_token = grant.fencing_token.value();
     known.taken_until = grant.taken_until;
     known.first_ttl = grant.ttl;
-    known.lock_delay = grant.lock_delay;
+    known.lock_delay = grant.name.lock_delay();
     known.was_queued = grant.was_queued;
     return token;
 }

@@ -101,7 +101,7 @@ struct PlainRefresh {
     [[nodiscard]] std::optional<Request> request(std::uint64_t id,
                                                  std::optional<Duration> time_of_day) const {
         const auto make = [&] {
-            if (time_of_day) *time_of_day += valid_until.time_since_epoch() + grant.lock_delay;
+            if (time_of_day) *time_of_day += valid_until.time_since_epoch() + grant.name.lock_delay();
             return LockCommands{grant.name.key(), grant.name.token()}.refresh(scripts::Form::digest,
                                                                               grant.key_ttl(), time_of_day);
         };

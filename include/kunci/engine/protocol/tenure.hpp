@@ -231,7 +231,7 @@ class Tenure {
         // A holder that ended in time releases the lease itself. A background release could get there first,
         // and the holder's release would then report "not ours".
         // After a loss, it would cut short the `lock_delay` in which the holder stops.
-        const bool is_left_to_holder = state_ == State::ended || grant_.lock_delay > Duration::zero();
+        const bool is_left_to_holder = state_ == State::ended || grant_.name.lock_delay() > Duration::zero();
         const bool was_released = lease_ && lease_->phase() == LeasePhase::over;
         if (is_left_to_holder && !abandoned_ && !was_released) return false;
         if (!lease_) return compact_.key.is_owed_a_release(!abandoned_);
