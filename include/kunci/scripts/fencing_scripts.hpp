@@ -8,15 +8,25 @@
 
 namespace kunci::scripts {
 
-/// Like `claim`, but also gives the tenure a fencing token that is larger than all earlier ones.
-///
-/// Tokens follow the server's clock in microseconds. The counter lives for the claim's ttl, plus one day,
-/// plus the time by which it is ahead of that clock. So when the counter expires, the clock has passed it,
-/// and the next token is still larger.
-///
-/// A repeated claim passes the token that the tenure already has, without the limit `reach`. So does a
-/// claim that restores the key on a node that lost it. The counter is then raised to at least that token.
-inline constexpr Script fenced_claim{
+// NOLINTBEGIN(*-avoid-c-arrays): `joined` needs the sizes
+
+// The two parts that each script has which draws a number. It has named `counter` before the first, and `number`
+// before the second.
+inline constexpr char read_counter[] =
+    R"lua(local last = redis.pcall('get', counter) or '0'
+if type(last) ~= 'string' or not last:find('^%d+$') then
+  return redis.error_reply('ERR kunci: the fencing counter of this lock is no number')
+end
+)lua";
+inline constexpr char check_number[] =
+    R"lua(if number > 9007199254740991 then
+  return redis.error_reply('ERR kunci: the next fencing token of this lock would be beyond 2^53 - 1')
+end
+)lua";
+
+// NOLINTEND(*-avoid-c-arrays)
+
+inline constexpr auto fenced_claim_text = joined(
     R"lua(-- KEYS: the lock, and its fencing counter
 -- ARGV: the token, the ttl in ms, and the least number;
 --   then how far that may be from the server's clock in us, or missing: it is taken as it is
@@ -34,19 +44,14 @@ if owner and owner ~= token then
   local digest = tonumber(redis.sha1hex(owner):sub(1, 8), 16)
   return {0, redis.call('pttl', lock), digest}
 end
-local last = redis.pcall('get', counter) or '0'
-if type(last) ~= 'string' or not last:find('^%d+$') then
-  return redis.error_reply('ERR kunci: the fencing counter of this lock is no number')
-end
-local time = redis.call('time')
+)lua",
+    read_counter, R"lua(local time = redis.call('time')
 local now = time[1] * 1000000 + time[2]
 local number = tonumber(least)
 if reach then number = math.max(now - reach, math.min(now + reach, number)) end
 number = math.max(number, owner and tonumber(last) or last + 1)
-if number > 9007199254740991 then
-  return redis.error_reply('ERR kunci: the next fencing token of this lock would be beyond 2^53 - 1')
-end
-local ahead = math.floor(math.max(0, number - now) / 1000)
+)lua",
+    check_number, R"lua(local ahead = math.floor(math.max(0, number - now) / 1000)
 redis.call('set', counter, string.format('%.0f', number), 'px', ttl + 86400000 + ahead)
 if not owner then
   redis.call('set', lock, token, 'px', ttl)
@@ -55,32 +60,39 @@ end
 local left = redis.call('pttl', lock)
 if left < tonumber(ttl) then redis.call('pexpire', lock, ttl) end
 return {1, left, number, now}
-)lua",
-    "c82943b28532f8591dfaca555af55dd1181d3e9b", 2};
+)lua");
 
-/// The half of `fenced_claim` that advances the counter. It does not look at the lock. A cluster runs no script
-/// with two keys while their slot is being moved; engine/protocol/node/fencing_steps.hpp then uses this one.
-inline constexpr Script next_number{
+/// Like `claim`, but also gives the tenure a fencing token that is larger than all earlier ones.
+///
+/// Tokens follow the server's clock in microseconds. The counter lives for the claim's ttl, plus one day,
+/// plus the time by which it is ahead of that clock. So when the counter expires, the clock has passed it,
+/// and the next token is still larger.
+///
+/// A repeated claim passes the token that the tenure already has, without the limit `reach`. So does a
+/// claim that restores the key on a node that lost it. The counter is then raised to at least that token.
+inline constexpr Script fenced_claim{
+    {fenced_claim_text.data(), fenced_claim_text.size()}, "c82943b28532f8591dfaca555af55dd1181d3e9b", 2};
+
+inline constexpr auto next_number_text = joined(
     R"lua(-- KEYS: the fencing counter of a lock
 -- ARGV: the lock's ttl in ms
 -- returns the next number
 local counter = KEYS[1]
 local ttl = ARGV[1]
-local last = redis.pcall('get', counter) or '0'
-if type(last) ~= 'string' or not last:find('^%d+$') then
-  return redis.error_reply('ERR kunci: the fencing counter of this lock is no number')
-end
-local time = redis.call('time')
+)lua",
+    read_counter, R"lua(local time = redis.call('time')
 local now = time[1] * 1000000 + time[2]
 local number = math.max(now, last + 1)
-if number > 9007199254740991 then
-  return redis.error_reply('ERR kunci: the next fencing token of this lock would be beyond 2^53 - 1')
-end
-local ahead = math.floor((number - now) / 1000)
+)lua",
+    check_number, R"lua(local ahead = math.floor((number - now) / 1000)
 redis.call('set', counter, string.format('%.0f', number), 'px', ttl + 86400000 + ahead)
 return number
-)lua",
-    "c24f51d615907b6e3f5cdb54da738d11cf0297f9", 1};
+)lua");
+
+/// The half of `fenced_claim` that advances the counter. It does not look at the lock. A cluster runs no script
+/// with two keys while their slot is being moved; engine/protocol/node/fencing_steps.hpp then uses this one.
+inline constexpr Script next_number{
+    {next_number_text.data(), next_number_text.size()}, "c24f51d615907b6e3f5cdb54da738d11cf0297f9", 1};
 
 /// Reads a value for a holder of the lock that protects it. Refuses if a newer holder has accessed the value.
 /// A read counts as an access, because the holder's next write depends on it.

@@ -19,8 +19,16 @@ namespace kunci::scripts {
 
 // NOLINTBEGIN(*-avoid-c-arrays): `joined` needs the sizes
 
-// The script has named `lock` before. Afterwards `owner` is false if the lock is free or a group. Otherwise it is the
-// key's value, or "" for another type.
+// Returns the limit in a token, a member or a waiter's name: 1 for an ordinary lock, and `math.huge` for none.
+inline constexpr char limit_function[] =
+    R"lua(local function limit_of(name)
+  local digits = name:match('^%x+%*(%d*)')
+  return digits and (tonumber(digits) or math.huge) or 1
+end
+)lua";
+
+// The script has `limit_function` and has named `lock` before. Afterwards `owner` is false if the lock is free or a
+// group. Otherwise it is the key's value, or "" for another type.
 //
 // - A member past its end never counts. Each script removes at most 16 of them, so that its cost is bounded.
 // - The expiry is set after the last ZADD. PEXPIRE can delete the key, and a later ZADD would make it for ever.
@@ -28,10 +36,6 @@ namespace kunci::scripts {
 inline constexpr char group_functions[] =
     R"lua(local clock = redis.call('time')
 local ms = clock[1] * 1000 + math.floor(clock[2] / 1000)
-local function limit_of(name)
-  local digits = name:match('^%x+%*(%d*)')
-  return digits and (tonumber(digits) or math.huge) or 1
-end
 local function score_from(least)
   local found = redis.call('zrangebyscore', lock, least, '+inf', 'withscores', 'limit', '0', '1')
   return found[2] and tonumber(found[2])

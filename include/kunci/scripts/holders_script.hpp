@@ -1,17 +1,11 @@
 #pragma once
 
+#include <kunci/scripts/group_functions.hpp>
 #include <kunci/scripts/script.hpp>
 
 namespace kunci::scripts {
 
-/// Tells who holds a lock, and writes nothing. No token leaves the server. group_functions.hpp describes the key of
-/// a shared lock, and queue_scripts.hpp the queue.
-///
-/// - A key that is a string takes only GET and PTTL. A failure in the queue only hides the number of waiters.
-/// - It looks at a bounded number of members, limits and waiters. Those beyond count as holders, and as alive.
-/// - It starts with the members that end first. Reservations are short, so they are among those.
-/// - The queue is counted with ZRANK, because its rights do not include ZCARD.
-inline constexpr Script holders{
+inline constexpr auto holders_text = joined(
     R"lua(-- KEYS: the lock; then, or both missing, the sorted set and the hash of its queue
 -- ARGV: the most members to look at
 -- returns {
@@ -26,11 +20,8 @@ local function microseconds()
   local time = redis.call('time')
   return time[1] * 1000000 + time[2]
 end
-local function limit_of(name)
-  local digits = name:match('^%x+%*(%d*)')
-  return digits and (tonumber(digits) or -1) or 1
-end
-local function note(name, left, digits_of_stand_in)
+)lua",
+    limit_function, R"lua(local function note(name, left, digits_of_stand_in)
   local digits, rest = name:match('^([0-9a-f]*)%*?%d*(.*)')
   if #digits == digits_of_stand_in and rest == '/next waiter' then
     reserved = reserved + 1
@@ -49,7 +40,7 @@ local function limit_of_group(ms)
     local ends = tonumber(redis.call('zscore', lock, entry:sub(2)) or 0)
     if ends > ms or i == most then return limit_of(entry:sub(2)) end
   end
-  return -1
+  return math.huge
 end
 local function count_waiters()
   local last = order and redis.call('zrange', order, -1, -1)[1]
@@ -77,9 +68,19 @@ elseif is_group() then
   unseen = redis.call('zcount', lock, ms + 1, '+inf') - #found / 2
   limit = limit_of_group(ms)
 end
+if limit == math.huge then limit = -1 end
 local is_counted, waiters = pcall(count_waiters)
 return {limit, is_counted and waiters or -1, #list + unseen, reserved, kept, list}
-)lua",
-    "870e7771c5d10ee9ea15e80d1a0ff396a26a138f", 3};
+)lua");
+
+/// Tells who holds a lock, and writes nothing. No token leaves the server. group_functions.hpp describes the key of
+/// a shared lock, and queue_scripts.hpp the queue.
+///
+/// - A key that is a string takes only GET and PTTL. A failure in the queue only hides the number of waiters.
+/// - It looks at a bounded number of members, limits and waiters. Those beyond count as holders, and as alive.
+/// - It starts with the members that end first. Reservations are short, so they are among those.
+/// - The queue is counted with ZRANK, because its rights do not include ZCARD.
+inline constexpr Script holders{
+    {holders_text.data(), holders_text.size()}, "684f1fab8a4dd110ddadd5d643c454ed8059a44a", 3};
 
 }  // namespace kunci::scripts

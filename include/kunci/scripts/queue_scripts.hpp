@@ -2,9 +2,6 @@
 
 #include <kunci/scripts/script.hpp>
 
-#include <algorithm>
-#include <array>
-#include <cstddef>
 #include <string_view>
 
 // The scripts for the queue in which the waiters of a lock take turns.
@@ -45,15 +42,6 @@ inline constexpr std::string_view waiter_suffix = "/next waiter";
 /// A client's channel is this prefix and its id. A message is "turn", "gap", "first" or "near", the waiter's
 /// name, and the lock key, with a space between them.
 inline constexpr std::string_view channel_prefix = "kunci:";
-
-/// Returns the string literals as one text, without their final zeros.
-template <std::size_t... sizes>
-[[nodiscard]] constexpr auto joined(const char (&... parts)[sizes]) {  // NOLINT(*-avoid-c-arrays): literals
-    std::array<char, ((sizes - 1) + ...)> text{};
-    char* at = text.data();
-    ((at = std::copy_n(parts, sizes - 1, at)), ...);
-    return text;
-}
 
 // NOLINTBEGIN(*-avoid-c-arrays): `joined` needs the sizes
 

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cstddef>
 #include <string_view>
 
 namespace kunci::scripts {
@@ -31,6 +32,15 @@ struct Script {
     char keys;                         ///< The number of keys, as an ASCII digit.
     std::array<char, 67> by_digest{};  ///< The EVALSHA command up to the first key, in wire format.
 };
+
+/// Returns the string literals as one text, without their final zeros.
+template <std::size_t... sizes>
+[[nodiscard]] constexpr auto joined(const char (&... parts)[sizes]) {  // NOLINT(*-avoid-c-arrays): literals
+    std::array<char, ((sizes - 1) + ...)> text{};
+    char* at = text.data();
+    ((at = std::copy_n(parts, sizes - 1, at)), ...);
+    return text;
+}
 
 /// How a command names its script: by digest (EVALSHA) or by text (EVAL). The text is sent after a NOSCRIPT
 /// reply, and the server then caches it.

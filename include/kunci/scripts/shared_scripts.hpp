@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/scripts/fencing_scripts.hpp>
 #include <kunci/scripts/group_functions.hpp>
 #include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/scripts/script.hpp>
@@ -19,7 +20,7 @@ local counter = KEYS[5] or not KEYS[4] and KEYS[2]
 local token, ttl, can_wait = ARGV[1], tonumber(ARGV[2]), ARGV[3] == '1'
 if ttl < 1 then return redis.error_reply('ERR kunci: the ttl must be at least 1 ms') end
 )lua",
-    group_functions, R"lua(local left = left_of(token)
+    limit_function, group_functions, R"lua(local left = left_of(token)
 local others_wait = mark and redis.pcall('get', mark) == '1'
 local joins_group = mark and can_wait and first_end()
 local is_behind = false
@@ -56,15 +57,10 @@ local now = clock[1] * 1000000 + clock[2]
 local number = counter and tonumber(redis.call('zrangebyscore', lock, 0, 0)[1] or '')
 local drawn
 if counter and not number then
-  local last = redis.pcall('get', counter) or '0'
-  if type(last) ~= 'string' or not last:find('^%d+$') then
-    return redis.error_reply('ERR kunci: the fencing counter of this lock is no number')
-  end
-  number = math.max(now, last + 1)
-  if number > 9007199254740991 then
-    return redis.error_reply('ERR kunci: the next fencing token of this lock would be beyond 2^53 - 1')
-  end
-  drawn = string.format('%.0f', number)
+)lua",
+    read_counter, R"lua(  number = math.max(now, last + 1)
+)lua",
+    check_number, R"lua(  drawn = string.format('%.0f', number)
   redis.call('zadd', lock, 0, drawn)
 end
 put(token, ms + math.max(left or 0, ttl))
@@ -89,7 +85,7 @@ return counter and {1, left or -2, number, now} or {1, left or -2}
 /// - SET NX changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks. The counter
 ///   is written after it, so that this refusal leaves no key.
 inline constexpr Script shared_claim{
-    {shared_claim_text.data(), shared_claim_text.size()}, "e578bc6a2c1b73240d62233e9673926ef90776e8", 1};
+    {shared_claim_text.data(), shared_claim_text.size()}, "86fbe2fc78e4d724756885e0f654ba9cbc1840a1", 1};
 
 /// Moves the end of one member forward. It never revives a member, and leaves the others alone.
 ///
@@ -129,7 +125,7 @@ if is_alone and #members < 4 and redis.call('pttl', lock) > 0 then
   return 1
 end
 )lua",
-    group_functions, R"lua(local left = left_of(token)
+    limit_function, group_functions, R"lua(local left = left_of(token)
 local is_waiter = token:sub(-12) == '/next waiter'
 local ended_last = has_waiter and left and last_member()[1] == token
 if left and keep_for then
@@ -158,10 +154,10 @@ return not left and 0 or has_waiter and 2 or 1
 /// - The time of the next gap outlasts a group by 5 ms. Readers that all come back at once must not put it off.
 /// - In a slot that is being moved, a script cannot touch a key that it has emptied. So the token is removed last.
 inline constexpr Script shared_release{
-    {shared_release_text.data(), shared_release_text.size()}, "0914c467579471d42a6f39e5f96ff9d2cb0b34d1", 1};
+    {shared_release_text.data(), shared_release_text.size()}, "8fdf086f451f2410592f6cb0893049f87b48f5bd", 1};
 
 inline constexpr auto shared_queue_up_text = joined(
-    queue_up_arguments, group_functions, R"lua(local place = me:sub(17)
+    queue_up_arguments, limit_function, group_functions, R"lua(local place = me:sub(17)
 if left_of(place) then
   put(place, ms + ttl)
   return {1, 0, 0, ticket, -2, 0, 0}
@@ -179,7 +175,7 @@ local function next_end() return closed_for > 0 and math.min(closed_for, look_in
 
 /// `queue_up` for a waiter that will share the lock. Both kinds wait in one queue.
 inline constexpr Script shared_queue_up{{shared_queue_up_text.data(), shared_queue_up_text.size()},
-                                        "e065b47f367c691ca5f0254bdc69b5245026432d",
+                                        "4ee09f940e4a23da58965e70fa3474918bfa39ff",
                                         4};
 
 }  // namespace kunci::scripts
