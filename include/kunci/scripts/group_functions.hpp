@@ -27,37 +27,42 @@ inline constexpr char limit_function[] =
 end
 )lua";
 
-// The script has `limit_function` and has named `lock` before. Afterwards `owner` is false if the lock is free or a
-// group. Otherwise it is the key's value, or "" for another type.
+// The script has `limit_function` and has named `lock` before.
 //
-// - A member past its end never counts. Each script removes at most 16 of them, so that its cost is bounded.
-// - The expiry is set after the last ZADD. PEXPIRE can delete the key, and a later ZADD would make it for ever.
-// - `hand_over` knows no groups, and reserves the whole key. `make_group` turns that into a member.
-inline constexpr char group_functions[] =
+// The expiry is set after the last ZADD. PEXPIRE can delete the key, and a later ZADD would make it for ever.
+inline constexpr char member_functions[] =
     R"lua(local clock = redis.call('time')
 local ms = clock[1] * 1000 + math.floor(clock[2] / 1000)
-local function score_from(least)
-  local found = redis.call('zrangebyscore', lock, least, '+inf', 'withscores', 'limit', '0', '1')
-  return found[2] and tonumber(found[2])
-end
+local key_type = redis.call('type', lock).ok
 local function last_member() return redis.call('zrange', lock, '-1', '-1', 'withscores') end
-local function set_expiry()
-  local left = tonumber(last_member()[2] or 0) - ms
+local function set_expiry(last_end)
+  local left = (last_end or tonumber(last_member()[2] or 0)) - ms
   redis.call('pexpire', lock, left > 0 and string.format('%.0f', left) or '0')
 end
-local function put(member, ends)
+local function put(member, ends, is_alone)
   redis.call('zadd', lock, ends, member, ms - 2^43, '@' .. member)
   local limit = limit_of(member)
   if limit < math.huge then redis.call('zadd', lock, limit - 2^31, '#' .. member) end
-  set_expiry()
+  set_expiry(is_alone and ends)
 end
 local function remove(member)
   return redis.call('zrem', lock, member, '#' .. member, '@' .. member) > 0
 end
+)lua";
+
+// The script has `member_functions` before. Afterwards `owner` is false if the lock is free or a group. Otherwise it is
+// the key's value, or "" for another type.
+//
+// - A member past its end never counts. Each script removes at most 16 of them, so that its cost is bounded.
+// - `hand_over` knows no groups, and reserves the whole key. `make_group` turns that into a member.
+inline constexpr char group_functions[] =
+    R"lua(local function score_from(least)
+  local found = redis.call('zrangebyscore', lock, least, '+inf', 'withscores', 'limit', '0', '1')
+  return found[2] and tonumber(found[2])
+end
 local function stand_in(token, word)
   return redis.sha1hex(token):sub(1, 16) .. token:match('%*%d*') .. word
 end
-local key_type = redis.call('type', lock).ok
 local owner = key_type == 'string' and redis.call('get', lock) or key_type ~= 'none' and ''
 if key_type == 'zset' and limit_of(last_member()[1]) > 1 then owner = false end
 local function make_group()

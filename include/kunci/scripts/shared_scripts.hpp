@@ -20,8 +20,25 @@ local counter = KEYS[5] or not KEYS[4] and KEYS[2]
 local token, ttl, can_wait = ARGV[1], tonumber(ARGV[2]), ARGV[3] == '1'
 if ttl < 1 then return redis.error_reply('ERR kunci: the ttl must be at least 1 ms') end
 )lua",
-    limit_function, group_functions, R"lua(local left = left_of(token)
+    limit_function, member_functions, R"lua(local function admit(span, is_alone)
+  put(token, ms + span, is_alone)
+  if not redis.call('set', lock, 'released', 'nx', 'px', '1') then return end
+  redis.call('del', lock)
+  return redis.error_reply('ERR kunci: this server cannot share a lock: SET NX overwrites a sorted set')
+end
 local others_wait = mark and redis.pcall('get', mark) == '1'
+if key_type == 'none' then
+  redis.call('zadd', lock, 'xx', '0', token) -- these change nothing, but need the rights
+  redis.call('zrem', lock, token)
+  redis.call('pexpire', lock, '0')
+  redis.call('zscore', lock, token)
+  redis.call('zrangebyscore', lock, '0', '0')
+  redis.call('zcount', lock, '0', '0')
+  redis.call('zrange', lock, '0', '0')
+  if not (others_wait or counter) then return admit(ttl, true) or {1, -2} end
+end
+)lua",
+    group_functions, R"lua(local left = left_of(token)
 local joins_group = mark and can_wait and first_end()
 local is_behind = false
 if not left and (others_wait or joins_group) then pcall(function()
@@ -46,11 +63,6 @@ if not left then
     local holder = owner and owner ~= '' and tonumber(redis.sha1hex(owner):sub(1, 8), 16) or 1
     return {0, next_end(), holder, has_room and 1 or 0}
   end
-  if key_type == 'none' then -- these change nothing, but need the rights
-    redis.call('zadd', lock, 'xx', '0', token)
-    remove(token)
-    set_expiry()
-  end
 end
 
 local now = clock[1] * 1000000 + clock[2]
@@ -63,11 +75,8 @@ if counter and not number then
     check_number, R"lua(  drawn = string.format('%.0f', number)
   redis.call('zadd', lock, 0, drawn)
 end
-put(token, ms + math.max(left or 0, ttl))
-if redis.call('set', lock, 'released', 'nx', 'px', '1') then
-  redis.call('del', lock)
-  return redis.error_reply('ERR kunci: this server cannot share a lock: SET NX overwrites a sorted set')
-end
+local failure = admit(math.max(left or 0, ttl))
+if failure then return failure end
 if drawn then
   local ahead = math.floor((number - now) / 1000)
   redis.call('set', counter, drawn, 'px', string.format('%.0f', ttl + 86400000 + ahead))
@@ -79,13 +88,14 @@ return counter and {1, left or -2, number, now} or {1, left or -2}
 ///
 /// - A newcomer that can wait is refused while anybody waits. So neither readers nor writers starve.
 /// - Any other is refused only while the first waiter has no room. So it can use a gap, and a gap does not refuse it.
-/// - A new group begins with commands that change nothing. They fail if the user could not expire or release it.
+/// - A free lock is first sent commands that change nothing. They fail if the user could not keep or release it.
 ///   ZADD comes first, because it passes under OOM after another write.
+/// - A free lock without waiters is taken at once. That saves a third of a lone holder's time on the server.
 /// - All members get the fencing token of their group. The first that asks for one draws it.
 /// - SET NX changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks. The counter
 ///   is written after it, so that this refusal leaves no key.
 inline constexpr Script shared_claim{
-    {shared_claim_text.data(), shared_claim_text.size()}, "86fbe2fc78e4d724756885e0f654ba9cbc1840a1", 1};
+    {shared_claim_text.data(), shared_claim_text.size()}, "c1743b0c0679b181a7d78b1da5d450b0624b12ab", 1};
 
 /// Moves the end of one member forward. It never revives a member, and leaves the others alone.
 ///
@@ -125,7 +135,7 @@ if is_alone and #members < 4 and redis.call('pttl', lock) > 0 then
   return 1
 end
 )lua",
-    limit_function, group_functions, R"lua(local left = left_of(token)
+    limit_function, member_functions, group_functions, R"lua(local left = left_of(token)
 local is_waiter = token:sub(-12) == '/next waiter'
 local ended_last = has_waiter and left and last_member()[1] == token
 if left and keep_for then
@@ -154,10 +164,10 @@ return not left and 0 or has_waiter and 2 or 1
 /// - The time of the next gap outlasts a group by 5 ms. Readers that all come back at once must not put it off.
 /// - In a slot that is being moved, a script cannot touch a key that it has emptied. So the token is removed last.
 inline constexpr Script shared_release{
-    {shared_release_text.data(), shared_release_text.size()}, "8fdf086f451f2410592f6cb0893049f87b48f5bd", 1};
+    {shared_release_text.data(), shared_release_text.size()}, "7ea51e932f777ec4c4105f0084e6149d3e6f76fd", 1};
 
 inline constexpr auto shared_queue_up_text = joined(
-    queue_up_arguments, limit_function, group_functions, R"lua(local place = me:sub(17)
+    queue_up_arguments, limit_function, member_functions, group_functions, R"lua(local place = me:sub(17)
 if left_of(place) then
   put(place, ms + ttl)
   return {1, 0, 0, ticket, -2, 0, 0}
@@ -175,7 +185,7 @@ local function next_end() return closed_for > 0 and math.min(closed_for, look_in
 
 /// `queue_up` for a waiter that will share the lock. Both kinds wait in one queue.
 inline constexpr Script shared_queue_up{{shared_queue_up_text.data(), shared_queue_up_text.size()},
-                                        "4ee09f940e4a23da58965e70fa3474918bfa39ff",
+                                        "1a01e4f4dd9906fa9bf446275843e9509b444972",
                                         4};
 
 }  // namespace kunci::scripts
