@@ -56,7 +56,7 @@ class LockGuard {
     /// waits for the stop callbacks. It also waits for the observer, if that is handling a refresh of this
     /// lock. These callbacks must not wait for the destructor.
     ~LockGuard() {
-        if (tenure_) tenure_->abandon();
+        if (tenure_) abandon({});
     }
 
     /// Returns true if the lock is certainly held at this instant. It is false from `valid_until()` on, and
@@ -120,7 +120,11 @@ class LockGuard {
     explicit LockGuard(std::shared_ptr<detail::HeldLock> tenure) : tenure_{std::move(tenure)} {}
 
     /// Releases a lock that was never used, ignoring `hold_at_least`. REQUIRES: the guard was not moved from.
-    void withdraw() noexcept { std::exchange(tenure_, nullptr)->withdraw(); }
+    void withdraw() noexcept {
+        abandon({.is_used = false});
+        tenure_.reset();
+    }
+    void abandon(detail::GuardEnd end) noexcept { tenure_->abandon(end); }
 
     std::shared_ptr<detail::HeldLock> tenure_;
 };

@@ -58,9 +58,7 @@ class HeldLocks {
             if (!tenure) return false;
             tenures_.push_back(std::move(tenure));
         }
-        for (const auto& each : tenures_) {
-            if (std::shared_ptr<void> link = each->stop_at_loss(lost_)) links_.push_back(std::move(link));
-        }
+        for (const auto& each : tenures_) each->stop_at_loss(lost_);
         is_used_ = true;
         return true;
     }
@@ -98,8 +96,8 @@ class HeldLocks {
 
     /// Call it once. It changes no member, because it waits for stop callbacks, which may use the guard.
     void abandon() const noexcept {
-        JointEnd end{.is_used = is_used_};
-        for (std::size_t i = tenures_.size(); i-- > 0;) tenures_[i]->abandon_with_others(end);
+        GuardEnd end{.is_used = is_used_};
+        for (std::size_t i = tenures_.size(); i-- > 0;) tenures_[i]->abandon(end);
     }
 
   private:
@@ -107,7 +105,6 @@ class HeldLocks {
     const Clock& clock_;
     std::vector<std::shared_ptr<HeldLock>> tenures_;  // in the order of the keys
     std::stop_source lost_;
-    std::vector<std::shared_ptr<void>> links_;
     std::atomic<std::size_t> released_{0};  // over all calls, because a repeated release finds some keys gone
     bool is_used_ = false;
 };

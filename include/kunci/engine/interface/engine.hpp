@@ -20,8 +20,8 @@ namespace kunci::detail {
 //
 // On failure, a function sets `*error` and returns an empty value or false. If `error` is null, it throws.
 
-/// What the locks of one `MultiLockGuard` share while they are abandoned, one after the other.
-struct JointEnd {
+/// What the locks of one guard share while they are abandoned, one after the other.
+struct GuardEnd {
     bool is_used = true;      ///< If not, `hold_at_least` is ignored.
     bool has_failed = false;  ///< A release has failed, so the later ones are left to the background.
 };
@@ -42,19 +42,9 @@ class HeldLock {
     [[nodiscard]] virtual bool release(std::error_code* error) = 0;
     /// Releases the lock. A failed release is retried in the background. No code of this tenure runs
     /// afterwards.
-    virtual void abandon() noexcept = 0;
-    /// Like `abandon`, but ignores `hold_at_least`. For a lock that was never used.
-    virtual void withdraw() noexcept = 0;
-
-    /// Like `abandon`, for one of several locks.
-    virtual void abandon_with_others(JointEnd& end) noexcept { end.is_used ? abandon() : withdraw(); }
-    /// Makes a loss stop `source`. The caller must keep the result, which may be null, until it has abandoned the lock.
-    /// REQUIRES: `stop_token` was not called, and `source` has no callback yet.
-    [[nodiscard]] virtual std::shared_ptr<void> stop_at_loss(const std::stop_source& source) {
-        // It stops a copy, because a callback may destroy the link.
-        const auto stop = [source] { std::stop_source{source}.request_stop(); };
-        return std::make_shared<std::stop_callback<decltype(stop)>>(stop_token(), stop);
-    }
+    virtual void abandon(GuardEnd& end) noexcept = 0;
+    /// Makes a loss stop `source`. REQUIRES: `stop_token` was not called, and `source` has no callback yet.
+    virtual void stop_at_loss(const std::stop_source& source) = 0;
 
   protected:
     ~HeldLock() = default;

@@ -59,7 +59,8 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
         if (alone && grant().auto_refresh()) extras(tenure()).own_refresher = client_->make_refresher();
         keep(this->shared_from_this());
     } catch (const std::exception&) {
-        withdraw();
+        GuardEnd unused{.is_used = false};
+        abandon(unused);
         throw;
     }
 
@@ -89,16 +90,7 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
                       error);
     }
 
-    void abandon() noexcept override {
-        JointEnd alone;
-        abandon_with_others(alone);
-    }
-    void withdraw() noexcept override {
-        JointEnd alone{.is_used = false};
-        abandon_with_others(alone);
-    }
-
-    void abandon_with_others(JointEnd& joint) noexcept override {
+    void abandon(GuardEnd& joint) noexcept override {
         if (!home_.is_of_this_process()) return leave_to_parent();
         if (!joint.is_used) tenure()->give_up_least_hold();
         if (client_->is_kept_only_by_guards()) [[unlikely]]
@@ -117,15 +109,14 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
         static_cast<void>(follow(protocol::Ending::last_steps, Duration::zero()));
     }
 
-    /// Shares the source, and needs no link. A callback that destroys the guard would have to wait for one.
-    [[nodiscard]] std::shared_ptr<void> stop_at_loss(const std::stop_source& source) override {
+    /// Shares the source. A stop callback could pass the loss on, too, but the guard's destructor would wait for it.
+    void stop_at_loss(const std::stop_source& source) override {
         const Locked locked = tenure();
         if (locked->was_lost()) {
             std::stop_source{source}.request_stop();
         } else {
             extras(locked).notifier.share(source);
         }
-        return nullptr;
     }
 
   private:

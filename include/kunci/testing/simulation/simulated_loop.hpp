@@ -13,6 +13,7 @@
 #include <kunci/time.hpp>
 
 #include <exception>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <stop_token>
@@ -132,17 +133,19 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
             loop_->await(*call);
             return call->report(error);
         }
-        void abandon() noexcept override {
+        void abandon(kunci::detail::GuardEnd& end) noexcept override {
+            if (!end.is_used) tenure_->give_up_least_hold();
             if (loop_->engine_->abandon(tenure_)) loop_->nodes_.wake();
         }
-        void withdraw() noexcept override {
-            tenure_->give_up_least_hold();
-            abandon();
+        void stop_at_loss(const std::stop_source& source) override {
+            // It stops a copy, because a callback may destroy the link.
+            link_.emplace(stop_token(), [source] { std::stop_source{source}.request_stop(); });
         }
 
       private:
         const std::shared_ptr<SimulatedLoop> loop_;
         const std::shared_ptr<AsyncTenure> tenure_;
+        std::optional<std::stop_callback<std::function<void()>>> link_;
     };
 
     [[nodiscard]] std::shared_ptr<Call> acquire(std::string_view key, const LockOptions& options,
