@@ -137,26 +137,18 @@ class TokenReleaseOperation final : public ReleaseOperation {
 };
 
 /// A cancelled refresh leaves the token as it was. It may have extended the key, which shortens no lease.
-class TokenRefreshOperation final : public Operation {
+class TokenRefreshOperation final : public AskingOperation {
   public:
     TokenRefreshOperation(LoopClient& client, const Call& call, TimeSpan ttl)
-        : Operation{client, call, protocol::Lane::holders}, ttl_{ttl} {}
+        : AskingOperation{client, call, protocol::Lane::holders}, ttl_{ttl} {}
 
   private:
-    std::optional<TimePoint> advance() override {
-        if (!has_caller()) {
-            pump_.withdraw_all();
-            return std::nullopt;
-        }
-        if (!is_admitted()) return (TimePoint::max)();
+    std::optional<TimePoint> ask() override {
         if (!task_) task_ = std::make_unique<tasks::TokenRefresh>(client_, pump_, *call().token, ttl_);
         if (const std::optional<TimePoint> until = task_->advance()) return until;
         complete(task_->result());
         return std::nullopt;
     }
-
-    void on_cancel() noexcept override { signal(); }
-    void clean_up() noexcept override {}
 
     const TimeSpan ttl_;
     std::unique_ptr<tasks::TokenRefresh> task_;

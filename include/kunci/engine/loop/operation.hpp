@@ -196,4 +196,25 @@ inline TimePoint Operation::step() {
     return (TimePoint::max)();
 }
 
+/// An operation that leaves nothing to clean up. It ends at once when its caller has gone.
+class AskingOperation : public Operation {
+  protected:
+    using Operation::Operation;
+
+  private:
+    /// `advance`, once the operation has room.
+    [[nodiscard]] virtual std::optional<TimePoint> ask() = 0;
+
+    std::optional<TimePoint> advance() final {
+        if (!has_caller()) {
+            pump_.withdraw_all();
+            return std::nullopt;
+        }
+        return is_admitted() ? ask() : (TimePoint::max)();
+    }
+
+    void on_cancel() noexcept final { signal(); }
+    void clean_up() noexcept final {}
+};
+
 }  // namespace kunci::detail::loop

@@ -16,27 +16,20 @@
 namespace kunci::detail::loop {
 
 /// Finds out who holds a lock. It shares the room of single tries, so that many queries delay no release.
-class QueryOperation final : public Operation {
+class QueryOperation final : public AskingOperation {
   public:
     QueryOperation(LoopClient& client, const Call& call, std::string_view name)
-        : Operation{client, call, protocol::Lane::single_tries}, key_{client.options.key_prefix, name} {}
+        : AskingOperation{client, call, protocol::Lane::single_tries},
+          key_{client.options.key_prefix, name} {}
 
   private:
-    std::optional<TimePoint> advance() override {
-        if (!has_caller()) {
-            pump_.withdraw_all();
-            return std::nullopt;
-        }
-        if (!is_admitted()) return (TimePoint::max)();
+    std::optional<TimePoint> ask() override {
         if (!task_) task_.emplace(client_, pump_, key_);
         if (const std::optional<TimePoint> until = task_->advance()) return until;
         if (task_->holders) call().holders = std::make_unique<LockHolders>(*std::move(task_->holders));
         complete(task_->result);
         return std::nullopt;
     }
-
-    void on_cancel() noexcept override { signal(); }
-    void clean_up() noexcept override {}
 
     const LockKey key_;
     std::optional<tasks::HoldersRead> task_;
