@@ -187,7 +187,7 @@ class DistributedMutex {
         // The lock is released outside mutex_, which must not be held during I/O.
         const std::shared_ptr<Tenure> ended = take(mode);
         if (rounds.note_unlock(ended) && ended.use_count() == 1) ended->guard.withdraw();
-        while (take_spare()) {
+        while (mode == Mode::shared && take_spare()) {
         }
     }
 

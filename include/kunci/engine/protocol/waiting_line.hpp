@@ -130,9 +130,9 @@ class WaitingLine {
         // The waiter schedules its next poll right after this call.
         set_reliable_until(place, saturating_add(result.at, grace_period()));
         if (!has_live_waiters()) wake_all();
-        // The waiter leaves, and passes the request on.
-        place.poll_requested_ |= result.company != PollResult::Company::nobody;
-        if (result.company != PollResult::Company::nobody) is_handed_over_ = false;
+        if (result.company == PollResult::Company::nobody) return;
+        place.poll_requested_ = true;  // the waiter leaves, and passes the request on
+        is_handed_over_ = false;
         if (result.company != PollResult::Company::all) return;
         for (Place* each = first_; each != nullptr; each = each->behind_) each->follows_ = true;
         wake_all();
