@@ -27,7 +27,7 @@
 // Random sequences mix writers, readers, limits, their queue and plain SET NX, while time passes. The twins must do
 // what the Lua does, and the Lua must keep the promises of a lock.
 
-namespace kunci::test::shared_scripts::mixed {
+namespace kunci::test::script_bench::mixed {
 
 [[nodiscard]] std::int64_t limit_of(std::string_view kind) {
     return kind.empty() ? 1 : kind == "*" ? kunci::detail::no_limit : std::stoll(std::string{kind.substr(1)});
@@ -315,4 +315,4 @@ TEST(MixedScripts, do_the_same_on_the_model_and_on_the_server_and_keep_the_limit
         EXPECT_TRUE(seen.contains(each)) << each;
 }
 
-}  // namespace kunci::test::shared_scripts::mixed
+}  // namespace kunci::test::script_bench::mixed

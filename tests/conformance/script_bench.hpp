@@ -25,7 +25,7 @@
 #include <variant>
 #include <vector>
 
-namespace kunci::test::shared_scripts {
+namespace kunci::test::script_bench {
 
 using Words = std::vector<std::string>;
 
@@ -250,4 +250,4 @@ class ScriptBench final : testing::detail::Audience {
     Words messages_of_model_;
 };
 
-}  // namespace kunci::test::shared_scripts
+}  // namespace kunci::test::script_bench

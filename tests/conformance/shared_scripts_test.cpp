@@ -20,7 +20,7 @@
 
 // The branches of the scripts for shared locks that random sequences hardly reach, in Lua on a real server.
 
-namespace kunci::test::shared_scripts::branches {
+namespace kunci::test::script_bench::branches {
 
 using namespace std::chrono_literals;
 using Numbers = std::vector<std::int64_t>;
@@ -321,4 +321,4 @@ TEST(SharedScriptsWithoutMemory, admit_nobody_but_refresh_and_release) {
     EXPECT_TRUE(left > 0 && left <= 200000) << left;
 }
 
-}  // namespace kunci::test::shared_scripts::branches
+}  // namespace kunci::test::script_bench::branches

@@ -95,6 +95,16 @@ using CompanionKey = SmallBytes<96>;
     return companion_key("waiters:", lock_key);
 }
 
+/// Returns the sorted set of that queue.
+[[nodiscard]] inline CompanionKey order_of_waiters(std::string_view lock_key) {
+    return companion_key("waiters-order:", lock_key);
+}
+
+/// Returns the hash of that queue.
+[[nodiscard]] inline CompanionKey entries_of_waiters(std::string_view lock_key) {
+    return companion_key("waiters-alive:", lock_key);
+}
+
 /// See `FencedStore::mark_of`.
 [[nodiscard]] inline CompanionKey fenced_mark(std::string_view key) {
     return companion_key("fenced:", key);

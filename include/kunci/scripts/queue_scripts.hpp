@@ -348,15 +348,13 @@ return has_waiter == true and 2 or 1
 
 /// Like `release`, but passes the lock on to the first waiter. A failure in the queue does not fail the release:
 /// the waiters then find the lock free when they poll.
+///
+/// A caller that has been in the queue names the keys of `queue_up`, because some servers refuse a key that is not
+/// named. If the field `gap` has expired during its tenure, a gap is due. If nobody waits, it removes the hash.
+///
+/// With a waiter's name for a token, it takes that waiter out of the queue, and passes on its reservation. So a
+/// waiter may give up in the instant of its turn.
 inline constexpr Script hand_over{
     {hand_over_text.data(), hand_over_text.size()}, "09a303fcd2220eb3bdec76a6fab10a8a26d58b9f", 2};
-
-/// The same script for a caller that has been in the queue. It names the keys of `queue_up`, because some servers
-/// refuse a key that is not named. If the field `gap` has expired during its tenure, a gap is due. If nobody
-/// waits, it removes the hash.
-///
-/// With a waiter's name for a token, takes that waiter out of the queue, and passes on its reservation. So a
-/// waiter may give up in the instant of its turn.
-inline constexpr Script hand_over_in_queue{hand_over.text, hand_over.sha1, 4};
 
 }  // namespace kunci::scripts

@@ -109,8 +109,8 @@ class HoldersQuery {
         Command command = scripts::call(scripts::holders, node.form, node.with_queue ? 3 : 1);
         command.add_key(key_);
         if (node.with_queue) {
-            for (const std::string_view prefix : {"waiters-order:", "waiters-alive:"})
-                command.add(kunci::detail::companion_key(prefix, key_).view());
+            command.add(kunci::detail::order_of_waiters(key_).view())
+                .add(kunci::detail::entries_of_waiters(key_).view());
         }
         command.add(LockHolders::most_listed);
         return command;

@@ -147,7 +147,7 @@ class LockCommands {
     [[nodiscard]] Command hand_over(scripts::Form form, bool was_queued = false) const {
         if (!has_queue(key_)) return release(form, std::nullopt);
         Command command = is_shared()  ? call_with_queue(scripts::shared_release, form)
-                          : was_queued ? call_with_queue(scripts::hand_over_in_queue, form)
+                          : was_queued ? call_with_queue(scripts::hand_over, form)
                                        : call_with_mark(scripts::hand_over, form);
         command.make_urgent();
         return command;
@@ -184,8 +184,9 @@ class LockCommands {
     [[nodiscard]] bool is_shared() const { return kunci::detail::is_shared(token_); }
 
     void add_queue(Command& command) const {
-        for (const std::string_view prefix : {"waiters:", "waiters-order:", "waiters-alive:"})
-            command.add(kunci::detail::companion_key(prefix, key_).view());
+        command.add(kunci::detail::mark_of_waiters(key_).view())
+            .add(kunci::detail::order_of_waiters(key_).view())
+            .add(kunci::detail::entries_of_waiters(key_).view());
     }
 
     [[nodiscard]] Command call(const scripts::Script& script, scripts::Form form) const {
