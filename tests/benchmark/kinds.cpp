@@ -245,7 +245,7 @@ double print_contest(const Beside& entrant, const Extent& extent) {
     contenders.finish();
     const Turns turns = contenders.turns();
     const Shares shares{turns, extent.contenders, begin, begin + extent.time};
-    const double rate = shares.total() / std::chrono::duration<double>{extent.time}.count();
+    const double rate = a_second(static_cast<std::size_t>(shares.total()), extent.time);
     std::cout << "| " << entrant.name << " | " << shares.fewest() / shares.most() << " | "
               << longest_wait(turns, extent.contenders, begin).count() << " | " << rate << " | ";
     return rate;

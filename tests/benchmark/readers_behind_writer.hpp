@@ -5,6 +5,7 @@
 
 #include "server.hpp"
 #include "support/child_process.hpp"
+#include "support/queue_reaches.hpp"
 #include "support/raw_client.hpp"
 #include "support/redis_server.hpp"
 #include "support/relay.hpp"
@@ -75,11 +76,7 @@ class ReadersBehindWriter {
 
     /// A client has one place in the queue, for all its threads.
     void await_queue() const {
-        const auto is_complete = [&] {
-            return static_cast<std::size_t>(server_.command({"ZCARD", "waiters-order:{lock:k}"}).integer()) ==
-                   clients_.size();
-        };
-        if (!test::poll_until(is_complete, std::chrono::minutes{1}))
+        if (!test::queue_reaches(server_, clients_.size(), std::chrono::minutes{1}))
             throw std::runtime_error("some readers do not queue");
         std::this_thread::sleep_for(2 * round_trip_);  // the last replies are on their way
     }

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "support/locks_on_redis.hpp"
+#include "support/queue_reaches.hpp"
 
 #include <algorithm>
 #include <atomic>
@@ -59,9 +60,6 @@ template <typename Turns, typename TurnOf = std::identity>
 [[nodiscard]] inline Names queue_on(const RedisServer& server) {
     const Names keys = texts_of(server.command({"KEYS", "waiters-order*"}));
     return keys.empty() ? Names{} : texts_of(server.command({"ZRANGE", keys.front(), "0", "-1"}));
-}
-[[nodiscard]] inline bool queue_reaches(const RedisServer& server, std::size_t length) {
-    return poll_until([&] { return queue_on(server).size() == length; }, in_the_end);
 }
 
 [[nodiscard]] inline Names channels_on(const RedisServer& server) {

@@ -1,5 +1,6 @@
 // Readers and semaphores on servers that lack memory, scripts or rights, or whose master changes.
 #include "shared_bench.hpp"
+#include "support/account.hpp"
 #include "support/cluster.hpp"
 #include "support/mentions.hpp"
 #include "support/sentinel_group.hpp"
@@ -10,8 +11,6 @@
 
 #include <chrono>
 #include <deque>
-#include <iterator>
-#include <sstream>
 #include <string>
 #include <system_error>
 #include <vector>
@@ -20,21 +19,15 @@ namespace kunci::test::hand_off::servers {
 
 using kunci::test::unhurried;
 
-// The rows of the table of rights in the reference.
-const std::string any_lock = " +set +get +del +pttl +pexpire +evalsha +eval ~lock:*";
-const std::string queue_commands = " +time +zadd +zrem +zscore +zrank +zrange +hset +hget +hdel";
-const std::string queue_keys = " ~waiters*";
-const std::string messages = " +subscribe +publish";
-const std::string sharing = " +type +zcount +zrangebyscore";
+const std::string sharing_with_hand_off = rights_for_sharing + ' ' + rights_for_hand_off;
 
 class SharedServers : public ::testing::Test {
   protected:
+    /// `rights`: beyond those of any lock.
     [[nodiscard]] Locks client_with(const std::string& rights) const {
-        std::istringstream words{"ACL SETUSER app reset on >secret" + rights};
-        EXPECT_EQ(to_text(server_.command(Names{std::istream_iterator<std::string>{words}, {}})), "OK");
-        server_.command(
-            {"ACL", "SETUSER", "app", "&kunci:*"});  // Redis 6.0 knows no such rule, and needs none
-        return client(scheme() + "app:secret@127.0.0.1:" + std::to_string(server_.port()));
+        const std::string url = account(server_, rights_for_locks + ' ' + rights);
+        server_.command({"ACL", "SETUSER", "worker", channels_for_hand_off});  // Redis 6.0 refuses it
+        return client(url);
     }
 
     /// Takes, refreshes, waits for and releases a semaphore.
@@ -57,7 +50,7 @@ class SharedServers : public ::testing::Test {
 };
 
 TEST_F(SharedServers, user_with_the_documented_rights_is_refused_nothing) {
-    auto locks = client_with(any_lock + queue_commands + queue_keys + messages + sharing + " ~fence*");
+    auto locks = client_with(sharing_with_hand_off + " ~fence*");
     for (const bool fencing : {false, true})
         use_semaphore(
             locks, [&] { return queue_reaches(server_, 1); }, fencing);
@@ -70,7 +63,7 @@ TEST_F(SharedServers, user_with_the_documented_rights_is_refused_nothing) {
 }
 
 TEST_F(SharedServers, user_without_the_keys_of_the_queue_shares_and_polls) {
-    auto locks = client_with(any_lock + queue_commands + sharing);
+    auto locks = client_with(rights_for_sharing + " resetkeys ~lock:*");
     use_semaphore(locks, [&] {
         const std::size_t before = server_.executed("zcount");
         return poll_until([&] { return server_.executed("zcount") > before; }, in_the_end);
@@ -82,7 +75,7 @@ TEST_F(SharedServers, user_that_lacks_a_right_is_told_so_and_gets_no_lock_that_i
     for (const std::string lacks : {"-time", "-type", "-zadd", "-zrem", "-zscore", "-zrange",
                                     "-zrangebyscore", "-zcount", "-pexpire", "-eval -evalsha"}) {
         SCOPED_TRACE(lacks);
-        auto locks = client_with(any_lock + queue_commands + queue_keys + messages + sharing + ' ' + lacks);
+        auto locks = client_with(sharing_with_hand_off + ' ' + lacks);
         std::error_code error;
         EXPECT_FALSE(locks.try_acquire("k", one_of(2, {.ttl = 5min, .wait_timeout = in_the_end}), error));
         EXPECT_EQ(error, make_error_code(Errc::acl_denied));
@@ -94,7 +87,7 @@ TEST_F(SharedServers, user_that_lacks_a_right_is_told_so_and_gets_no_lock_that_i
 TEST_F(SharedServers, writer_with_only_the_rights_of_any_lock_waits_for_readers) {
     auto readers = client(server_);
     LockGuard reader = readers.lock("k", reading());
-    auto locks = client_with(any_lock);
+    auto locks = client_with("");
     std::error_code error;
     EXPECT_FALSE(locks.lock("k", {.wait_timeout = 300ms}, error));
     EXPECT_TRUE(error == Errc::lock_held || stood_still(100ms)) << error.message();

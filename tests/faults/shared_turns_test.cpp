@@ -2,7 +2,9 @@
 #include <kunci/scripts/shared_scripts.hpp>
 
 #include "shared_bench.hpp"
+#include "support/mentions.hpp"
 #include "support/server_faults.hpp"
+#include "support/thrown_by.hpp"
 
 #include <gtest/gtest.h>
 
@@ -247,13 +249,9 @@ TEST_F(SharedTurns, killed_writer_refuses_no_reader_that_tries) {
 TEST_F(SharedTurns, full_semaphore_says_so) {
     const LockGuard first = locks_.lock("k", {.limit = 2});
     const LockGuard second = locks_.lock("k", {.limit = 2});
-    try {
-        static_cast<void>(locks_.lock("k", {.limit = 2}));
-        ADD_FAILURE() << "a third got a place";
-    } catch (const LockAcquisitionFailed& refusal) {
-        EXPECT_NE(std::string{refusal.what()}.find("no place is free for a limit of 2"), std::string::npos)
-            << refusal.what();
-    }
+    const auto refusal =
+        thrown_by<LockAcquisitionFailed>([&] { static_cast<void>(locks_.lock("k", {.limit = 2})); });
+    EXPECT_TRUE(mentions(refusal.what(), "no place is free for a limit of 2"));
 }
 
 /// Runs with the options of a waiter that the server loses sight of, as if it had been killed.

@@ -4,11 +4,11 @@
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
-#include "account.hpp"
 #include "fails_with.hpp"
-#include "has_waiters.hpp"
+#include "support/account.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/outcomes.hpp"
+#include "support/queue_reaches.hpp"
 #include "support/server_faults.hpp"
 
 #include <gtest/gtest.h>
@@ -47,7 +47,7 @@ class Kinds : public ::testing::Test {
         options.wait_timeout = 60s;
         auto waiter =
             std::async(std::launch::async, [url, options] { return client(url).acquire("k", options); });
-        EXPECT_TRUE(has_waiters(server, place));
+        EXPECT_TRUE(queue_reaches(server, place));
         return waiter;
     }
 

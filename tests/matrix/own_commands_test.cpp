@@ -5,13 +5,13 @@
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
-#include "account.hpp"
 #include "fails_with.hpp"
-#include "has_waiters.hpp"
 #include "outcome_of.hpp"
 #include "setups.hpp"
+#include "support/account.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/outcomes.hpp"
+#include "support/queue_reaches.hpp"
 #include "support/relay.hpp"
 #include "support/sentinel_group.hpp"
 
@@ -312,9 +312,9 @@ TEST(OwnCommands, pass_the_turn_of_a_reader_on_even_if_the_server_cannot_share) 
         static_cast<void>(client(server).try_lock("k", {.wait_timeout = 60s, .shared = true}, error));
         return error;
     });
-    EXPECT_TRUE(has_waiters(server, 1));
+    EXPECT_TRUE(queue_reaches(server, 1));
     auto writing = std::async(std::launch::async, [&] { return locks.acquire("k", {.wait_timeout = 60s}); });
-    EXPECT_TRUE(has_waiters(server, 2));
+    EXPECT_TRUE(queue_reaches(server, 2));
     EXPECT_TRUE(locks.release(first));
     EXPECT_EQ(reading.get(),
               Abilities::of_server().overwrites ? make_error_code(Errc::misconfigured) : std::error_code{});

@@ -4,11 +4,11 @@
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
-#include "has_waiters.hpp"
 #include "outcome_of.hpp"
 #include "real_proxy.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/outcomes.hpp"
+#include "support/queue_reaches.hpp"
 #include "support/recording_observer.hpp"
 
 #include <asio/io_context.hpp>
@@ -130,11 +130,11 @@ TEST_P(BehindProxy, readers_share_a_lock_and_queue_behind_a_writer) {
     LockGuard first = readers.lock("k", {.shared = true});
     LockGuard second = readers.lock("k", {.shared = true});
     auto writing = std::async(std::launch::async, [&] { return writers.lock("k", patient); });
-    EXPECT_TRUE(has_waiters(server, 1));
+    EXPECT_TRUE(queue_reaches(server, 1));
     EXPECT_FALSE(readers.try_lock("k", {.shared = true}));
     auto reading = std::async(std::launch::async,
                               [&] { return readers.lock("k", {.wait_timeout = 60s, .shared = true}); });
-    EXPECT_TRUE(has_waiters(server, 2));
+    EXPECT_TRUE(queue_reaches(server, 2));
 
     EXPECT_TRUE(first.release());
     EXPECT_TRUE(second.release());

@@ -3,9 +3,9 @@
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
-#include "account.hpp"
 #include "fails_with.hpp"
 #include "setups.hpp"
+#include "support/account.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/server_faults.hpp"
 

@@ -5,7 +5,7 @@
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
-#include "account.hpp"
+#include "support/account.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/outcomes.hpp"
 #include "support/redis_server.hpp"

@@ -1,7 +1,7 @@
 #pragma once
 
-#include "support/over_tls.hpp"
-#include "support/redis_server.hpp"
+#include "over_tls.hpp"
+#include "redis_server.hpp"
 
 #include <iterator>
 #include <sstream>
