@@ -1,8 +1,10 @@
 // Readers on a Redlock. The node of the queue has a veto on them, or they would win the other nodes for ever.
 #include <kunci/distributed_mutex.hpp>
+#include <kunci/scripts/shared_scripts.hpp>
 
 #include "shared_bench.hpp"
 #include "support/mentions.hpp"
+#include "support/server_faults.hpp"
 #include "support/thrown_by.hpp"
 
 #include <gtest/gtest.h>
@@ -38,6 +40,17 @@ class SharedRedlock : public ::testing::Test {
             }));
             ASSERT_TRUE(regulars_.take_more_turns());
         }
+    }
+
+    [[nodiscard]] Names relayed_urls() {
+        for (std::size_t i = 0; i < 3; ++i) links_.emplace_back(nodes_[i].port());
+        return {links_[0].url(), links_[1].url(), links_[2].url()};
+    }
+    /// Which node has the queue for a client with those URLs.
+    [[nodiscard]] std::size_t link_of_queue() const {
+        const auto lowest =
+            std::ranges::min_element(links_, {}, [](const Relay& each) { return each.url(); });
+        return static_cast<std::size_t>(lowest - links_.begin());
     }
 
     ThreeNodes nodes_;
@@ -92,13 +105,24 @@ TEST_F(SharedRedlock, lets_in_a_reader_beside_writers) {
 }
 
 TEST_F(SharedRedlock, lets_in_a_writer_though_the_node_of_the_queue_answers_last) {
-    for (std::size_t i = 0; i < 3; ++i) links_.emplace_back(nodes_[i].port());
-    const Names urls{links_[0].url(), links_[1].url(), links_[2].url()};
-    Relay& lowest = *std::ranges::min_element(links_, {}, [](const Relay& each) { return each.url(); });
+    const Names urls = relayed_urls();
     Quorum locks = nodes_.client(urls);
     start_regulars(reading(polling), urls);
-    lowest.delay(Relay::Way::to_client, 30ms, 30ms);
+    links_[link_of_queue()].delay(Relay::Way::to_client, 30ms, 30ms);
     expect_turns(locks, patient);
+}
+
+TEST_F(SharedRedlock, lets_in_a_reader_that_overtakes_the_release_of_its_own_client) {
+    Quorum locks = nodes_.client(relayed_urls());
+    const RedisServer& node = nodes_[link_of_queue()];
+    LockGuard writer = locks.lock("k", {.ttl = 5min});
+    ASSERT_TRUE(poll_until([&] { return node.cli({"EXISTS", "lock:k"}) == "1"; }, in_the_end));
+    // There the release takes two round trips, and the claim one.
+    forget_scripts(node);
+    node.command({"SCRIPT", "LOAD", scripts::shared_claim.text});
+    links_[link_of_queue()].delay(Relay::Way::to_client, 50ms, 50ms);
+    ASSERT_TRUE(writer.release());
+    EXPECT_TRUE(locks.try_lock("k", reading()));
 }
 
 TEST_F(SharedRedlock, lets_in_a_writer_though_the_node_of_the_queue_hangs) {

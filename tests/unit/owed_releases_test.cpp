@@ -134,6 +134,15 @@ TEST(OwedReleasesTest, only_leases_that_can_keep_a_quorum_from_this_key_block_it
     EXPECT_EQ(blocking[0].token(), "k");
 }
 
+TEST(OwedReleasesTest, names_the_writers_that_one_node_may_still_have) {
+    const Outcome taken = LeaseScript::taken();
+    OwedReleases owed{1s};
+    owed.add(tried({LeaseScript::ok(), taken, taken}, "k", "minority"), HolderIs::unaware, origin);
+    EXPECT_EQ(owed.writers_on(0, "lock:k"), std::vector{scripts::holder_digest("minority")});
+    EXPECT_TRUE(owed.writers_on(1, "lock:k").empty());
+    EXPECT_TRUE(owed.writers_on(0, "lock:j").empty());
+}
+
 TEST(OwedReleasesTest, hold_at_least_applies_unless_the_caller_never_got_the_lock) {
     for (const HolderIs holder : {HolderIs::gone, HolderIs::unaware}) {
         LeaseScript script{{.hold_at_least = 5s}};

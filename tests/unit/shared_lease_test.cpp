@@ -140,6 +140,20 @@ TEST_F(Veto, does_not_stop_the_first_waiter_that_looks_past_a_leftover) {
     EXPECT_EQ(s_.lease.try_state(), LeaseTry::granted);
 }
 
+TEST_F(Veto, does_not_come_from_a_lock_that_the_client_has_released) {
+    s_.lease.overlook({7, 8});
+    grant_elsewhere();
+    s_.answer(requests_[2], LeaseScript::claim_refused(1000, 8));
+    EXPECT_EQ(s_.lease.try_state(), LeaseTry::granted);
+}
+
+TEST_F(Veto, comes_from_the_next_writer_after_such_a_lock) {
+    s_.lease.overlook({7, 8});
+    grant_elsewhere();
+    s_.answer(requests_[2], LeaseScript::claim_refused(1000, 9));
+    EXPECT_EQ(s_.lease.try_state(), LeaseTry::refused);
+}
+
 TEST_F(Veto, is_not_awaited_for_long_and_then_expected_from_the_next_node) {
     const TimePoint began = s_.now;
     grant_elsewhere();

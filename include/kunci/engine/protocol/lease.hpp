@@ -21,6 +21,7 @@
 #include <optional>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 namespace kunci::protocol {
 
@@ -74,6 +75,8 @@ class Lease : public LeaseRecord {
 
     /// See `QuorumVote::look_past_queue`. REQUIRES: tries_in_rounds().
     void look_past_queue() { quorum_->look_past_queue(); }
+    /// See `QuorumVote::overlook`. REQUIRES: tries_in_rounds().
+    void overlook(std::vector<std::int64_t> digests) { quorum_->overlook(std::move(digests)); }
 
     /// Call after a try that was not granted. The next try uses `token`. It prefers a claim to SET, because
     /// the reply to a claim identifies the holder. REQUIRES: tries_in_rounds().

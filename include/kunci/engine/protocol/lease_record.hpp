@@ -169,6 +169,7 @@ class LeaseRecord {
     [[nodiscard]] bool may_hold_a_key() const {
         return std::ranges::any_of(nodes_, [](const LeaseNode& node) { return node.key.may_exist(); });
     }
+    [[nodiscard]] bool may_hold_the_key_on(NodeIndex node) const { return nodes_[node].key.may_exist(); }
     [[nodiscard]] bool may_lock_others_out() const { return vote().may_lock_others_out(nodes_); }
     /// False if it only takes a waiter out of the queue. The queue itself tells the next waiter.
     [[nodiscard]] bool may_free_the_lock() const {

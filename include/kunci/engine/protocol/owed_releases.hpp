@@ -3,9 +3,12 @@
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/time.hpp>
 
 #include <cstddef>
+#include <cstdint>
 #include <list>
 #include <map>
 #include <string>
@@ -61,11 +64,20 @@ class OwedReleases {
     /// Returns copies of the unfinished leases that may lock other clients out of `key`, as `add` got them.
     [[nodiscard]] std::vector<Lease> blocking(std::string_view key) const {
         std::vector<Lease> found;
-        for (auto each = unfinished_.lower_bound({std::string{key}, {}});
-             each != unfinished_.end() && each->first.first == key; ++each) {
-            if (each->second.lease.may_lock_others_out()) found.push_back(each->second.lease);
-        }
+        for_each_of(key, [&](const Lease& each) {
+            if (each.may_lock_others_out()) found.push_back(each);
+        });
         return found;
+    }
+
+    /// Returns the digests of the unfinished leases that may keep a reader of `key` out of `node`.
+    [[nodiscard]] std::vector<std::int64_t> writers_on(NodeIndex node, std::string_view key) const {
+        std::vector<std::int64_t> digests;
+        for_each_of(key, [&](const Lease& each) {
+            if (!each.is_shared() && each.may_hold_the_key_on(node))
+                digests.push_back(scripts::holder_digest(each.token()));
+        });
+        return digests;
     }
 
   private:
@@ -79,6 +91,12 @@ class OwedReleases {
 
     [[nodiscard]] static Name name_of(const Lease& lease) {
         return {std::string{lease.key().view()}, std::string{lease.token()}};
+    }
+
+    void for_each_of(std::string_view key, const auto& visit) const {
+        for (auto each = unfinished_.lower_bound({std::string{key}, {}});
+             each != unfinished_.end() && each->first.first == key; ++each)
+            visit(each->second.lease);
     }
 
     [[nodiscard]] bool is_duplicate(const Lease& lease, TimePoint now) const {

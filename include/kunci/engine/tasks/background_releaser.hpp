@@ -54,6 +54,13 @@ class BackgroundReleaser final {
         return owed_.blocking(key);
     }
 
+    /// See `protocol::OwedReleases::writers_on`.
+    [[nodiscard]] std::vector<std::int64_t> writers_on(protocol::NodeIndex node, std::string_view key) const {
+        if (!has_unfinished()) return {};
+        const std::lock_guard lock{mutex_};
+        return owed_.writers_on(node, key);
+    }
+
     /// See `protocol::ReleaseQueue::note_failover`.
     void retry_now() noexcept {
         wants_retry_ = true;

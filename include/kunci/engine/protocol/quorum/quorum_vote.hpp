@@ -25,6 +25,7 @@
 #include <optional>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 namespace kunci::protocol {
 
@@ -118,6 +119,10 @@ class QuorumVote final : public Vote {
     /// That node has no veto then. And the try waits longer for refusals, because a node that has not replied
     /// would be owed a release.
     void look_past_queue() { looks_past_queue_ = true; }
+
+    /// `digests`: of the tokens that this client has released, and that the queue's node may still have. They have no
+    /// veto, because a release returns with a quorum and may reach that node after the next try.
+    void overlook(std::vector<std::int64_t> digests) { own_leftovers_ = std::move(digests); }
 
     /// Whether the last try was refused by a veto.
     [[nodiscard]] bool was_vetoed() const { return was_vetoed_; }
@@ -238,7 +243,10 @@ class QuorumVote final : public Vote {
         const auto has_waiters = [](const LeaseNode& node) {
             return node.voted_no() && node.exchange.verdict().others_wait;
         };
-        return nodes[*queue_node_].voted_no() || std::ranges::any_of(nodes, has_waiters);
+        const LeaseNode& node = nodes[*queue_node_];
+        const bool refuses =
+            node.voted_no() && std::ranges::count(own_leftovers_, node.exchange.verdict().holder) == 0;
+        return refuses || std::ranges::any_of(nodes, has_waiters);
     }
 
     /// Why to wait for the remaining nodes. `state`: the result of the vote. `contended`: the nodes that have
@@ -286,6 +294,7 @@ class QuorumVote final : public Vote {
     Stragglers stragglers_;
     std::shared_ptr<const Verdict> common_verdict_;
     std::optional<std::size_t> queue_node_;  // set if it has a veto
+    std::vector<std::int64_t> own_leftovers_;
     bool fencing_;
     bool first_contact_;
     bool looks_past_queue_ = false;
