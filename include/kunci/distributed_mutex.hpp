@@ -15,6 +15,7 @@
 #include <cstddef>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <stop_token>
 #include <string>
 #include <string_view>
@@ -284,16 +285,18 @@ class DistributedMutex {
         return own();
     }
 
-    [[nodiscard]] const Owned* find_own() const {
+    /// `mode`: empty for either. After a loss, a thread may have a tenure of each.
+    [[nodiscard]] const Owned* find_own(std::optional<Mode> mode = std::nullopt) const {
         const Owned* newest = nullptr;
         for (const Owned& each : owned_) {
-            if (each.owner == detail::this_thread()) newest = &each;
+            const bool has_mode = !mode || each.is_reader() == (mode == Mode::shared);
+            if (has_mode && each.owner == detail::this_thread()) newest = &each;
         }
         return newest;
     }
 
     [[nodiscard]] const Owned* find_to_unlock(Mode mode) const {
-        if (const Owned* found = find_own()) return found;
+        if (const Owned* found = find_own(mode)) return found;
         if (mode == Mode::shared) return nullptr;
         for (const Owned& each : owned_) {
             if (!each.is_reader() && each.tenure->guard.valid_until() <= clock_.now()) return &each;

@@ -42,6 +42,19 @@ TEST_F(SharedMutex, gives_each_reading_thread_a_tenure_of_its_own) {
     EXPECT_EQ(server_.cli({"KEYS", "lock:*"}), "");
 }
 
+TEST_F(SharedMutex, unlocks_a_lost_tenure_and_not_the_newer_one_of_the_other_kind) {
+    const auto unlock_lost = [&](auto lost, auto later) {
+        server_.command({"DEL", "lock:k"});
+        ASSERT_TRUE(later.try_lock());
+        lost.unlock();
+        EXPECT_TRUE(mutex_.held());
+        EXPECT_FALSE(locks_.try_lock("k"));
+    };
+    unlock_lost(std::shared_lock{mutex_}, std::unique_lock{mutex_, std::defer_lock});
+    unlock_lost(std::unique_lock{mutex_}, std::shared_lock{mutex_, std::defer_lock});
+    EXPECT_EQ(server_.cli({"KEYS", "lock:*"}), "");
+}
+
 TEST_F(SharedMutex, timed_forms_wait_for_a_writer_as_long_as_they_are_told) {
     std::unique_lock writing{mutex_};
     elsewhere([&] {
