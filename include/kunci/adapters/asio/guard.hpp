@@ -41,9 +41,9 @@ class BasicAsyncLockGuard {
     BasicAsyncLockGuard& operator=(const BasicAsyncLockGuard&) = delete;
 
     /// Stops refreshing, and leaves the release to the client. It does not wait. The release keeps the event loop
-    /// running, and the client's next acquire of the same key comes after it. Other clients may find the lock
-    /// taken for a moment: await `release()` if that matters. The last guard of a destroyed client may wait, as the
-    /// destructor of `BasicAsyncLockOperations` describes.
+    /// running, and the client's next acquire of the same key comes after it, unless its wait ends first.
+    /// Other clients may find the lock taken for a moment: await `release()` if that matters. The last guard of a
+    /// destroyed client may wait, as the destructor of `BasicAsyncLockOperations` describes.
     ~BasicAsyncLockGuard() {
         if (tenure_) client_->abandon(tenure_);
     }
