@@ -73,7 +73,7 @@ TEST_F(SharedServers, user_without_the_keys_of_the_queue_shares_and_polls) {
 
 TEST_F(SharedServers, user_that_lacks_a_right_is_told_so_and_gets_no_lock_that_it_cannot_keep_or_release) {
     for (const std::string lacks : {"-time", "-type", "-zadd", "-zrem", "-zscore", "-zrange",
-                                    "-zrangebyscore", "-zcount", "-pexpire", "-eval -evalsha"}) {
+                                    "-zrangebyscore", "-zcount", "-pexpire", "-set", "-eval -evalsha"}) {
         SCOPED_TRACE(lacks);
         auto locks = client_with(sharing_with_hand_off + ' ' + lacks);
         std::error_code error;
@@ -81,6 +81,21 @@ TEST_F(SharedServers, user_that_lacks_a_right_is_told_so_and_gets_no_lock_that_i
         EXPECT_EQ(error, make_error_code(Errc::acl_denied));
         EXPECT_TRUE(becomes_empty(server_)) << "its TTL is " << ttl_on(server_).count();
         server_.command({"FLUSHALL"});
+    }
+}
+
+TEST_F(SharedServers, user_that_lacks_a_right_to_write_joins_no_group_and_leaves_nothing_in_it) {
+    auto others = client(server_);
+    for (const std::string lacks : {"-zadd", "-zrem", "-pexpire", "-set"}) {
+        SCOPED_TRACE(lacks);
+        LockGuard first = others.lock("k", reading({.ttl = 5min}));
+        auto locks = client_with(sharing_with_hand_off + ' ' + lacks);
+        std::error_code error;
+        EXPECT_FALSE(locks.try_acquire("k", reading({.ttl = 5min, .wait_timeout = in_the_end}), error));
+        EXPECT_EQ(error, make_error_code(Errc::acl_denied));
+        EXPECT_EQ(members_on(server_).size(), 1U);
+        EXPECT_NE(server_.cli({"PTTL", "waiters-alive:{lock:k}"}), "-1");
+        EXPECT_TRUE(first.release());
     }
 }
 

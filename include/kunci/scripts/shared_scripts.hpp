@@ -26,11 +26,15 @@ if ttl < 1 then return redis.error_reply('ERR kunci: the ttl must be at least 1 
   redis.call('del', lock)
   return redis.error_reply('ERR kunci: this server cannot share a lock: SET NX overwrites a sorted set')
 end
+local function test_writes(is_free) -- they change nothing, but need the rights
+  redis.call('zadd', lock, 'xx', '0', '')
+  redis.call('zrem', lock, '')
+  redis.call('set', lock, '', is_free and 'xx' or 'nx', 'px', '1')
+  if is_free then redis.call('pexpire', lock, '0') else set_expiry() end
+end
 local others_wait = mark and redis.pcall('get', mark) == '1'
 if key_type == 'none' then
-  redis.call('zadd', lock, 'xx', '0', token) -- these change nothing, but need the rights
-  redis.call('zrem', lock, token)
-  redis.call('pexpire', lock, '0')
+  test_writes(true)
   redis.call('zscore', lock, token)
   redis.call('zrangebyscore', lock, '0', '0')
   redis.call('zcount', lock, '0', '0')
@@ -49,8 +53,10 @@ if first then
   is_behind = can_wait or not fits(first)
   if not is_behind and fits(token) then note_holder() end
 elseif joins_group and fits(token) then
+  local ends_soon = redis.call('pttl', alive) < 2000
+  if ends_soon then redis.call('pexpire', alive, 3000) end -- fails before the hash is made for ever
   is_behind = is_closed(false)
-  if redis.call('pttl', alive) < 2000 then redis.call('pexpire', alive, 3000) end
+  if ends_soon then redis.call('pexpire', alive, 3000) end
 end
 end) end
 
@@ -63,6 +69,7 @@ if not left then
     local holder = owner and owner ~= '' and tonumber(redis.sha1hex(owner):sub(1, 8), 16) or 1
     return {0, next_end(), holder, has_room and 1 or 0}
   end
+  test_writes(not last_member()[1])
 end
 
 local now = clock[1] * 1000000 + clock[2]
@@ -88,14 +95,14 @@ return counter and {1, left or -2, number, now} or {1, left or -2}
 ///
 /// - A newcomer that can wait is refused while anybody waits. So neither readers nor writers starve.
 /// - Any other is refused only while the first waiter has no room. So it can use a gap, and a gap does not refuse it.
-/// - A free lock is first sent commands that change nothing. They fail if the user could not keep or release it.
+/// - A holder is admitted after commands that change nothing. They fail if the user could not keep or release it.
 ///   ZADD comes first, because it passes under OOM after another write.
-/// - A free lock without waiters is taken at once. That saves a third of a lone holder's time on the server.
+/// - A free lock without waiters is taken at once. That saves a quarter of a lone holder's time on the server.
 /// - All members get the fencing token of their group. The first that asks for one draws it.
 /// - SET NX changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks. The counter
 ///   is written after it, so that this refusal leaves no key.
 inline constexpr Script shared_claim{
-    {shared_claim_text.data(), shared_claim_text.size()}, "c1743b0c0679b181a7d78b1da5d450b0624b12ab", 1};
+    {shared_claim_text.data(), shared_claim_text.size()}, "f4a6f03ee147185f7967a143c00eb52afb3dc411", 1};
 
 /// Moves the end of one member forward. It never revives a member, and leaves the others alone.
 ///
