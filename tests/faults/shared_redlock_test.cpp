@@ -52,6 +52,12 @@ class SharedRedlock : public ::testing::Test {
             std::ranges::min_element(links_, {}, [](const Relay& each) { return each.url(); });
         return static_cast<std::size_t>(lowest - links_.begin());
     }
+    /// On that node, a release then takes two slow round trips, and the claim of a reader one.
+    void let_claims_overtake_releases() {
+        forget_scripts(nodes_[link_of_queue()]);
+        nodes_[link_of_queue()].command({"SCRIPT", "LOAD", scripts::shared_claim.text});
+        links_[link_of_queue()].delay(Relay::Way::to_client, 50ms, 50ms);
+    }
 
     ThreeNodes nodes_;
     Quorum locks_ = nodes_.client();
@@ -117,11 +123,19 @@ TEST_F(SharedRedlock, lets_in_a_reader_that_overtakes_the_release_of_its_own_cli
     const RedisServer& node = nodes_[link_of_queue()];
     LockGuard writer = locks.lock("k", {.ttl = 5min});
     ASSERT_TRUE(poll_until([&] { return node.cli({"EXISTS", "lock:k"}) == "1"; }, in_the_end));
-    // There the release takes two round trips, and the claim one.
-    forget_scripts(node);
-    node.command({"SCRIPT", "LOAD", scripts::shared_claim.text});
-    links_[link_of_queue()].delay(Relay::Way::to_client, 50ms, 50ms);
+    let_claims_overtake_releases();
     ASSERT_TRUE(writer.release());
+    EXPECT_TRUE(locks.try_lock("k", reading()));
+}
+
+TEST_F(SharedRedlock, lets_in_a_reader_right_after_a_writer_of_its_own_client_has_given_up) {
+    Quorum locks = nodes_.client(relayed_urls());
+    const LockGuard stays = locks_.lock("k", reading({.ttl = 5min}));
+    {
+        const Contender writer{locks, sleepy};
+        ASSERT_TRUE(queue_reaches(nodes_[link_of_queue()], 1));
+        let_claims_overtake_releases();
+    }
     EXPECT_TRUE(locks.try_lock("k", reading()));
 }
 

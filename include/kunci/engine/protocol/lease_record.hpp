@@ -171,10 +171,10 @@ class LeaseRecord {
     }
     [[nodiscard]] bool may_hold_the_key_on(NodeIndex node) const { return nodes_[node].key.may_exist(); }
     [[nodiscard]] bool may_lock_others_out() const { return vote().may_lock_others_out(nodes_); }
-    /// False if it only takes a waiter out of the queue. The queue itself tells the next waiter.
-    [[nodiscard]] bool may_free_the_lock() const {
-        return vote().may_free_the_lock() && !token().ends_with(scripts::waiter_suffix);
-    }
+    /// Whether it only takes a waiter out of the queue.
+    [[nodiscard]] bool is_of_waiter() const { return token().ends_with(scripts::waiter_suffix); }
+    /// The queue itself tells the next waiter that one has left.
+    [[nodiscard]] bool may_free_the_lock() const { return vote().may_free_the_lock() && !is_of_waiter(); }
 
     /// Whether the lease leaves work for the background. A release with an uncertain result is repeated: by
     /// the holder if it is there, otherwise in the background. After a certain result, the keys on the nodes

@@ -62,10 +62,11 @@ class OwedReleases {
     [[nodiscard]] std::size_t size() const { return unfinished_.size(); }
 
     /// Returns copies of the unfinished leases that may lock other clients out of `key`, as `add` got them.
+    /// The entry of a waiter may keep readers out, also on a Redlock.
     [[nodiscard]] std::vector<Lease> blocking(std::string_view key) const {
         std::vector<Lease> found;
         for_each_of(key, [&](const Lease& each) {
-            if (each.may_lock_others_out()) found.push_back(each);
+            if (each.may_lock_others_out() || each.is_of_waiter()) found.push_back(each);
         });
         return found;
     }

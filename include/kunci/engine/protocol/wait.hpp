@@ -69,7 +69,8 @@ class Wait {
         // Read before the first try: a lease that is released by the time of a refusal may have caused it.
         unfinished_ = owner_.unfinished_releases();
         // A waiter that those leases might lock out must send a try of its own to find out.
-        if (unfinished_.empty() && acquisition_.can_wait_for_others()) owner_.join_line_behind_others();
+        if (std::ranges::all_of(unfinished_, is_entry_on_redlock) && acquisition_.can_wait_for_others())
+            owner_.join_line_behind_others();
     }
 
     void hear_from_queue(TimePoint now) {
@@ -131,13 +132,29 @@ class Wait {
 
     // ---- this client's own unfinished releases ---------------------------------------------------------
 
-    /// Adds the leases that were given back since the wait began.
+    /// Whether it is the entry of a waiter on a Redlock. That is in the way only as the veto on a reader.
+    [[nodiscard]] static bool is_entry_on_redlock(const Lease& unfinished) {
+        return unfinished.is_of_waiter() && unfinished.tries_in_rounds();
+    }
+
+    /// The node of that entry has just replied then, so its release is worth awaiting.
+    [[nodiscard]] bool may_have_vetoed(const Lease& unfinished) const {
+        const kunci::detail::NodeSet refusing = lease_.refusing_nodes();
+        for (NodeIndex node = 0; node < lease_.terms().nodes; ++node) {
+            if (refusing.has(node) && unfinished.may_hold_the_key_on(node)) return lease_.is_shared();
+        }
+        return false;
+    }
+
+    /// Adds the leases that were given back since the wait began, and drops those that cannot have refused it.
     void note_unfinished() {
         for (Lease& added : owner_.unfinished_releases()) {
             const bool known = std::ranges::any_of(
                 unfinished_, [&](const Lease& each) { return each.token() == added.token(); });
             if (!known) unfinished_.push_back(std::move(added));
         }
+        std::erase_if(unfinished_,
+                      [&](const Lease& each) { return is_entry_on_redlock(each) && !may_have_vetoed(each); });
     }
 
     /// After a first refusal, releases those leases now. So the client does not lock itself out until the
@@ -159,7 +176,8 @@ class Wait {
         if (next_unfinished_ < unfinished_.size() && now < release_by_) {
             Lease& lease = unfinished_[next_unfinished_];
             lease.forget_requests();
-            lease.release(now, release_by_, false);
+            is_entry_on_redlock(lease) ? lease.release_at_last(now, release_by_)
+                                       : lease.release(now, release_by_, false);
             return &lease;
         }
         if (!may_be_free_) return nullptr;
