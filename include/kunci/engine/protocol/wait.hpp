@@ -134,7 +134,7 @@ class Wait {
 
     /// Whether it is the entry of a waiter on a Redlock. That is in the way only as the veto on a reader.
     [[nodiscard]] static bool is_entry_on_redlock(const Lease& unfinished) {
-        return unfinished.is_of_waiter() && unfinished.tries_in_rounds();
+        return unfinished.is_of_waiter() && !unfinished.may_lock_others_out();
     }
 
     /// The node of that entry has just replied then, so its release is worth awaiting.
@@ -176,8 +176,11 @@ class Wait {
         if (next_unfinished_ < unfinished_.size() && now < release_by_) {
             Lease& lease = unfinished_[next_unfinished_];
             lease.forget_requests();
-            is_entry_on_redlock(lease) ? lease.release_at_last(now, release_by_)
-                                       : lease.release(now, release_by_, false);
+            if (is_entry_on_redlock(lease)) {
+                lease.release_at_last(now, release_by_);
+            } else {
+                lease.release(now, release_by_, false);
+            }
             return &lease;
         }
         if (!may_be_free_) return nullptr;

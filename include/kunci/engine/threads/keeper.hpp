@@ -90,16 +90,16 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
                       error);
     }
 
-    void abandon(GuardEnd& joint) noexcept override {
+    void abandon(GuardEnd& guard) noexcept override {
         if (!home_.is_of_this_process()) return leave_to_parent();
-        if (!joint.is_used) tenure()->give_up_least_hold();
+        if (!guard.is_used) tenure()->give_up_least_hold();
         if (client_->is_kept_only_by_guards()) [[unlikely]]
             limit_last_round();
         if (is_done_.load(std::memory_order_acquire)) return;
         const os::CancellationDeferred deferred;
         try {
-            if (!joint.has_failed) {
-                joint.has_failed = release_within(grant().terms().destructor_timeout()).failure.has_value();
+            if (!guard.has_failed) {
+                guard.has_failed = release_within(grant().terms().destructor_timeout()).failure.has_value();
             } else if (end()) {
                 queue_loss();
             }
