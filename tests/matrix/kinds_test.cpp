@@ -14,6 +14,7 @@
 #include <gtest/gtest.h>
 
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <future>
 #include <stop_token>
@@ -43,7 +44,7 @@ class Kinds : public ::testing::Test {
 
     /// Lets one more client wait, and returns when it is in the queue at that place.
     [[nodiscard]] std::future<LockToken> queue_up(const std::string& url, LockOptions options,
-                                                  std::int64_t place) const {
+                                                  std::size_t place) const {
         options.wait_timeout = 60s;
         auto waiter =
             std::async(std::launch::async, [url, options] { return client(url).acquire("k", options); });
