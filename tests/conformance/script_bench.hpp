@@ -85,9 +85,9 @@ local function expire(key, span)
 end
 local function set(key, value, ...)
   local options = {...}
-  local is_nx = options[1] == 'nx'
-  if is_nx and real.call('exists', key) == 1 then return false end
-  local span = options[is_nx and 3 or 2]
+  local refused_if = ({nx = 1, xx = 0})[options[1]]
+  if real.call('exists', key) == refused_if then return false end
+  local span = options[refused_if and 3 or 2]
   assert(span + 0 > 0, 'invalid expire time')
   local reply = real.call('set', key, value)
   expire(key, span)
