@@ -134,21 +134,21 @@ TEST_F(Veto, also_comes_from_a_writer_that_has_only_that_node_so_far) {
 }
 
 TEST_F(Veto, does_not_stop_the_first_waiter_that_looks_past_a_leftover) {
-    s_.lease.look_past_queue();
+    s_.lease.quorum_vote().look_past_queue();
     grant_elsewhere();
     s_.answer(requests_[2], LeaseScript::claim_refused(1000));
     EXPECT_EQ(s_.lease.try_state(), LeaseTry::granted);
 }
 
 TEST_F(Veto, does_not_come_from_a_lock_that_the_client_has_released) {
-    s_.lease.overlook({7, 8});
+    s_.lease.quorum_vote().overlook({7, 8});
     grant_elsewhere();
     s_.answer(requests_[2], LeaseScript::claim_refused(1000, 8));
     EXPECT_EQ(s_.lease.try_state(), LeaseTry::granted);
 }
 
 TEST_F(Veto, comes_from_the_next_writer_after_such_a_lock) {
-    s_.lease.overlook({7, 8});
+    s_.lease.quorum_vote().overlook({7, 8});
     grant_elsewhere();
     s_.answer(requests_[2], LeaseScript::claim_refused(1000, 9));
     EXPECT_EQ(s_.lease.try_state(), LeaseTry::refused);

@@ -21,7 +21,6 @@
 #include <optional>
 #include <string_view>
 #include <utility>
-#include <vector>
 
 namespace kunci::protocol {
 
@@ -73,10 +72,8 @@ class Lease : public LeaseRecord {
     /// Call before a try of a shared lock.
     void set_manner(Manner manner) { manner_ = manner; }
 
-    /// See `QuorumVote::look_past_queue`. REQUIRES: tries_in_rounds().
-    void look_past_queue() { quorum_->look_past_queue(); }
-    /// See `QuorumVote::overlook`. REQUIRES: tries_in_rounds().
-    void overlook(std::vector<std::int64_t> digests) { quorum_->overlook(std::move(digests)); }
+    /// For the exceptions to the veto on a reader. REQUIRES: tries_in_rounds().
+    [[nodiscard]] QuorumVote& quorum_vote() { return *quorum_; }
 
     /// Call after a try that was not granted. The next try uses `token`. It prefers a claim to SET, because
     /// the reply to a claim identifies the holder. REQUIRES: tries_in_rounds().

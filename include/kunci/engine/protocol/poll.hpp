@@ -183,7 +183,7 @@ class Poll {
             answer != QueueEntry::Answer::queued && answer != QueueEntry::Answer::unavailable;
         is_running_ = needs_try && !is_hopeless && verdict().code != Errc::cancelled;
         if (!is_running_) return;
-        if (answer == QueueEntry::Answer::quorum_try) lease_->look_past_queue();
+        if (answer == QueueEntry::Answer::quorum_try) lease_->quorum_vote().look_past_queue();
         start_try(now);
     }
 

@@ -193,8 +193,10 @@ class Acquire final : protocol::Wait::Owner {
         client_.state.begin_acquire(terms_, !why_no_quorum().empty(), policy_.started);
         machines_ = std::make_unique<Machines>(*this);
         if (queue) machines_->acquisition.start_in_queue(*queue);
-        if (terms_.heeds_queue() && machines_->lease.tries_in_rounds())
-            machines_->lease.overlook(client_.releaser().writers_on(terms_.queue_node, key_.view()));
+        if (terms_.heeds_queue() && machines_->lease.tries_in_rounds()) {
+            machines_->lease.quorum_vote().overlook(
+                client_.releaser().writers_on(terms_.queue_node, key_.view()));
+        }
         machines_->wait.begin();
     }
 
