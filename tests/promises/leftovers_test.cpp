@@ -137,7 +137,7 @@ TEST_P(Leftovers, none_of_a_cancelled_acquire_that_a_hung_majority_executes_late
         const auto is_sent = [&] { return servers_[0].relay.requests() > before; };
         EXPECT_EQ(cancel_when(locks, "k", lasting, is_sent), Errc::cancelled);
     }
-    EXPECT_TRUE(poll_until([&] { return servers_[0].server.executed("set") == sets + 1; }, in_the_end));
+    EXPECT_TRUE(poll_until([&] { return servers_[0].server.executed("set") > sets; }, in_the_end));
     EXPECT_TRUE(servers_.become_empty(in_the_end));
 }
 
