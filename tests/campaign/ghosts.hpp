@@ -59,7 +59,7 @@ class GhostRule {
         const std::int64_t gone = by_holders_clock(history_, key.last_expiry);
         const std::int64_t ttl = history_.key_ttl(key.token);
         const std::int64_t soon =
-            seen + 2 * history_.operation_timeout + paused(history_, process, seen, seen + ttl);
+            seen + 2 * history_.operation_timeout + held_up(history_, process, seen, seen + ttl);
         if (gone <= soon || seen > of_token.ended() + ttl) return true;
         const auto ended = history_.clients_ended.find(process);
         if (ended != history_.clients_ended.end() && ended->second <= soon) return true;
