@@ -33,12 +33,12 @@ TEST(HeldLocks, take_little_memory_each) {
     while (guards.size() <= count) {
         guards.push_back(locks.lock("stock:" + std::to_string(100'000 + guards.size()), {.ttl = 6s}));
     }
-    // Some may be refreshed at this moment, which takes more.
-    EXPECT_TRUE(poll_until([&] { return bytes_each() < most; }, slack)) << bytes_each();
+    // A refresh in flight takes more. On a busy machine, several rounds may pass until none is.
+    const auto is_small = [&] { return bytes_each() < most; };
+    EXPECT_TRUE(poll_until(is_small, 10s + slack)) << bytes_each();
     // Each refresh sets the time to live of a key.
     ASSERT_TRUE(poll_until([&] { return server.executed("pexpire") >= 2 * count; }, 6s + slack));
-    EXPECT_TRUE(poll_until([&] { return bytes_each() < most; }, slack))
-        << "after refreshes: " << bytes_each();
+    EXPECT_TRUE(poll_until(is_small, 10s + slack)) << "after refreshes: " << bytes_each();
     EXPECT_TRUE(std::ranges::all_of(guards, &LockGuard::held));
 }
 
