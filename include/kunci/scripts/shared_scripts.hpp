@@ -69,7 +69,7 @@ if not left then
     local holder = owner and owner ~= '' and tonumber(redis.sha1hex(owner):sub(1, 8), 16) or 1
     return {0, next_end(), holder, has_room and 1 or 0}
   end
-  test_writes(not last_member()[1])
+  if key_type ~= 'none' then test_writes(not last_member()[1]) end
 end
 
 local now = clock[1] * 1000000 + clock[2]
@@ -102,7 +102,7 @@ return counter and {1, left or -2, number, now} or {1, left or -2}
 /// - SET NX changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks. The counter
 ///   is written after it, so that this refusal leaves no key.
 inline constexpr Script shared_claim{
-    {shared_claim_text.data(), shared_claim_text.size()}, "f4a6f03ee147185f7967a143c00eb52afb3dc411", 1};
+    {shared_claim_text.data(), shared_claim_text.size()}, "e38fb93d7acf1a203f4275fda2bf0a8f29b9209f", 1};
 
 /// Moves the end of one member forward. It never revives a member, and leaves the others alone.
 ///
