@@ -48,7 +48,7 @@ class QueueScripts : public ::testing::Test {
         };
         const auto found = std::ranges::find_if(tokens, owns);
         const std::string token = found != tokens.end() && below(2) == 0 ? *found : pick(tokens);
-        const std::size_t kind = below(22);
+        const std::size_t kind = below(23);
         if (kind < 8) {
             const std::string ticket = pick({"0", "0", "0", "0", "5", "7", "4000000000000000"});
             return run(
@@ -61,8 +61,9 @@ class QueueScripts : public ::testing::Test {
         if (kind < 14) return run(scripts::hand_over, queue_keys, {name_of(token)});
         if (kind < 16) return run(scripts::claim, {lock_key}, {token, life()});
         if (kind < 17) return run(scripts::fenced_claim, {lock_key, counter_key}, {token, life(), "7"});
-        if (kind < 19) return command({"hset", alive_key, "gap", pick({"due ", "open "}) + time_near_now()});
-        disturb(token);
+        if (kind < 18) return run(scripts::release, {lock_key}, {token});
+        if (kind < 19) return run(scripts::hand_over, {lock_key, mark_key}, {"probe:" + token});
+        bench_.command(disturbance(token));
     }
 
     /// `results`: what the script has met, and the first number of its reply.
@@ -74,17 +75,15 @@ class QueueScripts : public ::testing::Test {
     std::set<std::string> seen_;  // results, and the first words of messages
 
   private:
-    void disturb(const std::string& token) {
-        const std::size_t kind = below(14);
-        if (kind < 3) return command({"hset", alive_key, name_of(token), "1 100000"});  // overdue
-        if (kind < 5) return run(scripts::release, {lock_key}, {token});
-        if (kind < 6) return command({"set", lock_key, "foreign", "px", life()});
-        if (kind < 7) return command({"rpush", pick(queue_keys), "of another type"});
-        if (kind < 9) return run(scripts::hand_over, {lock_key, mark_key}, {"probe:" + token});
-        command({"del", pick(queue_keys)});
+    [[nodiscard]] Words disturbance(const std::string& token) {
+        const std::size_t kind = below(20);
+        if (kind < 9) return {"hset", alive_key, "gap", pick({"due ", "open "}) + time_near_now()};
+        if (kind < 12) return {"hset", alive_key, name_of(token), "1 100000"};  // overdue
+        if (kind < 13) return {"set", lock_key, "foreign", "px", life()};
+        if (kind < 14) return {"set", lock_key, "foreign"};
+        if (kind < 15) return {"rpush", pick(queue_keys), "of another type"};
+        return {"del", pick(queue_keys)};
     }
-
-    void command(const Words& words) { bench_.command(words); }
 
     void run(const scripts::Script& script, const Words& keys, const Words& arguments) {
         const std::string met = owner().ends_with(scripts::waiter_suffix) ? " reserved " : " other ";

@@ -88,9 +88,9 @@ local function set(key, value, ...)
   local refused_if = ({nx = 1, xx = 0})[options[1]]
   if real.call('exists', key) == refused_if then return false end
   local span = options[refused_if and 3 or 2]
-  assert(span + 0 > 0, 'invalid expire time')
+  assert(not span or span + 0 > 0, 'invalid expire time')
   local reply = real.call('set', key, value)
-  expire(key, span)
+  if span then expire(key, span) else real.call('hdel', expiries, key) end
   return reply
 end
 local function timed(call)
@@ -166,7 +166,7 @@ class ScriptBench final : testing::detail::Audience {
         for (const Words* part : {&keys, &arguments}) words.insert(words.end(), part->begin(), part->end());
         return compared(on_server(script.text, keys, arguments), words);
     }
-    /// REQUIRES: its name and its options are in lower case. A SET has PX.
+    /// REQUIRES: its name and its options are in lower case. The expiry of a SET is a PX.
     Reply command(const Words& words) { return compared(on_server(run_command, all_keys, words), words); }
 
     /// Returns what the real server has now.
@@ -175,6 +175,8 @@ class ScriptBench final : testing::detail::Audience {
     [[nodiscard]] const Words& messages() const { return messages_; }
 
   private:
+    using Published = std::vector<std::pair<std::string, std::string>>;  // channels and messages
+
     Reply on_server(std::string_view lua, const Words& keys, const Words& arguments) {
         std::string& digest = digests_[lua];
         if (digest.empty())
@@ -227,15 +229,18 @@ class ScriptBench final : testing::detail::Audience {
     void compare_messages() {
         client_.command({"PUBLISH", channels.front(), "end"});
         messages_.clear();
+        Published of_server;
         for (Reply push = listener_.read_reply(); push.elements().at(2).text() != "end";
-             push = listener_.read_reply())
+             push = listener_.read_reply()) {
             messages_.push_back(push.elements()[2].text());
-        EXPECT_EQ(messages_, std::exchange(messages_of_model_, {}));
+            of_server.emplace_back(push.elements()[1].text(), messages_.back());
+        }
+        EXPECT_EQ(of_server, std::exchange(published_by_model_, {}));
     }
 
     std::int64_t publish(std::string_view channel, std::string_view message) override {
         if (std::ranges::find(channels, channel) == channels.end()) return 0;
-        messages_of_model_.emplace_back(message);
+        published_by_model_.emplace_back(channel, message);
         return 1;
     }
 
@@ -247,7 +252,7 @@ class ScriptBench final : testing::detail::Audience {
     std::map<std::string_view, std::string> digests_;  // by script
     std::map<std::string, Stored> stored_;             // by key
     Words messages_;
-    Words messages_of_model_;
+    Published published_by_model_;
 };
 
 }  // namespace kunci::test::script_bench
