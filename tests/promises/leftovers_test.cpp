@@ -139,6 +139,9 @@ TEST_P(Leftovers, none_of_a_cancelled_acquire_that_a_hung_majority_executes_late
     }
     EXPECT_TRUE(poll_until([&] { return servers_[0].server.executed("set") > sets; }, in_the_end));
     EXPECT_TRUE(servers_.become_empty(in_the_end));
+    if (!is_shared()) {  // the script of a shared claim has several
+        EXPECT_EQ(servers_[0].server.executed("set"), sets + 1);
+    }
 }
 
 TEST_P(Leftovers, none_of_a_cancelled_acquire_whose_reply_is_lost) {
