@@ -19,7 +19,7 @@ namespace kunci::test::hand_off::servers {
 
 using kunci::test::unhurried;
 
-const std::string sharing_with_hand_off = rights_for_sharing + ' ' + rights_for_hand_off;
+const std::string sharing_with_hand_off = rights_for_sharing + ' ' + rights_for_messages;
 
 class SharedServers : public ::testing::Test {
   protected:

@@ -145,7 +145,7 @@ TEST_F(Kinds, a_group_has_one_fencing_token_between_those_of_the_writers) {
 
 TEST_F(Kinds, the_rights_in_the_readme_are_enough_for_the_queue_of_a_group) {
     const std::string url =
-        account(server, rights_for_locks + ' ' + rights_for_hand_off + ' ' + rights_for_sharing + " ~fence*");
+        account(server, rights_for_locks + ' ' + rights_for_messages + ' ' + rights_for_sharing + " ~fence*");
     server.command({"ACL", "SETUSER", "worker", channels_for_hand_off});
     expect_turns_in_order(url, to_read);
     expect_turns_in_order(url, fenced(of_two));

@@ -16,7 +16,8 @@ inline const std::string rights_for_locks = "+set +get +del +pttl +pexpire +eval
 inline const std::string rights_for_everything = rights_for_locks + " +select +info +time ~fence*";
 inline const std::string rights_for_queue =
     "+time +zadd +zrem +zscore +zrank +zrange +hset +hget +hdel ~waiters*";
-inline const std::string rights_for_hand_off = "+subscribe +publish " + rights_for_queue;
+inline const std::string rights_for_messages = "+subscribe +publish";
+inline const std::string rights_for_hand_off = rights_for_messages + ' ' + rights_for_queue;
 inline const std::string rights_for_sharing = rights_for_queue + " +type +zcount +zrangebyscore";
 inline const std::string channels_for_hand_off = "&kunci:*";  // Redis 6.0 has no rights to channels
 
