@@ -10,8 +10,8 @@ namespace kunci::scripts {
 
 // NOLINTBEGIN(*-avoid-c-arrays): `joined` needs the sizes
 
-// The two parts that each script has which draws a number. It has named `counter` before the first, and `number`
-// before the second.
+// Two parts of each script that draws a number. `read_counter` needs the variable `counter`, and sets `last`.
+// `check_number` needs the variable `number`.
 inline constexpr char read_counter[] =
     R"lua(local last = redis.pcall('get', counter) or '0'
 if type(last) ~= 'string' or not last:find('^%d+$') then

@@ -137,7 +137,8 @@ class Wait {
         return unfinished.is_of_waiter() && !unfinished.may_lock_others_out();
     }
 
-    /// The node of that entry has just replied then, so its release is worth awaiting.
+    /// The node of that entry has just replied then, so its release is worth awaiting. `QuorumVote::overlook` saves
+    /// this wait for a released lock. It cannot for an entry, because a refusal names no waiter.
     [[nodiscard]] bool may_have_vetoed(const Lease& unfinished) const {
         const kunci::detail::NodeSet refusing = lease_.refusing_nodes();
         for (NodeIndex node = 0; node < lease_.terms().nodes; ++node) {
