@@ -139,6 +139,23 @@ TEST_F(SharedRedlock, lets_in_a_reader_right_after_a_writer_of_its_own_client_ha
     EXPECT_TRUE(locks.try_lock("k", reading()));
 }
 
+TEST_F(SharedRedlock, turn_replaces_its_reservation_on_a_slow_node_that_lacks_the_script) {
+    const Names urls = relayed_urls();
+    Quorum first = nodes_.client(urls);
+    Quorum second = nodes_.client(urls);
+    const RedisServer& node = nodes_[link_of_queue()];
+    LockGuard holder = first.lock("k", {.ttl = 5min});
+    const Contender writer{second};
+    ASSERT_TRUE(queue_reaches(node, 1));
+    forget_scripts(node);
+    links_[link_of_queue()].delay(Relay::Way::to_client, 50ms, 50ms);
+    ASSERT_TRUE(holder.release());
+    ASSERT_TRUE(writer.gets_it());
+    const auto is_reserved = [&] { return node.cli({"GET", "lock:k"}).ends_with(scripts::waiter_suffix); };
+    ASSERT_TRUE(poll_until([&] { return !is_reserved(); }, in_the_end));
+    EXPECT_TRUE(node.cli({"EXISTS", "lock:k"}) == "1" || stood_still(100ms)) << "the reservation has expired";
+}
+
 TEST_F(SharedRedlock, lets_in_a_writer_though_the_node_of_the_queue_hangs) {
     start_regulars(reading(polling), nodes_.urls());
     nodes_[0].pause();

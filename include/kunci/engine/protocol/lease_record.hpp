@@ -163,6 +163,12 @@ class LeaseRecord {
         return std::ranges::any_of(nodes_, [](const LeaseNode& node) { return node.exchange.in_flight(); });
     }
 
+    /// Call before a try of a Redlock that has a reservation on `node`. The other nodes may end the try before a
+    /// NOSCRIPT comes, and the reservation would then outlast the tenure. A reader awaits that node anyway.
+    void claim_by_text(NodeIndex node) {
+        if (!is_shared()) nodes_[node].exchange.send_text();
+    }
+
     // ---- what the tenure may have left on its nodes ----------------------------------------------------
 
     /// Whether a key with our token may exist on some node, now or later.

@@ -149,6 +149,7 @@ class Poll {
                            : can_wait_for_gap(now) ? Manner::can_wait
                                                    : Manner::cannot_wait);
         if (queue_.begin_try()) lease_->note_reservation();
+        if (const auto node = queue_.reserved_node()) lease_->claim_by_text(*node);
         lease_->begin(limit_.deadline, limit_.is_last);
         asks_queue_ = false;
     }

@@ -53,6 +53,9 @@ class Exchange {
         return true;
     }
 
+    /// Makes the next request carry the text of its script.
+    void send_text() { form_ = scripts::Form::text; }
+
     /// Replaces the verdict, for a caller that knows more than the reply says.
     void overrule(Verdict verdict) { verdict_ = std::move(verdict); }
     void overrule(Errc code) { verdict_.code = code; }

@@ -173,6 +173,11 @@ class QueueEntry {
         return tries_in_turn_ || trace_;
     }
 
+    /// The node of a Redlock that is reserved for this try, if any.
+    [[nodiscard]] std::optional<NodeIndex> reserved_node() const {
+        return is_redlock_ && tries_in_turn_ && trace_ ? std::optional{trace_->node} : std::nullopt;
+    }
+
     /// `refusing`: the nodes that have replied that the key is taken.
     void end_try(LeaseTry state, kunci::detail::NodeSet refusing) {
         const bool is_refused = state == LeaseTry::refused;
