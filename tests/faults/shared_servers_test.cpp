@@ -1,8 +1,12 @@
 // Readers and semaphores on servers that lack memory, scripts or rights, or whose master changes.
+#include <kunci/scripts/queue_scripts.hpp>
+#include <kunci/scripts/shared_scripts.hpp>
+
 #include "shared_bench.hpp"
 #include "support/account.hpp"
 #include "support/cluster.hpp"
 #include "support/mentions.hpp"
+#include "support/raw_client.hpp"
 #include "support/sentinel_group.hpp"
 #include "support/server_faults.hpp"
 #include "support/thrown_by.hpp"
@@ -96,6 +100,34 @@ TEST_F(SharedServers, user_that_lacks_a_right_to_write_joins_no_group_and_leaves
         EXPECT_EQ(members_on(server_).size(), 1U);
         EXPECT_NE(server_.cli({"PTTL", "waiters-alive:{lock:k}"}), "-1");
         EXPECT_TRUE(first.release());
+    }
+}
+
+TEST_F(SharedServers, user_that_lacks_a_right_does_not_make_a_reservation_last_for_ever) {
+    const std::string reservation = std::string(32, 'a') + "*/next waiter";
+    for (const std::string lacks : {"-zrange", "-pexpire"}) {
+        SCOPED_TRACE(lacks);
+        server_.command({"SET", "lock:k", reservation, "PX", "300000"});
+        auto locks = client_with(sharing_with_hand_off + ' ' + lacks);
+        std::error_code error;
+        EXPECT_FALSE(locks.try_acquire("k", reading(), error));
+        EXPECT_EQ(error, make_error_code(Errc::acl_denied));
+        EXPECT_GT(ttl_on(server_), 0ms);
+    }
+}
+
+TEST_F(SharedServers, waiter_that_may_set_no_expiry_leaves_no_queue) {
+    auto others = client(server_);
+    const LockGuard writer = others.lock("k", {.ttl = 5min});
+    static_cast<void>(account(server_, rights_for_locks + ' ' + sharing_with_hand_off + " -pexpire"));
+    RawClient user = server_.control();
+    ASSERT_EQ(user.command({"AUTH", "worker", "sesame"}).text(), "OK");
+    for (const scripts::Script& script : {scripts::queue_up, scripts::shared_queue_up}) {
+        const Reply reply = user.command({"EVAL", script.text, "4", "lock:k", "waiters:{lock:k}",
+                                          "waiters-order:{lock:k}", "waiters-alive:{lock:k}",
+                                          std::string(32, 'a') + "*/next waiter", "0", "300000", "1000"});
+        EXPECT_TRUE(reply.is(Reply::Kind::error));
+        EXPECT_EQ(server_.cli({"KEYS", "*"}), "lock:k");
     }
 }
 

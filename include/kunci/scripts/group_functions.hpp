@@ -68,8 +68,9 @@ if key_type == 'zset' and limit_of(last_member()[1]) > 1 then owner = false end
 local function make_group()
   if limit_of(owner) == 1 or owner:sub(-12) ~= '/next waiter' then return end
   local left = redis.call('pttl', lock)
+  redis.call('pexpire', lock, left) -- changes nothing, but fails before the group is made for ever
   redis.call('del', lock)
-  put(owner:sub(17), ms + left)
+  put(owner:sub(17), ms + left, true)
   owner = false
 end
 if owner then

@@ -222,7 +222,10 @@ local renews = has_lost_place or left < least or left > 2 * life or has_other_te
 if renews then left = math.min(life, rest) end
 local function ends_soon(key) return redis.call('pttl', key) < (renews and left or left / 2) end
 local keys_life = math.min(known and left + 12000 or left, rest)
-if ends_soon(order) then redis.call('pexpire', order, keys_life) end
+if ends_soon(order) and type(redis.pcall('pexpire', order, keys_life)) == 'table' then
+  redis.call('zrem', order, me) -- the key would stay for ever
+  redis.call('pexpire', order, keys_life) -- raises the error
+end
 if renews then
   redis.call('hset', alive, me, time_in(left) .. ' ' .. ttl_text .. ' ' .. kind)
 else
@@ -304,7 +307,7 @@ end
 /// KEYS 3 and 4 are named only for the server to see them. In a half-moved slot, the script would otherwise make
 /// them on the target while the source has them, and MIGRATE would fail.
 inline constexpr Script queue_up{
-    {queue_up_text.data(), queue_up_text.size()}, "d908c3616f44656894e9bf66e306884723ffd25f", 4};
+    {queue_up_text.data(), queue_up_text.size()}, "790f765f260b8c8580a9cafc9d6a0de151a6a196", 4};
 
 inline constexpr auto hand_over_text = joined(
     R"lua(-- KEYS: the lock, and its mark of waiters; then, or both missing, the other keys of its queue

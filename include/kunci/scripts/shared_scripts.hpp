@@ -102,7 +102,7 @@ return counter and {1, left or -2, number, now} or {1, left or -2}
 /// - SET NX changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks. The counter
 ///   is written after it, so that this refusal leaves no key.
 inline constexpr Script shared_claim{
-    {shared_claim_text.data(), shared_claim_text.size()}, "e38fb93d7acf1a203f4275fda2bf0a8f29b9209f", 1};
+    {shared_claim_text.data(), shared_claim_text.size()}, "e604315a85819a1ecec340e937f68dfcb843d173", 1};
 
 /// Moves the end of one member forward. It never revives a member, and leaves the others alone.
 ///
@@ -171,7 +171,7 @@ return not left and 0 or has_waiter and 2 or 1
 /// - The time of the next gap outlasts a group by 5 ms. Readers that all come back at once must not put it off.
 /// - In a slot that is being moved, a script cannot touch a key that it has emptied. So the token is removed last.
 inline constexpr Script shared_release{
-    {shared_release_text.data(), shared_release_text.size()}, "7ea51e932f777ec4c4105f0084e6149d3e6f76fd", 1};
+    {shared_release_text.data(), shared_release_text.size()}, "40f62373ffe125420ea726e9be064079f65ae303", 1};
 
 inline constexpr auto shared_queue_up_text = joined(
     queue_up_arguments, limit_function, member_functions, group_functions, R"lua(local place = me:sub(17)
@@ -192,7 +192,7 @@ local function next_end() return closed_for > 0 and math.min(closed_for, look_in
 
 /// `queue_up` for a waiter that will share the lock. Both kinds wait in one queue.
 inline constexpr Script shared_queue_up{{shared_queue_up_text.data(), shared_queue_up_text.size()},
-                                        "1a01e4f4dd9906fa9bf446275843e9509b444972",
+                                        "45631415176631fb35bc326f01cf3aee96ab64d3",
                                         4};
 
 }  // namespace kunci::scripts
