@@ -298,10 +298,9 @@ class DistributedMutex {
     [[nodiscard]] const Owned* find_to_unlock(Mode mode) const {
         if (const Owned* found = find_own(mode)) return found;
         if (mode == Mode::shared) return nullptr;
-        for (const Owned& each : owned_) {
-            if (!each.is_reader() && each.tenure->guard.valid_until() <= clock_.now()) return &each;
-        }
-        return owned_.size() == 1 ? owned_.data() : nullptr;
+        // A writer is lost if a later tenure was granted, even if its guard has not noticed yet.
+        const auto oldest = std::ranges::find(owned_, false, &Owned::is_reader);
+        return oldest != owned_.end() ? &*oldest : nullptr;
     }
 
     [[nodiscard]] std::shared_ptr<Tenure> take(Mode mode) noexcept {

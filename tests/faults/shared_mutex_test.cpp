@@ -55,6 +55,24 @@ TEST_F(SharedMutex, unlocks_a_lost_tenure_and_not_the_newer_one_of_the_other_kin
     EXPECT_EQ(server_.cli({"KEYS", "lock:*"}), "");
 }
 
+TEST_F(SharedMutex, unlock_of_another_thread_ends_a_tenure_whose_loss_is_not_noticed_yet) {
+    const auto unlock_lost = [&](auto later) {
+        std::unique_lock lost{mutex_, std::defer_lock};
+        std::jthread{[&] { lost.lock(); }}.join();
+        server_.command({"DEL", "lock:k"});
+        ASSERT_TRUE(later.try_lock());
+        elsewhere([&] { lost.unlock(); });
+        EXPECT_TRUE(mutex_.held());
+        later.unlock();
+        std::unique_lock next{mutex_, std::try_to_lock};
+        ASSERT_TRUE(next.owns_lock());
+        elsewhere([&] { next.unlock(); });
+        EXPECT_EQ(server_.cli({"KEYS", "lock:*"}), "");
+    };
+    unlock_lost(std::unique_lock{mutex_, std::defer_lock});
+    unlock_lost(std::shared_lock{mutex_, std::defer_lock});
+}
+
 TEST_F(SharedMutex, timed_forms_wait_for_a_writer_as_long_as_they_are_told) {
     std::unique_lock writing{mutex_};
     elsewhere([&] {
