@@ -110,6 +110,8 @@ class Call final : public detail::AsyncCall,
         }
         auto arguments = finish_(*this, operation_.value(*this, client_));
         client_ = nullptr;  // a handler may destroy the lock client, and then its observer
+        // ThreadSanitizer would take a later drop for a race. It does not see the count of copies.
+        exception = nullptr;
         return arguments;
     }
 
