@@ -9,7 +9,7 @@ layers='
 vocabulary  | detail/os/system.hpp detail/os/clock.hpp detail/os/random.hpp detail/os/wiped_page.hpp |
 clock       | clock.hpp detail/os/* detail/at_fork.hpp detail/fork_deferred.hpp detail/lock_rounds.hpp detail/start_thread.hpp detail/stop_at_fork.hpp | vocabulary
 seam        | detail/held_locks.hpp    | clock vocabulary
-vocabulary  | version.hpp time.hpp errc.hpp error.hpp detail/* lock_holders.hpp lock_key.hpp lock_token.hpp fencing_token.hpp fencing_gate.hpp observer.hpp lock_options.hpp async_lock_options.hpp client_options.hpp |
+vocabulary  | version.hpp time.hpp parse_time.hpp errc.hpp error.hpp detail/* lock_holders.hpp lock_key.hpp lock_token.hpp fencing_token.hpp fencing_gate.hpp observer.hpp lock_options.hpp async_lock_options.hpp client_options.hpp |
 connection  | connection/*             | vocabulary
 scripts     | scripts/*                | connection vocabulary
 seam        | engine/interface/engine.hpp engine/interface/store.hpp | clock vocabulary
@@ -28,7 +28,7 @@ face        | locks.hpp lock_guard.hpp multi_lock_guard.hpp lock_operations.hpp 
 lock        | distributed_lock.hpp redlock.hpp fenced_store.hpp | face factory transport connection clock vocabulary
 kunci       | kunci.hpp                | lock face connection clock vocabulary
 
-settings    | adapters/hiredis/options.hpp adapters/hiredis/redis_url.hpp | connection clock vocabulary
+settings    | adapters/hiredis/options.hpp adapters/hiredis/redis_url.hpp adapters/hiredis/url_*.hpp | connection clock vocabulary
 contacts    | engine/redis/net/reply_parts.hpp engine/redis/net/url_hosts.hpp | connection vocabulary
 sockets     | engine/redis/net/*       | settings contacts connection clock vocabulary
 tls         | engine/redis/tls/*       | sockets settings connection clock vocabulary

@@ -50,6 +50,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/process_mark.hpp
     include/kunci/detail/random_bytes.hpp
     include/kunci/detail/rare_text.hpp
+    include/kunci/detail/saved_text.hpp
     include/kunci/detail/scheduler.hpp
     include/kunci/detail/several_keys.hpp
     include/kunci/detail/small_bytes.hpp
@@ -234,6 +235,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/locks.hpp
     include/kunci/multi_lock_guard.hpp
     include/kunci/observer.hpp
+    include/kunci/parse_time.hpp
     include/kunci/redlock.hpp
     include/kunci/scripts/fencing_scripts.hpp
     include/kunci/scripts/group_functions.hpp
@@ -294,6 +296,8 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/adapters/hiredis/definitions.hpp
     include/kunci/adapters/hiredis/options.hpp
     include/kunci/adapters/hiredis/redis_url.hpp
+    include/kunci/adapters/hiredis/url_list.hpp
+    include/kunci/adapters/hiredis/url_parameters.hpp
     include/kunci/engine/redis/calls.hpp
     include/kunci/engine/redis/client/caller.hpp
     include/kunci/engine/redis/client/dispatcher.hpp

@@ -31,6 +31,7 @@ set(unit_tests
     moving_slot_test.cpp
     node_health_test.cpp
     owed_releases_test.cpp
+    parse_time_test.cpp
     queue_entry_test.cpp
     queue_pace_test.cpp
     recent_queues_test.cpp
@@ -57,6 +58,7 @@ set(unit_tests
     timers_test.cpp
     token_kind_test.cpp
     translation_test.cpp
+    url_list_test.cpp
     verdict_test.cpp
     wait_report_test.cpp
     wait_test.cpp

@@ -10,5 +10,6 @@
 #include <kunci/adapters/hiredis/connection.hpp>
 #include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/adapters/hiredis/redis_url.hpp>
+#include <kunci/adapters/hiredis/url_list.hpp>
 #include <kunci/kunci.hpp>
 #endif

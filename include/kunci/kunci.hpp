@@ -73,5 +73,6 @@
 #include <kunci/distributed_lock.hpp>
 #include <kunci/fenced_store.hpp>
 #include <kunci/locks.hpp>
+#include <kunci/parse_time.hpp>
 #include <kunci/redlock.hpp>
 #endif

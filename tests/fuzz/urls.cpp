@@ -1,6 +1,7 @@
 // Any text as a Redis URL. The input is a URL, and on a second line a password to put into it.
 
 #include <kunci/adapters/hiredis/redis_url.hpp>
+#include <kunci/adapters/hiredis/url_list.hpp>
 
 #include "fuzz/checks.hpp"
 #include "fuzz/input.hpp"
@@ -12,6 +13,7 @@
 #include <string>
 #include <string_view>
 #include <tuple>
+#include <vector>
 
 namespace kunci::fuzz {
 namespace {
@@ -106,6 +108,13 @@ void check_url(std::string_view text) {
             "a URL that is written out reads the same again");
 }
 
+void check_list(std::string_view text) {
+    std::vector<std::string> urls;
+    if (const auto message = refusal_of([&] { urls = split_redis_urls(text); }))
+        require(message->starts_with("kunci: the Redis URL "), "a refusal says that it is about the URL");
+    for (const std::string& each : urls) check_parts(parse_redis_url(each));
+}
+
 /// Returns all that a log may show of a URL: its address, or why it was refused.
 std::string shown_of(const std::string& text) {
     std::string address;
@@ -133,6 +142,7 @@ void run(Input input) {
     const std::string_view whole = input.rest();
     const std::string_view url = input.line();
     check_url(url);
+    check_list(whole);
     if (input.is_empty()) return;
     check_url(whole);
     check_secrecy(url, input.rest());

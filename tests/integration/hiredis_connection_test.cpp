@@ -331,6 +331,18 @@ TEST(HiredisConnection, reports_a_wrong_password_without_showing_it) {
     EXPECT_EQ(server.cli({"DBSIZE"}), "0");
 }
 
+TEST(HiredisConnection, says_why_a_password_that_looks_right_is_refused) {
+    const RedisServer server{{"--requirepass", "tops3cret"}};
+    const auto refusal = [&](const std::string& login) {
+        HiredisConnection connection{scheme() + login + "@127.0.0.1:" + std::to_string(server.port())};
+        const std::string message = run(connection, {"PING"}).fault().message;
+        EXPECT_FALSE(contains(message, "tops3cret")) << message;
+        return message;
+    };
+    EXPECT_TRUE(contains(refusal("tops3cret"), "write redis://:PASSWORD@host"));
+    EXPECT_TRUE(contains(refusal(":tops3cret\n"), "ends with a space or a line end"));
+}
+
 TEST(HiredisConnection, reports_a_missing_and_an_unexpected_password) {
     const RedisServer closed{{"--requirepass", "right"}};
     HiredisConnection anonymous{tcp_url(closed.port(), "1")};

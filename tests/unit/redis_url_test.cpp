@@ -117,13 +117,66 @@ TEST(RedisUrl, refuses_an_unknown_scheme_and_names_it) {
 }
 
 TEST(RedisUrl, refuses_what_has_no_scheme) {
-    EXPECT_REFUSED("localhost:6379", "no scheme");
+    EXPECT_REFUSED("localhost", "no scheme");
     EXPECT_REFUSED("://h", "no scheme");
-    EXPECT_REFUSED(" redis://h", "no scheme");
     EXPECT_REFUSED("redis:h", "no scheme");
 }
 
+TEST(RedisUrl, takes_tcp_and_a_bare_address) {
+    EXPECT_EQ(parse_redis_url("tcp://:p@h:1/2").address(), "h:1/2");
+    EXPECT_EQ(parse_redis_url("redis:7000").address(), "redis:7000/0");
+    EXPECT_EQ(parse_redis_url("[::1]:7000/3").address(), "[::1]:7000/3");
+}
+
+TEST(RedisUrl, ignores_what_a_file_leaves_around_it) {
+    for (const char* url :
+         {"redis://h:1/2\n", "redis://h:1/2\r\n", " \tredis://h:1/2 ", "\"redis://h:1/2\"\n",
+          "'redis://h:1/2' # see https://wiki", "\xEF\xBB\xBFredis://h:1/2\r\n",
+          "\xE2\x80\x9Credis://h:1/2\xE2\x80\x9D", "redis://h:1/2\xC2\xA0", "'h:1/2'"}) {
+        EXPECT_EQ(parse_redis_url(url).address(), "h:1/2") << url;
+    }
+}
+
+TEST(RedisUrl, keeps_blanks_and_quotes_in_a_password) {
+    EXPECT_EQ(parse_redis_url(" redis://: a'\"\n@h\n").password, " a'\"\n");
+}
+
+TEST(RedisUrl, names_the_cause_if_it_is_more_than_one_url) {
+    EXPECT_REFUSED("redis://a,redis://:p@b", "one URL here");
+    EXPECT_REFUSED("redis://a redis://b", "one URL here");
+    EXPECT_REFUSED("a:1,b:2", "redis+cluster://");
+    EXPECT_REFUSED("REDIS_URL=redis://a:1", "only the value");
+    EXPECT_REFUSED("\"redis://a:1", "quote");
+}
+
+TEST(RedisUrl, takes_the_db_from_its_query) {
+    EXPECT_EQ(parse_redis_url("redis://h?db=1").database, 1);
+    EXPECT_EQ(parse_redis_url("redis://h/1?database=1").database, 1);
+    EXPECT_EQ(parse_redis_url("redis+sentinel://s/m?db=2").database, 2);
+    EXPECT_REFUSED("redis://h/0?db=1", "one db after the '/', and another");
+}
+
+TEST(RedisUrl, ignores_parameters_that_mean_nothing_for_a_lock) {
+    EXPECT_EQ(parse_redis_url("redis://h?family=0&decode_responses=True&db=4&protocol=3").address(),
+              "h:6379/4");
+    EXPECT_TRUE(parse_redis_url("rediss://h?ssl_cert_reqs=CERT_REQUIRED&ssl=True").tls);
+}
+
+TEST(RedisUrl, names_its_own_option_for_the_parameter_of_another_client) {
+    EXPECT_REFUSED("redis://h?socket_timeout=5", "operation_timeout");
+    EXPECT_REFUSED("redis://h?connectTimeout=5", "operation_timeout");
+    EXPECT_REFUSED("redis://h?password=p", "redis://:password@host");
+    EXPECT_REFUSED("rediss://h?ssl_ca_certs=ca.pem", "tls_ca_file");
+}
+
+TEST(RedisUrl, never_ignores_a_wish_about_tls_that_it_does_not_meet) {
+    EXPECT_REFUSED("redis://h?ssl=true", "rediss://");
+    EXPECT_REFUSED("redis://h?ssl_cert_reqs=required", "rediss://");
+    EXPECT_REFUSED("rediss://h?ssl_cert_reqs=none", "checks the certificate");
+}
+
 TEST(RedisUrl, refuses_an_empty_url) {
+    EXPECT_REFUSED("\"\"\n", "is empty");
     EXPECT_REFUSED("", "is empty");
 }
 
@@ -142,7 +195,7 @@ TEST(RedisUrl, refuses_a_missing_host) {
 }
 
 TEST(RedisUrl, refuses_a_bad_port) {
-    for (const char* port : {"0", "65536", "99999999999999999999", "-1", "+1", "x", "1x", "", " 1"}) {
+    for (const char* port : {"0", "65536", "99999999999999999999", "-1", "+1", "x", "1x", ""}) {
         EXPECT_REFUSED("redis://h:" + std::string{port}, "bad port; expected a number from 1 to 65535");
         EXPECT_REFUSED("redis://[::1]:" + std::string{port}, "bad port");
     }
@@ -167,10 +220,8 @@ TEST(RedisUrl, refuses_a_bad_percent_escape_and_says_where) {
 }
 
 TEST(RedisUrl, refuses_an_unknown_query_parameter_and_names_it) {
-    EXPECT_REFUSED("unix:///s?timeout=3", "unknown query parameter 'timeout'");
-    EXPECT_REFUSED("unix:///s?db=1&x=2", "unknown query parameter 'x'");
-    EXPECT_REFUSED("redis://h/0?db=1", "unknown query parameter 'db'");
-    EXPECT_REFUSED("redis://h/0?db=1", "redis://host:port/db");
+    EXPECT_REFUSED("unix:///s?db=1&x=2", "query parameter 'x'; kunci does not know it");
+    EXPECT_REFUSED("redis://h?protocol resp=3", "does not know it");
     EXPECT_REFUSED("unix:///s?db", "not of the form ?name=value");
 }
 
@@ -187,13 +238,14 @@ TEST(RedisUrl, refuses_an_ipv6_address_without_brackets_and_brackets_without_one
 }
 
 TEST(RedisUrl, refuses_a_space_or_a_control_character_in_the_zone_of_an_ipv6_address) {
-    EXPECT_REFUSED("redis://[fe80::1%25eth 0]", "no IPv6 address");
+    EXPECT_REFUSED("redis://[fe80::1%25eth%200]", "no IPv6 address");
     EXPECT_REFUSED("redis://[fe80::1%25eth0%0A]", "no IPv6 address");
 }
 
 TEST(RedisUrl, refuses_a_host_with_characters_that_no_host_has) {
-    EXPECT_REFUSED("redis://a b", "no host name contains");
-    EXPECT_REFUSED("redis://h\r\n", "no host name contains");
+    EXPECT_REFUSED("redis://a b", "a space or a line end");
+    EXPECT_REFUSED("redis://h:1\r\n/0", "a space or a line end");
+    EXPECT_REFUSED("redis://h\"", "no host name contains");
     EXPECT_REFUSED("redis://a%41", "no host name contains");
 }
 
@@ -240,7 +292,6 @@ TEST(RedisUrl, refuses_a_bad_sentinel_url_and_says_why) {
     EXPECT_REFUSED("redis+sentinel://s1,s1:26379/m", "a host twice");
     EXPECT_REFUSED("redis+sentinel://s1,s2:0/m", "bad port");
     EXPECT_REFUSED("redis+sentinel://s1/m/x", "bad db");
-    EXPECT_REFUSED("redis+sentinel://s1/m?db=1", "/master-name[/db]");
     EXPECT_REFUSED("redis+sentinel://a,b,c,d,e,f,g,h,i,j,k,l,m,n,o,p,q/m", "more than 16 hosts");
     EXPECT_REFUSED("redis-sentinel://s1/m", "redis+sentinel://");
     EXPECT_REFUSED("unix+sentinel:///s", "unknown scheme");
@@ -264,7 +315,7 @@ TEST(RedisUrl, refuses_a_bad_cluster_url_and_says_why) {
     EXPECT_REFUSED("redis+cluster://", "expected redis+cluster://");
     EXPECT_REFUSED("redis+cluster://n1,,n2", "an empty place");
     EXPECT_REFUSED("redis+cluster://n1,n1:6379", "a host twice");
-    EXPECT_REFUSED("redis+cluster://n1?addr=n2", "expected redis+cluster://");
+    EXPECT_REFUSED("redis+cluster://n1?addr=n2", "list the hosts with commas");
     EXPECT_REFUSED("redis-cluster://n1", "redis+cluster://");
 }
 
@@ -280,7 +331,11 @@ TEST(RedisUrl, never_repeats_a_password_however_it_is_misplaced) {
              "redis://u:tops3cret@",        //
              "redis://u:tops3cret@h:0",     //
              "redis://u:tops3cret@h/x",     //
-             "redis://u:tops3cret@h?db=1",  //
+             "redis://u:tops3cret@h?db=x",  //
+             "redis://h?password=a&tops3cret=1",    //
+             "redis://u:1 #tops3cret@h",            //
+             "tops3cret",                           //
+             "tops3cret=redis://h",                 //
              "redis+sentinel://u:x/tops3cret@s/m",  //
              "redis+sentinel://u:tops3cret,s/m",    //
              "redis+cluster://u:tops3cret,n",       //

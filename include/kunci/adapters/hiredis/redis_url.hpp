@@ -1,6 +1,9 @@
 #pragma once
 
+#include <kunci/adapters/hiredis/url_parameters.hpp>
 #include <kunci/connection/host_and_port.hpp>
+#include <kunci/detail/printable.hpp>
+#include <kunci/detail/saved_text.hpp>
 #include <kunci/detail/whole_number.hpp>
 
 #include <arpa/inet.h>
@@ -64,23 +67,35 @@ class RedisUrlParser {
   public:
     explicit RedisUrlParser(std::string_view url) : rest_{url} {}
 
+    [[noreturn]] static void fail(const std::string& what) {
+        throw std::invalid_argument("kunci: the Redis URL " + what);
+    }
+
+    static void reject_nul(std::string_view text) {
+        if (text.find('\0') != std::string_view::npos)
+            fail("contains a NUL byte; save it as UTF-8, not UTF-16");
+    }
+
     RedisUrl parse() {
-        if (rest_.empty()) fail("is empty; expected " + forms());
-        if (rest_.find('\0') != std::string_view::npos) fail("contains a NUL byte");
+        reject_nul(rest_);
+        reject_second_url();
+        rest_ = unquoted(uncommented(rest_));
+        if (rest_.empty()) fail("is empty; expected redis://host[:port][/db]");
         const std::string scheme = take_scheme();
         const std::string server = scheme.substr(0, scheme.find('+'));
         url_.tls = server == "rediss" || server == "valkeys";
         const bool is_tcp = url_.tls || server == "redis" || server == "valkey";
         if (scheme == "unix") {
             parse_unix();
-        } else if (is_tcp && scheme == server) {
+        } else if (scheme == "tcp" || (is_tcp && scheme == server)) {
             parse_tcp();
         } else if (is_tcp && scheme == server + "+sentinel") {
             parse_sentinel();
         } else if (is_tcp && scheme == server + "+cluster") {
             parse_cluster();
         } else {
-            fail("has the unknown scheme '" + scheme + "'; expected " + forms());
+            fail("has the unknown scheme '" + scheme +
+                 "'; expected redis://, rediss://, redis+sentinel://, redis+cluster:// or unix://");
         }
         return url_;
     }
@@ -93,19 +108,27 @@ class RedisUrlParser {
     static constexpr std::uint16_t sentinel_port = 26379;
     static constexpr std::size_t most_hosts = 16;  // each sentinel gets a thread
 
-    [[noreturn]] static void fail(const std::string& what) {
-        throw std::invalid_argument("kunci: the Redis URL " + what);
+    /// A second URL would be taken for a password or a path.
+    void reject_second_url() const {
+        const std::string_view text = uncommented(rest_);
+        if (text.find("://") != text.rfind("://")) fail("has '://' twice; give one URL here, not a list");
     }
 
-    static std::string forms() {
-        return "redis://[user[:password]@]host[:port][/db], "
-               "the same with rediss://, valkey:// or valkeys://, " +
-               std::string{sentinel_form} + ", " + std::string{cluster_form} +
-               ", or unix://[user[:password]@]/path[?db=n]";
+    /// True for `host:port`, with an optional `/db`. A single word is not enough, since it may be a password.
+    [[nodiscard]] bool is_bare_address() const {
+        const std::string_view authority = rest_.substr(0, rest_.find_first_of("/?"));
+        const std::size_t colon = authority.rfind(':');
+        return colon != std::string_view::npos && rest_.find_first_of("@=\"'") >= authority.size() &&
+               whole_number<std::uint16_t>(authority.substr(colon + 1));
     }
 
     std::string take_scheme() {
+        if (is_bare_address()) return "redis";
+        if (rest_.starts_with('"') || rest_.starts_with('\''))
+            fail("begins with a quote that does not enclose it");
         const std::size_t end = rest_.find("://");
+        if (end != std::string_view::npos && rest_.find('=') < end)
+            fail("begins with NAME=; give only the value");
         std::string scheme{rest_.substr(0, end)};
         bool valid = end != std::string_view::npos && !scheme.empty();
         for (char& c : scheme) {
@@ -113,7 +136,7 @@ class RedisUrlParser {
             valid = valid && (std::isalnum(byte) != 0 || c == '+' || c == '-' || c == '.');
             c = static_cast<char>(std::tolower(byte));
         }
-        if (!valid) fail("has no scheme; expected " + forms());
+        if (!valid) fail("has no scheme; expected redis://host[:port][/db], or host:port");
         rest_.remove_prefix(end + 3);
         return scheme;
     }
@@ -122,6 +145,11 @@ class RedisUrlParser {
         std::string_view authority = take_until("/?#");
         reject_stray_at_sign();
         authority = take_credentials(authority);
+        if (authority.find(',') != std::string_view::npos) {
+            fail(
+                "has a comma in its host; write redis+cluster://, redis+sentinel://, or one URL for each "
+                "server of a Redlock");
+        }
         parse_host_and_port(authority);
         parse_end();
     }
@@ -174,8 +202,7 @@ class RedisUrlParser {
             const std::string_view database = take_until("?#");
             if (!database.empty()) parse_database(database, "after the '/'");
         }
-        reject_fragment();
-        if (const auto [name, value] = take_parameter(); !name.empty()) unknown_parameter(name);
+        parse_query();
     }
 
     void parse_unix() {
@@ -186,12 +213,20 @@ class RedisUrlParser {
                 "or password written as %2F");
         }
         url_.socket_path = decode(take_until("?#"), "path");
-        reject_fragment();
-        while (true) {
-            const auto [name, value] = take_parameter();
-            if (name.empty()) return;
-            if (name != "db") unknown_parameter(name);
-            parse_database(value, "in '?db='");
+        parse_query();
+    }
+
+    void parse_query() {
+        if (rest_.find('#') != std::string_view::npos) fail("has a fragment ('#'), which means nothing here");
+        const std::optional<int> in_path = has_database_ ? std::optional{url_.database} : std::nullopt;
+        for (UrlParameter each = take_parameter(); !each.name.empty(); each = take_parameter()) {
+            if (each.name == "db" || each.name == "database") {
+                parse_database(each.value, "in '?db='");
+                if (in_path && in_path != url_.database)
+                    fail("has one db after the '/', and another in '?db='");
+            } else if (const std::string_view advice = advice_on_parameter(each, url_.tls); !advice.empty()) {
+                fail("has the query parameter '" + escaped(each.name) + "'; " + std::string{advice});
+            }
         }
     }
 
@@ -208,10 +243,6 @@ class RedisUrlParser {
             "%3F and %23");
     }
 
-    void reject_fragment() const {
-        if (rest_.find('#') != std::string_view::npos) fail("has a fragment ('#'), which means nothing here");
-    }
-
     /// Sets the user and the password, and returns the text after the '@'.
     std::string_view take_credentials(std::string_view authority) {
         const std::size_t at = authority.rfind('@');
@@ -225,6 +256,7 @@ class RedisUrlParser {
     }
 
     void parse_host_and_port(std::string_view authority) {
+        if (std::ranges::any_of(authority, is_blank)) fail("has a space or a line end in its host or port");
         const bool bracketed = authority.starts_with('[');
         const std::size_t closing = authority.find(']');
         if (bracketed != (closing != std::string_view::npos)) {
@@ -254,14 +286,11 @@ class RedisUrlParser {
     void parse_host_name(std::string_view name) {
         if (name.empty()) missing_host();
         for (const char c : name) {
-            if (is_blank(c) || c == '%' || c == '[') {
+            if (c == '%' || c == '[' || c == '"' || c == '\'')
                 fail("has a character in its host that no host name contains");
-            }
         }
         url_.host = name;
     }
-
-    static bool is_blank(char c) { return static_cast<unsigned char>(c) <= ' ' || c == '\x7F'; }
 
     [[noreturn]] static void missing_host() { fail("has no host; expected redis://host[:port][/db]"); }
 
@@ -281,15 +310,11 @@ class RedisUrlParser {
             digits.starts_with('-') ? std::nullopt : whole_number<int>(digits);
         if (!database) fail("has a bad db " + place + "; expected a number, 0 or greater");
         url_.database = *database;
+        has_database_ = true;
     }
 
-    struct Parameter {
-        std::string_view name;
-        std::string_view value;
-    };
-
     /// Consumes the next query parameter. Its name is empty if there is none.
-    Parameter take_parameter() {
+    UrlParameter take_parameter() {
         if (rest_.size() < 2) return {};
         rest_.remove_prefix(1);
         const std::string_view parameter = take_until("&");
@@ -298,12 +323,6 @@ class RedisUrlParser {
             fail("has a query that is not of the form ?name=value");
         }
         return {parameter.substr(0, equals), parameter.substr(equals + 1)};
-    }
-
-    [[noreturn]] void unknown_parameter(std::string_view name) const {
-        const std::string start = "has the unknown query parameter '" + std::string{name} + "'; expected ";
-        if (!url_.hosts.empty()) fail(start + form_with_hosts());
-        fail(start + (url_.is_unix_socket() ? "?db=n only" : "none, and the db as redis://host:port/db"));
     }
 
     static std::string decode(std::string_view text, const std::string& part) {
@@ -329,6 +348,7 @@ class RedisUrlParser {
 
     std::string_view rest_;
     RedisUrl url_;
+    bool has_database_ = false;
 };
 
 }  // namespace detail
@@ -343,9 +363,13 @@ class RedisUrlParser {
 ///     redis+cluster://[user[:password]@]host[:port][,host...][/db]
 ///     rediss+cluster://...                            with TLS
 ///
-/// `valkey://` is the same as `redis://`, and `valkeys://` is the same as `rediss://`. The default port is
-/// 6379, and the default database is 0. User, password and path are percent-decoded. An IPv6 address goes in
-/// brackets. `redis://:password@host` has a password and no user.
+/// `valkey://`, `tcp://` and a bare `host:port` are the same as `redis://`, and `valkeys://` is the same as
+/// `rediss://`. The default port is 6379, and the default database is 0. User, password and path are percent-decoded.
+/// An IPv6 address goes in brackets. `redis://:password@host` has a password and no user.
+///
+/// White space, quotes and a byte order mark around the URL are ignored, and so is a `# comment` behind it. Each form
+/// takes `?db=n`. A query parameter of another client is ignored if it means nothing for a lock, such as `protocol`.
+/// Any other is refused with the name of kunci's option.
 ///
 /// The hosts of a Sentinel URL are the sentinels: at most 16, with the default port 26379. User and password
 /// are for the master. See `HiredisOptions::sentinel_password`.

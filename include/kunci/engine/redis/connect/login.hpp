@@ -8,6 +8,7 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
 #include <kunci/connection/server_info.hpp>
+#include <kunci/detail/saved_text.hpp>
 #include <kunci/detail/whole_number.hpp>
 #include <kunci/engine/redis/connect/reply_parser.hpp>
 #include <kunci/engine/redis/connect/session.hpp>
@@ -192,11 +193,14 @@ class Login {
 
     /// Returns advice for an error whose text does not explain the fix, and an empty string otherwise.
     [[nodiscard]] const char* advice(std::string_view step, std::string_view text) const {
-        const bool knows_no_users =
-            step == "AUTH" && has_user_ && text.starts_with("ERR wrong number of arguments");
-        return knows_no_users
-                   ? " (Redis before 6.0 has no users: leave out the user, as in redis://:password@host)"
-                   : "";
+        if (step != "AUTH") return "";
+        if (has_user_ && text.starts_with("ERR wrong number of arguments"))
+            return " (Redis before 6.0 has no users: leave out the user, as in redis://:password@host)";
+        if (server_error_word(text) != "WRONGPASS") return "";
+        if (password_.empty())
+            return " (the URL has a user and no password; for a password, write redis://:PASSWORD@host)";
+        return trimmed(password_) != password_ ? " (the password begins or ends with a space or a line end)"
+                                               : "";
     }
 
     /// Removes the password from an error text. Servers and proxies that do not know AUTH quote its

@@ -1,0 +1,72 @@
+#pragma once
+
+#include <kunci/adapters/hiredis/redis_url.hpp>
+#include <kunci/detail/saved_text.hpp>
+
+#include <algorithm>
+#include <cstddef>
+#include <stdexcept>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace kunci {
+
+namespace detail {
+
+/// Returns the size of the first word of `text`. A comma ends it only before a blank or another URL, because
+/// passwords and lists of hosts have commas too.
+[[nodiscard]] inline std::size_t size_of_first_url(std::string_view text) {
+    const auto size = static_cast<std::size_t>(std::ranges::find_if(text, is_blank) - text.begin());
+    const std::string_view word = text.substr(0, size);
+    const std::size_t first = word.find("://");
+    const std::size_t second = first == std::string_view::npos ? first : word.find("://", first + 1);
+    if (second != std::string_view::npos) {
+        if (const std::size_t comma = word.rfind(',', second); comma != std::string_view::npos) return comma;
+    }
+    return word.ends_with(',') ? size - 1 : size;
+}
+
+[[nodiscard]] inline std::vector<std::string> words_of_url_list(std::string_view text) {
+    std::vector<std::string> words;
+    for (text = unquoted(text); !text.empty();) {
+        const std::string_view line = text.substr(0, text.find_first_of("\r\n"));
+        text.remove_prefix((std::min)(line.size() + 1, text.size()));
+        for (std::string_view rest = unquoted(uncommented(line)); !rest.empty();) {
+            const std::string_view word = rest.substr(0, size_of_first_url(rest));
+            rest.remove_prefix((std::min)(word.size() + 1, rest.size()));
+            if (const std::string_view url = unquoted(word); !url.empty()) words.emplace_back(url);
+        }
+    }
+    return words;
+}
+
+}  // namespace detail
+
+/// Returns the URLs in the text of a variable or a file. Blanks, line ends or commas separate them. Quotes, a byte
+/// order mark, and comments that begin with '#' are left out. The result is empty if there is nothing else.
+///
+/// Throws `std::invalid_argument` if `parse_redis_url()` does. The message says which URL it is about.
+[[nodiscard]] inline std::vector<std::string> split_redis_urls(std::string_view text) {
+    detail::RedisUrlParser::reject_nul(text);
+    std::vector<std::string> urls = detail::words_of_url_list(text);
+    // First, because the start of such a password would be taken for a port.
+    for (std::size_t i = 1; i < urls.size(); ++i) {
+        if (urls[i].find('@') < urls[i].find("://")) {
+            detail::RedisUrlParser::fail(
+                "has a space or a line end before its '@'; remove it, or write a space as %20");
+        }
+    }
+    for (std::size_t i = 0; i < urls.size(); ++i) {
+        try {
+            static_cast<void>(parse_redis_url(urls[i]));
+        } catch (const std::invalid_argument& error) {
+            if (urls.size() == 1) throw;
+            throw std::invalid_argument(error.what() + (" (URL " + std::to_string(i + 1) + " of " +
+                                                        std::to_string(urls.size()) + ')'));
+        }
+    }
+    return urls;
+}
+
+}  // namespace kunci

@@ -1,0 +1,57 @@
+#pragma once
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <string_view>
+#include <utility>
+
+// Removes what files, editors and shells leave around a value.
+
+namespace kunci::detail {
+
+/// True for a space or an ASCII control character.
+[[nodiscard]] constexpr bool is_blank(char c) {
+    return static_cast<unsigned char>(c) <= ' ' || c == '\x7F';
+}
+
+/// Returns `text` without the white space and byte order marks at its ends.
+[[nodiscard]] constexpr std::string_view trimmed(std::string_view text) {
+    // The last three are a byte order mark, a no-break space and a zero-width space.
+    constexpr std::array<std::string_view, 7> spaces{" ",        "\t",          "\r", "\n", "\xEF\xBB\xBF",
+                                                     "\xC2\xA0", "\xE2\x80\x8B"};
+    for (std::string_view before; before.size() != text.size();) {
+        before = text;
+        for (const std::string_view space : spaces) {
+            if (text.starts_with(space)) text.remove_prefix(space.size());
+            if (text.ends_with(space)) text.remove_suffix(space.size());
+        }
+    }
+    return text;
+}
+
+/// Returns `text` trimmed, and without a pair of quotes around it. Quotes that end earlier stay.
+[[nodiscard]] constexpr std::string_view unquoted(std::string_view text) {
+    using Pair = std::pair<std::string_view, std::string_view>;
+    constexpr std::array<Pair, 4> quotes{
+        {{"\"", "\""}, {"'", "'"}, {"\xE2\x80\x9C", "\xE2\x80\x9D"}, {"\xE2\x80\x98", "\xE2\x80\x99"}}};
+    text = trimmed(text);
+    for (const auto& [opening, closing] : quotes) {
+        if (!text.starts_with(opening)) continue;
+        const std::string_view rest = text.substr(opening.size());
+        if (rest.ends_with(closing) && rest.find(closing) == rest.size() - closing.size())
+            return trimmed(rest.substr(0, rest.size() - closing.size()));
+    }
+    return text;
+}
+
+/// Returns `line` without a comment, which begins with '#' at the start or behind a blank. Text with an '@' behind a
+/// value is no comment, because the '#' may be part of a URL's password.
+[[nodiscard]] constexpr std::string_view uncommented(std::string_view line) {
+    line = trimmed(line);
+    if (line.starts_with('#')) return {};
+    const std::size_t comment = (std::min)(line.find(" #"), line.find("\t#"));
+    return line.find('@', comment) == std::string_view::npos ? line.substr(0, comment) : line;
+}
+
+}  // namespace kunci::detail

@@ -1,0 +1,72 @@
+#include <kunci/adapters/hiredis/url_list.hpp>
+
+#include <gtest/gtest.h>
+
+#include <stdexcept>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace {
+
+using kunci::split_redis_urls;
+using Urls = std::vector<std::string>;
+
+/// What the refusal of a list says; "" if it is not refused.
+std::string refusal_of_list(std::string_view text) {
+    try {
+        static_cast<void>(split_redis_urls(text));
+    } catch (const std::invalid_argument& error) {
+        return error.what();
+    }
+    return {};
+}
+
+TEST(UrlList, is_read_however_it_was_saved) {
+    for (const char* text : {
+             "redis://a redis://b redis://c",
+             "redis://a,redis://b,redis://c",
+             "redis://a, redis://b , redis://c,\n",
+             "\"redis://a redis://b\tredis://c\"\n",
+             "\"redis://a\",\"redis://b\",'redis://c'",
+             "'redis://a redis://b redis://c' # production",
+             "\xEF\xBB\xBF# ask ops@example.org\r\nredis://a # "
+             "first\r\n\r\nredis://b\r\n#redis://old\r\nredis://c\r\n",
+         }) {
+        EXPECT_EQ(split_redis_urls(text), (Urls{"redis://a", "redis://b", "redis://c"})) << text;
+    }
+}
+
+TEST(UrlList, is_empty_without_a_url) {
+    for (const char* text : {"", " \n", "\"\"", "\xEF\xBB\xBF\r\n", "# none yet"})
+        EXPECT_EQ(split_redis_urls(text), Urls{}) << text;
+}
+
+TEST(UrlList, keeps_the_commas_of_a_password_and_of_a_list_of_hosts) {
+    EXPECT_EQ(split_redis_urls("redis+sentinel://:a,b@s1,s2/m,redis://:c,d@h h:1"),
+              (Urls{"redis+sentinel://:a,b@s1,s2/m", "redis://:c,d@h", "h:1"}));
+}
+
+TEST(UrlList, names_a_blank_in_a_password_without_showing_it) {
+    for (const char* text :
+         {"redis://u:tops3cret\n@h", "redis://u:tops3cret word@h", "redis://u:1 tops3cret:2 x@h",
+          "redis://u:a, tops3cret@h", "redis://u:1 #tops3cret@h"}) {
+        const std::string message = refusal_of_list(text);
+        EXPECT_NE(message.find("%20"), std::string::npos) << message;
+        EXPECT_EQ(message.find("s3cret"), std::string::npos) << message;
+    }
+}
+
+TEST(UrlList, says_which_url_is_bad) {
+    EXPECT_TRUE(refusal_of_list("redis://a redis://b:0 redis://c").ends_with("65535 (URL 2 of 3)"));
+    EXPECT_TRUE(refusal_of_list("redis://b:0").ends_with("65535"));
+}
+
+TEST(UrlList, names_utf_16) {
+    EXPECT_TRUE(refusal_of_list({"\xFF\xFEh\0:\0"
+                                 "1\0",
+                                 8})
+                    .ends_with("not UTF-16"));
+}
+
+}  // namespace
