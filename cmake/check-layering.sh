@@ -25,7 +25,7 @@ loop        | engine/loop/*            | tasks wrappers protocol queue quorum no
 factory     | engine/factory.hpp engine/definitions.hpp | threads wrappers transport seam clock vocabulary
 loop_factory | engine/async_factory.hpp engine/async_definitions.hpp | loop wrappers transport clock vocabulary
 face        | locks.hpp lock_guard.hpp multi_lock_guard.hpp lock_operations.hpp distributed_mutex.hpp | seam clock vocabulary
-lock        | distributed_lock.hpp redlock.hpp fenced_store.hpp | face factory transport connection clock vocabulary
+lock        | distributed_lock.hpp redlock.hpp lock_client.hpp fenced_store.hpp | face factory transport connection clock vocabulary
 kunci       | kunci.hpp                | lock face connection clock vocabulary
 
 settings    | adapters/hiredis/options.hpp adapters/hiredis/redis_url.hpp adapters/hiredis/url_*.hpp | connection clock vocabulary

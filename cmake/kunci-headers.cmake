@@ -4,6 +4,7 @@
 set(KUNCI_CORE_HEADERS
     include/kunci/adapters/asio/clients.hpp
     include/kunci/adapters/asio/guard.hpp
+    include/kunci/adapters/asio/leader.hpp
     include/kunci/adapters/asio/lock_operations.hpp
     include/kunci/adapters/asio/multi_guard.hpp
     include/kunci/adapters/asio/scope.hpp
@@ -15,6 +16,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/connection/command.hpp
     include/kunci/connection/connection.hpp
     include/kunci/connection/error_phrases.hpp
+    include/kunci/connection/from_url.hpp
     include/kunci/connection/host_and_port.hpp
     include/kunci/connection/outcome.hpp
     include/kunci/connection/recall.hpp
@@ -226,6 +228,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/fencing_gate.hpp
     include/kunci/fencing_token.hpp
     include/kunci/kunci.hpp
+    include/kunci/lock_client.hpp
     include/kunci/lock_guard.hpp
     include/kunci/lock_holders.hpp
     include/kunci/lock_key.hpp
@@ -293,6 +296,7 @@ set(KUNCI_CORE_HEADERS
 
 set(KUNCI_HIREDIS_HEADERS
     include/kunci/adapters/hiredis/connection.hpp
+    include/kunci/adapters/hiredis/connections.hpp
     include/kunci/adapters/hiredis/definitions.hpp
     include/kunci/adapters/hiredis/options.hpp
     include/kunci/adapters/hiredis/redis_url.hpp

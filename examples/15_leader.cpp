@@ -4,7 +4,6 @@
 #include <chrono>
 #include <condition_variable>
 #include <cstdio>
-#include <functional>
 #include <mutex>
 #include <stop_token>
 #include <string>
@@ -14,22 +13,6 @@
 using namespace std::chrono_literals;
 
 namespace {
-
-// [leader]
-/// Calls `lead` each time this process becomes the leader. `lead` must return when its token stops.
-void run_for_leader(kunci::LockOperations& locks, const std::stop_token& shutdown,
-                    const std::function<void(std::stop_token)>& lead) try {
-    const kunci::LockOptions options{.ttl = 3s, .wait_timeout = kunci::TimeSpan::max(), .cancel = shutdown};
-    while (!shutdown.stop_requested()) {
-        const auto guard = locks.lock("leader", options);  // also waits out an outage of Redis
-        std::stop_source step_down;
-        const std::stop_callback on_loss{guard.stop_token(), [&] { step_down.request_stop(); }};
-        const std::stop_callback on_shutdown{shutdown, [&] { step_down.request_stop(); }};
-        lead(step_down.get_token());
-    }
-} catch (const kunci::WaitCancelled&) {  // the shutdown came during the wait
-}
-// [/leader]
 
 // [who]
 /// For a status page. Each instance has its name as its `ClientOptions::label`.
@@ -70,7 +53,11 @@ int main(int argc, char** argv) {
     Terms terms;
     const auto instance = [&](const std::stop_token& shutdown, const std::string& name) {
         kunci::RedisLock locks{url, {.label = name}};
-        run_for_leader(locks, shutdown, [&](const std::stop_token& stop) { terms.serve(name, stop); });
+        // [leader]
+        locks.run_as_leader("leader", {.ttl = 3s, .cancel = shutdown}, [&](const std::stop_token& step_down) {
+            terms.serve(name, step_down);  // the leader's work; it must return when the token stops
+        });
+        // [/leader]
     };
 
     std::jthread a{instance, "a"};

@@ -29,6 +29,7 @@ set(examples
     25_readers.cpp
     26_semaphore.cpp
     27_compute_once.cpp
+    29_configured_service.cpp
     cron_worker.cpp)
 kunci_check_list("${CMAKE_CURRENT_SOURCE_DIR}" "*.cpp" ${examples}
     kunci/doctor/doctor.cpp kunci/main.cpp kunci/release.cpp kunci/run/run.cpp kunci/run/supervisor.cpp
@@ -81,6 +82,9 @@ foreach(file IN LISTS examples)
     elseif(name STREQUAL "23_service")
         kunci_add_test(example.${name} LABEL example
             COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/with_sigterm" $<TARGET_FILE:${target}>)
+    elseif(name STREQUAL "29_configured_service")
+        kunci_add_test(example.${name} LABEL example
+            COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/with_sigterm" $<TARGET_FILE:${target}> file)
     else()
         kunci_add_test(example.${name} LABEL ${label} REDIS COMMAND $<TARGET_FILE:${target}>)
     endif()

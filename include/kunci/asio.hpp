@@ -13,6 +13,10 @@
 #include <kunci/adapters/asio/net.hpp>
 #include <kunci/kunci.hpp>
 
+#include <memory>
+#include <utility>
+#include <vector>
+
 namespace kunci {
 inline namespace standalone_asio {
 
@@ -26,6 +30,15 @@ using AsyncLockOperations = BasicAsyncLockOperations<asio_detail::StandaloneAsio
 using AsyncLockGuard = BasicAsyncLockGuard<asio_detail::StandaloneAsio>;
 /// See `BasicAsyncMultiLockGuard`.
 using AsyncMultiLockGuard = BasicAsyncMultiLockGuard<asio_detail::StandaloneAsio>;
+
+/// Creates an `AsyncDistributedLock` for one connection, and an `AsyncRedlock` for several. Throws like their
+/// constructors.
+template <EventLoopConnection C>
+[[nodiscard]] std::unique_ptr<AsyncLockOperations> make_lock_client(
+    const AsyncLockOperations::executor_type& executor, std::vector<C> servers, ClientOptions options = {}) {
+    return asio_detail::make_lock_client<asio_detail::StandaloneAsio>(executor, std::move(servers),
+                                                                      std::move(options));
+}
 
 }  // namespace standalone_asio
 }  // namespace kunci

@@ -13,6 +13,10 @@
 #include <kunci/adapters/boost_asio/net.hpp>
 #include <kunci/kunci.hpp>
 
+#include <memory>
+#include <utility>
+#include <vector>
+
 namespace kunci {
 inline namespace boost_asio {
 
@@ -26,6 +30,15 @@ using AsyncLockOperations = BasicAsyncLockOperations<asio_detail::BoostAsio>;
 using AsyncLockGuard = BasicAsyncLockGuard<asio_detail::BoostAsio>;
 /// See `BasicAsyncMultiLockGuard`.
 using AsyncMultiLockGuard = BasicAsyncMultiLockGuard<asio_detail::BoostAsio>;
+
+/// Creates an `AsyncDistributedLock` for one connection, and an `AsyncRedlock` for several. Throws like their
+/// constructors.
+template <EventLoopConnection C>
+[[nodiscard]] std::unique_ptr<AsyncLockOperations> make_lock_client(
+    const AsyncLockOperations::executor_type& executor, std::vector<C> servers, ClientOptions options = {}) {
+    return asio_detail::make_lock_client<asio_detail::BoostAsio>(executor, std::move(servers),
+                                                                 std::move(options));
+}
 
 }  // namespace boost_asio
 }  // namespace kunci

@@ -3,26 +3,15 @@
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
+#include <kunci/connection/from_url.hpp>
 #include <kunci/engine/factory.hpp>
 #include <kunci/engine/interface/connections.hpp>
 #include <kunci/lock_operations.hpp>
 
-#include <concepts>
 #include <memory>
-#include <string_view>
 #include <utility>
 
 namespace kunci {
-
-namespace detail {
-
-/// A string from which a `C` can be constructed, but only explicitly. An implicit conversion would match two
-/// constructors of `DistributedLock`.
-template <typename Url, typename C>
-concept UrlFor = std::convertible_to<const Url&, std::string_view> &&
-    std::constructible_from<C, const Url&> && !std::convertible_to<const Url&, C>;
-
-}  // namespace detail
 
 /// A lock client for one Redis server, over any `Connection`. This is the main type of the library. Its
 /// functions are those of `LockOperations`.
@@ -57,6 +46,13 @@ class DistributedLock : public LockOperations {
     template <detail::UrlFor<C> Url>
     explicit DistributedLock(const Url& url, ClientOptions options = {})
         : DistributedLock{C(url), std::move(options)} {}
+
+    /// The same, with options for the connection. They have the type `C::Options`, such as `HiredisOptions`.
+    ///
+    ///     kunci::RedisLock locks{url, {.tls_ca_file = "ca.pem"}, {.key_prefix = "shop:"}};
+    template <detail::UrlFor<C> Url, detail::OptionsFor<C> Options = typename detail::OptionsOf<C>::Type>
+    DistributedLock(const Url& url, const Options& connection, ClientOptions options = {})
+        : DistributedLock{C(url, connection), std::move(options)} {}
 
     /// Creates a client that uses `clock`, for tests. The clock must outlive the client and its guards.
     DistributedLock(C connection, Clock& clock, ClientOptions options = {})

@@ -8,6 +8,7 @@
 
 #ifdef KUNCI_CAN_COMPILE
 #include <kunci/adapters/hiredis/connection.hpp>
+#include <kunci/adapters/hiredis/connections.hpp>
 #include <kunci/adapters/hiredis/options.hpp>
 #include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/adapters/hiredis/url_list.hpp>

@@ -57,7 +57,8 @@
 /// | `engine/`  | the state machines, what runs them, and the Redis client; see its `README.md` |
 
 /// \file
-/// Provides `kunci::DistributedLock`, `kunci::Redlock`, `kunci::FencedStore` and all of locks.hpp.
+/// Provides `kunci::DistributedLock`, `kunci::Redlock`, `kunci::make_lock_client()`, `kunci::FencedStore`,
+/// `kunci::parse_time()` and all of locks.hpp.
 
 /// \namespace kunci
 /// Distributed locks on Redis.
@@ -72,6 +73,7 @@
 #include <kunci/connection/server_info.hpp>
 #include <kunci/distributed_lock.hpp>
 #include <kunci/fenced_store.hpp>
+#include <kunci/lock_client.hpp>
 #include <kunci/locks.hpp>
 #include <kunci/parse_time.hpp>
 #include <kunci/redlock.hpp>

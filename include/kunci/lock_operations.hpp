@@ -9,12 +9,15 @@
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/multi_lock_guard.hpp>
+#include <kunci/time.hpp>
 
 #include <memory>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <string_view>
 #include <system_error>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -45,6 +48,11 @@ class LockOperations {
   public:
     LockOperations(const LockOperations&) = delete;
     LockOperations& operator=(const LockOperations&) = delete;
+    /// Waits for the callbacks that are running on the client's background threads. It does not wait if it is
+    /// called from one of them.
+    virtual ~LockOperations() {
+        if (engine_) engine_->await_callbacks();
+    }
 
     // ---- with a guard: the usual way ------------------------------------------------------------------
 
@@ -116,6 +124,30 @@ class LockOperations {
                                                              const LockOptions& options,
                                                              std::error_code& error) {
         return guard_all(keys, options, IfHeld::return_empty, &error);
+    }
+
+    // ---- leader election ------------------------------------------------------------------------------
+
+    /// Calls `work` each time this process becomes the holder of the lock `key`, until `LockOptions::cancel` is stopped.
+    ///
+    ///     locks.run_as_leader("scheduler", {.ttl = 10s, .cancel = shutdown}, [](std::stop_token step_down) {
+    ///         while (!step_down.stop_requested()) schedule_jobs();
+    ///     });
+    ///
+    /// `work` runs on this thread. It takes a `std::stop_token`, and may take a `const LockGuard&` after it. It must
+    /// return when the token stops, which is at a loss or at the cancellation. After a loss, the call waits for the lock
+    /// again. It waits without a limit, whatever `LockOptions::wait_timeout` says, and so outlasts an outage.
+    ///
+    /// It returns after the cancellation, or if `work` returns with the lock still held. It throws what `work` throws,
+    /// and an `Error` that waiting cannot cure, such as a wrong password. It has released the lock by then. A
+    /// `WaitCancelled` from `work` counts as a return once the token has stopped.
+    template <typename Work>
+    void run_as_leader(std::string_view key, LockOptions options, Work&& work) {
+        options.wait_timeout = (TimeSpan::max)();
+        while (std::optional<LockGuard> guard = lock_unless_cancelled(key, options)) {
+            serve_term(*guard, options.cancel, work);
+            if (options.cancel.stop_requested() || resign(*guard)) return;
+        }
     }
 
     // ---- manually: with a token that may be stored and passed on --------------------------------------
@@ -235,11 +267,6 @@ class LockOperations {
         engine_ = std::move(other.engine_);
         return *this;
     }
-    /// Waits for the callbacks that are running on the client's background threads. It does not wait if it is
-    /// called from one of them.
-    ~LockOperations() {
-        if (engine_) engine_->await_callbacks();
-    }
 
   private:
     friend class DistributedMutex;
@@ -258,6 +285,37 @@ class LockOperations {
                                                          engine_->clock());
         if (!locks->acquire(*engine_, options, if_held, error)) return std::nullopt;
         return MultiLockGuard{std::move(locks)};
+    }
+
+    [[nodiscard]] std::optional<LockGuard> lock_unless_cancelled(std::string_view key,
+                                                                 const LockOptions& options) try {
+        return lock(key, options);
+    } catch (const WaitCancelled&) {
+        return std::nullopt;
+    }
+
+    template <typename Work>
+    static void serve_term(const LockGuard& guard, const std::stop_token& cancel, Work& work) {
+        std::stop_source step_down;
+        const auto stop = [&step_down] { step_down.request_stop(); };
+        const std::stop_callback on_loss{guard.stop_token(), stop};
+        const std::stop_callback on_cancel{cancel, stop};
+        if (step_down.stop_requested()) return;
+        try {
+            if constexpr (std::is_invocable_v<Work&, std::stop_token, const LockGuard&>) {
+                work(step_down.get_token(), guard);
+            } else {
+                work(step_down.get_token());
+            }
+        } catch (const WaitCancelled&) {
+            if (!step_down.stop_requested()) throw;
+        }
+    }
+
+    /// Releases a lock that is held. Returns false if it was lost. The guard repeats a release that fails.
+    [[nodiscard]] static bool resign(LockGuard& guard) {
+        std::error_code error;
+        return guard.held() && (guard.release(error) || error);
     }
 
     std::shared_ptr<detail::Engine> engine_;

@@ -3,6 +3,7 @@
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
+#include <kunci/connection/from_url.hpp>
 #include <kunci/engine/factory.hpp>
 #include <kunci/engine/interface/connections.hpp>
 #include <kunci/lock_operations.hpp>
@@ -52,6 +53,13 @@ class Redlock : public LockOperations {
     explicit Redlock(const std::vector<std::string>& urls,
                      ClientOptions options = {}) requires std::constructible_from<C, const std::string&>
         : Redlock{std::vector<C>(urls.begin(), urls.end()), std::move(options)} {}
+
+    /// The same, with options for each connection. They have the type `C::Options`, such as `HiredisOptions`.
+    ///
+    ///     kunci::Redlock<kunci::HiredisConnection> locks{urls, {.min_uptime = 30s}};
+    template <detail::OptionsFor<C> Options = typename detail::OptionsOf<C>::Type>
+    Redlock(const std::vector<std::string>& urls, const Options& connection, ClientOptions options = {})
+        : Redlock{detail::connections_to<C>(urls, connection), std::move(options)} {}
 
     /// Creates a client that uses `clock`, for tests. The clock must outlive the client and its guards.
     Redlock(std::vector<C> servers, Clock& clock, ClientOptions options = {})

@@ -53,6 +53,24 @@ TEST_F(AsyncShutdown, of_an_idle_client_succeeds_in_each_form_and_sends_nothing)
     EXPECT_EQ(server_.executed("set") + server_.executed("evalsha") + server_.executed("eval"), 0U);
 }
 
+TEST_F(AsyncShutdown, ends_a_leader_and_a_candidate_without_an_error) {
+    int terms = 0;
+    const Work lead = [&](AsyncLockGuard&) {
+        ++terms;
+        return sleep_for(1h);
+    };
+    occupy();
+    const Job candidate = loop_.spawn(locks_.run_as_leader("k", lasting, lead));
+    const Job leader = loop_.spawn(locks_.run_as_leader("free", lasting, lead));
+    ASSERT_TRUE(queue_reaches(1));
+    ASSERT_TRUE(loop_.run_until([&] { return terms == 1; }));
+    EXPECT_TRUE(loop_.await(locks_.shutdown()));
+    loop_.join(candidate);
+    loop_.join(leader);
+    EXPECT_EQ(terms, 1);
+    EXPECT_FALSE(is_taken("free"));
+}
+
 TEST_F(AsyncShutdown, cancels_waits_and_later_acquires) {
     occupy();
     Answer<AsyncLockGuard> waiter;

@@ -1,16 +1,23 @@
-// kunci::RedisLock, and a DistributedLock that is made from a URL.
+// Lock clients that are made from URLs.
 
 #include <kunci/hiredis.hpp>
 
+#include "support/locks_on_redis.hpp"
+#include "support/mentions.hpp"
 #include "support/redis_server.hpp"
+#include "support/thrown_by.hpp"
 
 #include <gtest/gtest.h>
 
+#include <array>
 #include <chrono>
+#include <memory>
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <system_error>
 #include <type_traits>
+#include <vector>
 
 namespace kunci::test {
 namespace {
@@ -35,7 +42,62 @@ TEST(RedisLock, is_a_member_that_is_made_from_a_url) {
 }
 
 TEST(RedisLock, refuses_a_bad_url) {
-    EXPECT_THROW(RedisLock{"localhost:6379"}, std::invalid_argument);
+    EXPECT_THROW(RedisLock{"localhost"}, std::invalid_argument);
+}
+
+TEST(RedisLock, takes_the_options_of_its_connection_beside_a_url) {
+    const RedisServer server;
+    const auto error_of = [](LockOperations&& locks) {
+        std::error_code error;
+        static_cast<void>(locks.try_lock("job", {}, error));
+        return error;
+    };
+    const HiredisOptions named{.min_uptime = 1h};
+    EXPECT_EQ(error_of(RedisLock{server.url(), {.min_uptime = 1h}, unhurried}), Errc::too_young);
+    EXPECT_EQ(error_of(RedisLock{server.url(), named, unhurried}), Errc::too_young);
+    EXPECT_THROW((RedisLock{server.url(), {.tls_ca_file = "ca.pem"}}), std::invalid_argument);
+}
+
+TEST(RedisLock, takes_a_list_that_fits_both_kinds_of_options_for_those_of_the_client) {
+    const RedisServer server;
+    RedisLock plain{server.url(), {}};
+    RedisLock prefixed{server.url(), {"app:"}};
+    const auto one = plain.lock("job", {.wait_timeout = 10s});
+    const auto other = prefixed.lock("job", {.wait_timeout = 10s});
+    EXPECT_EQ(server.cli({"EXISTS", "lock:job", "app:job"}), "2");
+}
+
+TEST(RedlockOfUrls, gives_the_options_to_each_connection) {
+    const std::array<RedisServer, 3> servers;
+    const std::vector<std::string> urls{servers[0].url(), servers[1].url(), servers[2].url()};
+    Redlock<HiredisConnection> without{urls, {}};
+    EXPECT_TRUE(without.try_lock("job", {.wait_timeout = 10s}));
+    Redlock<HiredisConnection> locks{urls, {.min_uptime = 1h}, unhurried};
+    EXPECT_EQ(thrown_by<Error>([&] { static_cast<void>(locks.lock("other")); }).code(), Errc::too_young);
+    EXPECT_THROW((Redlock<HiredisConnection>{urls, {.tls_ca_file = "ca.pem"}}), std::invalid_argument);
+}
+
+TEST(ConfiguredClient, has_one_server_or_a_quorum_as_the_text_says) {
+    const std::array<RedisServer, 3> servers;
+    const std::unique_ptr<LockOperations> one =
+        make_lock_client(hiredis_connections(servers[0].url() + "\r\n"), unhurried);
+    const LockGuard first = one->lock("job");
+    EXPECT_EQ(servers[0].cli({"EXISTS", "lock:job"}), "1");
+
+    const std::string all = servers[0].url() + ",\n" + servers[1].url() + ",\n" + servers[2].url() + '\n';
+    const std::unique_ptr<LockOperations> quorum = make_lock_client(hiredis_connections(all), unhurried);
+    const LockGuard second = quorum->lock("job");
+    EXPECT_EQ(servers[1].cli({"EXISTS", "lock:job"}), "1");
+    EXPECT_EQ(servers[2].cli({"EXISTS", "lock:job"}), "1");
+}
+
+TEST(ConfiguredClient, says_what_is_wrong_with_no_url_or_two) {
+    const auto refusal = [](std::string_view text) {
+        return thrown_by<std::invalid_argument>(
+            [&] { static_cast<void>(make_lock_client(hiredis_connections(text))); });
+    };
+    EXPECT_TRUE(mentions(refusal("\n").what(), "URL is empty"));
+    EXPECT_TRUE(mentions(refusal("redis://127.0.0.1:1 redis://127.0.0.1:2").what(), "odd"));
 }
 
 /// A user's connection that a URL, or a host and a port, convert to.

@@ -20,6 +20,7 @@
 #include <chrono>
 #include <exception>
 #include <future>
+#include <stdexcept>
 #include <thread>
 
 namespace kunci::test::promises {
@@ -38,6 +39,23 @@ asio::awaitable<void> store(asio::awaitable<Value> task, std::function<void(Valu
 asio::awaitable<void> work_for_ever() {
     asio::steady_timer timer{co_await asio::this_coro::executor, std::chrono::hours{1}};
     co_await timer.async_wait(asio::use_awaitable);
+}
+
+asio::awaitable<void> serve_term(const Term& term, FencingToken token) {
+    if (!term.begin(token)) co_return;
+    const auto at_the_end = at_destruction(term.step_down);
+    co_await work_for_ever();
+}
+
+/// Returns whether the call was cancelled.
+asio::awaitable<bool> is_cancelled(asio::awaitable<void> call) {
+    try {
+        co_await std::move(call);
+    } catch (const std::system_error& error) {
+        if (error.code() != asio::error::operation_aborted) throw;
+        co_return true;
+    }
+    co_return false;
 }
 
 class AsioRuntime final : public Runtime {
@@ -191,6 +209,14 @@ class AsioClient final : public Client::Any {
                      : runtime_.await(locks_->refresh(token, ttl));
     }
 
+    void run_as_leader(const std::string& key, const LockOptions& options, const Term& term) override {
+        const auto work = [&term](AsyncLockGuard& guard) { return serve_term(term, guard.fencing_token()); };
+        if (runtime_.await(is_cancelled(locks_->run_as_leader(key, options_of(options), work)),
+                           options.cancel) &&
+            !options.cancel.stop_requested())
+            throw std::logic_error("nobody has cancelled the leader");
+    }
+
     void start_job(const std::string& key, const LockOptions& options) override {
         asio::co_spawn(locks_->get_executor(), locks_->with_lock(key, options_of(options), work_for_ever()),
                        asio::detached);
@@ -234,15 +260,7 @@ Client AsioRuntime::client(const std::vector<std::string>& urls, ClientOptions o
         context_ = std::make_unique<asio::io_context>();
         start_threads();
     }
-    std::shared_ptr<AsyncLockOperations> locks;
-    if (urls.size() == 1) {
-        locks = std::make_shared<AsyncDistributedLock>(context_->get_executor(), HiredisConnection{urls[0]},
-                                                       std::move(options));
-    } else {
-        locks = std::make_shared<AsyncRedlock>(context_->get_executor(),
-                                               std::vector<HiredisConnection>(urls.begin(), urls.end()),
-                                               std::move(options));
-    }
+    auto locks = make_lock_client(context_->get_executor(), hiredis_connections(urls), std::move(options));
     return Client{std::make_unique<AsioClient>(std::move(locks), *this)};
 }
 

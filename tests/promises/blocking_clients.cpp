@@ -5,6 +5,8 @@
 #include "support/at_destruction.hpp"
 #include "support/process_facts.hpp"
 
+#include <condition_variable>
+#include <mutex>
 #include <thread>
 
 namespace kunci::test::promises {
@@ -60,6 +62,16 @@ class BlockingClient final : public Client::Any {
         return error ? locks_->refresh(token, ttl, *error) : locks_->refresh(token, ttl);
     }
 
+    void run_as_leader(const std::string& key, const LockOptions& options, const Term& term) override {
+        locks_->run_as_leader(key, options, [&](const std::stop_token& step_down, const LockGuard& guard) {
+            if (!term.begin(guard.fencing_token())) return;
+            std::mutex mutex;
+            std::unique_lock lock{mutex};
+            std::condition_variable_any{}.wait(lock, step_down, [] { return false; });
+            term.step_down();
+        });
+    }
+
     void start_job(const std::string& key, const LockOptions& options) override {
         jobs_.push_back(locks_->lock(key, options));
     }
@@ -97,14 +109,8 @@ class BlockingRuntime final : public Runtime {
     explicit BlockingRuntime(bool own_refresher) : own_refresher_{own_refresher} {}
 
     Client client(const std::vector<std::string>& urls, ClientOptions options) override {
-        std::shared_ptr<LockOperations> locks;
-        if (urls.size() == 1) {
-            locks = std::make_shared<DistributedLock<HiredisConnection>>(HiredisConnection{urls[0]},
-                                                                         std::move(options));
-        } else {
-            locks = std::make_shared<Redlock<HiredisConnection>>(urls, std::move(options));
-        }
-        return Client{std::make_unique<BlockingClient>(std::move(locks), own_refresher_)};
+        return Client{std::make_unique<BlockingClient>(
+            make_lock_client(hiredis_connections(urls), std::move(options)), own_refresher_)};
     }
     bool holds_in_child(const std::function<bool()>& check) override { return test::holds_in_child(check); }
 

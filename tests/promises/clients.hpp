@@ -57,6 +57,13 @@ class Guard {
     std::unique_ptr<Any> any_;
 };
 
+/// The work of a leader in each term.
+struct Term {
+    /// Returns whether the work goes on until it is told to step down.
+    std::function<bool(FencingToken)> begin;
+    std::function<void()> step_down;
+};
+
 /// A lock client of any kind.
 class Client {
   public:
@@ -76,6 +83,7 @@ class Client {
                                                  std::error_code* error) = 0;
         virtual bool release(LockToken& token, std::error_code* error) = 0;
         virtual bool refresh(LockToken& token, TimeSpan ttl, std::error_code* error) = 0;
+        virtual void run_as_leader(const std::string& key, const LockOptions& options, const Term& term) = 0;
         virtual void start_job(const std::string& key, const LockOptions& options) = 0;
         virtual void start_waiter(const std::string& key, const LockOptions& options) = 0;
         virtual void release_at_the_end(const LockToken& token) = 0;
@@ -136,6 +144,11 @@ class Client {
     bool refresh(LockToken& token, TimeSpan ttl) { return any_->refresh(token, ttl, nullptr); }
     bool refresh(LockToken& token, TimeSpan ttl, std::error_code& error) {
         return any_->refresh(token, ttl, &error);
+    }
+
+    /// Returns after a cancellation, on both clients.
+    void run_as_leader(const std::string& key, const LockOptions& options, const Term& term) {
+        any_->run_as_leader(key, of_kind(options), term);
     }
 
     // What a service does until it ends. On Asio, that is the end of the loop. Otherwise it is that of this object.

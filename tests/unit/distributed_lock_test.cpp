@@ -44,6 +44,23 @@ TEST(DistributedLock, sends_one_set_and_one_evalsha_and_nothing_else) {
     EXPECT_EQ(bench.server.commands(), expected);
 }
 
+TEST(DistributedLock, lets_a_leader_step_down_by_a_wait_that_its_token_cancels) {
+    ModelBench bench;
+    std::stop_source shutdown;
+    bench.locks.run_as_leader("k", {.cancel = shutdown.get_token()}, [&](const std::stop_token& step_down) {
+        shutdown.request_stop();
+        static_cast<void>(bench.locks.lock("other", {.cancel = step_down}));
+        ADD_FAILURE() << "the wait was not cancelled";
+    });
+    EXPECT_TRUE(bench.locks.try_acquire("k"));
+}
+
+TEST(DistributedLock, passes_on_a_cancellation_that_is_not_the_leaders) {
+    ModelBench bench;
+    const auto work = [](const std::stop_token&) { throw kunci::WaitCancelled{"another wait"}; };
+    EXPECT_THROW(bench.locks.run_as_leader("k", {}, work), kunci::WaitCancelled);
+}
+
 TEST(DistributedLock, puts_the_prefix_of_the_client_before_the_key) {
     ModelBench bench{{.key_prefix = "app:"}};
     const auto token = bench.locks.acquire("k");

@@ -77,4 +77,17 @@ class BasicAsyncRedlock : public BasicAsyncLockOperations<Net> {
               asio_detail::make_client<Net>(executor, std::move(servers), true, std::move(options))} {}
 };
 
+namespace asio_detail {
+
+template <typename Net, EventLoopConnection C>
+[[nodiscard]] std::unique_ptr<BasicAsyncLockOperations<Net>> make_lock_client(
+    const typename Net::Executor& executor, std::vector<C> servers, ClientOptions options) {
+    if (servers.size() == 1)
+        return std::make_unique<BasicAsyncDistributedLock<Net>>(executor, std::move(servers.front()),
+                                                                std::move(options));
+    return std::make_unique<BasicAsyncRedlock<Net>>(executor, std::move(servers), std::move(options));
+}
+
+}  // namespace asio_detail
+
 }  // namespace kunci

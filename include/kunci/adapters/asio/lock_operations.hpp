@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/adapters/asio/guard.hpp>
+#include <kunci/adapters/asio/leader.hpp>
 #include <kunci/adapters/asio/multi_guard.hpp>
 #include <kunci/adapters/asio/with_lock.hpp>
 #include <kunci/async_lock_options.hpp>
@@ -58,6 +59,9 @@ class BasicAsyncLockOperations {
 
     BasicAsyncLockOperations(const BasicAsyncLockOperations&) = delete;
     BasicAsyncLockOperations& operator=(const BasicAsyncLockOperations&) = delete;
+    /// Operations and guards go on. If there are none, it waits for an observer that another thread is calling. If
+    /// the event loop is gone, or is a stopped `io_context`, it also waits for the releases, for a bounded time.
+    virtual ~BasicAsyncLockOperations() = default;
 
     // ---- around a piece of work: the usual way --------------------------------------------------------
 
@@ -149,6 +153,29 @@ class BasicAsyncLockOperations {
         return launch(
             AcquireAll<std::optional<MultiGuard>>{checked_all(keys, options, {.may_be_held = true})},
             std::forward<Token>(token));
+    }
+
+    // ---- leader election ------------------------------------------------------------------------------
+
+    /// Runs `work` each time this process becomes the holder of the lock `key`, until `shutdown()`. It has only the form
+    /// for `co_await` and `co_spawn`.
+    ///
+    ///     co_await locks.run_as_leader("scheduler", {.ttl = 10s}, schedule_jobs);
+    ///
+    /// `work` is a function as for `with_lock()`, and returns an `awaitable<void>`. It is cancelled at a loss, and the
+    /// call then waits for the lock again. It waits without a limit, whatever `wait_timeout` says, and so outlasts an
+    /// outage.
+    ///
+    /// It returns after `shutdown()`, or if `work` returns with the lock still held. Any other end throws as that of
+    /// `with_lock()` does: a cancellation, an exception of the work, or an `Error` that waiting cannot cure.
+    template <typename Work>
+    [[nodiscard]] auto run_as_leader(std::string_view key, AsyncLockOptions options, Work&& work) {
+        static_assert(
+            asio_detail::makes_awaitables<std::decay_t<Work>, Guard>,
+            "kunci: a leader's work runs once for each term, so pass the function and do not call it");
+        asio_detail::reject_work_destroyed_twice<Net, asio_detail::AcquireArguments, Work>();
+        options.wait_timeout = (TimeSpan::max)();
+        return asio_detail::run_terms<Net>(client_, checked(key, options, {}), std::forward<Work>(work));
     }
 
     // ---- manually: with a token that may be stored and passed on --------------------------------------
@@ -248,9 +275,6 @@ class BasicAsyncLockOperations {
     BasicAsyncLockOperations(BasicAsyncLockOperations&&) noexcept = default;
     /// Drops this client, and takes over another one.
     BasicAsyncLockOperations& operator=(BasicAsyncLockOperations&&) noexcept = default;
-    /// Operations and guards go on. If there are none, it waits for an observer that another thread is calling. If
-    /// the event loop is gone, or is a stopped `io_context`, it also waits for the releases, for a bounded time.
-    ~BasicAsyncLockOperations() = default;
 
   private:
     template <typename Value>

@@ -60,6 +60,9 @@ namespace kunci {
 /// descriptor. In a forked child it is closed when fork() returns, and the child makes its own connection.
 class HiredisConnection {
   public:
+    /// Lets `DistributedLock` and `Redlock` take these options beside a URL.
+    using Options = HiredisOptions;
+
     /// Creates a connection to `url`, in the format of `parse_redis_url()`. It does not block or connect
     /// yet, so the server need not be up.
     ///

@@ -1,0 +1,76 @@
+// A service with threads: it reads its URLs from a secret file, leads until SIGTERM or SIGINT comes, and then leaves no
+// lock behind. Usage: 29_configured_service <file>. examples/with_sigterm starts a server, and sends the signal.
+#include <kunci/hiredis.hpp>
+
+#include <pthread.h>
+#include <signal.h>
+#include <unistd.h>
+
+#include <chrono>
+#include <cstdio>
+#include <exception>
+#include <fstream>
+#include <future>
+#include <memory>
+#include <sstream>
+#include <stdexcept>
+#include <stop_token>
+#include <string>
+#include <thread>
+
+using namespace std::chrono_literals;
+
+namespace {
+
+// [configured]
+std::unique_ptr<kunci::LockOperations> connect(const std::string& secret_file) {
+    const std::ifstream file{secret_file};
+    if (!file) throw std::runtime_error("cannot read " + secret_file);
+    std::ostringstream urls;  // one URL for one server, or three or five for a Redlock
+    urls << file.rdbuf();
+    return kunci::make_lock_client(kunci::hiredis_connections(urls.str()), {.label = "mailer"});
+}
+// [/configured]
+
+void consume(kunci::LockOperations& locks, const std::string& queue, const std::stop_token& shutdown) try {
+    const kunci::LockOptions options{.ttl = kunci::parse_time("30s"), .cancel = shutdown};
+    locks.run_as_leader(queue, options, [&](const std::stop_token& step_down) {
+        std::printf("consuming %s\n", queue.c_str());
+        while (!step_down.stop_requested()) std::this_thread::sleep_for(100ms);  // stands for one message
+    });
+} catch (...) {
+    ::kill(::getpid(), SIGTERM);  // ends the service, which then reports the error
+    throw;
+}
+
+// [signals]
+void serve(const std::string& secret_file) {
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGTERM);
+    sigaddset(&signals, SIGINT);
+    ::pthread_sigmask(SIG_BLOCK, &signals, nullptr);  // before any thread starts, so that all inherit it
+
+    const auto locks = connect(secret_file);
+    std::stop_source shutdown;
+    auto mail = std::async(std::launch::async, [&] { consume(*locks, "mail", shutdown.get_token()); });
+    auto invoices =
+        std::async(std::launch::async, [&] { consume(*locks, "invoices", shutdown.get_token()); });
+
+    int received = 0;
+    ::sigwait(&signals, &received);
+    shutdown.request_stop();  // cancels the waits, and tells the leaders to step down
+    mail.get();
+    invoices.get();
+}
+// [/signals]
+
+}  // namespace
+
+int main(int argc, char** argv) try {
+    serve(argc > 1 ? argv[1] : "/run/secrets/redis-url");
+    std::puts("all locks are released");
+} catch (const std::exception& error) {
+    std::fprintf(stderr, "%s\n", error.what());
+    return 1;
+}

@@ -1,0 +1,46 @@
+#pragma once
+
+#include <concepts>
+#include <string>
+#include <string_view>
+#include <vector>
+
+// How lock clients make their connections from URLs.
+
+namespace kunci::detail {
+
+/// A string from which a `C` can be constructed, but only explicitly. An implicit conversion would match two
+/// constructors of `DistributedLock`.
+template <typename Url, typename C>
+concept UrlFor = std::convertible_to<const Url&, std::string_view> &&
+    std::constructible_from<C, const Url&> && !std::convertible_to<const Url&, C>;
+
+template <typename C>
+struct OptionsOf {
+    using Type = void;
+};
+
+template <typename C>
+requires requires {
+    typename C::Options;
+}
+struct OptionsOf<C> {
+    using Type = typename C::Options;
+};
+
+/// The type of the options that a `C` takes behind its URL.
+///
+/// A constructor has it as a template parameter, with `OptionsOf` as the default for a braced list. So a list that fits
+/// `ClientOptions` too, such as `{}`, still chooses the constructor that takes those.
+template <typename Options, typename C>
+concept OptionsFor = std::same_as<Options, typename OptionsOf<C>::Type>;
+
+template <typename C, typename Options>
+[[nodiscard]] std::vector<C> connections_to(const std::vector<std::string>& urls, const Options& options) {
+    std::vector<C> connections;
+    connections.reserve(urls.size());
+    for (const std::string& url : urls) connections.emplace_back(url, options);
+    return connections;
+}
+
+}  // namespace kunci::detail
