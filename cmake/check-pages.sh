@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# check-pages.sh FOLDER: checks every README.md of the project in FOLDER. Prints each offence as file:line.
+# check-pages.sh FOLDER: checks every page of the project in FOLDER. Prints each offence as file:line.
 #
 # - The top README is short, and its first code comes early. No line of any page is wide.
 # - Every page can be reached from the top README. Every link leads to a file, and to a heading if it names one.
@@ -130,7 +130,7 @@ follow_links() {
         [[ $target == '#'* ]] || path=$(realpath -m --relative-to=. "$(dirname "$1")/${target%%#*}")
         if [ ! -e "$path" ]; then
             offend "$1:$line: there is no $path"
-        elif [[ $path == *README.md ]]; then
+        elif [[ $path == *.md ]]; then
             [[ $target != *'#'* ]] || grep -qxF -- "${target#*#}" <<<"$(anchors "$path")" ||
                 offend "$1:$line: $path has no heading #${target#*#}"
             follow_links "$path"
@@ -144,7 +144,7 @@ if [ ! -f README.md ]; then
 fi
 check_top_page
 follow_links README.md
-pages=$(find README.md cmake examples include tests -name README.md | sort)
+pages=$(find -- *.md cmake examples include tests -name '*.md' | sort)
 while read -r page; do
     [ -n "${reached[$page]:-}" ] || offend "$page:1: no link leads here from README.md"
     check_width "$page"

@@ -19,8 +19,8 @@ finish() {
     taken=$(sort -u "$work/blocks-taken" | wc -l)
     rm -rf "$work"
     [ "$status" -eq 0 ] || exit "$status"
-    marked=$(grep -rxF --include=README.md "<!-- tests/pages/${0##*/} -->" \
-        "$root"/{README.md,cmake,examples,include,tests} | wc -l)
+    marked=$(grep -rxF --include='*.md' "<!-- tests/pages/${0##*/} -->" \
+        "$root"/{*.md,cmake,examples,include,tests} | wc -l)
     [ "$taken" -eq "$marked" ] || fail "$marked blocks name ${0##*/}, but it takes $taken"
 }
 

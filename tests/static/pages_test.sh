@@ -49,7 +49,7 @@ refuses() { # WHAT README EXPECTED
     printf '%s\n' "$2" >"$work/README.md"
     if output=$(bash "$check" "$work" 2>&1); then
         fail "accepts $1"
-    elif [[ $output != *"README.md:"*"$3"* ]]; then
+    elif [[ $output != *"$3"* ]]; then
         fail "for $1 it says: $output"
     fi
 }
@@ -127,5 +127,12 @@ refuses 'a link to a heading that is not there' "$good
 printf '%s\n' "$source" "${code/work/play}" >"$work/examples/README.md"
 refuses 'changed code on another page' "$good
 [guide](examples/README.md)" 'differs from examples/hello.cpp'
+rm "$work/examples/README.md"
+
+echo '[gone](gone.cpp)' >"$work/OTHER.md"
+refuses 'a page of another name that no link leads to' "$good" 'OTHER.md:1: no link leads here'
+refuses 'a link to nothing on that page' "$good
+[other](OTHER.md)" 'OTHER.md:1: there is no gone.cpp'
+rm "$work/OTHER.md"
 
 [ "$failures" -eq 0 ] || exit 1
