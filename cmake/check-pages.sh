@@ -8,6 +8,7 @@
 #       <!-- tests/pages/hello.sh -->            this script takes it from the page and runs it
 #       <!-- not in the tests: REASON -->        for commands that need tools which the tests do not install
 #   A block that only calls the project's own scripts needs no such line.
+# - The reference names each class and struct that a public header defines in namespace kunci.
 set -euo pipefail
 export LC_ALL=C.UTF-8 # widths count characters
 cd "$1"
@@ -138,6 +139,27 @@ follow_links() {
     done < <(links "$1")
 }
 
+# ---- the reference ----
+
+# public_classes: prints "name header" for each. clang-format puts namespaces and their classes at the start of a line.
+public_classes() {
+    # shellcheck disable=SC2016 # the dollars are awk's
+    find include -name '*.hpp' | grep -vE '/(detail|driver|engine|scripts)/' | sort | xargs -r awk '
+        FNR == 1 { depth = 0 }
+        /^inline namespace .*[{]/ { depth++; scope[depth] = scope[depth - 1] }
+        /^namespace .*[{]/ { depth++; scope[depth] = scope[depth - 1] "::" $2 }
+        /^[}] +\/\/ namespace/ { depth-- }
+        { sub(/^template <.*> class /, "class "); sub(/^template <.*> struct /, "struct "); sub(/\[\[.*\]\] /, "") }
+        scope[depth] == "::kunci" && /^(class|struct) [A-Za-z0-9_]+( |$)/ { print $2, FILENAME }'
+}
+
+check_reference() { # PAGE
+    local name header
+    while read -r name header; do
+        grep -qE "\`$name\b" "$1" || offend "$1:1: does not name $name, of $header"
+    done < <(public_classes)
+}
+
 if [ ! -f README.md ]; then
     echo "README.md: there is none in $1"
     exit 1
@@ -150,5 +172,6 @@ while read -r page; do
     check_width "$page"
     check_code "$page"
 done <<<"$pages"
+check_reference include/kunci/README.md
 
 [ "$offences" -eq 0 ] || exit 1

@@ -49,7 +49,7 @@ refuses() { # WHAT README EXPECTED
     printf '%s\n' "$2" >"$work/README.md"
     if output=$(bash "$check" "$work" 2>&1); then
         fail "accepts $1"
-    elif [[ $output != *"$3"* ]]; then
+    elif [[ $output != *".md:"*"$3"* ]]; then
         fail "for $1 it says: $output"
     fi
 }
@@ -130,9 +130,43 @@ refuses 'changed code on another page' "$good
 rm "$work/examples/README.md"
 
 echo '[gone](gone.cpp)' >"$work/OTHER.md"
-refuses 'a page of another name that no link leads to' "$good" 'OTHER.md:1: no link leads here'
+refuses 'a page of another name that no link leads to' "$good" '1: no link leads here'
 refuses 'a link to nothing on that page' "$good
-[other](OTHER.md)" 'OTHER.md:1: there is no gone.cpp'
+[other](OTHER.md)" '1: there is no gone.cpp'
 rm "$work/OTHER.md"
+
+mkdir -p "$work"/include/kunci/{adapters,engine}
+printf '%s\n' 'namespace kunci {' 'class Machine {' '};' '}  // namespace kunci' >"$work/include/kunci/engine/machine.hpp"
+cat >"$work/include/kunci/adapters/lock.hpp" <<'CODE'
+namespace kunci {
+class Elsewhere;
+namespace detail {
+struct Hidden {
+};
+}  // namespace detail
+template <typename Net>
+class Lock final : public Base {
+    struct Inner {};
+};
+struct Lock::State {
+};
+inline namespace v1 {
+template <class Net> struct [[nodiscard]] LockOptions {};
+}  // namespace v1
+}  // namespace kunci
+namespace kunci::testing {
+class Fake {
+};
+}  // namespace kunci::testing
+CODE
+with_reference="$good
+[reference](include/kunci/README.md)"
+name_in_reference() { printf "\`%s\`\n" "$@" >"$work/include/kunci/README.md"; }
+name_in_reference 'Lock<Net>' LockOptions
+accepts 'a reference with every public class' "$with_reference"
+name_in_reference LockOptions
+refuses 'a class whose name only begins another' "$with_reference" 'does not name Lock, of include/kunci/adapters/lock.hpp'
+name_in_reference Lock
+refuses 'a struct that the reference lacks' "$with_reference" 'does not name LockOptions,'
 
 [ "$failures" -eq 0 ] || exit 1
