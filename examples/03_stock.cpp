@@ -21,7 +21,7 @@ struct Warehouse {
 
 // [stock]
 bool take_one(kunci::LockOperations& locks, Warehouse& warehouse) {
-    auto guard = locks.lock("stock:7", {.ttl = 5s, .wait_timeout = 30s, .retry_interval = 2ms});
+    auto guard = locks.lock("stock:7", {.ttl = 5s, .wait_timeout = 30s});
     const int pieces = warehouse.read();
     if (pieces == 0 || !guard.held()) return false;
     warehouse.write(pieces - 1);

@@ -35,7 +35,7 @@ class Outbox {
 
 // [send_once]
 bool send_once(kunci::LockOperations& locks, Outbox& outbox, const std::string& id) {
-    auto guard = locks.lock("notify:" + id, {.ttl = 10s, .wait_timeout = 20s, .retry_interval = 5ms});
+    auto guard = locks.lock("notify:" + id, {.ttl = 10s, .wait_timeout = 20s});
     if (outbox.has(id)) return false;  // a lock alone would only make the second one send later
     outbox.record(id);                 // before sending: a crash must not cause a second message
     return true;                       // send it here

@@ -21,7 +21,7 @@ struct Database {
 
 // [migration]
 int migrate(kunci::LockOperations& locks, Database& database, int target) {
-    auto guard = locks.lock("migration", {.ttl = 30s, .wait_timeout = 5min, .retry_interval = 10ms});
+    auto guard = locks.lock("migration", {.ttl = 30s, .wait_timeout = 5min});
     int steps = 0;
     for (int step = database.version + 1; step <= target; ++step, ++steps) {
         if (!guard.held()) throw std::runtime_error("lost the lock; another instance goes on from here");

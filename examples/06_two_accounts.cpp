@@ -29,8 +29,8 @@ int main(int argc, char** argv) {
     std::atomic<int> bob = 1000;
     const auto move_money = [&](bool to_bob) {
         kunci::DistributedLock locks{kunci::HiredisConnection{url}};
-        kunci::DistributedMutex a{locks, "account:alice", {.ttl = 5s, .retry_interval = 2ms}};
-        kunci::DistributedMutex b{locks, "account:bob", {.ttl = 5s, .retry_interval = 2ms}};
+        kunci::DistributedMutex a{locks, "account:alice", {.ttl = 5s}};
+        kunci::DistributedMutex b{locks, "account:bob", {.ttl = 5s}};
         for (int i = 0; i < 20; ++i) {
             if (to_bob) {
                 transfer(a, b, alice, bob, 3);

@@ -5,13 +5,13 @@ function(kunci_add_page_test name)
     kunci_add_test(pages.${name} LABEL pages COMMAND bash "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/${name}.sh" ${ARGN})
 endfunction()
 
-kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" cmake.sh crontab.sh fencing_sql.sh hello.sh installed.sh
-    packages.sh page.sh)
+kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" crontab.sh fencing_sql.sh fetch_content.sh hello.sh
+    installed.sh packages.sh page.sh)
 kunci_add_page_test(fencing_sql)
 kunci_add_page_test(packages)
 if(TARGET kunci::hiredis)
     kunci_add_page_test(hello REDIS)
-    kunci_add_page_test(cmake REDIS)
+    kunci_add_page_test(fetch_content REDIS)
     kunci_add_page_test(installed REDIS)
 endif()
 if(TARGET kunci_command)
