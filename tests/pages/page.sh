@@ -20,7 +20,7 @@ finish() {
     rm -rf "$work"
     [ "$status" -eq 0 ] || exit "$status"
     marked=$(grep -rxF --include='*.md' "<!-- tests/pages/${0##*/} -->" \
-        "$root"/{*.md,cmake,examples,include,tests} | wc -l)
+        "$root"/{README.md,cmake,examples,include,tests} | wc -l)
     [ "$taken" -eq "$marked" ] || fail "$marked blocks name ${0##*/}, but it takes $taken"
 }
 

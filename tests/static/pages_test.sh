@@ -129,11 +129,11 @@ refuses 'changed code on another page' "$good
 [guide](examples/README.md)" 'differs from examples/hello.cpp'
 rm "$work/examples/README.md"
 
-echo '[gone](gone.cpp)' >"$work/OTHER.md"
+echo '[gone](gone.cpp)' >"$work/examples/OTHER.md"
 refuses 'a page of another name that no link leads to' "$good" '1: no link leads here'
 refuses 'a link to nothing on that page' "$good
-[other](OTHER.md)" '1: there is no gone.cpp'
-rm "$work/OTHER.md"
+[other](examples/OTHER.md)" '1: there is no examples/gone.cpp'
+rm "$work/examples/OTHER.md"
 
 mkdir -p "$work"/include/kunci/{adapters,engine}
 printf '%s\n' 'namespace kunci {' 'class Machine {' '};' '}  // namespace kunci' >"$work/include/kunci/engine/machine.hpp"
