@@ -8,15 +8,13 @@
 #include <exception>
 #include <iostream>
 #include <string>
-#include <utility>
 
 namespace {
 
 bool is_of_use(const std::string& url, const std::string& authority) {
     // [managed]
     // "rediss://app:p%40ssword@db.example.com:6380": rediss is TLS, %40 is '@'
-    kunci::HiredisConnection redis{url, {.tls_ca_file = authority}};  // empty: the system's CAs
-    kunci::DistributedLock locks{std::move(redis)};
+    kunci::RedisLock locks{url, {.tls_ca_file = authority}};  // empty: the system's CAs
     // [/managed]
     return locks.try_lock("example:managed").has_value();
 }

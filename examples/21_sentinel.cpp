@@ -7,7 +7,6 @@
 #include <cstdio>
 #include <cstdlib>
 #include <string>
-#include <utility>
 
 using namespace std::chrono_literals;
 
@@ -17,15 +16,14 @@ int main(int argc, char** argv) {
     const std::string password = variable != nullptr ? variable : "";
     // [sentinel]
     // "redis+sentinel://app:secret@s1,s2,s3/mymaster": user and password are for the master
-    kunci::HiredisConnection redis{url, {.sentinel_password = password, .acknowledged_by = 1}};
-    kunci::DistributedLock locks{std::move(redis)};
-    auto guard = locks.lock("payment:42", {.ttl = 60s, .wait_timeout = 30s});  // both outlast a failover
+    kunci::RedisLock locks{url, {.sentinel_password = password, .acknowledged_by = 1}};
+    auto guard = locks.lock("payment:42", {.ttl = 100s, .wait_timeout = 40s});  // both outlast a failover
     // [/sentinel]
     std::printf("payment:42 is locked; stop the master, and press Enter\n");
     std::fflush(stdout);
     std::getchar();
 
-    const auto next = locks.lock("payment:43", {.wait_timeout = 30s});  // waits for the new master
+    const auto next = locks.lock("payment:43", {.wait_timeout = 40s});  // waits for the new master
     const bool released = guard.release();  // true only if the new master has the lock
     std::printf("on the new master: payment:43 locked: %d, payment:42 still ours: %d\n", next.held(),
                 released);
