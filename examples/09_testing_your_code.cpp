@@ -34,7 +34,7 @@ bool a_wait_times_out() {
     const auto holder = locks.acquire("cart", {.ttl = 30s});
     auto waiter =
         std::async(std::launch::async, [&] { return locks.try_lock("cart", {.wait_timeout = 2s}); });
-    const bool is_waiting = clock.await_sleepers(1);
+    const bool is_waiting = clock.await_waiters("cart");
     clock.advance(2s);
     return is_waiting && !waiter.get().has_value();  // the wait has ended without the lock
     // [/waiting]
@@ -47,13 +47,9 @@ bool only_an_outage_loses_the_lock() {
     kunci::DistributedLock locks{kunci::testing::FaultyConnection{server.connect(), faults}, clock};
     // [keeping]
     const auto guard = locks.lock("job", {.ttl = 3s});
-    const auto held_after = [&](int seconds) {
-        for (int i = 0; i < seconds && guard.held() && clock.await_sleepers(2); ++i) clock.advance(1s);
-        return guard.held();
-    };
-    const bool kept = held_after(10);
+    const bool kept = clock.advance_in_steps(1min) && guard.held();
     faults.cut_link();
-    const bool lost = !held_after(4);
+    const bool lost = clock.advance_in_steps(3s) && !guard.held();
     // [/keeping]
     return kept && lost;
 }

@@ -69,6 +69,7 @@ set(unit_tests
 
 # Those that start threads.
 set(threaded_unit_tests
+    awaiting_test.cpp
     background_releaser_test.cpp
     callback_executor_test.cpp
     distributed_lock_test.cpp

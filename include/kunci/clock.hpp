@@ -6,7 +6,9 @@
 #include <algorithm>
 #include <chrono>
 #include <condition_variable>
+#include <memory>
 #include <mutex>
+#include <string_view>
 #include <utility>
 
 namespace kunci {
@@ -132,6 +134,17 @@ class Clock {
     virtual bool watch_until(Wakeup& wakeup, TimePoint until) {
         sleep_until(wakeup, until);
         return false;
+    }
+
+    /// Tells the clock of a thread that works for a lock, until the result is destroyed. That may be after the
+    /// clock's end. This lets a clock for tests know when all work is done. The default implementation does
+    /// nothing.
+    ///
+    /// The thread is idle while it sleeps on `wakeup`, and never if that is null. `key` is the lock that it
+    /// acquires, without the prefix. It is empty for a thread in the background.
+    [[nodiscard]] virtual std::shared_ptr<void> track_thread(const Wakeup* /*wakeup*/,
+                                                             std::string_view /*key*/) {
+        return nullptr;
     }
 };
 

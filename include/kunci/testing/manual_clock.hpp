@@ -8,8 +8,12 @@
 #include <chrono>
 #include <condition_variable>
 #include <cstddef>
+#include <memory>
 #include <mutex>
 #include <stdexcept>
+#include <string>
+#include <string_view>
+#include <utility>
 #include <vector>
 
 namespace kunci::testing {
@@ -27,30 +31,73 @@ class ManualClock final : public Clock {
     /// Advances the clock by `span`. Throws `std::invalid_argument` if `span` is negative: a lock's clock
     /// never runs backwards.
     void advance(TimeSpan span) {
-        if (span < TimeSpan{}) throw std::invalid_argument("kunci: a manual clock cannot go backwards");
-        const std::lock_guard lock{mutex_};
-        move_to(saturating_add(now(), span));
+        const std::lock_guard lock{shared_->mutex};
+        move_to(after(span));
     }
 
     /// Advances the clock to `instant`. Does nothing if the clock has reached it already.
     void advance_to(TimePoint instant) {
-        const std::lock_guard lock{mutex_};
+        const std::lock_guard lock{shared_->mutex};
         if (instant > now()) move_to(instant);
+    }
+
+    /// Lets `span` pass as it does for a process that is never paused: each refresh, poll and timeout happens
+    /// at its time. The clock stops at each such time, and at the end, for `await_idle(patience)`. Returns false,
+    /// and stays where it is, if that fails. Throws `std::invalid_argument` if `span` is negative.
+    [[nodiscard]] bool advance_in_steps(TimeSpan span, TimeSpan patience = usual_patience) {
+        std::unique_lock lock{shared_->mutex};
+        const TimePoint end = after(span);
+        while (await(lock, patience, [&] { return is_idle(); })) {
+            if (now() >= end) return true;
+            TimePoint next = end;
+            for (const Sleeper& sleeper : sleepers_) next = (std::min)(next, sleeper.until);
+            move_to(next);
+        }
+        return false;
+    }
+
+    /// Waits until the blocking clients of this clock have nothing to do before it moves: each refresh, poll
+    /// and background release that is due has its outcome, and each waiter sleeps or has ended its wait. Returns
+    /// false if that takes longer than `patience`, in real time.
+    ///
+    /// It does not wait for the application's code: for a thread that is about to ask for a lock, or for the
+    /// stop callbacks and events of guards.
+    [[nodiscard]] bool await_idle(TimeSpan patience = usual_patience) const {
+        std::unique_lock lock{shared_->mutex};
+        return await(lock, patience, [&] { return is_idle(); });
+    }
+
+    /// Like `await_idle()`, but also waits until at least `count` calls wait for the lock `key`. Their
+    /// `wait_timeout` has begun by then. `key` is what the calls have passed, without the prefix. The calls of all
+    /// blocking clients of this clock count, also those that wait for a server that is down.
+    [[nodiscard]] bool await_waiters(std::string_view key, std::size_t count = 1,
+                                     TimeSpan patience = usual_patience) const {
+        if (key.empty()) throw std::invalid_argument("kunci: await_waiters needs the key of a lock");
+        std::unique_lock lock{shared_->mutex};
+        return await(lock, patience, [&] {
+            return std::cmp_greater_equal(std::ranges::count(shared_->threads, key, &Tracked::key), count) &&
+                   is_idle();
+        });
+    }
+
+    /// Makes the thread known to `await_idle()` and `await_waiters()`. The locks call this.
+    [[nodiscard]] std::shared_ptr<void> track_thread(const Wakeup* wakeup, std::string_view key) override {
+        return std::make_shared<Tracked>(shared_, wakeup, key);
     }
 
     /// Blocks until `wakeup` is signalled or the clock is advanced to `until`.
     void sleep_until(Wakeup& wakeup, TimePoint until) override {
         {
-            const std::lock_guard lock{mutex_};
+            const std::lock_guard lock{shared_->mutex};
             if (now() >= until) return;
             sleepers_.push_back({&wakeup, until});
-            changed_.notify_all();
+            shared_->changed.notify_all();
         }
         // `wakeup` remembers a signal that arrives before await() blocks.
         wakeup.await();
         // The mutex also waits for an advance() that is still signalling. After the erase, no other thread
         // can reach `wakeup` through this clock.
-        const std::lock_guard lock{mutex_};
+        const std::lock_guard lock{shared_->mutex};
         std::erase_if(sleepers_, [&](const Sleeper& sleeper) { return sleeper.wakeup == &wakeup; });
         wakeup.take();
     }
@@ -58,12 +105,13 @@ class ManualClock final : public Clock {
     /// Returns the number of threads that sleep on this clock. A thread that has been signalled counts as
     /// awake, even if it has not resumed yet.
     [[nodiscard]] std::size_t sleepers() const {
-        const std::lock_guard lock{mutex_};
+        const std::lock_guard lock{shared_->mutex};
         return asleep();
     }
 
-    /// Waits until at least `count` threads sleep on this clock. The test can then advance the clock without
-    /// racing with them. Returns false if that takes longer than `patience`, in real time.
+    /// Waits until at least `count` threads sleep on this clock. Returns false if that takes longer than
+    /// `patience`, in real time. It is for a test's own threads. For those of locks, `await_waiters()` and
+    /// `await_idle()` need no count.
     ///
     /// A lock object that has guards runs these sleeping threads:
     /// - One timer thread, which reports lost locks.
@@ -74,11 +122,10 @@ class ManualClock final : public Clock {
     ///   SubmittingConnection. So with a `FaultyConnection`, `count` is the number of guards plus 1.
     ///
     /// Add 1 for each thread that waits for a lock. Add 1 while a failed release is retried in the
-    /// background.
-    [[nodiscard]] bool await_sleepers(std::size_t count, TimeSpan patience = std::chrono::seconds{10}) const {
-        std::unique_lock lock{mutex_};
-        const auto until = std::chrono::steady_clock::now() + std::min<Duration>(patience, longest_wait);
-        return changed_.wait_until(lock, until, [&] { return asleep() >= count; });
+    /// background. The timer and the shared refresher still sleep after the last guard has ended.
+    [[nodiscard]] bool await_sleepers(std::size_t count, TimeSpan patience = usual_patience) const {
+        std::unique_lock lock{shared_->mutex};
+        return await(lock, patience, [&] { return asleep() >= count; });
     }
 
   private:
@@ -86,17 +133,64 @@ class ManualClock final : public Clock {
         Wakeup* wakeup;
         TimePoint until;
     };
+    struct Tracked;
+    // A thread that destroys its own client may outlive the clock, so it shares these.
+    struct Shared {
+        std::mutex mutex;
+        std::condition_variable changed;
+        std::vector<const Tracked*> threads;  // guarded by mutex
+    };
+    struct Tracked {
+        Tracked(std::shared_ptr<Shared> s, const Wakeup* w, std::string_view k)
+            : shared{std::move(s)}, wakeup{w}, key{k} {
+            const std::lock_guard lock{shared->mutex};
+            shared->threads.push_back(this);
+        }
+        Tracked(const Tracked&) = delete;
+        Tracked& operator=(const Tracked&) = delete;
+        ~Tracked() {
+            const std::lock_guard lock{shared->mutex};
+            std::erase(shared->threads, this);
+            shared->changed.notify_all();
+        }
+
+        const std::shared_ptr<Shared> shared;
+        const Wakeup* const wakeup;  // only compared, because it may end first
+        const std::string key;
+    };
+
+    static constexpr std::chrono::seconds usual_patience{10};
     static constexpr Duration longest_wait =
         std::chrono::hours{24};  // keeps now() + patience from overflowing
 
-    // REQUIRES: mutex_ is held. That keeps the sleepers' Wakeup objects alive.
+    [[nodiscard]] TimePoint after(TimeSpan span) const {
+        if (span < TimeSpan{}) throw std::invalid_argument("kunci: a manual clock cannot go backwards");
+        return saturating_add(now(), span);
+    }
+
+    template <typename Predicate>
+    [[nodiscard]] bool await(std::unique_lock<std::mutex>& lock, TimeSpan patience, Predicate is_done) const {
+        const auto until = std::chrono::steady_clock::now() + std::min<Duration>(patience, longest_wait);
+        return shared_->changed.wait_until(lock, until, is_done);
+    }
+
+    // A thread that wakes or starts another does so before it sleeps or ends. So no work is overlooked.
+    // REQUIRES: the mutex is held. No thread can then fall asleep or end.
+    [[nodiscard]] bool is_idle() const {
+        return std::ranges::all_of(shared_->threads, [&](const Tracked* thread) {
+            const auto sleeper = std::ranges::find(sleepers_, thread->wakeup, &Sleeper::wakeup);
+            return sleeper != sleepers_.end() && !sleeper->wakeup->pending();
+        });
+    }
+
+    // REQUIRES: the mutex is held. That keeps the sleepers' Wakeup objects alive.
     [[nodiscard]] std::size_t asleep() const {
         return static_cast<std::size_t>(std::ranges::count_if(
             sleepers_, [](const Sleeper& sleeper) { return !sleeper.wakeup->pending(); }));
     }
 
     // Removes each thread that it wakes from sleepers_ at once, so that the test can await its next sleep.
-    // REQUIRES: mutex_ is held. That keeps the sleepers' Wakeup objects alive.
+    // REQUIRES: the mutex is held. That keeps the sleepers' Wakeup objects alive.
     // Lock order: the clock's mutex, then a Wakeup's.
     void move_to(TimePoint instant) {
         now_.store(instant.time_since_epoch().count());
@@ -107,10 +201,9 @@ class ManualClock final : public Clock {
         });
     }
 
-    mutable std::mutex mutex_;
-    mutable std::condition_variable changed_;
-    std::atomic<Duration::rep> now_{Duration{std::chrono::hours{1000}}.count()};  // written under mutex_
-    std::vector<Sleeper> sleepers_;                                               // guarded by mutex_
+    const std::shared_ptr<Shared> shared_ = std::make_shared<Shared>();
+    std::atomic<Duration::rep> now_{Duration{std::chrono::hours{1000}}.count()};  // written under the mutex
+    std::vector<Sleeper> sleepers_;                                               // guarded by the mutex
 };
 
 }  // namespace kunci::testing

@@ -129,11 +129,14 @@ class Acquire final : protocol::Wait::Owner {
     /// What an acquire needs unless its shortcut succeeds.
     struct Machines {
         explicit Machines(Acquire& task)
-            : lease{LockKey{task.key_}, task.token_.view(), task.terms_, task.token_.seed(0)},
+            : tracked{task.pump_.track_thread(
+                  task.key_.view().substr(task.client_.options.key_prefix.size()))},
+              lease{LockKey{task.key_}, task.token_.view(), task.terms_, task.token_.seed(0)},
               acquisition{lease, task.policy_, task.token_.seed(1)},
               wait{task, acquisition, lease},
               seat{std::in_place, task.visit_, task.key_.view(), acquisition, task.pump_} {}
 
+        const std::shared_ptr<void> tracked;
         protocol::Lease lease;
         protocol::Acquisition acquisition;
         protocol::Wait wait;

@@ -9,7 +9,9 @@
 #include <kunci/time.hpp>
 
 #include <cstdint>
+#include <memory>
 #include <optional>
+#include <string_view>
 #include <utility>
 
 // A task is a job that goes on in steps. Its `advance()` does what is due, and returns when to be called again, or
@@ -126,6 +128,8 @@ class Pump : public Waker {
     [[nodiscard]] virtual bool may_poll(bool /*is_routine*/) { return true; }
     /// 0 on an event loop.
     [[nodiscard]] virtual ThreadId calling_thread() const { return 0; }
+    /// See `Clock::track_thread`.
+    [[nodiscard]] virtual std::shared_ptr<void> track_thread(std::string_view /*key*/) { return nullptr; }
 
   protected:
     explicit Pump(const Clock& clock) : clock_{clock} {}

@@ -43,7 +43,8 @@ class LossThread {
 
         void signal() noexcept override { wakeup.signal(); }
         void start() override {
-            thread.start([self = shared_from_this()] { self->run(); });
+            thread.start(
+                [self = shared_from_this(), tracked = clock.track_thread(&wakeup, {})] { self->run(); });
         }
 
         void run() {

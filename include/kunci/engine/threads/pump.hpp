@@ -17,6 +17,7 @@
 #include <memory>
 #include <optional>
 #include <stop_token>
+#include <string_view>
 #include <utility>
 
 namespace kunci::detail::threads {
@@ -63,6 +64,9 @@ class ThreadPump : public tasks::Pump {
 
     [[nodiscard]] bool stop_requested() const final { return stop_ != nullptr && stop_->stop_requested(); }
     [[nodiscard]] ThreadId calling_thread() const final { return this_thread(); }
+    [[nodiscard]] std::shared_ptr<void> track_thread(std::string_view key) final {
+        return clock_.track_thread(&wakeup_, key);
+    }
 
   protected:
     /// For a task with many leases. Submits to a single node too, if its connection can. Delivers all outcomes that

@@ -126,14 +126,16 @@ class Submitting {
         void leave_to_parent() noexcept { node_ = nullptr; }
 
         /// If the worker is idle, the job counts as begun when this returns, and can no longer be withdrawn.
-        void enqueue(std::shared_ptr<Job> job, std::shared_ptr<Inbox> inbox) {
+        void enqueue(std::shared_ptr<Job> job, std::shared_ptr<Inbox> inbox, Clock& clock) {
             std::list<QueueEntry> entry;
             entry.push_back({{std::move(job)}, std::move(inbox)});
             const std::lock_guard lock{mutex_};
             if (running_) return queue_.splice(queue_.end(), entry);
             entry.front().begin();
             try {
-                thread_.start([this, first = entry]() mutable { run(std::move(first)); });
+                thread_.start([this, first = entry, tracked = clock.track_thread(nullptr, {})]() mutable {
+                    run(std::move(first));
+                });
                 running_ = true;
             } catch (const std::system_error& error) {
                 entry.front().complete(
@@ -209,7 +211,7 @@ class Submitting<C>::Calls::Tracker {
     void submit(Submitting& connection, const Command& command, Deadline deadline, std::uint64_t tag) {
         clock_ = connection.clock_;
         Jobs job{std::make_shared<Job>(command, deadline, tag)};
-        connection.worker_->get().enqueue(job.front(), inbox_);
+        connection.worker_->get().enqueue(job.front(), inbox_, *clock_);
         in_flight_.splice(in_flight_.end(), job);
         next_end_ = (std::min)(next_end_, deadline);
     }

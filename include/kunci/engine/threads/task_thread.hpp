@@ -49,7 +49,8 @@ class TaskThread {
         ~State() override { forget(); }  // the calls must end before their transport
 
         void start() override {
-            thread.start([self = this->shared_from_this()] { self->run_to_its_end(); });
+            thread.start(
+                [self = this->shared_from_this(), tracked = track_thread({})] { self->run_to_its_end(); });
         }
 
         void run_to_its_end() noexcept {
