@@ -1,5 +1,5 @@
-# Gets compilers, headers and sources for the tests from Debian's and conda-forge's packages. Nothing is installed on
-# the system, and root is not needed. To be sourced by bash, after dev-tools.sh.
+# Gets compilers, headers and sources for the tests from the packages of Debian, conda-forge and npm. Nothing is
+# installed on the system, and root is not needed. To be sourced by bash, after dev-tools.sh.
 # shellcheck shell=bash
 
 # apt_get_from TYPE SUITE FOLDER ARGUMENT...: runs apt-get on a suite of Debian. TYPE is deb or deb-src.
@@ -70,4 +70,19 @@ get_files() {
 get_boost() {
     get_files "$1" include/boost/redis/connection.hpp conda-forge:libboost-headers=1.90 \
         forky:libboost1.90-dev sid:libboost1.90-dev
+}
+
+# Each prints the package of Debian that is missing for a lock library of another language.
+missing_redis_py() { /usr/bin/python3 -c 'import redis' 2>/dev/null || echo python3-redis; }
+missing_npm() { has_command npm || echo npm; }
+
+# get_npm_packages FOLDER NAME@VERSION...: puts those that are not there yet into FOLDER/node_modules.
+get_npm_packages() {
+    local package
+    mkdir -p "$1"
+    for package in "${@:2}"; do
+        npm ls --prefix "$1" "$package" >/dev/null 2>&1 ||
+            npm install --prefix "$1" --save-exact --ignore-scripts --no-audit --no-fund --loglevel=error \
+                --fetch-retries=0 "$package" >/dev/null || return 1
+    done
 }
