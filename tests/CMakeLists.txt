@@ -279,6 +279,7 @@ if(NOT KUNCI_SANITIZE)
     if(TARGET kunci::hiredis)
         include(faults/own_refresher.cmake)
         include(benchmark/benchmark.cmake)
+        include(peers/peers.cmake)
     endif()
     if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")  # one compiler is enough
         include(mutants/mutants.cmake)
