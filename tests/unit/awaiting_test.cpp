@@ -161,6 +161,18 @@ TEST_P(Awaiting, a_waiter_gets_the_lock_of_a_dead_holder_and_keeps_it) {
     });
 }
 
+TEST_P(Awaiting, a_release_serves_one_of_three_clients_and_the_others_still_wait) {
+    repeat(20, [](Scene& scene) {
+        LockGuard holder = scene.client().lock("cart");
+        for (int i = 0; i < 3; ++i) scene.wait_for(scene.client(), "cart", 1h);
+        ASSERT_TRUE(scene.clock.await_waiters("cart", 3));
+        ASSERT_TRUE(holder.release());
+        ASSERT_TRUE(scene.clock.advance_in_steps(2s));
+        EXPECT_TRUE(scene.clock.await_waiters("cart", 2, 0s));
+        EXPECT_FALSE(scene.clock.await_waiters("cart", 3, 0s));
+    });
+}
+
 TEST_P(Awaiting, a_refresh_that_is_due_has_reached_every_server_once_the_clock_is_idle) {
     repeat(50, [](Scene& scene) {
         const LockGuard guard = scene.client().lock("job", {.ttl = 3s});
@@ -188,7 +200,8 @@ TEST_P(Awaiting, steps_keep_guards_of_any_ttl_that_one_jump_loses) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Clients, Awaiting,
-                         ::testing::Values(Form{"queueing", 1, false, true}, Form{"polling", 1, false, false},
+                         ::testing::Values(Form{"plain", 1, false, true},
+                                           Form{"no_hand_off", 1, false, false},
                                            Form{"faulty", 1, true, true}, Form{"redlock", 3, false, true},
                                            Form{"faulty_redlock", 3, true, true}),
                          [](const auto& each) { return each.param.name; });
