@@ -176,6 +176,7 @@ set(command_tests
     schedule_test.cpp
     sentinel_test.cpp
     sentinel_witness_test.cpp
+    settings_test.cpp
     sharing_test.cpp
     supervision_test.cpp
     terminal_test.cpp)

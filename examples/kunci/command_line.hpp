@@ -199,13 +199,11 @@ class CommandLine {
     bool has_key_ = false;  // of `kunci run`
 };
 
-/// Returns the servers to use without --redis: the space-separated URLs in KUNCI_REDIS_URL, or else
-/// localhost.
+/// Returns the servers to use without --redis: the space-separated URLs in KUNCI_REDIS_URL.
 [[nodiscard]] inline std::vector<std::string> urls_of_environment() {
     std::istringstream words{variable("KUNCI_REDIS_URL")};
     std::vector<std::string> urls;
     for (std::string url; words >> url;) urls.push_back(url);
-    if (urls.empty()) urls.emplace_back("redis://127.0.0.1");
     return urls;
 }
 

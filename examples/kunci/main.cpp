@@ -12,6 +12,7 @@
 #include "error_text.hpp"
 #include "messages.hpp"
 #include "options.hpp"
+#include "passwords.hpp"
 
 #include <CLI/CLI.hpp>
 #include <unistd.h>
@@ -58,6 +59,8 @@ void add_servers(CLI::App& app, ServerOptions& servers) {
     app.add_option("--redis", servers.urls, "Server; several for a quorum [$KUNCI_REDIS_URL]")
         ->type_name("URL")
         ->allow_extra_args(false);
+    app.add_option("--password-file", "The password for a URL without one [$KUNCI_REDIS_PASSWORD]")
+        ->type_name("FILE");
     app.add_option("--key-prefix", servers.client.key_prefix, "Stands before KEY in Redis [lock:]")
         ->type_name("TEXT");
     add_time(app, "--operation-timeout", "The longest that a command to Redis may take [1s]",
@@ -87,6 +90,20 @@ void add_servers(CLI::App& app, ServerOptions& servers) {
         ->type_name("FROM=TO")
         ->allow_extra_args(false);
     app.option_defaults()->group("Options");
+}
+
+/// Takes from the environment what the command line has left open.
+void complete_servers(const CLI::App& app, ServerOptions& servers) {
+    if (servers.urls.empty()) servers.urls = urls_of_environment();
+    servers.is_default = servers.urls.empty();
+    if (servers.is_default) servers.urls = {"redis://127.0.0.1"};
+    const CLI::Option& file = *app.get_option("--password-file");
+    const std::string password = file.empty() ? as_typed(password_of_environment("KUNCI_REDIS_PASSWORD"))
+                                              : password_in_file(file.as<std::string>(), "--password-file");
+    if (!password.empty())
+        servers.connection.credentials = [password] { return kunci::RedisCredentials{.password = password}; };
+    servers.connection.sentinel_user = variable("KUNCI_SENTINEL_USER");
+    servers.connection.sentinel_password = password_of_environment("KUNCI_SENTINEL_PASSWORD");
 }
 
 CLI::Option& add_key(CLI::App& app, std::string& key) {
@@ -237,10 +254,8 @@ class Subcommands {
             "With Redis Cluster: --redis redis+cluster://HOST,HOST,HOST\n"
             "With Redis Sentinel: --redis redis+sentinel://HOST,HOST,HOST/MASTER-NAME\n"
             "The sentinels' own login: $KUNCI_SENTINEL_USER, $KUNCI_SENTINEL_PASSWORD");
-        added.callback([this, &options, act] {
-            if (options.servers.urls.empty()) options.servers.urls = urls_of_environment();
-            options.servers.connection.sentinel_user = variable("KUNCI_SENTINEL_USER");
-            options.servers.connection.sentinel_password = variable("KUNCI_SENTINEL_PASSWORD");
+        added.callback([this, &added, &options, act] {
+            complete_servers(added, options.servers);
             work_ = [&options, act] { return act(options); };
         });
         return added;

@@ -30,7 +30,8 @@ inline constexpr int signalled = 128;  ///< Plus the signal number.
 struct ServerOptions {
     std::vector<std::string> urls = {};
     ClientOptions client = {};
-    HiredisOptions connection = {};
+    HiredisOptions connection = {};  ///< Its `credentials` are for the URLs that have no password.
+    bool is_default = false;         ///< The user has named no server.
 };
 
 struct RunOptions {

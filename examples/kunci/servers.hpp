@@ -17,8 +17,10 @@ using detail::Contact;
 /// Returns a connection to `url`, with the connection options from the command line.
 [[nodiscard]] inline HiredisConnection connect(const std::string& url, const ServerOptions& servers) {
     HiredisOptions options = servers.connection;
-    // The library rejects them with any other URL, but they may be meant for another server or command.
-    if (!parse_redis_url(url).is_sentinel()) {
+    const RedisUrl parts = parse_redis_url(url);
+    // The library rejects options that do not fit the URL, but they may be meant for another server or command.
+    if (!parts.password.empty()) options.credentials = nullptr;
+    if (!parts.is_sentinel()) {
         options.sentinel_user = options.sentinel_password = {};
         options.sentinel_without_tls = false;
     }
@@ -53,7 +55,8 @@ using detail::Contact;
     login.tls = url.tls && !(url.is_sentinel() && servers.connection.sentinel_without_tls);
     login.user = servers.connection.sentinel_user;
     login.password = servers.connection.sentinel_password;
-    if (!login.tls) servers.connection = {};  // the library rejects the tls_ options then
+    servers.connection.credentials = nullptr;  // they are the master's
+    if (!login.tls) servers.connection = {};   // the library rejects the tls_ options then
     return connect_to_ask(sentinel, login, std::move(servers));
 }
 

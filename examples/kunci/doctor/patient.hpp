@@ -99,7 +99,7 @@ class Patient {
 /// Returns advice on how to fix `error`.
 [[nodiscard]] inline std::string remedy(const Error& error) {
     if (error.code() == Errc::unreachable) return "see whether the server is up, and the URL right";
-    if (error.code() == Errc::not_permitted) return "give the URL the right user and password";
+    if (error.code() == Errc::not_permitted) return "give the right user and password";
     if (error.code() == Errc::tls_failed) return "give the right --tls options, or another URL";
     if (error.code() == Errc::misconfigured) return "give the URL the right server, port and db";
     if (error.code() == Errc::unacknowledged) return "see whether the replicas are up and in sync";

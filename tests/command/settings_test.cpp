@@ -1,0 +1,91 @@
+// Where `kunci` finds its server and its password, and what it says if a setting has gone missing.
+#include "diagnosis.hpp"
+#include "fixtures.hpp"
+#include "program.hpp"
+
+#include <gtest/gtest.h>
+
+#include <fstream>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kunci::test {
+namespace {
+
+class Password : public ::testing::Test {
+  protected:
+    [[nodiscard]] std::string file_with(const std::string& content) const {
+        std::ofstream{directory.file("secret"), std::ios::binary} << content;
+        return directory.file("secret");
+    }
+    [[nodiscard]] Result fire(const Arguments& environment, const Arguments& options = {},
+                              const Arguments& command = {"echo", "ran"}) const {
+        const Result result = result_of(Program{run_arguments("job", with_limits(options), command),
+                                                {.url = url, .environment = environment}});
+        EXPECT_FALSE(contains(result.err, "sesame")) << result.err;
+        return result;
+    }
+
+    const std::string password = " open/sesame#100%@?";  // a URL would need escapes
+    const RedisServer server{{"--requirepass", password}};
+    const std::string address = "127.0.0.1:" + std::to_string(server.port());
+    std::string url = "redis://" + address;
+    const TemporaryDirectory directory;
+};
+
+TEST_F(Password, comes_from_a_variable_or_a_file_as_people_save_it) {
+    for (const std::string& saved :
+         {password, password + '\n', password + "\r\n\r\n", "\xEF\xBB\xBF" + password + "\r\n"}) {
+        EXPECT_EQ(fire({"KUNCI_REDIS_PASSWORD=" + saved}).out, "ran\n");
+        EXPECT_EQ(fire({"KUNCI_REDIS_PASSWORD_FILE=" + file_with(saved)}).out, "ran\n");
+        EXPECT_EQ(fire({}, {"--password-file", file_with(saved)}).out, "ran\n");
+    }
+}
+
+TEST_F(Password, serves_every_subcommand_and_the_user_of_the_url) {
+    server.command({"ACL", "SETUSER", "worker", "on", ">another", "+@all", "~*"});
+    for (const Arguments& arguments : {Arguments{"status"}, Arguments{"break", "k"}, Arguments{"doctor"}}) {
+        Program program{
+            with_limits(arguments),
+            {.url = "redis://worker@" + address, .environment = {"KUNCI_REDIS_PASSWORD=another"}}};
+        EXPECT_EQ(program.exit_code(), 0) << program.out() << program.err();
+    }
+}
+
+TEST_F(Password, of_the_url_wins_and_then_that_of_the_option) {
+    const std::string file = file_with(password);
+    EXPECT_EQ(fire({"KUNCI_REDIS_PASSWORD=wrong"}, {"--password-file", file}).out, "ran\n");
+    const RedisServer second{{"--requirepass", "second"}};
+    const RedisServer third{{"--requirepass", password}};
+    url += " redis://:second@127.0.0.1:" + std::to_string(second.port()) + ' ' + third.url();
+    const Result result = kunci_on(url, {"status", "--password-file", file});
+    EXPECT_EQ(result.exit_code, 0);
+    EXPECT_EQ(result.err, "");
+}
+
+TEST_F(Password, reaches_an_inner_kunci_but_from_a_file_not_the_environment) {
+    const Result result = fire({"KUNCI_REDIS_PASSWORD_FILE=" + file_with(password)}, {},
+                               {command_path, "run", "inner", "--operation-timeout", "10s", "env"});
+    EXPECT_PRED2(contains, result.out, "KUNCI_KEY=inner");
+    EXPECT_FALSE(contains(result.out, "sesame"));
+}
+
+TEST_F(Password, in_a_file_that_cannot_be_one_is_refused_with_the_cause) {
+    const auto expect_refusal = [this](const std::string& file, const std::string& why) {
+        const Result result = fire({}, {"--password-file", file});
+        EXPECT_EQ(result.exit_code, 64);
+        EXPECT_EQ(result.err, "kunci: the file of --password-file " + why + '\n');
+    };
+    expect_refusal(password, "cannot be read: No such file or directory");
+    expect_refusal(directory.path(), "cannot be read: Is a directory");
+    expect_refusal(file_with("\r\n"), "is empty");
+    expect_refusal(file_with("worker\n" + password), "has several lines; leave only the password");
+    expect_refusal(file_with({"\xFF\xFEo\0p\0", 6}), "has a NUL byte; save it as UTF-8");
+    expect_refusal(file_with(std::string(100'000, 'a')), "is too long for a password");
+    EXPECT_EQ(fire({"KUNCI_REDIS_PASSWORD=sesame", "KUNCI_REDIS_PASSWORD_FILE=" + file_with(password)}).err,
+              "kunci: set KUNCI_REDIS_PASSWORD or KUNCI_REDIS_PASSWORD_FILE, not both\n");
+}
+
+}  // namespace
+}  // namespace kunci::test
