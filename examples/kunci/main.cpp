@@ -243,6 +243,14 @@ class Subcommands {
         }
         if (run_.restart && run_app_.count("--wait-timeout") == 0)
             run_.lock.wait_timeout = (kunci::TimeSpan::max)();
+        if (run_app_.count("--once-per") > 0 && !is_periodic)
+            say("with --once-per 0 the job runs each time; give a period from 1s on, or leave the option "
+                "out");
+        // cron and sudo drop the variable. Then each machine has a lock of its own, and all run the job.
+        if (run_.servers.is_default) {
+            say("no server is named, so the lock is on " + run_.servers.urls.front() +
+                ", where other machines may not see it; set KUNCI_REDIS_URL, or give --redis");
+        }
     }
 
     template <typename Options>

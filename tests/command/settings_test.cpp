@@ -87,5 +87,40 @@ TEST_F(Password, in_a_file_that_cannot_be_one_is_refused_with_the_cause) {
               "kunci: set KUNCI_REDIS_PASSWORD or KUNCI_REDIS_PASSWORD_FILE, not both\n");
 }
 
+// In a network of its own, the default port is free and nobody else's.
+TEST(DefaultServer, is_used_with_a_warning_if_the_url_is_unset_or_empty) {
+    Program trial{{"--user", "--map-root-user", "--net", "ip", "link", "set", "lo", "up"},
+                  {.program = "unshare"}};
+    if (trial.exit_code() != 0) GTEST_SKIP() << "no namespaces here: " << trial.err();
+    const TemporaryDirectory directory;
+    const std::string script = R"(
+        ip link set lo up || exit
+        "$1" --bind 127.0.0.1 --save '' --dir "$2" >/dev/null &
+        trap "kill -9 $!" EXIT
+        fire() { "$0" run job --operation-timeout 10s "$@" -- redis-cli exists lock:job 2>&1; }
+        fire --redis redis://127.0.0.1 --wait-timeout 50s >/dev/null
+        unset KUNCI_REDIS_URL; fire
+        export KUNCI_REDIS_URL=; fire
+        KUNCI_REDIS_URL=redis://127.0.0.1; fire)";
+    const Result result =
+        result_of(Program{{"--user", "--map-root-user", "--net", "sh", "-c", script, command_path,
+                           support_detail::server_program(), directory.path()},
+                          {.program = "unshare"}});
+    const std::string warning =
+        "kunci: no server is named, so the lock is on redis://127.0.0.1, where other machines may not see "
+        "it; "
+        "set KUNCI_REDIS_URL, or give --redis\n";
+    EXPECT_EQ(result.out, warning + "1\n" + warning + "1\n1\n") << result.err;
+}
+
+TEST(PeriodOfZero, runs_the_job_each_time_and_says_so) {
+    const RedisServer server;
+    for (const std::string zero : {"0s", "0"}) {
+        const Result result = kunci_on(server, run_arguments("job", {"--once-per", zero}, {"echo", "ran"}));
+        EXPECT_EQ(result.out, "ran\n");
+        EXPECT_PRED2(contains, result.err, "the job runs each time; give a period from 1s on");
+    }
+}
+
 }  // namespace
 }  // namespace kunci::test
