@@ -199,6 +199,12 @@ class CommandLine {
     bool has_key_ = false;  // of `kunci run`
 };
 
+/// Returns the command that runs `line` in the shell that flock(1) and cron(8) would take.
+[[nodiscard]] inline Words in_shell(const std::string& line) {
+    const std::string shell = variable("SHELL");
+    return {shell.empty() ? "/bin/sh" : shell, "-c", line};
+}
+
 /// Returns the servers to use without --redis: the space-separated URLs in KUNCI_REDIS_URL.
 [[nodiscard]] inline std::vector<std::string> urls_of_environment() {
     std::istringstream words{variable("KUNCI_REDIS_URL")};

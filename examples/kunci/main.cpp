@@ -117,13 +117,15 @@ void add_json(CLI::App& app, bool& json) {
 class RunHelp : public CLI::Formatter {
   public:
     std::string make_usage(const CLI::App* /*app*/, std::string /*name*/) const override {
-        return "Usage: kunci run KEY [OPTIONS] -- COMMAND [ARGUMENT...]\n";
+        return "Usage: kunci run KEY [OPTIONS] -- COMMAND [ARGUMENT...]\n"
+               "       kunci run KEY [OPTIONS] -c LINE\n";
     }
 };
 
 void add_run(CLI::App& app, RunOptions& options) {
     app.formatter(std::make_shared<RunHelp>());
     add_key(app, options.key).required(false);  // `complete_run` reports a missing key
+    app.add_option("-c,--command", "A line for the shell, in place of COMMAND")->type_name("LINE");
     add_time(app, "--ttl", "How long the lock outlives this machine [30s]", options.lock.ttl);
     add_time(app, "--wait-timeout", "How long to wait for the lock [0; with --restart, unlimited]",
              options.lock.wait_timeout);
@@ -227,11 +229,14 @@ class Subcommands {
     void complete_run(const Words& command) {
         if (run_.key.empty())
             throw std::invalid_argument("run needs the KEY of a lock; see kunci run --help");
-        if (command.empty()) {
+        const CLI::Option& line = *run_app_.get_option("--command");
+        if (!line.empty() && (!command.empty() || line.as<std::string>().empty()))
+            throw std::invalid_argument("-c takes the whole command as one argument: -c 'a && b'");
+        run_.command = line.empty() ? command : in_shell(line.as<std::string>());
+        if (run_.command.empty()) {
             throw std::invalid_argument(without_passwords("run needs a command behind the key: kunci run " +
                                                           run_.key + " -- COMMAND"));
         }
-        run_.command = command;
         const bool is_periodic = run_.once_per > kunci::TimeSpan{};
         if (run_.retry_failed && !is_periodic)
             throw std::invalid_argument("--retry-failed requires --once-per");

@@ -59,6 +59,39 @@ TEST(CommandLine, takes_keys_that_look_like_options_or_times) {
         "30m\n");
 }
 
+TEST(CommandLine, runs_all_steps_of_a_line_under_the_lock) {
+    const RedisServer server;
+    const std::string line = "[ a=b ] && redis-cli -u $KUNCI_REDIS_URL exists lock:k && [ -z $0 ]";
+    for (const Arguments& arguments : {Arguments{"run", "k", "-c", line}, Arguments{"-c", line, "run", "k"},
+                                       Arguments{"run", "k", "--command=" + line}}) {
+        const Result result = kunci_on(server, arguments);
+        EXPECT_EQ(result.out, "1\n") << result.err;
+        EXPECT_EQ(result.exit_code, 1);
+    }
+    for (const Arguments& arguments :
+         {Arguments{"run", "k", "-c", "echo", "a"}, Arguments{"run", "k", "-c", ""}})
+        EXPECT_PRED2(contains, refusal_of(arguments), "-c takes the whole command as one argument");
+}
+
+TEST(CommandLine, gives_a_line_to_the_shell_of_the_user) {
+    const RedisServer server;
+    const auto shell_with = [&](const std::string& variable) {
+        const Arguments arguments{"run", "k", "--operation-timeout", "10s", "-c", "echo $0"};
+        return result_of(Program{arguments, {.url = server.url(), .environment = {variable}}}).out;
+    };
+    EXPECT_EQ(shell_with("SHELL=bash"), "bash\n");
+    EXPECT_EQ(shell_with("SHELL="), "/bin/sh\n");
+}
+
+TEST(CommandLine, says_that_a_quoted_line_needs_a_shell) {
+    const RedisServer server;
+    const Result result = kunci_on(server, {"run", "k", "--", "true && true"});
+    EXPECT_EQ(result.exit_code, 127);
+    EXPECT_PRED2(contains, result.err, "write -c 'LINE', or -- sh -c 'LINE'");
+    EXPECT_EQ(kunci_on(server, {"run", "k", "--", "./missing"}).err,
+              "kunci: cannot run ./missing: No such file or directory\n");
+}
+
 TEST(CommandLine, guesses_what_a_typo_means) {
     const std::vector<std::pair<Arguments, std::string>> cases{
         {{"runn", "k", "--", "true"}, "unknown subcommand \"runn\"; did you mean run?"},

@@ -5,6 +5,7 @@
 #include "../messages.hpp"
 #include "job.hpp"
 
+#include <errno.h>
 #include <poll.h>
 #include <signal.h>
 #include <sys/prctl.h>
@@ -37,6 +38,13 @@ using namespace std::chrono_literals;
 
 [[nodiscard]] bool has_only_terminals() {
     return ::isatty(STDIN_FILENO) == 1 && ::isatty(STDOUT_FILENO) == 1 && ::isatty(STDERR_FILENO) == 1;
+}
+
+[[nodiscard]] std::string failure_to_start(const std::string& program, int error) {
+    const bool is_no_path = error == ENOENT || error == ENOTDIR || error == ENAMETOOLONG;
+    const bool is_line = is_no_path && program.find_first_of(" \t\n;&|<>$") != std::string::npos;
+    return "cannot run " + without_passwords(program) + ": " + std::generic_category().message(error) +
+           (is_line ? "; a command line needs a shell: write -c 'LINE', or -- sh -c 'LINE'" : "");
 }
 
 }  // namespace
@@ -150,8 +158,7 @@ void Supervisor::take(const Watchdog::Report& report) {
         case Kind::not_started:
             result_.group = 0;
             result_.start_error = static_cast<int>(report.value);
-            say("cannot run " + options_.command.front() + ": " +
-                std::generic_category().message(result_.start_error));
+            say(failure_to_start(options_.command.front(), result_.start_error));
             break;
         case Kind::stopped:
             follow_stop(static_cast<int>(report.value));
