@@ -35,7 +35,7 @@ enum class State {
     free,
     held,
     released,  ///< Released, but kept taken until `hold_at_least` ends.
-    foreign,   ///< The key exists but is not a kunci lock.
+    foreign,   ///< The key exists but is not a kunci lock. See `LockState::is_of_other_library`.
 };
 
 /// The state of a lock, combined from all servers.
@@ -63,6 +63,14 @@ struct LockState {
     /// True if the key counts as foreign only because its holders could not be read. A shared lock always expires.
     [[nodiscard]] bool may_be_shared() const {
         return state == State::foreign && has_other_type() && !holders && !never_ends();
+    }
+    /// True for a foreign key that expires. Whatever its value or type, that is a lock that is held.
+    [[nodiscard]] bool is_of_other_library() const {
+        return state == State::foreign && !never_ends() && !may_be_shared();
+    }
+    /// Returns the state for users, to whom a key is foreign only if it is no lock at all.
+    [[nodiscard]] State shown_state() const {
+        return state == State::foreign && !never_ends() ? State::held : state;
     }
     [[nodiscard]] std::string holder() const { return std::string{label_of(value.value_or(""))}; }
     [[nodiscard]] bool never_ends() const { return on_servers > 0 && left == (milliseconds::max)(); }

@@ -46,7 +46,8 @@ struct Age {
 }
 
 [[nodiscard]] inline std::string headline(const LockState& lock) {
-    if (lock.may_be_shared()) return "shared, or taken by something that is no lock of kunci";
+    if (lock.may_be_shared()) return "shared, or held by another library";
+    if (lock.is_of_other_library()) return "held by another library";
     switch (lock.state) {
         case State::released:
             return "released, but kept taken for a while";
@@ -134,19 +135,22 @@ void describe_sharers(const LockHolders& holders, const auto& line) {
     return columns;
 }
 
+/// Returns who or what has the key, in a few words.
+[[nodiscard]] inline std::string holder_cell(const LockState& lock) {
+    if (lock.is_of_other_library()) return "another library" + note_on_waiters(lock);
+    if (lock.state != State::held) return '(' + Json(lock.shown_state()).get<std::string>() + ')';
+    return printable(lock.is_shared() ? sharers_in_words(*lock.holders) : label_in_words(lock.holder())) +
+           note_on_waiters(lock);
+}
+
 /// Returns a table with one line for each lock.
 [[nodiscard]] inline std::string tabulate(const std::vector<LockState>& locks) {
     using Row = std::array<std::string, 5>;
     std::vector<Row> rows{{"KEY", "HOLDER", "SINCE", "FOR", "TIME LEFT"}};
     for (const LockState& lock : locks) {
-        const std::string label =
-            printable(lock.is_shared() ? sharers_in_words(*lock.holders) : label_in_words(lock.holder())) +
-            note_on_waiters(lock);
         const auto age = age_of(lock);
-        rows.push_back({printable(lock.key),
-                        lock.state == State::held ? label : '(' + Json(lock.state).get<std::string>() + ')',
-                        age ? age->since() : "-", age ? age->text() : "-",
-                        lock.never_ends() ? "unlimited" : readable(lock.left)});
+        rows.push_back({printable(lock.key), holder_cell(lock), age ? age->since() : "-",
+                        age ? age->text() : "-", lock.never_ends() ? "unlimited" : readable(lock.left)});
     }
     std::array<std::size_t, 4> widths{};
     for (const Row& row : rows) {
@@ -195,7 +199,8 @@ void describe_sharers(const LockHolders& holders, const auto& line) {
                         {"exit_code", run.exit_code ? Json(*run.exit_code) : Json{}}});
     }
     Json fields{{"key", lock.key},
-                {"state", lock.state},
+                {"state", lock.shown_state()},
+                {"other_library", lock.is_of_other_library()},
                 {"holder", lock.holder().empty() ? Json{} : Json(lock.holder())},
                 {"ttl_ms", ends ? Json(lock.left.count()) : Json{}},
                 {"never_ends", lock.never_ends()},

@@ -132,6 +132,8 @@ return 0
     if (lock.may_be_shared()) return {exit_code::trouble, "not broken, since its holders cannot be read"};
     if (lock.has_other_type() && lock.state == State::held) return changed_hands();
     const std::string value = lock.value.value_or("");
+    if (value.empty() && lock.is_of_other_library())
+        return {exit_code::failure, "not broken, since only that library can release it"};
     if (value.empty()) {  // there is no token to compare it with
         return {exit_code::failure, "not broken, since it is no lock; if it has to go, use redis-cli del"};
     }

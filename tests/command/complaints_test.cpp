@@ -63,7 +63,7 @@ TEST_F(Complaint, is_made_about_such_a_key_on_one_of_three_servers_while_another
 }
 
 TEST_F(Complaint, is_made_about_a_key_that_is_no_lock) {
-    server.command({"SET", "lock:job", "another's secret", "EX", "600"});
+    server.command({"SET", "lock:job", "another's secret"});
     const std::string line = of_firing();
     EXPECT_TRUE(contains(line, "job is taken by something that is no lock of kunci")) << line;
     EXPECT_FALSE(contains(line, "secret"));
@@ -71,6 +71,33 @@ TEST_F(Complaint, is_made_about_a_key_that_is_no_lock) {
     server.command({"RPUSH", "lock:job", "1"});
     EXPECT_TRUE(contains(of_firing(),
                          "has no expiry, so the command cannot run; see kunci status, and redis-cli del"));
+}
+
+TEST_F(Complaint, is_not_made_about_the_lock_of_another_library) {
+    for (const Arguments& lock :
+         {Arguments{"SET", "lock:job", "q83vEjRWeJCrze8SNFZ4kA=="}, Arguments{"SET", "lock:job", ""},
+          Arguments{"HSET", "lock:job", "6f1c0b52-client:1", "1"}}) {
+        server.command(lock);
+        server.command({"EXPIRE", "lock:job", "864000"});
+        EXPECT_EQ(of_firing(), "");
+        clock.step(25h);
+        EXPECT_EQ(of_firing({"--once-per", "1h"}), "");
+        PseudoTerminal terminal;
+        EXPECT_EQ(
+            terminal.run(server.url(), {"run", "job", "--operation-timeout", "10s", "true"}).exit_code(), 75);
+        EXPECT_EQ(terminal.shown(), "kunci: job is held by another library\r\n");
+        server.command({"DEL", "lock:job"});
+    }
+}
+
+TEST_F(Complaint, is_not_made_by_a_machine_that_waits_for_another_library) {
+    server.command({"HSET", "lock:job", "6f1c0b52-client:1", "1"});
+    server.command({"EXPIRE", "lock:job", "600"});
+    EXPECT_EQ(of_firing({"--wait-timeout", "1500ms"}), "");  // it looks at the lock each second
+    Program waiter{server, run_arguments("job", {"--wait-timeout", "unlimited"}, {"echo", "it runs"})};
+    server.command({"PEXPIRE", "lock:job", "200"});
+    EXPECT_EQ(waiter.exit_code(), 0);
+    EXPECT_EQ(waiter.out(), "it runs\n");
 }
 
 TEST_F(Complaint, is_made_once_by_a_machine_that_waits) {

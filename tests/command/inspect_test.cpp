@@ -115,6 +115,24 @@ TEST(Status, names_each_kind_of_thing_that_can_be_there) {
     EXPECT_EQ(never_ending, (std::vector<bool>{false, false, true, true, true, true}));
 }
 
+TEST(Status, shows_a_foreign_key_that_expires_as_the_lock_of_another_library) {
+    const RedisServer server;
+    server.command({"SET", "lock:string", "another's secret", "EX", "600"});
+    server.command({"HSET", "lock:hash", "another's secret", "1"});
+    server.command({"EXPIRE", "lock:hash", "600"});
+    for (const std::string key : {"string", "hash"}) {
+        const std::string text = kunci_on(server, {"status", key}).out;
+        EXPECT_TRUE(text.starts_with(key + ": held by another library\n  time left")) << text;
+        EXPECT_FALSE(contains(text, "break") || contains(text, "secret")) << text;
+        const json lock = kunci_on(server, {"status", key, "--json"}).document()["locks"][0];
+        EXPECT_EQ(lock["state"], "held");
+        EXPECT_EQ(lock["other_library"], true);
+    }
+    EXPECT_PRED2(contains, kunci_on(server, {"status"}).out, "\nhash    another library  -");
+    EXPECT_EQ(kunci_on(server, {"break", "hash", "--yes"}).err,
+              "kunci: not broken, since only that library can release it\n");
+}
+
 TEST(Status, shows_keys_and_labels_of_any_bytes_without_obeying_them) {
     const RedisServer server;
     const std::string key = "a\x1b[2J\xff";

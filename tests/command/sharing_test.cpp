@@ -130,7 +130,7 @@ TEST_F(Sharing, a_user_who_may_not_read_the_holders_makes_no_false_claim) {
     EXPECT_EQ(writer.exit_code, 75);
     EXPECT_EQ(writer.err, "");
     const Result result = kunci_on(url, {"status", "k"});
-    EXPECT_TRUE(result.out.starts_with("k: shared, or taken by")) << result.out;
+    EXPECT_TRUE(result.out.starts_with("k: shared, or held by")) << result.out;
     EXPECT_PRED2(contains, result.err, "cannot read the holders");
     EXPECT_TRUE(kunci_on(url, {"status", "k", "--json"}).document()["locks"][0].at("holders").is_null());
     EXPECT_EQ(kunci_on(url, {"break", "k", "--yes"}).exit_code, 69);

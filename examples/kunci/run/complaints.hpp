@@ -20,17 +20,15 @@
 
 namespace kunci::command {
 
-/// Returns a complaint if the key is not that of a normal lock.
+/// Returns a complaint if the key never expires. One that does is a lock, whoever has written it.
 [[nodiscard]] inline std::optional<std::string> complaint_about_key(const LockState& lock) {
-    if (lock.may_be_shared()) return std::nullopt;
+    if (!lock.is_stuck) return std::nullopt;
     const std::string cure =
         lock.value.value_or("").empty() && !lock.is_shared() ? "redis-cli del" : "kunci break";
     const std::string rest = ", so the command cannot run; see kunci status, and " + cure;
-    if (lock.state == State::foreign) {
-        return lock.key + " is " + headline(lock) + (lock.is_stuck ? " and has no expiry" : "") + rest;
-    }
-    if (lock.is_stuck) return "the lock " + lock.key + " has no expiry" + rest;
-    return std::nullopt;
+    if (lock.shown_state() == State::foreign)
+        return lock.key + " is " + headline(lock) + " and has no expiry" + rest;
+    return "the lock " + lock.key + " has no expiry" + rest;
 }
 
 /// Returns, for example, "job is held by web-3:4711".
