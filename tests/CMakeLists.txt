@@ -171,6 +171,7 @@ set(command_tests
     job_test.cpp
     leader_test.cpp
     listing_test.cpp
+    nesting_test.cpp
     once_per_test.cpp
     run_test.cpp
     schedule_test.cpp

@@ -12,6 +12,7 @@
 #include "../options.hpp"
 #include "../record.hpp"
 #include "../server_set.hpp"
+#include "outer_runs.hpp"
 
 #include <algorithm>
 #include <chrono>
@@ -44,6 +45,15 @@ namespace kunci::command {
 [[nodiscard]] inline std::string holder_and_age(const LockState& lock) {
     const auto age = age_of(lock);
     return holder_in_words(lock) + (age ? ", for " + age->text() + " now" : "");
+}
+
+/// Returns a complaint if this skip costs an outer run its period, in which no machine then does the work.
+[[nodiscard]] inline std::optional<std::string> complaint_about_period(const LockState& lock,
+                                                                       const OuterRuns& outer) {
+    if (outer.periodic_key.empty()) return std::nullopt;
+    return holder_and_age(lock) + ", so the command is skipped, but " + outer.periodic_key +
+           " counts as run for its --once-per; give the inner kunci --wait-timeout, or the outer one "
+           "--retry-failed";
 }
 
 /// Returns for how long a holder may have the lock before it is reported.

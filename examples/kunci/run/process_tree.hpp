@@ -41,6 +41,12 @@ class ProcessTree {
         return !status || status->state == 'Z';
     }
 
+    /// Returns 0 if the parent is not known.
+    [[nodiscard]] static pid_t parent_of(pid_t process) {
+        const std::optional<Status> status = status_of(process);
+        return status ? status->parent : 0;
+    }
+
   private:
     struct Status {
         char state = 0;

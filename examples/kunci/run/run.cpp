@@ -11,6 +11,8 @@
 #include "complaints.hpp"
 #include "history_writer.hpp"
 #include "once_per.hpp"
+#include "outer_runs.hpp"
+#include "own_lock.hpp"
 #include "pauses.hpp"
 #include "supervisor.hpp"
 
@@ -65,7 +67,7 @@ using namespace std::chrono_literals;
 
 class Run final : public Observer {
   public:
-    explicit Run(const RunOptions& options) : options_{options}, supervisor_{options} {}
+    explicit Run(const RunOptions& options) : options_{options}, supervisor_{options, outer_} {}
 
     /// Returns the exit code of the process.
     [[nodiscard]] int work() {
@@ -156,6 +158,7 @@ class Run final : public Observer {
 
     LockGuard acquire(LockOperations& locks, OncePer* once_per, const std::stop_token& cancel) {
         const TimePoint until = saturating_add(SteadyClock::now(), options_.lock.wait_timeout);
+        refuse_own_lock(outer_, options_, servers_, {true, cancel});
         if (once_per != nullptr) once_per->check(cancel);
         has_complained_ = false;
         for (TimeSpan wait = options_.lock.wait_timeout;;
@@ -214,7 +217,9 @@ class Run final : public Observer {
         if (has_complained_) return;
         const LockState lock = look_at_lock(cancel);
         complain(lock, cancel);
-        if (!has_complained_ && (is_watched() || options_.restart)) say(holder_and_age(lock));
+        if (has_complained_) return;
+        if (const auto complaint = complaint_about_period(lock, outer_)) return say(*complaint);
+        if (is_watched() || options_.restart) say(holder_and_age(lock));
     }
 
     void complain(const LockState& lock, const std::stop_token& cancel) {
@@ -292,6 +297,7 @@ class Run final : public Observer {
     }
 
     const RunOptions& options_;
+    const OuterRuns outer_ = OuterRuns::of_this_process();
     Supervisor supervisor_;
     ServerSet servers_{options_.servers};
     Supervisor::Result result_;

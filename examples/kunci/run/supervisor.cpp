@@ -1,5 +1,6 @@
 #include "supervisor.hpp"
 
+#include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/time.hpp>
 
 #include "../messages.hpp"
@@ -49,11 +50,11 @@ using namespace std::chrono_literals;
 
 }  // namespace
 
-Supervisor::Supervisor(const RunOptions& options)
+Supervisor::Supervisor(const RunOptions& options, const OuterRuns& outer)
     : options_{options},
       grace_{grace_of(options)},
       manager_{options.restart},
-      watchdog_{{options.command, grace_, options.restart}, signals_} {
+      watchdog_{{options.command, grace_, options.restart, outer.inside(options)}, signals_} {
     ::prctl(PR_SET_CHILD_SUBREAPER, 1);  // adopts the watchdog's children if the watchdog is killed
 }
 
@@ -63,6 +64,7 @@ Supervisor::Result Supervisor::run_command(const LockGuard& guard) {
     if (options_.lock.max_hold) end_ = saturating_add(SteadyClock::now(), *options_.lock.max_hold);
     const auto end_of_lease = [&] { return (std::min)(guard.valid_until(), saturating_add(end_, grace_)); };
     watchdog_.extend(end_of_lease());
+    watchdog_.set_holder(scripts::holder_digest(guard.token().token()));
     // With --restart, Ctrl-C has to reach kunci. The command gets the terminal only when it reads from it.
     watchdog_.start(guard.fencing_token(),
                     !options_.restart && terminal_.is_of(::getpgrp()) && has_only_terminals());

@@ -4,6 +4,7 @@
 #include <kunci/time.hpp>
 
 #include "../options.hpp"
+#include "outer_runs.hpp"
 #include "service_manager.hpp"
 #include "signals.hpp"
 #include "terminal.hpp"
@@ -38,7 +39,7 @@ class Supervisor {
     };
 
     /// Throws `std::invalid_argument` for an invalid --grace. REQUIRES: the process has only one thread.
-    explicit Supervisor(const RunOptions& options);
+    Supervisor(const RunOptions& options, const OuterRuns& outer);
 
     /// Calls `work` on another thread and returns its result. Handles signals meanwhile. A signal that ends
     /// kunci requests a stop on the token that `work` gets.

@@ -4,6 +4,7 @@
 
 #include "../messages.hpp"
 #include "job.hpp"
+#include "outer_runs.hpp"
 #include "signal_filter.hpp"
 #include "signals.hpp"
 #include "timer.hpp"
@@ -36,7 +37,12 @@ using namespace std::chrono_literals;
 class Watch {
   public:
     Watch(int channel, const Watchdog::Plan& plan, const Signals& signals, const Timer& timer)
-        : channel_{channel}, signals_{signals}, timer_{timer}, grace_{plan.grace}, repeats_{plan.repeats} {
+        : channel_{channel},
+          signals_{signals},
+          timer_{timer},
+          outer_runs_{plan.outer_runs},
+          grace_{plan.grace},
+          repeats_{plan.repeats} {
         for (const std::string& argument : plan.command)
             arguments_.push_back(const_cast<char*>(argument.c_str()));  // NOLINT: execvp
         arguments_.push_back(nullptr);
@@ -103,6 +109,9 @@ class Watch {
         switch (order.kind) {
             case Order::Kind::extend:
                 valid_until_ = TimePoint{Duration{order.value}};
+                break;
+            case Order::Kind::holder:
+                outer_runs_.pass_on(order.value);
                 break;
             case Order::Kind::start:
             case Order::Kind::start_in_foreground:
@@ -300,6 +309,7 @@ class Watch {
     int channel_;  // -1 once kunci has closed its end
     const Signals& signals_;
     const Timer& timer_;
+    const OuterRuns& outer_runs_;
     Duration grace_;
     bool repeats_;
     std::vector<char*> arguments_;

@@ -3,6 +3,7 @@
 #include <kunci/fencing_token.hpp>
 #include <kunci/time.hpp>
 
+#include "outer_runs.hpp"
 #include "signals.hpp"
 
 #include <sys/types.h>
@@ -46,6 +47,8 @@ class Watchdog {
         Duration grace;
         /// The watchdog stays when the job is over, and can start the command again.
         bool repeats;
+        /// The command is told of them.
+        OuterRuns outer_runs;
     };
 
     /// Forks the watchdog, so the process should have no other thread. Does not start the command.
@@ -59,6 +62,8 @@ class Watchdog {
     void extend(TimePoint valid_until) {
         send({Order::Kind::extend, valid_until.time_since_epoch().count()});
     }
+    /// Sets the digest of the lock's token. Call it before `start`.
+    void set_holder(std::int64_t digest) { send({Order::Kind::holder, digest}); }
     /// Starts the command. A non-empty `token` is passed in its environment. `in_foreground` puts the command
     /// in the foreground of the terminal on its stdin.
     void start(FencingToken token, bool in_foreground) {
@@ -87,7 +92,15 @@ class Watchdog {
     void reap_children();
 
     struct Order {
-        enum class Kind : std::int64_t { extend, start, start_in_foreground, signal, filtered_signal, lose };
+        enum class Kind : std::int64_t {
+            extend,
+            holder,
+            start,
+            start_in_foreground,
+            signal,
+            filtered_signal,
+            lose
+        };
         Kind kind;
         std::int64_t value;
     };
