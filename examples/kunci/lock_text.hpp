@@ -8,9 +8,9 @@
 #include "last_runs.hpp"
 #include "lock_state.hpp"
 #include "messages.hpp"
+#include "table.hpp"
 
 #include <algorithm>
-#include <array>
 #include <chrono>
 #include <cstddef>
 #include <iomanip>
@@ -125,16 +125,6 @@ void describe_sharers(const LockHolders& holders, const auto& line) {
     return text.str();
 }
 
-/// Estimates the columns that UTF-8 text takes on a terminal. East Asian scripts and emoji take two.
-[[nodiscard]] inline std::size_t width(const std::string& text) {
-    std::size_t columns = 0;
-    for (const char each : text) {
-        const auto byte = static_cast<unsigned char>(each);
-        if (byte < 0x80 || byte >= 0xC0) columns += (byte >= 0xE3 && byte <= 0xED) || byte >= 0xF0 ? 2 : 1;
-    }
-    return columns;
-}
-
 /// Returns who or what has the key, in a few words.
 [[nodiscard]] inline std::string holder_cell(const LockState& lock) {
     if (lock.is_of_other_library()) return "another library" + note_on_waiters(lock);
@@ -145,24 +135,13 @@ void describe_sharers(const LockHolders& holders, const auto& line) {
 
 /// Returns a table with one line for each lock.
 [[nodiscard]] inline std::string tabulate(const std::vector<LockState>& locks) {
-    using Row = std::array<std::string, 5>;
     std::vector<Row> rows{{"KEY", "HOLDER", "SINCE", "FOR", "TIME LEFT"}};
     for (const LockState& lock : locks) {
         const auto age = age_of(lock);
         rows.push_back({printable(lock.key), holder_cell(lock), age ? age->since() : "-",
                         age ? age->text() : "-", lock.never_ends() ? "unlimited" : readable(lock.left)});
     }
-    std::array<std::size_t, 4> widths{};
-    for (const Row& row : rows) {
-        for (std::size_t i = 0; i < widths.size(); ++i) widths[i] = (std::max)(widths[i], width(row[i]));
-    }
-    std::string table;
-    for (const Row& row : rows) {
-        for (std::size_t i = 0; i < widths.size(); ++i)
-            table += row[i] + std::string(widths[i] + 2 - width(row[i]), ' ');
-        table += row.back() + '\n';
-    }
-    return table;
+    return table_of(rows);
 }
 
 /// Returns the fields that come from `LockState::holders`.
