@@ -62,6 +62,7 @@ inline void write_last_runs(Record& record, ServerSet& servers, const LastRuns& 
     const std::string where =
         " at " + time_of_day(on_wall_clock(run.began_at)) + " on " + printable(run.holder);
     const std::string next = ", next run from " + time_of_day(on_wall_clock(run.next_at));
+    if (run.is_running) return "is running, began" + where + next;
     if (run.exit_code == 0) return "ran" + where + next;
     const std::string retry = next + ", or sooner with --retry-failed";
     if (!run.exit_code) return "began" + where + " and has not told its end" + retry;

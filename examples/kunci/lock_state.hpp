@@ -118,6 +118,18 @@ struct LockState {
     return last;
 }
 
+/// Marks the runs whose process still has `lock`. Several processes may have one label, so a holder that is known
+/// to have come well after the run is another.
+inline void note_running(LastRuns& runs, const LockState& lock) {
+    const auto holder = lock.recorded_holder();
+    for (LastRun& run : runs) {
+        const bool came_later =
+            holder && holder->is_exact && holder->since > run.began_at + std::chrono::minutes{1};
+        run.is_running =
+            !run.exit_code && lock.state == State::held && lock.holder() == run.holder && !came_later;
+    }
+}
+
 /// So many locks are read at once. Each round must fit into one operation timeout.
 inline constexpr std::size_t per_round_trip = 25;
 
@@ -141,6 +153,7 @@ inline constexpr std::size_t per_round_trip = 25;
             lock.history_record = Record{all[4 * i + 2]};
             lock.history = history_in(lock.history_record);
             lock.last_runs = last_runs_in(Record{all[4 * i + 3]});
+            note_running(lock.last_runs, lock);
         }
     }
     return locks;

@@ -144,6 +144,24 @@ void describe_sharers(const LockHolders& holders, const auto& line) {
     return table_of(rows);
 }
 
+[[nodiscard]] inline std::string result_cell(const LastRun& run) {
+    if (!run.exit_code) return run.is_running ? "running" : "end not known";
+    return *run.exit_code == 0 ? "ok" : "exit code " + std::to_string(*run.exit_code);
+}
+
+/// Returns a table with one line for each last run.
+[[nodiscard]] inline std::string tabulate_runs(const std::vector<LockState>& jobs) {
+    std::vector<Row> rows{{"JOB", "ONCE PER", "LAST RUN", "ON", "RESULT", "NEXT RUN FROM"}};
+    for (const LockState& job : jobs) {
+        for (const LastRun& run : job.last_runs) {
+            rows.push_back({printable(job.key), readable(run.period),
+                            time_of_day(on_wall_clock(run.began_at)), printable(run.holder), result_cell(run),
+                            time_of_day(on_wall_clock(run.next_at))});
+        }
+    }
+    return table_of(rows);
+}
+
 /// Returns the fields that come from `LockState::holders`.
 [[nodiscard]] inline Json json_of(const std::optional<LockHolders>& known) {
     const LockHolders holders = known.value_or(LockHolders{});
@@ -164,19 +182,24 @@ void describe_sharers(const LockHolders& holders, const auto& line) {
     return fields;
 }
 
+[[nodiscard]] inline Json json_of(const LastRuns& runs) {
+    Json list = Json::array();
+    for (const LastRun& run : runs) {
+        list.push_back({{"period_ms", run.period.count()},
+                        {"holder", run.holder},
+                        {"began_at", on_wall_clock(run.began_at).count()},
+                        {"next_at", on_wall_clock(run.next_at).count()},
+                        {"exit_code", run.exit_code ? Json(*run.exit_code) : Json{}},
+                        {"running", run.is_running}});
+    }
+    return list;
+}
+
 /// Fields that are unknown or do not apply are null.
 [[nodiscard]] inline Json json_of(const LockState& lock) {
     const bool ends = lock.on_servers > 0 && !lock.never_ends();
     const auto age = age_of(lock);
     const auto usual = lock.history.usual_duration();
-    Json runs = Json::array();
-    for (const LastRun& run : lock.last_runs) {
-        runs.push_back({{"period_ms", run.period.count()},
-                        {"holder", run.holder},
-                        {"began_at", on_wall_clock(run.began_at).count()},
-                        {"next_at", on_wall_clock(run.next_at).count()},
-                        {"exit_code", run.exit_code ? Json(*run.exit_code) : Json{}}});
-    }
     Json fields{{"key", lock.key},
                 {"state", lock.shown_state()},
                 {"other_library", lock.is_of_other_library()},
@@ -189,7 +212,7 @@ void describe_sharers(const LockHolders& holders, const auto& line) {
                 {"held_ms", age ? Json(age->time.count()) : Json{}},
                 {"held_ms_is", age ? Json(age->bound.empty() ? "exact" : age->bound) : Json{}},
                 {"usual_ms", usual ? Json(usual->count()) : Json{}},
-                {"once_per", runs}};
+                {"once_per", json_of(lock.last_runs)}};
     fields.update(json_of(lock.holders));
     return fields;
 }

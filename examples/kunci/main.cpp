@@ -186,11 +186,13 @@ class Subcommands {
         : app_{app}, run_app_{add(app, "run", "Run a command while holding a lock", run_, run)} {
         add_run(run_app_, run_);
 
-        CLI::App& status_app =
-            add(app, "status", "List the locks that are held, or tell of some", status_, status);
+        CLI::App& status_app = add(
+            app, "status", "List the held locks and the last runs, or tell of some locks", status_, status);
         status_app.add_option("KEY", status_.keys, "The names of the locks [all that are held]")
             ->type_name("");
-        status_app.add_option("--limit", status_.limit, "Without KEY: the most locks to list [100]")
+        status_app
+            .add_option("--limit", status_.limit,
+                        "Without KEY: the most locks, and the most jobs, to list [100]")
             ->check(CLI::Range(1, 1'000'000).description(""))
             ->type_name("N");
         status_app.add_flag("--watch", status_.watch, "Show it again each second, until interrupted");

@@ -119,9 +119,10 @@ return 0
     return Record{read_copies(servers, {servers.key_prefix() + lock.key}, {true}).front()};
 }
 
-[[nodiscard]] std::string describe_runs(const std::string& key, const Record& record) {
+[[nodiscard]] std::string describe_runs(ServerSet& servers, const std::string& key) {
+    const LockState job = read_lock(servers, key.substr(0, key.size() - last_runs_suffix.size()), {true});
     std::string text = printable(key) + ": the record of --once-per\n";
-    for (const LastRun& run : last_runs_in(record)) text += "  " + describe(run) + '\n';
+    for (const LastRun& run : job.last_runs) text += "  " + describe(run) + '\n';
     return text;
 }
 
@@ -174,7 +175,7 @@ int break_lock(const BreakOptions& options) {
     const bool is_record = !record.document().is_null();
     if (!options.json || !options.yes) {
         (options.json ? std::cerr : std::cout)
-            << (is_record ? describe_runs(lock.key, record) : describe(lock)) << std::flush;
+            << (is_record ? describe_runs(servers, lock.key) : describe(lock)) << std::flush;
     }
     const Ending ending =
         is_record ? forget_runs(servers, record, options) : try_to_break(servers, lock, options);

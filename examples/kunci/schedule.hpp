@@ -20,6 +20,7 @@ struct LastRun {
     Moment began_at = {};
     Moment next_at = {};                ///< The first firing from this time on runs the job again.
     std::optional<int> exit_code = {};  ///< Empty while the job runs, and after its machine has died.
+    bool is_running = false;            ///< Not stored: only the lock can tell. See `note_running`.
 };
 
 /// How early a firing may come. Half a period separates a late firing from the next one best. Two hours cover

@@ -74,6 +74,31 @@ TEST(Listing, leaves_out_what_kunci_keeps_beside_the_locks) {
     }
 }
 
+TEST(Listing, shows_the_last_run_of_each_job) {
+    const RedisServer server;
+    const Arguments daily{"--once-per",          "1d",  "--ttl",   "1h",
+                          "--operation-timeout", "10s", "--label", "web-3"};
+    EXPECT_EQ(Program(server, run_arguments("backup", daily, {"true"})).exit_code(), 0);
+    EXPECT_EQ(Program(server, run_arguments("export", daily, {"sh", "-c", "exit 3"})).exit_code(), 3);
+    const Program job{server, run_arguments("report", daily, endless_job)};
+    static_cast<void>(job.line("running"));
+
+    Program listing{server, {"status", "--operation-timeout", "10s"}};
+    EXPECT_PRED2(contains, listing.line("JOB     ONCE PER  LAST RUN "), "NEXT RUN FROM");
+    EXPECT_PRED2(contains, listing.line("backup  1d "), "web-3  ok ");
+    EXPECT_PRED2(contains, listing.line("export  1d "), "web-3  exit code 3 ");
+    EXPECT_PRED2(contains, listing.line("report  1d "), "web-3  running ");
+
+    const Result all = kunci_on(server, {"status", "--json"});
+    EXPECT_EQ(listed_keys(all), Arguments{"report"});
+    EXPECT_EQ(all.document()["jobs"][1]["once_per"][0]["exit_code"], 3);
+    EXPECT_EQ(all.document()["jobs"][2]["once_per"][0]["running"], true);
+    const Result some = kunci_on(server, {"status", "--json", "--limit", "2"});
+    EXPECT_EQ(listed_keys(some), Arguments{"report"});
+    EXPECT_EQ(some.document()["jobs"].size(), 2U);
+    EXPECT_EQ(some.err, "kunci: there are more than 2 jobs; see --limit\n");
+}
+
 TEST(Listing, takes_the_prefix_literally) {
     const RedisServer server;
     for (const char* key : {"a[1]*:mine", "a1:other", "a[1]x:other"})

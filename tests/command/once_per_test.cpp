@@ -190,6 +190,12 @@ TEST_F(OncePer, retries_a_run_whose_machine_has_died_but_not_one_that_goes_on) {
     Program first = start(run_arguments("job", {"--once-per", "1h", "--ttl", "5m"}, endless_job));
     static_cast<void>(first.line("running"));
     EXPECT_EQ(fire(retrying_hourly), 75);
+    const std::string status = result_of(start({"status", "job"})).out;
+    EXPECT_TRUE(contains(status, "once per 1h         is running, began at 18:0")) << status;
+    EXPECT_FALSE(contains(status, "--retry-failed")) << status;
+    PseudoTerminal terminal;
+    EXPECT_EQ(terminal.run(url, run_arguments("job", hourly, {"true"})).exit_code(), 75);
+    EXPECT_TRUE(terminal.shown().starts_with("kunci: job is running, began at ")) << terminal.shown();
     first.process().kill();
     pass(6min);
     EXPECT_EQ(fire(hourly), 75);

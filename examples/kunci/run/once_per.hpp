@@ -7,6 +7,7 @@
 #include "../copies.hpp"
 #include "../durations.hpp"
 #include "../last_runs.hpp"
+#include "../lock_state.hpp"
 #include "../messages.hpp"
 #include "../options.hpp"
 #include "../record.hpp"
@@ -45,7 +46,7 @@ class OncePer {
     /// Throws `HasHadItsRun` if there is no point in taking the lock. Ignores errors: `begin` decides.
     void check(const std::stop_token& cancel) const {
         const Haste haste{true, cancel};
-        std::vector<std::string> keys{record_key_};
+        std::vector<std::string> keys{record_key_, lock_key_};
         if (window_key_) keys.push_back(*window_key_);
         const std::vector<Copies> copies = read_copies(servers_, keys, haste);
         if (copies.front().answered() < servers_.quorum()) return;
@@ -54,7 +55,9 @@ class OncePer {
             record.repair(servers_, haste);
         } catch (const Error&) {  // NOLINT(bugprone-empty-catch): the next firing tries again
         }
-        require_due(last_of(last_runs_in(record)));
+        LastRuns runs = last_runs_in(record);
+        note_running(runs, combine(options_.key, copies[1]));
+        require_due(last_of(runs));
         if (window_key_ && is_claimed(copies.back())) refuse_claimed_window();
     }
 

@@ -18,6 +18,7 @@
 #include <array>
 #include <chrono>
 #include <cstddef>
+#include <iterator>
 #include <set>
 #include <string>
 #include <string_view>
@@ -25,12 +26,14 @@
 
 namespace kunci::command {
 
-/// Finds the names of the locks that exist. It uses SCAN, which does not block the server as KEYS would.
+/// Finds the names of the locks that exist, and of the jobs that have a last run. It uses SCAN, which does not block
+/// the server as KEYS would.
 class KeyScan {
   public:
     struct Result {
-        std::vector<std::string> keys = {};  ///< Sorted, and without the prefix.
-        bool is_cut_off = false;             ///< There are more keys than the limit.
+        std::vector<std::string> keys = {};  ///< Of both kinds. Sorted, and without the prefix.
+        bool is_cut_off = false;             ///< There are more locks than the limit.
+        bool jobs_are_cut_off = false;       ///< There are more jobs than the limit.
         std::size_t servers_read = 0;
         std::string errors = {};
     };
@@ -51,8 +54,13 @@ class KeyScan {
         result.errors = errors_;
         if (shows_progress_) show_progress("");
         result.is_cut_off = keys_.size() > options_.limit;
-        result.keys.assign(keys_.begin(), keys_.end());
-        result.keys.resize((std::min)(keys_.size(), options_.limit));
+        result.jobs_are_cut_off = jobs_.size() > options_.limit;
+        const auto end_of_first = [this](const std::set<std::string>& names) {
+            return std::next(names.begin(),
+                             static_cast<std::ptrdiff_t>((std::min)(names.size(), options_.limit)));
+        };
+        std::set_union(keys_.cbegin(), end_of_first(keys_), jobs_.cbegin(), end_of_first(jobs_),
+                       std::back_inserter(result.keys));
         return result;
     }
 
@@ -114,7 +122,14 @@ class KeyScan {
 
     void add(const std::string& key) {
         const std::string& prefix = servers_.key_prefix();
-        if (key.size() > prefix.size() && !is_bookkeeping(key)) keys_.insert(key.substr(prefix.size()));
+        if (key.size() <= prefix.size()) return;
+        const std::string name = key.substr(prefix.size());
+        if (!is_bookkeeping(key)) {
+            keys_.insert(name);
+        } else if (name.ends_with(last_runs_suffix) && name != last_runs_suffix &&
+                   jobs_.size() <= options_.limit) {
+            jobs_.insert(name.substr(0, name.size() - last_runs_suffix.size()));
+        }
     }
 
     /// True for the keys that kunci keeps beside locks. An empty key prefix matches all of them.
@@ -153,6 +168,7 @@ class KeyScan {
     ServerSet& servers_;
     const StatusOptions& options_;
     std::set<std::string> keys_;
+    std::set<std::string> jobs_;
     std::string errors_;
     std::size_t searched_ = 0;
     TimePoint next_report_ = SteadyClock::now() + report_interval;

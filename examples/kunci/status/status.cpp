@@ -1,4 +1,4 @@
-// `kunci status`: prints the state of the given locks, or lists all that are held.
+// `kunci status`: prints the state of the given locks, or lists all that are held and the last run of each job.
 
 #include "../answers.hpp"
 #include "../durations.hpp"
@@ -14,6 +14,7 @@
 #include <algorithm>
 #include <chrono>
 #include <iostream>
+#include <iterator>
 #include <string>
 #include <thread>
 #include <vector>
@@ -26,7 +27,9 @@ struct Overview {
     std::vector<LockState> locks = {};
     std::string errors = {};
     bool is_cut_off = false;
-    bool is_reliable = true;  ///< Enough servers have answered.
+    bool is_reliable = true;           ///< Enough servers have answered.
+    std::vector<LockState> jobs = {};  ///< Those with a last run, held or not. Only in a list.
+    bool jobs_are_cut_off = false;
 };
 
 [[nodiscard]] Overview read_overview(ServerSet& servers, const StatusOptions& options) {
@@ -36,9 +39,17 @@ struct Overview {
         // A dead server has cost its timeout once already.
         overview = {read_locks(servers, scan.keys, {.quorum_suffices = !scan.errors.empty()}), scan.errors,
                     scan.is_cut_off, scan.servers_read >= servers.quorum()};
+        overview.jobs_are_cut_off = scan.jobs_are_cut_off;
+        std::ranges::copy_if(overview.locks, std::back_inserter(overview.jobs),
+                             [](const LockState& lock) { return !lock.last_runs.empty(); });
+        const auto is_free = [](const LockState& lock) {
+            return lock.state == State::free && !lock.is_stuck;
+        };
+        std::erase_if(overview.locks, is_free);
         add_holders(servers, overview.locks);
-        std::erase_if(overview.locks,
-                      [](const LockState& lock) { return lock.state == State::free && !lock.is_stuck; });
+        std::erase_if(overview.locks, is_free);  // it has ended meanwhile
+        overview.locks.resize((std::min)(overview.locks.size(), options.limit));
+        overview.jobs.resize((std::min)(overview.jobs.size(), options.limit));
     } else {
         overview.locks = look_up(servers, options.keys);
     }
@@ -51,7 +62,13 @@ struct Overview {
 void print_json(const Overview& overview, const StatusOptions& options) {
     Json document{{"locks", Json::array()}};
     for (const LockState& lock : overview.locks) document["locks"].push_back(json_of(lock));
-    if (options.keys.empty()) document["cut_off"] = overview.is_cut_off;
+    if (options.keys.empty()) {
+        document["cut_off"] = overview.is_cut_off;
+        document["jobs"] = Json::array();
+        for (const LockState& job : overview.jobs)
+            document["jobs"].push_back({{"key", job.key}, {"once_per", json_of(job.last_runs)}});
+        document["jobs_cut_off"] = overview.is_cut_off || overview.jobs_are_cut_off;
+    }
     if (!overview.errors.empty()) document["error"] = overview.errors;
     print(document);
 }
@@ -64,14 +81,16 @@ void print_text(const Overview& overview, const StatusOptions& options) {
     } else if (overview.is_reliable && !overview.is_cut_off) {
         std::cout << "no lock is held under " << printable('"' + options.servers.client.key_prefix) << "\"\n";
     }
+    if (!overview.jobs.empty()) std::cout << '\n' << tabulate_runs(overview.jobs);
 }
 
 void show(const Overview& overview, const StatusOptions& options) {
     options.json ? print_json(overview, options) : print_text(overview, options);
     std::cout.flush();
     if (!overview.errors.empty()) say(overview.errors);
-    if (overview.is_cut_off)
-        say("there are more than " + std::to_string(options.limit) + " locks; see --limit");
+    if (overview.is_cut_off || overview.jobs_are_cut_off)
+        say("there are more than " + counted(options.limit, overview.is_cut_off ? "lock" : "job") +
+            "; see --limit");
 }
 
 /// Returns only when the output cannot be written.
