@@ -8,6 +8,7 @@
 
 #include "answers.hpp"
 #include "durations.hpp"
+#include "leftover.hpp"
 #include "record.hpp"
 
 #include <algorithm>
@@ -33,6 +34,7 @@ struct History {
         bool is_exact = false;  ///< If false, `since` is when a skipped job first saw this holder.
         bool leads = false;     ///< It runs with --restart, so it is meant to hold the lock for ever.
         std::optional<Moment> reported_at = {};
+        std::optional<Leftover> leftover = {};
     };
 
     std::optional<Holder> holder = {};
@@ -67,6 +69,8 @@ struct History {
         const std::string kind = string_of(document, "kind");
         history.holder = {*digest, *since, kind != "seen", kind == "leader",
                           record.moment_of(document, "reported_at")};
+        if (const auto id = number_of(document, "leftover_id"))
+            history.holder->leftover = {*id, string_of(document, "leftover_name")};
     }
     if (const auto runs = document.find("runs"); runs != document.end()) {
         for (const Json& run : *runs) {
@@ -84,6 +88,10 @@ struct History {
         content["kind"] = holder->leads ? "leader" : holder->is_exact ? "job" : "seen";
         content["since_at"] = holder->since.count();
         if (holder->reported_at) content["reported_at"] = holder->reported_at->count();
+        if (holder->leftover) {
+            content["leftover_id"] = holder->leftover->id;
+            content["leftover_name"] = holder->leftover->name;
+        }
     }
     for (const milliseconds each : history.durations) content["runs"].push_back({{"took_ms", each.count()}});
     return content;

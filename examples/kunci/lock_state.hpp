@@ -11,6 +11,7 @@
 #include "durations.hpp"
 #include "history.hpp"
 #include "last_runs.hpp"
+#include "leftover.hpp"
 #include "record.hpp"
 #include "server_set.hpp"
 
@@ -77,6 +78,10 @@ struct LockState {
     /// Returns what the history says about the current holder.
     [[nodiscard]] std::optional<History::Holder> recorded_holder() const {
         return state == State::held && value ? history.holder_with(*value) : std::nullopt;
+    }
+    [[nodiscard]] std::optional<Leftover> leftover() const {
+        const auto recorded = recorded_holder();
+        return recorded ? recorded->leftover : std::nullopt;
     }
     /// True if there is a sign that a lock of this name is in use.
     [[nodiscard]] bool is_in_use() const {

@@ -85,6 +85,12 @@ struct Age {
     return waiters > 0 ? "; " + std::to_string(waiters) + " in the queue" : "";
 }
 
+/// Returns, for example, "; kept by process 4711 (worker)". Empty while the command itself runs.
+[[nodiscard]] inline std::string note_on_leftover(const LockState& lock) {
+    const auto leftover = lock.leftover();
+    return leftover ? "; kept by " + leftover->text() : "";
+}
+
 /// Calls `line` with the name and the text of each fact about a shared lock.
 void describe_sharers(const LockHolders& holders, const auto& line) {
     line("holders", std::to_string(holders.count));
@@ -111,6 +117,8 @@ void describe_sharers(const LockHolders& holders, const auto& line) {
     } else if (lock.state == State::held) {
         line("holder", printable(label_in_words(lock.holder())));
     }
+    if (const auto leftover = lock.leftover())
+        line("kept by", printable(leftover->text()) + ", which the command has left behind");
     if (const std::size_t waiters = holders.waiters.value_or(0); waiters > 0)
         line("waiters", std::to_string(waiters));
     if (const auto age = age_of(lock)) line("held for", age->text() + ", since " + age->since());
@@ -129,7 +137,8 @@ void describe_sharers(const LockHolders& holders, const auto& line) {
 [[nodiscard]] inline std::string holder_cell(const LockState& lock) {
     if (lock.is_of_other_library()) return "another library" + note_on_waiters(lock);
     if (lock.state != State::held) return '(' + Json(lock.shown_state()).get<std::string>() + ')';
-    return printable(lock.is_shared() ? sharers_in_words(*lock.holders) : label_in_words(lock.holder())) +
+    return printable(lock.is_shared() ? sharers_in_words(*lock.holders)
+                                      : label_in_words(lock.holder()) + note_on_leftover(lock)) +
            note_on_waiters(lock);
 }
 
@@ -200,6 +209,7 @@ void describe_sharers(const LockHolders& holders, const auto& line) {
     const bool ends = lock.on_servers > 0 && !lock.never_ends();
     const auto age = age_of(lock);
     const auto usual = lock.history.usual_duration();
+    const auto leftover = lock.leftover();
     Json fields{{"key", lock.key},
                 {"state", lock.shown_state()},
                 {"other_library", lock.is_of_other_library()},
@@ -212,6 +222,7 @@ void describe_sharers(const LockHolders& holders, const auto& line) {
                 {"held_ms", age ? Json(age->time.count()) : Json{}},
                 {"held_ms_is", age ? Json(age->bound.empty() ? "exact" : age->bound) : Json{}},
                 {"usual_ms", usual ? Json(usual->count()) : Json{}},
+                {"kept_by", leftover ? Json{{"pid", leftover->id}, {"name", leftover->name}} : Json{}},
                 {"once_per", json_of(lock.last_runs)}};
     fields.update(json_of(lock.holders));
     return fields;

@@ -6,6 +6,7 @@
 
 #include <gtest/gtest.h>
 #include <nlohmann/json.hpp>
+#include <signal.h>
 
 #include <atomic>
 #include <chrono>
@@ -97,6 +98,26 @@ TEST(Listing, shows_the_last_run_of_each_job) {
     EXPECT_EQ(listed_keys(some), Arguments{"report"});
     EXPECT_EQ(some.document()["jobs"].size(), 2U);
     EXPECT_EQ(some.err, "kunci: there are more than 2 jobs; see --limit\n");
+}
+
+TEST(Listing, names_the_process_that_keeps_a_lock_after_the_command_has_ended) {
+    const RedisServer server;
+    Program job{server, run_arguments("job", {"--ttl", "1h", "--operation-timeout", "10s"},
+                                      {"sh", "-c", "nohup sleep 600 & echo process $!"})};
+    const std::string id = job.line("process ");
+    const std::string words = "process " + id + " (sleep)";
+    EXPECT_TRUE(poll_until(
+        [&] {
+            return contains(server.cli({"GET", "history:{lock:job}"}), "sleep");
+        },
+        60s));
+    EXPECT_PRED2(contains, kunci_on(server, {"status"}).out, "; kept by " + words);
+    EXPECT_PRED2(contains, kunci_on(server, {"status", "job"}).out,
+                 words + ", which the command has left behind");
+    EXPECT_EQ(kunci_on(server, {"status", "--json"}).document()["locks"][0]["kept_by"]["pid"], std::stoi(id));
+    EXPECT_TRUE(poll_until([&] { return contains(job.err(), words); }, 60s)) << job.err();
+    ::kill(std::stoi(id), SIGTERM);
+    EXPECT_EQ(job.exit_code(), 0);
 }
 
 TEST(Listing, takes_the_prefix_literally) {

@@ -44,7 +44,7 @@ namespace kunci::command {
 /// Returns, for example, "job is held by web-3:4711, for 2m5s now".
 [[nodiscard]] inline std::string holder_and_age(const LockState& lock) {
     const auto age = age_of(lock);
-    return holder_in_words(lock) + (age ? ", for " + age->text() + " now" : "");
+    return holder_in_words(lock) + (age ? ", for " + age->text() + " now" : "") + note_on_leftover(lock);
 }
 
 /// Returns a complaint if this skip costs an outer run its period, in which no machine then does the work.

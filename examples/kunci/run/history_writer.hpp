@@ -5,17 +5,20 @@
 #include "../copies.hpp"
 #include "../durations.hpp"
 #include "../history.hpp"
+#include "../leftover.hpp"
 #include "../lock_state.hpp"
 #include "../options.hpp"
 #include "../record.hpp"
 #include "../server_set.hpp"
 #include "pauses.hpp"
+#include "supervisor.hpp"
 
 #include <chrono>
 #include <optional>
 #include <stop_token>
 #include <string>
 #include <thread>
+#include <utility>
 #include <vector>
 
 namespace kunci::command {
@@ -24,8 +27,9 @@ namespace kunci::command {
 /// does not wait for it. It ignores errors.
 class HistoryWriter {
   public:
-    HistoryWriter(const RunOptions& options, ServerSet& servers, const LockGuard& guard)
-        : options_{options}, servers_{servers}, guard_{guard} {}
+    HistoryWriter(const RunOptions& options, ServerSet& servers, const LockGuard& guard,
+                  const Supervisor& supervisor)
+        : options_{options}, servers_{servers}, guard_{guard}, supervisor_{supervisor} {}
 
     /// Adds the time since construction to the usual durations.
     void add_success() {
@@ -43,15 +47,24 @@ class HistoryWriter {
     static constexpr std::chrono::minutes interval{10};
 
     void keep_holder(const std::stop_token& stop) const {
-        const auto set_holder = [this](History& history, const LockState& lock) {
+        std::optional<Leftover> leftover;
+        const auto set_holder = [this, &leftover](History& history, const LockState& lock) {
             const std::string token = lock.value.value_or("");
             const auto before = history.holder_with(token);
-            history.holder = {scripts::holder_digest(token), since_, true, options_.restart,
-                              before ? before->reported_at : std::nullopt};
+            history.holder = {scripts::holder_digest(token),
+                              since_,
+                              true,
+                              options_.restart,
+                              before ? before->reported_at : std::nullopt,
+                              leftover};
         };
+        TimePoint due = SteadyClock::now();
         do {
+            const std::optional<Leftover> written = std::exchange(leftover, supervisor_.leftover());
+            if (leftover == written && SteadyClock::now() < due) continue;
             update(stop, set_holder);
-        } while (pause_for(interval, stop));
+            due = SteadyClock::now() + interval;
+        } while (pause_for(std::chrono::seconds{1}, stop));
     }
 
     void update(const std::stop_token& stop, const auto& change) const {
@@ -73,6 +86,7 @@ class HistoryWriter {
     const RunOptions& options_;
     ServerSet& servers_;
     const LockGuard& guard_;
+    const Supervisor& supervisor_;
     const Moment since_ = this_moment();
     std::jthread thread_{[this](const std::stop_token& stop) { keep_holder(stop); }};
 };

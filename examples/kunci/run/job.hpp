@@ -32,6 +32,8 @@ class Job {
         bool are_hidden = false;
         /// True if there are descendants that do not belong to the job.
         bool has_daemons = false;
+        /// A live process whose parent is not one of the others, or 0 if none is known.
+        pid_t first = 0;
     };
 
     /// Returns the processes that belong to the job now. `command` is the command's process id. `outsider` is
@@ -63,7 +65,10 @@ class Job {
         if (belongs) found.are_over = false;
         if (!belongs) found.has_daemons = true;
         if (belongs && session > 0) found.sessions.insert(session);
-        if (belongs && group > 0 && !ProcessTree::has_ended(process)) found.groups.insert(group);
+        if (belongs && group > 0 && !ProcessTree::has_ended(process)) {
+            found.groups.insert(group);
+            if (found.first == 0) found.first = process;
+        }
         for (const pid_t child : tree.children_of(process)) visit(child, belongs, tree, found);
     }
 

@@ -41,6 +41,13 @@ class ProcessTree {
         return !status || status->state == 'Z';
     }
 
+    /// Returns the name of its program, as ps(1) shows it. Empty if it is not known.
+    [[nodiscard]] static std::string name_of(pid_t process) {
+        std::string name;
+        std::getline(std::ifstream{"/proc/" + std::to_string(process) + "/comm"}, name);
+        return name;
+    }
+
     /// Returns 0 if the parent is not known.
     [[nodiscard]] static pid_t parent_of(pid_t process) {
         const std::optional<Status> status = status_of(process);

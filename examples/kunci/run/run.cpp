@@ -260,7 +260,8 @@ class Run final : public Observer {
     void supervise(const LockGuard& guard) {
         const TimePoint start = SteadyClock::now();
         std::optional<HistoryWriter> history;
-        if (options_.keeps_history() && !options_.shares()) history.emplace(options_, servers_, guard);
+        if (options_.keeps_history() && !options_.shares())
+            history.emplace(options_, servers_, guard, supervisor_);
         result_ = supervisor_.run_command(guard);
         ran_for_ = SteadyClock::now() - start;
         if (history && result_.status == 0 && !result_.lost && !options_.restart) history->add_success();

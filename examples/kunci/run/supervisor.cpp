@@ -5,6 +5,7 @@
 
 #include "../messages.hpp"
 #include "job.hpp"
+#include "process_tree.hpp"
 
 #include <errno.h>
 #include <poll.h>
@@ -16,6 +17,7 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <optional>
 #include <stdexcept>
 #include <string>
 #include <system_error>
@@ -79,6 +81,7 @@ Supervisor::Result Supervisor::run_command(const LockGuard& guard) {
     if (is_running_ && watchdog_.was_killed()) replace_watchdog();
     is_running_ = false;
     report_leftovers_at_.reset();
+    leftover_ = 0;
     refresh_has_failed("");
     terminal_.take_if_abandoned();
     return result_;
@@ -87,6 +90,13 @@ Supervisor::Result Supervisor::run_command(const LockGuard& guard) {
 void Supervisor::refresh_has_failed(const std::string& reason) {
     const std::lock_guard lock{mutex_};
     last_trouble_ = reason;
+}
+
+std::optional<Leftover> Supervisor::leftover() const {
+    const pid_t process = leftover_;
+    // Read anew each time, because the process may be about to become another program.
+    const std::string name = process == 0 ? "" : ProcessTree::name_of(process);
+    return name.empty() ? std::nullopt : std::optional{Leftover{process, name}};
 }
 
 void Supervisor::die_if_interrupted(int code) const {
@@ -116,7 +126,9 @@ Duration Supervisor::until_leftovers_are_reported() {
     if (!report_leftovers_at_) return (Duration::max)();
     const Duration left = saturating_until(SteadyClock::now(), *report_leftovers_at_);
     if (left > Duration::zero()) return left;
-    say("the command has ended, but processes that it has started have not; the lock is kept for them");
+    const std::optional<Leftover> first = leftover();
+    say("the command has ended, but processes that it has started have not; the lock is kept for them" +
+        (first ? ", such as " + first->text() : ""));
     report_leftovers_at_.reset();
     return (Duration::max)();
 }
@@ -179,6 +191,9 @@ void Supervisor::take(const Watchdog::Report& report) {
             result_.status = static_cast<int>(report.value);
             result_.had_terminal = terminal_.hand_over(result_.group, ::getpgrp());
             report_leftovers_at_ = SteadyClock::now() + 3s;
+            break;
+        case Kind::leftover:
+            leftover_ = static_cast<pid_t>(report.value);
             break;
         case Kind::over:
             is_running_ = false;

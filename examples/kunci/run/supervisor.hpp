@@ -3,6 +3,7 @@
 #include <kunci/lock_guard.hpp>
 #include <kunci/time.hpp>
 
+#include "../leftover.hpp"
 #include "../options.hpp"
 #include "outer_runs.hpp"
 #include "service_manager.hpp"
@@ -24,7 +25,8 @@
 namespace kunci::command {
 
 /// The process side of `kunci run`: its signals, its terminal, and the watchdog that runs the command. It
-/// never talks to Redis. Only `lease_was_extended`, `refresh_has_failed` and `manager` are thread-safe.
+/// never talks to Redis. Only `lease_was_extended`, `refresh_has_failed`, `leftover` and `manager` are
+/// thread-safe.
 class Supervisor {
   public:
     /// How one run of the command went.
@@ -65,6 +67,9 @@ class Supervisor {
     void lease_was_extended() const { bell_.ring(); }
     void refresh_has_failed(const std::string& reason);
 
+    /// Returns a process that keeps the job going after the command has ended, if one is known.
+    [[nodiscard]] std::optional<Leftover> leftover() const;
+
     /// The signal that has told kunci to end, or 0. While the command runs, signals are meant for that, and
     /// only count here with --restart.
     [[nodiscard]] int ended_by() const { return ended_by_; }
@@ -103,6 +108,7 @@ class Supervisor {
     bool told_to_stop_ = false;  // this process received SIGTSTP
     bool interrupted_ = false;   // this process received SIGINT from the terminal
 
+    std::atomic<pid_t> leftover_ = 0;
     std::mutex mutex_;
     std::string last_trouble_;  // guarded by mutex_
 };

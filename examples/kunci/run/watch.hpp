@@ -297,6 +297,8 @@ class Watch {
         if (group_ == 0) return channel_ < 0 || exec_failed_ || is_too_late_;
         if (!command_ended_) return false;
         const Job::Processes left = scan();
+        if (left.first != 0 && left.first != std::exchange(leftover_, left.first))
+            send_report(Report::Kind::leftover, leftover_);
         const bool is_settled = SteadyClock::now() >= settled_at_ && !filter_.holds_any();
         return left.are_over && (!left.has_daemons || is_settled);
     }
@@ -315,6 +317,7 @@ class Watch {
     std::vector<char*> arguments_;
     volatile bool exec_failed_ = false;  // set by the child
     pid_t group_ = 0;                    // the command's group and process id; 0 if not started
+    pid_t leftover_ = 0;                 // the last one reported
     Job job_;
     SignalFilter filter_;
     bool is_too_late_ = false;

@@ -35,6 +35,7 @@ class Watchdog {
             unkillable,   ///< The command cannot be ended: it runs as another user.
             hidden,       ///< Processes of the command cannot be ended: /proc does not show them.
             ended,        ///< value: the command's wait status, as from waitpid(2).
+            leftover,     ///< value: a process that keeps the job going after the command has ended.
             over,         ///< No process of the job is left. Only with `Plan::repeats`.
         };
         Kind kind;
