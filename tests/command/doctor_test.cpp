@@ -148,6 +148,33 @@ TEST(Doctor, only_warns_of_rights_that_locks_work_without) {
     EXPECT_EQ(diagnosis.advice("listing"), "ACL SETUSER worker +scan");
 }
 
+TEST(Doctor, knows_which_rights_of_the_queue_are_missing_and_how_to_give_them) {
+    const RedisServer server;
+    const auto send = [&server](const std::string& line) {
+        std::istringstream words{line};
+        return server.command(std::vector<std::string>{std::istream_iterator<std::string>{words}, {}});
+    };
+    const bool has_channel_rights = !send("ACL SETUSER worker allchannels").is(Reply::Kind::error);
+    const std::string channels = has_channel_rights ? " allchannels" : "";
+    std::vector<std::array<std::string, 3>> lacks{
+        {"~lock:* ~fence*" + channels, " ~waiters*", "get no turn"},
+        {"~* -zadd -hset" + channels, " +hset +zadd", "get no turn"},
+        {"~* -subscribe" + channels, " +subscribe", "does not wake"}};
+    if (has_channel_rights) {
+        lacks.push_back({"~* resetchannels", " &kunci:*", "does not wake"});
+        lacks.push_back({"~* resetchannels -@pubsub", " +publish +subscribe &kunci:*", "does not wake"});
+    }
+    for (const auto& [rules, missing, effect] : lacks) {
+        send("ACL SETUSER worker reset on >sesame +@all " + rules);
+        const Diagnosis diagnosis = diagnose(url_of_worker(server));
+        EXPECT_EQ(diagnosis.exit_code, 0);
+        EXPECT_PRED2(contains, diagnosis.found("queue"), effect);
+        EXPECT_EQ(diagnosis.advice("queue"), "ACL SETUSER worker" + missing);
+        send(diagnosis.advice("queue"));
+        EXPECT_EQ(diagnose(url_of_worker(server)).grade("queue"), "") << rules;
+    }
+}
+
 TEST(Doctor, goes_on_where_it_may_not_look) {
     const RedisServer server;
     server.command({"ACL", "SETUSER", "worker", "on", ">sesame", "+@all", "-info", "-ping", "~*"});

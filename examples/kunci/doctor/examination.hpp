@@ -9,6 +9,7 @@
 #include "findings.hpp"
 #include "info_checks.hpp"
 #include "patient.hpp"
+#include "queue_check.hpp"
 #include "replica_checks.hpp"
 #include "rights_check.hpp"
 #include "script_checks.hpp"
@@ -77,17 +78,18 @@ class Examination {
         }
         if (!is_replica && locks_without_scripts()) return;
         if (!has_rights(is_replica) || is_replica || !patient_.keeps_locks()) return;
-        try_locks();
+        try_locks(info.value_or(Info{}));
         for (const Finding& finding : check_optional_rights(patient_)) add(finding);
         add(check_database(patient_));
     }
 
-    void try_locks() {
+    void try_locks(const Info& info) {
         Finding locks = check_locks(patient_);
         if (locks.grade != Grade::ok) return add(locks);
         const std::optional<Finding> sharing = check_sharing(patient_);
         if (!sharing) locks.found += ", and shared";
         add(locks);
+        add(check_queue(patient_, info));
         add(sharing);
     }
 

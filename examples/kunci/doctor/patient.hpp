@@ -50,6 +50,11 @@ class Patient {
     Reply ask(const std::vector<std::string_view>& words) {
         return command::ask(connection_, options_.client.operation_timeout, words);
     }
+    /// Like `ask`, on a connection of its own, for a command that may spoil it.
+    [[nodiscard]] Reply ask_apart(const std::vector<std::string_view>& words) const {
+        HiredisConnection connection = connect_with(url_, 0);
+        return command::ask(connection, options_.client.operation_timeout, words);
+    }
     /// Like `ask`, but also throws an `Error` for an error reply, unless its first word is `tolerated`.
     void require(const std::vector<std::string_view>& words, std::string_view tolerated = {}) {
         check(connection_, ask(words), tolerated);

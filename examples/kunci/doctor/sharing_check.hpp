@@ -2,19 +2,17 @@
 
 // The check of `kunci doctor` for readers and semaphores.
 
-#include <kunci/detail/companion_key.hpp>
 #include <kunci/kunci.hpp>
 
-#include "../answers.hpp"
 #include "../error_text.hpp"
 #include "findings.hpp"
 #include "patient.hpp"
+#include "queue_check.hpp"
 
 #include <chrono>
 #include <optional>
 #include <string>
 #include <string_view>
-#include <vector>
 
 namespace kunci::command {
 
@@ -22,23 +20,8 @@ namespace kunci::command {
 /// space before it.
 [[nodiscard]] inline std::string rights_missing_for_sharing(Patient& patient) {
     const std::string_view lock = patient.lock_key();
-    // The key is a string, so a command that is allowed fails too, and writes nothing.
-    patient.require({"SET", lock, "probe", "PX", "10000"});
-    const std::vector<std::vector<std::string_view>> probes{
-        {"hdel", lock, "probe"},      {"hget", lock, "probe"},
-        {"hset", lock, "probe", "0"}, {"type", lock},
-        {"zadd", lock, "0", "probe"}, {"zcount", lock, "0", "0"},
-        {"zrange", lock, "0", "0"},   {"zrangebyscore", lock, "0", "0"},
-        {"zrank", lock, "probe"},     {"zrem", lock, "probe"},
-        {"zscore", lock, "probe"}};
-    std::string missing;
-    for (const auto& probe : probes) {
-        if (is_error(patient.ask(probe), "NOPERM")) missing += " +" + std::string{probe.front()};
-    }
-    patient.require({"DEL", lock});
-    if (is_error(patient.ask({"GET", detail::mark_of_waiters(lock).view()}), "NOPERM"))
-        missing += " ~waiters*";
-    return missing;
+    const Probes probes{{"type", lock}, {"zcount", lock, "0", "0"}, {"zrangebyscore", lock, "0", "0"}};
+    return rights_missing_for(patient, probes) + rights_missing_for_queue(patient);
 }
 
 /// Lets two holders share a lock, which must keep a third one and a writer out. Throws an `Error` if a step fails.

@@ -1,0 +1,80 @@
+#pragma once
+
+// The check of `kunci doctor` for the queue of waiters.
+
+#include <kunci/detail/companion_key.hpp>
+#include <kunci/kunci.hpp>
+#include <kunci/scripts/queue_scripts.hpp>
+
+#include "../answers.hpp"
+#include "findings.hpp"
+#include "info_checks.hpp"
+#include "patient.hpp"
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace kunci::command {
+
+using Probes = std::vector<std::vector<std::string_view>>;
+
+/// Returns the rights to `probes` that the user lacks, each with a space before it. The probes are commands for
+/// hashes and sorted sets, on the patient's lock key.
+[[nodiscard]] inline std::string rights_missing_for(Patient& patient, const Probes& probes) {
+    // The key is a string, so a command that is allowed fails too, and writes nothing.
+    patient.require({"SET", patient.lock_key(), "probe", "PX", "10000"});
+    std::string missing;
+    for (const auto& probe : probes) {
+        if (is_error(patient.ask(probe), "NOPERM")) missing += " +" + std::string{probe.front()};
+    }
+    patient.require({"DEL", patient.lock_key()});
+    return missing;
+}
+
+/// Returns the rights that the user lacks for a place in the queue.
+[[nodiscard]] inline std::string rights_missing_for_queue(Patient& patient) {
+    const std::string_view lock = patient.lock_key();
+    const Probes probes{{"hdel", lock, "probe"},      {"hget", lock, "probe"},
+                        {"hset", lock, "probe", "0"}, {"zadd", lock, "0", "probe"},
+                        {"zrange", lock, "0", "0"},   {"zrank", lock, "probe"},
+                        {"zrem", lock, "probe"},      {"zscore", lock, "probe"}};
+    const bool lacks_keys = is_error(patient.ask({"GET", detail::mark_of_waiters(lock).view()}), "NOPERM");
+    return rights_missing_for(patient, probes) + (lacks_keys ? " ~waiters*" : "");
+}
+
+/// Returns the rights that the user lacks for the messages that wake a waiter.
+[[nodiscard]] inline std::string rights_missing_for_messages(Patient& patient, const Info& info) {
+    const std::string channel = std::string{scripts::channel_prefix} + "doctor";
+    std::string missing;
+    bool has_channel = info["redis_version"].starts_with("6.0.");  // that version has no rights to channels
+    for (const auto& probe : Probes{{"publish", channel, "probe"}, {"subscribe", channel}}) {
+        const Reply reply = patient.ask_apart(probe);
+        if (!is_error(reply, "NOPERM")) {
+            has_channel = true;
+        } else if (reply.text().find("to run the") != std::string::npos) {
+            missing += " +" + std::string{probe.front()};
+        }
+    }
+    return has_channel ? missing : missing + " &" + std::string{scripts::channel_prefix} + '*';
+}
+
+/// Returns a warning if the user lacks rights of the queue. It is never worse, because a waiter can poll.
+[[nodiscard]] inline std::optional<Finding> check_queue(Patient& patient, const Info& info) {
+    std::string for_place;
+    std::string for_messages;
+    try {
+        for_place = rights_missing_for_queue(patient);
+        for_messages = rights_missing_for_messages(patient, info);
+    } catch (const Error&) {  // NOLINT(bugprone-empty-catch): a proxy hangs up on a command that it lacks
+    }
+    if (for_place.empty() && for_messages.empty()) return std::nullopt;
+    return Finding{Grade::warn, "queue",
+                   for_place.empty()
+                       ? "messages are forbidden: a release does not wake a waiter at once"
+                       : "forbidden: this user's waiters poll, and get no turn while others queue",
+                   grant(patient.url().user, for_place + for_messages)};
+}
+
+}  // namespace kunci::command
