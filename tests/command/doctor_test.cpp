@@ -74,7 +74,10 @@ TEST(Doctor, warns_of_one_server_that_forgets_its_locks) {
     const Diagnosis diagnosis = diagnose(server);
     EXPECT_EQ(diagnosis.exit_code, 0);
     EXPECT_EQ(diagnosis.grade("persistence"), "warn");
-    EXPECT_EQ(diagnose(server, {"--min-uptime", "1h"}).grade("persistence"), "ok");
+    EXPECT_PRED2(contains, diagnosis.found("persistence"), "--once-per");
+    const Diagnosis careful = diagnose(server, {"--min-uptime", "1h"});
+    EXPECT_EQ(careful.grade("persistence"), "ok");
+    EXPECT_PRED2(contains, careful.found("persistence"), "--once-per: a job then runs again");
     EXPECT_EQ(server.cli({"DBSIZE"}), "0");
 }
 

@@ -40,11 +40,17 @@ namespace kunci::command {
 /// loss. With several it is an error: a server that has lost a lock must not vote.
 [[nodiscard]] inline Finding check_persistence(Patient& patient, const Info& info) {
     if (patient.options().connection.min_uptime > TimeSpan{}) {
-        return {Grade::ok, "persistence", "not needed, with --min-uptime"};
+        if (info["aof_enabled"] == "1")
+            return {Grade::ok, "persistence", "append-only file, and --min-uptime"};
+        return {Grade::ok, "persistence",
+                "locks need none, with --min-uptime, but a restart may lose the last runs of --once-per: "
+                "a job then runs again in its period",
+                "for such jobs, set appendonly yes"};
     }
     const bool alone = patient.options().urls.size() == 1;
     const auto may_forget = [alone](Grade grade, const std::string& why) {
-        return Finding{grade, "persistence", why + ": a restart may lose locks that are held",
+        return Finding{grade, "persistence",
+                       why + ": a restart may lose locks that are held, and the last runs of --once-per",
                        std::string{"use --min-uptime with the longest ttl, or set appendonly yes"} +
                            (alone ? "" : " and appendfsync always")};
     };
