@@ -9,12 +9,23 @@
 #include <cstddef>
 #include <string>
 #include <system_error>
+#include <utility>
 
 namespace kunci::command {
+
+/// Removes the full stops with which servers end their errors, since the line goes on behind them.
+[[nodiscard]] inline std::string without_full_stops(std::string message) {
+    for (const char* stop : {".;", ".:", ". ("}) {
+        for (std::size_t at = 0; (at = message.find(stop, at)) != std::string::npos;) message.erase(at, 1);
+    }
+    if (message.ends_with('.')) message.pop_back();
+    return message;
+}
 
 /// Replaces the library's advice on the sentinels' password with what a user of the command can do. The
 /// code is `unreachable` if only a few sentinels want the password, and the others are down.
 [[nodiscard]] inline std::string in_own_terms(const std::error_code& code, std::string message) {
+    message = without_full_stops(std::move(message));
     if (code != Errc::password_required && code != Errc::unreachable) return message;
     const std::string advice = sentinel::missing_password().why;
     for (std::size_t at = 0; (at = message.find(advice, at)) != std::string::npos;)
@@ -22,18 +33,13 @@ namespace kunci::command {
     return message;
 }
 
-/// Returns the whole message of `error`.
-[[nodiscard]] inline std::string message_of(const Error& error) {
-    return in_own_terms(error.code(), error.what());
-}
-
 /// Returns the message from the server or the system, without the description of the error code. That
-/// description says whether a command may have been executed, which is irrelevant to a query.
+/// description repeats the message. It also says whether "the command" was executed, which would seem to be the job.
 [[nodiscard]] inline std::string text_of(const Error& error) {
-    std::string text = message_of(error);
+    std::string text = error.what();
     const std::string code = ": " + error.code().message();
     if (text.ends_with(code)) text.resize(text.size() - code.size());
-    return text;
+    return in_own_terms(error.code(), text);
 }
 
 /// Appends `error` to a line of errors, unless it is there already.

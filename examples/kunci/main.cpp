@@ -310,7 +310,7 @@ int main(int argc, char** argv) {
         say(error.what());
         return exit_code::usage;
     } catch (const kunci::Error& error) {
-        say(message_of(error));
+        say(text_of(error));
         return exit_code::trouble;
     } catch (const std::exception& error) {
         say(error.what());

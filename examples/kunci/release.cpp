@@ -162,8 +162,11 @@ int release(const ReleaseOptions& options) {
         }
         return released ? 0 : exit_code::failure;
     } catch (const Error& error) {
-        if (options.json) print({{"key", options.key}, {"released", nullptr}, {"error", message_of(error)}});
-        throw;
+        const std::string why =
+            text_of(error) + (error.code() == Errc::maybe_executed ? "; it may be released or not" : "");
+        if (options.json) print({{"key", options.key}, {"released", nullptr}, {"error", why}});
+        say(why);
+        return exit_code::trouble;
     }
 }
 

@@ -71,6 +71,17 @@ TEST_F(Password, reaches_an_inner_kunci_but_from_a_file_not_the_environment) {
     EXPECT_FALSE(contains(result.out, "sesame"));
 }
 
+TEST_F(Password, that_is_missing_or_wrong_is_reported_once) {
+    const std::string missing = fire({}).err;
+    EXPECT_TRUE(missing.ends_with(
+        "NOAUTH Authentication required; set KUNCI_REDIS_PASSWORD, or give --password-file\n"))
+        << missing;
+    const std::string wrong = fire({"KUNCI_REDIS_PASSWORD=close sesame"}).err;
+    EXPECT_PRED2(contains, wrong, "WRONGPASS");
+    EXPECT_FALSE(contains(wrong, "does not accept") || contains(wrong, ".:")) << wrong;
+    EXPECT_PRED2(contains, kunci_on(url, {"doctor"}).out, "Authentication required; give the right");
+}
+
 TEST_F(Password, in_a_file_that_cannot_be_one_is_refused_with_the_cause) {
     const auto expect_refusal = [this](const std::string& file, const std::string& why) {
         const Result result = fire({}, {"--password-file", file});

@@ -119,7 +119,7 @@ inline void run_trial(LockOperations& locks, const std::string& name, bool fenci
             plain_lock_works = true;
         }
     } catch (const Error& error) {
-        finding = {Grade::bad, "locks", error.what(), remedy(error)};
+        finding = {Grade::bad, "locks", text_of(error), remedy(error)};
         // Match `server_refused` exactly. The more specific codes in its group are transient states, which
         // say nothing about fencing.
         if (plain_lock_works && error.code() == make_error_code(Errc::server_refused)) {

@@ -48,20 +48,18 @@ using namespace std::chrono_literals;
     return host.data() + (':' + std::to_string(::getpid()));
 }
 
-/// The library describes these errors as "the command may have been executed" and "the lease has run out".
-/// Here the first would seem to be about the job, and the second is untrue after `kunci break`.
-[[nodiscard]] bool is_misleading(const std::error_code& error) {
-    return error == Errc::maybe_executed || error == Errc::lease_lost;
-}
-
 [[nodiscard]] std::string reason_of(const Event& event) {
-    const std::string detail = in_own_terms(event.error, std::string{event.detail});
-    if (detail.empty()) return event.error.message();
-    return is_misleading(event.error) ? detail : event.error.message() + ": " + detail;
+    return event.detail.empty() ? event.error.message()
+                                : in_own_terms(event.error, std::string{event.detail});
 }
 
 [[nodiscard]] std::string advice_on(const Error& error) {
-    if (text_of(error).find(detail::fencing_needs_scripts) == std::string::npos) return {};
+    const auto says = [text = text_of(error)](const char* words) {
+        return text.find(words) != std::string::npos;
+    };
+    if (error.code() == Errc::password_required && !says("KUNCI_SENTINEL_PASSWORD"))
+        return "; set KUNCI_REDIS_PASSWORD, or give --password-file";
+    if (!says(detail::fencing_needs_scripts)) return {};
     return "; --no-fencing works without scripts on Valkey 8.1, Redis 8.4 or later, but waiters then poll";
 }
 
@@ -281,8 +279,10 @@ class Run final : public Observer {
         std::error_code error;
         const bool was_ours = guard.release(error);
         if (error) {
+            // The library's "the command may have been executed" would seem to be about the job.
+            const bool is_unanswered = error == Errc::maybe_executed || error == Errc::lease_lost;
             say("the lock " + options_.key + " could not be released, and may live on for its ttl: " +
-                (is_misleading(error) ? "the server does not answer" : error.message()));
+                (is_unanswered ? "the server does not answer" : error.message()));
         } else if (!was_ours && !std::exchange(result_.lost, true)) {
             say("the lock " + options_.key + " was lost while the command ran");
         }
@@ -317,7 +317,7 @@ int run(const RunOptions& given) {
     } catch (const LockAcquisitionFailed&) {
         return options.busy_exit_code;
     } catch (const Error& trouble) {
-        say(is_misleading(trouble.code()) ? text_of(trouble) : message_of(trouble) + advice_on(trouble));
+        say(text_of(trouble) + advice_on(trouble));
         return options.trouble_exit_code;
     } catch (const std::system_error& trouble) {
         say(trouble.what());
