@@ -3,8 +3,6 @@
 // kunci 0.1.0 implements --once-per with one key for each window of time, such as lock:job@2026-12-20T13:00:00Z.
 // It runs the job if it can create the key with a token in it. This version honours such a key, and creates
 // one with a mark in it when it runs the job. So the two can share a crontab line.
-//
-// kunci.1 calls a window a time slot. In the code, a slot is always one of a cluster.
 
 #include <kunci/kunci.hpp>
 
