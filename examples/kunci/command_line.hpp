@@ -2,7 +2,10 @@
 
 // The parts of command-line parsing that CLI11 does not cover.
 
-#include "durations.hpp"
+#include <kunci/adapters/hiredis/redis_url.hpp>
+#include <kunci/adapters/hiredis/url_list.hpp>
+#include <kunci/parse_time.hpp>
+
 #include "environment.hpp"
 #include "messages.hpp"
 
@@ -12,7 +15,6 @@
 #include <map>
 #include <numeric>
 #include <span>
-#include <sstream>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -113,8 +115,11 @@ class CommandLine {
     /// True if the next word belongs to `time`, as in "90 s" or "1h 30m". After a time that is complete, the
     /// word may as well be the key or the command.
     [[nodiscard]] bool continues_time(const std::string& time) const {
-        if (rest_.empty() || !time_from(time + ' ' + rest_.front())) return false;
-        return !time_from(time) || (has_key_ && std::ranges::count(rest_, "--") > 0);
+        const auto is_time = [](const std::string& text) {
+            return detail::TimeParser{text}.parse().has_value();
+        };
+        if (rest_.empty() || !is_time(time + ' ' + rest_.front())) return false;
+        return !is_time(time) || (has_key_ && std::ranges::count(rest_, "--") > 0);
     }
 
     /// The subcommand may not be known yet. An option takes the same in every subcommand that has it.
@@ -205,11 +210,20 @@ class CommandLine {
     return {shell.empty() ? "/bin/sh" : shell, "-c", line};
 }
 
-/// Returns the servers to use without --redis: the space-separated URLs in KUNCI_REDIS_URL.
-[[nodiscard]] inline std::vector<std::string> urls_of_environment() {
-    std::istringstream words{variable("KUNCI_REDIS_URL")};
-    std::vector<std::string> urls;
-    for (std::string url; words >> url;) urls.push_back(url);
+/// Returns the URLs in the values of --redis. A value that is one URL as a whole stays so, because its password or
+/// path may have a space. Throws `std::invalid_argument` for an invalid or empty value.
+[[nodiscard]] inline Words urls_in(const Words& values) {
+    Words urls;
+    for (const std::string& value : values) {
+        try {
+            static_cast<void>(parse_redis_url(value));
+            urls.push_back(value);
+        } catch (const std::invalid_argument&) {
+            const Words list = split_redis_urls(value);
+            if (list.empty()) throw;
+            urls.insert(urls.end(), list.begin(), list.end());
+        }
+    }
     return urls;
 }
 

@@ -1,80 +1,29 @@
 #pragma once
 
-// Durations and times of day, as people write and read them.
+// Durations and times of day, as people read them.
 
+#include <kunci/parse_time.hpp>
 #include <kunci/time.hpp>
 
 #include <time.h>
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <chrono>
 #include <cmath>
-#include <cstddef>
 #include <cstdio>
 #include <ctime>
-#include <optional>
 #include <string>
-#include <string_view>
-#include <system_error>
 
 namespace kunci::command {
 
 using std::chrono::milliseconds;
 
-struct TimeUnit {
-    milliseconds length;
-    std::array<std::string_view, 5> names;  ///< The first one is used for output.
-};
-
-inline constexpr std::array<TimeUnit, 6> time_units{{
-    {std::chrono::weeks{1}, {"w", "week", "weeks"}},
-    {std::chrono::days{1}, {"d", "day", "days"}},
-    {std::chrono::hours{1}, {"h", "hr", "hrs", "hour", "hours"}},
-    {std::chrono::minutes{1}, {"m", "min", "mins", "minute", "minutes"}},
-    {std::chrono::seconds{1}, {"s", "sec", "secs", "second", "seconds"}},
-    {milliseconds{1}, {"ms", "msec", "millisecond", "milliseconds"}},
-}};
-
-[[nodiscard]] inline std::optional<milliseconds> unit_named(std::string_view name) {
-    for (const TimeUnit& unit : time_units) {
-        if (!name.empty() && std::ranges::count(unit.names, name) > 0) return unit.length;
-    }
-    return std::nullopt;
-}
-
-/// Parses a duration such as "500ms", "1.5h", "1h30m", "2 min", "0" or "unlimited". Each unit must be smaller
-/// than the one before it. Returns nullopt for invalid text.
-[[nodiscard]] inline std::optional<TimeSpan> time_from(std::string_view text) {
-    if (text == "unlimited") return (TimeSpan::max)();
-    if (text == "0") return TimeSpan{};
-    const auto take = [&text](std::string_view characters) {
-        const std::string_view taken = text.substr(0, text.find_first_not_of(characters));
-        text.remove_prefix(taken.size());
-        return taken;
-    };
-    std::chrono::duration<double, std::milli> sum{0};
-    milliseconds last_unit = (milliseconds::max)();
-    take(" ");
-    do {
-        double number = 0;
-        const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-        if (error != std::errc{} || !(number >= 0) || std::isinf(number)) return std::nullopt;
-        text.remove_prefix(static_cast<std::size_t>(end - text.data()));
-        take(" ");
-        const std::optional<milliseconds> unit = unit_named(take("abcdefghijklmnopqrstuvwxyz"));
-        if (!unit || *unit >= last_unit) return std::nullopt;
-        sum += number * *unit;
-        last_unit = *unit;
-        take(" ");
-    } while (!text.empty());
-    return TimeSpan{sum};
-}
-
-/// Formats a duration so that `time_from` accepts it, for example "0.25ms", "27.43s" or "1h30m". From a
+/// Formats a duration so that `parse_time` accepts it, for example "0.25ms", "27.43s" or "1h30m". From a
 /// minute on, it is rounded down to its two largest units.
 [[nodiscard]] inline std::string readable(std::chrono::duration<double, std::milli> time) {
+    using detail::time_units;
+    using detail::TimeUnit;
     std::array<char, 64> text{};
     if (time < std::chrono::minutes{1}) {
         const bool in_seconds = time >= std::chrono::seconds{1};

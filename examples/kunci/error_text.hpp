@@ -6,6 +6,7 @@
 #include <kunci/errc.hpp>
 #include <kunci/error.hpp>
 
+#include <algorithm>
 #include <cstddef>
 #include <string>
 #include <system_error>
@@ -30,6 +31,17 @@ namespace kunci::command {
     const std::string advice = sentinel::missing_password().why;
     for (std::size_t at = 0; (at = message.find(advice, at)) != std::string::npos;)
         message.replace(at, advice.size(), "it wants a password: set KUNCI_SENTINEL_PASSWORD");
+    return message;
+}
+
+/// Writes an option that the library's advice on a URL names as the command has it.
+[[nodiscard]] inline std::string with_own_options(std::string message) {
+    for (std::string name : {"operation_timeout", "tls_ca_file", "tls_cert_file", "tls_key_file"}) {
+        if (!message.ends_with("the option " + name)) continue;
+        message.resize(message.size() - name.size());
+        std::ranges::replace(name, '_', '-');
+        return message + "--" + name;
+    }
     return message;
 }
 

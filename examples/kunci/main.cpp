@@ -1,13 +1,14 @@
 // The program `kunci`: runs a command under a distributed lock, and inspects and manages locks. See kunci.1
 // or `kunci --help`.
 
+#include <kunci/adapters/hiredis/url_list.hpp>
 #include <kunci/detail/whole_number.hpp>
 #include <kunci/error.hpp>
+#include <kunci/parse_time.hpp>
 #include <kunci/version.hpp>
 
 #include "address_map.hpp"
 #include "command_line.hpp"
-#include "durations.hpp"
 #include "environment.hpp"
 #include "error_text.hpp"
 #include "messages.hpp"
@@ -36,11 +37,12 @@ using namespace kunci::command;
 void add_time(CLI::App& app, const std::string& name, const std::string& help,
               const std::function<void(kunci::TimeSpan)>& set) {
     const auto parse = [set, name](const std::string& text) {
-        const auto time = time_from(text);
-        if (!time)
-            throw CLI::ValidationError(name,
-                                       '"' + text + "\" is no time; expected one like 500ms, 30s, 5m, 1h30m");
-        set(*time);
+        try {
+            set(kunci::parse_time(text));
+        } catch (const std::invalid_argument& error) {
+            throw std::invalid_argument{name + ": " +
+                                        without_passwords(std::string{without_name(error.what())})};
+        }
     };
     app.add_option_function<std::string>(name, parse, help)->type_name("TIME");
 }
@@ -94,7 +96,8 @@ void add_servers(CLI::App& app, ServerOptions& servers) {
 
 /// Takes from the environment what the command line has left open.
 void complete_servers(const CLI::App& app, ServerOptions& servers) {
-    if (servers.urls.empty()) servers.urls = urls_of_environment();
+    servers.urls =
+        servers.urls.empty() ? kunci::split_redis_urls(variable("KUNCI_REDIS_URL")) : urls_in(servers.urls);
     servers.is_default = servers.urls.empty();
     if (servers.is_default) servers.urls = {"redis://127.0.0.1"};
     const CLI::Option& file = *app.get_option("--password-file");
@@ -307,7 +310,7 @@ int main(int argc, char** argv) {
         say(without_passwords(error.what()) + "; see kunci --help");
         return exit_code::usage;
     } catch (const std::invalid_argument& error) {
-        say(error.what());
+        say(with_own_options(error.what()));
         return exit_code::usage;
     } catch (const kunci::Error& error) {
         say(text_of(error));

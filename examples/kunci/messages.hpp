@@ -52,14 +52,17 @@ inline void hide_password(std::span<char> text) {
     return items.size() > most ? text + ", ..." : text;
 }
 
+inline constexpr std::string_view name_in_messages = "kunci: ";
+
+/// Returns a message without the name with which those of the library begin.
+[[nodiscard]] inline std::string_view without_name(std::string_view text) {
+    return text.starts_with(name_in_messages) ? text.substr(name_in_messages.size()) : text;
+}
+
 /// Prints one line to stderr. A single write keeps the lines of several processes from mixing. If stderr is
-/// full, the line is dropped so that the caller does not block. Adds the prefix "kunci: " unless the text has
-/// it already, as the library's error messages do.
+/// full, the line is dropped so that the caller does not block. The line has the name once.
 inline void say(std::string_view text) {
-    constexpr std::string_view name = "kunci: ";
-    std::string line{name};
-    line += printable(text.starts_with(name) ? text.substr(name.size()) : text);
-    line += '\n';
+    const std::string line = std::string{name_in_messages} + printable(without_name(text)) + '\n';
     pollfd interest{STDERR_FILENO, POLLOUT, 0};
     if (::poll(&interest, 1, 0) == 0) return;
     [[maybe_unused]] const ssize_t written = ::write(STDERR_FILENO, line.data(), line.size());

@@ -6,10 +6,8 @@
 #include <gtest/gtest.h>
 
 #include <chrono>
-#include <cstddef>
 #include <random>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -26,16 +24,36 @@ std::string refusal_of(const Arguments& arguments, const std::string& url = "uni
     return result.err;
 }
 
-TEST(CommandLine, shows_the_form_of_a_url_when_one_is_wrong) {
-    const std::vector<std::string> messages{refusal_of({"run", "k", "--", "true"}, "redis.internal"),
-                                            refusal_of({"status", "k", "--redis", "localhost"}),
-                                            refusal_of({"doctor", "--redis", ""}),
-                                            refusal_of({"break", "k", "--redis", "tcp://u:secret@h"})};
-    for (const std::string& message : messages) {
-        EXPECT_TRUE(contains(message, "redis://[user[:password]@]host[:port][/db]")) << message;
-        EXPECT_FALSE(contains(message, "xxx")) << message;
+TEST(CommandLine, names_what_is_wrong_with_a_url_or_a_time) {
+    const std::vector<std::pair<std::string, std::string>> cases{
+        {refusal_of({"run", "k", "--", "true"}, "redis.internal"), "has no scheme; expected redis://host"},
+        {refusal_of({"run", "k", "--redis", "", "true"}), "is empty"},
+        {refusal_of({"break", "k", "--redis", "http://u:secret@h"}), "unknown scheme"},
+        {refusal_of({"status"}, "redis://u:my secret@h"), "write a space as %20"},
+        {refusal_of({"status"}, "redis://u:secret@h?socket_timeout=5"), "set the option --operation-timeout"},
+        {refusal_of({"run", "k", "--once-per", "1month", "true"}), "kunci: --once-per: "},
+        {refusal_of({"run", "k", "--once-per", "1month", "true"}), "28d"}};
+    for (const auto& [message, cause] : cases) {
+        EXPECT_PRED2(contains, message, cause);
         EXPECT_FALSE(contains(message, "secret")) << message;
     }
+}
+
+TEST(CommandLine, takes_urls_as_people_save_them) {
+    ThreeServers servers;
+    const std::string address = "127.0.0.1:" + std::to_string(servers[0].port());
+    servers[0].command({"ACL", "SETUSER", "app", "on", ">two words", "+@all", "~*"});
+    const auto servers_of = [](const Result& result) { return result.document()["locks"][0]["servers"]; };
+    const std::vector<std::pair<std::string, int>> cases{
+        {"\xEF\xBB\xBF\"redis://" + address + "\"\r\n", 1},
+        {address + " # production", 1},
+        {"tcp://" + address + "?db=1," + servers[1].url() + ",\n" + servers[2].url(), 3}};
+    for (const auto& [saved, count] : cases) {
+        EXPECT_EQ(servers_of(kunci_on(saved, {"status", "k", "--json"})), count);
+        EXPECT_EQ(servers_of(kunci_on(servers.urls(), {"status", "k", "--json", "--redis", saved})), count);
+    }
+    EXPECT_EQ(kunci_on(servers.urls(), {"status", "k", "--redis", "redis://app:two words@" + address}).out,
+              "k: free\n");
 }
 
 TEST(CommandLine, takes_options_before_the_subcommand) {
@@ -159,15 +177,6 @@ TEST(CommandLine, shows_keys_as_they_were_typed_but_no_control_characters) {
     EXPECT_TRUE(contains(kunci_on(server, {"run", "ключ", "--", "true"}).err, "lock:ключ"));
 }
 
-TEST(TimeText, is_refused_unless_each_number_has_a_smaller_unit_than_the_last) {
-    for (const std::string_view text : {"", " ", "5", "s", "1h30", "1m1h", "1s1s", "-5s", "1h-5m",
-                                        "5 parsecs", "infs", "nans", "1M", "1e999s"}) {
-        EXPECT_FALSE(command::time_from(text)) << text;
-    }
-    EXPECT_EQ(command::time_from("1 day 2 hours 0.5 min"), TimeSpan{26h + 30s});
-    EXPECT_EQ(command::time_from("1e300w"), (TimeSpan::max)());
-}
-
 TEST(TimeText, reads_back_what_it_prints) {
     EXPECT_EQ(command::readable(90min + 59s), "1h30m");
     EXPECT_EQ(command::readable(240h), "10d");
@@ -176,24 +185,9 @@ TEST(TimeText, reads_back_what_it_prints) {
     for (int round = 0; round < 10'000; ++round) {
         const std::chrono::milliseconds time{random() >> (24 + random() % 40)};
         const std::string text = command::readable(time);
-        const Duration read = command::time_from(text).value_or(-1s);
+        const Duration read = parse_time(text);
         ASSERT_TRUE(read <= time + 1ns && read >= time * 0.95) << text << " for " << time.count() << " ms";
     }
-}
-
-TEST(TimeText, never_makes_a_negative_time_of_random_text) {
-    const std::vector<std::string> parts{"0", "1", "9", ".", "-",   "e",   " ",
-                                         "s", "m", "h", "w", "inf", "\xff"};
-    std::mt19937 random{44};
-    int accepted = 0;
-    for (int round = 0; round < 100'000; ++round) {
-        std::string text;
-        for (std::size_t left = random() % 8; left > 0; --left) text += parts[random() % parts.size()];
-        const auto time = command::time_from(text);
-        ASSERT_GE(time.value_or(TimeSpan{}), TimeSpan{}) << text;
-        accepted += time ? 1 : 0;
-    }
-    EXPECT_GT(accepted, 1000);
 }
 
 }  // namespace
