@@ -6,6 +6,8 @@
 #include <kunci/errc.hpp>
 #include <kunci/error.hpp>
 
+#include "messages.hpp"
+
 #include <algorithm>
 #include <cstddef>
 #include <string>
@@ -16,7 +18,7 @@ namespace kunci::command {
 
 /// Removes the full stops with which servers end their errors, since the line goes on behind them.
 [[nodiscard]] inline std::string without_full_stops(std::string message) {
-    for (const char* stop : {".;", ".:", ". ("}) {
+    for (const char* stop : {".; ", ".: ", ". ("}) {
         for (std::size_t at = 0; (at = message.find(stop, at)) != std::string::npos;) message.erase(at, 1);
     }
     if (message.ends_with('.')) message.pop_back();
@@ -48,9 +50,10 @@ namespace kunci::command {
 /// Returns the message from the server or the system, without the description of the error code. That
 /// description repeats the message. It also says whether "the command" was executed, which would seem to be the job.
 [[nodiscard]] inline std::string text_of(const Error& error) {
-    std::string text = error.what();
+    std::string text{without_name(error.what())};
     const std::string code = ": " + error.code().message();
-    if (text.ends_with(code)) text.resize(text.size() - code.size());
+    const bool names_only_key = text.ends_with('"' + code);  // then the description is all that is known
+    if (text.ends_with(code) && !names_only_key) text.resize(text.size() - code.size());
     return in_own_terms(error.code(), text);
 }
 
