@@ -251,6 +251,12 @@ class Subcommands {
                 std::string{run_.lock.limit ? "--limit" : "--shared"} +
                 " excludes --once-per: several holders could each run the job of a period");
         }
+        if (const std::size_t count = run_.servers.urls.size(); count % 2 == 0) {
+            throw std::invalid_argument(
+                "a quorum needs an odd number of servers, not " + std::to_string(count) +
+                "; spaces and commas separate independent servers, and nodes that belong together go into "
+                "one URL with redis+sentinel:// or redis+cluster://");
+        }
         if (run_.restart && run_app_.count("--wait-timeout") == 0)
             run_.lock.wait_timeout = (kunci::TimeSpan::max)();
         if (run_app_.count("--once-per") > 0 && !is_periodic)
