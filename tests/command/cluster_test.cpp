@@ -44,6 +44,13 @@ TEST(CommandWithCluster, every_subcommand_reaches_each_master) {
         EXPECT_PRED2(contains, kunci_on(url, {"status", job}).out, "ran at ");
     }
 
+    for (const std::string subcommand : {"status", "doctor"}) {
+        Program program{with_limits({subcommand}),
+                        {.url = cluster.url(), .environment = {"KUNCI_REDIS_PASSWORD=p@ss"}}};
+        EXPECT_EQ(program.exit_code(), 0) << program.out() << program.err();
+    }
+    EXPECT_EQ(kunci_on(url, {"status", "--json"}).document()["jobs"].size(), 2U);
+
     const std::string a = cluster.key_of_first();
     const std::string b = cluster.key_of_second();
     cluster.first().command({"SET", "lock:" + a, "token-a", "PX", "600000"});

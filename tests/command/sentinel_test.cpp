@@ -13,6 +13,7 @@
 
 #include <chrono>
 #include <cstddef>
+#include <fstream>
 #include <string>
 #include <vector>
 
@@ -64,6 +65,30 @@ TEST(CommandWithSentinel, every_subcommand_finds_the_master_although_a_sentinel_
     EXPECT_EQ(kunci_on(url, {"release", "a", "--token", "token-a"}).exit_code, 0);
     EXPECT_EQ(kunci_on(url, {"break", "b", "--yes"}).exit_code, 0);
     EXPECT_EQ(master.command({"EXISTS", "lock:a", "lock:b"}).integer(), 0);
+}
+
+TEST(CommandWithSentinel, gives_each_password_only_to_those_that_it_is_for) {
+    const RedisServer master{{"--requirepass", "sesame"}};
+    const Sentinel sentinel;
+    monitor(sentinel, master);
+    sentinel.command({"SENTINEL", "SET", "main", "auth-pass", "sesame"});
+    Arguments environment{"KUNCI_REDIS_PASSWORD=sesame"};
+    const auto output_of = [&](const Arguments& arguments) {
+        const std::string url = "redis+sentinel://" + sentinel.address() + "/main";
+        const Result result =
+            result_of(Program{with_limits(arguments), {.url = url, .environment = environment}});
+        return result.out + result.err;
+    };
+    const auto expect_success = [&] {
+        EXPECT_EQ(output_of({"run", "job", "-c", "echo ran"}), "ran\n");
+        EXPECT_PRED2(contains, output_of({"doctor"}), "\nok    locks");
+    };
+    expect_success();
+    const TemporaryDirectory directory;
+    std::ofstream{directory.file("secret")} << "other\n";
+    sentinel.command({"ACL", "SETUSER", "default", "resetpass", ">other"});
+    environment.push_back("KUNCI_SENTINEL_PASSWORD_FILE=" + directory.file("secret"));
+    expect_success();
 }
 
 TEST(CommandWithSentinel, takes_the_login_for_the_sentinels_from_the_environment) {
