@@ -11,24 +11,16 @@
 #include <algorithm>
 #include <cstddef>
 #include <string>
+#include <string_view>
 #include <system_error>
 #include <utility>
 
 namespace kunci::command {
 
-/// Removes the full stops with which servers end their errors, since the line goes on behind them.
-[[nodiscard]] inline std::string without_full_stops(std::string message) {
-    for (const char* stop : {".; ", ".: ", ". ("}) {
-        for (std::size_t at = 0; (at = message.find(stop, at)) != std::string::npos;) message.erase(at, 1);
-    }
-    if (message.ends_with('.')) message.pop_back();
-    return message;
-}
-
 /// Replaces the library's advice on the sentinels' password with what a user of the command can do. The
 /// code is `unreachable` if only a few sentinels want the password, and the others are down.
 [[nodiscard]] inline std::string in_own_terms(const std::error_code& code, std::string message) {
-    message = without_full_stops(std::move(message));
+    message = detail::without_full_stop(std::move(message));
     if (code != Errc::password_required && code != Errc::unreachable) return message;
     const std::string advice = sentinel::missing_password().why;
     for (std::size_t at = 0; (at = message.find(advice, at)) != std::string::npos;)
@@ -47,14 +39,12 @@ namespace kunci::command {
     return message;
 }
 
-/// Returns the message from the server or the system, without the description of the error code. That
-/// description repeats the message. It also says whether "the command" was executed, which would seem to be the job.
+/// Returns the message of `error`, without whether "the command" was executed. That would seem to be the job.
 [[nodiscard]] inline std::string text_of(const Error& error) {
-    std::string text{without_name(error.what())};
-    const std::string code = ": " + error.code().message();
-    const bool names_only_key = text.ends_with('"' + code);  // then the description is all that is known
-    if (text.ends_with(code) && !names_only_key) text.resize(text.size() - code.size());
-    return in_own_terms(error.code(), text);
+    std::string_view text = without_name(error.what());
+    const std::string_view effect = detail::effect_of(error.errc());
+    if (text.ends_with(effect)) text.remove_suffix(effect.size());
+    return in_own_terms(error.code(), std::string{text});
 }
 
 /// Appends `error` to a line of errors, unless it is there already.

@@ -87,89 +87,118 @@ enum class Errc {
 
 namespace detail {
 
-[[nodiscard]] constexpr std::string_view message_of(Errc code) noexcept {
+struct ErrcWords {
+    std::string_view name;
+    std::string_view message;
+};
+
+[[nodiscard]] constexpr ErrcWords words_for(Errc code) noexcept {
     switch (code) {
         case Errc::lock_held:
-            return "the lock is held by somebody else";
+            return {"lock_held", "the lock is held by somebody else"};
         case Errc::cancelled:
-            return "the wait for the lock was cancelled";
+            return {"cancelled", "the wait for the lock was cancelled"};
         case Errc::lease_lost:
-            return "the lease has run out";
+            return {"lease_lost", "the lease has run out"};
         case Errc::fenced_out:
-            return "the fencing token is too old";
+            return {"fenced_out", "the fencing token is too old"};
         case Errc::unreachable:
-            return "the server cannot be reached; nothing was executed";
+            return {"unreachable", "the server cannot be reached; nothing was executed"};
         case Errc::connection_refused:
-            return "nobody listens at the server's address; nothing was executed";
+            return {"connection_refused", "nobody listens at the server's address; nothing was executed"};
         case Errc::connect_timeout:
-            return "the server did not answer the attempt to connect in time; nothing was executed";
+            return {"connect_timeout",
+                    "the server did not answer the attempt to connect in time; nothing was executed"};
         case Errc::name_not_found:
-            return "the name of the server's host could not be resolved; nothing was executed";
+            return {"name_not_found",
+                    "the name of the server's host could not be resolved; nothing was executed"};
         case Errc::no_descriptors:
-            return "no further descriptor can be opened; nothing was executed";
+            return {"no_descriptors", "no further descriptor can be opened; nothing was executed"};
         case Errc::not_sent_in_time:
-            return "the deadline came before the command could be sent; nothing was executed";
+            return {"not_sent_in_time",
+                    "the deadline came before the command could be sent; nothing was executed"};
         case Errc::witnesses_disagree:
-            return "the sentinels or nodes disagree on the master; nothing was executed";
+            return {"witnesses_disagree",
+                    "the sentinels or nodes disagree on the master; nothing was executed"};
         case Errc::maybe_executed:
-            return "no answer came; the command may have been executed";
+            return {"maybe_executed", "no answer came; the command may have been executed"};
         case Errc::connection_lost:
-            return "the connection broke before the answer; the command may have been executed";
+            return {"connection_lost",
+                    "the connection broke before the answer; the command may have been executed"};
         case Errc::no_answer:
-            return "no answer came in time; the command may have been executed";
+            return {"no_answer", "no answer came in time; the command may have been executed"};
         case Errc::bad_reply:
-            return "the answer is not Redis's protocol; the command may have been executed";
+            return {"bad_reply", "the answer is not Redis's protocol; the command may have been executed"};
         case Errc::unacknowledged:
-            return "too few replicas have confirmed the command; it may have been executed";
+            return {"unacknowledged",
+                    "too few replicas have confirmed the command; it may have been executed"};
         case Errc::server_refused:
-            return "the server answered with an error";
+            return {"server_refused", "the server answered with an error"};
         case Errc::loading:
-            return "the server is loading its data set";
+            return {"loading", "the server is loading its data set"};
         case Errc::script_running:
-            return "the server is busy with a script";
+            return {"script_running", "the server is busy with a script"};
         case Errc::read_only:
-            return "the server is a replica and takes no writes";
+            return {"read_only", "the server is a replica and takes no writes"};
         case Errc::master_down:
-            return "the server is a replica that has lost its master";
+            return {"master_down", "the server is a replica that has lost its master"};
         case Errc::too_few_replicas:
-            return "the server has too few replicas to take writes";
+            return {"too_few_replicas", "the server has too few replicas to take writes"};
         case Errc::disk_failing:
-            return "the server takes no writes since it cannot save its data set";
+            return {"disk_failing", "the server takes no writes since it cannot save its data set"};
         case Errc::out_of_memory:
-            return "the server has reached its memory limit";
+            return {"out_of_memory", "the server has reached its memory limit"};
         case Errc::cluster_down:
-            return "the cluster does not serve this key now";
+            return {"cluster_down", "the cluster does not serve this key now"};
         case Errc::too_many_clients:
-            return "the server has as many clients as it allows";
+            return {"too_many_clients", "the server has as many clients as it allows"};
         case Errc::too_young:
-            return "the server has started too recently to have a vote; nothing was executed";
+            return {"too_young", "the server has started too recently to have a vote; nothing was executed"};
         case Errc::not_permitted:
-            return "the server does not permit it to this user";
+            return {"not_permitted", "the server does not permit it to this user"};
         case Errc::password_required:
-            return "the server wants a password";
+            return {"password_required", "the server wants a password"};
         case Errc::wrong_password:
-            return "the server does not accept the user or the password";
+            return {"wrong_password", "the server does not accept the user or the password"};
         case Errc::acl_denied:
-            return "an ACL rule of the server forbids it to this user";
+            return {"acl_denied", "an ACL rule of the server forbids it to this user"};
         case Errc::misconfigured:
-            return "client and server are not configured to fit together";
+            return {"misconfigured", "client and server are not configured to fit together"};
         case Errc::wrong_node:
-            return "another node of the cluster has this key";
+            return {"wrong_node", "another node of the cluster has this key"};
         case Errc::cross_slot:
-            return "the keys of one command are on several nodes of the cluster";
+            return {"cross_slot", "the keys of one command are on several nodes of the cluster"};
         case Errc::no_such_database:
-            return "the server does not have this database";
+            return {"no_such_database", "the server does not have this database"};
         case Errc::not_redis:
-            return "what listens at the server's address is not Redis, or wants TLS; nothing was executed";
+            return {"not_redis",
+                    "what listens at the server's address is not Redis, or wants TLS; nothing was executed"};
         case Errc::tls_failed:
-            return "client and server cannot agree on TLS; nothing was executed";
+            return {"tls_failed", "client and server cannot agree on TLS; nothing was executed"};
         case Errc::no_such_master:
-            return "the sentinels do not know a master of this name";
+            return {"no_such_master", "the sentinels do not know a master of this name"};
     }
-    return "unknown kunci error";
+    return {"unknown", "unknown kunci error"};
+}
+
+/// Returns the part of the message of `code` that says what has happened.
+[[nodiscard]] constexpr std::string_view cause_of(Errc code) noexcept {
+    const std::string_view message = words_for(code).message;
+    return message.substr(0, message.find(';'));
+}
+
+/// Returns the rest of that message, such as "; nothing was executed". Most codes have none.
+[[nodiscard]] constexpr std::string_view effect_of(Errc code) noexcept {
+    return words_for(code).message.substr(cause_of(code).size());
 }
 
 }  // namespace detail
+
+/// Returns the name of the enumerator, such as "no_answer". It is "unknown" for any other number.
+template <typename = void>  // so that a program's own function of this name goes first
+[[nodiscard]] constexpr std::string_view to_string(Errc code) noexcept {
+    return detail::words_for(code).name;
+}
 
 /// Returns the error category of `Errc`, whose name is "kunci".
 // Exported, so that all shared libraries of a program use one category. An error is created in the library
@@ -179,7 +208,7 @@ error_category() noexcept {
     class Category final : public std::error_category {
         [[nodiscard]] const char* name() const noexcept override { return "kunci"; }
         [[nodiscard]] std::string message(int value) const override {
-            return std::string{detail::message_of(static_cast<Errc>(value))};
+            return std::string{detail::words_for(static_cast<Errc>(value)).message};
         }
         [[nodiscard]] bool equivalent(int value, const std::error_condition& asked) const noexcept override {
             if (asked == std::errc::operation_canceled) return static_cast<Errc>(value) == Errc::cancelled;

@@ -8,12 +8,23 @@
 #include <cstddef>
 #include <memory>
 #include <optional>
+#include <stdexcept>
 #include <string>
 #include <system_error>
 #include <utility>
 #include <vector>
 
 namespace kunci {
+
+namespace detail {
+
+/// For a server's sentence that more words follow.
+[[nodiscard]] inline std::string without_full_stop(std::string text) {
+    if (text.ends_with('.')) text.pop_back();
+    return text;
+}
+
+}  // namespace detail
 
 /// The result of an operation on one server of a `Redlock`.
 struct NodeOutcome {
@@ -31,10 +42,15 @@ class Error : public std::system_error {
     /// One result for each server of a `Redlock`.
     using Nodes = std::vector<NodeOutcome>;
 
-    /// Creates an error with the message `what`.
+    /// Creates an error with the message `what`. If `code` tells whether a command was executed, that is appended.
     Error(Errc code, const std::string& what, Nodes nodes = {})
-        : std::system_error{make_error_code(code), what},
-          nodes_{nodes.empty() ? nullptr : std::make_shared<const Nodes>(std::move(nodes))} {}
+        : std::system_error{make_error_code(code)},
+          nodes_{nodes.empty() ? nullptr : std::make_shared<const Nodes>(std::move(nodes))} {
+        // `std::system_error` would append the whole message of the code, and so give the reason twice.
+        std::string text =
+            what.empty() ? std::string{detail::cause_of(code)} : detail::without_full_stop(what);
+        std::runtime_error::operator=(std::runtime_error{text.append(detail::effect_of(code))});
+    }
 
     /// Returns the result of each server, in the order given to the `Redlock`. Empty for a single server.
     [[nodiscard]] const Nodes& nodes() const noexcept { return nodes_ ? *nodes_ : detail::immortal<Nodes>(); }

@@ -160,7 +160,7 @@ TEST_F(Tls, refuses_a_certificate_that_is_not_valid_now_or_not_signed_by_who_is_
     issue("new", {.valid_from = 24h, .valid_until = 48h});
     for (const auto& [name, authority, complaint] :
          {std::tuple{"old", "authority", "the server's certificate has expired on '"},
-          {"new", "authority", "is this machine's clock right?"},
+          {"new", "authority", "check this machine's clock"},
           {"server", "stranger", "is signed by 'CN = Our authority', which is not trusted"},
           {"stranger", "authority", "is signed by 'CN = Some stranger', which is not trusted"}}) {
         const RedisServer server{showing(name)};

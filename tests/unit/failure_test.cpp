@@ -77,7 +77,7 @@ TEST(FailureTest, has_no_words_for_a_refusal_unless_a_node_has_failed) {
 TEST(FailureTest, says_what_is_known_about_the_holder) {
     Verdict verdict = refused();
     EXPECT_EQ(failure_of_refusal("k", verdict, {1001us, true}, letter_of).what,
-              "kunci: cannot acquire \"k\": held by this process; locks are not reentrant: its key lives on "
+              "kunci: cannot acquire \"k\": held by this process; locks are not reentrant; its key lives on "
               "for 2 ms");
     verdict.holder_ttl = 5s;
     EXPECT_EQ(failure_of_refusal("k", verdict, {1s, false}, letter_of).holder_ttl, 5s);
@@ -92,6 +92,25 @@ TEST(FailureTest, of_a_cancelled_wait_says_what_was_last_heard) {
     for (const bool cut_off : {false, false, true}) heard.note(LeaseTry::failed, down(), cut_off);
     EXPECT_TRUE(what().ends_with(
         "c is down (heard 2 times in a row; the last try was cut off by the end of the wait)"));
+}
+
+TEST(FailureTest, gives_its_reason_once) {
+    const auto what = [](const Verdict& verdict) {
+        return std::string{
+            thrown_for<Error>(failure_of("acquire", "k", verdict, letter_of, verdict.code)).what()};
+    };
+    EXPECT_EQ(what(refused()), "kunci: cannot acquire \"k\": the lock is held by somebody else");
+    EXPECT_EQ(what(down()), "kunci: cannot acquire \"k\": c is down; nothing was executed");
+    Verdict sentence = full();
+    sentence.detail = "OOM.";
+    EXPECT_EQ(what(of_nodes(sentence, {sentence, sentence, agreed()})),
+              "kunci: cannot acquire \"k\": 1 of 3 nodes agreed; redis at a: OOM; redis at b: OOM");
+}
+
+TEST(FailureTest, does_not_add_to_a_timeout_that_the_wait_has_ended) {
+    WaitReport heard;
+    heard.note(LeaseTry::failed, {.code = Errc::no_answer}, true);
+    EXPECT_EQ(note_on_wait(heard), "");
 }
 
 TEST(FailureTest, of_a_wait_has_the_code_of_what_ended_it) {

@@ -120,7 +120,7 @@ TEST_F(FencedStoreTest, refuses_an_empty_token_before_it_sends_anything) {
     EXPECT_EQ(read.newest(), FencingToken{});
     EXPECT_STREQ(read.what(),
                  "kunci: cannot read \"stock\" with an empty token, since the lock was taken without "
-                 "LockOptions::fencing: the fencing token is too old");
+                 "LockOptions::fencing");
     EXPECT_EQ(refusal_of_set(FencingToken{}).newest(), FencingToken{});
     EXPECT_EQ(server_.command_count(), 0U);
 }
@@ -136,9 +136,7 @@ TEST_F(FencedStoreTest, says_who_was_refused_and_why) {
     store_.set("stock", "7", newer);
     const FencedOut error = refusal_of_set(older);
     EXPECT_TRUE(error.code() == Errc::fenced_out);
-    EXPECT_STREQ(
-        error.what(),
-        "kunci: cannot write \"stock\" with token 10, since 11 has been here: the fencing token is too old");
+    EXPECT_STREQ(error.what(), "kunci: cannot write \"stock\" with token 10, since 11 has been here");
 }
 
 TEST_F(FencedStoreTest, has_a_mark_for_each_key_that_never_expires) {

@@ -105,7 +105,7 @@ class Exchange {
 
     [[nodiscard]] static Fault not_sent_in_time() {
         return Fault::not_sent(Errc::not_sent_in_time,
-                               "Boost.Redis did not send the command in time; is it running and connected?");
+                               "Boost.Redis did not send the command in time (is it running and connected?)");
     }
 
     const std::shared_ptr<boost::redis::connection> connection_;

@@ -61,7 +61,7 @@ struct Result {
 /// contains it.
 [[nodiscard]] inline std::string words_of_one(const Verdict& said, const AddressOf& address_of) {
     if (!said.in_reply && !said.detail.empty()) return said.detail.str();
-    const std::string words = said.detail.empty() ? make_error_code(said.code).message() : said.detail.str();
+    const std::string words{said.detail.empty() ? kunci::detail::cause_of(said.code) : said.detail.view()};
     const std::string address = address_of(said.node);
     return address.empty() ? words : "redis at " + address + ": " + words;
 }
@@ -81,7 +81,7 @@ struct Result {
             continue;
         }
         worth_saying |= !each.is_definite() || !each.detail.empty();
-        words += "; " + words_of_one(each, address_of);
+        words += "; " + kunci::detail::without_full_stop(words_of_one(each, address_of));
     }
     if (!worth_saying) return {};
     return std::to_string(agreed) + " of " + std::to_string(verdict.nodes->size()) + " nodes agreed" + words;
@@ -102,30 +102,33 @@ struct Result {
 inline constexpr std::string_view words_of_fork = "this process was forked, and the lock stays its parent's";
 
 /// `doing` is "acquire", "release" or "refresh".
+[[nodiscard]] inline std::string words_of_failure(std::string_view doing, std::string_view key,
+                                                  std::string_view why) {
+    return "kunci: cannot " + std::string{doing} + ' ' + kunci::detail::printable(key) + ": " +
+           kunci::detail::without_full_stop(std::string{why});
+}
+
 [[nodiscard]] inline Failure failure_of(std::string_view doing, std::string_view key, const Verdict& verdict,
                                         const AddressOf& address_of, Errc code) {
     Failure failure{.code = code,
                     .detail = words_of(verdict, address_of),
                     .code_word = verdict.code_word.str(),
                     .nodes = outcomes_of(verdict, address_of)};
-    failure.what = "kunci: cannot " + std::string{doing} + ' ' + kunci::detail::printable(key);
-    if (!failure.detail.empty()) failure.what += ": " + failure.detail;
+    failure.what =
+        words_of_failure(doing, key, failure.detail.empty() ? kunci::detail::cause_of(code) : failure.detail);
     return failure;
 }
 
 /// The failure of an acquire on servers that cannot form a quorum, whatever they reply.
 [[nodiscard]] inline Failure failure_of_no_quorum(std::string_view key, const std::string& why) {
-    return {.code = Errc::misconfigured,
-            .what = "kunci: cannot acquire " + kunci::detail::printable(key) + ": " + why,
-            .detail = why};
+    return {.code = Errc::misconfigured, .what = words_of_failure("acquire", key, why), .detail = why};
 }
 
 /// The failure of an acquire whose wait has ended before `Admission` let it begin.
 [[nodiscard]] inline Failure failure_of_backlog(std::string_view key) {
     const std::string detail = "the wait ended behind the other operations of this client";
-    return {.code = Errc::not_sent_in_time,
-            .what = "kunci: cannot acquire " + kunci::detail::printable(key) + ": " + detail,
-            .detail = detail};
+    return {
+        .code = Errc::not_sent_in_time, .what = words_of_failure("acquire", key, detail), .detail = detail};
 }
 
 /// The failure of a release that has ended without a certain result.
@@ -162,7 +165,10 @@ inline constexpr std::string_view words_of_fork = "this process was forked, and 
     if (!report.refused() && report.times() > 1) {
         note = "heard " + std::to_string(report.times()) + " times in a row";
     }
-    if (report.last_was_cut_off()) {
+    const Errc code = report.verdict().code;
+    const bool tells_of_deadline =
+        code == Errc::no_answer || code == Errc::connect_timeout || code == Errc::not_sent_in_time;
+    if (report.last_was_cut_off() && !tells_of_deadline) {
         note += std::string{note.empty() ? "" : "; "} + "the last try was cut off by the end of the wait";
     }
     return note.empty() ? note : " (" + note + ')';
@@ -180,7 +186,9 @@ inline constexpr std::string_view words_of_fork = "this process was forked, and 
     } else {
         failure.detail = words_of(report.verdict(), address_of);
         if (failure.detail.empty()) failure.detail = make_error_code(report.verdict().code).message();
-        failure.what += ", which could not be asked for: " + failure.detail + note_on_wait(report);
+        failure.what +=
+            ", which could not be asked for: " + kunci::detail::without_full_stop(failure.detail) +
+            note_on_wait(report);
     }
     return failure;
 }
@@ -196,15 +204,18 @@ struct HolderFacts {
                                                 const HolderFacts& holder, const AddressOf& address_of,
                                                 std::int64_t limit = 1) {
     Failure failure = failure_of("acquire", key, verdict, address_of, Errc::lock_held);
+    const auto explain = [&](const std::string& why) {
+        failure.what =
+            failure.detail.empty() ? words_of_failure("acquire", key, why) : failure.what + "; " + why;
+    };
     if (limit != 1 && limit != kunci::detail::no_limit) {
-        if (!verdict.others_wait)
-            failure.what += ": no place is free for a limit of " + std::to_string(limit);
+        if (!verdict.others_wait) explain("no place is free for a limit of " + std::to_string(limit));
     } else if (holder.is_this_client) {
-        failure.what += ": held by this process; locks are not reentrant";
+        explain("held by this process; locks are not reentrant");
     }
     if (const auto ttl = verdict.holder_ttl ? verdict.holder_ttl : holder.ttl) {
         failure.holder_ttl = std::chrono::ceil<std::chrono::milliseconds>(*ttl);
-        failure.what += (limit == 1 ? ": its key lives on for " : ": a holder has it for ") +
+        failure.what += (limit == 1 ? "; its key lives on for " : "; a holder has it for ") +
                         std::to_string(failure.holder_ttl->count()) + " ms";
     }
     return failure;

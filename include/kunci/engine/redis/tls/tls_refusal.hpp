@@ -92,7 +92,7 @@ template <typename Print>
                    ": renew it, or set this machine's clock right";
         case X509_V_ERR_CERT_NOT_YET_VALID:
             return which + " is valid from " + quoted_time(::X509_get0_notBefore(certificate)) +
-                   " on: is this machine's clock right?";
+                   " on: check this machine's clock";
         case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
         case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
         case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
