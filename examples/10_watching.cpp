@@ -3,10 +3,9 @@
 #include <kunci/kunci.hpp>
 
 #include <chrono>
-#include <cstdio>
+#include <iostream>
 #include <map>
 #include <mutex>
-#include <string>
 
 using namespace std::chrono_literals;
 
@@ -18,8 +17,8 @@ class Counter final : public kunci::Observer {
     void on_event(const kunci::Event& event) override {
         const std::lock_guard lock{mutex_};  // called from several threads
         ++counts_[event.kind];
-        if (event.error)
-            std::printf("%s: %s\n", std::string{event.key}.c_str(), event.error.message().c_str());
+        std::cout << event.key << ": " << kunci::to_string(event.kind) << '\n';
+        if (event.is_error()) std::cerr << event.error_name() << ": " << event.detail << '\n';
     }
     [[nodiscard]] int count(kunci::Event::Kind kind) {
         const std::lock_guard lock{mutex_};
@@ -45,6 +44,6 @@ int main(int argc, char** argv) {
     const bool seen = counter.count(kunci::Event::Kind::acquired) == 1 &&
                       counter.count(kunci::Event::Kind::refused) == 1 &&
                       counter.count(kunci::Event::Kind::released) == 1;
-    std::printf("one acquired, one refused, one released: %d\n", seen);
+    std::cout << "one acquired, one refused, one released: " << seen << '\n';
     return seen ? 0 : 1;
 }

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
 #include <cstddef>
@@ -23,7 +24,8 @@ struct Event {
         trouble,
         /// The acquire ended without the lock, because another holder has it.
         refused,
-        /// The acquire ended without the lock, for the reason in `error` and `detail`.
+        /// The acquire ended without the lock, for the reason in `error` and `detail`. A cancelled wait ends
+        /// like this too: see `is_error()`.
         failed,
         /// A guard's refresh extended the lease.
         refreshed,
@@ -43,6 +45,10 @@ struct Event {
         server_missed,
         /// A server that was reported as missed is available again.
         server_back,
+        /// A guard is gone, and no result of its release will be reported. The release is left to the background.
+        /// This happens to the other keys of a `MultiLockGuard` after one release has failed, and when an
+        /// asynchronous client ends before the reply.
+        abandoned,
     };
 
     Kind kind = Kind::acquired;    ///< What happened.
@@ -55,7 +61,65 @@ struct Event {
     std::string_view detail = {};  ///< The message of the server or the operating system, if any.
     /// The server's address, for `Kind::server_missed` and `Kind::server_back`. These events have no `key`.
     std::string_view server = {};
+    /// Marks the last event of a tenure. Each `Kind::acquired` has exactly one. So the number of `Kind::acquired`
+    /// less the number of these is the number of locks that guards hold. Each key of a `MultiLockGuard` counts.
+    ///
+    /// - A guard's last event is `Kind::lost` if the lock was lost. Otherwise it is the result of the first release,
+    ///   or `Kind::abandoned`. Its `held_for` is the length of the tenure. Unmarked events about the key may still
+    ///   follow, such as the release of a lost lock, or a repeated release.
+    /// - A `LockToken`'s last event is `Kind::acquired` itself, so it never counts as held. A token may be released
+    ///   twice, by another client, or never.
+    /// - A forked child marks no event of an inherited guard, because the tenure stays with the parent.
+    /// - An asynchronous client reports nothing while its event loop is stopped, or once that is being destroyed.
+    ///   On an executor that is not an `io_context`'s, it reports nothing while it is being destroyed itself. Await
+    ///   `shutdown()` first to get all last events.
+    bool ends_tenure = false;
+
+    /// Returns whether something has gone wrong. That is any `error` but a busy lock and a cancellation, so a clean
+    /// shutdown is no error.
+    [[nodiscard]] bool is_error() const noexcept {
+        return error && error != Errc::lock_held && error != Errc::cancelled;
+    }
+
+    /// Returns the name of the `Errc` in `error`, for the label of a metric. It is empty if there is no error.
+    [[nodiscard]] std::string_view error_name() const noexcept {
+        return error ? to_string(static_cast<Errc>(error.value())) : std::string_view{};
+    }
 };
+
+/// Returns the name of the enumerator, such as "refresh_failed". It is "unknown" for any other number.
+template <typename = void>  // so that a program's own function of this name goes first
+[[nodiscard]] constexpr std::string_view to_string(Event::Kind kind) noexcept {
+    switch (kind) {
+        case Event::Kind::acquired:
+            return "acquired";
+        case Event::Kind::waiting:
+            return "waiting";
+        case Event::Kind::trouble:
+            return "trouble";
+        case Event::Kind::refused:
+            return "refused";
+        case Event::Kind::failed:
+            return "failed";
+        case Event::Kind::refreshed:
+            return "refreshed";
+        case Event::Kind::refresh_failed:
+            return "refresh_failed";
+        case Event::Kind::lost:
+            return "lost";
+        case Event::Kind::released:
+            return "released";
+        case Event::Kind::release_failed:
+            return "release_failed";
+        case Event::Kind::server_missed:
+            return "server_missed";
+        case Event::Kind::server_back:
+            return "server_back";
+        case Event::Kind::abandoned:
+            return "abandoned";
+    }
+    return "unknown";
+}
 
 /// Receives the events of a lock client, for logs and metrics. Set it in `ClientOptions::observer`. It must
 /// outlive the client and its guards.

@@ -104,6 +104,8 @@ TEST_F(AsyncLifetime, a_handler_may_destroy_the_client_and_its_observer) {
     const std::function<void(std::error_code, AsyncLockGuard)> handler = [&](std::error_code, auto guard) {
         guard = {};
         locks.reset();
+        EXPECT_EQ(observer->count(Event::Kind::abandoned), 1U);
+        EXPECT_EQ(observer->held(), 0);
         observer.reset();
     };
     locks->lock("k", {}, handler);

@@ -124,6 +124,35 @@ TEST_F(AsyncShutdown, ends_with_the_lease_of_a_holder_that_never_lets_go) {
     EXPECT_TRUE(loop_.runs_dry());
 }
 
+TEST_F(AsyncShutdown, ends_each_tenure_once_and_reports_no_error) {
+    occupy();
+    Answer<AsyncLockGuard> waiter;
+    locks_.lock("k", sleepy, waiter.handler());
+    const Work work = [](AsyncLockGuard&) { return sleep_for(1h); };
+    static_cast<void>(loop_.spawn(locks_.with_lock("job", lasting, work)));
+    ASSERT_TRUE(loop_.run_until([&] { return observer_.held() == 1; }));
+    EXPECT_TRUE(loop_.await(locks_.shutdown()));
+    EXPECT_TRUE(loop_.runs_dry());
+    EXPECT_EQ(observer_.held(), 0);
+    EXPECT_EQ(observer_.count(Event::Kind::failed), 1U);
+    for (const auto& seen : observer_.seen()) EXPECT_FALSE(seen.event.is_error()) << seen.event.error_name();
+}
+
+TEST_F(AsyncShutdown, ends_each_tenure_once_although_it_gives_up_their_releases) {
+    RecordingObserver observer;
+    AsyncDistributedLock locks =
+        loop_.client(server_.url(), {.operation_timeout = 300ms, .observer = &observer});
+    std::vector<AsyncLockGuard> guards(600);  // more releases than have room
+    for (std::size_t i = 0; i < guards.size(); ++i)
+        guards[i] = loop_.await(locks.lock(std::to_string(i), {.ttl = 5min, .wait_timeout = 10s}));
+    server_.pause();
+    guards.clear();
+    EXPECT_FALSE(loop_.await(locks.shutdown()));
+    server_.resume();
+    EXPECT_EQ(observer.held(), 0);
+    EXPECT_GT(observer.count(Event::Kind::abandoned), 0U);
+}
+
 TEST_F(AsyncShutdown, keeps_a_token_and_hold_at_least) {
     const LockToken token = loop_.await(locks_.acquire("token", lasting));
     static_cast<void>(loop_.await(locks_.lock("k", sticky)));

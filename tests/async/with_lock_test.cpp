@@ -154,6 +154,7 @@ TEST_F(WithLock, reports_a_failed_release_to_the_observer_and_repeats_it) {
     replica.reset();
     EXPECT_TRUE(loop_.runs_dry());
     EXPECT_FALSE(is_taken());
+    EXPECT_EQ(observer_.held(), 0);
 }
 
 // ---- cancellation ----------------------------------------------------------------------------------------

@@ -5,6 +5,7 @@ set(promises_tests
     durations_test.cpp
     exclusion_test.cpp
     forks_test.cpp
+    last_event_test.cpp
     leader_test.cpp
     leftovers_test.cpp
     limits_test.cpp

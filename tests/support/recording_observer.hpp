@@ -44,6 +44,13 @@ class RecordingObserver final : public Observer {
         return count_locked(kind);
     }
 
+    /// The gauge of held locks: the grants, less the last events.
+    [[nodiscard]] std::ptrdiff_t held() const {
+        const std::lock_guard lock{mutex_};
+        return static_cast<std::ptrdiff_t>(count_locked(Event::Kind::acquired)) -
+               std::ranges::count_if(seen_, [](const Seen& seen) { return seen.event.ends_tenure; });
+    }
+
     /// Waits until `kind` has been seen `times`; false if that takes longer than any test should.
     [[nodiscard]] bool await(Event::Kind kind, std::size_t times = 1) const {
         std::unique_lock lock{mutex_};

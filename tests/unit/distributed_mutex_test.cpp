@@ -44,6 +44,15 @@ TEST(DistributedMutex, gives_back_the_first_when_the_second_is_taken) {
     EXPECT_FALSE(bench.exists("lock:a"));
 }
 
+TEST(DistributedMutex, counts_as_held_for_an_observer_until_it_is_unlocked) {
+    ModelBench bench;
+    DistributedMutex mutex{bench.locks, "k", {.ttl = 5s}};
+    mutex.lock();
+    EXPECT_EQ(bench.observer.held(), 1);
+    mutex.unlock();
+    EXPECT_EQ(bench.observer.held(), 0);
+}
+
 TEST(DistributedMutex, bounds_lock_where_it_was_told_to) {
     ModelBench bench;
     const auto taken = bench.stranger.acquire("k", {.ttl = 1h});

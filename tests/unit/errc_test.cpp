@@ -1,11 +1,13 @@
 #include <kunci/errc.hpp>
 #include <kunci/error.hpp>
+#include <kunci/observer.hpp>
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
 #include <set>
 #include <string>
+#include <string_view>
 #include <system_error>
 #include <vector>
 
@@ -30,6 +32,14 @@ TEST(Errc, has_a_message_of_its_own_for_every_value) {
     for (const auto code : every_errc()) messages.insert(make_error_code(code).message());
     EXPECT_EQ(messages.size(), every_errc().size());
     EXPECT_EQ(messages.size(), 38U);
+}
+
+TEST(Errc, has_a_name_of_its_own_for_every_value) {
+    std::set<std::string_view> names;
+    for (const auto code : every_errc()) names.insert(to_string(code));
+    EXPECT_EQ(names.size(), every_errc().size());
+    static_assert(to_string(Errc::too_young) == "too_young");
+    EXPECT_EQ(to_string(Errc{}), "unknown");
 }
 
 TEST(Errc, compares_as_itself_and_as_its_group_and_as_nothing_else) {
@@ -74,6 +84,53 @@ TEST(Error, tells_its_errc) {
     EXPECT_TRUE(error.code() == Errc::unreachable);
     EXPECT_FALSE(error.code() == Errc::maybe_executed);
 }
+
+TEST(Error, adds_to_its_reason_only_whether_a_command_was_executed) {
+    EXPECT_STREQ(Error(Errc::no_answer, "it is late.").what(),
+                 "it is late; the command may have been executed");
+    EXPECT_STREQ(Error(Errc::connection_refused, "it is down").what(), "it is down; nothing was executed");
+    const std::system_error sliced = Error{Errc::read_only, "READONLY"};  // NOLINT(cppcoreguidelines-slicing)
+    EXPECT_STREQ(sliced.what(), "READONLY");
+    EXPECT_EQ(sliced.code(), Errc::read_only);
+}
+
+TEST(Error, without_a_reason_has_the_message_of_its_code) {
+    for (const auto code : every_errc()) EXPECT_EQ(Error(code, "").what(), make_error_code(code).message());
+}
+
+TEST(Event, has_a_name_of_its_own_for_every_kind) {
+    std::set<std::string_view> names;
+    for (int kind = 0; kind < 100; ++kind) names.insert(to_string(static_cast<Event::Kind>(kind)));
+    EXPECT_EQ(names.erase("unknown"), 1U);
+    EXPECT_EQ(names.size(), 13U);
+    static_assert(to_string(Event::Kind::refresh_failed) == "refresh_failed");
+}
+
+TEST(Event, names_its_error_and_counts_neither_a_busy_lock_nor_a_cancellation_as_one) {
+    EXPECT_FALSE(Event{}.is_error());
+    EXPECT_EQ(Event{}.error_name(), "");
+    for (const auto code : every_errc()) {
+        const Event event{.error = make_error_code(code)};
+        EXPECT_EQ(event.error_name(), to_string(code));
+        EXPECT_EQ(event.is_error(), code != Errc::lock_held && code != Errc::cancelled) << to_string(code);
+    }
+}
+
+namespace program {
+
+[[nodiscard]] std::string to_string(Errc /*code*/) {
+    return "mine";
+}
+[[nodiscard]] const char* to_string(const Event::Kind& /*kind*/) {
+    return "mine";
+}
+
+TEST(Names, that_a_program_has_written_itself_go_first) {
+    EXPECT_EQ(to_string(Errc::no_answer), "mine");
+    EXPECT_STREQ(to_string(Event::Kind::lost), "mine");
+}
+
+}  // namespace program
 
 }  // namespace
 }  // namespace kunci

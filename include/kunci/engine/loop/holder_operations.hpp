@@ -68,7 +68,7 @@ class GuardReleaseOperation final : public ReleaseOperation {
                 std::make_unique<tasks::GuardRelease>(client_, pump_, *keeper_, client_.clock.now(), time);
         }
         if (const std::optional<TimePoint> until = task_->advance()) return until;
-        client_.notify_released(key(), task_->result(), keeper_->acquired_at());
+        keeper_->notify_released(client_, task_->result());
         complete(task_->result());
         return std::nullopt;
     }
@@ -77,6 +77,8 @@ class GuardReleaseOperation final : public ReleaseOperation {
         is_last_ = true;
         ReleaseOperation::on_cancel();
     }
+
+    void notify_last() noexcept override { keeper_->notify_abandoned(); }
 
     void clean_up() noexcept override {
         task_.reset();
@@ -118,7 +120,7 @@ class TokenReleaseOperation final : public ReleaseOperation {
         if (!task_)
             task_ = std::make_unique<tasks::TokenRelease>(client_, pump_, token_, client_.clock.now());
         if (const std::optional<TimePoint> until = task_->advance()) return until;
-        client_.notify_released(key(), task_->result(), std::nullopt);
+        client_.notify_token_released(key(), task_->result());
         if (has_caller()) {
             protocol::learn_from_release(TokenAccess::known(*call().token), task_->result());
             if (!client_.is_shut_down()) task_->holder = protocol::HolderIs::there;

@@ -38,6 +38,7 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
         if (ttl < client.shortest_ttl || !client.has_holders()) client.shortest_ttl = ttl;
         keep(keeper);
     } catch (...) {
+        keeper->tenure()->keep_end_quiet();
         keeper->give_up_least_hold();
         keeper->end();
         keeper->leave_to_background();
@@ -121,6 +122,7 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
     void leave_to_background() noexcept {
         tenure()->abandon(client_.clock.now());
         give_back();
+        notify_abandoned();
     }
 
     /// The oldest release of this tenure that has not ended, or null. The outcome of a refresh wakes it.

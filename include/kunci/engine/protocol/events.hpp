@@ -41,12 +41,13 @@ namespace kunci::protocol {
 }
 
 [[nodiscard]] inline Event event_of_acquire(std::string_view key, std::size_t attempts, TimePoint started,
-                                            TimePoint valid_until, TimePoint now) {
+                                            TimePoint valid_until, TimePoint now, bool is_of_token) {
     return {.kind = Event::Kind::acquired,
             .key = key,
             .attempts = attempts,
             .waited = now - started,
-            .validity_left = saturating_until(now, valid_until)};
+            .validity_left = saturating_until(now, valid_until),
+            .ends_tenure = is_of_token};
 }
 
 [[nodiscard]] inline Event event_of_failed_acquire(std::string_view key, const Failure& failure,
@@ -77,11 +78,24 @@ namespace kunci::protocol {
             .key = key,
             .held_for = held_for,
             .error = make_error_code(Errc::lease_lost),
-            .detail = cause};
+            .detail = cause,
+            .ends_tenure = true};
 }
 
-[[nodiscard]] inline Event event_of_release(std::string_view key, const Result& result, Duration held_for) {
-    Event event{.kind = Event::Kind::released, .key = key, .held_for = held_for};
+/// What a forked child hears of a guard that it has inherited.
+[[nodiscard]] inline Event event_of_fork(std::string_view key) {
+    Event event = event_of_loss(key, words_of_fork, {});
+    event.ends_tenure = false;
+    return event;
+}
+
+[[nodiscard]] inline Event event_of_abandoning(std::string_view key, Duration held_for) {
+    return {.kind = Event::Kind::abandoned, .key = key, .held_for = held_for, .ends_tenure = true};
+}
+
+[[nodiscard]] inline Event event_of_release(std::string_view key, const Result& result, Duration held_for,
+                                            bool ends_tenure) {
+    Event event{.kind = Event::Kind::released, .key = key, .held_for = held_for, .ends_tenure = ends_tenure};
     if (const auto& failure = result.failure) {
         event.kind = Event::Kind::release_failed;
         event.error = make_error_code(failure->code);

@@ -24,9 +24,10 @@ namespace kunci::protocol {
 /// cleaned up. A state machine on top of a `Lease`: it uses no clock, thread or socket. While it is held, it
 /// is driven like a `Lease`. Not thread-safe.
 ///
-/// It leaves three jobs to the driver:
+/// It leaves four jobs to the driver:
 /// - running the release (`begin_release`);
 /// - notifying the holder of a loss, once (`take_loss`);
+/// - notifying the observer of any other end, once (`take_end`);
 /// - releasing in the background what no caller waits for, once (`take_remains`).
 ///
 /// A lease on one node is kept in compact form, for as long as all goes well. `next_request`, `begin_release` and
@@ -225,6 +226,15 @@ class Tenure {
         return true;
     }
 
+    /// Returns true once after the holder has ended the tenure. The caller's event is then the last one. A lost
+    /// tenure has the event of its loss for that.
+    [[nodiscard]] bool take_end() noexcept {
+        return state_ == State::ended && !std::exchange(end_is_taken_, true);
+    }
+
+    /// Call if the observer has not heard of the grant. It must not hear of an end then.
+    void keep_end_quiet() noexcept { end_is_taken_ = true; }
+
     /// Whether something must be released in the background. See `Lease::owes_a_release`.
     [[nodiscard]] bool has_remains() const {
         if (cleaned_up_ || is_held() || is_releasing_) return false;
@@ -358,6 +368,7 @@ class Tenure {
     bool release_is_certain_ = false;
     bool cleaned_up_ = false;
     bool token_is_shared_ = false;
+    bool end_is_taken_ = false;
 };
 
 }  // namespace kunci::protocol

@@ -122,7 +122,7 @@ class Acquire final : protocol::Wait::Owner {
     void notify_acquired(Holder& holder) const noexcept {
         if (!client_.has_observer()) return;
         client_.notify(protocol::event_of_acquire(key_.view(), machines_ ? attempts() : 1, policy_.started,
-                                                  holder.valid_until(), now()));
+                                                  holder.valid_until(), now(), purpose_.token));
     }
 
   private:

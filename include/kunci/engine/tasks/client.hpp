@@ -19,7 +19,6 @@
 
 #include <algorithm>
 #include <memory>
-#include <optional>
 #include <string_view>
 #include <utility>
 
@@ -44,12 +43,8 @@ class Client {
     virtual void notify(const Event& event) noexcept = 0;
     [[nodiscard]] bool has_observer() const { return options.observer != nullptr; }
 
-    /// `acquired_at`: empty if it is unknown.
-    void notify_released(std::string_view key, const protocol::Result& result,
-                         std::optional<TimePoint> acquired_at) noexcept {
-        if (!has_observer()) return;
-        notify(
-            protocol::event_of_release(key, result, acquired_at ? clock.now() - *acquired_at : Duration{}));
+    void notify_token_released(std::string_view key, const protocol::Result& result) noexcept {
+        if (has_observer()) notify(protocol::event_of_release(key, result, {}, false));
     }
 
     /// Throws `std::invalid_argument` if an acquire would.

@@ -4,6 +4,8 @@
 #include <kunci/detail/small_mutex.hpp>
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
+#include <kunci/engine/protocol/events.hpp>
+#include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
@@ -63,6 +65,19 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
             if (remains) client().give_back(*remains, protocol::HolderIs::gone);
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the key will expire
         }
+    }
+
+    /// `client`: that of the tenure. It is an argument, so that a lock without an observer pays no virtual call.
+    void notify_released(Client& client, const protocol::Result& result) const noexcept {
+        if (!client.has_observer()) return;
+        const bool is_last = tenure()->take_end();
+        client.notify(protocol::event_of_release(key(), result, client.clock.now() - acquired_at_, is_last));
+    }
+
+    /// Gives the tenure its last event, if no release has. Call it when no release will report any more.
+    void notify_abandoned() const noexcept {
+        if (!client().has_observer() || !tenure()->take_end()) return;
+        client().notify(protocol::event_of_abandoning(key(), client().clock.now() - acquired_at_));
     }
 
   protected:

@@ -59,6 +59,7 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
         if (alone && grant().auto_refresh()) extras(tenure()).own_refresher = client_->make_refresher();
         keep(this->shared_from_this());
     } catch (const std::exception&) {
+        tenure()->keep_end_quiet();
         GuardEnd unused{.is_used = false};
         abandon(unused);
         throw;
@@ -107,6 +108,7 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
         }
         if (is_done_.load(std::memory_order_acquire)) return;
         static_cast<void>(follow(protocol::Ending::last_steps, Duration::zero()));
+        notify_abandoned();
     }
 
     /// Shares the source. A stop callback could pass the loss on, too, but the guard's destructor would wait for it.
@@ -162,7 +164,7 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
     [[nodiscard]] bool notice_fork() {
         if (home_.is_of_this_process()) return false;
         if (held_until_.exchange((TimePoint::min)()) == (TimePoint::min)()) return true;
-        client_->notify(protocol::event_of_loss(key(), protocol::words_of_fork, {}));
+        client_->notify(protocol::event_of_fork(key()));
         return true;
     }
 
@@ -178,7 +180,7 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
     [[nodiscard]] Result release_within(Duration time) {
         auto result = release_silently(time);
         if (!result) return {};
-        client_->notify_released(key(), *result, acquired_at());
+        notify_released(*client_, *result);
         return std::move(*result);
     }
 
