@@ -32,6 +32,8 @@ missing_test_needs() {
     has_command ccache || echo ccache
     has_header openssl/ssl.h || echo libssl-dev
     has_header asio.hpp || echo libasio-dev
+    has_header prometheus/exposer.h || echo prometheus-cpp-dev
+    has_command curl || echo curl # scrapes the example with metrics
     has_header gtest/gtest.h || echo libgtest-dev
     has_header catch2/catch_all.hpp || has_header catch2/catch.hpp || echo catch2
 }

@@ -29,6 +29,7 @@ set(examples
     25_readers.cpp
     26_semaphore.cpp
     27_compute_once.cpp
+    28_metrics.cpp
     29_configured_service.cpp
     cron_worker.cpp)
 kunci_check_list("${CMAKE_CURRENT_SOURCE_DIR}" "*.cpp" ${examples}
@@ -49,6 +50,14 @@ if(NOT TARGET kunci_boost_redis)
     message(STATUS "kunci: no example 20, which needs Boost 1.90 or newer and OpenSSL")
     list(FILTER examples EXCLUDE REGEX "^20_")
 endif()
+find_package(prometheus-cpp CONFIG QUIET)
+if(NOT TARGET prometheus-cpp::pull)
+    if(KUNCI_BUILD_TESTS AND NOT CMAKE_CROSSCOMPILING)
+        message(FATAL_ERROR "kunci: the tests need prometheus-cpp (Debian and Ubuntu: prometheus-cpp-dev)")
+    endif()
+    message(STATUS "kunci: no example 28, which needs prometheus-cpp")
+    list(FILTER examples EXCLUDE REGEX "^28_")
+endif()
 
 foreach(file IN LISTS examples)
     cmake_path(GET file STEM name)
@@ -65,6 +74,8 @@ foreach(file IN LISTS examples)
         target_link_libraries(${target} PRIVATE kunci_boost_redis)
         add_dependencies(kunci_with_boost ${target})
         set(label boost)
+    elseif(name MATCHES "^28_")
+        target_link_libraries(${target} PRIVATE prometheus-cpp::pull)
     endif()
     if(KUNCI_BUILD_TESTS AND name MATCHES "^(01|09)")  # the headers that the compiled library leaves out
         target_compile_options(${target} PRIVATE -O2 "${KUNCI_FURTHER_WARNINGS}")
@@ -85,6 +96,9 @@ foreach(file IN LISTS examples)
     elseif(name STREQUAL "29_configured_service")
         kunci_add_test(example.${name} LABEL example
             COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/with_sigterm" $<TARGET_FILE:${target}> file)
+    elseif(name STREQUAL "28_metrics")
+        kunci_add_test(example.${name} LABEL example
+            COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/with_scrapes" $<TARGET_FILE:${target}>)
     else()
         kunci_add_test(example.${name} LABEL ${label} REDIS COMMAND $<TARGET_FILE:${target}>)
     endif()
