@@ -120,7 +120,7 @@ class TokenReleaseOperation final : public ReleaseOperation {
         if (!task_)
             task_ = std::make_unique<tasks::TokenRelease>(client_, pump_, token_, client_.clock.now());
         if (const std::optional<TimePoint> until = task_->advance()) return until;
-        client_.notify_token_released(key(), task_->result());
+        task_->notify_observer();
         if (has_caller()) {
             protocol::learn_from_release(TokenAccess::known(*call().token), task_->result());
             if (!client_.is_shut_down()) task_->holder = protocol::HolderIs::there;

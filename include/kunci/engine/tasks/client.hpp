@@ -4,7 +4,6 @@
 #include <kunci/clock.hpp>
 #include <kunci/engine/interface/transport.hpp>
 #include <kunci/engine/protocol/client_state.hpp>
-#include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/tasks/background_releaser.hpp>
@@ -42,10 +41,6 @@ class Client {
     /// the task.
     virtual void notify(const Event& event) noexcept = 0;
     [[nodiscard]] bool has_observer() const { return options.observer != nullptr; }
-
-    void notify_token_released(std::string_view key, const protocol::Result& result) noexcept {
-        if (has_observer()) notify(protocol::event_of_release(key, result, {}, false));
-    }
 
     /// Throws `std::invalid_argument` if an acquire would.
     void validate(std::string_view key, const LockOptions& lock_options) const {

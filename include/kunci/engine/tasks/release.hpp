@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/protocol/lease.hpp>
@@ -134,6 +135,12 @@ class TokenRelease final : public Release {
     TokenRelease& operator=(const TokenRelease&) = delete;
     virtual ~TokenRelease() {
         if (protocol::Lease* lease = last_lease()) client_.give_back(*lease, holder);
+    }
+
+    /// REQUIRES: the task has ended.
+    void notify_observer() noexcept {
+        if (client_.has_observer())
+            client_.notify(protocol::event_of_release(plain_.key, result(), {}, false));
     }
 
     /// Only a caller that gets the result can retry.

@@ -135,7 +135,7 @@ class LockEngine final : public Engine {
         tasks::TokenRelease task{*client_, pump, token, client_->clock.now()};
         pump.run(task);
         task.holder = protocol::HolderIs::there;
-        client_->notify_token_released(token.key(), task.result());
+        task.notify_observer();
         if (known != nullptr) protocol::learn_from_release(*known, task.result());
         return report(task.result(), error);
     }
