@@ -15,6 +15,7 @@
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/reply_parts.hpp>
 #include <kunci/errc.hpp>
+#include <kunci/error.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -129,9 +130,10 @@ class Login {
     /// The fault for an error with which the server refused the connection.
     [[nodiscard]] Fault refusal(std::string_view step, const std::string& text,
                                 const std::string& where) const {
-        return Fault::not_sent(classify_refusal(step, text),
-                               where + std::string{step} + ": " + redact(text) + advice(step, text),
-                               text.substr(0, text.find(' ')));
+        return Fault::not_sent(
+            classify_refusal(step, text),
+            where + std::string{step} + ": " + without_full_stop(redact(text)) + advice(step, text),
+            text.substr(0, text.find(' ')));
     }
 
   private:
