@@ -29,7 +29,8 @@ struct Event {
         failed,
         /// A guard's refresh extended the lease.
         refreshed,
-        /// A guard's refresh failed. It is retried while the lease lasts, unless the lock was taken away.
+        /// A guard's refresh failed. It is retried while the lease lasts, unless the lock was taken away. On a
+        /// `Redlock` it is about one server, and the others may keep the lock.
         refresh_failed,
         /// A guard's lease ended without a release. `detail` says why the last refresh failed, if it did.
         /// Reported once per guard.
@@ -46,8 +47,8 @@ struct Event {
         /// A server that was reported as missed is available again.
         server_back,
         /// A guard is gone, and no result of its release will be reported. The release is left to the background.
-        /// This happens to the other keys of a `MultiLockGuard` after one release has failed, and when an
-        /// asynchronous client ends before the reply.
+        /// This happens to the other keys of a `MultiLockGuard` after one release has failed, and when the
+        /// `shutdown()` of an asynchronous client gives up.
         abandoned,
     };
 
@@ -70,14 +71,15 @@ struct Event {
     /// - A `LockToken`'s last event is `Kind::acquired` itself, so it never counts as held. A token may be released
     ///   twice, by another client, or never.
     /// - A forked child marks no event of an inherited guard, because the tenure stays with the parent.
-    /// - An asynchronous client reports nothing while its event loop is stopped, or once that is being destroyed.
-    ///   On an executor that is not an `io_context`'s, it reports nothing while it is being destroyed itself. Await
-    ///   `shutdown()` first to get all last events.
+    /// - An asynchronous client reports nothing while its event loop is stopped. Nor does it once the loop is being
+    ///   destroyed, or the client and its guards are gone. Await `shutdown()` first to get all last events.
     bool ends_tenure = false;
 
-    /// Returns whether something has gone wrong. That is any `error` but a busy lock and a cancellation, so a clean
-    /// shutdown is no error.
+    /// Returns whether something has gone wrong. A busy lock and a cancellation are no errors, so a clean shutdown has
+    /// none. Nor is a refresh that finds no key: one server of a healthy `Redlock` may lack it, and a loss has its own
+    /// event.
     [[nodiscard]] bool is_error() const noexcept {
+        if (kind == Kind::refresh_failed && error == Errc::lease_lost) return false;
         return error && error != Errc::lock_held && error != Errc::cancelled;
     }
 

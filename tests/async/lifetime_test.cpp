@@ -102,10 +102,10 @@ TEST_F(AsyncLifetime, a_handler_may_destroy_the_client_and_its_observer) {
     auto observer = std::make_unique<RecordingObserver>();
     std::optional locks{loop_.client(server_.url(), {.operation_timeout = 10s, .observer = observer.get()})};
     const std::function<void(std::error_code, AsyncLockGuard)> handler = [&](std::error_code, auto guard) {
+        const std::size_t heard = observer->seen().size();
         guard = {};
         locks.reset();
-        EXPECT_EQ(observer->count(Event::Kind::abandoned), 1U);
-        EXPECT_EQ(observer->held(), 0);
+        EXPECT_EQ(observer->seen().size(), heard) << "the handler may hold a mutex that the observer needs";
         observer.reset();
     };
     locks->lock("k", {}, handler);

@@ -21,8 +21,10 @@ class LastEvent : public OnEachForm {
         return poll_until([&] { return !ends_of(key).empty(); }, in_the_end);
     }
 
-    /// Destroys the client, so that no further event can come, and checks the gauge.
+    /// Destroys the client, so that no further event can come, and checks the gauge. An Asio client must live until
+    /// its releases have ended.
     void finish() {
+        if (is_asio()) poll_until([&] { return observer_.held() == 0; }, in_the_end);
         locks_.reset();
         EXPECT_EQ(observer_.held(), 0);
     }
@@ -136,9 +138,12 @@ TEST_P(LastEvent, comes_for_a_key_that_is_given_back_since_another_is_busy) {
     EXPECT_EQ(ends_of("b"), Names{});
 }
 
-TEST_P(LastEvent, comes_before_the_destructor_of_a_guard_that_outlives_its_client_returns) {
+TEST_P(LastEvent, comes_for_a_guard_that_outlives_its_client) {
     std::optional guard{locks_->lock("k", lasting)};
     locks_.reset();
+    if (is_asio()) {
+        EXPECT_TRUE(guard->release());  // the destructor of its last guard silences an Asio client
+    }
     guard.reset();
     EXPECT_EQ(observer_.held(), 0);
     EXPECT_EQ(ends_of().size(), 1U);
@@ -151,8 +156,16 @@ TEST_P(LastEvent, comes_when_the_client_ends_on_a_hung_server) {
     const auto trouble = servers_.suffer(freeze);
     guard.reset();
     finish();
-    const bool is_left = is_asio() && observer_.count(Kind::release_failed) == 0;
-    EXPECT_EQ(ends_of(), Names{is_left ? "abandoned" : "release_failed"});
+    EXPECT_EQ(ends_of(), Names{"release_failed"});
+}
+
+TEST_P(LastEvent, is_the_only_error_if_the_key_is_gone_and_there_is_none_while_a_quorum_has_it) {
+    const Guard guard = locks_->lock("k", {.ttl = 3s, .wait_timeout = 10s});
+    ASSERT_TRUE(servers_.all_get());
+    servers_[0].server.command({"DEL", "lock:k"});
+    ASSERT_TRUE(observer_.await(is_redlock() ? Kind::refresh_failed : Kind::lost));
+    EXPECT_EQ(guard.held(), is_redlock());
+    for (const auto& seen : observer_.seen()) EXPECT_EQ(seen.event.is_error(), seen.event.kind == Kind::lost);
 }
 
 TEST_P(LastEvent, of_a_token_is_its_grant_however_it_is_released) {

@@ -45,8 +45,7 @@ template <typename C>
 ///
 /// It has no thread while its event loop exists, except while a `HiredisConnection` connects. So a handler that blocks
 /// the loop delays the refreshes, and the notice of a loss. A guard's `held()` is right even then. The observer is
-/// called on the executor, and by the destructor of the client or its last guard. It must outlive the client, its guards
-/// and its operations.
+/// called on the executor, and must outlive the client, its guards and its operations.
 ///
 /// The client keeps the event loop running while an operation runs, while a guard holds its lock, and until a
 /// server has answered each release. It gives a release up after one TTL, or after one `operation_timeout` if the

@@ -59,9 +59,8 @@ class BasicAsyncLockOperations {
 
     BasicAsyncLockOperations(const BasicAsyncLockOperations&) = delete;
     BasicAsyncLockOperations& operator=(const BasicAsyncLockOperations&) = delete;
-    /// Operations and guards go on. If there are none, it waits for an observer that another thread is calling, and
-    /// delivers the events that are left. If the event loop is gone, or is a stopped `io_context`, it waits for the
-    /// releases instead, for a bounded time.
+    /// Operations and guards go on. If there are none, it waits for an observer that another thread is calling. If
+    /// the event loop is gone, or is a stopped `io_context`, it also waits for the releases, for a bounded time.
     virtual ~BasicAsyncLockOperations() = default;
 
     // ---- around a piece of work: the usual way --------------------------------------------------------

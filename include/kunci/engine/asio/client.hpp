@@ -265,8 +265,6 @@ class AsioClient final : public Host,
     void close() noexcept {
         if (is_inherited()) return;
         Lock lock{mutex};
-        notify_last(lock);
-        if (is_inherited()) return;  // the observer has forked
         engine_->close();
         is_closed_ = true;
         if (has_loop() && !engine_->is_idle()) {
@@ -281,22 +279,9 @@ class AsioClient final : public Host,
         }
         if (!engine_->is_idle()) go_on();
         if (stage_ == Stage::ended) stand_in_.await_releases(lock, true);
-        if (notifier_ != std::this_thread::get_id()) await_notifier(lock);
-    }
-
-    void await_notifier(Lock& lock) {
-        notified_.wait(lock, [this] { return notifier_ == std::thread::id{}; });
-    }
-
-    /// Calls the observer on this thread, because it may be gone before the next turn. A stopped loop may be in its
-    /// destructor already, and the observer gone: a younger service destroys its handlers before `on_shutdown`.
-    void notify_last(Lock& lock) noexcept {
-        if (notifier_ == std::this_thread::get_id()) return;
-        await_notifier(lock);
-        if (!has_loop() || !idle_timer_ || idle_timer_->is_context_stopped()) return;
-        engine_->notify_last();
-        const detail::Deliveries last = engine_->take_deliveries();  // no call is left: each has a handle
-        if (!last.callbacks.empty()) notify(last.callbacks, lock);
+        notified_.wait(lock, [this] {
+            return notifier_ == std::thread::id{} || notifier_ == std::this_thread::get_id();
+        });
     }
 
     /// A forked child leaks the client. It stays reachable from a static list, so leak checkers do not report it.

@@ -206,8 +206,6 @@ class AsyncEngine {
     /// Call when the event loop is being destroyed. All calls are cancelled, no lock is refreshed any more, and the
     /// observer hears nothing more. Releases and losses still need `run`.
     virtual void end_loop() noexcept = 0;
-    /// Adds the last event of each tenure whose release is still running to the deliveries. Call it before `close`.
-    virtual void notify_last() noexcept = 0;
     /// Call when the client and its guards are gone. The observer hears nothing more, and the owed releases
     /// go on only for a bounded time.
     virtual void close() noexcept = 0;

@@ -78,8 +78,6 @@ class GuardReleaseOperation final : public ReleaseOperation {
         ReleaseOperation::on_cancel();
     }
 
-    void notify_last() noexcept override { keeper_->notify_abandoned(); }
-
     void clean_up() noexcept override {
         task_.reset();
         Runner*& link = link_to(this);

@@ -131,7 +131,6 @@ class LockLoop final : public AsyncEngine {
     }
 
     void end_loop() noexcept override { wind_down_.end_loop(); }
-    void notify_last() noexcept override { operations_.notify_last(); }
     void close() noexcept override { wind_down_.close(); }
     bool awaits_releases() const noexcept override { return wind_down_.awaits_releases(); }
     void leave_to_parent() noexcept override { wind_down_.leave_to_parent(); }

@@ -109,8 +109,6 @@ class Operation : public Runner, public Called {
     /// Leaves to the background what is owed. Called once, also after an exception, or in place of the first
     /// `advance`. No request is in flight.
     virtual void clean_up() noexcept = 0;
-    /// The observer will not hear of the result.
-    virtual void notify_last() noexcept {}
 
     TimePoint step() final;
 
@@ -165,10 +163,6 @@ class Operations {
         for (const auto& each : running_) {
             if (each->pump_.place.lane() != protocol::Lane::holders) each->cancel();
         }
-    }
-
-    void notify_last() noexcept {
-        for (const auto& each : running_) each->notify_last();
     }
 
     /// Ends all operations now, without their outcomes. What they owe goes to the background.
