@@ -157,6 +157,28 @@ TEST_F(WithLock, reports_a_failed_release_to_the_observer_and_repeats_it) {
     EXPECT_EQ(observer_.held(), 0);
 }
 
+Task<> without_implicit_throw(Task<> task) {
+    co_await asio::this_coro::throw_if_cancelled(false);
+    co_await std::move(task);
+}
+
+TEST_F(WithLock, a_leader_does_not_stand_again_if_a_cancellation_has_met_its_loss) {
+    bool winds_up = false;
+    const Work lead = [&](AsyncLockGuard&) -> Task<> {
+        ++runs_;
+        co_await await_cancellation();
+        winds_up = true;
+        co_await await_cancellation();
+    };
+    const Job job = loop_.spawn(without_implicit_throw(locks_.run_as_leader("k", {.ttl = 1s}, lead)));
+    ASSERT_TRUE(loop_.run_until([&] { return runs_ == 1; }));
+    server_.command({"DEL", "lock:k"});
+    ASSERT_TRUE(loop_.run_until([&] { return winds_up; }));
+    job.cancel();
+    EXPECT_TRUE(is_abort(thrown_by([&] { loop_.join(job); })));
+    EXPECT_EQ(runs_, 1);
+}
+
 // ---- cancellation ----------------------------------------------------------------------------------------
 
 TEST_F(WithLock, cancelled_while_it_waits_never_runs_the_work) {

@@ -33,6 +33,9 @@ template <typename Net, typename Work>
 [[nodiscard]] typename Net::template Awaitable<void> run_terms(typename AsioClient<Net>::Handle client,
                                                                AcquireArguments arguments, Work work) {
     for (bool was_lost = true; was_lost;) {
+        // A cancellation may have met the loss. Asio itself would throw only if the caller has not switched that off.
+        const auto state = co_await Net::cancellation_state;
+        if (state.cancelled() != Net::CancellationType::none) throw typename Net::SystemError{Net::aborted()};
         auto term = launch_scope<Net, void(std::exception_ptr, bool)>(client, arguments, std::ref(work),
                                                                       EndOfTerm<Net>{client}, Throwing{});
         was_lost = co_await std::move(term);

@@ -21,6 +21,7 @@
 #include <asio/strand.hpp>
 #include <asio/system_error.hpp>
 #include <asio/system_executor.hpp>
+#include <asio/this_coro.hpp>
 #include <asio/use_awaitable.hpp>
 
 #include <utility>
@@ -95,6 +96,7 @@ struct StandaloneAsio {
 #ifdef ASIO_HAS_CO_AWAIT
     template <typename Value>
     using Awaitable = ::asio::awaitable<Value>;
+    static constexpr auto cancellation_state = ::asio::this_coro::cancellation_state;
 
     template <typename Signature>
     static auto initiate_awaitable(auto initiation) {

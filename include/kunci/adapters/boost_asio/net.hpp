@@ -20,6 +20,7 @@
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/strand.hpp>
 #include <boost/asio/system_executor.hpp>
+#include <boost/asio/this_coro.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/system/system_error.hpp>
 
@@ -99,6 +100,7 @@ struct BoostAsio {
 #ifdef BOOST_ASIO_HAS_CO_AWAIT
     template <typename Value>
     using Awaitable = ::boost::asio::awaitable<Value>;
+    static constexpr auto cancellation_state = ::boost::asio::this_coro::cancellation_state;
 
     template <typename Signature>
     static auto initiate_awaitable(auto initiation) {
