@@ -302,6 +302,7 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/adapters/hiredis/redis_url.hpp
     include/kunci/adapters/hiredis/url_list.hpp
     include/kunci/adapters/hiredis/url_parameters.hpp
+    include/kunci/adapters/hiredis/url_text.hpp
     include/kunci/engine/redis/calls.hpp
     include/kunci/engine/redis/client/caller.hpp
     include/kunci/engine/redis/client/dispatcher.hpp

@@ -112,6 +112,9 @@ class TimeParser {
 /// Says what to write instead of `text`, which is no time.
 [[nodiscard]] inline std::string_view advice_on_time(std::string_view text) {
     const auto has = [text](std::string_view part) { return text.find(part) != std::string_view::npos; };
+    if (!text.empty() && text.find_first_not_of("0123456789.") == std::string_view::npos)
+        return "it needs a unit, as in 500ms, 30s, 5m, 1h30m";
+    if (has("://")) return "is the time before it missing?";
     if (has("mo")) return "months differ in length, so give days, such as 28d";
     if (has("year") || has("yr") || (text.ends_with('y') && !has("day")))
         return "years differ in length, so give days, such as 365d";
@@ -131,7 +134,9 @@ class TimeParser {
 /// Throws `std::invalid_argument` for any other text, also for a number without a unit.
 [[nodiscard]] inline TimeSpan parse_time(std::string_view text) {
     if (const std::optional<TimeSpan> time = detail::TimeParser{text}.parse()) return *time;
-    throw std::invalid_argument("kunci: " + detail::printable(text) + " is no time; " +
+    // A URL in the wrong place may have a password.
+    const std::string shown = text.find("://") == std::string_view::npos ? detail::printable(text) : "a URL";
+    throw std::invalid_argument("kunci: " + shown + " is no time; " +
                                 std::string{detail::advice_on_time(detail::unquoted(text))});
 }
 

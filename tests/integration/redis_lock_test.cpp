@@ -81,6 +81,7 @@ TEST(ConfiguredClient, has_one_server_or_a_quorum_as_the_text_says) {
     const std::array<RedisServer, 3> servers;
     const std::unique_ptr<LockOperations> one =
         make_lock_client(hiredis_connections(servers[0].url() + "\r\n"), unhurried);
+    EXPECT_EQ(hiredis_connections({servers[0].url()}).size(), 1U);
     const LockGuard first = one->lock("job");
     EXPECT_EQ(servers[0].cli({"EXISTS", "lock:job"}), "1");
 

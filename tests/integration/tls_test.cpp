@@ -312,7 +312,7 @@ TEST_F(Tls, tells_a_server_without_it_long_before_the_deadline) {
         const std::string address = "rediss://127.0.0.1:" + std::to_string(server.port());
         const auto took = time_of([&] {
             const std::string told = refusal_of_server(trusting("authority"), address);
-            EXPECT_TRUE(contains(told, "does not speak TLS: should the URL begin with redis://?")) << told;
+            EXPECT_TRUE(contains(told, "does not speak TLS (should the URL begin with redis://?)")) << told;
         });
         EXPECT_LT(took, patience / 2 + slack);
     }

@@ -56,14 +56,16 @@ TEST(ParseTime, ignores_what_a_file_leaves_around_it) {
 }
 
 TEST(ParseTime, refuses_text_unless_each_number_has_a_smaller_unit_than_the_last) {
-    for (const char* text : {"", " ", "5", "s", ".s", "1h30", "1m1h", "1s1s", "-5s", "1h-5m", "5 parsecs",
-                             "infs", "nans", "1M", "1es", "1e+-1s", "1e999s"}) {
+    for (const char* text : {"", " ", "s", ".s", "1h30", "1m1h", "1s1s", "-5s", "1h-5m", "5 parsecs", "infs",
+                             "nans", "1M", "1es", "1e+-1s", "1e999s"}) {
         EXPECT_TRUE(refusal_of_time(text).ends_with("is no time; expected one like 500ms, 30s, 5m, 1h30m"))
             << text;
     }
 }
 
 TEST(ParseTime, says_what_to_write_instead) {
+    EXPECT_NE(refusal_of_time("30").find("needs a unit"), std::string::npos);
+    EXPECT_TRUE(refusal_of_time("redis://:tops3cret@h").starts_with("kunci: a URL is no time"));
     EXPECT_TRUE(refusal_of_time("1month").ends_with("28d"));
     EXPECT_TRUE(refusal_of_time("2y").ends_with("365d"));
     EXPECT_TRUE(refusal_of_time("1,5s").ends_with("1.5s"));

@@ -132,7 +132,8 @@ TEST(RedisUrl, ignores_what_a_file_leaves_around_it) {
     for (const char* url :
          {"redis://h:1/2\n", "redis://h:1/2\r\n", " \tredis://h:1/2 ", "\"redis://h:1/2\"\n",
           "'redis://h:1/2' # see https://wiki", "\xEF\xBB\xBFredis://h:1/2\r\n",
-          "\xE2\x80\x9Credis://h:1/2\xE2\x80\x9D", "redis://h:1/2\xC2\xA0", "'h:1/2'"}) {
+          "\xE2\x80\x9Credis://h:1/2\xE2\x80\x9D", "redis://h:1/2\xC2\xA0", "'h:1/2'",
+          "# ops@example.org\nredis://h:1/2 # first\n#redis://old\n"}) {
         EXPECT_EQ(parse_redis_url(url).address(), "h:1/2") << url;
     }
 }
@@ -144,6 +145,12 @@ TEST(RedisUrl, keeps_blanks_and_quotes_in_a_password) {
 TEST(RedisUrl, names_the_cause_if_it_is_more_than_one_url) {
     EXPECT_REFUSED("redis://a,redis://:p@b", "one URL here");
     EXPECT_REFUSED("redis://a redis://b", "one URL here");
+    EXPECT_REFUSED("redis://a # one\nredis://b # two\nredis://c", "one URL here");
+    EXPECT_REFUSED("unix:///a.sock\nb:2", "one URL here");
+    EXPECT_REFUSED("redis://a?protocol=3 b:2", "a space");
+    EXPECT_REFUSED("redis://a?protocol=3,b:2", "more behind the value");
+    EXPECT_REFUSED("redis://a?protocol=3;db=2", "more behind the value");
+    EXPECT_REFUSED("redis://a # ask ops@example.org", "its own line");
     EXPECT_REFUSED("a:1,b:2", "redis+cluster://");
     EXPECT_REFUSED("REDIS_URL=redis://a:1", "only the value");
     EXPECT_REFUSED("\"redis://a:1", "quote");
@@ -153,7 +160,8 @@ TEST(RedisUrl, takes_the_db_from_its_query) {
     EXPECT_EQ(parse_redis_url("redis://h?db=1").database, 1);
     EXPECT_EQ(parse_redis_url("redis://h/1?database=1").database, 1);
     EXPECT_EQ(parse_redis_url("redis+sentinel://s/m?db=2").database, 2);
-    EXPECT_REFUSED("redis://h/0?db=1", "one db after the '/', and another");
+    EXPECT_REFUSED("redis://h/0?db=1", "two different dbs");
+    EXPECT_REFUSED("redis://h?db=1&db=2", "two different dbs");
 }
 
 TEST(RedisUrl, ignores_parameters_that_mean_nothing_for_a_lock) {
@@ -221,7 +229,7 @@ TEST(RedisUrl, refuses_a_bad_percent_escape_and_says_where) {
 
 TEST(RedisUrl, refuses_an_unknown_query_parameter_and_names_it) {
     EXPECT_REFUSED("unix:///s?db=1&x=2", "query parameter 'x'; kunci does not know it");
-    EXPECT_REFUSED("redis://h?protocol resp=3", "does not know it");
+    EXPECT_REFUSED("redis://h?prot=3", "does not know it");
     EXPECT_REFUSED("unix:///s?db", "not of the form ?name=value");
 }
 

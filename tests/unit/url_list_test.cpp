@@ -43,8 +43,8 @@ TEST(UrlList, is_empty_without_a_url) {
 }
 
 TEST(UrlList, keeps_the_commas_of_a_password_and_of_a_list_of_hosts) {
-    EXPECT_EQ(split_redis_urls("redis+sentinel://:a,b@s1,s2/m,redis://:c,d@h h:1"),
-              (Urls{"redis+sentinel://:a,b@s1,s2/m", "redis://:c,d@h", "h:1"}));
+    EXPECT_EQ(split_redis_urls("redis+sentinel://:a,b@s1,s2/m,redis://:c,d@h tcp://h:1"),
+              (Urls{"redis+sentinel://:a,b@s1,s2/m", "redis://:c,d@h", "tcp://h:1"}));
 }
 
 TEST(UrlList, names_a_blank_in_a_password_without_showing_it) {
@@ -55,6 +55,12 @@ TEST(UrlList, names_a_blank_in_a_password_without_showing_it) {
         EXPECT_NE(message.find("%20"), std::string::npos) << message;
         EXPECT_EQ(message.find("s3cret"), std::string::npos) << message;
     }
+}
+
+TEST(UrlList, takes_no_piece_of_a_list_of_hosts_for_a_server) {
+    for (const char* text : {"rediss://a:1, b:2, c:3", "redis+cluster://a:1, b:2, c:3", "a:1, b:2, c:3"})
+        EXPECT_NE(refusal_of_list(text).find("without a scheme"), std::string::npos) << text;
+    EXPECT_EQ(split_redis_urls("a:1\n"), Urls{"a:1"});
 }
 
 TEST(UrlList, says_which_url_is_bad) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <cstddef>
+#include <string>
 #include <string_view>
 #include <utility>
 
@@ -45,13 +46,19 @@ namespace kunci::detail {
     return text;
 }
 
-/// Returns `line` without a comment, which begins with '#' at the start or behind a blank. Text with an '@' behind a
-/// value is no comment, because the '#' may be part of a URL's password.
-[[nodiscard]] constexpr std::string_view uncommented(std::string_view line) {
-    line = trimmed(line);
-    if (line.starts_with('#')) return {};
-    const std::size_t comment = (std::min)(line.find(" #"), line.find("\t#"));
-    return line.find('@', comment) == std::string_view::npos ? line.substr(0, comment) : line;
+/// Returns `text` without its comments. One begins with '#' at the start of a line or behind a blank, and ends with the
+/// line. It stays if it follows a value and has an '@', because the '#' may be part of a URL's password.
+[[nodiscard]] inline std::string uncommented(std::string_view text) {
+    std::string kept;
+    while (!text.empty()) {
+        const std::string_view line = text.substr(0, text.find_first_of("\r\n"));
+        const std::size_t comment = (std::min)(line.find(" #"), line.find("\t#"));
+        if (!trimmed(line).starts_with('#'))
+            kept += line.find('@', comment) == std::string_view::npos ? line.substr(0, comment) : line;
+        kept += text.substr(line.size(), 1);
+        text.remove_prefix((std::min)(line.size() + 1, text.size()));
+    }
+    return kept;
 }
 
 }  // namespace kunci::detail

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/adapters/hiredis/url_parameters.hpp>
+#include <kunci/adapters/hiredis/url_text.hpp>
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/detail/printable.hpp>
 #include <kunci/detail/saved_text.hpp>
@@ -65,22 +66,13 @@ namespace detail {
 /// or '@' can move a password into any part.
 class RedisUrlParser {
   public:
-    explicit RedisUrlParser(std::string_view url) : rest_{url} {}
-
-    [[noreturn]] static void fail(const std::string& what) {
-        throw std::invalid_argument("kunci: the Redis URL " + what);
-    }
-
-    static void reject_nul(std::string_view text) {
-        if (text.find('\0') != std::string_view::npos)
-            fail("contains a NUL byte; save it as UTF-8, not UTF-16");
-    }
+    /// `url` has no comments.
+    explicit RedisUrlParser(std::string_view url) : rest_{unquoted(url)} {}
 
     RedisUrl parse() {
-        reject_nul(rest_);
-        reject_second_url();
-        rest_ = unquoted(uncommented(rest_));
         if (rest_.empty()) fail("is empty; expected redis://host[:port][/db]");
+        // A second URL would be taken for a password or a path.
+        if (rest_.find("://") != rest_.rfind("://")) fail("has '://' twice; give one URL here, not a list");
         const std::string scheme = take_scheme();
         const std::string server = scheme.substr(0, scheme.find('+'));
         url_.tls = server == "rediss" || server == "valkeys";
@@ -108,11 +100,7 @@ class RedisUrlParser {
     static constexpr std::uint16_t sentinel_port = 26379;
     static constexpr std::size_t most_hosts = 16;  // each sentinel gets a thread
 
-    /// A second URL would be taken for a password or a path.
-    void reject_second_url() const {
-        const std::string_view text = uncommented(rest_);
-        if (text.find("://") != text.rfind("://")) fail("has '://' twice; give one URL here, not a list");
-    }
+    [[noreturn]] static void fail(const std::string& what) { refuse_url(what); }
 
     /// True for `host:port`, with an optional `/db`. A single word is not enough, since it may be a password.
     [[nodiscard]] bool is_bare_address() const {
@@ -212,20 +200,22 @@ class RedisUrlParser {
                 "has no path after 'unix://'; expected unix://[user[:password]@]/path, with '/' in a user "
                 "or password written as %2F");
         }
+        if (rest_.find_first_of("\r\n") != std::string_view::npos)
+            fail("has several lines; give one URL here");
         url_.socket_path = decode(take_until("?#"), "path");
         parse_query();
     }
 
     void parse_query() {
         if (rest_.find('#') != std::string_view::npos) fail("has a fragment ('#'), which means nothing here");
-        const std::optional<int> in_path = has_database_ ? std::optional{url_.database} : std::nullopt;
+        if (std::ranges::any_of(rest_, is_blank)) fail("has a space or a line end in its query");
         for (UrlParameter each = take_parameter(); !each.name.empty(); each = take_parameter()) {
             if (each.name == "db" || each.name == "database") {
                 parse_database(each.value, "in '?db='");
-                if (in_path && in_path != url_.database)
-                    fail("has one db after the '/', and another in '?db='");
             } else if (const std::string_view advice = advice_on_parameter(each, url_.tls); !advice.empty()) {
                 fail("has the query parameter '" + escaped(each.name) + "'; " + std::string{advice});
+            } else if (each.value.find_first_of("?;=,") != std::string_view::npos) {
+                fail("has more behind the value of a query parameter; separate parameters by '&'");
             }
         }
     }
@@ -309,6 +299,7 @@ class RedisUrlParser {
         const std::optional<int> database =
             digits.starts_with('-') ? std::nullopt : whole_number<int>(digits);
         if (!database) fail("has a bad db " + place + "; expected a number, 0 or greater");
+        if (has_database_ && url_.database != *database) fail("names two different dbs");
         url_.database = *database;
         has_database_ = true;
     }
@@ -380,7 +371,7 @@ class RedisUrlParser {
 /// Throws `std::invalid_argument` for an invalid URL. The message says which part is wrong and what was
 /// expected. It never contains the password.
 [[nodiscard]] inline RedisUrl parse_redis_url(std::string_view url) {
-    return detail::RedisUrlParser{url}.parse();
+    return detail::RedisUrlParser{detail::url_text_in(url)}.parse();
 }
 
 }  // namespace kunci

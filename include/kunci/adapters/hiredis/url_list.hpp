@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/adapters/hiredis/redis_url.hpp>
+#include <kunci/adapters/hiredis/url_text.hpp>
 #include <kunci/detail/saved_text.hpp>
 
 #include <algorithm>
@@ -30,33 +31,36 @@ namespace detail {
 [[nodiscard]] inline std::vector<std::string> words_of_url_list(std::string_view text) {
     std::vector<std::string> words;
     for (text = unquoted(text); !text.empty();) {
-        const std::string_view line = text.substr(0, text.find_first_of("\r\n"));
-        text.remove_prefix((std::min)(line.size() + 1, text.size()));
-        for (std::string_view rest = unquoted(uncommented(line)); !rest.empty();) {
-            const std::string_view word = rest.substr(0, size_of_first_url(rest));
-            rest.remove_prefix((std::min)(word.size() + 1, rest.size()));
-            if (const std::string_view url = unquoted(word); !url.empty()) words.emplace_back(url);
-        }
+        const std::string_view word = text.substr(0, size_of_first_url(text));
+        text.remove_prefix((std::min)(word.size() + 1, text.size()));
+        if (const std::string_view url = unquoted(word); !url.empty()) words.emplace_back(url);
     }
     return words;
+}
+
+/// Refuses the words of a list that may be pieces of one URL. Such a piece would lose its TLS, login and db.
+inline void reject_pieces(const std::vector<std::string>& words) {
+    for (std::size_t i = 1; i < words.size(); ++i) {
+        if (words[i].find('@') < words[i].find("://"))
+            refuse_url("has a space or a line end before its '@'; remove it, or write a space as %20");
+    }
+    const auto has_scheme = [](const std::string& word) { return word.find("://") != std::string::npos; };
+    if (words.size() > 1 && !std::ranges::all_of(words, has_scheme))
+        refuse_url(
+            "has a space before or behind a word without a scheme; remove it, or begin each URL of a list "
+            "with redis://");
 }
 
 }  // namespace detail
 
 /// Returns the URLs in the text of a variable or a file. Blanks, line ends or commas separate them. Quotes, a byte
-/// order mark, and comments that begin with '#' are left out. The result is empty if there is nothing else.
+/// order mark, and comments that begin with '#' are left out. The result is empty if there is nothing else. If there
+/// are several URLs, each needs its scheme.
 ///
 /// Throws `std::invalid_argument` if `parse_redis_url()` does. The message says which URL it is about.
 [[nodiscard]] inline std::vector<std::string> split_redis_urls(std::string_view text) {
-    detail::RedisUrlParser::reject_nul(text);
-    std::vector<std::string> urls = detail::words_of_url_list(text);
-    // First, because the start of such a password would be taken for a port.
-    for (std::size_t i = 1; i < urls.size(); ++i) {
-        if (urls[i].find('@') < urls[i].find("://")) {
-            detail::RedisUrlParser::fail(
-                "has a space or a line end before its '@'; remove it, or write a space as %20");
-        }
-    }
+    std::vector<std::string> urls = detail::words_of_url_list(detail::url_text_in(text));
+    detail::reject_pieces(urls);
     for (std::size_t i = 0; i < urls.size(); ++i) {
         try {
             static_cast<void>(parse_redis_url(urls[i]));

@@ -44,7 +44,7 @@ inline constexpr std::string_view wants_tls = "a server that wants TLS: should t
 [[nodiscard]] inline SessionError error_without_tls(std::string_view first_bytes) {
     const std::string_view foreign = foreign_protocol(first_bytes);
     if (!foreign.empty()) return {not_redis_but(foreign), Errc::not_redis};
-    return {"this server does not speak TLS: should the URL begin with redis://?", Errc::tls_failed};
+    return {"this server does not speak TLS (should the URL begin with redis://?)", Errc::tls_failed};
 }
 
 /// Probes on a new connection whether a server speaks TLS. Returns the server's first bytes, or an empty
