@@ -119,7 +119,10 @@ class CommandLine {
             return detail::TimeParser{text}.parse().has_value();
         };
         if (rest_.empty() || !is_time(time + ' ' + rest_.front())) return false;
-        return !is_time(time) || (has_key_ && std::ranges::count(rest_, "--") > 0);
+        const auto begins_job = [](const std::string& word) {
+            return word == "--" || word == "-c" || word == "--command";
+        };
+        return !is_time(time) || (has_key_ && std::ranges::any_of(rest_, begins_job));
     }
 
     /// The subcommand may not be known yet. An option takes the same in every subcommand that has it.

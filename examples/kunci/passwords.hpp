@@ -32,11 +32,16 @@ namespace kunci::command {
     std::array<char, 65536> bytes{};  // an access token has a few thousand
     std::ifstream file{path, std::ios::binary};
     if (file.read(bytes.data(), bytes.size())) throw refusal("is too long for a password");
-    if (!file.eof()) throw refusal("cannot be read: " + std::generic_category().message(errno));
+    if (!file.eof()) {
+        throw refusal("cannot be read: " + std::generic_category().message(errno) +
+                      (path.starts_with('~') ? "; write out the '~' of its path" : ""));
+    }
     std::string password = as_typed({bytes.data(), static_cast<std::size_t>(file.gcount())});
     if (password.empty()) throw refusal("is empty");
     if (password.find('\0') != std::string::npos) throw refusal("has a NUL byte; save it as UTF-8");
     if (password.find('\n') != std::string::npos) throw refusal("has several lines; leave only the password");
+    if (password.starts_with("redis://") || password.starts_with("rediss://"))
+        throw refusal("has a URL; leave only the password");
     return password;
 }
 
