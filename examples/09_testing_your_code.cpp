@@ -40,6 +40,21 @@ bool a_wait_times_out() {
     // [/waiting]
 }
 
+bool a_wait_succeeds() {
+    kunci::testing::ManualClock clock;
+    kunci::testing::InMemoryServer server{clock};
+    kunci::DistributedLock locks{server.connect(), clock};
+    kunci::DistributedLock theirs{server.connect(), clock};
+    const auto holder = theirs.acquire("cart", {.ttl = 30s});
+    auto waiter =
+        std::async(std::launch::async, [&] { return locks.try_lock("cart", {.wait_timeout = 2s}); });
+    // [served]
+    const bool has_polled =
+        clock.await_waiters("cart") && theirs.release(holder) && clock.advance_in_steps(2s);
+    return has_polled && waiter.get().has_value();
+    // [/served]
+}
+
 bool only_an_outage_loses_the_lock() {
     kunci::testing::ManualClock clock;
     kunci::testing::InMemoryServer server{clock};
@@ -78,5 +93,6 @@ int main() {
     expect("without a reply", nightly_report(ours), "no lock service");
     // [/testing]
 
-    return holder && failures == 0 && a_wait_times_out() && only_an_outage_loses_the_lock() ? 0 : 1;
+    const bool time_passes = a_wait_times_out() && a_wait_succeeds() && only_an_outage_loses_the_lock();
+    return holder && failures == 0 && time_passes ? 0 : 1;
 }

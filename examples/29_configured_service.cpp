@@ -1,5 +1,6 @@
 // A service with threads: it reads its URLs from a secret file, leads until SIGTERM or SIGINT comes, and then leaves no
-// lock behind. Usage: 29_configured_service <file>. examples/with_sigterm starts a server, and sends the signal.
+// lock behind. Usage: 29_configured_service <file> [min_uptime]. examples/with_sigterm starts a server, and sends the
+// signal.
 #include <kunci/hiredis.hpp>
 
 #include <pthread.h>
@@ -17,23 +18,26 @@
 #include <stop_token>
 #include <string>
 #include <thread>
+#include <utility>
 
 using namespace std::chrono_literals;
 
 namespace {
 
 // [configured]
-std::unique_ptr<kunci::LockOperations> connect(const std::string& secret_file) {
+std::unique_ptr<kunci::LockOperations> connect(const std::string& secret_file,
+                                               const std::string& min_uptime) {
     const std::ifstream file{secret_file};
     if (!file) throw std::runtime_error("cannot read " + secret_file);
     std::ostringstream urls;  // one URL for one server, or three or five for a Redlock
     urls << file.rdbuf();
-    return kunci::make_lock_client(kunci::hiredis_connections(urls.str()), {.label = "mailer"});
+    auto servers = kunci::hiredis_connections(urls.str(), {.min_uptime = kunci::parse_time(min_uptime)});
+    return kunci::make_lock_client(std::move(servers), {.label = "mailer"});
 }
 // [/configured]
 
 void consume(kunci::LockOperations& locks, const std::string& queue, const std::stop_token& shutdown) try {
-    const kunci::LockOptions options{.ttl = kunci::parse_time("30s"), .cancel = shutdown};
+    const kunci::LockOptions options{.ttl = 30s, .cancel = shutdown};
     locks.run_as_leader(queue, options, [&](const std::stop_token& step_down) {
         std::printf("consuming %s\n", queue.c_str());
         while (!step_down.stop_requested()) std::this_thread::sleep_for(100ms);  // stands for one message
@@ -44,14 +48,14 @@ void consume(kunci::LockOperations& locks, const std::string& queue, const std::
 }
 
 // [signals]
-void serve(const std::string& secret_file) {
+void serve(const std::string& secret_file, const std::string& min_uptime) {
     sigset_t signals;
     sigemptyset(&signals);
     sigaddset(&signals, SIGTERM);
     sigaddset(&signals, SIGINT);
     ::pthread_sigmask(SIG_BLOCK, &signals, nullptr);  // before any thread starts, so that all inherit it
 
-    const auto locks = connect(secret_file);
+    const auto locks = connect(secret_file, min_uptime);
     std::stop_source shutdown;
     auto mail = std::async(std::launch::async, [&] { consume(*locks, "mail", shutdown.get_token()); });
     auto invoices =
@@ -68,8 +72,8 @@ void serve(const std::string& secret_file) {
 }  // namespace
 
 int main(int argc, char** argv) try {
-    serve(argc > 1 ? argv[1] : "/run/secrets/redis-url");
-    std::puts("all locks are released");
+    serve(argc > 1 ? argv[1] : "/run/secrets/redis-url", argc > 2 ? argv[2] : "30s");
+    std::puts("stopped");
 } catch (const std::exception& error) {
     std::fprintf(stderr, "%s\n", error.what());
     return 1;
