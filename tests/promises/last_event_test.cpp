@@ -163,7 +163,7 @@ TEST_P(LastEvent, is_the_only_error_if_the_key_is_gone_and_there_is_none_while_a
     const Guard guard = locks_->lock("k", {.ttl = 3s, .wait_timeout = 10s});
     ASSERT_TRUE(servers_.all_get());
     servers_[0].server.command({"DEL", "lock:k"});
-    ASSERT_TRUE(observer_.await(is_redlock() ? Kind::refresh_failed : Kind::lost));
+    ASSERT_TRUE(is_redlock() ? servers_.all_get() : ends());  // a refresh gives the key back to that server
     EXPECT_EQ(guard.held(), is_redlock());
     for (const auto& seen : observer_.seen()) EXPECT_EQ(seen.event.is_error(), seen.event.kind == Kind::lost);
 }
