@@ -30,8 +30,7 @@ TEST(UrlList, is_read_however_it_was_saved) {
              "\"redis://a redis://b\tredis://c\"\n",
              "\"redis://a\",\"redis://b\",'redis://c'",
              "'redis://a redis://b redis://c' # production",
-             "\xEF\xBB\xBF# ask ops@example.org\r\nredis://a # "
-             "first\r\n\r\nredis://b\r\n#redis://old\r\nredis://c\r\n",
+             "\xEF\xBB\xBF# ops@example.org\r\nredis://a # 1\r\n\r\nredis://b\r\n#redis://x\r\nredis://c\r\n",
          }) {
         EXPECT_EQ(split_redis_urls(text), (Urls{"redis://a", "redis://b", "redis://c"})) << text;
     }

@@ -65,7 +65,8 @@ using namespace std::chrono_literals;
 
 class Run final : public Observer {
   public:
-    explicit Run(const RunOptions& options) : options_{options}, supervisor_{options, outer_} {}
+    explicit Run(const RunOptions& options)
+        : options_{options}, supervisor_{options, outer_.inside(options)} {}
 
     /// Returns the exit code of the process.
     [[nodiscard]] int work() {

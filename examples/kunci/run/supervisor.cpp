@@ -52,11 +52,11 @@ using namespace std::chrono_literals;
 
 }  // namespace
 
-Supervisor::Supervisor(const RunOptions& options, const OuterRuns& outer)
+Supervisor::Supervisor(const RunOptions& options, OuterRuns around_job)
     : options_{options},
       grace_{grace_of(options)},
       manager_{options.restart},
-      watchdog_{{options.command, grace_, options.restart, outer.inside(options)}, signals_} {
+      watchdog_{{options.command, grace_, options.restart, std::move(around_job)}, signals_} {
     ::prctl(PR_SET_CHILD_SUBREAPER, 1);  // adopts the watchdog's children if the watchdog is killed
 }
 

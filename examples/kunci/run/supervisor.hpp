@@ -41,7 +41,7 @@ class Supervisor {
     };
 
     /// Throws `std::invalid_argument` for an invalid --grace. REQUIRES: the process has only one thread.
-    Supervisor(const RunOptions& options, const OuterRuns& outer);
+    Supervisor(const RunOptions& options, OuterRuns around_job);
 
     /// Calls `work` on another thread and returns its result. Handles signals meanwhile. A signal that ends
     /// kunci requests a stop on the token that `work` gets.
