@@ -129,7 +129,8 @@ void check_secrecy(std::string_view text, std::string_view password) {
     // In unix://u:a@/b@/c, nobody can tell that the password was meant to be "a@/b".
     if (contains(password, "@/") && scheme == 4) return;
     // Nor that a line which looks like a comment is a part of it.
-    if (contains(password, "#") && password.find_first_of("\r\n") != std::string_view::npos) return;
+    const bool may_have_comment = contains(text.substr(0, scheme), "#") || contains(password, "#");
+    if (may_have_comment && password.find_first_of("\r\n") != std::string_view::npos) return;
     std::string other{password};
     for (char& c : other) {
         if (c >= 'g' && c <= 'z') c = c == 'z' ? 'g' : static_cast<char>(c + 1);  // no hexadecimal digits
