@@ -4,6 +4,7 @@
 
 #include "locks_on_redis.hpp"
 #include "redis_server.hpp"
+#include "thrown_by.hpp"
 
 #include <chrono>
 #include <cstddef>
@@ -60,12 +61,7 @@ inline Reply insist(HiredisConnection& connection, std::initializer_list<std::st
 
 /// Why there can be no such connection; empty if there can.
 inline std::string refusal(const std::string& url, const HiredisOptions& options = {}) {
-    try {
-        const HiredisConnection connection{url, options};
-    } catch (const std::invalid_argument& error) {
-        return error.what();
-    }
-    return {};
+    return words_of_refusal([&] { const HiredisConnection connection{url, options}; });
 }
 
 /// How many clients the server has over TCP; the tests' own commands come over its Unix socket.

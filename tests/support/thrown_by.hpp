@@ -2,6 +2,7 @@
 
 #include <functional>
 #include <stdexcept>
+#include <string>
 #include <system_error>
 
 namespace kunci::test {
@@ -15,6 +16,16 @@ template <typename Expected = std::system_error>
         return error;
     }
     throw std::logic_error("nothing was thrown");
+}
+
+/// The message of the `std::invalid_argument` that `action` throws; empty if it throws none.
+[[nodiscard]] inline std::string words_of_refusal(const std::function<void()>& action) {
+    try {
+        action();
+    } catch (const std::invalid_argument& error) {
+        return error.what();
+    }
+    return {};
 }
 
 }  // namespace kunci::test

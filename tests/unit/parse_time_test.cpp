@@ -1,11 +1,12 @@
 #include <kunci/parse_time.hpp>
 
+#include "support/thrown_by.hpp"
+
 #include <gtest/gtest.h>
 
 #include <chrono>
 #include <cstddef>
 #include <random>
-#include <stdexcept>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -18,12 +19,7 @@ using kunci::TimeSpan;
 
 /// What the refusal of a time says; "" if it is not refused.
 std::string refusal_of_time(std::string_view text) {
-    try {
-        static_cast<void>(parse_time(text));
-    } catch (const std::invalid_argument& error) {
-        return error.what();
-    }
-    return {};
+    return kunci::test::words_of_refusal([&] { static_cast<void>(parse_time(text)); });
 }
 
 TEST(ParseTime, adds_numbers_with_their_units) {

@@ -1,8 +1,9 @@
 #include <kunci/adapters/hiredis/redis_url.hpp>
 
+#include "support/thrown_by.hpp"
+
 #include <gtest/gtest.h>
 
-#include <stdexcept>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -14,12 +15,7 @@ using kunci::RedisUrl;
 
 /// What the refusal of a URL says; "" if it is not refused.
 std::string refusal(std::string_view url) {
-    try {
-        static_cast<void>(parse_redis_url(url));
-    } catch (const std::invalid_argument& error) {
-        return error.what();
-    }
-    return {};
+    return kunci::test::words_of_refusal([&] { static_cast<void>(parse_redis_url(url)); });
 }
 
 #define EXPECT_REFUSED(url, words) EXPECT_NE(refusal(url).find(words), std::string::npos) << refusal(url)

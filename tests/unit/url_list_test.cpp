@@ -1,8 +1,9 @@
 #include <kunci/adapters/hiredis/url_list.hpp>
 
+#include "support/thrown_by.hpp"
+
 #include <gtest/gtest.h>
 
-#include <stdexcept>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -14,12 +15,7 @@ using Urls = std::vector<std::string>;
 
 /// What the refusal of a list says; "" if it is not refused.
 std::string refusal_of_list(std::string_view text) {
-    try {
-        static_cast<void>(split_redis_urls(text));
-    } catch (const std::invalid_argument& error) {
-        return error.what();
-    }
-    return {};
+    return kunci::test::words_of_refusal([&] { static_cast<void>(split_redis_urls(text)); });
 }
 
 TEST(UrlList, is_read_however_it_was_saved) {
