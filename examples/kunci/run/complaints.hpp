@@ -21,7 +21,7 @@
 
 namespace kunci::command {
 
-/// Returns a complaint if the key never expires. One that does is a lock, whoever has written it.
+/// Returns a complaint if the key never expires. A key with an expiry is a held lock, also if another library wrote it.
 [[nodiscard]] inline std::optional<std::string> complaint_about_key(const LockState& lock) {
     if (!lock.is_stuck) return std::nullopt;
     const std::string cure =
