@@ -19,8 +19,7 @@ mutant(claim_that_does_not_extend "a claim extends a key that is ours" ORACLE co
 change(${twins} "write_ttl(lua, 22, left < lua.number(22, 2), left);" "if (!MUTANT) ORIGINAL")
 
 mutant(script_text_never_sent "EVAL follows NOSCRIPT" ORACLE liveness WITHIN 10)
-change(${node}/exchange.hpp "if (std::exchange(form_, scripts::Form::text) == scripts::Form::digest) return false;"
-    "if (!MUTANT) ORIGINAL")
+change(${node}/exchange.hpp "if (scripts::fall_back_to_text(form_)) return false;" "if (!MUTANT) ORIGINAL")
 
 mutant(del_without_compare "a release deletes only its own key" ORACLE containment WITHIN 10 WORLD --servers 3)
 change(${queue_twins} "const bool is_ours = holds(owner, lua.argument(1));"

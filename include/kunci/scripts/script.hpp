@@ -6,6 +6,7 @@
 #include <array>
 #include <cstddef>
 #include <string_view>
+#include <utility>
 
 namespace kunci::scripts {
 
@@ -45,6 +46,12 @@ template <std::size_t... sizes>
 /// How a command names its script: by digest (EVALSHA) or by text (EVAL). The text is sent after a NOSCRIPT
 /// reply, and the server then caches it.
 enum class Form { digest, text };
+
+/// Call when a server wants the text of a script. Returns true if the request must be sent again. Returns false
+/// if it had the text already, so a server that always asks for it causes no endless loop.
+[[nodiscard]] constexpr bool fall_back_to_text(Form& form) {
+    return std::exchange(form, Form::text) == Form::digest;
+}
 
 /// Returns the start of a command that runs `script`. The caller adds the keys, then the other arguments.
 [[nodiscard]] inline Command call(const Script& script, Form form) {

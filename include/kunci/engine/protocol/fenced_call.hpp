@@ -66,10 +66,9 @@ class FencedCall {
     /// `has_time`: the deadline of the call has not passed.
     void on_outcome(Outcome outcome, bool has_time) {
         if (std::exchange(pings_, false)) return;
-        if (std::exchange(form_, scripts::Form::digest) == scripts::Form::digest &&
-            may_work_as_text(outcome)) {
-            form_ = scripts::Form::text;
-        } else if (is_lost(outcome) && !value_ && has_time && !is_repeated_) {
+        if (may_work_as_text(outcome) && scripts::fall_back_to_text(form_)) return;
+        form_ = scripts::Form::digest;
+        if (is_lost(outcome) && !value_ && has_time && !is_repeated_) {
             is_repeated_ = true;
         } else if (denies_a_key(outcome) && checks_lock_key_) {
             checks_lock_key_ = is_repeated_ = false;  // the ACL may allow only the data key and its mark

@@ -145,7 +145,7 @@ class HoldersQuery {
         if (group_of(said.code) == Errc::maybe_executed) return !std::exchange(node.was_lost, true);
         if (!outcome.has_reply()) return false;
         const bool wants_text = wants_script_text(outcome.reply().text()) || said.asks_for_text();
-        if (wants_text && std::exchange(node.form, scripts::Form::text) == scripts::Form::digest) return true;
+        if (wants_text && scripts::fall_back_to_text(node.form)) return true;
         return (said.permanent || said.is_slot_moving()) && std::exchange(node.with_queue, false);
     }
 

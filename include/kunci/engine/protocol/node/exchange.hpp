@@ -42,7 +42,7 @@ class Exchange {
             form_ = scripts::Form::digest;
             return true;
         }
-        if (std::exchange(form_, scripts::Form::text) == scripts::Form::digest) return false;
+        if (scripts::fall_back_to_text(form_)) return false;
         form_ = scripts::Form::digest;
         if (!said(Verdict::Answer::no_script)) return true;
         verdict_ = {.answer = Verdict::Answer::failed,

@@ -246,8 +246,7 @@ class QueueEntry {
         has_timed_out_ = !outcome.has_reply() && now >= deadline_;
         if (is_answer(outcome)) return on_answer(outcome.reply(), now);
         verdict_ = interpret(Verb::probe, outcome, news_.name.view());
-        is_unsent_ =
-            verdict_.asks_for_text() && std::exchange(form_, scripts::Form::text) == scripts::Form::digest;
+        is_unsent_ = verdict_.asks_for_text() && scripts::fall_back_to_text(form_);
         if (is_unsent_) return Answer::again;
         if (has_place() && pauses_writes(verdict_)) {
             queue_terms_.master_may_be_new = true;  // entries may have expired, as they do in a failover
