@@ -70,9 +70,10 @@ class RedisUrlParser {
     explicit RedisUrlParser(std::string_view url) : rest_{unquoted(url)} {}
 
     RedisUrl parse() {
-        if (rest_.empty()) fail("is empty; expected redis://host[:port][/db]");
+        if (rest_.empty()) refuse_url("is empty; expected redis://host[:port][/db]");
         // A second URL would be taken for a password or a path.
-        if (rest_.find("://") != rest_.rfind("://")) fail("has '://' twice; give one URL here, not a list");
+        if (rest_.find("://") != rest_.rfind("://"))
+            refuse_url("has '://' twice; give one URL here, not a list");
         const std::string scheme = take_scheme();
         const std::string server = scheme.substr(0, scheme.find('+'));
         url_.tls = server == "rediss" || server == "valkeys";
@@ -86,8 +87,8 @@ class RedisUrlParser {
         } else if (is_tcp && scheme == server + "+cluster") {
             parse_cluster();
         } else {
-            fail("has the unknown scheme '" + scheme +
-                 "'; expected redis://, rediss://, redis+sentinel://, redis+cluster:// or unix://");
+            refuse_url("has the unknown scheme '" + scheme +
+                       "'; expected redis://, rediss://, redis+sentinel://, redis+cluster:// or unix://");
         }
         return url_;
     }
@@ -100,8 +101,6 @@ class RedisUrlParser {
     static constexpr std::uint16_t sentinel_port = 26379;
     static constexpr std::size_t most_hosts = 16;  // each sentinel gets a thread
 
-    [[noreturn]] static void fail(const std::string& what) { refuse_url(what); }
-
     /// True for `host:port`, with an optional `/db`. A single word is not enough, since it may be a password.
     [[nodiscard]] bool is_bare_address() const {
         const std::string_view authority = rest_.substr(0, rest_.find_first_of("/?"));
@@ -113,10 +112,10 @@ class RedisUrlParser {
     std::string take_scheme() {
         if (is_bare_address()) return "redis";
         if (rest_.starts_with('"') || rest_.starts_with('\''))
-            fail("begins with a quote that does not enclose it");
+            refuse_url("begins with a quote that does not enclose it");
         const std::size_t end = rest_.find("://");
         if (end != std::string_view::npos && rest_.find('=') < end)
-            fail("begins with NAME=; give only the value");
+            refuse_url("begins with NAME=; give only the value");
         std::string scheme{rest_.substr(0, end)};
         bool valid = end != std::string_view::npos && !scheme.empty();
         for (char& c : scheme) {
@@ -124,7 +123,7 @@ class RedisUrlParser {
             valid = valid && (std::isalnum(byte) != 0 || c == '+' || c == '-' || c == '.');
             c = static_cast<char>(std::tolower(byte));
         }
-        if (!valid) fail("has no scheme; expected redis://host[:port][/db], or host:port");
+        if (!valid) refuse_url("has no scheme; expected redis://host[:port][/db], or host:port");
         rest_.remove_prefix(end + 3);
         return scheme;
     }
@@ -134,7 +133,7 @@ class RedisUrlParser {
         reject_stray_at_sign();
         authority = take_credentials(authority);
         if (authority.find(',') != std::string_view::npos) {
-            fail(
+            refuse_url(
                 "has a comma in its host; write redis+cluster://, redis+sentinel://, or one URL for each "
                 "server of a Redlock");
         }
@@ -146,9 +145,10 @@ class RedisUrlParser {
         parse_hosts(sentinel_port);
         if (rest_.starts_with('/')) rest_.remove_prefix(1);
         url_.master_name = decode(take_until("/?#"), "master name");
-        if (url_.master_name.empty()) fail("has no master name; expected " + std::string{sentinel_form});
+        if (url_.master_name.empty())
+            refuse_url("has no master name; expected " + std::string{sentinel_form});
         if (std::ranges::any_of(url_.master_name, is_blank))
-            fail("has a space or a control character in its master name");
+            refuse_url("has a space or a control character in its master name");
         parse_end();
     }
 
@@ -170,13 +170,14 @@ class RedisUrlParser {
         for (std::size_t at = 0; at <= list.size();) {
             const std::string_view one = list.substr(at, list.find(',', at) - at);
             at += one.size() + 1;
-            if (one.empty()) fail("has an empty place in its list of hosts; expected " + form_with_hosts());
+            if (one.empty())
+                refuse_url("has an empty place in its list of hosts; expected " + form_with_hosts());
             url_.port = default_port;
             parse_host_and_port(one);
             HostAndPort host{url_.host, url_.port};
-            if (std::ranges::find(url_.hosts, host) != url_.hosts.end()) fail("names a host twice");
+            if (std::ranges::find(url_.hosts, host) != url_.hosts.end()) refuse_url("names a host twice");
             if (url_.hosts.size() == most_hosts)
-                fail("has more than " + std::to_string(most_hosts) + " hosts");
+                refuse_url("has more than " + std::to_string(most_hosts) + " hosts");
             url_.hosts.push_back(std::move(host));
         }
         url_.host = url_.hosts.front().host;
@@ -196,26 +197,27 @@ class RedisUrlParser {
     void parse_unix() {
         const std::string_view authority = take_until("/");
         if (!take_credentials(authority).empty() || rest_.empty()) {
-            fail(
+            refuse_url(
                 "has no path after 'unix://'; expected unix://[user[:password]@]/path, with '/' in a user "
                 "or password written as %2F");
         }
         if (rest_.find_first_of("\r\n") != std::string_view::npos)
-            fail("has several lines; give one URL here");
+            refuse_url("has several lines; give one URL here");
         url_.socket_path = decode(take_until("?#"), "path");
         parse_query();
     }
 
     void parse_query() {
-        if (rest_.find('#') != std::string_view::npos) fail("has a fragment ('#'), which means nothing here");
-        if (std::ranges::any_of(rest_, is_blank)) fail("has a space or a line end in its query");
+        if (rest_.find('#') != std::string_view::npos)
+            refuse_url("has a fragment ('#'), which means nothing here");
+        if (std::ranges::any_of(rest_, is_blank)) refuse_url("has a space or a line end in its query");
         for (UrlParameter each = take_parameter(); !each.name.empty(); each = take_parameter()) {
             if (each.name == "db" || each.name == "database") {
                 parse_database(each.value, "in '?db='");
             } else if (const std::string_view advice = advice_on_parameter(each, url_.tls); !advice.empty()) {
-                fail("has the query parameter '" + escaped(each.name) + "'; " + std::string{advice});
+                refuse_url("has the query parameter '" + escaped(each.name) + "'; " + std::string{advice});
             } else if (each.value.find_first_of("?;=,") != std::string_view::npos) {
-                fail("has more behind the value of a query parameter; separate parameters by '&'");
+                refuse_url("has more behind the value of a query parameter; separate parameters by '&'");
             }
         }
     }
@@ -228,7 +230,7 @@ class RedisUrlParser {
 
     void reject_stray_at_sign() const {
         if (rest_.find('@') == std::string_view::npos) return;
-        fail(
+        refuse_url(
             "has an '@' behind the host: in a user or password, '/', '?' and '#' must be written as %2F, "
             "%3F and %23");
     }
@@ -246,11 +248,12 @@ class RedisUrlParser {
     }
 
     void parse_host_and_port(std::string_view authority) {
-        if (std::ranges::any_of(authority, is_blank)) fail("has a space or a line end in its host or port");
+        if (std::ranges::any_of(authority, is_blank))
+            refuse_url("has a space or a line end in its host or port");
         const bool bracketed = authority.starts_with('[');
         const std::size_t closing = authority.find(']');
         if (bracketed != (closing != std::string_view::npos)) {
-            fail("has an unbalanced bracket in its host; expected [address] for IPv6");
+            refuse_url("has an unbalanced bracket in its host; expected [address] for IPv6");
         }
         const std::size_t end = bracketed ? closing + 1 : authority.find(':');
         const std::string_view port = authority.substr((std::min)(end, authority.size()));
@@ -269,7 +272,7 @@ class RedisUrlParser {
         const std::string without_zone = url_.host.substr(0, url_.host.find('%'));
         if (::inet_pton(AF_INET6, without_zone.c_str(), &ignored) != 1 ||
             std::ranges::any_of(url_.host, is_blank)) {
-            fail("has a host in brackets that is no IPv6 address");
+            refuse_url("has a host in brackets that is no IPv6 address");
         }
     }
 
@@ -277,29 +280,29 @@ class RedisUrlParser {
         if (name.empty()) missing_host();
         for (const char c : name) {
             if (c == '%' || c == '[' || c == '"' || c == '\'')
-                fail("has a character in its host that no host name contains");
+                refuse_url("has a character in its host that no host name contains");
         }
         url_.host = name;
     }
 
-    [[noreturn]] static void missing_host() { fail("has no host; expected redis://host[:port][/db]"); }
+    [[noreturn]] static void missing_host() { refuse_url("has no host; expected redis://host[:port][/db]"); }
 
     void parse_port(std::string_view with_colon) {
         const std::string_view digits = with_colon.substr(1);
         const bool colon = with_colon.front() == ':';
         if (colon && digits.find(':') != std::string_view::npos) {
-            fail("has several colons behind its host; an IPv6 address must be in brackets");
+            refuse_url("has several colons behind its host; an IPv6 address must be in brackets");
         }
         const auto port = colon ? whole_number<std::uint16_t>(digits) : std::nullopt;
-        if (!port || *port == 0) fail("has a bad port; expected a number from 1 to 65535");
+        if (!port || *port == 0) refuse_url("has a bad port; expected a number from 1 to 65535");
         url_.port = *port;
     }
 
     void parse_database(std::string_view digits, const std::string& place) {
         const std::optional<int> database =
             digits.starts_with('-') ? std::nullopt : whole_number<int>(digits);
-        if (!database) fail("has a bad db " + place + "; expected a number, 0 or greater");
-        if (has_database_ && url_.database != *database) fail("names two different dbs");
+        if (!database) refuse_url("has a bad db " + place + "; expected a number, 0 or greater");
+        if (has_database_ && url_.database != *database) refuse_url("names two different dbs");
         url_.database = *database;
         has_database_ = true;
     }
@@ -311,7 +314,7 @@ class RedisUrlParser {
         const std::string_view parameter = take_until("&");
         const std::size_t equals = parameter.find('=');
         if (equals == std::string_view::npos || equals == 0) {
-            fail("has a query that is not of the form ?name=value");
+            refuse_url("has a query that is not of the form ?name=value");
         }
         return {parameter.substr(0, equals), parameter.substr(equals + 1)};
     }
@@ -328,9 +331,10 @@ class RedisUrlParser {
             const char* digits = text.data() + i + 1;
             const bool complete = text.size() - i > 2;
             if (!complete || std::from_chars(digits, digits + 2, value, 16).ptr != digits + 2) {
-                fail("has a bad percent escape in its " + part + "; expected '%' and two hexadecimal digits");
+                refuse_url("has a bad percent escape in its " + part +
+                           "; expected '%' and two hexadecimal digits");
             }
-            if (value == 0) fail("contains a NUL byte (%00) in its " + part);
+            if (value == 0) refuse_url("contains a NUL byte (%00) in its " + part);
             bytes += static_cast<char>(value);
             i += 2;
         }

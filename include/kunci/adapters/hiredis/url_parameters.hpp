@@ -1,6 +1,5 @@
 #pragma once
 
-#include <algorithm>
 #include <array>
 #include <cctype>
 #include <string>
@@ -44,6 +43,7 @@ struct UrlParameter {
 };
 
 /// Returns what to do about `parameter`, or an empty string if the URL means the same without it.
+/// REQUIRES: the parameter has no space, which would match several names.
 [[nodiscard]] inline std::string_view advice_on_parameter(UrlParameter parameter, bool has_tls) {
     const auto plain = [](std::string_view text) {
         std::string word;
@@ -53,7 +53,7 @@ struct UrlParameter {
         return ' ' + word + ' ';
     };
     const auto is_among = [](const std::string& word, std::string_view words) {
-        return std::ranges::count(word, ' ') == 2 && words.find(word) != std::string_view::npos;
+        return words.find(word) != std::string_view::npos;
     };
     const std::string name = plain(parameter.name);
     const bool asks_for_tls = is_among(name, " ssl tls sslcertreqs sslcheckhostname ") &&
