@@ -4,6 +4,7 @@
 #include "support/process_facts.hpp"
 #include "support/rounds.hpp"
 #include "support/server_faults.hpp"
+#include "support/thrown_by.hpp"
 #include "support/troubles.hpp"
 
 #include <gtest/gtest.h>
@@ -225,14 +226,11 @@ TEST(Redlock, refuses_servers_that_make_no_quorum) {
 
 // samcook/RedLock.net#29
 TEST(Redlock, refuses_an_even_number_and_says_why) {
-    try {
+    const std::string what = kunci::test::words_of_refusal([] {
         const Quorum locks{{"redis://a", "redis://b", "redis://c", "redis://d"}};
-        ADD_FAILURE() << "four servers were accepted";
-    } catch (const std::invalid_argument& e) {
-        const std::string what = e.what();
-        EXPECT_NE(what.find("odd number"), std::string::npos) << what;
-        EXPECT_NE(what.find("not 4"), std::string::npos) << what;
-    }
+    });
+    EXPECT_NE(what.find("odd number"), std::string::npos) << what;
+    EXPECT_NE(what.find("not 4"), std::string::npos) << what;
 }
 
 TEST(Redlock, refuses_a_server_that_has_two_addresses) {

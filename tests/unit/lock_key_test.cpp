@@ -1,5 +1,7 @@
 #include <kunci/lock_key.hpp>
 
+#include "support/thrown_by.hpp"
+
 #include <gtest/gtest.h>
 
 #include <array>
@@ -28,12 +30,8 @@ TEST(LockKey, refuses_an_empty_name) {
 TEST(LockKey, refuses_what_redis_cannot_take_and_says_how_long_it_is) {
     // The length is checked before a byte is read.
     const std::string_view too_long{"x", kunci::max_key_length};
-    try {
-        const LockKey key{"lock:", too_long};
-        FAIL();
-    } catch (const std::invalid_argument& e) {
-        EXPECT_NE(std::string_view{e.what()}.find("536870917 bytes"), std::string_view::npos) << e.what();
-    }
+    const std::string what = kunci::test::words_of_refusal([&] { const LockKey key{"lock:", too_long}; });
+    EXPECT_NE(what.find("536870917 bytes"), std::string::npos) << what;
 }
 
 TEST(StripedKey, puts_an_id_on_the_stripe_of_its_remainder) {
