@@ -55,7 +55,7 @@ class LockMetrics final : public kunci::Observer {
             holds_.Observe(Seconds{event.held_for}.count());
             held_.Decrement();
         }
-        if (event.kind == Kind::lost) losses_.Increment();
+        if (event.is_loss()) losses_.Increment();
         if (event.is_error()) {
             const std::string kind{kunci::to_string(event.kind)};
             errors_.Add({{"event", kind}, {"error", std::string{event.error_name()}}}).Increment();

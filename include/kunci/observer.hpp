@@ -65,9 +65,9 @@ struct Event {
     /// Marks the last event of a tenure. Each `Kind::acquired` has exactly one. So the number of `Kind::acquired`
     /// less the number of these is the number of locks that guards hold. Each key of a `MultiLockGuard` counts.
     ///
-    /// - A guard's last event is `Kind::lost` if the lock was lost. Otherwise it is the result of the first release,
-    ///   or `Kind::abandoned`. Its `held_for` is the length of the tenure. Unmarked events about the key may still
-    ///   follow, such as the release of a lost lock, or a repeated release.
+    /// - A guard's last event is `Kind::lost`, the result of its first release, or `Kind::abandoned`. Its `held_for` is
+    ///   the length of the tenure. Unmarked events about the key may still follow, such as the release of a lost lock,
+    ///   or a repeated release.
     /// - A `LockToken`'s last event is `Kind::acquired` itself, so it never counts as held. A token may be released
     ///   twice, by another client, or never.
     /// - A forked child marks no event of an inherited guard, because the tenure stays with the parent.
@@ -76,12 +76,16 @@ struct Event {
     bool ends_tenure = false;
 
     /// Returns whether something has gone wrong. A busy lock and a cancellation are no errors, so a clean shutdown has
-    /// none. Nor is a refresh that finds no key: one server of a healthy `Redlock` may lack it, and a loss has its own
-    /// event.
+    /// none. Nor is a refresh that finds no key: one server of a healthy `Redlock` may lack it. Both `Kind::lost` and
+    /// the release after it are errors, so count losses by `is_loss()`.
     [[nodiscard]] bool is_error() const noexcept {
         if (kind == Kind::refresh_failed && error == Errc::lease_lost) return false;
         return error && error != Errc::lock_held && error != Errc::cancelled;
     }
+
+    /// Returns whether a guard has lost its lock. It is true once for each loss. The kind is `Kind::lost`, or
+    /// `Kind::released` if the release is the first to notice.
+    [[nodiscard]] bool is_loss() const noexcept { return ends_tenure && error == Errc::lease_lost; }
 
     /// Returns the name of the `Errc` in `error`, for the label of a metric. It is empty if there is no error.
     [[nodiscard]] std::string_view error_name() const noexcept {

@@ -21,6 +21,10 @@ class LastEvent : public OnEachForm {
         return poll_until([&] { return !ends_of(key).empty(); }, in_the_end);
     }
 
+    [[nodiscard]] auto losses() const {
+        return std::ranges::count_if(observer_.seen(), [](const auto& seen) { return seen.event.is_loss(); });
+    }
+
     /// Destroys the client, so that no further event can come, and checks the gauge. An Asio client must live until
     /// its releases have ended.
     void finish() {
@@ -52,6 +56,19 @@ TEST_P(LastEvent, is_the_release_of_a_guard_by_a_call_or_by_its_destructor) {
     finish();
     EXPECT_EQ(ends_of("called"), Names{"released"});
     EXPECT_EQ(ends_of("destroyed"), Names{"released"});
+    EXPECT_EQ(losses(), 0);
+}
+
+TEST_P(LastEvent, is_a_loss_if_the_release_is_the_first_to_miss_the_key) {
+    {
+        Guard guard = locks_->lock("k", lasting);
+        ASSERT_TRUE(servers_.all_get());
+        servers_.command({"DEL", "lock:k"});
+        EXPECT_FALSE(guard.release());
+    }
+    finish();
+    EXPECT_EQ(ends_of(), Names{"released"});
+    EXPECT_EQ(losses(), 1);
 }
 
 TEST_P(LastEvent, is_the_loss_and_not_the_release_after_it) {
@@ -67,6 +84,7 @@ TEST_P(LastEvent, is_the_loss_and_not_the_release_after_it) {
     }
     finish();
     EXPECT_EQ(ends_of(), Names{"lost"});
+    EXPECT_EQ(losses(), 1);
 }
 
 TEST_P(LastEvent, is_the_loss_at_the_end_of_max_hold) {
