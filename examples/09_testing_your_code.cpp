@@ -49,9 +49,10 @@ bool a_wait_succeeds() {
     auto waiter =
         std::async(std::launch::async, [&] { return locks.try_lock("cart", {.wait_timeout = 2s}); });
     // [served]
-    const bool has_polled =
-        clock.await_waiters("cart") && theirs.release(holder) && clock.advance_in_steps(2s);
-    return has_polled && waiter.get().has_value();
+    const bool is_waiting = clock.await_waiters("cart");
+    const bool is_free = theirs.release(holder);
+    const bool has_polled = clock.advance_in_steps(2s);
+    return is_waiting && is_free && has_polled && waiter.get().has_value();
     // [/served]
 }
 
