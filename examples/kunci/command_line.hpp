@@ -8,6 +8,7 @@
 
 #include "environment.hpp"
 #include "messages.hpp"
+#include "url_text.hpp"
 
 #include <algorithm>
 #include <cstddef>
@@ -107,9 +108,17 @@ class CommandLine {
         const bool has_value = option != options_.back();
         if (takes == Takes::nothing || (!has_value && (rest_.empty() || rest_.front() == "--"))) return;
         if (!has_value) own_.push_back(take());
+        if (options_.back() == "--redis") reject_unquoted_list();
         while (takes == Takes::time &&
                continues_time(own_.back().substr(has_value ? options_.back().size() + 1 : 0)))
             own_.back() += ' ' + take();
+    }
+
+    /// The second URL would become the key, and its password would be shown and stored. One further URL is no proof of
+    /// a list: a job may be named after its server.
+    void reject_unquoted_list() const {
+        if (rest_.size() >= 2 && has_redis_scheme(rest_[0]) && has_redis_scheme(rest_[1]))
+            throw std::invalid_argument("--redis takes a list as one argument: --redis \"URL URL URL\"");
     }
 
     /// True if the next word belongs to `time`, as in "90 s" or "1h 30m". After a time that is complete, the

@@ -3,6 +3,7 @@
 // Reads the passwords that stand beside the URL.
 
 #include "environment.hpp"
+#include "url_text.hpp"
 
 #include <errno.h>
 
@@ -40,8 +41,7 @@ namespace kunci::command {
     if (password.empty()) throw refusal("is empty");
     if (password.find('\0') != std::string::npos) throw refusal("has a NUL byte; save it as UTF-8");
     if (password.find('\n') != std::string::npos) throw refusal("has several lines; leave only the password");
-    if (password.starts_with("redis://") || password.starts_with("rediss://"))
-        throw refusal("has a URL; leave only the password");
+    if (has_redis_scheme(password)) throw refusal("has a URL; leave only the password");
     return password;
 }
 

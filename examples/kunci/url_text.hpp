@@ -1,17 +1,28 @@
 #pragma once
 
-// Writes URLs, for advice and for connections to single servers.
+// Recognises URLs, and writes them for advice and for connections to single servers.
 
 #include <kunci/adapters/hiredis/redis_url.hpp>
 #include <kunci/connection/host_and_port.hpp>
 
+#include <algorithm>
+#include <array>
 #include <cctype>
+#include <cstddef>
 #include <stdexcept>
 #include <string>
 #include <string_view>
 #include <vector>
 
 namespace kunci::command {
+
+/// True if `text` has the scheme of a Redis URL. The URL may be invalid, quoted, or behind a `NAME=`.
+[[nodiscard]] inline bool has_redis_scheme(std::string_view text) {
+    constexpr std::array<std::string_view, 4> schemes{"redis", "valkey", "tcp", "unix"};
+    const std::size_t end = text.find("://");
+    return end != std::string_view::npos &&
+           std::ranges::any_of(schemes, [&](std::string_view each) { return text.find(each) < end; });
+}
 
 /// Escapes every byte that has a meaning in a URL or in a shell.
 [[nodiscard]] inline std::string percent_encoded(std::string_view bytes) {

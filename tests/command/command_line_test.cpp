@@ -77,6 +77,22 @@ TEST(CommandLine, takes_keys_that_look_like_options_or_times) {
         "30m\n");
 }
 
+TEST(CommandLine, takes_no_url_of_an_unquoted_list_for_a_key) {
+    const RedisServer server;
+    const std::string url = server.url();
+    const std::string second = "redis://:sesame@127.0.0.1:" + std::to_string(server.port());
+    for (const Arguments& arguments : {Arguments{"status", "--redis", url, second, url},
+                                       Arguments{"run", "--redis=" + url, second, url, "k", "--", "true"},
+                                       Arguments{"run", "k", "--redis", url, second, url, "--", "true"}}) {
+        const Result result = kunci_on(server, arguments);
+        EXPECT_EQ(result.exit_code, 64);
+        EXPECT_EQ(result.out + result.err,
+                  "kunci: --redis takes a list as one argument: --redis \"URL URL URL\"\n");
+    }
+    EXPECT_EQ(server.command({"DBSIZE"}).integer(), 0);
+    EXPECT_EQ(kunci_on(server, {"run", "--redis", url, url, "printenv", "KUNCI_KEY"}).out, url + '\n');
+}
+
 TEST(CommandLine, runs_all_steps_of_a_line_under_the_lock) {
     const RedisServer server;
     const std::string line = "[ a=b ] && redis-cli -u $KUNCI_REDIS_URL exists lock:k && [ -z $0 ]";

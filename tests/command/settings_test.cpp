@@ -90,7 +90,9 @@ TEST_F(Password, in_a_file_that_cannot_be_one_is_refused_with_the_cause) {
     };
     expect_refusal(password, "cannot be read: No such file or directory");
     expect_refusal("~/none", "cannot be read: No such file or directory; write out the '~' of its path");
-    expect_refusal(file_with("redis://:p@h"), "has a URL; leave only the password");
+    for (const char* text :
+         {"redis://:p@h", " \"valkey://h\"", "redis+sentinel://h/m", "REDIS_URL=rediss://h"})
+        expect_refusal(file_with(text), "has a URL; leave only the password");
     expect_refusal(directory.path(), "cannot be read: Is a directory");
     expect_refusal(file_with("\r\n"), "is empty");
     expect_refusal(file_with("worker\n" + password), "has several lines; leave only the password");
