@@ -129,9 +129,11 @@ class CommandLine {
         };
         if (rest_.empty() || !is_time(time + ' ' + rest_.front())) return false;
         const auto begins_job = [](const std::string& word) {
-            return word == "--" || word == "-c" || word == "--command";
+            return word == "--" || word == "-c" || word.substr(0, word.find('=')) == "--command";
         };
-        return !is_time(time) || (has_key_ && std::ranges::any_of(rest_, begins_job));
+        const bool has_job =
+            std::ranges::any_of(options_, begins_job) || std::ranges::any_of(rest_, begins_job);
+        return !is_time(time) || (has_key_ && has_job);
     }
 
     /// The subcommand may not be known yet. An option takes the same in every subcommand that has it.

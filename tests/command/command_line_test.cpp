@@ -98,7 +98,8 @@ TEST(CommandLine, runs_all_steps_of_a_line_under_the_lock) {
     const std::string line = "[ a=b ] && redis-cli -u $KUNCI_REDIS_URL exists lock:k && [ -z $0 ]";
     for (const Arguments& arguments : {Arguments{"run", "k", "-c", line}, Arguments{"-c", line, "run", "k"},
                                        Arguments{"run", "k", "--ttl", "1h", "30m", "-c", line},
-                                       Arguments{"run", "k", "--command=" + line}}) {
+                                       Arguments{"run", "k", "-c", line, "--ttl", "1h", "30m"},
+                                       Arguments{"run", "k", "--ttl", "1h", "30m", "--command=" + line}}) {
         const Result result = kunci_on(server, arguments);
         EXPECT_EQ(result.out, "1\n") << result.err;
         EXPECT_EQ(result.exit_code, 1);
