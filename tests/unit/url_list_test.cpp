@@ -52,6 +52,11 @@ TEST(UrlList, names_a_blank_in_a_password_without_showing_it) {
     }
 }
 
+TEST(UrlList, asks_for_a_line_of_its_own_for_a_comment_with_an_at_sign) {
+    for (const char* text : {"redis://a # ops@example.org", "redis://a\t# ops@example.org"})
+        EXPECT_NE(refusal_of_list(text).find("give a comment its own line"), std::string::npos) << text;
+}
+
 TEST(UrlList, takes_no_piece_of_a_list_of_hosts_for_a_server) {
     for (const char* text : {"rediss://a:1, b:2, c:3", "redis+cluster://a:1, b:2, c:3", "a:1, b:2, c:3"})
         EXPECT_NE(refusal_of_list(text).find("without a scheme"), std::string::npos) << text;

@@ -46,13 +46,18 @@ namespace kunci::detail {
     return text;
 }
 
+/// Returns the position of the first blank that has a '#' behind it, or `npos`.
+[[nodiscard]] constexpr std::size_t start_of_comment(std::string_view text) {
+    return (std::min)(text.find(" #"), text.find("\t#"));
+}
+
 /// Returns `text` without its comments. One begins with '#' at the start of a line or behind a blank, and ends with the
 /// line. It stays if it follows a value and has an '@', because the '#' may be part of a URL's password.
 [[nodiscard]] inline std::string uncommented(std::string_view text) {
     std::string kept;
     while (!text.empty()) {
         const std::string_view line = text.substr(0, text.find_first_of("\r\n"));
-        const std::size_t comment = (std::min)(line.find(" #"), line.find("\t#"));
+        const std::size_t comment = start_of_comment(line);
         if (!trimmed(line).starts_with('#'))
             kept += line.find('@', comment) == std::string_view::npos ? line.substr(0, comment) : line;
         kept += text.substr(line.size(), 1);

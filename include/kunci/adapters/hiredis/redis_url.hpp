@@ -362,9 +362,9 @@ class RedisUrlParser {
 /// `rediss://`. The default port is 6379, and the default database is 0. User, password and path are percent-decoded.
 /// An IPv6 address goes in brackets. `redis://:password@host` has a password and no user.
 ///
-/// White space, quotes and a byte order mark around the URL are ignored, and so is a `# comment` behind it. Each form
-/// takes `?db=n`. A query parameter of another client is ignored if it means nothing for a lock, such as `protocol`.
-/// Any other is refused with the name of kunci's option.
+/// White space, quotes and a byte order mark around the URL are ignored, and so is a `# comment` behind it. A comment
+/// with an '@' needs a line of its own. Each form takes `?db=n`. A query parameter of another client is ignored if it
+/// means nothing for a lock, such as `protocol`. Any other is refused with the name of kunci's option.
 ///
 /// The hosts of a Sentinel URL are the sentinels: at most 16, with the default port 26379. User and password
 /// are for the master. See `HiredisOptions::sentinel_password`.

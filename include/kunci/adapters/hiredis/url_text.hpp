@@ -19,7 +19,7 @@ namespace kunci::detail {
     if (saved.find('\0') != std::string_view::npos)
         refuse_url("contains a NUL byte; save it as UTF-8, not UTF-16");
     std::string text = uncommented(saved);
-    if (text.find(" #") != std::string::npos)
+    if (start_of_comment(text) != std::string::npos)
         refuse_url("has an '@' behind ' #'; give a comment its own line, or write %20%23 in a password");
     return text;
 }
