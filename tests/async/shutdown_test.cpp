@@ -350,7 +350,9 @@ TEST_F(AsyncLoopEnd, another_thread_may_start_operations_meanwhile) {
             std::optional<Loop> loop{std::in_place};
             AsyncDistributedLock locks = loop->client(server_.url());
             std::vector<AsyncLockGuard> guards;
-            for (int i = 0; i < 20; ++i)
+            const int held =
+                round % 3 == 0 ? 0 : 20;  // without any, the other thread is the client's first user
+            for (int i = 0; i < held; ++i)
                 guards.push_back(loop->await(locks.lock(std::to_string(i), lasting)));
             std::atomic<int> started{0};
             const std::jthread other{[&](const std::stop_token& stop) {
@@ -363,7 +365,8 @@ TEST_F(AsyncLoopEnd, another_thread_may_start_operations_meanwhile) {
                     guards.pop_back();
                 }
             }};
-            while (started <= round % 10) std::this_thread::yield();
+            // Relaxed: an ordered read would hide the earlier operations from ThreadSanitizer.
+            while (started.load(std::memory_order_relaxed) <= round % 10) std::this_thread::yield();
             loop.reset();
         }
         ASSERT_EQ(owned.use_count(), 1) << round;

@@ -53,7 +53,7 @@ class AsioClient final : public Host,
         std::shared_ptr<AsioClient> client{new AsioClient{executor, std::move(nodes), std::move(engine)},
                                            destroy};
         client->nodes_->host = client;
-        Net::template use_service<ContextService<Net>>(executor).add(client);
+        ContextService<Net>::of(executor).add(client);
         return Handle{client.get(),
                       [client](AsioClient*) mutable { std::exchange(client, nullptr)->close(); }};
     }

@@ -33,6 +33,15 @@ class ContextService final : public Net::Context::service {
     using key_type = ContextService;  // NOLINT(readability-identifier-naming): as Asio wants it
     static inline typename Net::Context::id id;
 
+    /// Also makes the services of Asio that operations use. An operation must not be the first to use one, because
+    /// another thread may be destroying the context, which reads its list of services without a mutex.
+    [[nodiscard]] static ContextService& of(const typename Net::Executor& executor) {
+        static_cast<void>(Net::make_strand(executor));
+        static_cast<void>(typename Net::StreamDescriptor{executor});
+        // The newest service is shut down first. So operations have stopped before the others go.
+        return Net::template use_service<ContextService>(executor);
+    }
+
     explicit ContextService(typename Net::Context& context) : Net::Context::service{context} {}
     ContextService(const ContextService&) = delete;
     ContextService& operator=(const ContextService&) = delete;
