@@ -34,12 +34,13 @@ class StallMeter {
 
     /// The longest so far, the one that goes on now included.
     [[nodiscard]] Duration longest() const {
-        const std::lock_guard lock{mutex_};
+        // A forked child does without the mutex. A thread of the parent may have held it at the fork.
         if (::getpid() != home_) return longest_;
+        const std::lock_guard lock{mutex_};
         return std::max(longest_, lateness(std::ranges::min(last_beats_), SteadyClock::now()));
     }
 
-    /// Those of more than 10 ms that have ended.
+    /// Those of more than 10 ms that have ended. REQUIRES: this is no forked child.
     [[nodiscard]] std::vector<Stall> stalls() const {
         const std::lock_guard lock{mutex_};
         return stalls_;

@@ -1,5 +1,6 @@
 #include "support/stall_meter.hpp"
 
+#include "support/process_facts.hpp"
 #include "support/slack.hpp"
 
 #include <gtest/gtest.h>
@@ -9,6 +10,8 @@
 #include <unistd.h>
 
 #include <chrono>
+#include <stop_token>
+#include <thread>
 
 namespace kunci::test {
 namespace {
@@ -44,6 +47,14 @@ TEST(StallMeter, measures_for_how_long_this_process_stood_still) {
         return false;
     };
     while (!noted()) ::poll(nullptr, 0, 1);
+}
+
+TEST(StallMeter, answers_in_a_child_that_was_forked_while_another_thread_used_it) {
+    const std::jthread user{[](const std::stop_token& stop) {
+        while (!stop.stop_requested()) static_cast<void>(StallMeter::instance().longest());
+    }};
+    for (int round = 0; round < 20; ++round)
+        ASSERT_TRUE(holds_in_child([] { return StallMeter::instance().longest() < 24h; })) << round;
 }
 
 TEST(Slack, grows_by_the_longest_stall_when_it_is_compared) {
