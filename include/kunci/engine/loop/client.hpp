@@ -39,7 +39,7 @@ class LoopClient final : public tasks::Client, tasks::WatchedNodes::Listener {
     }
     LoopClient(const LoopClient&) = delete;
     LoopClient& operator=(const LoopClient&) = delete;
-    virtual ~LoopClient() = default;
+    ~LoopClient() = default;
 
     [[nodiscard]] tasks::LossTimer& loss_timer() override { return *loss_timer_; }
     [[nodiscard]] tasks::BackgroundReleaser& releaser() override { return *releaser_; }

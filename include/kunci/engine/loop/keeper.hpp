@@ -36,7 +36,7 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
         LoopClient& client = keeper->client_;
         const Duration ttl = keeper->grant().ttl;
         if (ttl < client.shortest_ttl || !client.has_holders()) client.shortest_ttl = ttl;
-        keep(keeper);
+        keeper->keep(keeper);
     } catch (...) {
         keeper->tenure()->keep_end_quiet();
         keeper->give_up_least_hold();

@@ -59,7 +59,7 @@ class LoopPump final : public tasks::Pump {
         : Pump{commands.clock_}, place{commands.lanes, runner, lane}, commands_{commands}, runner_{runner} {}
     LoopPump(const LoopPump&) = delete;
     LoopPump& operator=(const LoopPump&) = delete;
-    virtual ~LoopPump() { forget(); }
+    ~LoopPump() { forget(); }
 
     void signal() noexcept override { runner_.signal(); }
 

@@ -81,7 +81,7 @@ class WindDown {
         Shutdown(WindDown& owner, const Call& call) : Called{owner.client_, call}, owner_{owner} {}
         Shutdown(const Shutdown&) = delete;
         Shutdown& operator=(const Shutdown&) = delete;
-        virtual ~Shutdown() = default;
+        ~Shutdown() = default;
 
         void cancel() noexcept override { end(make_error_code(Errc::cancelled), false); }
 

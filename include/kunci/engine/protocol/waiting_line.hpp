@@ -48,7 +48,7 @@ class WaitingLine {
         virtual void wake() noexcept = 0;
 
       protected:
-        ~Place() = default;
+        virtual ~Place() = default;  // -Wnon-virtual-dtor asks for that in a class with a friend
 
       private:
         friend class WaitingLine;

@@ -62,7 +62,7 @@ class Acquire final : protocol::Wait::Owner {
     }
     Acquire(const Acquire&) = delete;
     Acquire& operator=(const Acquire&) = delete;
-    virtual ~Acquire() {
+    ~Acquire() {
         if (!is_taken_over_) give_back();
     }
 

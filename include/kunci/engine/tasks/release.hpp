@@ -103,7 +103,7 @@ class GuardRelease final : public Release {
           keeper_{keeper} {}
     GuardRelease(const GuardRelease&) = delete;
     GuardRelease& operator=(const GuardRelease&) = delete;
-    virtual ~GuardRelease() {
+    ~GuardRelease() {
         if (protocol::Lease* lease = last_lease()) {
             keeper_.tenure()->end_release(std::move(*lease));
         } else {
@@ -133,7 +133,7 @@ class TokenRelease final : public Release {
           token_{token} {}
     TokenRelease(const TokenRelease&) = delete;
     TokenRelease& operator=(const TokenRelease&) = delete;
-    virtual ~TokenRelease() {
+    ~TokenRelease() {
         if (protocol::Lease* lease = last_lease()) client_.give_back(*lease, holder);
     }
 

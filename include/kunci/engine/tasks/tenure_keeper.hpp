@@ -87,19 +87,18 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
     TenureKeeper(Source&& source, TimePoint now) : acquired_at_{now}, tenure_{std::forward<Source>(source)} {}
 
     /// Has the lease watched and refreshed. Throws if memory or threads run out.
-    /// REQUIRES: the caller keeps another reference to `self`.
-    static void keep(std::shared_ptr<TenureKeeper> self) {
-        TenureKeeper& keeper = *self;
-        Client& client = keeper.client();
-        const auto [refresh_at, watch_at] = keeper.first_polls(*keeper.tenure());
+    /// REQUIRES: `self` points to this keeper, and the caller keeps another reference.
+    void keep(std::shared_ptr<TenureKeeper> self) {
+        Client& client = this->client();
+        const auto [refresh_at, watch_at] = first_polls(*tenure());
         client.loss_timer().add(self, watch_at);
-        if (!keeper.grant().auto_refresh()) return;
-        keeper.refresher().add(std::move(self), refresh_at);
+        if (!grant().auto_refresh()) return;
+        refresher().add(std::move(self), refresh_at);
         // The loss timer has missed this guard if the server changed between the grant and now.
         const TimePoint new_server_at = client.nodes->new_server_at();
-        if (!protocol::Tenure::may_be_older(new_server_at, keeper.held_until_, keeper.grant().ttl)) return;
-        keeper.tenure()->refresh_if_older(new_server_at, keeper.acquired_at_);
-        keeper.refresher().poll_now(keeper);
+        if (!protocol::Tenure::may_be_older(new_server_at, held_until_, grant().ttl)) return;
+        tenure()->refresh_if_older(new_server_at, acquired_at_);
+        refresher().poll_now(*this);
     }
 
     /// For `on_outcome`. It is a template, as `Tenure::on_outcome` is, and for the same reason.

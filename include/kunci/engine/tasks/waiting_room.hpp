@@ -76,7 +76,7 @@ class WaitingRoom {
               waiter_{waiter} {}
         Seat(const Seat&) = delete;
         Seat& operator=(const Seat&) = delete;
-        ~Seat() {
+        ~Seat() override {
             if (taken()) leave();
         }
 

@@ -35,7 +35,7 @@ class ThreadClient final : public tasks::Client, tasks::WatchedNodes::Listener {
     }
     ThreadClient(const ThreadClient&) = delete;
     ThreadClient& operator=(const ThreadClient&) = delete;
-    virtual ~ThreadClient() { nodes->set_listener(nullptr); }
+    ~ThreadClient() { nodes->set_listener(nullptr); }
 
     /// For a task of the calling thread. `stop` may be null.
     [[nodiscard]] ThreadPump make_pump(const std::stop_token* stop = nullptr) const {
@@ -105,7 +105,7 @@ class ThreadClient final : public tasks::Client, tasks::WatchedNodes::Listener {
         }
         Helpers(const Helpers&) = delete;
         Helpers& operator=(const Helpers&) = delete;
-        virtual ~Helpers() { nodes.unwatched().remove_failover_listener(*this); }
+        ~Helpers() { nodes.unwatched().remove_failover_listener(*this); }
 
         void on_failover() noexcept override { tasks::note_failover(nodes, *releaser); }
 

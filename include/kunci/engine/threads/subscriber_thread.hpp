@@ -27,7 +27,7 @@ class SubscriberThread final : public tasks::Subscriber {
     SubscriberThread(tasks::Client& client, Clock& clock) : Subscriber{client}, clock_{clock} {}
     SubscriberThread(const SubscriberThread&) = delete;
     SubscriberThread& operator=(const SubscriberThread&) = delete;
-    virtual ~SubscriberThread() {
+    ~SubscriberThread() {
         stop_.request_stop();
         {
             const std::lock_guard lock{mutex_};

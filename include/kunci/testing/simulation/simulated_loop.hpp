@@ -39,7 +39,7 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
           engine_{
               kunci::detail::make_async_engine(nodes_, connections.size() > 1, clock, std::move(options))} {}
     /// Waits until the loop has nothing left to do.
-    virtual ~SimulatedLoop() {
+    ~SimulatedLoop() {
         engine_->close();
         is_closed_ = true;
         nodes_.wake();
@@ -119,7 +119,7 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
       public:
         Held(std::shared_ptr<SimulatedLoop> loop, std::shared_ptr<AsyncTenure> tenure)
             : loop_{std::move(loop)}, tenure_{std::move(tenure)} {}
-        virtual ~Held() = default;
+        ~Held() = default;
 
         Duration remaining() override { return tenure_->remaining(); }
         TimePoint valid_until() const override { return tenure_->valid_until(); }

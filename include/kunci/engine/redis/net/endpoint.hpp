@@ -52,8 +52,8 @@ class Endpoint {
     /// REQUIRES: it is no Unix socket.
     void set_port(std::uint16_t port) noexcept {
         const in_port_t on_wire = htons(port);
-        const std::size_t offset =
-            family() == AF_INET6 ? offsetof(sockaddr_in6, sin6_port) : offsetof(sockaddr_in, sin_port);
+        constexpr std::size_t offset = offsetof(sockaddr_in, sin_port);
+        static_assert(offset == offsetof(sockaddr_in6, sin6_port));
         std::memcpy(reinterpret_cast<char*>(&storage_) + offset, &on_wire, sizeof on_wire);
     }
 

@@ -71,7 +71,8 @@ class MasterChoice {
             known.epoch = (std::max)(known.epoch, each.epoch);
             known.replicas.insert(known.replicas.end(), each.replicas.begin(), each.replicas.end());
             known.peers.insert(known.peers.end(), each.peers.begin(), each.peers.end());
-            if (!each.id.empty()) known.peers.push_back({.id = each.id});
+            // At -O3, g++ 12 takes the address of a temporary `Peer{.id = ...}` for uninitialised.
+            if (!each.id.empty()) known.peers.emplace_back().id = each.id;
             // Without IDs, a foreign sentinel at the address of a dead one would pass for it.
             std::ranges::copy_if(each.peers, std::back_inserter(to_ask),
                                  [&](const Peer& peer) { return !peer.is_down || !each.id.empty(); });

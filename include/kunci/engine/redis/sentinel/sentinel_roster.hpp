@@ -196,8 +196,9 @@ class SentinelRoster {
     }
 
     [[nodiscard]] static std::string answer_of(const Member& member) {
+        if (const Trouble* trouble = member.trouble()) return trouble->why;
         const Report* report = member.report();
-        if (report == nullptr) return member.answer ? member.trouble()->why : "no answer yet";
+        if (report == nullptr) return "no answer yet";
         return "it names " + report->master.text() +
                (report->epoch ? " at epoch " + std::to_string(*report->epoch) : "") +
                (member.role == Role::replica ? ", which is a replica" : "");

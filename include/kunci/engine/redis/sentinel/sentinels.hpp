@@ -53,7 +53,7 @@ class Sentinels final : public MasterFinder, SentinelLink::Owner {
     [[nodiscard]] std::optional<Fault> await_master(Master& master, const Limit& limit) override {
         Lock lock{mutex_};
         try {
-            if (choice_.master() == nullptr) {
+            while (choice_.master() == nullptr) {
                 if (std::optional<Fault> fault = await_choice(lock, limit)) return fault;
             }
         } catch (const std::system_error& error) {

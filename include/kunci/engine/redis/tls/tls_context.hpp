@@ -112,8 +112,11 @@ class TlsContext {
         OpensslSession session{::SSL_new(context_.get())};
         if (!session) throw std::bad_alloc{};
         require_name(session.get());
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wold-style-cast"  // in the macro of OpenSSL
         // RFC 6066 does not allow an address as the server name.
         if (!is_address_) SSL_set_tlsext_host_name(session.get(), name_.c_str());
+#pragma GCC diagnostic pop
         ::SSL_set_connect_state(session.get());
         return session;
     }
