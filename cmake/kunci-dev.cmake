@@ -49,10 +49,11 @@ elseif(KUNCI_SANITIZE STREQUAL "thread")
 elseif(KUNCI_SANITIZE)
     message(FATAL_ERROR "kunci: KUNCI_SANITIZE is '${KUNCI_SANITIZE}'; it may be empty, 'address' or 'thread'")
 endif()
+# No -Werror here, since a newer compiler's warning must not stop a user. Our own checks set CMAKE_COMPILE_WARNING_AS_ERROR.
 # g++ is not asked for warnings on instrumented code: what its optimiser then makes of the standard library looks suspicious to it.
 if(NOT KUNCI_SANITIZE OR CMAKE_CXX_COMPILER_ID MATCHES "Clang")
     target_compile_options(kunci_dev_settings INTERFACE
-        -Wall -Wextra -Wpedantic -Wconversion -Wshadow -Werror $<$<CXX_COMPILER_ID:Clang>:-Wreserved-identifier>
+        -Wall -Wextra -Wpedantic -Wconversion -Wshadow $<$<CXX_COMPILER_ID:Clang>:-Wreserved-identifier>
         # g++ 12 suspects the insides of std::string and std::variant where it inlines much (GCC bug 105651).
         $<$<CXX_COMPILER_ID:GNU>:-Wno-restrict -Wno-array-bounds -Wno-stringop-overread -Wno-stringop-overflow>)
 endif()
@@ -71,10 +72,13 @@ endfunction()
 # What users of g++ may ask for beyond the usual warnings. It takes the optimiser.
 set(KUNCI_FURTHER_WARNINGS "$<$<CXX_COMPILER_ID:GNU>:-Wlogical-op;-Wnull-dereference>")
 
-target_link_libraries(kunci_compiled PRIVATE kunci_dev_settings)
-kunci_optimise(kunci_compiled)
-if(KUNCI_BUILD_TESTS AND NOT KUNCI_SANITIZE)
-    target_compile_options(kunci_compiled PRIVATE "${KUNCI_FURTHER_WARNINGS}")
+# Without the tests the engine has the user's flags alone, since it goes into the command that is installed.
+if(KUNCI_BUILD_TESTS)
+    target_link_libraries(kunci_compiled PRIVATE kunci_dev_settings)
+    kunci_optimise(kunci_compiled)
+    if(NOT KUNCI_SANITIZE)
+        target_compile_options(kunci_compiled PRIVATE "${KUNCI_FURTHER_WARNINGS}")
+    endif()
 endif()
 
 # kunci_add_program(<target> <standard> [HEADER_ONLY] <source>...): one program in the house's settings, over all of kunci

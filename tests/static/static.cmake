@@ -117,6 +117,8 @@ kunci_add_test(static.every_report_is_answered LABEL sources
 kunci_add_test(static.landing_plan LABEL sources COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/landing/plan_test.sh")
 kunci_add_test(static.failures_are_named LABEL sources
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/landing/failures_test.sh")
+kunci_add_test(static.only_our_checks_have_werror LABEL sources
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/werror_test.sh" "${PROJECT_SOURCE_DIR}")
 kunci_add_test(static.shellcheck LABEL sources
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/shellcheck_test.sh" "${PROJECT_SOURCE_DIR}")
 if(TARGET kunci_command)
