@@ -61,6 +61,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/standard.hpp
     include/kunci/detail/start_thread.hpp
     include/kunci/detail/stop_at_fork.hpp
+    include/kunci/detail/stop_source.hpp
     include/kunci/detail/this_thread.hpp
     include/kunci/detail/token_kind.hpp
     include/kunci/detail/traces.hpp

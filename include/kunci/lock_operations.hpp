@@ -2,6 +2,7 @@
 
 #include <kunci/detail/held_locks.hpp>
 #include <kunci/detail/several_keys.hpp>
+#include <kunci/detail/stop_source.hpp>
 #include <kunci/engine/interface/engine.hpp>
 #include <kunci/error.hpp>
 #include <kunci/lock_guard.hpp>
@@ -296,7 +297,7 @@ class LockOperations {
 
     template <typename Work>
     static void serve_term(const LockGuard& guard, const std::stop_token& cancel, Work& work) {
-        std::stop_source step_down;
+        std::stop_source step_down = detail::make_stop_source();
         const auto stop = [&step_down] { step_down.request_stop(); };
         const std::stop_callback on_loss{guard.stop_token(), stop};
         const std::stop_callback on_cancel{cancel, stop};

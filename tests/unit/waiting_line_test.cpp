@@ -27,16 +27,20 @@ using kunci::test::LeaseScript;
 
 constexpr TimePoint beginning{1h};
 
+/// A base, so that the terms exist before the place that refers to them.
+struct Terms {
+    const kunci::protocol::LeaseTerms terms;
+};
+
 /// Somebody who waits, without a thread.
-struct Waiter final : WaitingLine::Place {
+struct Waiter final : Terms, WaitingLine::Place {
     explicit Waiter(Duration interval, Duration wait = 100h, std::int64_t limit = 1)
-        : Place{interval, terms},
-          terms{.hand_off = limit > 1, .limit = limit},
+        : Terms{{.hand_off = limit > 1, .limit = limit}},
+          Place{interval, terms},
           lease{kunci::LockKey{"", "k"}, kunci::detail::RandomToken{{}, limit}.view(), terms, 1},
           acquisition{lease, {beginning, wait, interval}, 1} {}
     void wake() noexcept override { woken = true; }
 
-    const kunci::protocol::LeaseTerms terms;
     Lease lease;
     Acquisition acquisition;
     bool woken = false;

@@ -22,7 +22,8 @@ struct NoSource {};
 template <typename T, typename Source = NoSource>
 class PerProcess {
   public:
-    explicit PerProcess(Source source = {}) : source_{std::forward<Source>(source)}, copy_{new_copy()} {}
+    explicit PerProcess(Source source = {})
+        : source_{std::forward<Source>(source)}, copy_{new_copy(source_)} {}
     PerProcess(const PerProcess&) = delete;
     PerProcess& operator=(const PerProcess&) = delete;
     ~PerProcess() {
@@ -56,16 +57,16 @@ class PerProcess {
         Copy* next_left = nullptr;
     };
 
-    [[nodiscard]] Copy* new_copy() const {
+    [[nodiscard]] static Copy* new_copy([[maybe_unused]] const Source& source) {
         if constexpr (std::is_same_v<Source, NoSource>) {
             return new Copy{T{}};
         } else {
-            return new Copy{T{source_}};
+            return new Copy{T{source}};
         }
     }
 
     [[nodiscard]] Copy* renew(Copy* inherited) {
-        Copy* const fresh = new_copy();
+        Copy* const fresh = new_copy(source_);
         if (copy_.compare_exchange_strong(inherited, fresh, std::memory_order_acq_rel)) {
             leave(inherited);
             return fresh;

@@ -59,7 +59,7 @@ class SmallBytes {
         if (!heap_) {
             auto bytes = std::make_unique<std::string>();
             bytes->reserve(size_ + count);
-            bytes->assign(inline_.data(), size_);
+            if (size_ != 0) bytes->assign(inline_.data(), size_);  // or g++ 16 warns of unset bytes
             heap_ = std::move(bytes);
             size_ = beyond;
         }

@@ -2,6 +2,7 @@
 
 #include <kunci/detail/at_fork.hpp>
 #include <kunci/detail/os/stop_flag.hpp>
+#include <kunci/detail/stop_source.hpp>
 
 #include <stop_token>
 
@@ -25,7 +26,7 @@ class StopAtFork {
 
 /// Returns a token that is already stopped.
 [[nodiscard]] inline std::stop_token stopped_token() {
-    std::stop_source source;
+    std::stop_source source = make_stop_source();
     source.request_stop();
     return source.get_token();
 }

@@ -2,6 +2,7 @@
 
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/stop_source.hpp>
 #include <kunci/engine/redis/client/failover_listeners.hpp>
 #include <kunci/engine/redis/connect/master_finder.hpp>
 #include <kunci/engine/redis/net/host_names.hpp>
@@ -172,7 +173,8 @@ class Sentinels final : public MasterFinder, SentinelLink::Owner {
     }
 
     void decide(TimePoint now) {
-        std::stop_source for_new_master;  // made first, so that running out of memory cannot hide a switch
+        // Made first, so that running out of memory cannot hide a switch.
+        std::stop_source for_new_master = make_stop_source();
         if (choice_.decide(now)) {
             std::exchange(replaced_, std::move(for_new_master)).request_stop();
             must_tell_ = true;
