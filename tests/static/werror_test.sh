@@ -16,6 +16,7 @@ ninja -C "\$2" -t commands
 exit 1
 SCRIPT
 chmod +x bin/cmake
+for name in apt-get sudo; do ln -s "$(type -P true)" "bin/$name"; done # a test installs nothing
 export PATH=$work/bin:$PATH CMAKE_GENERATOR=Ninja
 
 expect_werror() { # all|none COMMAND...
