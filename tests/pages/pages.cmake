@@ -5,8 +5,9 @@ function(kunci_add_page_test name)
     kunci_add_test(pages.${name} LABEL pages COMMAND bash "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/${name}.sh" ${ARGN})
 endfunction()
 
-kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" crontab.sh fencing_sql.sh fetch_content.sh hello.sh
-    installed.sh packages.sh page.sh)
+kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" crontab.sh exempt_engine.sh fencing_sql.sh fetch_content.sh
+    hello.sh installed.sh packages.sh page.sh)
+kunci_add_page_test(exempt_engine)
 kunci_add_page_test(fencing_sql)
 kunci_add_page_test(packages)
 if(TARGET kunci::hiredis)
