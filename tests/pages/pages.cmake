@@ -6,11 +6,12 @@ function(kunci_add_page_test name)
 endfunction()
 
 kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" crontab.sh exempt_engine.sh fencing_sql.sh fetch_content.sh
-    hello.sh installed.sh packages.sh page.sh)
+    first_command.sh hello.sh installed.sh packages.sh page.sh)
 kunci_add_page_test(exempt_engine)
 kunci_add_page_test(fencing_sql)
 kunci_add_page_test(packages)
 if(TARGET kunci::hiredis)
+    kunci_add_page_test(first_command)
     kunci_add_page_test(hello REDIS)
     kunci_add_page_test(fetch_content REDIS)
     kunci_add_page_test(installed REDIS)
