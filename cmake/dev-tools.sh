@@ -110,37 +110,6 @@ count_tests() {
     echo "${counts:-0 0}"
 }
 
-# describe_failures LOG: prints each test that failed by the log of ctest, with six lines of its output. Those are the
-# first failed check or report of a sanitizer, or else the last lines.
-describe_failures() {
-    local text numbers
-    text=$(sed -E 's/\x1b\[[0-9;]*m//g' "$1")
-    # By the list at the end, because with --verbose a test's line lacks its result.
-    numbers=$(sed -nE '/^The following tests FAILED:/,$ s/^\t *([0-9]+) - .*/#\1:/p' <<<"$text" | paste -sd ' ')
-    awk -v numbers="$numbers" '
-        function end_test(i) {
-            if (!is_failed) return
-            if (!first) first = count > 6 ? count - 5 : 1
-            for (i = first; i <= count && i < first + 6; ++i) print "    " substr(output[i], 1, 200)
-            is_failed = count = first = 0
-        }
-        /^ *([0-9]+\/[0-9]+)? +Test +#[0-9]+: / {
-            end_test()
-            match($0, /#[0-9]+:/)
-            is_failed = index(numbers, substr($0, RSTART, RLENGTH)) && !/ Passed +[0-9.]+ sec$/
-            sub(/^[^:]*: /, "")
-            gsub(/ \.\.+ *|  +/, " ")
-            if (is_failed) print
-            next
-        }
-        /^ +Start +[0-9]+: |^[0-9]+% tests passed, / { end_test() }
-        is_failed && NF {
-            output[++count] = $0
-            if (!first && /: Failure$|: FAILED:$|(ERROR|WARNING): [A-Za-z]+Sanitizer/) first = count
-        }
-        END { end_test() }' <<<"$text"
-}
-
 # prepare_redis_server FOLDER: sets KUNCI_TEST_REDIS_SERVER to a redis-server program. If it is set, it may also
 # name a valkey-server.
 #

@@ -10,7 +10,7 @@ file(GLOB_RECURSE formatted CONFIGURE_DEPENDS
 list(FILTER formatted EXCLUDE REGEX "/tests/usage/")  # given from outside, to be compiled unchanged
 kunci_add_test(lint.clang_format LABEL lint COMMAND "${KUNCI_CLANG_FORMAT}" --dry-run -Werror ${formatted})
 
-# kunci_add_tidy(<unit> <kind> <option>...). tests/landing/lint-tests chooses among these tests by their kind:
+# kunci_add_tidy(<unit> <kind> <option>...). tests/parts/lint-tests chooses among these tests by their kind:
 #   engine   all checks, on paths through the library that no other unit shows
 #   program  all checks
 #   test     fewer checks, and only for the files in tests/
@@ -82,4 +82,4 @@ foreach(target IN LISTS targets)
 endforeach()
 
 kunci_add_test(lint.sees_every_file LABEL lint
-    COMMAND "${CMAKE_CURRENT_SOURCE_DIR}/landing/lint-tests" "${PROJECT_BINARY_DIR}" ${formatted})
+    COMMAND "${CMAKE_CURRENT_SOURCE_DIR}/parts/lint-tests" "${PROJECT_BINARY_DIR}" ${formatted})

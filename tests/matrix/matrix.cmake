@@ -12,5 +12,7 @@ kunci_add_gtest(matrix SOURCES ${matrix_tests})
 target_link_libraries(kunci_matrix_tests PRIVATE kunci_asio)
 
 # These need the proxies' programs. So ctest does not know them, and only tests/matrix/run starts them.
-kunci_add_program(kunci_proxies_tests 20 matrix/real_proxies_test.cpp)
-target_link_libraries(kunci_proxies_tests PRIVATE GTest::gtest GTest::gtest_main kunci_asio)
+if(NOT KUNCI_SANITIZE)
+    kunci_add_program(kunci_proxies_tests 20 matrix/real_proxies_test.cpp)
+    target_link_libraries(kunci_proxies_tests PRIVATE GTest::gtest GTest::gtest_main kunci_asio)
+endif()

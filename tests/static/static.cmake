@@ -114,9 +114,9 @@ kunci_add_test(static.reference_builds LABEL static
 set_tests_properties(static.headers_compile_alone static.reference_builds PROPERTIES RESOURCE_LOCK build_folder)
 kunci_add_test(static.every_report_is_answered LABEL sources
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/reports_test.sh" "${CMAKE_CURRENT_SOURCE_DIR}")
-kunci_add_test(static.landing_plan LABEL sources COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/landing/plan_test.sh")
-kunci_add_test(static.failures_are_named LABEL sources
-    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/landing/failures_test.sh")
+foreach(name output plan run)
+    kunci_add_test(static.parts.${name} LABEL sources COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/parts/${name}_test.sh")
+endforeach()
 kunci_add_test(static.only_our_checks_have_werror LABEL sources
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/werror_test.sh" "${PROJECT_SOURCE_DIR}")
 kunci_add_test(static.shellcheck LABEL sources

@@ -1,0 +1,229 @@
+# How each part of `list` is built and tested. To be sourced by tests/run, which runs each part in a subshell.
+# shellcheck shell=bash
+# shellcheck disable=SC2154 # tests/run sets root, work, plan, part, gxx, linker, strict, brief and long
+
+# How many tests run at once: of those that compile or compute, and of those that mostly wait for clocks and servers.
+computing=$(nproc) waiting=$(($(nproc) * 3))
+
+# by_labels PART FOLDER JOBS 'LABEL...' TARGET...: a part that builds targets in build/FOLDER, and runs the tests that have
+# these labels.
+declare -A folder_of jobs_of labels_of targets_of
+by_labels() { folder_of[$1]=$2 jobs_of[$1]=$3 labels_of[$1]=$4 targets_of[$1]=${*:5}; }
+
+# What depends on the user's kernel, libraries and redis-server.
+by_labels here gcc "$waiting" 'conformance integration promises faults command' \
+    kunci_{conformance,integration,promises,faults,command}_tests
+by_labels internals gcc "$waiting" 'unit async memory matrix' kunci_{unit,async,memory,matrix}_tests
+by_labels campaign gcc "$waiting" campaign kunci_campaign
+# With the program of the next part, because each of the two keeps only one core busy.
+by_labels simulation gcc "$computing" search kunci_simulate kunci_mutants
+by_labels mutants gcc "$computing" mutants kunci_mutants
+by_labels released gcc "$waiting" released kunci_released
+by_labels pages gcc "$computing" 'pages sources' kunci_command
+by_labels stories gcc "$waiting" 'simulation own_refresher fencing_search' \
+    kunci_{simulation,own_refresher}_tests kunci_fencing_search
+by_labels headers gcc "$computing" 'static compile_fail systems' all_verify_interface_header_sets \
+    kunci_{static_tests,odr,core_alone,plugin_host,destructors,portable_tests,ignored_advice}
+by_labels packages gcc "$computing" consumer kunci_command
+by_labels examples gcc "$waiting" 'example usage' examples/all kunci_usage
+by_labels benchmarks gcc "$computing" benchmark kunci_benchmarks
+by_labels boost gcc "$waiting" boost kunci_with_boost
+by_labels peers gcc "$waiting" peers kunci_peers_tests
+by_labels matrix gcc "$waiting" '' kunci_{conformance,matrix,proxies}_tests
+
+by_labels asan_protocol asan "$waiting" 'unit conformance systems' kunci_{unit,conformance,portable}_tests
+by_labels asan_clients asan "$waiting" 'integration async matrix' kunci_{integration,async,matrix}_tests
+by_labels asan_promises asan "$waiting" promises kunci_promises_tests
+by_labels asan_faults asan "$waiting" 'faults campaign' kunci_faults_tests kunci_campaign
+by_labels asan_simulation asan "$computing" 'simulation search fencing_search' \
+    kunci_{simulation_tests,simulate,fencing_search}
+by_labels fuzz asan "$computing" fuzz kunci_fuzzers
+by_labels tsan_threads tsan "$waiting" 'unit faults campaign systems' kunci_{unit,faults,portable}_tests kunci_campaign
+by_labels tsan_clients tsan "$waiting" 'conformance integration async matrix' \
+    kunci_{conformance,integration,async,matrix}_tests
+by_labels tsan_promises tsan "$waiting" promises kunci_promises_tests
+# What users compile. The sanitizers' parts build and run the other tests with clang++, with all warnings.
+by_labels clang clang "$computing" 'usage compile_fail' kunci_usage kunci_static_tests kunci_simulate
+
+# ---- the build folders ----
+
+configure() { # FOLDER OPTION...
+    local options=(-G Ninja -DKUNCI_WITH_HIREDIS=ON -DKUNCI_WITH_TLS=ON "-DKUNCI_BRIEF_TESTS=$brief"
+        "-DCMAKE_COMPILE_WARNING_AS_ERROR=$strict" "-DCMAKE_EXE_LINKER_FLAGS=${LDFLAGS:-$linker}" "${@:2}")
+    [ "$(cat "$work/options-$1" 2>/dev/null)" != "${options[*]}" ] || return 0
+    # Afresh: CMake forgets the other options when the compiler of a folder changes.
+    rm -f "$root/build/$1/CMakeCache.txt" "$work/options-$1"
+    cmake -S "$root" -B "$root/build/$1" "${options[@]}" >"$root/build/$1.log" 2>&1 ||
+        die "cannot configure build/$1: $(cat "$root/build/$1.log")"
+    echo "${options[*]}" >"$work/options-$1"
+}
+
+launcher=() further_options=()
+configure_gcc() {
+    configure gcc -DCMAKE_CXX_COMPILER="$gxx" -DCMAKE_CXX_FLAGS= -DKUNCI_BUILD_COMMAND=ON "${further_options[@]}"
+}
+configure_clang() { configure clang -DCMAKE_CXX_COMPILER="$(command -v clang++)" -DCMAKE_CXX_FLAGS=; }
+
+# A build runs the sanitized programs too, to list their tests.
+configure_sanitized() { # FOLDER SANITIZER
+    export TSAN_OPTIONS=atexit_sleep_ms=100 # a second, if not told, for each of hundreds of programs
+    choose_sanitizer_launcher
+    configure "$1" -DCMAKE_CXX_COMPILER="$(command -v clang++)" -DCMAKE_CXX_FLAGS=-g1 -DKUNCI_SANITIZE="$2" \
+        -DKUNCI_BUILD_EXAMPLES=OFF -DKUNCI_BUILD_COMMAND=OFF
+}
+configure_asan() { configure_sanitized asan address; }
+configure_tsan() { configure_sanitized tsan thread; }
+
+configure_lint() {
+    KUNCI_TIDY_CACHE=$(ccache --get-config cache_dir)-kunci-tidy
+    export KUNCI_TIDY_CACHE
+    find_boost
+    configure lint -DCMAKE_CXX_COMPILER="$(command -v clang++)" -DCMAKE_EXPORT_COMPILE_COMMANDS=ON -DKUNCI_LINT=ON \
+        -DKUNCI_BUILD_COMMAND=ON "${further_options[@]}"
+}
+
+find_boost() {
+    if has_boost; then return; fi
+    get_boost "$root/build/boost" ||
+        die 'this part needs Boost 1.90 or newer. Install it, or install micromamba to download it.'
+    further_options=(-DKUNCI_BOOST_INCLUDE_DIR="$root/build/boost/include")
+}
+
+# A program or a label that is in no part would look tested.
+check_that_parts_cover() { # FOLDER
+    local each labels='' targets='' left
+    for each in "${!folder_of[@]}"; do
+        [ "${folder_of[$each]}" != "$1" ] || labels+=" ${labels_of[$each]}" targets+=" ${targets_of[$each]}"
+    done
+    left=$(comm -23 <(known_labels "$1" | sort) <(tr ' ' '\n' <<<"$labels" | sort))
+    [ -z "$left" ] || die "no part runs the tests of build/$1 with these labels: $left"
+    # Some targets exist only with an option.
+    targets=$(ninja -C "$root/build/$1" -t targets all | cut -d : -f 1 | grep -xFf <(tr ' ' '\n' <<<"$targets"))
+    left=$(comm -23 <(objects_of "$1" <<<all) <(objects_of "$1" <<<"$targets"))
+    [ -z "$left" ] || die "no part builds these files of build/$1: $left"
+}
+known_labels() { ctest --test-dir "$root/build/$1" --print-labels | sed -n 's/^  //p'; } # FOLDER
+objects_of() { xargs ninja -C "$root/build/$1" -t commands | grep -oP '(?<= -o )\S+\.o(?= )' | sort; } # FOLDER <TARGETS
+
+# ---- building ----
+
+build_by_labels() { # PART
+    local folder=${folder_of[$1]} targets
+    read -ra targets <<<"${targets_of[$1]}"
+    "configure_$folder"
+    "${launcher[@]}" cmake --build "$root/build/$folder" --target "${targets[@]}"
+    [[ $strict = OFF || $folder = clang ]] || check_that_parts_cover "$folder"
+}
+
+build_part() {
+    case $part in
+    tidy_*) configure_lint ;;
+    compilers | systems_*) ;; # their scripts build
+    boost)                    # in build/gcc, so that the engine is built only once
+        find_boost
+        build_by_labels boost
+        ;;
+    peers) # not ioredis 6, which needs a newer Node.js than Debian 12 has
+        get_npm_packages "$root/build/peers" ioredis@5.11.1 redlock@4.2.0 || die "cannot get npm's redlock"
+        further_options=(-DKUNCI_NODE_MODULES="$root/build/peers/node_modules")
+        build_by_labels peers
+        ;;
+    clang)
+        build_by_labels simulation
+        build_by_labels clang
+        ;;
+    *) build_by_labels "$part" ;;
+    esac
+}
+
+# ---- testing ----
+
+# ctest_in FOLDER CTEST-OPTION...: runs tests, and counts them.
+ctest_in() {
+    local log=$work/ctest.log status=0
+    : >"$log" # a ctest that is killed writes none
+    "${launcher[@]}" ctest --test-dir "$root/build/$1" --output-on-failure --no-tests=error --output-log "$log" \
+        "${@:2}" 3>&- || status=1
+    echo "$(count_tests "$log") $(count_skipped "$log")" >>"$work/counts"
+    describe_failures "$log" >>"$work/failures"
+    return "$status"
+}
+
+test_by_labels() {
+    local folder=${folder_of[$part]} labels=${labels_of[$part]} label known
+    known=$(known_labels "$folder")
+    for label in $labels; do
+        grep -qx "$label" <<<"$known" || die "no test of build/$folder has the label $label"
+    done
+    ctest_in "$folder" -j "${jobs_of[$part]}" -L "^(${labels// /|})\$"
+}
+
+# aloud COMMAND...: for one whose whole output is of interest. Descriptor 3 is the output of tests/run.
+aloud() { "$@" >&3 2>&3 3>&-; }
+
+# run_script NAME FOLDER ARGUMENT...: runs tests/NAME/run, and adds the counts that it leaves in FOLDER or else in build/NAME.
+run_script() {
+    local counts=${2:-$root/build/$1}/counts status=0
+    rm -f "$counts"
+    aloud "$root/tests/$1/run" "${@:3}" || status=1
+    if [ -f "$counts" ]; then cat "$counts" >>"$work/counts"; fi
+    return "$status"
+}
+
+tidy_changes() {
+    local tests
+    tests=$("$plan" changes tidy_changes | xargs -d '\n' "$root/tests/parts/lint-tests" "$root/build/lint" | paste -sd '|')
+    ctest_in lint -j "$computing" -R "^(lint.clang_format|lint.sees_every_file${tests:+|$tests})\$"
+}
+
+# A seed means the same world everywhere: otherwise nobody could replay what another machine has found.
+compare_worlds() {
+    local servers one other
+    for servers in 1 3; do
+        one=$("$root/build/gcc/tests/kunci_simulate" --servers "$servers" --schedules 300 --digest)
+        other=$("$root/build/clang/tests/kunci_simulate" --servers "$servers" --schedules 300 --digest)
+        [ "$one" = "$other" ] || die "the same seeds are other worlds with clang++ than with g++: $one, $other"
+    done
+}
+
+test_part() {
+    case $part in
+    tidy_examples) ctest_in lint -j "$computing" -R '^lint.clang_tidy.examples/' -E /kunci/ ;;
+    tidy_command) ctest_in lint -j "$computing" -R '^lint.clang_tidy.examples/kunci/' ;;
+    tidy_tests) ctest_in lint -j "$computing" -L '^lint$' -E '^lint.clang_tidy.examples/' ;;
+    tidy_changes) tidy_changes ;;
+    matrix) KUNCI_MATRIX_BUILD=$root/build/gcc run_script matrix "${KUNCI_MATRIX_FOLDER:-}" ;;
+    compilers) run_script compilers "${KUNCI_COMPILERS_FOLDER:-}" ;;
+    systems_*) run_script systems "${KUNCI_SYSTEMS_FOLDER:-}" "${part#systems_}" ;;
+    *) test_by_labels ;;
+    esac
+    if [ "$part" = clang ]; then compare_worlds; fi
+    if [ "$long" = ON ]; then test_for_long; fi
+}
+
+# ---- what --long adds, because what is rare shows itself in the long run ----
+
+test_for_long() {
+    local label servers programs=$root/build/gcc/tests
+    for label in ${labels_of[$part]:-}; do
+        case $label in
+        unit | conformance | integration | async | boost) repeat_label "$label" 20 ;;
+        faults | promises) repeat_label "$label" 3 ;;
+        esac
+    done
+    case $part in
+    here) KUNCI_TEST_FIRINGS=200 ctest_in gcc -R 'Cron.*firing' ;;
+    campaign) # an hour; the seed is new each time, and printed with what it found
+        for servers in 1 5; do aloud "$programs/kunci_campaign" --servers "$servers" --seconds 140 --seed "$(date +%s)"; done
+        ;;
+    simulation) # half an hour of worlds that nobody has seen
+        for servers in 1 3 5; do
+            aloud "$programs/kunci_simulate" --servers "$servers" --seconds 600 --seed "$(date +%s)000000"
+        done
+        ;;
+    stories) aloud "$programs/kunci_fencing_search" --tries 211 ;; # one more client: some 18 million states
+    mutants) aloud "$root/tests/mutants/driver/run" ;;
+    fuzz) aloud "$root/tests/fuzz/run" 1800 ;;
+    esac
+}
+repeat_label() { ctest_in "${folder_of[$part]}" -j "$computing" -L "^$1\$" --repeat "until-fail:$2"; } # LABEL TIMES
