@@ -13,6 +13,8 @@
 #include <kunci/adapters/boost_asio/net.hpp>
 #include <kunci/kunci.hpp>
 
+#include <concepts>
+#include <cstddef>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -32,10 +34,12 @@ using AsyncLockGuard = BasicAsyncLockGuard<asio_detail::BoostAsio>;
 using AsyncMultiLockGuard = BasicAsyncMultiLockGuard<asio_detail::BoostAsio>;
 
 /// Creates an `AsyncDistributedLock` for one connection, and an `AsyncRedlock` for several. Throws like their
-/// constructors.
-template <EventLoopConnection C>
+/// constructors. `servers` is a `std::vector`.
+template <typename Named = std::nullptr_t, typename Servers = std::vector<Named>,
+          std::convertible_to<ClientOptions> Options = ClientOptions,
+          EventLoopConnection C = detail::ElementOf<Servers>>
 [[nodiscard]] std::unique_ptr<AsyncLockOperations> make_lock_client(
-    const AsyncLockOperations::executor_type& executor, std::vector<C> servers, ClientOptions options = {}) {
+    const AsyncLockOperations::executor_type& executor, Servers servers, Options options = {}) {
     return asio_detail::make_lock_client<asio_detail::BoostAsio>(executor, std::move(servers),
                                                                  std::move(options));
 }

@@ -67,16 +67,16 @@ class DistributedMutex {
     ~DistributedMutex() = default;
 
     /// Blocks until the lock is acquired. Throws the same exceptions as `LockOperations::lock()`.
-    void lock() { lock(Mode::exclusive); }
+    void lock() { lock_as(Mode::exclusive); }
 
     /// Tries to acquire the lock without waiting. Returns true on success, and false if the lock is already
     /// held. Throws an `Error` on any other failure.
-    [[nodiscard]] bool try_lock() { return try_lock(Mode::exclusive); }
+    [[nodiscard]] bool try_lock() { return try_lock_as(Mode::exclusive); }
 
     /// Like `try_lock()`, but waits for up to `limit`. A limit of 0 or less does not wait.
     template <typename Rep, typename Period>
     [[nodiscard]] bool try_lock_for(const std::chrono::duration<Rep, Period>& limit) {
-        return try_lock_for(Mode::exclusive, limit);
+        return wait_as(Mode::exclusive, limit);
     }
 
     /// Like `try_lock()`, but waits until `limit`. The clock of `limit` is read only once, at the start.
@@ -91,18 +91,18 @@ class DistributedMutex {
     ///
     /// Another thread may call it too, for example after a `std::unique_lock` was moved. The call then ends a
     /// tenure that was lost, if there is one. Otherwise it ends the mutex's only tenure.
-    void unlock() noexcept { unlock(Mode::exclusive); }
+    void unlock() noexcept { unlock_as(Mode::exclusive); }
 
     /// Like `lock()`, but as a reader. See `LockOptions::shared`. Each thread has a tenure of its own.
-    void lock_shared() { lock(Mode::shared); }
+    void lock_shared() { lock_as(Mode::shared); }
 
     /// Like `try_lock()`, but as a reader.
-    [[nodiscard]] bool try_lock_shared() { return try_lock(Mode::shared); }
+    [[nodiscard]] bool try_lock_shared() { return try_lock_as(Mode::shared); }
 
     /// Like `try_lock_for()`, but as a reader.
     template <typename Rep, typename Period>
     [[nodiscard]] bool try_lock_shared_for(const std::chrono::duration<Rep, Period>& limit) {
-        return try_lock_for(Mode::shared, limit);
+        return wait_as(Mode::shared, limit);
     }
 
     /// Like `try_lock_until()`, but as a reader.
@@ -114,7 +114,7 @@ class DistributedMutex {
 
     /// Like `unlock()`, but as a reader. If another thread calls it, the mutex cannot know which tenure is meant.
     /// That one then lasts until the other readers of this mutex have unlocked.
-    void unlock_shared() noexcept { unlock(Mode::shared); }
+    void unlock_shared() noexcept { unlock_as(Mode::shared); }
 
     /// Returns true if this thread acquired the lock and certainly still holds it. See `LockGuard::held()`.
     [[nodiscard]] bool held() const {
@@ -162,7 +162,7 @@ class DistributedMutex {
         return options;
     }
 
-    void lock(Mode mode) {
+    void lock_as(Mode mode) {
         const bool has_limit = options_.wait_timeout != TimeSpan{};
         const LockOptions options = options_of(mode, has_limit ? options_.wait_timeout : (TimeSpan::max)());
         Rounds rounds{clock_};
@@ -170,20 +170,20 @@ class DistributedMutex {
         keep(tenure_of(locks_.lock(key_, options), options), rounds);
     }
 
-    [[nodiscard]] bool try_lock(Mode mode) {
+    [[nodiscard]] bool try_lock_as(Mode mode) {
         Rounds rounds{clock_};
         rounds.note_try(this);
         return try_with(options_of(mode, TimeSpan{}), rounds) || wait_in_order(mode, rounds) ||
                (rounds.goes_in_circles(this) && share(mode, rounds));
     }
 
-    [[nodiscard]] bool try_lock_for(Mode mode, TimeSpan limit) {
+    [[nodiscard]] bool wait_as(Mode mode, TimeSpan limit) {
         Rounds::end();
         Rounds rounds{clock_};
         return try_with(options_of(mode, (std::max)(limit, TimeSpan{})), rounds);
     }
 
-    void unlock(Mode mode) noexcept {
+    void unlock_as(Mode mode) noexcept {
         Rounds rounds{clock_};
         // The lock is released outside mutex_, which must not be held during I/O.
         const std::shared_ptr<Tenure> ended = take(mode);

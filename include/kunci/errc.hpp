@@ -2,6 +2,7 @@
 
 #include <kunci/detail/immortal.hpp>
 
+#include <concepts>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -192,12 +193,24 @@ struct ErrcWords {
     return words_for(code).message.substr(cause_of(code).size());
 }
 
+/// A parameter that needs a conversion. So a program's own function or template of the same name is the better match.
+template <typename Enum>
+struct Yielding {
+    constexpr Yielding(const std::convertible_to<Enum> auto& given) noexcept : value(given) {}
+    Enum value;
+};
+
 }  // namespace detail
 
-/// Returns the name of the enumerator, such as "no_answer". It is "unknown" for any other number.
-template <typename = void>  // so that a program's own function of this name goes first
-[[nodiscard]] constexpr std::string_view to_string(Errc code) noexcept {
-    return detail::words_for(code).name;
+/// Returns the name of the enumerator of `Errc`, such as "no_answer". It is "unknown" for any other number.
+template <typename = void>  // so that it also yields to a function that needs a conversion
+[[nodiscard]] constexpr std::string_view to_string(detail::Yielding<Errc> code) noexcept {
+    return detail::words_for(code.value).name;
+}
+/// Lets a pointer such as `std::string_view (*)(Errc)` point to `to_string()`. No call can deduce `Name`.
+template <std::same_as<std::string_view> Name, typename Enum>
+[[nodiscard]] constexpr Name to_string(Enum value) noexcept {
+    return to_string<void>(value);
 }
 
 /// Returns the error category of `Errc`, whose name is "kunci".

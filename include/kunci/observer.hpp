@@ -93,10 +93,10 @@ struct Event {
     }
 };
 
-/// Returns the name of the enumerator, such as "refresh_failed". It is "unknown" for any other number.
-template <typename = void>  // so that a program's own function of this name goes first
-[[nodiscard]] constexpr std::string_view to_string(Event::Kind kind) noexcept {
-    switch (kind) {
+/// Returns the name of the enumerator of `Event::Kind`, such as "refresh_failed". It is "unknown" for any other number.
+template <typename = void>
+[[nodiscard]] constexpr std::string_view to_string(detail::Yielding<Event::Kind> kind) noexcept {
+    switch (kind.value) {
         case Event::Kind::acquired:
             return "acquired";
         case Event::Kind::waiting:
