@@ -11,12 +11,28 @@ set(released_without_redis
     aa1be34_own_clock.cpp
     aa1be34_own_connection.cpp
     aa1be34_recall.cpp
+    ab1d898_headers.cpp
+    ab1d898_leader.cpp
+    ab1d898_numbers.cpp
+    ab1d898_options.cpp
     c5b4313_headers.cpp
     c5b4313_numbers.cpp
     c5b4313_options.cpp)
+# These need hiredis, but no server.
+set(released_with_hiredis
+    27c95ef_addresses.cpp
+    aa1be34_addresses.cpp
+    ab1d898_addresses.cpp
+    ab1d898_calls.cpp
+    c5b4313_addresses.cpp
+    c5b4313_own_names.cpp)
 set(released_with_redis
     27c95ef_storage.cpp
     aa1be34_locking.cpp
+    ab1d898_event_loop.cpp
+    ab1d898_several_keys.cpp
+    ab1d898_shared.cpp
+    ab1d898_storage.cpp
     c5b4313_cluster.cpp
     c5b4313_event_loop.cpp
     c5b4313_hand_off.cpp
@@ -25,10 +41,11 @@ set(released_with_redis
 # These are compiled alone and without kunci::compiled, as all programs of 0.1.0 were.
 set(released_header_only
     27c95ef_headers.cpp)
-kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.cpp" ${released_without_redis} ${released_with_redis}
-    ${released_header_only})
+kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.cpp" ${released_without_redis} ${released_with_hiredis}
+    ${released_with_redis} ${released_header_only})
 
 if(NOT TARGET kunci::hiredis)
+    set(released_with_hiredis "")
     set(released_with_redis "")
     set(released_header_only "")
 endif()
@@ -37,7 +54,7 @@ endif()
 # names must differ.
 set(released_includes "")
 set(released_calls "")
-foreach(file IN LISTS released_without_redis released_with_redis)
+foreach(file IN LISTS released_without_redis released_with_hiredis released_with_redis)
     cmake_path(GET file STEM name)
     set(redis "")
     set(launcher "")
@@ -64,11 +81,15 @@ foreach(file IN LISTS released_header_only)
     kunci_add_test(released.${name} LABEL released COMMAND $<TARGET_FILE:kunci_released_${name}>)
 endforeach()
 
-kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" c5b4313_command.sh)
+set(released_scripts ab1d898_command.sh c5b4313_command.sh)
+kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" ${released_scripts})
 if(TARGET kunci_command)
     add_dependencies(kunci_released kunci_command)
-    kunci_add_test(released.c5b4313_command LABEL released REDIS
-        COMMAND bash "${CMAKE_CURRENT_LIST_DIR}/c5b4313_command.sh" $<TARGET_FILE:kunci_command>)
+    foreach(file IN LISTS released_scripts)
+        cmake_path(GET file STEM name)
+        kunci_add_test(released.${name} LABEL released REDIS
+            COMMAND bash "${CMAKE_CURRENT_LIST_DIR}/${file}" $<TARGET_FILE:kunci_command>)
+    endforeach()
 endif()
 
 # The campaigns with a release have the label `released`, too.
