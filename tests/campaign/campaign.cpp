@@ -44,9 +44,9 @@ prints a table.
 A run that has seen too little to prove anything is followed by one that is twice as long. Every run must keep the
 rules. If none has proved anything after four minutes, the campaign fails.
 
-With --release 27c95ef or c5b4313, every second process runs that release of kunci instead of this tree. That needs the
-target kunci_released_workers, built with g++ and without a sanitizer, in a clone that has the history.
---last-release means --release c5b4313.
+With --release 27c95ef, c5b4313 or ab1d898, every second process runs that release of kunci instead of this tree. That
+needs the target kunci_released_workers, built with g++ and without a sanitizer, in a clone that has the history.
+--last-release means --release ab1d898.
 
 The class failover has a master, two replicas and three sentinels. With --acknowledged-by 1, its locks count only
 once a replica has them. The class cluster has three masters with a replica each. It runs until each kind of
@@ -59,7 +59,7 @@ In the class unequal, four processes keep the queues from emptying, and seven as
 within 10 s, and the one on a slow link within 19 s. With --release, only the one with a plain wait runs the release.
 
 The classes kinds and kinds-everything mix writers, readers, semaphores, lock_delay and lock_all on the same keys.
-Several servers take no semaphores. The processes of a release are writers.
+Several servers take no semaphores. The processes of 27c95ef and c5b4313 are writers.
 )";
 
 struct Settings {
@@ -79,7 +79,8 @@ std::string_view obstacle_to(const FaultClass& faults, const Settings& settings)
     if (scale.sentinels && settings.servers > 1) return "has one master";
     if (scale.cluster && settings.servers > 1) return "has one cluster";
     if (scale.unequal && settings.servers > 1) return "has one server";
-    if (scale.neighbours && settings.release) return "needs a client that can tell installations apart";
+    if (scale.neighbours && (settings.release == "27c95ef" || settings.release == "c5b4313"))
+        return "needs a client that can tell installations apart";
     if ((scale.sentinels || scale.cluster) && settings.release == "27c95ef")
         return "needs a kind of URL that this release lacks";
     if (!scale.sentinels && settings.acknowledged_by > 0) return "does not take --acknowledged-by";
@@ -113,7 +114,7 @@ Settings parse(const std::vector<std::string>& arguments) {
         } else if (arguments[i] == "--release") {
             settings.release = value();
         } else if (arguments[i] == "--last-release") {
-            settings.release = "c5b4313";
+            settings.release = "ab1d898";
         } else if (arguments[i] == "--markdown") {
             settings.markdown = true;
         } else {

@@ -43,3 +43,7 @@ add_campaign_with(c5b4313 everything)
 add_campaign_with(c5b4313 waiters)  # both versions stand in one queue
 add_campaign_with(c5b4313 unequal)  # and each gets its share of the turns
 add_campaign_with(c5b4313 kinds)  # its locks are writers beside readers and semaphores
+
+add_released_worker(ab1d898)
+add_campaign_with(ab1d898 kinds-everything)  # both versions are members of one group, under all faults
+add_campaign_with(ab1d898 waiters)  # and hand a lock to each other
