@@ -111,6 +111,7 @@ static_assert(is_function(&SimulatedServer::execute));
 static_assert(is_function(&Simulation::chance));
 static_assert(is_function(&Simulation::rules));
 static_assert(is_function(&Simulation::trace));
+static_assert(is<Simulation::Watch(const SimulatedClient&, const LockGuard&)>(&Simulation::watch<LockGuard>));
 
 }  // namespace addresses_of_27c95ef
 

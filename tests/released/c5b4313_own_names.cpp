@@ -4,6 +4,7 @@
 #include <kunci/testing.hpp>
 
 #include <concepts>
+#include <string>
 #include <system_error>
 #include <type_traits>
 #include <utility>
@@ -62,6 +63,14 @@ namespace for_any_range {
 Own make_lock_client(auto&& servers, const kunci::ClientOptions& options);
 static_assert(std::same_as<decltype(make_lock_client(Servers{}, kunci::ClientOptions{})), Own>);
 }  // namespace for_any_range
+
+namespace for_urls {
+Own hiredis_connections(const auto& urls, const kunci::HiredisOptions& options);
+static_assert(requires(std::vector<std::string> urls, kunci::HiredisOptions options) {
+    { hiredis_connections(urls, options) } -> std::same_as<Own>;
+    { hiredis_connections("redis://a", options) } -> std::same_as<Own>;
+});
+}  // namespace for_urls
 
 // kunci has these as members, or in private namespaces.
 namespace around_clients {

@@ -13,19 +13,23 @@
 
 namespace kunci {
 
-/// Creates one connection for each of `urls`, all with the same `options`. None connects yet. Throws
-/// `std::invalid_argument` if there is no URL, or if the constructor of `HiredisConnection` does.
-[[nodiscard]] inline std::vector<HiredisConnection> hiredis_connections(const std::vector<std::string>& urls,
-                                                                        const HiredisOptions& options = {}) {
-    if (urls.empty()) detail::refuse_url("is empty; expected one URL, or several for a Redlock");
-    return detail::connections_to<HiredisConnection>(urls, options);
-}
-
-/// The same for the text of a variable or a file, as `split_redis_urls()` reads it.
-template <std::convertible_to<std::string_view> Text>  // so that `{url}` is a vector
-[[nodiscard]] std::vector<HiredisConnection> hiredis_connections(const Text& urls,
-                                                                 const HiredisOptions& options = {}) {
-    return hiredis_connections(split_redis_urls(urls), options);
+/// Creates one connection for each of `urls`, all with the same `options`. None connects yet. `urls` is a vector of
+/// strings, or the text of a variable or a file, as `split_redis_urls()` reads it. Throws `std::invalid_argument` if
+/// there is no URL, or if the constructor of `HiredisConnection` does.
+// The parameters are deduced, so that a program's own function of this name is the more specialised one.
+template <typename Urls = std::vector<std::string>,
+          std::convertible_to<HiredisOptions> Options = HiredisOptions>
+requires std::convertible_to<const Urls&, std::string_view> ||
+    std::convertible_to<const Urls&, std::vector<std::string>>
+[[nodiscard]] std::vector<HiredisConnection> hiredis_connections(const Urls& urls,
+                                                                 const Options& options = {}) {
+    if constexpr (std::convertible_to<const Urls&, std::string_view>) {
+        return kunci::hiredis_connections(split_redis_urls(urls), options);
+    } else {
+        const std::vector<std::string>& all = urls;
+        if (all.empty()) detail::refuse_url("is empty; expected one URL, or several for a Redlock");
+        return detail::connections_to<HiredisConnection, HiredisOptions>(all, options);
+    }
 }
 
 }  // namespace kunci
