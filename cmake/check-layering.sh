@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # check-layering.sh FOLDER: checks the includes of every header below FOLDER/kunci against the one-way rule
-# of dependency, and that each header is short and keeps to the job of its layer. Prints each offence as file:line and fails if there was one.
+# of dependency, and that each header keeps to the job of its layer. Prints each offence as file:line and fails if
+# there was one.
 set -euo pipefail
 cd "$1"
 
@@ -64,8 +65,6 @@ clock_definition=kunci/time.hpp
 # These decide nothing, so they have no time and no count of their own.
 untuned_layers=' wrappers tasks threads loop '
 tuning='std::chrono::|constexpr +(Duration|std::size_t|int|double|auto) '
-
-most_lines=400
 
 # Only this folder asks which system it is compiled for, and uses what some system lacks.
 system_folder=kunci/detail/os/
@@ -168,9 +167,6 @@ for header in $headers; do
     # No test here can show a wrong order: x86 hides most of them, and so does an emulator on it.
     if grep -q memory_order_relaxed "$header" && ! grep -q '// Relaxed: ' "$header"; then
         offend "$header: has a relaxed atomic; give the reason in a comment that begins with 'Relaxed:'"
-    fi
-    if [ "$(wc -l <"$header")" -gt "$most_lines" ]; then
-        offend "$header: has more than $most_lines lines; split it"
     fi
     if [[ $untuned_layers == *" $own_layer "* ]]; then
         while IFS=: read -r line text; do

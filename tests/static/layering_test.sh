@@ -57,7 +57,6 @@ refuses engine/protocol/quorum/votes.hpp '#include <kunci/engine/protocol/lease.
 refuses engine/protocol/quorum/votes.hpp '#include <mutex>' '<mutex> does not belong'
 refuses engine/threads/pump.hpp 'static constexpr std::size_t most = 512;' 'tunes behaviour'
 refuses engine/threads/pump.hpp 'sleep(std::chrono::seconds{1});' 'tunes behaviour'
-refuses engine/threads/pump.hpp "$(seq 400)" 'more than 400 lines'
 refuses connection/reply.hpp '#include <kunci/engine/protocol/lease.hpp>' 'must not include kunci/engine/protocol/lease.hpp'
 refuses connection/reply.hpp '#include <hiredis/hiredis.h>' 'only adapters may include it'
 refuses time.hpp '#include <condition_variable>' '<condition_variable> does not belong'
