@@ -120,7 +120,6 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/known_token.hpp
     include/kunci/engine/protocol/last_wait.hpp
     include/kunci/engine/protocol/lease.hpp
-    include/kunci/engine/protocol/lease_record.hpp
     include/kunci/engine/protocol/node/acquire_verbs.hpp
     include/kunci/engine/protocol/node/dialect.hpp
     include/kunci/engine/protocol/node/exchange.hpp

@@ -57,5 +57,5 @@ change(${node}/release_plan.hpp "if (!node.key.touched()) give_up(node);"
 
 mutant(no_healing "a server that lost the key gets it again" ORACLE containment upkeep WITHIN 30
     WORLD --servers 3 --upkeep)
-change(engine/protocol/lease_record.hpp "is_held && key.is(KeyRecord::KeyState::ours)"
+change(${lease} "is_held && key.is(KeyRecord::KeyState::ours)"
     "(is_held && MUTANT) || (ORIGINAL)")

@@ -57,7 +57,7 @@ struct Grant {
     double drift_factor;
     Duration operation_timeout;
     TimePoint refresh_until;  ///< No refresh is sent from then on. `TimePoint::min()`: no auto-refresh.
-    TimePoint taken_until;    ///< See `LeaseRecord::taken_until()`.
+    TimePoint taken_until;    ///< See `Lease::taken_until()`.
     FencingToken fencing_token;
 
     /// `refreshes`: the plan of the lease, which has begun.

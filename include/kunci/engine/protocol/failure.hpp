@@ -3,7 +3,7 @@
 #include <kunci/detail/printable.hpp>
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/acquisition.hpp>
-#include <kunci/engine/protocol/lease_record.hpp>
+#include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/wait_report.hpp>
 #include <kunci/error.hpp>
@@ -132,7 +132,7 @@ inline constexpr std::string_view words_of_fork = "this process was forked, and 
 }
 
 /// The failure of a release that has ended without a certain result.
-[[nodiscard]] inline Failure failure_of_release(const LeaseRecord& lease, const AddressOf& address_of) {
+[[nodiscard]] inline Failure failure_of_release(const Lease& lease, const AddressOf& address_of) {
     const Verdict& verdict = lease.verdict();
     // The other nodes' votes may be missing although this one answered.
     const Errc code = verdict.is_definite() ? Errc::maybe_executed : verdict.code;
@@ -140,12 +140,12 @@ inline constexpr std::string_view words_of_fork = "this process was forked, and 
 }
 
 /// The failure of a refresh that was neither granted nor refused.
-[[nodiscard]] inline Failure failure_of_refresh(const LeaseRecord& lease, const AddressOf& address_of) {
+[[nodiscard]] inline Failure failure_of_refresh(const Lease& lease, const AddressOf& address_of) {
     return failure_of("refresh", lease.key().view(), lease.verdict(), address_of, lease.verdict().code);
 }
 
 /// The result of a release that has ended.
-[[nodiscard]] inline Result result_of_release(const LeaseRecord& lease, const AddressOf& address_of) {
+[[nodiscard]] inline Result result_of_release(const Lease& lease, const AddressOf& address_of) {
     if (lease.release_is_certain()) return {.was_ours = lease.release_state() == LeaseRelease::released};
     Failure failure = failure_of_release(lease, address_of);
     failure.may_have_released = lease.release_is_in_doubt();
@@ -153,7 +153,7 @@ inline constexpr std::string_view words_of_fork = "this process was forked, and 
 }
 
 /// The result of a token's refresh that has ended.
-[[nodiscard]] inline Result result_of_refresh(const LeaseRecord& lease, const AddressOf& address_of) {
+[[nodiscard]] inline Result result_of_refresh(const Lease& lease, const AddressOf& address_of) {
     if (lease.try_state() == LeaseTry::granted) return {.was_ours = true};
     if (lease.try_state() == LeaseTry::refused) return {};
     return {.failure = failure_of_refresh(lease, address_of)};

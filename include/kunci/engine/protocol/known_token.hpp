@@ -2,7 +2,7 @@
 
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/failure.hpp>
-#include <kunci/engine/protocol/lease_record.hpp>
+#include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/tenure.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/lock_key.hpp>
@@ -16,7 +16,7 @@ namespace kunci::protocol {
 using kunci::detail::KnownToken;
 
 /// What the token of a held lease knows.
-[[nodiscard]] inline KnownToken known_token_of(const LeaseRecord& lease) {
+[[nodiscard]] inline KnownToken known_token_of(const Lease& lease) {
     return {.valid_until = lease.valid_until(),
             .taken_until = lease.taken_until(),
             .traces = lease.traces(),
@@ -56,7 +56,7 @@ inline void learn_from_release(KnownToken& token, const Result& result) {
 
 /// Updates `token` with the results of a refresh, even if the refresh failed as a whole. If any node refused,
 /// the old `valid_until` is no longer trusted: it may have relied on that node.
-inline void learn_from_refresh(KnownToken& token, const LeaseRecord& lease, TimePoint now) {
+inline void learn_from_refresh(KnownToken& token, const Lease& lease, TimePoint now) {
     const Duration ttl_before = token.traces.ttl;
     token.traces = lease.traces();
     token.traces.ttl = (std::max)(token.traces.ttl, ttl_before);

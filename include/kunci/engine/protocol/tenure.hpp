@@ -283,7 +283,7 @@ class Tenure {
     /// Only `give_up_least_hold` changes the grant, so it may be read while another thread makes other calls.
     [[nodiscard]] const Grant& grant() const noexcept { return grant_; }
 
-    /// See `LeaseRecord::traces`.
+    /// See `Lease::traces`.
     [[nodiscard]] kunci::detail::Traces traces() const {
         if (lease_) return lease_->traces();
         kunci::detail::Traces traces{.ttl = grant_.key_ttl()};
