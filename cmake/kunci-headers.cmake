@@ -23,6 +23,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/connection/reply.hpp
     include/kunci/connection/server_error.hpp
     include/kunci/connection/server_info.hpp
+    include/kunci/detail/algo.hpp
     include/kunci/detail/at_fork.hpp
     include/kunci/detail/companion_key.hpp
     include/kunci/detail/fork_deferred.hpp

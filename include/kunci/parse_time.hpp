@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/algo.hpp>
 #include <kunci/detail/printable.hpp>
 #include <kunci/detail/saved_text.hpp>
 #include <kunci/detail/whole_number.hpp>
@@ -8,7 +9,6 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
-#include <cmath>
 #include <cstdint>
 #include <cstdlib>
 #include <optional>
@@ -53,11 +53,12 @@ class TimeParser {
             if (!number || !unit || *unit >= last_unit) return std::nullopt;
             // Dividing last keeps 0.1 s exact.
             const long double product = number->digits * static_cast<long double>(unit->count());
-            const long double power = std::pow(10.0L, static_cast<long double>(std::abs(number->exponent)));
+            long double power = 1;
+            for (std::int64_t i = std::abs(number->exponent); i > 0; --i) power *= 10;
             nanoseconds += number->exponent < 0 ? product / power : product * power;
             last_unit = *unit;
         } while (!rest_.empty());
-        if (std::isnan(nanoseconds)) return std::nullopt;
+        if (nanoseconds != nanoseconds) return std::nullopt;  // not a number
         return TimeSpan{std::chrono::duration<long double, std::nano>{nanoseconds}};
     }
 
@@ -101,7 +102,7 @@ class TimeParser {
         const std::string_view name = take("abcdefghijklmnopqrstuvwxyz");
         take(" ");
         for (const TimeUnit& unit : time_units) {
-            if (!name.empty() && std::ranges::count(unit.names, name) > 0) return unit.length;
+            if (!name.empty() && algo::contains(unit.names, name)) return unit.length;
         }
         return std::nullopt;
     }

@@ -10,7 +10,7 @@ mutant(quorum_of_those_that_answer "servers that are down count, too" ORACLE con
     WORLD --servers 3 --plain)
 change(${quorum_vote} "LeaseTry state = count_votes(nodes, quorum_);" "
     const auto has_voted = [](const LeaseNode& each) { return !each.answered() || each.exchange.is_definite(); };
-    if (MUTANT) quorum_ = quorum_of(count_nodes(nodes, has_voted));
+    if (MUTANT) quorum_ = quorum_of(algo::count_if(nodes, has_voted));
     ORIGINAL")
 
 mutant(validity_of_the_best_server "the lease lasts as long as a quorum does" ORACLE containment WITHIN 10
@@ -31,17 +31,17 @@ change(testing/simulation/simulation.hpp "world_.late_restart &&" "!MUTANT && OR
 
 mutant(wait_for_a_dead_server "a quorum of grants is enough" ORACLE hand_off WITHIN 30 WORLD --servers 3 --turns)
 change(${quorum_vote} "if (state == LeaseTry::pending) return state;" "ORIGINAL
-    if (MUTANT && state == LeaseTry::granted && !std::ranges::all_of(nodes, &LeaseNode::answered))
+    if (MUTANT && state == LeaseTry::granted && !all_have_answered(nodes))
         return LeaseTry::pending;")
 
 mutant(wait_for_an_impossible_quorum "a quorum of refusals is enough" ORACLE prompt WITHIN 30 WORLD --servers 3 --turns)
 change(${quorum_vote} "if (state == LeaseTry::pending) return state;" "ORIGINAL
-    if (MUTANT && state == LeaseTry::refused && !std::ranges::all_of(nodes, &LeaseNode::answered))
+    if (MUTANT && state == LeaseTry::refused && !all_have_answered(nodes))
         return LeaseTry::pending;")
 
 mutant(failed_round_that_is_kept "a failed round is released" ORACLE orphan patience WITHIN 100
     WORLD --servers 3 --lone-caller)
-change(engine/protocol/wait.hpp "if (lease_.owes_a_release(HolderIs::unaware)) round_ = lease_;"
+change(engine/protocol/wait.hpp "if (lease_.owes_a_release(HolderIs::unaware)) round_.emplace(lease_);"
     "if (!MUTANT) ORIGINAL")
 
 # On an event loop, the oracle allows a Redlock one more operation timeout, which hides this fault.

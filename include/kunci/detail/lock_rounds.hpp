@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/clock.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/detail/this_thread.hpp>
 #include <kunci/time.hpp>
 
@@ -82,8 +83,7 @@ class LockRounds {
 
     /// True if a round of this sequence has begun with a wait for `mutex`.
     [[nodiscard]] bool has_waited_for(const void* mutex) const {
-        return mutex == state_.first ||
-               std::ranges::find(state_.waited_for, mutex) != state_.waited_for.end();
+        return mutex == state_.first || algo::contains(state_.waited_for, mutex);
     }
 
     /// The time since the first back-off, or 0 if there was none.
@@ -115,10 +115,7 @@ class LockRounds {
     };
 
     [[nodiscard]] bool holds_any() const noexcept {
-        for (const std::weak_ptr<Tenure>& each : state_.taken) {
-            if (!each.expired()) return true;
-        }
-        return false;
+        return algo::any_of(state_.taken, [](const std::weak_ptr<Tenure>& each) { return !each.expired(); });
     }
 
     /// Returns the state that the thread's previous call left. Returns null once the thread-local storage is

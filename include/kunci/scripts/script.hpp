@@ -19,7 +19,7 @@ struct Script {
         for (const std::string_view part :
              {std::string_view{"$7\r\nEVALSHA\r\n$40\r\n"}, sha1, std::string_view{"\r\n$1\r\n"},
               std::string_view{&keys, 1}, std::string_view{"\r\n"}}) {
-            at = std::ranges::copy(part, at).out;
+            for (const char each : part) *at++ = each;
         }
     }
 

@@ -10,7 +10,6 @@
 #include <cstddef>
 #include <optional>
 #include <string>
-#include <string_view>
 
 // The Lua scripts for fencing tokens, translated line by line into C++.
 

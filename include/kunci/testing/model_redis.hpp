@@ -9,7 +9,6 @@
 #include <kunci/testing/script_commands.hpp>
 
 #include <array>
-#include <cstddef>
 #include <span>
 #include <string>
 #include <string_view>

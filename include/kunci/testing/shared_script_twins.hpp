@@ -14,7 +14,6 @@
 #include <cstddef>
 #include <optional>
 #include <string>
-#include <string_view>
 
 // The Lua scripts for shared locks, translated into C++. Their errors do not have the words and the line numbers of
 // a real server's.

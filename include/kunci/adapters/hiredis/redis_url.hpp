@@ -3,6 +3,7 @@
 #include <kunci/adapters/hiredis/url_parameters.hpp>
 #include <kunci/adapters/hiredis/url_text.hpp>
 #include <kunci/connection/host_and_port.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/detail/printable.hpp>
 #include <kunci/detail/saved_text.hpp>
 #include <kunci/detail/whole_number.hpp>
@@ -147,7 +148,7 @@ class RedisUrlParser {
         url_.master_name = decode(take_until("/?#"), "master name");
         if (url_.master_name.empty())
             refuse_url("has no master name; expected " + std::string{sentinel_form});
-        if (std::ranges::any_of(url_.master_name, is_blank))
+        if (algo::any_of(url_.master_name, is_blank))
             refuse_url("has a space or a control character in its master name");
         parse_end();
     }
@@ -175,7 +176,7 @@ class RedisUrlParser {
             url_.port = default_port;
             parse_host_and_port(one);
             HostAndPort host{url_.host, url_.port};
-            if (std::ranges::find(url_.hosts, host) != url_.hosts.end()) refuse_url("names a host twice");
+            if (algo::contains(url_.hosts, host)) refuse_url("names a host twice");
             if (url_.hosts.size() == most_hosts)
                 refuse_url("has more than " + std::to_string(most_hosts) + " hosts");
             url_.hosts.push_back(std::move(host));
@@ -210,7 +211,7 @@ class RedisUrlParser {
     void parse_query() {
         if (rest_.find('#') != std::string_view::npos)
             refuse_url("has a fragment ('#'), which means nothing here");
-        if (std::ranges::any_of(rest_, is_blank)) refuse_url("has a space or a line end in its query");
+        if (algo::any_of(rest_, is_blank)) refuse_url("has a space or a line end in its query");
         for (UrlParameter each = take_parameter(); !each.name.empty(); each = take_parameter()) {
             if (each.name == "db" || each.name == "database") {
                 parse_database(each.value, "in '?db='");
@@ -248,8 +249,7 @@ class RedisUrlParser {
     }
 
     void parse_host_and_port(std::string_view authority) {
-        if (std::ranges::any_of(authority, is_blank))
-            refuse_url("has a space or a line end in its host or port");
+        if (algo::any_of(authority, is_blank)) refuse_url("has a space or a line end in its host or port");
         const bool bracketed = authority.starts_with('[');
         const std::size_t closing = authority.find(']');
         if (bracketed != (closing != std::string_view::npos)) {
@@ -270,8 +270,7 @@ class RedisUrlParser {
         if (url_.host.empty()) missing_host();
         in6_addr ignored{};
         const std::string without_zone = url_.host.substr(0, url_.host.find('%'));
-        if (::inet_pton(AF_INET6, without_zone.c_str(), &ignored) != 1 ||
-            std::ranges::any_of(url_.host, is_blank)) {
+        if (::inet_pton(AF_INET6, without_zone.c_str(), &ignored) != 1 || algo::any_of(url_.host, is_blank)) {
             refuse_url("has a host in brackets that is no IPv6 address");
         }
     }

@@ -65,7 +65,6 @@ class AsioClient final : public Host,
           nodes_{std::move(nodes)},
           engine_{std::move(engine)},
           timer_{std::in_place, executor} {}
-    ~AsioClient() = default;
 
     /// Keeps the event loop from ending while an operation starts, perhaps on another thread.
     class Visit {

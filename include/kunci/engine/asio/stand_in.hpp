@@ -8,12 +8,10 @@
 
 #include <condition_variable>
 #include <exception>
-#include <memory>
 #include <mutex>
 #include <optional>
 #include <stop_token>
 #include <thread>
-#include <utility>
 
 namespace kunci::asio_detail {
 

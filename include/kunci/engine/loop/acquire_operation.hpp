@@ -14,7 +14,6 @@
 #include <kunci/time.hpp>
 
 #include <algorithm>
-#include <memory>
 #include <optional>
 #include <string_view>
 #include <utility>

@@ -39,7 +39,6 @@ class LoopClient final : public tasks::Client, tasks::WatchedNodes::Listener {
     }
     LoopClient(const LoopClient&) = delete;
     LoopClient& operator=(const LoopClient&) = delete;
-    ~LoopClient() = default;
 
     [[nodiscard]] tasks::LossTimer& loss_timer() override { return *loss_timer_; }
     [[nodiscard]] tasks::BackgroundReleaser& releaser() override { return *releaser_; }

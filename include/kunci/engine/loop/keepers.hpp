@@ -26,7 +26,6 @@ class LoopKeepers final : public AsyncTenures {
     LoopKeepers(const LoopClient& client, SortedKeys sorted) : keys{std::move(sorted)}, client_{client} {
         tenures.reserve(keys.size());  // so that no grant is dropped for lack of memory
     }
-    ~LoopKeepers() = default;
 
     Duration remaining() override {
         return remaining_of_all(tenures, [this] { return client_.clock.now(); });

@@ -81,7 +81,6 @@ class WindDown {
         Shutdown(WindDown& owner, const Call& call) : Called{owner.client_, call}, owner_{owner} {}
         Shutdown(const Shutdown&) = delete;
         Shutdown& operator=(const Shutdown&) = delete;
-        ~Shutdown() = default;
 
         void cancel() noexcept override { end(make_error_code(Errc::cancelled), false); }
 

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/send_window.hpp>
@@ -10,7 +11,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <utility>
 #include <vector>
 
 namespace kunci::protocol {
@@ -99,10 +99,9 @@ class Admission {
     [[nodiscard]] TimePoint replied_at() const {
         TimePoint latest = (TimePoint::min)();
         for (const Node& node : nodes_) {
-            const auto since = std::ranges::count_if(
+            const auto since = algo::count_if(
                 nodes_, [&](const Node& other) { return other.replied_at >= node.replied_at; });
-            if (std::cmp_greater_equal(since, quorum_of(nodes_.size())))
-                latest = (std::max)(latest, node.replied_at);
+            if (since >= quorum_of(nodes_.size())) latest = (std::max)(latest, node.replied_at);
         }
         return latest;
     }

@@ -1,13 +1,13 @@
 #pragma once
 
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/lock_holders.hpp>
 
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -75,7 +75,7 @@ class HoldersTally {
     [[nodiscard]] bool depends_on(std::size_t open) const {
         const auto is_open = [&](std::size_t votes) { return votes < quorum_ && votes + open >= quorum_; };
         return is_open(answers_.size() - count(&LockHolders::locked)) ||
-               std::ranges::any_of(copies_, [&](const auto& each) { return is_open(each.second.size()); });
+               algo::any_of(copies_, [&](const auto& each) { return is_open(each.second.size()); });
     }
 
     /// REQUIRES: has_quorum().
@@ -93,35 +93,40 @@ class HoldersTally {
         sum.list = with_a_quorum();
         // Lists that are cut off may name different holders.
         const auto is_cut_off = [](const LockHolders& each) { return each.count > each.list.size(); };
-        sum.count = count(is_cut_off) > 0 ? of_quorum(answers_, &LockHolders::count) : sum.list.size();
-        sum.reserved = of_quorum(answers_, &LockHolders::reserved);
-        sum.kept = of_quorum(answers_, &LockHolders::kept);
+        sum.count = algo::any_of(answers_, is_cut_off) ? of_quorum(&LockHolders::count) : sum.list.size();
+        sum.reserved = of_quorum(&LockHolders::reserved);
+        sum.kept = of_quorum(&LockHolders::kept);
         return sum;
     }
 
   private:
-    template <typename Predicate>
-    [[nodiscard]] std::size_t count(Predicate predicate) const {
-        return static_cast<std::size_t>(std::ranges::count_if(answers_, predicate));
+    [[nodiscard]] std::size_t count(bool LockHolders::*flag) const {
+        return algo::count_if(answers_, [flag](const LockHolders& each) { return each.*flag; });
     }
 
-    /// Returns the largest value that a quorum of `items` reaches. REQUIRES: they are a quorum.
-    template <typename Item, typename Value>
-    [[nodiscard]] Value of_quorum(const std::vector<Item>& items, Value Item::*member) const {
-        std::vector<Value> values;
-        for (const Item& each : items) values.push_back(each.*member);
-        std::ranges::sort(values, std::greater{});
-        return values.at(quorum_ - 1);
+    /// Returns the largest value that a quorum of the answers reaches.
+    [[nodiscard]] std::size_t of_quorum(std::size_t LockHolders::*member) const {
+        std::size_t largest = 0;
+        for (const LockHolders& each : answers_) {
+            const auto reaches_it = [&](const LockHolders& other) { return other.*member >= each.*member; };
+            if (algo::count_if(answers_, reaches_it) >= quorum_) largest = (std::max)(largest, each.*member);
+        }
+        return largest;
     }
 
     [[nodiscard]] std::vector<LockHolder> with_a_quorum() const {
+        const auto ends_sooner = [](const auto& one, const auto& other) {
+            return one.time_left < other.time_left;
+        };
         std::vector<LockHolder> list;
         for (const auto& [digest, copies] : copies_) {
-            if (copies.size() >= quorum_)
-                list.push_back({copies.at(0).label, of_quorum(copies, &LockHolder::time_left)});
+            if (copies.size() < quorum_) continue;
+            std::vector<LockHolder> sorted = copies;
+            algo::sort(sorted, ends_sooner);
+            list.push_back({copies.at(0).label, sorted.at(sorted.size() - quorum_).time_left});
         }
-        std::ranges::sort(list, {}, &LockHolder::time_left);
-        if (list.size() > LockHolders::most_listed) list.resize(LockHolders::most_listed);
+        algo::sort(list, ends_sooner);
+        while (list.size() > LockHolders::most_listed) list.pop_back();
         return list;
     }
 

@@ -2,6 +2,7 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/holders_answer.hpp>
@@ -42,7 +43,7 @@ class HoldersQuery {
 
     [[nodiscard]] std::optional<Request> next_request(TimePoint now) {
         is_over_ = is_over_ || now >= ends_at_;
-        const auto due = std::ranges::find(nodes_, Step::due, &Node::step);
+        const auto due = algo::find(nodes_, Step::due, &Node::step);
         if (due == nodes_.end() || is_over_) return std::nullopt;
         due->step = Step::sent;
         const auto node = static_cast<NodeIndex>(due - nodes_.begin());
@@ -56,8 +57,8 @@ class HoldersQuery {
         } catch (const std::bad_alloc&) {  // it counts as a lost reply
             nodes_[node].verdict = {};
         }
-        const auto open = static_cast<std::size_t>(std::ranges::count_if(nodes_, &Node::is_open));
-        const auto answers = static_cast<std::size_t>(std::ranges::count_if(nodes_, &Node::has_answered));
+        const auto open = algo::count_if(nodes_, [](const Node& each) { return each.is_open(); });
+        const auto answers = algo::count_if(nodes_, [](const Node& each) { return each.has_answered(); });
         is_over_ = is_over_ || open == 0 || answers + open < quorum_of(nodes_.size());
         if (tally_.has_quorum() && !tally_.depends_on(open))
             ends_at_ = (std::min)(ends_at_, saturating_add(now, time_for_stragglers));
@@ -81,7 +82,7 @@ class HoldersQuery {
             all.back().node = all.size() - 1;
             if (!node.is_open()) ended.push_back(all.back());
         }
-        const auto cause = std::ranges::find(ended, detail::most_frequent_failure(ended), &Verdict::code);
+        const auto cause = algo::find(ended, detail::most_frequent_failure(ended), &Verdict::code);
         Verdict common = cause != ended.end() ? *cause : Verdict{};
         if (all.size() > 1) common.nodes = std::make_shared<const std::vector<Verdict>>(std::move(all));
         return failure_of("read the holders of", key_, common, address_of, common.code);
@@ -130,7 +131,7 @@ class HoldersQuery {
     [[nodiscard]] Verdict count(Node& node, const Outcome& outcome) {
         std::optional<HoldersAnswer> answer = HoldersAnswer::in(outcome.reply());
         if (!answer) return detail::unexpected_reply();
-        if (outcome.origin() != 0 && std::ranges::count(nodes_, outcome.origin(), &Node::server) > 0) {
+        if (outcome.origin() != 0 && algo::find(nodes_, outcome.origin(), &Node::server) != nodes_.end()) {
             return {.answer = Verdict::Answer::failed,
                     .code = Errc::misconfigured,
                     .detail = "this server has answered under another address already"};

@@ -2,6 +2,7 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/detail/small_bytes.hpp>
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/detail/traces.hpp>
@@ -265,13 +266,13 @@ class Lease {
 
     /// Whether a release with an unknown outcome may have removed a key.
     [[nodiscard]] bool release_is_in_doubt() const {
-        return std::ranges::any_of(nodes_, [](const LeaseNode& node) { return node.key.release_pending(); });
+        return algo::any_of(nodes_, [](const LeaseNode& node) { return node.key.release_pending(); });
     }
 
     /// Whether the release has passed the lock on to the queue.
     [[nodiscard]] bool has_handed_over() const {
-        return std::ranges::any_of(nodes_,
-                                   [](const LeaseNode& node) { return node.exchange.verdict().handed_over; });
+        return algo::any_of(nodes_,
+                            [](const LeaseNode& node) { return node.exchange.verdict().handed_over; });
     }
     /// The release of a Redlock ends with its quorum, often before the node of the queue has replied.
     [[nodiscard]] bool may_have_handed_over() const {
@@ -279,7 +280,7 @@ class Lease {
     }
     /// Whether a node has refused a release that hands over, and then accepted a plain one.
     [[nodiscard]] bool hand_over_is_forbidden() const {
-        return std::ranges::any_of(nodes_, [](const LeaseNode& node) {
+        return algo::any_of(nodes_, [](const LeaseNode& node) {
             return node.hand_over == LeaseNode::HandOver::refused && node.exchange.is_definite();
         });
     }
@@ -298,7 +299,7 @@ class Lease {
         const auto names_it = [&](const LeaseNode& node) {
             return node.voted_no() && node.exchange.verdict().holder == holder;
         };
-        return count_nodes(nodes_, names_it) >= terms_.quorum();
+        return algo::count_if(nodes_, names_it) >= terms_.quorum();
     }
 
     /// Whether the keys of a failed try are given back. `renew` then gives the next try a new token.
@@ -318,13 +319,13 @@ class Lease {
 
     /// Whether any node refused the last operation, even if a quorum agreed.
     [[nodiscard]] bool was_refused_somewhere() const {
-        return std::ranges::any_of(
-            nodes_, [](const LeaseNode& node) { return node.exchange.said(Verdict::Answer::no); });
+        return algo::any_of(nodes_,
+                            [](const LeaseNode& node) { return node.exchange.said(Verdict::Answer::no); });
     }
 
     /// Whether a plain SET was refused in the last try. That reply does not give the TTL of the holder's key.
     [[nodiscard]] bool set_was_refused() const {
-        return std::ranges::any_of(nodes_, [](const LeaseNode& node) {
+        return algo::any_of(nodes_, [](const LeaseNode& node) {
             return node.exchange.verb() == Verb::set && node.exchange.said(Verdict::Answer::no);
         });
     }
@@ -370,14 +371,14 @@ class Lease {
 
     /// Whether any request is in flight.
     [[nodiscard]] bool has_requests() const {
-        return std::ranges::any_of(nodes_, [](const LeaseNode& node) { return node.exchange.in_flight(); });
+        return algo::any_of(nodes_, [](const LeaseNode& node) { return node.exchange.in_flight(); });
     }
 
     // ---- what the tenure may have left on its nodes ----------------------------------------------------
 
     /// Whether a key with our token may exist on some node, now or later.
     [[nodiscard]] bool may_hold_a_key() const {
-        return std::ranges::any_of(nodes_, [](const LeaseNode& node) { return node.key.may_exist(); });
+        return algo::any_of(nodes_, [](const LeaseNode& node) { return node.key.may_exist(); });
     }
     [[nodiscard]] bool may_hold_the_key_on(NodeIndex node) const { return nodes_[node].key.may_exist(); }
     [[nodiscard]] bool may_lock_others_out() const { return vote().may_lock_others_out(nodes_); }
@@ -392,7 +393,7 @@ class Lease {
     [[nodiscard]] bool owes_a_release(HolderIs holder) const {
         if (holder != HolderIs::there && release_state_ == Release::unknown) return true;
         const bool holder_will_release = holder == HolderIs::there && !release_is_certain();
-        return std::ranges::any_of(nodes_, [&](const LeaseNode& node) {
+        return algo::any_of(nodes_, [&](const LeaseNode& node) {
             return node.key_without_answer().is_owed_a_release(holder_will_release);
         });
     }
@@ -408,8 +409,8 @@ class Lease {
     /// Whether every node has answered the release, so that only echoes remain. An echo is a release that is
     /// repeated in case an acquire is executed late.
     [[nodiscard]] bool only_echoes() const {
-        return std::ranges::all_of(
-            nodes_, [](const LeaseNode& node) { return node.answered() || node.pace.echoing(); });
+        return algo::all_of(nodes_,
+                            [](const LeaseNode& node) { return node.answered() || node.pace.echoing(); });
     }
 
     /// The `KeyRecord`s of all nodes, packed for a `LockToken`. A request in flight counts as unanswered.

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/echo_pace.hpp>
 #include <kunci/engine/protocol/lease.hpp>
@@ -96,9 +97,7 @@ class ReleaseQueue {
     [[nodiscard]] std::list<Lease> take_finished() noexcept { return std::exchange(finished_, {}); }
 
     /// Whether the work is worth keeping a process alive. Echoes are not, nor are keys that lock nobody out.
-    [[nodiscard]] bool is_urgent() const {
-        return is_stopping() || std::ranges::any_of(leases_, blocks_others);
-    }
+    [[nodiscard]] bool is_urgent() const { return is_stopping() || algo::any_of(leases_, blocks_others); }
 
     /// Drops all leases, so that their keys expire.
     void clear() noexcept {
@@ -258,7 +257,8 @@ class ReleaseQueue {
 
     /// When to stop, even if work is left.
     [[nodiscard]] TimePoint ends_at() const {
-        if (!is_stopping() || std::ranges::any_of(leases_, &Lease::may_lock_others_out)) return stop_by_;
+        const auto locks_out = [](const Lease& each) { return each.may_lock_others_out(); };
+        if (!is_stopping() || algo::any_of(leases_, locks_out)) return stop_by_;
         return (std::min)(stop_by_, saturating_add(heard_at_, shortest_last_round));
     }
 

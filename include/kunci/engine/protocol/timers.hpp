@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/algo.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -88,7 +89,7 @@ class Timers {
     /// Whether `matches(item)` is true for any item.
     template <typename Predicate>
     [[nodiscard]] bool has_any(Predicate matches) const {
-        return std::ranges::any_of(heap_, [&](const Due& each) { return matches(*each.item); });
+        return algo::any_of(heap_, [&](const Due& each) { return matches(*each.item); });
     }
 
     /// Begins a poll of the earliest item and returns the item. Returns null if no item is due at `now`.

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/algo.hpp>
 #include <kunci/detail/random_bytes.hpp>
 #include <kunci/detail/rare_text.hpp>
 #include <kunci/engine/protocol/acquisition.hpp>
@@ -69,7 +70,7 @@ class Wait {
         // Read before the first try: a lease that is released by the time of a refusal may have caused it.
         unfinished_ = owner_.unfinished_releases();
         // A waiter that those leases might lock out must send a try of its own to find out.
-        if (std::ranges::all_of(unfinished_, is_entry_on_redlock) && acquisition_.can_wait_for_others())
+        if (algo::all_of(unfinished_, is_entry_on_redlock) && acquisition_.can_wait_for_others())
             owner_.join_line_behind_others();
     }
 
@@ -150,12 +151,13 @@ class Wait {
     /// Adds the leases that were given back since the wait began, and drops those that cannot have refused it.
     void note_unfinished() {
         for (Lease& added : owner_.unfinished_releases()) {
-            const bool known = std::ranges::any_of(
-                unfinished_, [&](const Lease& each) { return each.token() == added.token(); });
+            const bool known =
+                algo::any_of(unfinished_, [&](const Lease& each) { return each.token() == added.token(); });
             if (!known) unfinished_.push_back(std::move(added));
         }
-        std::erase_if(unfinished_,
-                      [&](const Lease& each) { return is_entry_on_redlock(each) && !may_have_vetoed(each); });
+        algo::erase_if(unfinished_, [&](const Lease& each) {
+            return is_entry_on_redlock(each) && !may_have_vetoed(each);
+        });
     }
 
     /// After a first refusal, releases those leases now. So the client does not lock itself out until the
@@ -164,8 +166,9 @@ class Wait {
         if (!acquisition_.refused_at_first()) return nullptr;
         // The queue has named the holder. On a slow link, the other releases would use up a short wait.
         if (const auto holder = acquisition_.queue_entry().holder()) {
-            std::erase_if(unfinished_,
-                          [&](const Lease& each) { return scripts::holder_digest(each.token()) != *holder; });
+            algo::erase_if(unfinished_, [&](const Lease& each) {
+                return scripts::holder_digest(each.token()) != *holder;
+            });
         }
         release_by_ = end_of_operation(now);
         next_unfinished_ = 0;
@@ -208,7 +211,7 @@ class Wait {
         if (acquisition_.result() == LeaseTry::granted) return false;
         if (!why_no_quorum_.empty()) acquisition_.cancel();
         if (acquisition_.keeps_token()) return false;
-        if (lease_.owes_a_release(HolderIs::unaware)) round_ = lease_;
+        if (lease_.owes_a_release(HolderIs::unaware)) round_.emplace(lease_);
         if (round_ && goes_on() && lease_.vote_was_split()) {
             round_->release(now, end_of_operation(now), false);
             return true;

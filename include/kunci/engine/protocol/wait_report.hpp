@@ -3,7 +3,6 @@
 #include <kunci/engine/protocol/node/lease_states.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/errc.hpp>
-#include <kunci/error.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

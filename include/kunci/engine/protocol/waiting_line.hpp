@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/algo.hpp>
 #include <kunci/engine/protocol/acquisition.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/try_constraints.hpp>
@@ -196,8 +197,8 @@ class WaitingLine {
     }
 
     [[nodiscard]] bool is_constrained(const Place& place) const {
-        return std::ranges::any_of(constraints_,
-                                   [&](const auto& each) { return each && each->concerns(place.terms_); });
+        return algo::any_of(constraints_,
+                            [&](const auto& each) { return each && each->concerns(place.terms_); });
     }
 
     /// A constraint lasts until a waiter that it applies to polls without such a failure.

@@ -12,7 +12,6 @@
 #include <kunci/time.hpp>
 
 #include <optional>
-#include <string_view>
 #include <utility>
 
 namespace kunci::detail::tasks {

@@ -1,10 +1,10 @@
 #pragma once
 
+#include <kunci/detail/algo.hpp>
 #include <kunci/detail/this_thread.hpp>
 #include <kunci/engine/tasks/condition.hpp>
 #include <kunci/engine/threads/background_thread.hpp>
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -115,7 +115,7 @@ class CallbackExecutor {
             std::unique_lock lock{mutex};
             changed.wait(lock, [&] {
                 if (matches(calling_worker) && calling_thread != this_thread()) return false;
-                return std::ranges::none_of(workers, [&](const Worker& worker) {
+                return !algo::any_of(workers, [&](const Worker& worker) {
                     return matches(worker) && !worker.thread.is_current();
                 });
             });
@@ -137,7 +137,8 @@ class CallbackExecutor {
         /// Returns null if `callback` is not queued: it has started, or was never submitted.
         [[nodiscard]] std::shared_ptr<Callback> dequeue(const Callback& callback) {
             const std::lock_guard lock{mutex};
-            const auto found = std::ranges::find(queue, &callback, &std::shared_ptr<Callback>::get);
+            const auto found =
+                algo::find_if(queue, [&](const auto& each) { return each.get() == &callback; });
             if (found == queue.end()) return nullptr;
             std::shared_ptr<Callback> taken = std::move(*found);
             queue.erase(found);

@@ -39,7 +39,6 @@ class LossThread {
         State(Clock& c, std::function<void()> f) : clock{c}, on_wake{std::move(f)} {}
         State(const State&) = delete;
         State& operator=(const State&) = delete;
-        ~State() = default;
 
         void signal() noexcept override { wakeup.signal(); }
         void start() override {

@@ -7,7 +7,6 @@
 #include <kunci/time.hpp>
 
 #include <algorithm>
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <optional>

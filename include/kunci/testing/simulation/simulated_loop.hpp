@@ -119,7 +119,6 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
       public:
         Held(std::shared_ptr<SimulatedLoop> loop, std::shared_ptr<AsyncTenure> tenure)
             : loop_{std::move(loop)}, tenure_{std::move(tenure)} {}
-        ~Held() = default;
 
         Duration remaining() override { return tenure_->remaining(); }
         TimePoint valid_until() const override { return tenure_->valid_until(); }

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
@@ -322,7 +323,7 @@ class QueueEntry {
     [[nodiscard]] static bool is_answer(const Outcome& outcome) {
         const auto is_integer = [](const Reply& part) { return part.is(Reply::Kind::integer); };
         return outcome.has_reply() && outcome.reply().elements().size() == parts &&
-               std::ranges::all_of(outcome.reply().elements(), is_integer);
+               algo::all_of(outcome.reply().elements(), is_integer);
     }
 
     [[nodiscard]] Answer on_answer(const Reply& reply, TimePoint now) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/algo.hpp>
 #include <kunci/engine/protocol/node/fencing_claim.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
@@ -41,12 +42,12 @@ inline constexpr Duration fencing_tolerance_of_quorum = std::chrono::millisecond
     const auto has_it = [&](const LeaseNode& node) {
         return node.voted_yes() && node.exchange.verdict().number == number;
     };
-    if (count_nodes(nodes, has_it) >= quorum) return true;
+    if (algo::count_if(nodes, has_it) >= quorum) return true;
     for (const LeaseNode& node : nodes) {
         if (node.voted_yes()) number = (std::max)(number, node.exchange.verdict().number);
     }
     claim.choose(number);
-    if (count_nodes(nodes, has_it) >= quorum) return true;
+    if (algo::count_if(nodes, has_it) >= quorum) return true;
     for (LeaseNode& node : nodes) {
         if (node.voted_yes() && !has_it(node)) node.reopen(now);
     }

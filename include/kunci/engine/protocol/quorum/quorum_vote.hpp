@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/algo.hpp>
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/node/exchange.hpp>
 #include <kunci/engine/protocol/node/fencing_claim.hpp>
@@ -41,7 +42,7 @@ class EarlierRounds {
     /// verdict with `holder_is_earlier_round`.
     void recognise_holder(Exchange& exchange) const {
         const std::int64_t holder = exchange.verdict().holder;
-        if (holder == 0 || std::ranges::find(holders_, holder) == holders_.end()) return;
+        if (holder == 0 || !algo::contains(holders_, holder)) return;
         Verdict verdict = exchange.verdict();
         verdict.holder = 0;
         verdict.holder_ttl.reset();
@@ -155,7 +156,7 @@ class QuorumVote final : public Vote {
 
     [[nodiscard]] LeaseRelease result_of_release(const LeaseNodes& nodes, bool awaits_all,
                                                  TimePoint now) override {
-        if (std::ranges::all_of(nodes, &LeaseNode::answered)) return count_releases(nodes, quorum_);
+        if (all_have_answered(nodes)) return count_releases(nodes, quorum_);
         if (awaits_all) return LeaseRelease::pending;
         const LeaseRelease result = early_result_of_release(nodes);
         if (result == LeaseRelease::unknown) {
@@ -173,7 +174,7 @@ class QuorumVote final : public Vote {
 
     [[nodiscard]] bool may_lock_others_out(const LeaseNodes& nodes) const override {
         const auto may_have_it = [](const LeaseNode& node) { return node.key.may_exist(); };
-        return count_nodes(nodes, may_have_it) > nodes.size() - quorum_;
+        return algo::count_if(nodes, may_have_it) > nodes.size() - quorum_;
     }
 
     /// False for a failed round: its keys blocked other clients only for a moment.
@@ -245,8 +246,8 @@ class QuorumVote final : public Vote {
         };
         const LeaseNode& node = nodes[*queue_node_];
         const bool refuses =
-            node.voted_no() && std::ranges::count(own_leftovers_, node.exchange.verdict().holder) == 0;
-        return refuses || std::ranges::any_of(nodes, has_waiters);
+            node.voted_no() && !algo::contains(own_leftovers_, node.exchange.verdict().holder);
+        return refuses || algo::any_of(nodes, has_waiters);
     }
 
     /// Why to wait for the remaining nodes. `state`: the result of the vote. `contended`: the nodes that have
@@ -260,7 +261,7 @@ class QuorumVote final : public Vote {
         const auto may_grant = [](const LeaseNode& node) {
             return !node.answered() && node.exchange.is_acquire();
         };
-        if (looks_past_queue_ && state == LeaseTry::refused && count_nodes(nodes, may_grant) > 0)
+        if (looks_past_queue_ && state == LeaseTry::refused && algo::count_if(nodes, may_grant) > 0)
             return Stragglers::Worth::refusals;
         if (first_contact_) return Stragglers::Worth::identities;
         // A node that has granted the lock may have a second claim in flight, for the fencing token. Without
@@ -268,7 +269,7 @@ class QuorumVote final : public Vote {
         const auto is_asked_again = [](const LeaseNode& node) {
             return !node.answered() && node.key.is(KeyRecord::KeyState::ours);
         };
-        if (count_nodes(nodes, is_asked_again) > 0) return Stragglers::Worth::cleaning_up;
+        if (algo::count_if(nodes, is_asked_again) > 0) return Stragglers::Worth::cleaning_up;
         // Under contention, each refusal that is not awaited costs extra commands to clean up.
         const bool others_ask = state == LeaseTry::refused || !earlier_rounds_.is_empty();
         return others_ask ? Stragglers::Worth::cleaning_up : Stragglers::Worth::nothing;
@@ -276,7 +277,7 @@ class QuorumVote final : public Vote {
 
     /// Whether an operation that is decided still waits for the remaining nodes.
     [[nodiscard]] bool waits_for_stragglers(const LeaseNodes& nodes, Stragglers::Worth worth, TimePoint now) {
-        return !std::ranges::all_of(nodes, &LeaseNode::answered) && !stragglers_.are_late(worth, now);
+        return !all_have_answered(nodes) && !stragglers_.are_late(worth, now);
     }
 
     [[nodiscard]] LeaseRelease early_result_of_release(const LeaseNodes& nodes) const {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/algo.hpp>
 #include <kunci/engine/protocol/quorum/votes.hpp>
 
 #include <algorithm>
@@ -39,10 +40,10 @@ inline void check_nodes(const Addresses& addresses) {
 /// Returns the nodes in the order in which they get the queue. All clients with these addresses agree on it.
 [[nodiscard]] inline std::vector<std::size_t> nodes_by_address(const Addresses& addresses) {
     std::vector<std::size_t> nodes;
-    for (std::size_t node = 0; node < addresses.size(); ++node) {
-        const auto is_later = [&](std::size_t other) { return addresses[node] < addresses[other]; };
-        nodes.insert(std::ranges::find_if(nodes, is_later), node);
-    }
+    for (std::size_t node = 0; node < addresses.size(); ++node) nodes.push_back(node);
+    algo::sort(nodes, [&](std::size_t one, std::size_t other) {
+        return addresses[one] != addresses[other] ? addresses[one] < addresses[other] : one < other;
+    });
     return nodes;
 }
 

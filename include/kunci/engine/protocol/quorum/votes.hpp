@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/algo.hpp>
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
@@ -28,17 +29,20 @@ namespace kunci::protocol {
 /// tolerate two failures.
 inline constexpr std::size_t most_nodes = kunci::detail::NodeSet::capacity - 1;
 
-template <typename Predicate>
-[[nodiscard]] std::size_t count_nodes(const LeaseNodes& nodes, Predicate predicate) {
-    return static_cast<std::size_t>(std::ranges::count_if(nodes, predicate));
+[[nodiscard]] inline std::size_t count_nodes(const LeaseNodes& nodes, bool (LeaseNode::*is)() const) {
+    return algo::count_if(nodes, [is](const LeaseNode& node) { return (node.*is)(); });
+}
+
+[[nodiscard]] inline bool all_have_answered(const LeaseNodes& nodes) {
+    return count_nodes(nodes, &LeaseNode::answered) == nodes.size();
 }
 
 /// Until when a quorum of nodes certainly holds our token: the quorum-th largest of the nodes' times.
 [[nodiscard]] inline TimePoint certain_until(const LeaseNodes& nodes, std::size_t quorum) {
-    const auto until = [](const LeaseNode& node) { return node.key.certain_until(); };
     assert(nodes.size() <= most_nodes);
     std::array<TimePoint, most_nodes> instants;
-    const auto end = std::ranges::transform(nodes, instants.begin(), until).out;
+    auto end = instants.begin();
+    for (const LeaseNode& node : nodes) *end++ = node.key.certain_until();
     const auto nth = instants.begin() + static_cast<std::ptrdiff_t>(quorum - 1);
     std::nth_element(instants.begin(), nth, end, std::greater{});
     return *nth;
@@ -52,7 +56,7 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
     const auto has_voted = [&](const LeaseNode& other) {
         return &other != &node && other.server == server && other.key.certain_until() > now;
     };
-    if (server == 0 || std::ranges::none_of(nodes, has_voted)) {
+    if (server == 0 || !algo::any_of(nodes, has_voted)) {
         node.server = server;
         return;
     }
@@ -80,7 +84,7 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
 /// Neither client should then wait for nodes that may never reply, because each would block the other.
 [[nodiscard]] inline bool is_contended(const LeaseNodes& nodes, std::size_t quorum) {
     const auto voted = [](const LeaseNode& node) { return node.answered() && node.exchange.is_definite(); };
-    return count_nodes(nodes, voted) >= quorum && std::ranges::any_of(nodes, &LeaseNode::voted_no);
+    return algo::count_if(nodes, voted) >= quorum && count_nodes(nodes, &LeaseNode::voted_no) > 0;
 }
 
 /// The result of a release, given the replies so far. `unknown` if they do not decide it, or not yet. A
@@ -94,10 +98,10 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
     const auto silent = [&](const LeaseNode& node) {
         return node.had_it_last && !released(node) && !absent(node);
     };
-    const std::size_t ended = count_nodes(nodes, released);
-    const std::size_t missing = count_nodes(nodes, absent);
+    const std::size_t ended = algo::count_if(nodes, released);
+    const std::size_t missing = algo::count_if(nodes, absent);
     const bool is_free = ended + missing >= quorum;
-    if (is_free && ended + count_nodes(nodes, silent) >= quorum) return LeaseRelease::released;
+    if (is_free && ended + algo::count_if(nodes, silent) >= quorum) return LeaseRelease::released;
     return missing > nodes.size() - quorum ? LeaseRelease::not_ours : LeaseRelease::unknown;
 }
 
@@ -114,7 +118,7 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
         const std::int64_t holder = node.exchange.verdict().holder;
         if (!node.voted_no() || holder == 0) continue;
         any_named = true;
-        most = (std::max)(most, count_nodes(nodes, [holder](const LeaseNode& other) {
+        most = (std::max)(most, algo::count_if(nodes, [holder](const LeaseNode& other) {
                               return other.answered() && other.exchange.verdict().holder == holder;
                           }));
     }
@@ -127,10 +131,11 @@ namespace detail {
 /// be left over from failed rounds, including our own.
 [[nodiscard]] inline std::optional<Duration> holder_ttl(const std::vector<Verdict>& verdicts) {
     const Verdict* holder = nullptr;
-    std::ptrdiff_t most = 0;
+    std::size_t most = 0;
     for (const Verdict& each : verdicts) {
         if (each.answer != Verdict::Answer::no || each.holder == 0) continue;
-        const auto votes = std::ranges::count(verdicts, each.holder, &Verdict::holder);
+        const auto votes =
+            algo::count_if(verdicts, [&](const Verdict& other) { return other.holder == each.holder; });
         const bool ends_sooner =
             holder != nullptr && votes == most && each.holder_ttl && each.holder_ttl < holder->holder_ttl;
         if (votes > most || ends_sooner) holder = &each;
@@ -141,13 +146,13 @@ namespace detail {
 
 /// The most frequent error among the nodes without a definite reply. In a tie, the first one wins.
 [[nodiscard]] inline Errc most_frequent_failure(const std::vector<Verdict>& verdicts) {
-    std::ptrdiff_t most = 0;
+    std::size_t most = 0;
     Errc code = Errc::maybe_executed;
     for (const Verdict& each : verdicts) {
         const auto says_the_same = [&](const Verdict& other) {
             return !other.is_definite() && other.code == each.code;
         };
-        const auto count = std::ranges::count_if(verdicts, says_the_same);
+        const auto count = algo::count_if(verdicts, says_the_same);
         if (each.is_definite() || count <= most) continue;
         most = count;
         code = each.code;
@@ -167,15 +172,15 @@ namespace detail {
     }
     const auto refused = [](const Verdict& each) { return each.answer == Verdict::Answer::no; };
     const auto failed_permanently = [](const Verdict& each) { return !each.is_definite() && each.permanent; };
-    const auto can_miss = static_cast<std::ptrdiff_t>(nodes.size() - quorum);
+    const std::size_t can_miss = nodes.size() - quorum;
     Verdict common{.code = detail::most_frequent_failure(all)};
-    if (std::ranges::count_if(all, refused) > can_miss) {
+    if (algo::count_if(all, refused) > can_miss) {
         common.answer = Verdict::Answer::no;
         common.holder_ttl = detail::holder_ttl(all);
     }
-    const auto first = std::ranges::find(all, common.code, &Verdict::code);
+    const auto first = algo::find(all, common.code, &Verdict::code);
     if (first != all.end()) common.code_word = first->code_word;
-    common.permanent = std::ranges::count_if(all, failed_permanently) > can_miss;
+    common.permanent = algo::count_if(all, failed_permanently) > can_miss;
     common.nodes = std::make_shared<const std::vector<Verdict>>(std::move(all));
     return common;
 }

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/connection.hpp>
+#include <kunci/detail/algo.hpp>
 
 #include <mutex>
 #include <vector>
@@ -32,7 +33,7 @@ class FailoverListeners {
     }
     void remove(FailoverListener& listener) noexcept {
         const std::lock_guard lock{mutex_};
-        std::erase(listeners_, &listener);
+        algo::erase_if(listeners_, [&](const FailoverListener* each) { return each == &listener; });
     }
     void tell() noexcept {
         const std::lock_guard lock{mutex_};

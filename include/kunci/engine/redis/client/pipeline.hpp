@@ -351,7 +351,7 @@ class Pipeline {
         const std::string_view wire = command.wire();
         pending_.push_back({call, accepted_});
         try {
-            fresh_.insert(fresh_.end(), wire.begin(), wire.end());
+            fresh_ += wire;
         } catch (const std::bad_alloc&) {
             pending_.pop_back();
             throw;
@@ -375,10 +375,10 @@ class Pipeline {
     std::size_t last_batch_ = 0;  // the number of calls added since the last open()
     ReplicaWait replica_wait_;
 
-    std::vector<char> fresh_;     // added, but not yet loaded for send()
+    std::string fresh_;           // added, but not yet loaded for send()
     std::uint64_t accepted_ = 0;  // total bytes added
     std::uint64_t sent_ = 0;      // total bytes that may have been sent
-    std::vector<char> out_;       // owned by the writer, as is at_
+    std::string out_;             // owned by the writer, as is at_
     std::size_t at_ = 0;
     bool unsent_ = false;
     bool blocked_ = false;

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
 
 #include <cstddef>
@@ -45,7 +46,7 @@ class Queue {
     template <typename Wanted>
     void take_out(Wanted wanted) {
         std::ptrdiff_t urgent = 0;
-        std::erase_if(calls_, [&](PendingCall* each) {
+        algo::erase_if(calls_, [&](PendingCall* each) {
             // Read first: `wanted` may settle the call, and its thread may then destroy it.
             const bool is_urgent = each->command().is_urgent();
             const bool out = wanted(*each);

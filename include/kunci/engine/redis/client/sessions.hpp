@@ -2,6 +2,7 @@
 
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/engine/redis/client/caller.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
 #include <kunci/engine/redis/client/pipeline.hpp>
@@ -139,7 +140,7 @@ class Sessions {
     /// Returns the first pipeline for which `predicate` is true, or null.
     [[nodiscard]] Pipeline* find(bool (Pipeline::*predicate)() const noexcept) const noexcept {
         const auto found =
-            std::ranges::find_if(pipelines_, [&](const auto& each) { return ((*each).*predicate)(); });
+            algo::find_if(pipelines_, [&](const auto& each) { return ((*each).*predicate)(); });
         return found != pipelines_.end() ? found->get() : nullptr;
     }
 
@@ -296,7 +297,7 @@ class Sessions {
             pipeline->next_dead = std::move(dead);
             dead = std::move(pipeline);
         }
-        if (dead) std::erase(pipelines_, nullptr);
+        if (dead) algo::erase_if(pipelines_, [](const auto& each) { return !each; });
         return dead;
     }
 

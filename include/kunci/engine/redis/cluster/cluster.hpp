@@ -19,7 +19,7 @@
 #include <array>
 #include <atomic>
 #include <cstdint>
-#include <memory>
+#include <list>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -129,7 +129,7 @@ class Cluster {
     Node& add_node(Place place, const Target& target) {
         const std::lock_guard lock{owned_mutex_};
         if (Node* node = nodes_[place]) return *node;
-        Node& node = *owned_.emplace_back(std::make_unique<Node>(map_, place, target));
+        Node& node = owned_.emplace_back(map_, place, target);
         nodes_[place] = &node;
         return node;
     }
@@ -206,7 +206,7 @@ class Cluster {
     // Atomic, so that a command needs no mutex to find its client, and a forked child none to close them.
     std::array<std::atomic<Node*>, cluster::most_places> nodes_{};
     std::mutex owned_mutex_;
-    std::vector<std::unique_ptr<Node>> owned_;
+    std::list<Node> owned_;
 };
 
 }  // namespace kunci::detail::redis

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/engine/redis/cluster/slot_ranges.hpp>
 
@@ -8,7 +9,6 @@
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -26,6 +26,8 @@ struct Layout {
         [[nodiscard]] bool is_master() const noexcept { return follows.empty(); }
         friend bool operator==(const Member&, const Member&) = default;
     };
+
+    using Members = std::map<Key, Member, std::less<>>;
 
     struct Span {
         std::uint16_t first = 0;
@@ -62,8 +64,8 @@ struct Layout {
 
     /// Empty if no node has this address.
     [[nodiscard]] Key key_at(const HostAndPort& address) const {
-        const auto found = std::ranges::find_if(
-            members, [&](const auto& each) { return each.second.node.address == address; });
+        const auto found =
+            algo::find_if(members, [&](const auto& each) { return each.second.node.address == address; });
         return found != members.end() ? found->first : Key{};
     }
 
@@ -77,22 +79,22 @@ struct Layout {
     /// Whether both have a node in common. True if either has no IDs, because then nobody can tell.
     [[nodiscard]] bool is_same_cluster(const Layout& other) const {
         if (!has_ids() || !other.has_ids()) return true;
-        if (std::ranges::any_of(further_ids, [&](const Key& each) { return other.knows(each); })) return true;
-        return std::ranges::any_of(members, [&](const auto& each) {
+        if (algo::any_of(further_ids, [&](const Key& each) { return other.knows(each); })) return true;
+        return algo::any_of(members, [&](const auto& each) {
             return !each.second.node.id.empty() && other.knows(each.first);
         });
     }
 
     friend bool operator==(const Layout&, const Layout&) = default;
 
-    std::map<Key, Member, std::less<>> members;
+    Members members;
     std::vector<Span> spans;  ///< Ascending. Each master of one is in `members`.
     /// From CLUSTER NODES, if that was asked. CLUSTER SLOTS leaves out dead nodes, and replicas without any data.
-    std::set<Key> further_ids;
+    std::vector<Key> further_ids;  ///< Ascending.
 
   private:
     [[nodiscard]] bool knows(const Key& key) const {
-        return members.contains(key) || further_ids.contains(key);
+        return members.contains(key) || std::binary_search(further_ids.begin(), further_ids.end(), key);
     }
 
     [[nodiscard]] static Key key_of(const Node& node) {
@@ -100,7 +102,7 @@ struct Layout {
     }
 
     [[nodiscard]] bool has_ids() const {
-        return std::ranges::any_of(members, [](const auto& each) { return !each.second.node.id.empty(); });
+        return algo::any_of(members, [](const auto& each) { return !each.second.node.id.empty(); });
     }
 };
 

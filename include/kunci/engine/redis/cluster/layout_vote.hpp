@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/engine/redis/cluster/layout.hpp>
 
@@ -26,7 +27,7 @@ struct Opinion {
     std::vector<const Opinion*> some;
     for (const Opinion& each : opinions) {
         const auto is_same = [&](const Opinion* other) { return other->witness == each.witness; };
-        if (!each.witness.empty() && std::ranges::none_of(some, is_same)) some.push_back(&each);
+        if (!each.witness.empty() && !algo::any_of(some, is_same)) some.push_back(&each);
     }
     if (some.empty() && !opinions.empty()) some.push_back(&opinions.front());
     return some;
@@ -62,42 +63,34 @@ class LayoutVote {
   private:
     using Key = Layout::Key;
 
-    /// Walks through the slots of a layout, in ascending order.
-    class Cursor {
-      public:
-        explicit Cursor(const Layout& layout) : next_{layout.spans.begin()}, end_{layout.spans.end()} {}
-
-        /// Returns the master of `slot`, which is empty if it has none. Lowers `last` to where that changes.
-        [[nodiscard]] Key master_of(int slot, int& last) {
-            while (next_ != end_ && next_->last < slot) ++next_;
-            if (next_ == end_) return {};
-            const bool is_inside = next_->first <= slot;
-            last = (std::min)(last, is_inside ? int{next_->last} : next_->first - 1);
-            return is_inside ? next_->master : Key{};
-        }
-
-      private:
-        std::vector<Layout::Span>::const_iterator next_;
-        std::vector<Layout::Span>::const_iterator end_;
-    };
+    /// Returns the master of `slot`, which is empty if it has none. Lowers `last` to where that changes.
+    /// `next` is the first span that may have the slot. It moves on, so ask for the slots in ascending order.
+    [[nodiscard]] static Key master_of(const Layout& layout, std::size_t& next, int slot, int& last) {
+        while (next != layout.spans.size() && layout.spans[next].last < slot) ++next;
+        if (next == layout.spans.size()) return {};
+        const Layout::Span& span = layout.spans[next];
+        const bool is_inside = span.first <= slot;
+        last = (std::min)(last, is_inside ? int{span.last} : span.first - 1);
+        return is_inside ? span.master : Key{};
+    }
 
     template <typename Value>
     [[nodiscard]] static const Value* said_twice(const std::vector<Value>& said) {
-        const auto found = std::ranges::find_if(
-            said, [&](const Value& each) { return std::ranges::count(said, each) >= 2; });
-        return found != said.end() ? &*found : nullptr;
+        for (const Value& each : said) {
+            if (algo::count_if(said, [&](const Value& other) { return other == each; }) >= 2) return &each;
+        }
+        return nullptr;
     }
 
     void vote_on_slots() {
-        Cursor now{current_};
-        std::vector<Cursor> cursors;
-        cursors.reserve(opinions_.size());
-        for (const Opinion* each : opinions_) cursors.emplace_back(each->layout);
+        std::size_t next_of_current = 0;
+        std::vector<std::size_t> next(opinions_.size());
         std::vector<Key> said(opinions_.size());
         for (int first = 0, last = 0; first < kunci::detail::hash_slots; first = last + 1) {
             last = kunci::detail::hash_slots - 1;
-            const Key before = now.master_of(first, last);
-            for (std::size_t i = 0; i < cursors.size(); ++i) said[i] = cursors[i].master_of(first, last);
+            const Key before = master_of(current_, next_of_current, first, last);
+            for (std::size_t i = 0; i < said.size(); ++i)
+                said[i] = master_of(opinions_[i]->layout, next[i], first, last);
             const Key& master = master_after(before, said);
             if (!master.empty())
                 result.append(static_cast<std::uint16_t>(first), static_cast<std::uint16_t>(last), master);
@@ -152,7 +145,7 @@ class LayoutVote {
 
     [[nodiscard]] HostAndPort address_after(const HostAndPort& before, const std::vector<HostAndPort>& said) {
         if (const HostAndPort* agreed = said_twice(said)) return *agreed;
-        const auto other = std::ranges::find_if(said, [&](const HostAndPort& each) {
+        const auto other = algo::find_if(said, [&](const HostAndPort& each) {
             return each != before && each.port != 0 && !is_failing_(each);
         });
         if (other == said.end()) return before;

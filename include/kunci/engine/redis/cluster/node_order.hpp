@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/engine/redis/cluster/layout.hpp>
 #include <kunci/engine/redis/net/url_hosts.hpp>
 #include <kunci/time.hpp>
@@ -8,6 +9,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <map>
 #include <string>
 #include <utility>
@@ -37,22 +39,27 @@ class NodeOrder {
     /// The hosts of the URL stay: they may lead to the cluster after all its nodes were replaced. Nodes that were
     /// known keep their order.
     void update(const Layout& layout, const UrlHosts& hosts) {
-        std::map<std::string, Contact> wanted;
+        std::vector<Contact> contacts;                // `most_nodes` keeps them below 65 536
+        std::map<std::string, std::uint16_t> wanted;  // by address, the index in `contacts`
+        const auto want = [&](const Contact& contact) {
+            wanted[contact.address.text()] = static_cast<std::uint16_t>(contacts.size());
+            contacts.push_back(contact);
+        };
         for (const auto& [key, each] : layout.members) {
-            if (each.node.has_address())
-                wanted.try_emplace(each.node.address.text(), Contact{each.node.address});
+            if (each.node.has_address()) want({each.node.address});
         }
-        for (const Contact& each : hosts.contacts) wanted.insert_or_assign(each.address.text(), each);
+        for (const Contact& each : hosts.contacts) want(each);
         std::vector<Entry> entries;
         const auto keep = [&](Entry entry) {
-            const auto found = wanted.extract(entry.contact.address.text());
-            if (!found) return;
-            entry.contact = found.mapped();
+            const auto found = wanted.find(entry.contact.address.text());
+            if (found == wanted.end()) return;
+            entry.contact = contacts[found->second];
             entries.push_back(std::move(entry));
+            wanted.erase(found);
         };
         for (const Entry& each : entries_) keep(each);
         for (const Contact& each : hosts.contacts) keep({each});
-        for (const auto& [text, each] : wanted) entries.push_back({each});
+        for (const auto& [text, index] : wanted) entries.push_back({contacts[index]});
         entries_.swap(entries);
     }
 
@@ -90,7 +97,7 @@ class NodeOrder {
     }
 
     [[nodiscard]] bool is_doubted(const HostAndPort& node, TimePoint now) const noexcept {
-        return std::ranges::any_of(entries_, [&](const Entry& each) {
+        return algo::any_of(entries_, [&](const Entry& each) {
             return now < each.doubted_until && each.contact.address == node;
         });
     }
@@ -116,8 +123,7 @@ class NodeOrder {
 
   private:
     [[nodiscard]] std::vector<Entry>::iterator find(const HostAndPort& node) noexcept {
-        return std::ranges::find_if(entries_,
-                                    [&](const Entry& each) { return each.contact.address == node; });
+        return algo::find_if(entries_, [&](const Entry& each) { return each.contact.address == node; });
     }
 
     std::vector<Entry> entries_;

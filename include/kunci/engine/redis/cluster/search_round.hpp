@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/algo.hpp>
 #include <kunci/engine/redis/cluster/layout.hpp>
 #include <kunci/engine/redis/cluster/layout_vote.hpp>
 #include <kunci/engine/redis/cluster/table_answer.hpp>
@@ -47,10 +48,10 @@ class SearchRound {
         note_failure(node,
                      {Errc::witnesses_disagree, "it is in the cluster of " + first->node.address.text()});
         if (!node.is_listed()) return;
-        auto group = std::ranges::find_if(
+        const auto found = algo::find_if(
             others_, [&](const Group& each) { return each.front().layout.is_same_cluster(layout); });
-        if (group == others_.end()) group = others_.emplace(group);
-        group->push_back({node.address, std::move(layout)});
+        Group& group = found != others_.end() ? *found : others_.emplace_back();
+        group.push_back({node.address, std::move(layout)});
     }
 
     /// By how many nodes the largest cluster is ahead of the next.
@@ -69,9 +70,11 @@ class SearchRound {
         const auto rank = [](const Group& each) {
             return std::tuple{witnesses_of(each), each.front().layout.is_complete(), each.size()};
         };
-        const auto best = std::ranges::max_element(others_, {}, rank);
-        return best != others_.end() && std::ranges::count(others_, rank(*best), rank) == 1 ? &*best
-                                                                                            : nullptr;
+        for (Group& each : others_) {
+            const auto is_as_strong = [&](const Group& other) { return rank(other) >= rank(each); };
+            if (algo::count_if(others_, is_as_strong) == 1) return &each;
+        }
+        return nullptr;
     }
 
     /// Makes the result of `strongest_other()` ours.
@@ -86,7 +89,7 @@ class SearchRound {
         const auto has_answered = [](const Trouble& each) {
             return group_of(each.code) != Errc::unreachable && group_of(each.code) != Errc::maybe_executed;
         };
-        const auto found = std::ranges::find_if(said_, has_answered);
+        const auto found = algo::find_if(said_, has_answered);
         if (found != said_.end()) return found->code;
         if (said_.size() + hosts.failures.size() != 1) return Errc::unreachable;
         const Errc only = (said_.empty() ? hosts.failures : said_).front().code;

@@ -2,10 +2,10 @@
 
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/engine/redis/net/reply_parts.hpp>
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -79,9 +79,10 @@ namespace detail {
         if (!range) return std::nullopt;
         ranges.push_back(*std::move(range));
     }
-    std::ranges::sort(ranges, {}, &SlotRange::first);
-    const auto overlap = [](const SlotRange& one, const SlotRange& next) { return next.first <= one.last; };
-    if (std::ranges::adjacent_find(ranges, overlap) != ranges.end()) return std::nullopt;
+    algo::sort(ranges, [](const SlotRange& one, const SlotRange& other) { return one.first < other.first; });
+    for (std::size_t i = 1; i < ranges.size(); ++i) {
+        if (ranges[i].first <= ranges[i - 1].last) return std::nullopt;
+    }
     return ranges;
 }
 

@@ -2,6 +2,7 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/engine/redis/cluster/table_answer.hpp>
 #include <kunci/engine/redis/connect/connector.hpp>
 #include <kunci/engine/redis/connect/reply_parser.hpp>
@@ -13,7 +14,6 @@
 
 #include <poll.h>
 
-#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <functional>
@@ -93,7 +93,7 @@ class TableLink {
     /// A node keeps its connector, and so a look-up that was too slow for the last question.
     [[nodiscard]] Connector& connector_for(const Contact& node) {
         constexpr std::size_t most = 32;
-        const auto found = std::ranges::find(connectors_, node, &std::pair<Contact, Connector>::first);
+        const auto found = algo::find(connectors_, node, &std::pair<Contact, Connector>::first);
         if (found != connectors_.end()) {
             connectors_.splice(connectors_.begin(), connectors_, found);
         } else {

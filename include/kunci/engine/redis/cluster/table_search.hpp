@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/engine/redis/cluster/layout.hpp>
 #include <kunci/engine/redis/cluster/layout_vote.hpp>
 #include <kunci/engine/redis/cluster/node_order.hpp>
@@ -251,7 +252,7 @@ class TableSearch {
         const auto names_master = [](const auto& each) {
             return each.second.is_master() && each.second.node.has_address();
         };
-        if (std::ranges::any_of(result.members, names_master)) layout_ = std::move(result);
+        if (algo::any_of(result.members, names_master)) layout_ = std::move(result);
         if (!std::exchange(has_table_, true)) order_.spread(random_);
         for (const Opinion& each : round_->ours) {
             // While trouble lasts all nodes take turns, because some learn of a failover later than others.

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/redis/net/endpoint.hpp>
@@ -16,9 +17,9 @@
 #include <atomic>
 #include <chrono>
 #include <cstddef>
-#include <deque>
 #include <exception>
 #include <functional>
+#include <list>
 #include <mutex>
 #include <stop_token>
 #include <string>
@@ -85,7 +86,7 @@ class HostNames {
             const std::size_t taken = (std::min)(host.addresses.size(), most_addresses / hosts_.size());
             for (std::size_t i = 0; i < taken; ++i) {
                 const HostAndPort address{host.addresses[i], host.name.port};
-                if (std::ranges::find(all.contacts, address, &Contact::address) == all.contacts.end())
+                if (algo::find(all.contacts, address, &Contact::address) == all.contacts.end())
                     all.contacts.push_back({address, host.name.host});
             }
             if (taken != 0) continue;
@@ -125,7 +126,8 @@ class HostNames {
         {
             const std::lock_guard lock{mutex_};
             // The order of a name's addresses may rotate. That must not change which ones are used.
-            if (!addresses.empty() && !std::ranges::is_permutation(addresses, host.addresses))
+            if (!addresses.empty() && !std::is_permutation(addresses.begin(), addresses.end(),
+                                                           host.addresses.begin(), host.addresses.end()))
                 host.addresses.swap(addresses);
             host.error.swap(error);
         }
@@ -137,7 +139,7 @@ class HostNames {
     const std::function<void()> on_change_;
     std::stop_source stop_;
     mutable std::mutex mutex_;  // taken after the owner's
-    std::deque<Host> hosts_;
+    std::list<Host> hosts_;
 };
 
 }  // namespace kunci::detail::redis

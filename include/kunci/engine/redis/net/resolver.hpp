@@ -148,8 +148,8 @@ class Resolver {
         if (!found) return or_last_good({{}, "name look-up: no answer before the deadline", true});
         pending_.reset();
         if (found->endpoints.empty()) return or_last_good(std::move(*found));
-        last_good_ = *found;
-        return std::move(*found);
+        last_good_ = std::move(*found);
+        return last_good_;
     }
 
   private:

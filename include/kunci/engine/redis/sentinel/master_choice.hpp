@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/engine/redis/sentinel/answer.hpp>
 #include <kunci/engine/redis/sentinel/master_vote.hpp>
 #include <kunci/engine/redis/sentinel/sentinel_roster.hpp>
@@ -9,7 +10,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <iterator>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -69,13 +69,14 @@ class MasterChoice {
             if (each.master != known.master) continue;
             is_named = true;
             known.epoch = (std::max)(known.epoch, each.epoch);
-            known.replicas.insert(known.replicas.end(), each.replicas.begin(), each.replicas.end());
-            known.peers.insert(known.peers.end(), each.peers.begin(), each.peers.end());
+            for (const HostAndPort& replica : each.replicas) known.replicas.push_back(replica);
+            for (const Peer& peer : each.peers) {
+                known.peers.push_back(peer);
+                // Without IDs, a foreign sentinel at the address of a dead one would pass for it.
+                if (!peer.is_down || !each.id.empty()) to_ask.push_back(peer);
+            }
             // At -O3, g++ 12 takes the address of a temporary `Peer{.id = ...}` for uninitialised.
             if (!each.id.empty()) known.peers.emplace_back().id = each.id;
-            // Without IDs, a foreign sentinel at the address of a dead one would pass for it.
-            std::ranges::copy_if(each.peers, std::back_inserter(to_ask),
-                                 [&](const Peer& peer) { return !peer.is_down || !each.id.empty(); });
         }
         if (!is_named) return;
         chosen_ = std::move(known);
@@ -95,7 +96,7 @@ class MasterChoice {
         const HostAndPort& named = member->report()->master;
         const Winner winner = count_votes(voices);
         if (winner.report == nullptr || !Voice{.role = member->role}.may_name_master()) return true;
-        return named == winner.report->master && std::ranges::any_of(voices, [&](const Voice& each) {
+        return named == winner.report->master && algo::any_of(voices, [&](const Voice& each) {
                    return each.report->master != named && has_replica(*each.report, named);
                });
     }
@@ -106,13 +107,13 @@ class MasterChoice {
         const std::vector<Voice> voices = roster_.voices(now);
         if (voices.empty()) return roster_.failure(since);
         const bool is_complete = (is_overdue_ || roster_.pending() == 0) &&
-                                 std::ranges::find(voices, Role::not_asked, &Voice::role) == voices.end();
+                                 algo::find(voices, Role::not_asked, &Voice::role) == voices.end();
         return is_complete ? std::optional{Errc::witnesses_disagree} : std::nullopt;
     }
 
   private:
     [[nodiscard]] static bool is_unanimous(const std::vector<Voice>& voices) {
-        return std::ranges::all_of(
+        return algo::all_of(
             voices, [&](const Voice& each) { return each.report->master == voices.front().report->master; });
     }
 
@@ -128,7 +129,7 @@ class MasterChoice {
             return !each.contact.is_listed() || each.names(winner.report->master);
         };
         return winner.is_of_url ||
-               (roster_.hosts().failures.empty() && std::ranges::all_of(roster_.members(), agrees));
+               (roster_.hosts().failures.empty() && algo::all_of(roster_.members(), agrees));
     }
 
     void choose_first(const std::vector<Voice>& voices, TimePoint now) {
@@ -179,7 +180,7 @@ class MasterChoice {
         const auto shows_replica = [this](const Voice& each) {
             return each.report->master == chosen_->master && each.role == Role::replica;
         };
-        if (succeeds(report, *chosen_) || std::ranges::any_of(voices, shows_replica)) return true;
+        if (succeeds(report, *chosen_) || algo::any_of(voices, shows_replica)) return true;
         // The learned sentinels may only be late, as after a pause of this process.
         if (winner.votes < 2 && roster_.has_heard_learned()) return false;
         if (winner.votes < 2 && report.epoch && report.epoch < chosen_->epoch) return false;

@@ -1,11 +1,11 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/engine/redis/sentinel/answer.hpp>
 
-#include <algorithm>
 #include <cstddef>
-#include <tuple>
+#include <utility>
 #include <vector>
 
 // Counts what the sentinels say at one moment. The result depends on nothing else, so all clients get the same.
@@ -13,7 +13,7 @@
 namespace kunci::sentinel {
 
 [[nodiscard]] inline bool has_replica(const Report& report, const HostAndPort& server) {
-    return std::ranges::find(report.replicas, server) != report.replicas.end();
+    return algo::contains(report.replicas, server);
 }
 
 /// Whether `newer` tells of a failover of the master that `older` names. It must name one of the replicas, and
@@ -21,7 +21,7 @@ namespace kunci::sentinel {
 [[nodiscard]] inline bool succeeds(const Report& newer, const Report& older) {
     if (newer.epoch <= older.epoch) return false;
     const bool is_stranger = !newer.id.empty() && !older.peers.empty() &&
-                             std::ranges::find(older.peers, newer.id, &Peer::id) == older.peers.end();
+                             algo::find(older.peers, newer.id, &Peer::id) == older.peers.end();
     if (is_stranger) return false;
     if (!older.replicas.empty()) return has_replica(older, newer.master);
     return newer.former == older.master || has_replica(newer, older.master);
@@ -64,13 +64,12 @@ struct Winner {
             return other.report->id == each.report->id && other.report->master == each.report->master;
         };
         if (only_listed && !each.is_listed) continue;
-        if (each.report->id.empty() || std::ranges::none_of(distinct, is_same)) distinct.push_back(each);
+        if (each.report->id.empty() || !algo::any_of(distinct, is_same)) distinct.push_back(each);
     }
     std::vector<Voice> voters;
     for (const Voice& each : distinct) {
-        const auto agreeing = std::ranges::count(distinct, each.report->master,
-                                                 [](const Voice& other) { return other.report->master; });
-        if (each.role != Role::replica || 2 * static_cast<std::size_t>(agreeing) > distinct.size())
+        const auto agrees = [&](const Voice& other) { return other.report->master == each.report->master; };
+        if (each.role != Role::replica || 2 * algo::count_if(distinct, agrees) > distinct.size())
             voters.push_back(each);
     }
     return voters;
@@ -82,11 +81,10 @@ struct Winner {
     Winner winner{.voters = voters.size()};
     const Voice* best = nullptr;
     const auto rank = [](const Voice& voice) {
-        return std::tuple{voice.role != Role::replica, voice.report->epoch};
+        return std::pair{voice.role != Role::replica, voice.report->epoch};
     };
     for (const Voice& candidate : candidates) {
-        const auto votes = static_cast<std::size_t>(
-            std::ranges::count_if(voters, [&](const Voice& each) { return each.backs(candidate); }));
+        const auto votes = algo::count_if(voters, [&](const Voice& each) { return each.backs(candidate); });
         if (2 * votes <= voters.size() || (best != nullptr && rank(candidate) <= rank(*best))) continue;
         best = &candidate;
         winner.report = candidate.report;
@@ -105,12 +103,11 @@ struct Winner {
     if (const Winner of_all = winner_of(voices, voters_among(voices, false)); of_all.report != nullptr)
         return of_all;
     // Without the list of replicas, only this shows that a sentinel lags behind.
-    std::erase_if(listed, [&](const Voice& each) {
+    algo::erase_if(listed, [&](const Voice& each) {
         const auto is_newer = [&](const Voice& other) {
             return other.role == Role::master && other.report->epoch > each.report->epoch;
         };
-        return each.role == Role::silent && each.report->replicas.empty() &&
-               std::ranges::any_of(voices, is_newer);
+        return each.role == Role::silent && each.report->replicas.empty() && algo::any_of(voices, is_newer);
     });
     return winner_of(voices, listed);
 }

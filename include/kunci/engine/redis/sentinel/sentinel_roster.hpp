@@ -1,13 +1,13 @@
 #pragma once
 
 #include <kunci/connection/host_and_port.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/engine/redis/net/url_hosts.hpp>
 #include <kunci/engine/redis/sentinel/answer.hpp>
 #include <kunci/engine/redis/sentinel/master_vote.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
-#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <optional>
@@ -54,7 +54,7 @@ class SentinelRoster {
     [[nodiscard]] const UrlHosts& hosts() const { return hosts_; }
 
     [[nodiscard]] const Member* find(const Contact& contact) const {
-        const auto found = std::ranges::find(members_, contact, &Member::contact);
+        const auto found = algo::find(members_, contact, &Member::contact);
         return found != members_.end() ? &*found : nullptr;
     }
 
@@ -73,7 +73,7 @@ class SentinelRoster {
 
     /// Ignores a sentinel that is not asked any more.
     void note(const Contact& sentinel, Answer answer, TimePoint now) {
-        const auto member = std::ranges::find(members_, sentinel, &Member::contact);
+        const auto member = algo::find(members_, sentinel, &Member::contact);
         if (member == members_.end()) return;
         const Report* report = std::get_if<Report>(&answer);
         member->role = report != nullptr ? role_of(report->master) : Role::not_asked;
@@ -108,19 +108,18 @@ class SentinelRoster {
     /// How many sentinels of the URL have neither answered nor failed yet.
     [[nodiscard]] std::size_t pending() const {
         const auto is_pending = [](const Member& each) { return each.contact.is_listed() && !each.answer; };
-        return static_cast<std::size_t>(std::ranges::count_if(members_, is_pending)) +
-               (hosts_.is_pending ? 1 : 0);
+        return algo::count_if(members_, is_pending) + (hosts_.is_pending ? 1 : 0);
     }
 
     /// Whether each sentinel of the URL names `master`, but for those that have never given a report.
     [[nodiscard]] bool all_listed_name(const HostAndPort& master) const {
-        return std::ranges::all_of(members_, [&](const Member& each) {
+        return algo::all_of(members_, [&](const Member& each) {
             return !each.contact.is_listed() || !each.has_ever_reported || each.names(master);
         });
     }
 
     [[nodiscard]] bool has_heard_learned() const {
-        return std::ranges::any_of(
+        return algo::any_of(
             members_, [](const Member& each) { return !each.contact.is_listed() && each.has_ever_reported; });
     }
 
@@ -133,7 +132,7 @@ class SentinelRoster {
                 const std::string& known = each.report() != nullptr ? each.report()->id : each.expected_id;
                 return each.contact.address == member.contact.address || (!id.empty() && known == id);
             };
-            if (learned == most_learned || std::ranges::any_of(members, is_same)) return;
+            if (learned == most_learned || algo::any_of(members, is_same)) return;
             member.expected_id = id;
             members.push_back(std::move(member));
             ++learned;
@@ -161,20 +160,19 @@ class SentinelRoster {
     /// from `since` on count. An error of the setup needs half of them: a single one may just have been restarted.
     [[nodiscard]] std::optional<Errc> failure(TimePoint since) const {
         if (hosts_.is_pending) return std::nullopt;
-        std::vector<Errc> codes;
-        for (const Trouble& each : hosts_.failures) codes.push_back(each.code);
+        std::vector<Trouble> troubles = hosts_.failures;
         for (const Member& each : members_) {
             if (each.contact.is_listed() && each.answered_at >= since && each.trouble() != nullptr)
-                codes.push_back(each.trouble()->code);
+                troubles.push_back(*each.trouble());
         }
         const std::size_t all = hosts_.contacts.size() + hosts_.failures.size();
-        for (const Errc code : codes) {
+        for (const Trouble& each : troubles) {
             const bool is_of_setup =
-                group_of(code) == Errc::misconfigured || group_of(code) == Errc::not_permitted;
-            if (is_of_setup && 2 * static_cast<std::size_t>(std::ranges::count(codes, code)) >= all)
-                return code;
+                group_of(each.code) == Errc::misconfigured || group_of(each.code) == Errc::not_permitted;
+            const auto is_same = [&](const Trouble& other) { return other.code == each.code; };
+            if (is_of_setup && 2 * algo::count_if(troubles, is_same) >= all) return each.code;
         }
-        return codes.size() == all ? std::optional{Errc::unreachable} : std::nullopt;
+        return troubles.size() == all ? std::optional{Errc::unreachable} : std::nullopt;
     }
 
     /// Returns what each sentinel has said last, for messages.
@@ -190,8 +188,7 @@ class SentinelRoster {
 
   private:
     [[nodiscard]] Role role_of(const HostAndPort& server) const {
-        const auto found =
-            std::ranges::find_if(members_, [&](const Member& each) { return each.names(server); });
+        const auto found = algo::find_if(members_, [&](const Member& each) { return each.names(server); });
         return found != members_.end() ? found->role : Role::not_asked;
     }
 

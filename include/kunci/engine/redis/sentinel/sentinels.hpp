@@ -2,6 +2,7 @@
 
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/detail/stop_source.hpp>
 #include <kunci/engine/redis/client/failover_listeners.hpp>
 #include <kunci/engine/redis/connect/master_finder.hpp>
@@ -16,7 +17,6 @@
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
-#include <algorithm>
 #include <array>
 #include <condition_variable>
 #include <cstddef>
@@ -54,6 +54,7 @@ class Sentinels final : public MasterFinder, SentinelLink::Owner {
     [[nodiscard]] std::optional<Fault> await_master(Master& master, const Limit& limit) override {
         Lock lock{mutex_};
         try {
+            // This runs at most once. The loop lets g++ 15 see that the master is not null.
             while (choice_.master() == nullptr) {
                 if (std::optional<Fault> fault = await_choice(lock, limit)) return fault;
             }
@@ -190,11 +191,10 @@ class Sentinels final : public MasterFinder, SentinelLink::Owner {
         }
         for (const auto& member : choice_.roster().members()) {
             const auto serves = [&](const auto& each) { return each && each->contact() == member.contact; };
-            const auto free =
-                static_cast<std::size_t>(std::find(links_.begin(), links_.end(), nullptr) - links_.begin());
-            if (free == most_links || std::ranges::any_of(links_, serves)) continue;
+            const auto free = algo::find_if(links_, [](const auto& each) { return !each; });
+            if (free == links_.end() || algo::any_of(links_, serves)) continue;
             SentinelLink::Owner& owner = *this;
-            links_[free] = std::make_unique<SentinelLink>(target_, member.contact, owner);
+            *free = std::make_unique<SentinelLink>(target_, member.contact, owner);
         }
     }
 

@@ -4,6 +4,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/quorum/server_identities.hpp>
@@ -11,7 +12,6 @@
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
-#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -117,8 +117,8 @@ class IdentifiedCalls final : public Transport::Calls {
     /// Returns a held completion whose node has no `INFO server` in flight any more. If the server is still
     /// unidentified, its reply must not count, so the outcome becomes unknown.
     [[nodiscard]] std::optional<Completion> take_held() {
-        const auto found = std::ranges::find_if(
-            held_, [this](const Completion& each) { return !asking_.has(node_of(each.tag)); });
+        const auto found =
+            algo::find_if(held_, [this](const Completion& each) { return !asking_.has(node_of(each.tag)); });
         if (found == held_.end()) return std::nullopt;
         if (!identify(*found)) {
             found->outcome = Fault{.code = Errc::no_answer};
