@@ -58,7 +58,7 @@ class TimeParser {
             nanoseconds += number->exponent < 0 ? product / power : product * power;
             last_unit = *unit;
         } while (!rest_.empty());
-        if (nanoseconds != nanoseconds) return std::nullopt;  // not a number
+        if (!(nanoseconds >= 0)) return std::nullopt;  // not a number
         return TimeSpan{std::chrono::duration<long double, std::nano>{nanoseconds}};
     }
 
