@@ -105,6 +105,11 @@ set(pages "${PROJECT_SOURCE_DIR}/cmake/check-pages.sh")
 kunci_add_test(static.layering_check_works LABEL sources
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/layering_test.sh" "${layering}")
 kunci_add_test(static.layering LABEL sources COMMAND bash "${layering}" "${PROJECT_SOURCE_DIR}/include")
+set(command_includes "${PROJECT_SOURCE_DIR}/cmake/check-command-includes.sh")
+kunci_add_test(static.command_includes_check_works LABEL sources
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/command_includes_test.sh" "${command_includes}")
+kunci_add_test(static.command_includes LABEL sources
+    COMMAND bash "${command_includes}" "${PROJECT_SOURCE_DIR}/examples/kunci")
 kunci_add_test(static.pages_check_works LABEL sources
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/pages_test.sh" "${pages}")
 kunci_add_test(static.pages LABEL sources COMMAND bash "${pages}" "${PROJECT_SOURCE_DIR}")
