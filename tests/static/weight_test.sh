@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # weight_test.sh COMPILER INCLUDE: what kunci adds to a user's file stays small, and its two modes do not mix.
-# It checks bytes and headers, since seconds depend on the machine.
+# It checks bytes, headers and functions, since seconds depend on the machine.
 set -euo pipefail
 compiler=$1 include=$2
 IFS=';' read -ra launcher <<<"${CMAKE_CXX_COMPILER_LAUNCHER:-}"
@@ -10,7 +10,7 @@ trap 'rm -rf "$work"' EXIT
 cd "$work"
 # With relative paths, ccache hits in another clone too.
 ln -s "$include" include
-cp "$sources"/* .
+cp "$sources"/* "$sources/../../../examples/00_hello.cpp" .
 
 fail() {
     printf 'FAILED: %s\n' "$*"
@@ -55,3 +55,24 @@ if said=$("$compiler" -pthread engine.o uses_with_everything.o 2>&1); then fail 
 
 if said=$(compile forgotten engine.cpp -Wfatal-errors 2>&1); then fail 'src.hpp compiles without KUNCI_COMPILED'; fi
 [[ $said == *'needs -DKUNCI_COMPILED'* ]] || fail "of src.hpp without KUNCI_COMPILED the compiler says: $said"
+
+# The time that a header-only program takes to compile follows the number of its functions.
+# Each compiler and standard library has its own number, so the bound holds for one pair.
+most_functions=15500
+if "$compiler" -std=c++20 -E -x c++ - >/dev/null 2>&1 <<'PROBE'; then
+#include <hiredis/hiredis.h>
+#include <version>
+#if defined(__clang__) || __GNUC__ != 12 || _GLIBCXX_RELEASE != 12 || defined(_GLIBCXX_ASSERTIONS)
+#error
+#endif
+PROBE
+    compile hello 00_hello.cpp
+    # A constructor or a destructor has several symbols, but one name.
+    functions=$(nm -C --defined-only hello.o | sed -n 's/^[0-9a-f]* [WTt] //p' | LC_ALL=C sort -u | wc -l)
+    echo "hello: $functions functions"
+    [ "$functions" -gt 1000 ] || fail 'the functions of hello were not listed'
+    [ "$functions" -le "$most_functions" ] ||
+        fail "hello has more than $most_functions functions; see 'Compile time' in tests/benchmark/README.md"
+else
+    echo 'hello: not counted; that needs g++ 12 with its own standard library, and hiredis'
+fi
