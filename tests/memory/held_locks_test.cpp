@@ -42,5 +42,16 @@ TEST(HeldLocks, take_little_memory_each) {
     EXPECT_TRUE(std::ranges::all_of(guards, &LockGuard::held));
 }
 
+TEST(Connection, gives_back_the_buffer_of_a_large_command) {
+    constexpr long size = 4'000'000;
+    const RedisServer server;
+    auto locks = client(server);
+    EXPECT_TRUE(locks.lock("first").release());
+    const long before = bytes_in_use;
+    EXPECT_TRUE(locks.lock(std::string(size, 'k'), {.auto_refresh = false}).release());
+    EXPECT_TRUE(poll_until([&] { return bytes_in_use - before < size / 4; }, 1s + slack))
+        << bytes_in_use - before;
+}
+
 }  // namespace
 }  // namespace kunci::test

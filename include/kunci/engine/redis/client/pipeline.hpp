@@ -278,7 +278,7 @@ class Pipeline {
             broken_ = true;
             write_error_ = result.error.str();
         } else if (!unsent_ && out_.capacity() > most_kept) {
-            out_ = {};
+            std::string{}.swap(out_);  // an assignment would keep the capacity
             at_ = 0;
         }
     }
