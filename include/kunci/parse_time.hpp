@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <cmath>
 #include <cstdint>
 #include <cstdlib>
 #include <optional>
@@ -53,12 +54,11 @@ class TimeParser {
             if (!number || !unit || *unit >= last_unit) return std::nullopt;
             // Dividing last keeps 0.1 s exact.
             const long double product = number->digits * static_cast<long double>(unit->count());
-            long double power = 1;
-            for (std::int64_t i = std::abs(number->exponent); i > 0; --i) power *= 10;
+            const long double power = std::pow(10.0L, static_cast<long double>(std::abs(number->exponent)));
             nanoseconds += number->exponent < 0 ? product / power : product * power;
             last_unit = *unit;
         } while (!rest_.empty());
-        if (!(nanoseconds >= 0)) return std::nullopt;  // not a number
+        if (std::isnan(nanoseconds)) return std::nullopt;
         return TimeSpan{std::chrono::duration<long double, std::nano>{nanoseconds}};
     }
 
