@@ -100,8 +100,8 @@ use_ccache() {
     export CCACHE_DEPEND=1 CCACHE_SLOPPINESS=include_file_mtime,include_file_ctime
 }
 
-# count_skipped LOG: by the log of ctest, whose summary counts them as passed.
-count_skipped() { grep -cE '[0-9]+ - .* \((Skipped|Disabled)\)' "$1" || true; }
+# skipped_tests LOG: prints their names, by the log of ctest. Its summary counts them as passed.
+skipped_tests() { sed -nE 's/\x1b\[[0-9;]*m//g; s/^\t *[0-9]+ - (.*) \((Skipped|Disabled)\).*/\1/p' "$1"; }
 
 # count_tests LOG: prints how many tests failed and how many ran, by the log of ctest; "0 0" if it has no summary.
 count_tests() {

@@ -17,7 +17,7 @@ show_progress() {
         elif [[ $line =~ $step ]]; then
             inside=''
             progress "built ${BASH_REMATCH[1]} of ${BASH_REMATCH[2]} files"
-        elif [[ $line == 'FAILED: '* || $line == 'error: '* ]]; then
+        elif [[ $line == 'FAILED: '* || $line == 'error: '* || $line == 'Unable to find executable'* ]]; then
             inside=build
         fi
         if [ -n "$inside" ]; then

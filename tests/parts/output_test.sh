@@ -29,10 +29,12 @@ for expected in 'Failed|a.cpp:7: Failure|11|12|13|14|15|is_killed' 'hangs ***Tim
     [[ $one_line == *"$expected"* ]] || die "'$expected' is missing in: $one_line"
 done
 
+[ "$(skipped_tests log)" = skips ] || die "these count as skipped: $(skipped_tests log)"
+
 shown=$(show_progress <output) || die 'no failure is shown'
 one_line=$(sed -E 's/^[^#]*#[0-9]+: ([^ ]+) .*/\1/' <<<"$shown" | paste -sd '|')
 for expected in 'asio|1|2|3|a.cpp:7: Failure||11|12|13|14|15|16|17|18|19|' 'is_killed|so far|' 'hangs|waiting|' \
-    'says_no_more|[1/2] like a build|1|2|3|4|5|6|7|8|9'; do
+    'no-such-program|is_missing' 'says_no_more|[1/2] like a build|1|2|3|4|5|6|7|8|9'; do
     [[ $one_line == *"$expected"* ]] || die "'$expected' is not shown in: $one_line"
 done
 if grep -E 'passes|skips|Start' <<<"$shown"; then die 'more than the failures is shown'; fi

@@ -29,8 +29,10 @@ commit
 expect 3 grep -c ^include/ <($plan changes a)
 expect 'a 2 b 4 c 3 d 9 e 1 f 1' $plan overdue
 
-# The record itself is no change, also when it is committed.
+# The record itself is no change, also when it is committed. Nor is a log in the top folder.
+touch run.log
 pass b a
+rm run.log
 expect "a $(git rev-parse HEAD) b $(git rev-parse HEAD)" cat $record
 commit
 expect '' $plan changes a

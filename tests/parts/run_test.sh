@@ -58,7 +58,7 @@ run 1 --all
 expect 'broken failing skips empty' grep -oP '^\w+(?= .* tests  FAILED)' build/output
 expect 'here failing skips empty last' cut -d ' ' -f 1 build/built
 expect 'no space left' grep space build/output
-expect '13 passed, 4 failed, 1 skipped' tail -n 1 build/output
+expect '13 passed, 3 failed, 1 skipped' tail -n 1 build/output
 expect 'here last' recorded
 expect here recorded build/record-before-last
 
@@ -70,6 +70,7 @@ expect '' cat build/built
 echo changed >include/a
 run 0 --landing
 expect 'here brief=ON strict=ON last brief=OFF strict=ON' cat build/built
+expect 1 grep -c '^warning: the tree is not one commit' build/output
 expect last grep -oP '^\w+(?= .*not recorded)' build/output
 
 for flag in --stale --stale=0 --stale=soon --her --share= here; do run 2 "$flag"; done

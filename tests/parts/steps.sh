@@ -1,6 +1,6 @@
 # How each part of `list` is built and tested. To be sourced by tests/run, which runs each part in a subshell.
 # shellcheck shell=bash
-# shellcheck disable=SC2154 # tests/run sets root, work, plan, part, gxx, linker, strict, brief and long
+# shellcheck disable=SC2154 # tests/run sets root, work, log, plan, part, gxx, linker, strict, brief and long
 
 # How many tests run at once: of those that compile or compute, and of those that mostly wait for clocks and servers.
 computing=$(nproc) waiting=$(($(nproc) * 3))
@@ -140,12 +140,12 @@ build_part() {
 
 # ctest_in FOLDER CTEST-OPTION...: runs tests, and counts them.
 ctest_in() {
-    local log=$work/ctest.log status=0
-    : >"$log" # a ctest that is killed writes none
-    "${launcher[@]}" ctest --test-dir "$root/build/$1" --output-on-failure --no-tests=error --output-log "$log" \
-        "${@:2}" 3>&- || status=1
-    echo "$(count_tests "$log") $(count_skipped "$log")" >>"$work/counts"
-    describe_failures "$log" >>"$work/failures"
+    local report=$work/ctest.log status=0
+    : >"$report" # a ctest that is killed writes none
+    "${launcher[@]}" ctest --test-dir "$root/build/$1" --output-on-failure --no-tests=error \
+        --output-log "$report" "${@:2}" 3>&- || status=1
+    echo "$(count_tests "$report") $(skipped_tests "$report" | tee -a "$work/skipped" | wc -l)" >>"$work/counts"
+    describe_failures "$report" >>"$work/failures"
     return "$status"
 }
 
@@ -159,7 +159,7 @@ test_by_labels() {
 }
 
 # aloud COMMAND...: for one whose whole output is of interest. Descriptor 3 is the output of tests/run.
-aloud() { "$@" >&3 2>&3 3>&-; }
+aloud() { "$@" 2>&1 3>&- | tee -a "$log" >&3; }
 
 # run_script NAME FOLDER ARGUMENT...: runs tests/NAME/run, and adds the counts that it leaves in FOLDER or else in build/NAME.
 run_script() {
