@@ -20,6 +20,6 @@ printf '%s\n' /bin /build /cmake $plan >.gitignore # the scripts, so that a chan
 commit() { git add --all && git -c user.name=test -c user.email=test@example.invalid commit -qm change --allow-empty; }
 expect() { # WORDS COMMAND...: the lines that the command prints
     local found
-    found=$("${@:2}" | paste -sd ' ')
+    found=$("${@:2}" | paste -sd ' ') || die "line ${BASH_LINENO[0]}: ${*:2} has failed"
     [ "$found" = "$1" ] || die "line ${BASH_LINENO[0]}: expected '$1', found '$found'"
 }

@@ -49,7 +49,7 @@ recorded() { cut -d ' ' -f 1 "${1:-$record}"; }
 run 0
 expect 'here brief=ON strict=OFF' cat build/built
 expect '5 passed, 0 failed, 0 skipped' tail -n 1 build/output
-expect '' grep chatter build/output
+expect '' sed -n /chatter/p build/output
 expect chatter grep chatter build/tests.log
 expect '' recorded
 
