@@ -26,10 +26,13 @@ TEST(HeldLocks, take_little_memory_each) {
     std::vector<LockGuard> guards;
     guards.reserve(count + 1);
     guards.push_back(locks.lock("first"));  // what the client has once is not counted
-    // Nor are its two send buffers, which keep up to 64 KB each.
-    EXPECT_TRUE(locks.lock(std::string(60'000, 'k')).release());
-    const long before = bytes_in_use;
-    const auto bytes_each = [&] { return (bytes_in_use - before) / static_cast<long>(count); };
+    // Nor are its two send buffers, which keep up to 64 KB each. A larger command frees the one that it uses.
+    const auto bytes_without_buffers = [&] {
+        EXPECT_TRUE(locks.lock(std::string(100'000, 'k')).release());
+        return bytes_in_use.load();
+    };
+    const long before = bytes_without_buffers();
+    const auto bytes_each = [&] { return (bytes_without_buffers() - before) / static_cast<long>(count); };
     while (guards.size() <= count) {
         guards.push_back(locks.lock("stock:" + std::to_string(100'000 + guards.size()), {.ttl = 6s}));
     }
