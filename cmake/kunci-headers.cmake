@@ -329,6 +329,7 @@ set(KUNCI_HIREDIS_HEADERS
     include/kunci/engine/redis/multiplexer.hpp
     include/kunci/engine/redis/multiplexers.hpp
     include/kunci/engine/redis/net/backoff.hpp
+    include/kunci/engine/redis/net/connect_race.hpp
     include/kunci/engine/redis/net/endpoint.hpp
     include/kunci/engine/redis/net/foreign_protocol.hpp
     include/kunci/engine/redis/net/host_names.hpp

@@ -5,11 +5,84 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>
+#ifndef __APPLE__
+#include <sys/syscall.h>
+#include <unistd.h>
+#endif
 
 #include <chrono>
 #include <optional>
 
 namespace kunci::detail::os {
+
+inline void set_option(int fd, int level, int option, long long number) noexcept {
+    const auto value = static_cast<int>(number);
+    ::setsockopt(fd, level, option, &value, sizeof value);
+}
+
+/// Prepares a new TCP socket. Closing it then resets the connection, unless `close_gracefully_if_delivered` is called.
+/// After a graceful close the kernel would retransmit for a minute, and might deliver an acquire that nobody awaits.
+/// The option is set from the start, because a process that is killed runs no code.
+inline void prepare_tcp(int fd) noexcept {
+    const linger reset{1, 0};
+    ::setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
+    set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
+}
+
+/// What the kernel knows about a TCP connection. All is zero for another socket.
+struct LinkState {
+    std::chrono::microseconds round_trip{};
+    bool is_retransmitting = false;
+    bool has_unacknowledged = false;  ///< It includes the bytes that have not left yet.
+};
+
+[[nodiscard, gnu::cold]] inline LinkState link_state(int fd) noexcept {
+#ifdef __APPLE__
+    tcp_connection_info info{};
+    socklen_t size = sizeof info;
+    if (::getsockopt(fd, IPPROTO_TCP, TCP_CONNECTION_INFO, &info, &size) != 0) return {};
+    return {std::chrono::milliseconds{info.tcpi_srtt}, (info.tcpi_flags & TCPCI_FLAG_LOSSRECOVERY) != 0,
+            info.tcpi_snd_sbbytes != 0};
+#else
+    tcp_info info{};
+    socklen_t size = sizeof info;
+    if (::getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return {};
+    // SIOCOUTQNSD. The header of ioctl() would define names such as CTRL and CTIME in the user's program.
+    constexpr long count_unsent = 0x894B;
+    int unsent = 0;
+    ::syscall(SYS_ioctl, fd, count_unsent, &unsent);
+    return {std::chrono::microseconds{info.tcpi_rtt}, info.tcpi_retransmits != 0,
+            info.tcpi_unacked != 0 || unsent != 0};
+#endif
+}
+
+/// Undoes the reset of `prepare_tcp` if the peer has acknowledged every byte so far.
+inline void close_gracefully_if_delivered(int fd) noexcept {
+    const linger graceful{0, 0};
+    if (!link_state(fd).has_unacknowledged)
+        ::setsockopt(fd, SOL_SOCKET, SO_LINGER, &graceful, sizeof graceful);
+}
+
+/// Keeps the pause between two retransmissions short, where the system can. It doubles otherwise, and a command would
+/// wait for long after the network has healed.
+inline void retransmit_often([[maybe_unused]] int fd,
+                             [[maybe_unused]] std::chrono::seconds longest_pause) noexcept {
+#ifndef __APPLE__
+    constexpr int longest_rto = 44;  // TCP_RTO_MAX_MS, from Linux 6.15 on
+    set_option(fd, IPPROTO_TCP, longest_rto, std::chrono::milliseconds{longest_pause}.count());
+    set_option(fd, IPPROTO_TCP, TCP_THIN_LINEAR_TIMEOUTS, 1);  // the first six pauses do not grow
+#endif
+}
+
+/// Makes the kernel end the connection if bytes stay unacknowledged for this long. It retransmits at least once.
+inline void limit_retransmitting(int fd, std::chrono::milliseconds longest) noexcept {
+#ifdef __APPLE__
+    set_option(fd, IPPROTO_TCP, TCP_RXT_CONNDROPTIME,
+               std::chrono::ceil<std::chrono::seconds>(longest).count());
+#else
+    set_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, longest.count());
+#endif
+}
 
 struct Keepalive {
     std::chrono::seconds idle;      ///< The time before the first probe.
@@ -19,21 +92,15 @@ struct Keepalive {
 
 /// Enables TCP keepalive. No probe is sent while data is unacknowledged, so that gets the same time limit.
 inline void set_keepalive(int fd, const Keepalive& keepalive) noexcept {
-    const auto set = [fd](int level, int option, long long number) {
-        const auto value = static_cast<int>(number);
-        ::setsockopt(fd, level, option, &value, sizeof value);
-    };
-    const std::chrono::seconds limit = keepalive.idle + keepalive.probes * keepalive.interval;
-    set(SOL_SOCKET, SO_KEEPALIVE, 1);
-    set(IPPROTO_TCP, TCP_KEEPINTVL, keepalive.interval.count());
-    set(IPPROTO_TCP, TCP_KEEPCNT, keepalive.probes);
-#ifdef __APPLE__  // the same two options under other names
-    set(IPPROTO_TCP, TCP_KEEPALIVE, keepalive.idle.count());
-    set(IPPROTO_TCP, TCP_RXT_CONNDROPTIME, limit.count());
+    set_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
+    set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, keepalive.interval.count());
+    set_option(fd, IPPROTO_TCP, TCP_KEEPCNT, keepalive.probes);
+#ifdef __APPLE__
+    set_option(fd, IPPROTO_TCP, TCP_KEEPALIVE, keepalive.idle.count());
 #else
-    set(IPPROTO_TCP, TCP_KEEPIDLE, keepalive.idle.count());
-    set(IPPROTO_TCP, TCP_USER_TIMEOUT, std::chrono::milliseconds{limit}.count());
+    set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, keepalive.idle.count());
 #endif
+    limit_retransmitting(fd, keepalive.idle + keepalive.probes * keepalive.interval);
 }
 
 /// Whether the kernel tells when a socket has last received. That saves reading the clock after each reply.

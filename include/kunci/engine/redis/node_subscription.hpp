@@ -14,7 +14,6 @@
 #include <kunci/time.hpp>
 
 #include <poll.h>
-#include <sys/socket.h>
 
 #include <cstddef>
 #include <memory>
@@ -97,7 +96,7 @@ class NodeSubscription {
     void close() noexcept {
         stop_.request_stop();
         const std::lock_guard lock{mutex_};
-        if (session_) ::shutdown(session_->fd(), SHUT_RDWR);
+        if (session_) session_->shut_down();
     }
 
   private:

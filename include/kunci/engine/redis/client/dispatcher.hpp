@@ -68,11 +68,13 @@ class Dispatcher {
         const bool is_asking = call.is_asking;
         pipeline->abandon(call);
         call.settle(fault, lock);  // first, because the steps below may run out of memory
-        if (undoing != nullptr) recall(*pipeline, *undoing, is_asking, lock);
-        if (!pipeline->retired && (!late || pipeline->is_overdue(now))) {
+        if (pipeline->retired) {
+            pipeline->drop_abandoned();
+        } else if (!late || pipeline->is_overdue(now)) {
             sessions.note_failure(*pipeline, fault);
             sessions.try_to_retire(*pipeline);
         }
+        if (undoing != nullptr) recall(*pipeline, *undoing, is_asking, lock);
     }
 
     /// Settles all queued calls that are late, in one pass.
@@ -239,7 +241,8 @@ class Dispatcher {
         } catch (const std::bad_alloc&) {
             return;  // the lock's TTL will expire the key instead
         }
-        if (pipeline.can_send()) flush(pipeline, lock);
+        const bool closes_now = pipeline.retired && pipeline.awaited() == 0;  // the destructor sends it then
+        if (pipeline.can_send() && !closes_now) flush(pipeline, lock);
     }
 
     void load_queue(Pipeline& pipeline, TimePoint now, ClientLock& lock) {

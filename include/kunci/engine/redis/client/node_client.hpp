@@ -218,7 +218,7 @@ class NodeClient final : public FailoverListener {
         std::optional<Fault> fault = renewal_.start();
         if (!fault) fault = dispatcher_.sessions.connect(caller, limit, lock);
         if (!fault) return;
-        if (limit.has_passed(caller.now())) {  // fail only this call: others may have more time
+        if (has_timed_out(*fault, limit, caller.now())) {  // fail only this call: others may have more time
             dispatcher_.queue.remove(caller);
             return caller.settle(*fault, lock);
         }

@@ -3,6 +3,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/os/cancellation.hpp>
+#include <kunci/detail/os/tcp.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
 #include <kunci/engine/redis/client/replica_wait.hpp>
 #include <kunci/engine/redis/connect/session.hpp>
@@ -10,8 +11,6 @@
 #include <kunci/engine/redis/net/socket.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
-
-#include <sys/socket.h>
 
 #include <algorithm>
 #include <chrono>
@@ -37,13 +36,18 @@ class Pipeline {
   public:
     /// `connecting` is the time it took to establish the session.
     Pipeline(std::unique_ptr<Session> session, TimePoint now, Duration connecting)
-        : session_{std::move(session)}, connecting_{connecting}, made_at_{now}, used_at_{now} {}
+        : session_{std::move(session)},
+          connecting_{connecting},
+          reconnecting_{connecting},
+          made_at_{now},
+          used_at_{now} {}
     Pipeline(const Pipeline&) = delete;
     Pipeline& operator=(const Pipeline&) = delete;
-    /// Sends the remaining commands as far as the socket has room. Closes the session so that the bytes
-    /// already sent are still delivered.
+    /// Sends the remaining commands as far as the socket has room, and closes the session. Those are recalls. The
+    /// kernel goes on delivering them only if the server has all that came before them.
     ~Pipeline() {
         const os::CancellationDeferred deferred;
+        os::close_gracefully_if_delivered(session_->fd());
         try {
             // Two rounds: the rest of the last write, then the commands added since.
             for (int i = 0; i < 2 && !is_broken() && has_unsent(); ++i) {
@@ -78,8 +82,7 @@ class Pipeline {
     void open(TimePoint now) {
         if (in_flight() == 0) {
             const Duration unused = now - used_at_;
-            maybe_dead_ = unused > sound_for &&
-                          is_idle_link(session_->fd(), unused, quiet_since_ - used_at_, sound_for);
+            maybe_dead_ = unused > sound_for && was_idle(unused);
             quiet_since_ = now;
         }
         used_at_ = now;
@@ -92,7 +95,7 @@ class Pipeline {
         ++awaited_;
         ++last_batch_;
         call.enter(*this, first_number_ + pending_.size() - 1,
-                   maybe_dead_ ? wait_on_idle_link(used_at_, call.limit().deadline(), connecting_)
+                   maybe_dead_ ? wait_on_idle_link(used_at_, call.limit().deadline(), reconnecting_)
                                : (Deadline::max)());
     }
 
@@ -207,16 +210,22 @@ class Pipeline {
         return in_flight() != 0 ? maybe_dead_ : now - used_at_ > sound_for;
     }
 
-    /// Whether a caller has left without its reply, and the server has been silent for much longer than a
-    /// reconnect takes. Behind a proxy, connecting is far quicker than any reply. So a short silence counts
-    /// only after a missed deadline.
+    /// Whether a caller has left without its reply, and either packets get lost, or the server has been silent for
+    /// much longer than a reconnect takes. Behind a proxy, connecting is far quicker than any reply. So a short
+    /// silence counts only after a missed deadline.
     [[nodiscard]] bool is_overdue(TimePoint now) const noexcept {
         if (!has_abandoned() || polling) return false;
         constexpr Duration shortest = std::chrono::milliseconds{10};
         constexpr Duration usual = std::chrono::milliseconds{250};
-        const Duration bound = std::clamp(usual, 2 * connecting_, 4 * connecting_);
-        return now - quiet_since_ >=
-               (std::max)(bound, missed_deadline_at_ >= quiet_since_ ? shortest : usual);
+        const Duration silence = now - quiet_since_;
+        const Duration bound = std::clamp(usual, 2 * reconnecting_, 4 * reconnecting_);
+        return silence >= (std::max)(bound, missed_deadline_at_ >= quiet_since_ ? shortest : usual) ||
+               (silence >= usual && os::link_state(session_->fd()).is_retransmitting);
+    }
+    /// Makes the kernel end the session instead of retransmitting a command that was given up. Other callers may
+    /// keep a retired session open for long.
+    void drop_abandoned() const noexcept {
+        if (has_abandoned()) os::limit_retransmitting(session_->fd(), std::chrono::milliseconds{1});
     }
     void note_missed_deadline(TimePoint now) noexcept { missed_deadline_at_ = now; }
 
@@ -248,7 +257,7 @@ class Pipeline {
     /// even if it has arrived.
     void cut() noexcept {
         broken_ = is_cut_ = true;
-        ::shutdown(session_->fd(), SHUT_RDWR);
+        session_->shut_down();
     }
 
     /// Prepares the bytes for `send()`.
@@ -340,6 +349,17 @@ class Pipeline {
         return in_flight() - 1 != awaited_ - replica_wait_.held().size();
     }
 
+    /// Whether the link has been idle for longer than `sound_for`. `unused` is the time since the last command was
+    /// sent. The wait for its reply does not count as idle, and corrects a connect that was slow only once.
+    [[nodiscard, gnu::cold]] bool was_idle(Duration unused) noexcept {
+        const std::optional<Duration> took = os::last_reply_took(session_->fd(), quiet_since_ - used_at_);
+        if (!took) return false;
+        const Duration wait = (std::max)(*took, Duration::zero());
+        constexpr int round_trips = 4;  // of a connect with TLS 1.2 and a login
+        if (proven) reconnecting_ = (std::min)(connecting_, round_trips * wait);
+        return unused - wait > sound_for;
+    }
+
     /// Discards all input.
     [[nodiscard]] SessionError end_now(SessionError error) noexcept {
         replies_.clear();
@@ -361,6 +381,7 @@ class Pipeline {
 
     std::unique_ptr<Session> session_;
     Duration connecting_;
+    Duration reconnecting_;  // how long another session would take
     TimePoint made_at_;
     TimePoint used_at_;  // when a command was last added
     TimePoint polled_at_ = (TimePoint::min)();

@@ -88,7 +88,7 @@ class Renewal {
     [[nodiscard]] bool replace(const Limit& limit, ClientLock& lock) {
         Sessions& sessions = dispatcher_.sessions;
         if (sessions.connecting() || !sessions.may_replace_one()) return false;
-        // Kept short, because callers wait for this attempt if the old session breaks meanwhile.
+        // Kept short without TLS, because callers wait for this attempt if the old session breaks meanwhile.
         constexpr Duration usual = std::chrono::seconds{1};
         const TimePoint now = SteadyClock::now();
         try {

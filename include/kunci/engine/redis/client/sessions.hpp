@@ -75,26 +75,25 @@ class Outage {
 /// Decides how long an attempt to connect may run, even beyond the deadline of the call that needs it.
 /// Otherwise calls with short deadlines would never complete a handshake. Not thread-safe.
 ///
-/// The time is kept short, because an attempt whose packets were dropped delays the next one. While attempts
-/// keep timing out, it grows to a quarter of the outage so far. In an outage that a lease survives, that is
-/// no longer than the time a refresh has.
+/// The time is kept short, because a server that hangs delays the next attempt. While attempts keep timing out, it
+/// grows to a quarter of the outage so far. In an outage that a lease survives, that is no longer than the time a
+/// refresh has. Only TLS gets more: see `Connector::extra_time()`.
 class ConnectTime {
   public:
+    explicit ConnectTime(Duration extra) : extra_{extra} {}
+
     /// Returns the deadline of an attempt that starts at `now` for a call with the deadline `of_call`.
     [[nodiscard]] Deadline end(TimePoint now, Deadline of_call) const {
         const Duration outage = cut_off_since_ ? now - *cut_off_since_ : Duration::zero();
         // If the server was never reached, no lease depends on it, so the time may grow faster.
         const Duration own = took_ ? (std::max)(4 * *took_, outage / 4) : at_first + 2 * outage;
-        return (std::max)(of_call, saturating_add(now, (std::min)(own, longest)));
+        return (std::max)(of_call, saturating_add(now, (std::min)(own, Connector::longest_silence) + extra_));
     }
 
     /// Whether the attempt may have to continue after this call has ended.
     [[nodiscard]] bool outlasts(const Limit& call, TimePoint now) const {
-        return end(now, call.deadline()) > call.deadline() || (call.stop() != nullptr && was_cut_off());
+        return end(now, call.deadline()) > call.deadline() || (call.stop() != nullptr && cut_off_since_);
     }
-
-    /// Whether the last attempt timed out or was cancelled.
-    [[nodiscard]] bool was_cut_off() const noexcept { return cut_off_since_.has_value(); }
 
     void succeeded(Duration took) noexcept {
         took_ = took;
@@ -107,19 +106,24 @@ class ConnectTime {
   private:
     /// Less than the default `operation_timeout`, so that a typical call connects without a helper thread.
     static constexpr Duration at_first = std::chrono::milliseconds{800};
-    /// TCP has sent its SYN three times by then.
-    static constexpr Duration longest = std::chrono::seconds{4};
 
-    std::optional<Duration> took_;  // the duration of the last successful attempt
-    std::optional<TimePoint> cut_off_since_;
+    Duration extra_;
+    std::optional<Duration> took_;            // the duration of the last successful attempt
+    std::optional<TimePoint> cut_off_since_;  // since when attempts have timed out, or were cancelled
 };
+
+/// Whether an attempt to connect has failed only for lack of time.
+[[nodiscard]] inline bool has_timed_out(const Fault& fault, const Limit& limit, TimePoint now) {
+    return fault.code == Errc::connect_timeout || limit.has_passed(now);
+}
 
 /// The sessions with one server. At most one is current and takes new commands. The others are retired, and
 /// stay open while a caller waits for a reply on them. Guarded by the client's mutex, except where noted.
 class Sessions {
   public:
     /// See `Route`.
-    Sessions(const Target& target, MasterFinder* finder) : route_{target, finder} {}
+    Sessions(const Target& target, MasterFinder* finder)
+        : route_{target, finder}, connect_time_{server().extra_time()} {}
 
     /// The connector, for the server's address and the meaning of its refusals. Does not need the mutex.
     [[nodiscard]] const Connector& server() const noexcept { return route_.connector(); }
@@ -161,24 +165,22 @@ class Sessions {
     /// REQUIRES: no thread is connecting.
     [[nodiscard]] std::optional<Fault> connect(Caller& caller, const Limit& limit, ClientLock& lock) {
         const TimePoint begun = caller.now();
-        // After an attempt that timed out, the addresses share the attempt's whole time, not only the call's.
-        const Deadline wanted_by = (connect_time_.was_cut_off() ? limit : caller.limit()).deadline();
         std::unique_ptr<Session> session;
         std::optional<Fault> fault;
         std::unique_ptr<Pipeline> dead = take_dead();
         {
             const ScopedRole role{connecting_, lock};
             dead.reset();
-            fault = route_.connect(session, limit, wanted_by);
+            fault = route_.connect(session, limit, caller.limit().deadline());
         }
         caller.update_now();
         if (route_.replaced().stop_requested()) return std::nullopt;
         if (fault) {
             outage_.failed(*fault, caller.now());
-            connect_time_.failed(begun, limit.has_passed(caller.now()));
+            connect_time_.failed(begun, has_timed_out(*fault, limit, caller.now()));
         } else {
-            connect_time_.succeeded(caller.now() - begun);
-            open(std::move(session), caller.now(), caller.now() - begun);
+            open(std::move(session), caller.now());
+            connect_time_.succeeded(current_->connecting_took());
         }
         return fault;
     }
@@ -187,16 +189,14 @@ class Sessions {
     /// failure. A failure is not an outage, because the current session still works.
     /// REQUIRES: no thread is connecting, and the login is not empty.
     [[nodiscard]] bool replace_current(const Limit& limit, ClientLock& lock) {
-        const TimePoint begun = SteadyClock::now();
         std::unique_ptr<Session> session;
         {
             const ScopedRole role{connecting_, lock};
             if (route_.connect(session, limit, limit.deadline())) return false;
         }
         if (route_.replaced().stop_requested()) return false;
-        const TimePoint now = SteadyClock::now();
         if (current_ != nullptr) retire(*current_);
-        open(std::move(session), now, now - begun);
+        open(std::move(session), SteadyClock::now());
         return true;
     }
 
@@ -254,6 +254,7 @@ class Sessions {
     /// Stops giving commands to the pipeline. If it was current, further commands go to a new session.
     void retire(Pipeline& pipeline) noexcept {
         pipeline.retired = true;
+        pipeline.drop_abandoned();
         if (current_ == &pipeline) current_ = nullptr;
     }
     /// Whether another session may be opened. The number is limited, because more sessions do not help with a
@@ -312,7 +313,8 @@ class Sessions {
         retire(pipeline);
     }
 
-    void open(std::unique_ptr<Session> session, TimePoint now, Duration connecting) {
+    void open(std::unique_ptr<Session> session, TimePoint now) {
+        const Duration connecting = now - route_.connector().began_at();
         pipelines_.push_back(std::make_unique<Pipeline>(std::move(session), now, connecting));
         current_ = pipelines_.back().get();
         current_->number = ++opened_;

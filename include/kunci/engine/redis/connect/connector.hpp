@@ -5,12 +5,15 @@
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/os/tcp.hpp>
 #include <kunci/engine/redis/connect/credential_source.hpp>
 #include <kunci/engine/redis/connect/login.hpp>
 #include <kunci/engine/redis/connect/session.hpp>
 #include <kunci/engine/redis/connect/stream.hpp>
+#include <kunci/engine/redis/net/connect_race.hpp>
 #include <kunci/engine/redis/net/endpoint.hpp>
 #include <kunci/engine/redis/net/foreign_protocol.hpp>
+#include <kunci/engine/redis/net/idle_link.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/resolver.hpp>
 #include <kunci/engine/redis/net/socket.hpp>
@@ -19,6 +22,7 @@
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <chrono>
@@ -38,6 +42,9 @@ namespace kunci::detail::redis {
 /// members and `served()` are thread-safe.
 class Connector {
   public:
+    /// An attempt that no call needs any more ends after this time without an answer.
+    static constexpr Duration longest_silence = std::chrono::seconds{4};
+
     /// Does not block. Throws `std::invalid_argument` if the target is unusable.
     explicit Connector(const Target& target)
         : target_{target},
@@ -75,28 +82,39 @@ class Connector {
         return where_;
     }
 
+    /// How much longer than usual an attempt should be allowed to take. A TLS handshake costs the server as much
+    /// as a thousand commands. If a crowd gave up slow handshakes, their work would keep the server from all others.
+    [[nodiscard]] Duration extra_time() const noexcept {
+        return std::chrono::seconds{target_.url.tls ? 20 : 0};
+    }
+
     /// Makes one attempt. Sets `session` on success, and returns a `not_sent` fault otherwise. Only the first
     /// reply shows whether the session is usable. `wanted_by` is the deadline of the call that needs the
     /// session: every address is tried before it.
+    ///
+    /// While nothing answers, it looks up the name again and again, because the server may have moved.
     [[nodiscard]] std::optional<Fault> connect(std::unique_ptr<Session>& session, const Limit& limit,
                                                Deadline wanted_by) {
-        step_ = Step::name;
-        const Addresses addresses = resolver_.resolve(limit, wanted_by);
-        if (SteadyClock::now() >= wanted_by) wanted_by = limit.deadline();
-        std::optional<Fault> fault = Fault::not_sent(Errc::name_not_found, where_ + addresses.error);
-        std::size_t left = addresses.endpoints.size();
-        for (const Endpoint& endpoint : addresses.endpoints) {
-            // An address that never answers must not use up the time of the remaining ones.
-            fault = try_address(session, endpoint, left == 1 ? limit : limit.or_after_part(wanted_by, left));
-            --left;
-            // A server that refuses the client has been reached. Its other addresses would refuse too.
-            if (!fault || group_of(fault->code) != Errc::unreachable ||
-                limit.has_passed(SteadyClock::now())) {
-                break;
-            }
+        TimePoint now = SteadyClock::now();
+        // The rest of the limit is for a handshake that has begun.
+        const Limit reaching = limit.or_at((std::max)(wanted_by, now + longest_silence));
+        Deadline name_by = (std::min)(wanted_by, now + 2 * ConnectRace::longest_pause);
+        ConnectRace race;
+        while (true) {
+            step_ = Step::name;
+            Addresses addresses = resolver_.resolve(limit, name_by);
+            if (addresses.endpoints.empty())
+                return Fault::not_sent(Errc::name_not_found, where_ + addresses.error);
+            std::optional<Fault> fault = try_addresses(session, race, addresses.endpoints, limit, wanted_by);
+            now = SteadyClock::now();
+            if (!fault || fault->code != Errc::connect_timeout || reaching.has_passed(now)) return fault;
+            name_by = now + ConnectRace::longest_pause;
+            wanted_by = now;
         }
-        return fault;
     }
+
+    /// When the latest session would have begun to connect, if no SYN had been lost.
+    [[nodiscard]] TimePoint began_at() const noexcept { return began_at_; }
 
     /// The fault for a call that ends during an attempt. It names the step that the attempt is waiting for.
     [[nodiscard]] Fault not_yet() const {
@@ -117,7 +135,7 @@ class Connector {
     [[nodiscard]] std::optional<Fault> not_redis(const Session& session, const SessionError& last,
                                                  const Limit& limit) {
         if (last.code == Errc::not_redis) return Fault::not_sent(last.code, where_ + last.why);
-        return last.code == Errc::connection_lost ? tls_wanted(session, *reached_, limit) : std::nullopt;
+        return last.code == Errc::connection_lost ? tls_wanted(session, reached_, limit) : std::nullopt;
     }
 
     /// The fault for the error `text`, with which the server closed a new session.
@@ -160,21 +178,43 @@ class Connector {
         return {fault.code, fault.message.substr(where_.size())};
     }
 
-    [[nodiscard]] std::optional<Fault> try_address(std::unique_ptr<Session>& session,
-                                                   const Endpoint& endpoint, const Limit& limit) {
-        step_ = Step::socket;
-        Connected connected = connect_to(endpoint, limit);
-        if (!connected.error.empty()) return Fault::not_sent(connected.code, where_ + connected.error);
-        connected.socket.allow_brief_waits();
+    [[nodiscard]] std::optional<Fault> try_addresses(std::unique_ptr<Session>& session, ConnectRace& race,
+                                                     std::vector<Endpoint>& left, const Limit& limit,
+                                                     Deadline wanted_by) {
+        while (true) {
+            step_ = Step::socket;
+            Connected connected =
+                race.run(left, limit.or_at(SteadyClock::now() + ConnectRace::longest_pause), wanted_by);
+            if (!connected.error.empty()) return Fault::not_sent(connected.code, where_ + connected.error);
+            // A server that hangs must not use up the time of the remaining ones.
+            const bool shares = !left.empty() && SteadyClock::now() < wanted_by;
+            std::optional<Fault> fault =
+                establish(session, std::move(connected.socket), connected.endpoint,
+                          shares ? limit.or_after_part(wanted_by, left.size() + 1) : limit);
+            // A server that refuses the client has been reached. Its other addresses would refuse too.
+            if (!fault || group_of(fault->code) != Errc::unreachable || left.empty() ||
+                limit.has_passed(SteadyClock::now())) {
+                return fault;
+            }
+        }
+    }
+
+    [[nodiscard]] std::optional<Fault> establish(std::unique_ptr<Session>& session, Socket socket,
+                                                 const Endpoint& endpoint, const Limit& limit) {
+        const Duration round_trip = os::link_state(socket.fd()).round_trip;
+        began_at_ = SteadyClock::now() - round_trip;
+        watch_new_link(socket.fd(), round_trip);
+        socket.allow_brief_waits();
         std::optional<Stream> stream;
         if (target_.url.tls) step_ = Step::tls;
-        if (const auto error = streams_.open(std::move(connected.socket), endpoint, limit, stream)) {
+        if (const auto error = streams_.open(std::move(socket), endpoint, limit, stream)) {
             return Fault::not_sent(error->code, where_ + error->why);
         }
         auto made = std::make_unique<Session>(*std::move(stream));
         std::optional<Fault> fault = target_.options.credentials ? log_in(*made, endpoint, limit)
                                                                  : send_login(login_, *made, endpoint, limit);
         if (fault) return fault;
+        keep_link_alive(made->fd());
         session = std::move(made);
         reached_ = endpoint;
         return std::nullopt;
@@ -225,7 +265,8 @@ class Connector {
     CredentialSource credentials_;
     mutable std::mutex where_mutex_;  // the connecting thread needs it only to write
     std::string where_;
-    std::optional<Endpoint> reached_;       // the address of the latest session
+    Endpoint reached_;  // the address of the latest session
+    TimePoint began_at_;
     std::atomic<Step> step_{Step::socket};  // the current step of the running attempt
     // Caches a negative TLS probe, so that a server that is down is not probed on every attempt.
     // Relaxed: an old value costs one probe, or one error that does not name TLS as its cause.

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/os/tcp.hpp>
 #include <kunci/engine/redis/connect/reply_parser.hpp>
 #include <kunci/engine/redis/connect/stream.hpp>
 #include <kunci/engine/redis/net/foreign_protocol.hpp>
@@ -10,6 +11,7 @@
 #include <kunci/time.hpp>
 
 #include <poll.h>
+#include <sys/socket.h>
 
 #include <array>
 #include <cstddef>
@@ -62,8 +64,13 @@ class Session {
     /// Whether bytes beyond the last reply have been received.
     [[nodiscard]] bool has_more() const noexcept { return parser_.has_more(); }
 
-    /// Closes the session so that the bytes already sent are still delivered.
+    /// See `Socket::finish()`.
     void finish() { stream_.finish(); }
+    /// Ends the session, and wakes a thread that waits on it. Thread-safe.
+    void shut_down() const noexcept {
+        os::close_gracefully_if_delivered(fd());  // now, because the FIN counts as a byte
+        ::shutdown(fd(), SHUT_RDWR);
+    }
 
     // ---- blocking, for a thread that has exclusive use ------------------------------------------------
 

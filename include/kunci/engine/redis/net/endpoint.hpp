@@ -21,6 +21,7 @@ namespace kunci::detail::redis {
 /// One address to connect to. Value type.
 class Endpoint {
   public:
+    Endpoint() = default;
     Endpoint(const sockaddr* address, socklen_t size) : size_{size} { std::memcpy(&storage_, address, size); }
 
     /// Throws `std::invalid_argument` if the path is too long for the operating system.
@@ -42,6 +43,10 @@ class Endpoint {
     }
     [[nodiscard]] socklen_t size() const noexcept { return size_; }
 
+    [[nodiscard]] bool operator==(const Endpoint& other) const noexcept {
+        return size_ == other.size_ && std::memcmp(&storage_, &other.storage_, size_) == 0;
+    }
+
     /// Returns the IP address as text. REQUIRES: it is no Unix socket.
     [[nodiscard]] std::string numeric_host() const {
         std::array<char, 128> text{};  // enough for IPv6 with a zone
@@ -59,7 +64,7 @@ class Endpoint {
 
   private:
     sockaddr_storage storage_{};
-    socklen_t size_;
+    socklen_t size_ = 0;
 };
 
 /// The addresses of a host in the order in which to try them, or the reason why there are none.

@@ -1,14 +1,17 @@
 #pragma once
 
+#include <kunci/engine/redis/net/connect_race.hpp>
 #include <kunci/engine/redis/net/endpoint.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/socket.hpp>
 #include <kunci/errc.hpp>
 
 #include <array>
+#include <chrono>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace kunci::detail::redis {
 
@@ -57,7 +60,10 @@ inline constexpr std::string_view wants_tls = "a server that wants TLS: should t
 /// "unknown command" error.
 [[nodiscard]] inline std::optional<std::string> probe_for_tls(const Endpoint& endpoint, const Limit& limit,
                                                               int meanwhile = -1) {
-    Connected connected = connect_to(endpoint, limit);
+    std::vector<Endpoint> endpoints{endpoint};
+    constexpr Duration longest = std::chrono::seconds{2};  // `meanwhile` is not watched yet
+    Connected connected =
+        ConnectRace{}.run(endpoints, limit.or_at(SteadyClock::now() + longest), limit.deadline());
     Socket& socket = connected.socket;
     if (!connected.error.empty() ||
         socket.send("\x16\x03\x01\xff\xff\r\n").status != IoResult::Status::done) {

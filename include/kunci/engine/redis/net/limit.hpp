@@ -77,14 +77,20 @@ class Limit {
     }
 }
 
-/// Waits until one of two descriptors is readable, or the limit passes. A descriptor of -1 is ignored.
-inline void wait_for_either(int one, int other, const Limit& limit) {
+/// Like `wait_ready`, for several descriptors. Sets all `revents`.
+inline void wait_for_any(std::span<pollfd> interests, const Limit& limit) {
     for (TimePoint now = SteadyClock::now(); true;) {
-        std::array<pollfd, 2> interests{pollfd{one, POLLIN, 0}, pollfd{other, POLLIN, 0}};
-        if (::poll(interests.data(), interests.size(), limit.poll_timeout(now)) > 0) return;
+        if (::poll(interests.data(), static_cast<nfds_t>(interests.size()), limit.poll_timeout(now)) > 0)
+            return;
         now = SteadyClock::now();
         if (limit.has_passed(now)) return;
     }
+}
+
+/// Waits until one of two descriptors is readable, or the limit passes. A descriptor of -1 is ignored.
+inline void wait_for_either(int one, int other, const Limit& limit) {
+    std::array<pollfd, 2> interests{pollfd{one, POLLIN, 0}, pollfd{other, POLLIN, 0}};
+    wait_for_any({interests.data(), interests.size()}, limit);
 }
 
 /// Waits until a descriptor has an event, and sets all `revents`. Returns false if `until` passes first. Polls

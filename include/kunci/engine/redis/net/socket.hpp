@@ -3,22 +3,18 @@
 #include <kunci/detail/at_fork.hpp>
 #include <kunci/detail/os/descriptor.hpp>
 #include <kunci/detail/os/socket.hpp>
+#include <kunci/detail/os/tcp.hpp>
 #include <kunci/detail/rare_text.hpp>
-#include <kunci/engine/redis/net/endpoint.hpp>
-#include <kunci/engine/redis/net/idle_link.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/errc.hpp>
 
 #include <errno.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <poll.h>
 #include <sys/socket.h>
 
 #include <array>
 #include <chrono>
 #include <cstddef>
-#include <cstring>
 #include <memory>
 #include <new>
 #include <string>
@@ -46,14 +42,16 @@ struct IoResult {
     [[nodiscard]] static IoResult done(std::size_t bytes) { return {Status::done, bytes}; }
     [[nodiscard]] static IoResult again() { return {Status::again}; }
     [[nodiscard]] static IoResult closed() { return {Status::closed}; }
-    [[nodiscard]] static IoResult failed(std::string why) { return {Status::failed, 0, std::move(why)}; }
+    [[nodiscard]] static IoResult failed(std::string why, Errc code = Errc::connection_lost) {
+        return {Status::failed, 0, std::move(why), code};
+    }
 };
 
 /// Why a session has ended, or could not be established.
 struct SessionError {
     std::string why;
-    /// `no_answer` means only that the limit has passed. `not_redis` means that the first bytes are not from
-    /// Redis.
+    /// `no_answer` means that the limit has passed, or that the kernel has given up the link. `not_redis` means that
+    /// the first bytes are not from Redis.
     Errc code = Errc::connection_lost;
 };
 
@@ -69,6 +67,8 @@ inline constexpr std::chrono::milliseconds brief_wait{10};
 
 /// A connected stream socket without TLS. Owns its descriptor, which is close-on-exec. Never raises SIGPIPE.
 /// One thread may send while another receives. Neither is a cancellation point.
+///
+/// Closing drops what the peer has not acknowledged, also if the process is killed: see `os::prepare_tcp`.
 ///
 /// A forked child closes its copy before fork() returns, and sends nothing. The server would otherwise take a dead
 /// parent for a listener.
@@ -120,7 +120,8 @@ class Socket {
             if (got == 0) return IoResult::closed();
             if (errno == EINTR && blocking == Blocking::no) continue;
             if (errno == EINTR || os::would_block(errno)) return IoResult::again();
-            return IoResult::failed("receive: " + error_text(errno));
+            const Errc code = errno == ETIMEDOUT ? Errc::no_answer : Errc::connection_lost;
+            return IoResult::failed("receive: " + error_text(errno), code);
         }
     }
 
@@ -131,8 +132,8 @@ class Socket {
         return wait_ready(fd(), POLLIN, limit) != 0;
     }
 
-    /// Closes the stream so that the kernel still delivers the bytes already sent. Drains the input first:
-    /// closing with unread bytes would reset the connection and drop the output in flight.
+    /// Closes the stream. Drains the input first: closing with unread bytes would reset the connection, and the
+    /// peer might not read the last bytes.
     void finish() {
         std::array<char, 16 * 1024> buffer;  // NOLINT: only written to
         constexpr int most_reads = 64;       // a peer that never stops sending must not block this thread
@@ -157,72 +158,12 @@ class Socket {
     void close() noexcept {
         const int closed = fd();
         open_ = nullptr;
-        if (closed >= 0) os::close_descriptor(closed);
+        if (closed < 0) return;
+        os::close_gracefully_if_delivered(closed);
+        os::close_descriptor(closed);
     }
 
     std::unique_ptr<Open> open_;
 };
-
-/// The result of connecting: a socket, or an error.
-struct Connected {
-    Socket socket;
-    std::string error;  ///< Empty on success.
-    Errc code = Errc::unreachable;
-};
-
-/// Maps the errno of socket() or connect() to an `Errc`.
-[[nodiscard]] inline Errc code_of_connect_error(int error) {
-    switch (error) {
-        case ECONNREFUSED:
-            return Errc::connection_refused;
-        case ETIMEDOUT:
-            return Errc::connect_timeout;
-        case EMFILE:
-        case ENFILE:
-            return Errc::no_descriptors;
-        default:
-            return Errc::unreachable;
-    }
-}
-
-/// Detects a TCP self-connection. A connect to an unused ephemeral port of this machine may connect the
-/// socket to itself. The socket would then echo every command as if it were a reply.
-[[nodiscard]] inline bool is_connected_to_itself(int fd) {
-    sockaddr_storage here{};
-    sockaddr_storage there{};
-    socklen_t here_size = sizeof here;
-    socklen_t there_size = sizeof there;
-    if (::getsockname(fd, reinterpret_cast<sockaddr*>(&here), &here_size) != 0 ||
-        ::getpeername(fd, reinterpret_cast<sockaddr*>(&there), &there_size) != 0) {
-        return false;
-    }
-    return here_size == there_size && std::memcmp(&here, &there, here_size) == 0;
-}
-
-inline void prepare_tcp(int fd) {
-    const int on = 1;
-    ::setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-    keep_link_alive(fd);
-}
-
-/// Connects, and waits no longer than the limit.
-[[nodiscard]] inline Connected connect_to(const Endpoint& endpoint, const Limit& limit) {
-    Socket socket{os::open_socket(endpoint.family())};
-    if (socket.fd() < 0) return {{}, "socket: " + error_text(errno), code_of_connect_error(errno)};
-    const bool tcp = endpoint.family() != AF_UNIX;
-    if (tcp) prepare_tcp(socket.fd());
-
-    int error = ::connect(socket.fd(), endpoint.address(), endpoint.size()) == 0 ? 0 : errno;
-    if (error == EINPROGRESS || error == EINTR) {  // after EINTR the connect continues, too
-        if (!socket.wait_to_send(limit)) {
-            return {{}, "connect: no answer before the deadline", Errc::connect_timeout};
-        }
-        socklen_t size = sizeof error;
-        if (::getsockopt(socket.fd(), SOL_SOCKET, SO_ERROR, &error, &size) != 0) error = errno;
-    }
-    if (error == 0 && tcp && is_connected_to_itself(socket.fd())) error = ECONNREFUSED;
-    if (error != 0) return {{}, "connect: " + error_text(error), code_of_connect_error(error)};
-    return {std::move(socket), {}};
-}
 
 }  // namespace kunci::detail::redis

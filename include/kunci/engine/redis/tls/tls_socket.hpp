@@ -147,6 +147,7 @@ class TlsSocket {
     [[nodiscard]] SessionError give_up_handshake(const IoResult& why) const {
         const bool closed = why.status == IoResult::Status::closed;
         if (!closed && why.code == Errc::tls_failed) return {why.error.str(), why.code};
+        if (why.code == Errc::no_answer) return {"TLS: " + why.error.str(), Errc::connect_timeout};
         std::string message =
             closed ? "TLS: the server closed the connection during the handshake" : why.error.str();
         // A full server cannot report that before the handshake. It closes, which may also arrive as a reset.
@@ -200,9 +201,7 @@ class TlsSocket {
     /// Returns a failure. Its code is `tls_failed` until the server has sent application data: before that,
     /// the server has read no command.
     [[nodiscard]] IoResult refused(const std::string& why) const {
-        IoResult result = IoResult::failed("TLS: " + why);
-        if (!heard_) result.code = Errc::tls_failed;
-        return result;
+        return IoResult::failed("TLS: " + why, heard_ ? Errc::connection_lost : Errc::tls_failed);
     }
 
     static int note_bad_certificate(int is_good, X509_STORE_CTX* check) noexcept {
