@@ -112,6 +112,7 @@ set(integration_tests
     host_names_test.cpp
     lock_test.cpp
     lone_master_test.cpp
+    lost_packets_test.cpp
     pem_files_test.cpp
     redis_lock_test.cpp
     refusal_words_test.cpp

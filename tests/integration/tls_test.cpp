@@ -355,6 +355,22 @@ TEST_F(Tls, waits_for_a_slow_handshake_until_the_deadline_and_no_longer) {
     EXPECT_EQ(text(run(connection, {"PING"})), "PONG");
 }
 
+/// Each handshake that a client gives up costs a busy server as much as one that it completes.
+TEST_F(Tls, goes_on_with_a_slow_handshake_when_its_calls_have_ended) {
+    const RedisServer server{showing("server")};
+    Relay link{port_, true};
+    HiredisConnection connection{link.url(), trusting("authority")};
+    ASSERT_EQ(text(run(connection, {"PING"})), "PONG");
+    const auto before = link.accepted();
+    link.hold(Way::to_client);
+    connection.reconnect();
+    for (int i = 0; i < 3; ++i)
+        EXPECT_TRUE(is_not_sent(connection.execute(Command{"PING"}, within(1s)), Errc::connect_timeout));
+    link.let_go(Way::to_client);
+    EXPECT_EQ(text(run(connection, {"PING"})), "PONG");
+    EXPECT_EQ(link.accepted(), before + 1);
+}
+
 TEST_F(Tls, keeps_the_deadline_against_a_server_that_never_ceases_to_greet) {
     const std::string hello_request{"\x16\x03\x03\0\x04\0\0\0\0", 9};  // which a client may ignore
     ScriptedServer server{{[&](int fd) {
