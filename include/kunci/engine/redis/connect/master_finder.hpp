@@ -6,6 +6,7 @@
 
 #include <optional>
 #include <stop_token>
+#include <string>
 
 namespace kunci::detail::redis {
 
@@ -19,6 +20,7 @@ class MasterFinder {
         HostAndPort address;
         /// Is stopped when another server takes its place, before listeners are told.
         std::stop_token replaced;
+        std::string listed_as = {};  ///< See `Contact`.
     };
 
     /// Sets `master`, or returns a `not_sent` fault. It waits only until a master is known for the first time.

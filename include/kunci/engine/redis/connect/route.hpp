@@ -65,7 +65,7 @@ class Route {
     [[nodiscard]] std::optional<Fault> find_master(const Limit& limit) {
         master_ = {};
         if (std::optional<Fault> fault = finder_->await_master(master_, limit)) return fault;
-        const std::optional<Trouble> trouble = connector_.lead_to({master_.address});
+        const std::optional<Trouble> trouble = connector_.lead_to({master_.address, master_.listed_as});
         return trouble ? std::optional{target_.unsent(trouble->code, trouble->why)} : std::nullopt;
     }
 
