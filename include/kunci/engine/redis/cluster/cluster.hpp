@@ -91,7 +91,9 @@ class Cluster {
     }
 
     void reconnect() noexcept {
-        for_each_client([](NodeClient& each) { each.reconnect(); });
+        for (Node* each : nodes_) {
+            if (each != nullptr) each->client.reconnect();
+        }
     }
 
     // ---- for subscriptions ----------------------------------------------------------------------------
@@ -132,13 +134,6 @@ class Cluster {
         Node& node = owned_.emplace_back(map_, place, target);
         nodes_[place] = &node;
         return node;
-    }
-
-    template <typename Use>
-    void for_each_client(Use use) noexcept {
-        for (Node* each : nodes_) {
-            if (each != nullptr) use(each->client);
-        }
     }
 
     /// All masters share one origin, which changes when any of them is reached over a new session. With an

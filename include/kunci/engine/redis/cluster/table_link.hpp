@@ -14,7 +14,6 @@
 
 #include <poll.h>
 
-#include <array>
 #include <cstddef>
 #include <functional>
 #include <list>
@@ -61,52 +60,48 @@ class TableLink {
 
     [[nodiscard]] cluster::Answer ask(const Contact& node, const SeemsForeign& seems_foreign,
                                       const Limit& limit) {
-        if (open_[last_].node != node) last_ = 1 - last_;
-        Open& open = open_[last_];
+        Asked& asked = move_to_front(node);
         // A session that has input was closed by the server.
-        if (open.session &&
-            (open.node != node || wait_ready(open.session->fd(), POLLIN, (TimePoint::min)()) != 0))
-            open.session.reset();
-        Connector& connector = connector_for(node);
-        if (!open.session) {
-            open.node = node;
-            if (std::optional<Trouble> trouble = connector.dial(node, open.session, limit)) {
-                last_ = 1 - last_;  // the next node takes this place, and not that of a working session
-                return *trouble;
-            }
-        }
-        cluster::Answer answer = ask_for_table(*open.session, connector, node.name(), seems_foreign, limit);
-        if (std::holds_alternative<Trouble>(answer)) open.session.reset();
+        if (asked.session && wait_ready(asked.session->fd(), POLLIN, (TimePoint::min)()) != 0)
+            asked.session.reset();
+        if (auto trouble = asked.session ? std::nullopt : asked.connector.dial(node, asked.session, limit))
+            return *trouble;
+        cluster::Answer answer =
+            ask_for_table(*asked.session, asked.connector, node.name(), seems_foreign, limit);
+        if (std::holds_alternative<Trouble>(answer)) asked.session.reset();
+        close(2);
         return answer;
     }
 
-    void close() noexcept {
-        for (Open& each : open_) each.session.reset();
+    /// Closes all connections but the latest `kept` ones.
+    void close(std::size_t kept = 0) noexcept {
+        std::size_t open = 0;
+        for (Asked& each : asked_) {
+            if (each.session && ++open > kept) each.session.reset();
+        }
     }
 
   private:
-    struct Open {
+    /// A node keeps its connector, and so a look-up that was too slow for the last question.
+    struct Asked {
+        Asked(Contact contact, const Target& target) : node{std::move(contact)}, connector{target} {}
+
         Contact node;
+        Connector connector;
         std::unique_ptr<Session> session;
     };
 
-    /// A node keeps its connector, and so a look-up that was too slow for the last question.
-    [[nodiscard]] Connector& connector_for(const Contact& node) {
+    [[nodiscard]] Asked& move_to_front(const Contact& node) {
         constexpr std::size_t most = 32;
-        const auto found = algo::find(connectors_, node, &std::pair<Contact, Connector>::first);
-        if (found != connectors_.end()) {
-            connectors_.splice(connectors_.begin(), connectors_, found);
-        } else {
-            connectors_.emplace_front(node, target_);
-        }
-        if (connectors_.size() > most) connectors_.pop_back();
-        return connectors_.front().second;
+        const auto found = algo::find(asked_, node, &Asked::node);
+        if (found == asked_.end()) asked_.emplace_front(node, target_);
+        if (found != asked_.end()) asked_.splice(asked_.begin(), asked_, found);
+        if (asked_.size() > most) asked_.pop_back();
+        return asked_.front();
     }
 
     const Target target_;
-    std::list<std::pair<Contact, Connector>> connectors_;  // the last one used comes first
-    std::array<Open, 2> open_;
-    std::size_t last_ = 0;  // the index of the one that was used last
+    std::list<Asked> asked_;
 };
 
 }  // namespace kunci::detail::redis
