@@ -1,8 +1,10 @@
 // Names in a Sentinel or cluster URL. A function of the test stands in for the system's look-up.
+#include <kunci/engine/redis/cluster/cluster.hpp>
 #include <kunci/engine/redis/cluster/cluster_map.hpp>
 #include <kunci/engine/redis/net/host_names.hpp>
 #include <kunci/engine/redis/sentinel/sentinels.hpp>
 
+#include "support/cluster_node.hpp"
 #include "support/locks_on_redis.hpp"
 #include "support/outcomes.hpp"
 #include "support/sentinel_group.hpp"
@@ -102,6 +104,24 @@ TEST_F(NamesInUrl, are_looked_up_once_at_a_time_and_a_late_answer_brings_the_tab
     EXPECT_EQ(slow_look_ups, 1);
     let_answer();
     EXPECT_EQ(map.await_masters(within(patience)).places.size(), 1U);
+}
+
+// A node that has never met another one announces no host.
+TEST_F(NamesInUrl, lead_to_the_only_master_though_their_first_address_is_another_server) {
+    const ClusterNode master;
+    master.require({"CLUSTER", "ADDSLOTS", std::to_string(slot_of_key("k"))});
+    const std::string port = std::to_string(master.port());
+    const auto expect_master_reached_beside = [&](const RedisServer& first) {
+        ASSERT_EQ(first.cli({"CONFIG", "SET", "bind", "127.0.0.2"}), "OK");
+        ASSERT_EQ(first.cli({"CONFIG", "SET", "port", port}), "OK");
+        const auto target = target_of("redis+cluster://both:" + port);
+        kunci::detail::redis::FailoverListeners listeners;
+        kunci::detail::redis::Cluster cluster{target, listeners};
+        const Outcome id = cluster.execute(Command{"CLUSTER"}.add("MYID"), within(patience), nullptr);
+        EXPECT_EQ(text(id), master.id());
+    };
+    expect_master_reached_beside(ClusterNode{});
+    expect_master_reached_beside(RedisServer{});
 }
 
 TEST_F(NamesInUrl, lead_to_the_sentinel_at_each_of_their_addresses) {

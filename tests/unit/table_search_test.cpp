@@ -11,6 +11,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace kunci::test {
 namespace {
@@ -137,6 +138,45 @@ TEST_F(TableSearchTest, counts_a_node_with_two_addresses_once) {
         EXPECT_EQ(beside_stale.masters(), "aB") << seeds;
         EXPECT_EQ(time_until_change(beside_stale), 1min) << seeds;
     }
+}
+
+TEST_F(TableSearchTest, lets_the_only_node_of_a_cluster_win_no_tie_by_its_second_address) {
+    let("Xx", layout_of("X"));
+    ModelSearch model = client("XxA");
+    model.round();
+    EXPECT_EQ(model.masters(), "");
+    EXPECT_EQ(model.search.failure(), Errc::witnesses_disagree);
+}
+
+TEST_F(TableSearchTest, finds_the_address_of_a_name_that_leads_to_its_cluster_whatever_the_first_one_is) {
+    const std::vector<std::optional<cluster::Answer>> first_answers{
+        Trouble{Errc::cluster_down, "not joined"}, Trouble{Errc::loading, "LOADING"},
+        Trouble{Errc::misconfigured, "no cluster"}, layout_of("X"), std::nullopt};
+    for (const auto& answer : first_answers) {
+        let("x", answer);
+        ModelSearch model = client("");
+        model.search.note_hosts(
+            {.count = 1, .contacts = {{{"x", 1}, "name"}, {{"A", 1}, "name"}, {{"B", 1}, "name"}}});
+        const auto way = [&] {
+            const cluster::Contact* found = model.search.order().way_to("name");
+            return found != nullptr ? found->address.host : "any";
+        };
+        let("A", layout_of("Aa Bb"));
+        EXPECT_EQ(model.round(), "xAB");
+        EXPECT_EQ(model.masters(), "AB");
+        EXPECT_TRUE(way() == "A" || way() == "B") << way();
+
+        kill("A");
+        time_until_change(model);
+        EXPECT_EQ(way(), "B");
+    }
+}
+
+TEST_F(TableSearchTest, leaves_a_name_to_the_resolver_if_all_its_addresses_lead_to_its_cluster) {
+    ModelSearch model = client("");
+    model.search.note_hosts({.count = 1, .contacts = {{{"A", 1}, "name"}, {{"B", 1}, "name"}}});
+    model.round();
+    EXPECT_EQ(model.search.order().way_to("name"), nullptr);
 }
 
 TEST_F(TableSearchTest, refuses_between_two_clusters_unless_one_is_half_set_up) {

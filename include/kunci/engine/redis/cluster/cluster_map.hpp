@@ -112,6 +112,10 @@ class ClusterMap {
             return target_.unsent(Errc::cluster_down, "the table of slots has just changed");
         if (!replaced_[place]) replaced_[place].emplace();
         master = {*address, replaced_[place]->get_token()};
+        // A node that announces no host has the name that it was asked by. That name may stand for other nodes, too.
+        const Contact* way = search_.order().way_to(address->host);
+        if (way != nullptr && !target_.options.map_address)
+            master.listed_as = std::exchange(master.address.host, way->address.host);
         return std::nullopt;
     }
 
@@ -125,18 +129,15 @@ class ClusterMap {
                                              const Limit& limit) const {
         const cluster::Answer answer =
             ask_for_table(session, connector, target_.url.host, seems_foreign_, limit);
-        if (const auto* layout = std::get_if<cluster::Layout>(&answer)) {
-            if (!seems_foreign_(*layout)) return std::nullopt;
-            return Fault::not_sent(Errc::cluster_down,
-                                   connector.where() + "a node of another cluster has this address");
-        }
-        const auto& [code, why] = std::get<Trouble>(answer);
-        if (code == Errc::no_answer) return Fault::not_sent(Errc::connect_timeout, connector.where() + why);
-        if (group_of(code) == Errc::maybe_executed)
-            return Fault::not_sent(Errc::unreachable, connector.where() + why);
+        const auto* layout = std::get_if<cluster::Layout>(&answer);
+        if (layout != nullptr && !seems_foreign_(*layout)) return std::nullopt;
+        Trouble trouble{Errc::cluster_down, "a node of another cluster has this address"};
+        if (layout == nullptr) trouble = std::get<Trouble>(answer);
+        if (trouble.code == Errc::no_answer) trouble.code = Errc::connect_timeout;
+        if (group_of(trouble.code) == Errc::maybe_executed) trouble.code = Errc::unreachable;
         // A server that is no node of a cluster has taken the address, and the cluster may yet replace that master.
-        return Fault::not_sent(code == Errc::misconfigured ? Errc::cluster_down : code,
-                               connector.where() + why);
+        if (trouble.code == Errc::misconfigured) trouble.code = Errc::cluster_down;
+        return Fault::not_sent(trouble.code, connector.where() + trouble.why);
     }
 
     void look_again(Place suspect) noexcept {

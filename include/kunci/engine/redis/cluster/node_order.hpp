@@ -31,10 +31,11 @@ class NodeOrder {
         Contact contact;
         bool is_asked = false;    ///< In this round.
         bool is_suspect = false;  ///< It has failed a command since the last round began.
+        bool is_ours = false;     ///< Its last answer was a table of our cluster.
         TimePoint doubted_until = (TimePoint::min)();
     };
 
-    [[nodiscard]] const std::vector<Entry>& entries() const noexcept { return entries_; }
+    [[nodiscard]] std::size_t size() const noexcept { return entries_.size(); }
 
     /// The hosts of the URL stay: they may lead to the cluster after all its nodes were replaced. Nodes that were
     /// known keep their order.
@@ -69,10 +70,6 @@ class NodeOrder {
         std::rotate(entries_.begin(), entries_.begin() + first, entries_.end());
     }
 
-    void suspect(const HostAndPort& node) noexcept {
-        if (const auto entry = find(node); entry != entries_.end()) entry->is_suspect = true;
-    }
-
     /// Returns true if a node has become suspect.
     bool begin_round(TimePoint now) noexcept {
         bool has_suspect = false;
@@ -102,12 +99,24 @@ class NodeOrder {
         });
     }
 
-    void note_asked(const HostAndPort& node) noexcept {
-        if (const auto entry = find(node); entry != entries_.end()) entry->is_asked = true;
+    /// Returns an address of the URL's host `name` that leads to our cluster, if another one may not. Otherwise null.
+    [[nodiscard]] const Contact* way_to(const std::string& name) const noexcept {
+        const Contact* ours = nullptr;
+        const Contact* other = nullptr;
+        for (const Entry& each : entries_) {
+            if (each.contact.listed_as == name) (each.is_ours ? ours : other) = &each.contact;
+        }
+        return other != nullptr ? ours : nullptr;
+    }
+
+    /// Sets a flag of `node`, if that is known.
+    void mark(const HostAndPort& node, bool Entry::*flag, bool value = true) noexcept {
+        if (const auto entry = find(node); entry != entries_.end()) (*entry).*flag = value;
     }
 
     void note_failure(const HostAndPort& node, TimePoint now) noexcept {
         if (const auto entry = find(node); entry != entries_.end()) entry->doubted_until = now + doubt_lasts;
+        mark(node, &Entry::is_ours, false);
         send_back(node);
     }
 

@@ -68,7 +68,9 @@ class SearchRound {
     /// Returns the other cluster that most nodes belong to. One that has all slots wins a tie. Null if none wins.
     [[nodiscard]] std::vector<Opinion>* strongest_other() {
         const auto rank = [](const Group& each) {
-            return std::tuple{witnesses_of(each), each.front().layout.is_complete(), each.size()};
+            const Layout& layout = each.front().layout;
+            return std::tuple{witnesses_of(each), layout.is_complete(),
+                              (std::min)(each.size(), layout.members.size())};
         };
         for (Group& each : others_) {
             const auto is_as_strong = [&](const Group& other) { return rank(other) >= rank(each); };

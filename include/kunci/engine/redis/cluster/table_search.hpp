@@ -51,6 +51,7 @@ class TableSearch {
 
     /// Null until the first table.
     [[nodiscard]] const Layout* layout() const noexcept { return has_table_ ? &layout_ : nullptr; }
+    [[nodiscard]] const NodeOrder& order() const noexcept { return order_; }
 
     void note_hosts(UrlHosts hosts) {
         order_.update(layout_, hosts);
@@ -60,7 +61,7 @@ class TableSearch {
     /// Call it on any sign that the table may be out of date. `suspect` may be null. It is asked last for a while.
     void note_trouble(const HostAndPort* suspect) noexcept {
         is_wanted_ = true;
-        if (suspect != nullptr) order_.suspect(*suspect);
+        if (suspect != nullptr) order_.mark(*suspect, &NodeOrder::Entry::is_suspect);
     }
 
     [[nodiscard]] bool is_in_trouble() const noexcept { return is_wanted_ || began_at_ < suspect_until_; }
@@ -91,7 +92,7 @@ class TableSearch {
         }
         asked_ = entry->contact;
         asked_at_ = now;
-        order_.note_asked(asked_.address);
+        order_.mark(asked_.address, &NodeOrder::Entry::is_asked);
         return Question{asked_, timeout_at(now)};
     }
 
@@ -216,7 +217,7 @@ class TableSearch {
     /// Whether the cluster that we knew has gone, and `other` has taken its place.
     [[nodiscard]] bool has_replaced_ours(const std::vector<Opinion>& other, TimePoint now) const {
         const bool is_firm = witnesses_of(other) >= 2 || hosts_.count == 1;
-        if (is_firm && other.size() == order_.entries().size()) return true;  // it has all known addresses
+        if (is_firm && other.size() == order_.size()) return true;  // it has all known addresses
         return now - silent_since_.value_or(now) >= (is_firm ? patience : patience_with_one);
     }
 
@@ -255,6 +256,7 @@ class TableSearch {
         if (algo::any_of(result.members, names_master)) layout_ = std::move(result);
         if (!std::exchange(has_table_, true)) order_.spread(random_);
         for (const Opinion& each : round_->ours) {
+            order_.mark(each.asked, &NodeOrder::Entry::is_ours);
             // While trouble lasts all nodes take turns, because some learn of a failover later than others.
             // An address that no node announces may be a second one of the node that it would take turns with.
             if (was_in_trouble_ || each.witness.empty() || each.layout.spans != layout_.spans) {
