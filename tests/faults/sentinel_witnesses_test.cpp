@@ -1,4 +1,5 @@
 // Real sentinels that are foreign, disagree or are replaced, and clients that reach them in roundabout ways.
+#include <kunci/engine/redis/net/reply_parts.hpp>
 #include <kunci/hiredis.hpp>
 
 #include "support/failover_load.hpp"
@@ -16,6 +17,7 @@
 #include <stdexcept>
 #include <string>
 #include <utility>
+#include <vector>
 
 namespace kunci::test::failover::sentinel_witnesses {
 namespace {
@@ -75,6 +77,60 @@ TEST(SentinelWitnesses, that_name_three_masters_are_refused_until_two_of_these_a
         servers[i].command({"REPLICAOF", "127.0.0.1", std::to_string(servers[1].port())});
     Locks locks{std::move(connection), unhurried};
     EXPECT_TRUE(has(servers[1], locks.lock("k", lasting)));
+}
+
+/// A sentinel that knows the run ID of the master at `port`, and no other sentinel.
+struct Watching : Sentinel {
+    explicit Watching(int port)
+        : Sentinel{"sentinel monitor " + name + " 127.0.0.1 " + std::to_string(port) + " 2\n" +
+                   "sentinel rename-command " + name + " PUBLISH NO-SUCH-COMMAND"} {
+        const auto has_run_id = [this] {
+            return !kunci::detail::field_in(command({"SENTINEL", "MASTER", name}), "runid").empty();
+        };
+        support_detail::require_soon("the sentinel knows the run ID", has_run_id);
+    }
+};
+
+TEST(SentinelWitnesses, whose_address_of_the_master_leads_the_client_elsewhere_are_outvoted_or_found_out) {
+    const RedisServer master;
+    const RedisServer of_client;
+    Relay loopback{master.port()};
+    const Watching odd{loopback.port()};
+    const Watching second{master.port()};
+    Watching third{master.port()};
+    loopback.lead_to(of_client.port());  // the sentinel keeps its connection
+
+    const auto expect_lock_on_master = [&](const std::vector<int>& ports) {
+        const LockGuard guard = client(SentinelGroup::url_of(ports)).lock("k", lasting);
+        EXPECT_TRUE(has(master, guard) || stood_still(200ms));
+    };
+    expect_lock_on_master({odd.port(), second.port(), third.port()});
+    expect_lock_on_master({second.port(), third.port(), odd.port()});
+    third.kill();
+    expect_lock_on_master({odd.port(), second.port(), third.port()});
+    expect_lock_on_master({second.port(), odd.port()});
+}
+
+TEST(SentinelWitnesses, that_each_give_another_address_of_the_master_lead_there_even_without_info) {
+    const RedisServer master;
+    const std::array<Relay, 2> ways{Relay{master.port()}, Relay{master.port()}};
+    const std::array<Watching, 3> group{Watching{ways[0].port()}, Watching{ways[1].port()},
+                                        Watching{master.port()}};
+    const std::string url = SentinelGroup::url_of({group[0].port(), group[1].port(), group[2].port()});
+    EXPECT_TRUE(has(master, client(url).lock("a", lasting)));
+    ASSERT_EQ(master.cli({"ACL", "SETUSER", "default", "-info"}), "OK");
+    EXPECT_TRUE(has(master, client(url).lock("b", lasting)));
+}
+
+TEST(SentinelWitnesses, that_do_not_know_the_master_give_a_slower_one_its_time) {
+    const RedisServer master;
+    const Sentinel ignorant;
+    const Sentinel knowing{lagging_behind(name, master)};
+    Relay slow{knowing.port()};
+    slow.delay(Relay::Way::to_client, 20ms, 20ms);
+    HiredisConnection connection{SentinelGroup::url_of({ignorant.port(), slow.port()})};
+    const Outcome outcome = run(connection, {"PING"});
+    EXPECT_TRUE(outcome.has_reply() || stood_still(100ms)) << text(outcome);
 }
 
 TEST(SentinelWitnesses, that_the_url_lacks_are_learned_and_tell_of_a_failover_when_its_own_is_gone) {

@@ -2,11 +2,14 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace kunci::sentinel {
@@ -333,6 +336,8 @@ TEST_F(ChoiceOfMaster, breaks_a_tie_without_lists_against_an_older_master_that_i
 TEST_F(ChoiceOfMaster, sees_no_dispute_in_two_addresses_of_one_server) {
     says(listed(0), Report{.master = {"name", 6379}, .epoch = 0, .run_id = "r"});
     says(listed(1), Report{.master = {"address", 6379}, .epoch = 0, .run_id = "r"});
+    EXPECT_FALSE(choice.failure(now, now));
+    finds(0, Role::proven);
     EXPECT_EQ(master(), "name");
 }
 
@@ -397,6 +402,153 @@ TEST_F(ChoiceOfMaster, reports_an_error_of_the_setup_without_waiting_for_a_senti
     EXPECT_FALSE(choice.failure(now, now));
     fails(2, Errc::wrong_password);
     EXPECT_EQ(choice.failure(now, now), Errc::wrong_password);
+}
+
+/// All sentinels watch the server "a", and some know it by another address.
+class AddressOfMaster : public ChoiceOfMaster {
+  protected:
+    static constexpr const char* loopback = "127.0.0.1";
+
+    bool gives(const Contact& contact, std::size_t sentinel, const std::string& host) {
+        Report report = report_of(sentinel, "a", 0);
+        report.master.host = host;
+        report.run_id = "of a";
+        return says(contact, report);
+    }
+    bool gives(std::size_t sentinel, const std::string& host) {
+        return gives(listed(sentinel), sentinel, host);
+    }
+
+    void start_anew() {
+        choice = {};
+        list(3);
+    }
+    void let_grace_pass() {
+        now += MasterChoice::grace;
+        decide();
+    }
+};
+
+TEST_F(AddressOfMaster, is_that_of_the_majority_wherever_the_odd_sentinel_stands_and_whenever_it_answers) {
+    for (std::size_t odd = 0; odd < 3; ++odd) {
+        std::array<std::size_t, 3> order{0, 1, 2};
+        do {
+            start_anew();
+            for (const std::size_t each : order) {
+                EXPECT_FALSE(gives(each, each == odd ? "odd" : "a"));
+                EXPECT_NE(master(), "odd");
+            }
+            EXPECT_EQ(master(), "a");
+        } while (std::next_permutation(order.begin(), order.end()));
+    }
+}
+
+TEST_F(AddressOfMaster, is_in_a_tie_the_one_that_has_the_run_id) {
+    fails(2);
+    gives(0, "odd");
+    gives(1, loopback);
+    let_grace_pass();
+    finds(0, Role::silent);
+    EXPECT_EQ(master(), "none");
+    finds(1, Role::proven);
+    EXPECT_EQ(master(), loopback) << "the client is on the master's machine";
+}
+
+TEST_F(AddressOfMaster, is_in_a_tie_without_run_ids_not_loopback_even_while_the_other_is_silent) {
+    fails(2);
+    gives(0, loopback);
+    gives(1, "a");
+    let_grace_pass();
+    finds(0, Role::master);
+    finds(1, Role::silent);
+    EXPECT_EQ(choice.failure(now, now), Errc::witnesses_disagree);
+    finds(1, Role::master);
+    EXPECT_EQ(master(), "a");
+}
+
+TEST_F(AddressOfMaster, may_be_any_of_three_that_work_and_stays_while_sentinels_come_and_go) {
+    const std::array<std::string, 3> hosts{"localhost", loopback, "::1"};
+    for (const Role role : {Role::proven, Role::master}) {
+        start_anew();
+        for (std::size_t i = 0; i < 3; ++i) gives(i, hosts.at(i));
+        finds(2, role);
+        let_grace_pass();
+        EXPECT_EQ(master(), "::1");
+        EXPECT_FALSE(finds(0, role) || finds(1, role));
+        EXPECT_EQ(seconds_until_change([&] { return fails(2) || gives(0, hosts[0]) || gives(1, hosts[1]); }),
+                  60);
+        EXPECT_FALSE(fails(0) || gives(2, hosts[2]));
+        EXPECT_FALSE(fails(1) || gives(0, hosts[0]));
+    }
+}
+
+TEST_F(AddressOfMaster, stays_in_a_tie_and_beside_the_odd_sentinel_alone_even_if_it_fails) {
+    gives(1, "a");
+    gives(2, "a");
+    gives(0, loopback);
+    finds(0, Role::master);
+    finds(1, Role::silent);
+    const auto fails_beside_odd = [&] {
+        choice.note_trouble(now);
+        return gives(0, loopback) || fails(2);
+    };
+    EXPECT_EQ(seconds_until_change([&] { return fails_beside_odd() || gives(1, "a"); }), 60);
+    EXPECT_EQ(seconds_until_change([&] { return fails_beside_odd() || fails(1); }), 60);
+}
+
+TEST_F(AddressOfMaster, that_fails_is_left_for_one_that_is_proven) {
+    for (std::size_t i = 0; i < 3; ++i) gives(i, "old");
+    const auto answers = [&] { return fails(2) || gives(0, "name") || gives(1, "new"); };
+    answers();
+    finds(0, Role::proven);
+    EXPECT_EQ(seconds_until_change(answers), 60);
+    const auto answers_in_trouble = [&] {
+        choice.note_trouble(now);
+        return answers();
+    };
+    EXPECT_EQ(seconds_until_change(answers_in_trouble), 5);
+    EXPECT_EQ(master(), "name");
+}
+
+TEST_F(AddressOfMaster, from_the_word_of_one_is_left_as_soon_as_another_is_given) {
+    gives(0, loopback);
+    let_grace_pass();
+    EXPECT_EQ(master(), loopback);
+    EXPECT_TRUE(gives(1, "a"));
+    EXPECT_EQ(master(), "none");
+    gives(2, "a");
+    EXPECT_EQ(master(), "a");
+}
+
+TEST_F(AddressOfMaster,
+       from_the_only_sentinel_of_the_url_is_left_for_that_of_the_others_unless_it_is_proven) {
+    for (const auto& [role, seconds] : {std::pair{Role::silent, 0}, {Role::master, 5}, {Role::proven, 60}}) {
+        start_anew();
+        list(1);
+        const auto answers = [&] {
+            return gives(0, loopback) || gives(learned(1), 1, "a") || gives(learned(2), 2, "a");
+        };
+        EXPECT_FALSE(answers());
+        EXPECT_EQ(finds(0, role) ? 0 : seconds_until_change(answers), seconds);
+    }
+}
+
+TEST_F(AddressOfMaster, is_asked_for_its_role_only_once_while_the_winner_is_sound) {
+    gives(0, loopback);
+    gives(1, "a");
+    gives(2, "a");
+    finds(0, Role::silent);
+    finds(1, Role::proven);
+    for (std::size_t i = 0; i < 3; ++i) EXPECT_FALSE(choice.wants_role(listed(i), now)) << i;
+}
+
+TEST_F(AddressOfMaster, changes_at_once_in_a_failover_whichever_sentinel_leads_it) {
+    for (std::size_t leader = 0; leader < 3; ++leader) {
+        start_anew();
+        for (std::size_t i = 0; i < 3; ++i) gives(i, i == 0 ? loopback : "a");
+        EXPECT_TRUE(names(leader, "b", 1));
+        EXPECT_EQ(master(), "b");
+    }
 }
 
 }  // namespace

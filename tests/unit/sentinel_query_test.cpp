@@ -62,6 +62,14 @@ TEST_F(QueryToSentinel, takes_the_promoted_replica_from_a_leader_that_still_list
     EXPECT_EQ(report.epoch, 12U);
 }
 
+TEST_F(QueryToSentinel, takes_no_run_id_from_the_leader_of_a_failover) {
+    const auto run_id_with = [&](const std::string& flags) {
+        return std::get<Report>(exchange(strings({"runid", "old", "flags", flags}), address)).run_id;
+    };
+    EXPECT_EQ(run_id_with("master"), "old");
+    EXPECT_EQ(run_id_with("master,failover_in_progress"), "");
+}
+
 TEST_F(QueryToSentinel, gets_its_report_from_a_sentinel_that_forbids_subscribing) {
     EXPECT_TRUE(std::holds_alternative<Report>(exchange(facts, address, Reply::error("NOPERM no channels"))));
 }

@@ -36,8 +36,9 @@ using kunci::detail::Trouble;
 /// What came of asking one sentinel.
 using Answer = std::variant<Report, Trouble>;
 
-/// What the server that a sentinel names has said of itself.
-enum class Role { not_asked, master, replica, silent };
+/// What the server that a sentinel names has said of itself. A master is `proven` if it has the run ID that the
+/// sentinel gives. If it has another, the sentinel's master is `silent` at that address.
+enum class Role { not_asked, master, proven, replica, silent };
 
 /// The answer of a sentinel that has replied NOAUTH.
 [[nodiscard]] inline Trouble missing_password() {

@@ -23,6 +23,7 @@ namespace kunci::sentinel {
 /// - A failover is followed at once. One sentinel is enough for that, if it names a known replica.
 /// - Any other change needs a majority of at least two, or all that the URL leads to. Without a greater epoch, that
 ///   majority must last for `patience`. The last sentinel that answers is followed only from a master that fails.
+/// - A confirmed master keeps its address, unless that fails, leads elsewhere, or is outvoted and not proven.
 /// - While no sentinel answers, the master stays.
 /// - While they disagree, the master stays only if it has won the last vote that had a result.
 class MasterChoice {
@@ -60,14 +61,14 @@ class MasterChoice {
 
     /// Keeps what the sentinels of the master know, for the time when they are gone. Call it after `decide`.
     void remember(TimePoint now) {
-        if (!chosen_) return;
+        const std::vector<Voice> voices = roster_.voices(now);
+        if (!chosen_ || count_naming(voices, chosen_->master) == 0) return;
         Report known{chosen_->master, chosen_->epoch};
         std::vector<Peer> to_ask;
-        bool is_named = false;
-        for (const Voice& voice : roster_.voices(now)) {
+        for (const Voice& voice : voices) {
             const Report& each = *voice.report;
             if (each.master != known.master) continue;
-            is_named = true;
+            if (!each.run_id.empty()) known.run_id = each.run_id;
             known.epoch = (std::max)(known.epoch, each.epoch);
             for (const HostAndPort& replica : each.replicas) known.replicas.push_back(replica);
             for (const Peer& peer : each.peers) {
@@ -78,7 +79,6 @@ class MasterChoice {
             // At -O3, g++ 12 takes the address of a temporary `Peer{.id = ...}` for uninitialised.
             if (!each.id.empty()) known.peers.emplace_back().id = each.id;
         }
-        if (!is_named) return;
         chosen_ = std::move(known);
         roster_.learn(chosen_->master, to_ask);
     }
@@ -95,7 +95,11 @@ class MasterChoice {
         if (member == nullptr || member->report() == nullptr || is_unanimous(voices)) return false;
         const HostAndPort& named = member->report()->master;
         const Winner winner = count_votes(voices);
-        if (winner.report == nullptr || !Voice{.role = member->role}.may_name_master()) return true;
+        if (winner.report == nullptr) return true;
+        // Sentinels never settle on one address, so each is asked only once while the winner is sound.
+        if (has_other_address(voices, *member->report()))
+            return member->role == Role::not_asked || is_denied(winner.report->master);
+        if (is_denied(named)) return true;
         return named == winner.report->master && algo::any_of(voices, [&](const Voice& each) {
                    return each.report->master != named && has_replica(*each.report, named);
                });
@@ -113,8 +117,11 @@ class MasterChoice {
 
   private:
     [[nodiscard]] static bool is_unanimous(const std::vector<Voice>& voices) {
-        return algo::all_of(
-            voices, [&](const Voice& each) { return each.report->master == voices.front().report->master; });
+        return voices.empty() || count_naming(voices, voices.front().report->master) == voices.size();
+    }
+
+    [[nodiscard]] bool is_denied(const HostAndPort& server) const {
+        return !Voice{.role = roster_.role_of(server)}.may_name_master();
     }
 
     /// Whether the result rests on more than one sentinel, or the URL offers no more.
@@ -142,10 +149,17 @@ class MasterChoice {
     }
 
     void reconsider(const std::vector<Voice>& voices, TimePoint now) {
-        const Winner winner = count_votes(voices);
+        Winner winner = count_votes(voices);
+        if (winner.report != nullptr && is_confirmed_ && is_other_address(*winner.report, *chosen_)) {
+            if (is_firm(winner) && is_denied(chosen_->master))
+                return choose(*winner.report, confirms(winner));
+            const bool is_in_doubt =
+                troubled_at_ > now - patience || roster_.role_of(chosen_->master) == Role::master;
+            if (!is_firm(winner) || !is_in_doubt) winner.report = &*chosen_;
+        }
         const bool is_other = winner.report != nullptr && winner.report->master != chosen_->master;
         if (is_other && is_firm(winner)) {
-            if (needs_no_patience(winner, voices) || has_lasted(now))
+            if (needs_no_patience(winner) || has_lasted(now))
                 return choose(*winner.report,
                               confirms(winner) || (is_confirmed_ && succeeds(*winner.report, *chosen_)));
             was_outvoted_ = true;
@@ -175,12 +189,9 @@ class MasterChoice {
         return now - outvoted_since_ >= patience;
     }
 
-    [[nodiscard]] bool needs_no_patience(const Winner& winner, const std::vector<Voice>& voices) const {
+    [[nodiscard]] bool needs_no_patience(const Winner& winner) const {
         const Report& report = *winner.report;
-        const auto shows_replica = [this](const Voice& each) {
-            return each.report->master == chosen_->master && each.role == Role::replica;
-        };
-        if (succeeds(report, *chosen_) || algo::any_of(voices, shows_replica)) return true;
+        if (succeeds(report, *chosen_) || roster_.role_of(chosen_->master) == Role::replica) return true;
         // The learned sentinels may only be late, as after a pause of this process.
         if (winner.votes < 2 && roster_.has_heard_learned()) return false;
         if (winner.votes < 2 && report.epoch && report.epoch < chosen_->epoch) return false;

@@ -4,6 +4,7 @@
 #include <kunci/detail/algo.hpp>
 #include <kunci/engine/redis/sentinel/answer.hpp>
 
+#include <algorithm>
 #include <cstddef>
 #include <utility>
 #include <vector>
@@ -27,25 +28,39 @@ namespace kunci::sentinel {
     return newer.former == older.master || has_replica(newer, older.master);
 }
 
+/// Whether both name one server, by different addresses. For this client, one of these may lead to another server.
+[[nodiscard]] inline bool is_other_address(const Report& one, const Report& other) {
+    return one.master != other.master && !one.run_id.empty() && one.run_id == other.run_id &&
+           one.epoch == other.epoch;
+}
+
 /// The word of one sentinel.
 struct Voice {
     const Report* report = nullptr;
     Role role = Role::not_asked;  ///< Of the server that it names.
     bool is_listed = true;        ///< The URL leads to this sentinel.
 
-    [[nodiscard]] bool may_name_master() const { return role == Role::not_asked || role == Role::master; }
+    [[nodiscard]] bool may_name_master() const { return role == Role::not_asked || names_master(); }
+    [[nodiscard]] bool names_master() const { return role == Role::master || role == Role::proven; }
 
     /// Whether this counts for the server that `candidate` names.
     [[nodiscard]] bool backs(const Voice& candidate) const {
         if (report->master == candidate.report->master) return true;
-        const bool is_other_address = !report->run_id.empty() && report->run_id == candidate.report->run_id;
-        if (is_other_address && report->epoch == candidate.report->epoch) return true;
+        if (is_other_address(*report, *candidate.report)) return true;
         if (!candidate.may_name_master()) return false;
         if (succeeds(*candidate.report, *report)) return true;
         return role == Role::replica && candidate.report->epoch >= report->epoch &&
                has_replica(*candidate.report, report->master);
     }
 };
+
+[[nodiscard]] inline std::size_t count_naming(const std::vector<Voice>& voices, const HostAndPort& address) {
+    return algo::count_if(voices, [&](const Voice& each) { return each.report->master == address; });
+}
+
+[[nodiscard]] inline bool has_other_address(const std::vector<Voice>& voices, const Report& report) {
+    return algo::any_of(voices, [&](const Voice& each) { return is_other_address(*each.report, report); });
+}
 
 /// The server that most sentinels back.
 struct Winner {
@@ -68,44 +83,58 @@ struct Winner {
     }
     std::vector<Voice> voters;
     for (const Voice& each : distinct) {
-        const auto agrees = [&](const Voice& other) { return other.report->master == each.report->master; };
-        if (each.role != Role::replica || 2 * algo::count_if(distinct, agrees) > distinct.size())
+        if (each.role != Role::replica || 2 * count_naming(distinct, each.report->master) > distinct.size())
             voters.push_back(each);
     }
     return voters;
 }
 
-/// Of the servers that a majority of `voters` backs, returns the one with the greatest epoch.
+/// Of the servers that a majority of `voters` backs, returns the one with the greatest epoch. Of its addresses, a
+/// proven one wins, or else the one that most sentinels give. In a tie, a master must have answered there. Loopback
+/// then comes last, because each machine has its own.
 [[nodiscard]] inline Winner winner_of(const std::vector<Voice>& candidates,
                                       const std::vector<Voice>& voters) {
-    Winner winner{.voters = voters.size()};
+    Winner winner;
     const Voice* best = nullptr;
-    const auto rank = [](const Voice& voice) {
-        return std::pair{voice.role != Role::replica, voice.report->epoch};
+    const std::vector<Voice> all = voters_among(candidates, false);
+    const auto has_majority = [&](const Voice& voice) {
+        return voice.role != Role::replica && 2 * count_naming(all, voice.report->master) > all.size();
+    };
+    const auto weight = [&](const Voice& voice) {
+        const auto& host = voice.report->master.host;
+        const bool is_loopback = host == "127.0.0.1" || host == "::1" || host == "localhost";
+        if (voice.role == Role::proven) return 5;
+        return has_majority(voice) ? 4 : (is_loopback ? 0 : 2) + (voice.names_master() ? 1 : 0);
+    };
+    const auto beats = [&](const Voice& one, const Voice& other) {
+        if (is_other_address(*one.report, *other.report)) return weight(one) > weight(other);
+        return std::pair{one.role != Role::replica, one.report->epoch} >
+               std::pair{other.role != Role::replica, other.report->epoch};
     };
     for (const Voice& candidate : candidates) {
         const auto votes = algo::count_if(voters, [&](const Voice& each) { return each.backs(candidate); });
-        if (2 * votes <= voters.size() || (best != nullptr && rank(candidate) <= rank(*best))) continue;
+        if (2 * votes <= voters.size() || (best != nullptr && !beats(candidate, *best))) continue;
         best = &candidate;
-        winner.report = candidate.report;
-        winner.votes = votes;
+        winner = {candidate.report, votes, voters.size()};
     }
-    return winner;
+    winner.is_of_url = winner.votes >= 2 && algo::find(voters, false, &Voice::is_listed) == voters.end();
+    if (best == nullptr || best->role == Role::proven || !has_other_address(candidates, *best->report))
+        return winner;
+    winner.votes = (std::min)(winner.votes, count_naming(all, best->report->master));
+    return has_majority(*best) || best->names_master() ? winner : Winner{};
 }
 
 /// The sentinels of the URL decide if two of them agree, because a new client knows no others. Otherwise the
 /// learned ones vote, too, and those of the URL break a tie.
 [[nodiscard]] inline Winner count_votes(const std::vector<Voice>& voices) {
     std::vector<Voice> listed = voters_among(voices, true);
-    Winner winner = winner_of(voices, listed);
-    winner.is_of_url = winner.votes >= 2;
-    if (winner.is_of_url) return winner;
+    if (const Winner of_url = winner_of(voices, listed); of_url.is_of_url) return of_url;
     if (const Winner of_all = winner_of(voices, voters_among(voices, false)); of_all.report != nullptr)
         return of_all;
     // Without the list of replicas, only this shows that a sentinel lags behind.
     algo::erase_if(listed, [&](const Voice& each) {
         const auto is_newer = [&](const Voice& other) {
-            return other.role == Role::master && other.report->epoch > each.report->epoch;
+            return other.names_master() && other.report->epoch > each.report->epoch;
         };
         return each.role == Role::silent && each.report->replicas.empty() && algo::any_of(voices, is_newer);
     });

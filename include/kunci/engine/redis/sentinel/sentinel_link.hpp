@@ -1,7 +1,9 @@
 #pragma once
 
+#include <kunci/connection/command.hpp>
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/reply.hpp>
+#include <kunci/connection/server_info.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/redis/connect/connector.hpp>
@@ -30,30 +32,34 @@
 
 namespace kunci::detail::redis {
 
-/// Asks a server that a sentinel names whether it is a master, by logging in there. Not thread-safe.
+/// Asks a server that a sentinel names for its role, by logging in there, and for its run ID. Not thread-safe.
 class RoleProbe {
   public:
     /// `target` is that of a Sentinel URL.
     explicit RoleProbe(const Target& target) : connector_{target.for_asking()} {}
 
     /// Returns nothing if it has just asked that server. A sentinel in trouble is asked twenty times a second.
-    [[nodiscard]] std::optional<sentinel::Role> role_of(const HostAndPort& server,
-                                                        const std::stop_token& stop) {
-        constexpr Duration timeout = std::chrono::seconds{1};
-        const TimePoint now = SteadyClock::now();
-        if (server == asked_ && now < answered_at_ + timeout / 2) return std::nullopt;
+    [[nodiscard]] std::optional<sentinel::Role> role_of(const sentinel::Report& report, const Limit& limit) {
+        if (report.master == asked_ && SteadyClock::now() < rests_until_) return std::nullopt;
         std::unique_ptr<Session> session;
-        const auto trouble = connector_.dial({server}, session, {now + timeout, &stop});
-        answered_at_ = SteadyClock::now();
-        asked_ = server;
-        if (!trouble) return sentinel::Role::master;
-        return trouble->code == Errc::read_only ? sentinel::Role::replica : sentinel::Role::silent;
+        std::vector<Reply> info;
+        const auto take = [&](const std::vector<Reply>& replies) { return !(info = replies).empty(); };
+        auto trouble = connector_.dial({report.master}, session, limit);
+        if (!trouble && !report.run_id.empty())
+            trouble = connector_.ask(*session, Command{"INFO"}.add("server").wire(), limit, take);
+        rests_until_ = SteadyClock::now() + std::chrono::milliseconds{500};
+        asked_ = report.master;
+        if (trouble)
+            return trouble->code == Errc::read_only ? sentinel::Role::replica : sentinel::Role::silent;
+        const auto run_id = info.empty() ? std::nullopt : info_field(info.front().text(), "run_id");
+        if (!run_id) return sentinel::Role::master;
+        return *run_id == report.run_id ? sentinel::Role::proven : sentinel::Role::silent;
     }
 
   private:
     Connector connector_;
     HostAndPort asked_;
-    TimePoint answered_at_;
+    TimePoint rests_until_;
 };
 
 /// Keeps asking one sentinel for the master: each second, after its events, and on request. It has its own
@@ -141,7 +147,9 @@ class SentinelLink {
             const auto* report = std::get_if<sentinel::Report>(&answer);
             if (report == nullptr) return;
             rest_ = {};
-            if (const auto role = wants_role ? probe.role_of(report->master, stop) : std::nullopt)
+            // The probe needs several round trips, and the question has just measured one.
+            const Deadline until = asked_at_ + std::chrono::seconds{1} + 5 * (SteadyClock::now() - asked_at_);
+            if (const auto role = wants_role ? probe.role_of(*report, {until, &stop}) : std::nullopt)
                 owner_.on_role(report->master, *role);
         } while (listen(*session, query));
         is_wanted_ = true;  // an event may be lost with the connection

@@ -105,7 +105,9 @@ class SentinelQuery {
 
     void take_description(const Reply& reply) {
         if (!read_epoch(reply, report_)) return fail(Errc::bad_reply, "its config-epoch is no number");
-        report_.run_id = field_in(reply, "runid");
+        // The leader of a failover gives the run ID of the old master with the address of the new one.
+        const bool is_leader = field_in(reply, "flags").find("failover_in_progress") != std::string::npos;
+        report_.run_id = is_leader ? std::string{} : field_in(reply, "runid");
         std::string summary;
         for (const char* each : {"ip", "port", "num-slaves", "num-other-sentinels"})
             summary += field_in(reply, each) + ' ';

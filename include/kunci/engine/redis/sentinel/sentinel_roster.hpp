@@ -31,19 +31,15 @@ class SentinelRoster {
     static constexpr Duration reports_last = std::chrono::milliseconds{4500};
 
     struct Member {
-        [[nodiscard]] const Report* report() const {
-            return answer ? std::get_if<Report>(&*answer) : nullptr;
-        }
-        [[nodiscard]] const Trouble* trouble() const {
-            return answer ? std::get_if<Trouble>(&*answer) : nullptr;
-        }
+        [[nodiscard]] const Report* report() const { return std::get_if<Report>(&answer); }
+        [[nodiscard]] const Trouble* trouble() const { return std::get_if<Trouble>(&answer); }
         [[nodiscard]] bool names(const HostAndPort& server) const {
             return report() != nullptr && report()->master == server;
         }
 
         Contact contact;
         std::string expected_id = {};  ///< Of a learned one.
-        std::optional<Answer> answer = std::nullopt;
+        Answer answer = Trouble{Errc::unreachable, "no answer yet"};
         TimePoint answered_at = (TimePoint::min)();
         Role role = Role::not_asked;  ///< Of the server that it names.
         bool has_ever_reported = false;
@@ -86,6 +82,10 @@ class SentinelRoster {
         member->has_ever_reported |= member->report() != nullptr;
     }
 
+    [[nodiscard]] Role role_of(const HostAndPort& server) const {
+        const auto found = algo::find_if(members_, [&](const Member& each) { return each.names(server); });
+        return found != members_.end() ? found->role : Role::not_asked;
+    }
     void note_role(const HostAndPort& server, Role role) {
         for (Member& each : members_) {
             if (each.names(server)) each.role = role;
@@ -107,7 +107,9 @@ class SentinelRoster {
 
     /// How many sentinels of the URL have neither answered nor failed yet.
     [[nodiscard]] std::size_t pending() const {
-        const auto is_pending = [](const Member& each) { return each.contact.is_listed() && !each.answer; };
+        const auto is_pending = [](const Member& each) {
+            return each.contact.is_listed() && each.answered_at == (TimePoint::min)();
+        };
         return algo::count_if(members_, is_pending) + (hosts_.is_pending ? 1 : 0);
     }
 
@@ -187,15 +189,9 @@ class SentinelRoster {
     }
 
   private:
-    [[nodiscard]] Role role_of(const HostAndPort& server) const {
-        const auto found = algo::find_if(members_, [&](const Member& each) { return each.names(server); });
-        return found != members_.end() ? found->role : Role::not_asked;
-    }
-
     [[nodiscard]] static std::string answer_of(const Member& member) {
-        if (const Trouble* trouble = member.trouble()) return trouble->why;
         const Report* report = member.report();
-        if (report == nullptr) return "no answer yet";
+        if (report == nullptr) return std::get<Trouble>(member.answer).why;
         return "it names " + report->master.text() +
                (report->epoch ? " at epoch " + std::to_string(*report->epoch) : "") +
                (member.role == Role::replica ? ", which is a replica" : "");
