@@ -7,6 +7,7 @@
 #include <kunci/engine/redis/connect/connector.hpp>
 #include <kunci/engine/redis/connect/reply_parser.hpp>
 #include <kunci/engine/redis/connect/session.hpp>
+#include <kunci/engine/redis/net/backoff.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/target.hpp>
 #include <kunci/engine/redis/net/url_hosts.hpp>
@@ -14,6 +15,7 @@
 
 #include <poll.h>
 
+#include <chrono>
 #include <cstddef>
 #include <functional>
 #include <list>
@@ -53,7 +55,10 @@ using SeemsForeign = std::function<bool(const cluster::Layout&)>;
     return answer;
 }
 
-/// Asks the nodes of a cluster for the table of slots. The connections to the last two stay open. Not thread-safe.
+/// Asks the nodes of a cluster for the table of slots. Not thread-safe.
+///
+/// In trouble every client asks all nodes in turn, and the handshakes of TLS would then be the greater trouble. So a
+/// connection stays open between its turns, and a node that is too slow gets no new one for a while.
 class TableLink {
   public:
     explicit TableLink(const Target& cluster) : target_{cluster.for_asking()} {}
@@ -61,24 +66,31 @@ class TableLink {
     [[nodiscard]] cluster::Answer ask(const Contact& node, const SeemsForeign& seems_foreign,
                                       const Limit& limit) {
         Asked& asked = move_to_front(node);
+        const TimePoint begun = asked.at = SteadyClock::now();
+        close_unused(begun);
+        if (begun < asked.backoff.retry_at())
+            return Trouble{Errc::connect_timeout, "it was too slow for the last question"};
         // A session that has input was closed by the server.
         if (asked.session && wait_ready(asked.session->fd(), POLLIN, (TimePoint::min)()) != 0)
             asked.session.reset();
-        if (auto trouble = asked.session ? std::nullopt : asked.connector.dial(node, asked.session, limit))
-            return *trouble;
+        const TimePoint reached_before = asked.connector.began_at();
+        const auto trouble = asked.session ? std::nullopt : asked.connector.dial(node, asked.session, limit);
         cluster::Answer answer =
-            ask_for_table(*asked.session, asked.connector, node.name(), seems_foreign, limit);
-        if (std::holds_alternative<Trouble>(answer)) asked.session.reset();
-        close(2);
+            trouble ? *trouble
+                    : ask_for_table(*asked.session, asked.connector, node.name(), seems_foreign, limit);
+        if (!std::holds_alternative<Trouble>(answer)) {
+            asked.backoff.succeeded();
+            return answer;
+        }
+        asked.session.reset();
+        const bool has_wasted_handshake = target_.url.tls && asked.connector.began_at() != reached_before;
+        if (has_wasted_handshake && limit.has_passed(SteadyClock::now()))
+            asked.backoff.failed(SteadyClock::now());
         return answer;
     }
 
-    /// Closes all connections but the latest `kept` ones.
-    void close(std::size_t kept = 0) noexcept {
-        std::size_t open = 0;
-        for (Asked& each : asked_) {
-            if (each.session && ++open > kept) each.session.reset();
-        }
+    void close() noexcept {
+        for (Asked& each : asked_) each.session.reset();
     }
 
   private:
@@ -89,7 +101,18 @@ class TableLink {
         Contact node;
         Connector connector;
         std::unique_ptr<Session> session;
+        TimePoint at;
+        Backoff backoff{std::chrono::seconds{4}, std::chrono::seconds{16}};
     };
+
+    /// The last two stay open in any case. They take turns while all is well.
+    void close_unused(TimePoint now) noexcept {
+        constexpr Duration linger = std::chrono::seconds{3};
+        std::size_t open = 0;
+        for (Asked& each : asked_) {
+            if (each.session && ++open > 2 && now - each.at > linger) each.session.reset();
+        }
+    }
 
     [[nodiscard]] Asked& move_to_front(const Contact& node) {
         constexpr std::size_t most = 32;

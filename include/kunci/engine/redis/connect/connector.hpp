@@ -145,11 +145,13 @@ class Connector {
 
     // ---- for a server that is only asked where the locks are; a `Trouble` has no prefix ----------------
 
-    /// Leads to `server` and connects. Sets `session`, or returns why that has failed.
+    /// Leads to `server` and connects. Sets `session`, or returns why that has failed. A handshake that has begun
+    /// may take `extra` beyond the limit.
     [[nodiscard]] std::optional<Trouble> dial(const Contact& server, std::unique_ptr<Session>& session,
-                                              const Limit& limit) {
+                                              const Limit& limit, Duration extra = {}) {
         if (std::optional<Trouble> trouble = lead_to(server)) return trouble;
-        const std::optional<Fault> fault = connect(session, limit, limit.deadline());
+        const std::optional<Fault> fault =
+            connect(session, {limit.deadline() + extra, limit.stop()}, limit.deadline());
         return fault ? std::optional{trouble_of(*fault)} : std::nullopt;
     }
 

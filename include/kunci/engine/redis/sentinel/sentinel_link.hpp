@@ -112,6 +112,7 @@ class SentinelLink {
     /// Enough for a list of 3000 replicas.
     static constexpr std::size_t largest_reply = std::size_t{8} << 20U;
     /// A learned sentinel may be dead for good, or out of reach behind NAT. Its pause doubles with each failure.
+    /// That holds only while commands work: after a partition it may be the only one that knows the master.
     static constexpr Duration longest_pause = std::chrono::seconds{30};
 
     void run() noexcept {
@@ -132,7 +133,8 @@ class SentinelLink {
         const std::stop_token stop = stop_.get_token();
         note_asking();
         std::unique_ptr<Session> session;
-        if (auto trouble = connector_.dial(contact_, session, {asked_at_ + timeout, &stop})) {
+        if (auto trouble =
+                connector_.dial(contact_, session, {asked_at_ + timeout, &stop}, connector_.extra_time())) {
             if (trouble->code == Errc::password_required) trouble = sentinel::missing_password();
             owner_.on_answer(contact_, *std::move(trouble));
             return;
@@ -182,7 +184,8 @@ class SentinelLink {
         asked_at_ = SteadyClock::now();
     }
     [[nodiscard]] TimePoint due_at() const noexcept {
-        return asked_at_ + (std::max)(rest_, is_wanted_ ? shortest_pause : usual_pause);
+        return asked_at_ +
+               (is_wanted_ ? std::clamp(rest_, shortest_pause, usual_pause) : (std::max)(rest_, usual_pause));
     }
     [[nodiscard]] bool is_due() const noexcept {
         return stop_.stop_requested() || SteadyClock::now() >= due_at();
