@@ -1117,14 +1117,12 @@ TEST(ForeignProtocol, finds_nothing_foreign_in_what_a_redis_may_say) {
     }
 }
 
-TEST(IdleLink, has_half_of_the_time_only_where_the_other_half_is_enough_to_connect) {
+TEST(IdleLink, has_half_of_the_time) {
     using kunci::detail::redis::wait_on_idle_link;
     const TimePoint now = SteadyClock::now();
-    EXPECT_EQ(wait_on_idle_link(now, now + 1s, 1ms), now + 500ms);
-    EXPECT_EQ(wait_on_idle_link(now, now + 1s, 125ms), now + 500ms);
-    EXPECT_EQ(wait_on_idle_link(now, now + 1s, 126ms), now + 1s);
-    EXPECT_EQ(wait_on_idle_link(now, now - 1s, 1ms), now - 1s);
-    EXPECT_LT(wait_on_idle_link(now, TimePoint::max(), 1ms), TimePoint::max());
+    EXPECT_EQ(wait_on_idle_link(now, now + 1s), now + 500ms);
+    EXPECT_EQ(wait_on_idle_link(now, now - 1s), now);
+    EXPECT_LT(wait_on_idle_link(now, TimePoint::max()), TimePoint::max());
 }
 
 TEST(Backoff, grows_from_10_to_250_ms_with_jitter_and_starts_again_after_a_success) {

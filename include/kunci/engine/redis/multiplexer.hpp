@@ -238,11 +238,9 @@ class Multiplexer {
         Deadline next_end = (Deadline::max)();
         for (auto next = open_.begin(); next != open_.end();) {
             Call& each = *next++;
-            if (each.is_late(now)) {
-                dispatcher().give_up(each, now, lock);
-            } else {
+            if (each.is_late(now)) dispatcher().give_up(each, now, lock);
+            if (!each.is_late(now))
                 next_end = (std::min)({next_end, each.limit().deadline(), each.reply_deadline()});
-            }
         }
         next_end_ = next_end;
     }

@@ -53,15 +53,18 @@ class Dispatcher {
     }
 
     /// Settles a late call with a fault. Either its limit has passed, or its reply deadline has, which means
-    /// that a link that had been idle seems dead. Only the thread that waits for the call may use this.
+    /// that a link that had been idle seems dead. If a new link would come too late, the call waits on instead.
+    /// Only the thread that waits for the call may use this.
     void give_up(PendingCall& call, TimePoint now, ClientLock& lock) {
-        const Fault fault = reason_to_give_up(call, now);
         Pipeline* pipeline = call.pipeline();
+        const bool late = call.limit().has_passed(now);
+        if (pipeline != nullptr && !late && !pipeline->can_be_left(now, call.limit().deadline()))
+            return call.clear_reply_deadline();
+        const Fault fault = reason_to_give_up(call, now);
         if (pipeline == nullptr) {
             queue.remove(call);
             return call.settle(fault, lock);
         }
-        const bool late = call.limit().has_passed(now);
         if (!late) sessions.note_forgotten(*pipeline, now);
         if (now >= call.limit().deadline()) pipeline->note_missed_deadline(now);
         const Recall* undoing = late ? call.recall() : nullptr;

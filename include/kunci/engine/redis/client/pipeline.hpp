@@ -36,11 +36,7 @@ class Pipeline {
   public:
     /// `connecting` is the time it took to establish the session.
     Pipeline(std::unique_ptr<Session> session, TimePoint now, Duration connecting)
-        : session_{std::move(session)},
-          connecting_{connecting},
-          reconnecting_{connecting},
-          made_at_{now},
-          used_at_{now} {}
+        : session_{std::move(session)}, connecting_{connecting}, made_at_{now}, used_at_{now} {}
     Pipeline(const Pipeline&) = delete;
     Pipeline& operator=(const Pipeline&) = delete;
     /// Sends the remaining commands as far as the socket has room, and closes the session. Those are recalls. The
@@ -82,7 +78,8 @@ class Pipeline {
     void open(TimePoint now) {
         if (in_flight() == 0) {
             const Duration unused = now - used_at_;
-            maybe_dead_ = unused > sound_for && was_idle(unused);
+            maybe_dead_ = unused > sound_for &&
+                          is_idle_link(session_->fd(), unused, quiet_since_ - used_at_, sound_for);
             quiet_since_ = now;
         }
         used_at_ = now;
@@ -95,8 +92,7 @@ class Pipeline {
         ++awaited_;
         ++last_batch_;
         call.enter(*this, first_number_ + pending_.size() - 1,
-                   maybe_dead_ ? wait_on_idle_link(used_at_, call.limit().deadline(), reconnecting_)
-                               : (Deadline::max)());
+                   maybe_dead_ ? wait_on_idle_link(used_at_, call.limit().deadline()) : (Deadline::max)());
     }
 
     /// Appends a command whose reply is discarded.
@@ -210,17 +206,23 @@ class Pipeline {
         return in_flight() != 0 ? maybe_dead_ : now - used_at_ > sound_for;
     }
 
-    /// Whether a caller has left without its reply, and either packets get lost, or the server has been silent for
-    /// much longer than a reconnect takes. Behind a proxy, connecting is far quicker than any reply. So a short
-    /// silence counts only after a missed deadline.
+    /// Whether a call on a silent link has the time to try a new one.
+    [[nodiscard]] bool can_be_left(TimePoint now, Deadline deadline) const noexcept {
+        constexpr int enough = 4;  // one share to connect, one for the reply, two as a margin
+        return saturating_until(now, deadline) / enough >= reconnecting();
+    }
+
+    /// Whether a caller has left without its reply, and the server has been silent for much longer than a
+    /// reconnect takes. Behind a proxy, connecting is far quicker than any reply. So a short silence counts
+    /// only after a missed deadline.
     [[nodiscard]] bool is_overdue(TimePoint now) const noexcept {
         if (!has_abandoned() || polling) return false;
         constexpr Duration shortest = std::chrono::milliseconds{10};
         constexpr Duration usual = std::chrono::milliseconds{250};
         const Duration silence = now - quiet_since_;
-        const Duration bound = std::clamp(usual, 2 * reconnecting_, 4 * reconnecting_);
-        return silence >= (std::max)(bound, missed_deadline_at_ >= quiet_since_ ? shortest : usual) ||
-               (silence >= usual && os::link_state(session_->fd()).is_retransmitting);
+        if (silence < (missed_deadline_at_ >= quiet_since_ ? shortest : usual)) return false;
+        const Duration connecting = reconnecting();
+        return silence >= std::clamp(usual, 2 * connecting, 4 * connecting);
     }
     /// Makes the kernel end the session instead of retransmitting a command that was given up. Other callers may
     /// keep a retired session open for long.
@@ -349,15 +351,13 @@ class Pipeline {
         return in_flight() - 1 != awaited_ - replica_wait_.held().size();
     }
 
-    /// Whether the link has been idle for longer than `sound_for`. `unused` is the time since the last command was
-    /// sent. The wait for its reply does not count as idle, and corrects a connect that was slow only once.
-    [[nodiscard, gnu::cold]] bool was_idle(Duration unused) noexcept {
-        const std::optional<Duration> took = os::last_reply_took(session_->fd(), quiet_since_ - used_at_);
-        if (!took) return false;
-        const Duration wait = (std::max)(*took, Duration::zero());
-        constexpr int round_trips = 4;  // of a connect with TLS 1.2 and a login
-        if (proven) reconnecting_ = (std::min)(connecting_, round_trips * wait);
-        return unused - wait > sound_for;
+    /// How long a new session would take. A connect may have been slow only because packets got lost. If they get lost
+    /// now, the kernel's round trip counts. Otherwise the server is slow, and a new session would be slow again.
+    [[nodiscard, gnu::cold]] Duration reconnecting() const noexcept {
+        constexpr int round_trips = 4;  // with TLS 1.2 and a login
+        const os::LinkState link = os::link_state(session_->fd());
+        return link.is_retransmitting ? std::min<Duration>(connecting_, round_trips * link.round_trip)
+                                      : connecting_;
     }
 
     /// Discards all input.
@@ -381,7 +381,6 @@ class Pipeline {
 
     std::unique_ptr<Session> session_;
     Duration connecting_;
-    Duration reconnecting_;  // how long another session would take
     TimePoint made_at_;
     TimePoint used_at_;  // when a command was last added
     TimePoint polled_at_ = (TimePoint::min)();

@@ -3,6 +3,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/algo.hpp>
+#include <kunci/detail/os/tcp.hpp>
 #include <kunci/engine/redis/cluster/table_answer.hpp>
 #include <kunci/engine/redis/connect/connector.hpp>
 #include <kunci/engine/redis/connect/reply_parser.hpp>
@@ -82,10 +83,11 @@ class TableLink {
             asked.backoff.succeeded();
             return answer;
         }
+        const bool was_reached = asked.session ? !os::link_state(asked.session->fd()).is_retransmitting
+                                               : asked.connector.began_at() != reached_before;
         asked.session.reset();
-        const bool has_wasted_handshake = target_.url.tls && asked.connector.began_at() != reached_before;
-        if (has_wasted_handshake && limit.has_passed(SteadyClock::now()))
-            asked.backoff.failed(SteadyClock::now());
+        const TimePoint now = SteadyClock::now();
+        if (target_.url.tls && was_reached && limit.has_passed(now)) asked.backoff.failed(now);
         return answer;
     }
 

@@ -3,7 +3,9 @@
 #include <kunci/detail/os/tcp.hpp>
 #include <kunci/time.hpp>
 
+#include <algorithm>
 #include <chrono>
+#include <optional>
 
 namespace kunci::detail::redis {
 
@@ -29,13 +31,19 @@ inline constexpr Duration link_is_sound_for = std::chrono::seconds{1};
 /// Replaces `link_is_sound_for` once the network has forgotten a link. The network's idle timeout is unknown.
 inline constexpr Duration forgettable_link_is_sound_for = std::chrono::milliseconds{100};
 
+/// Whether a TCP connection has been idle for longer than `sound_for`. `unused` is the time since the last
+/// answered command was sent. The wait for that command's reply does not count as idle.
+/// `measured_wait`: see `os::last_reply_took`.
+[[nodiscard, gnu::cold]] inline bool is_idle_link(int fd, Duration unused, Duration measured_wait,
+                                                  Duration sound_for) {
+    const std::optional<Duration> wait = os::last_reply_took(fd, measured_wait);
+    return wait && unused - (std::max)(*wait, Duration::zero()) > sound_for;
+}
+
 /// Returns the deadline for the first reply on an idle link. The link may be dead, and only silence shows
-/// that. The wait gets half of the remaining time if the other half is enough to reconnect, and all of it
-/// otherwise. `connecting` is the time that a connect takes.
-[[nodiscard]] inline Deadline wait_on_idle_link(TimePoint now, Deadline deadline, Duration connecting) {
-    constexpr int enough = 4;  // one share to connect, one for the reply, two as a margin
-    const Duration half = saturating_until(now, deadline) / 2;
-    return half / enough < connecting ? deadline : saturating_add(now, half);
+/// that. The other half of the time is for a new link.
+[[nodiscard]] inline Deadline wait_on_idle_link(TimePoint now, Deadline deadline) {
+    return saturating_add(now, saturating_until(now, deadline) / 2);
 }
 
 }  // namespace kunci::detail::redis
