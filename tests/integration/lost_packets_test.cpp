@@ -165,6 +165,7 @@ TEST_F(LostPackets, of_a_recall_are_sent_again_if_the_server_has_its_command) {
     server.drop_packets();
     EXPECT_TRUE(is_maybe_executed(late.get()));
     connection.reset();
+    let_pass(1s);  // for several retransmissions
     server.heal();
     EXPECT_TRUE(contains(ScriptedServer::read(server.fd()), "RECALL") || stood_still(500ms));
 }

@@ -39,7 +39,10 @@ namespace kunci {
 ///
 /// If a call has too little time to connect, a background thread continues the attempt for later calls. The
 /// first attempt gets 0.8 s. A later one gets four times as long as the last successful one took. While
-/// attempts keep timing out, the limit grows to at most 4 s.
+/// attempts keep timing out, the limit grows to at most 4 s. A TLS handshake gets 20 s more.
+///
+/// **Lost packets.** A connect without an answer is repeated on further sockets, up to eight at a time. A command that
+/// was given up is not retransmitted after its connection has been replaced or closed.
 ///
 /// **Idle connections.** A NAT or a firewall may forget an idle connection, and then silently drop its
 /// packets. TCP keepalive therefore probes the connection every 30 s. After 1 s or more of idleness, a

@@ -56,13 +56,6 @@ struct LinkState {
 #endif
 }
 
-/// Undoes the reset of `prepare_tcp` if the peer has acknowledged every byte so far.
-inline void close_gracefully_if_delivered(int fd) noexcept {
-    const linger graceful{0, 0};
-    if (!link_state(fd).has_unacknowledged)
-        ::setsockopt(fd, SOL_SOCKET, SO_LINGER, &graceful, sizeof graceful);
-}
-
 /// Keeps the pause between two retransmissions short, where the system can. It doubles otherwise, and a command would
 /// wait for long after the network has healed.
 inline void retransmit_often([[maybe_unused]] int fd,
@@ -82,6 +75,14 @@ inline void limit_retransmitting(int fd, std::chrono::milliseconds longest) noex
 #else
     set_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, longest.count());
 #endif
+}
+
+/// Undoes `prepare_tcp`'s reset and `limit_retransmitting`, if the peer has acknowledged every byte so far.
+inline void close_gracefully_if_delivered(int fd) noexcept {
+    if (link_state(fd).has_unacknowledged) return;
+    const linger graceful{0, 0};
+    ::setsockopt(fd, SOL_SOCKET, SO_LINGER, &graceful, sizeof graceful);
+    limit_retransmitting(fd, std::chrono::minutes{1});
 }
 
 struct Keepalive {

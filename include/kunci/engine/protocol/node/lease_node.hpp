@@ -23,8 +23,8 @@ class ReleaseBackoff {
   public:
     static constexpr Duration shortest = std::chrono::milliseconds{50};
     static constexpr Duration longest = std::chrono::seconds{1};
-    /// A command that has not reached the server after this time never will. Kernels give up on a silent link
-    /// after a minute, and a server soon executes what it has received. The time counts from the first reply,
+    /// A command that has not reached the server after this time never will. A proxy's kernel gives up on a silent
+    /// link after a minute, and a server soon executes what it has received. The time counts from the first reply,
     /// which shows that the server is working.
     static constexpr Duration latest_arrival = std::chrono::seconds{90};
 

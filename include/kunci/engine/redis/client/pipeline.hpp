@@ -39,8 +39,8 @@ class Pipeline {
         : session_{std::move(session)}, connecting_{connecting}, made_at_{now}, used_at_{now} {}
     Pipeline(const Pipeline&) = delete;
     Pipeline& operator=(const Pipeline&) = delete;
-    /// Sends the remaining commands as far as the socket has room, and closes the session. Those are recalls. The
-    /// kernel goes on delivering them only if the server has all that came before them.
+    /// Sends the remaining commands as far as the socket has room, and closes the session. So a recall is
+    /// retransmitted only if the server has the command before it.
     ~Pipeline() {
         const os::CancellationDeferred deferred;
         os::close_gracefully_if_delivered(session_->fd());
