@@ -174,6 +174,7 @@ set(command_tests
     listing_test.cpp
     nesting_test.cpp
     once_per_test.cpp
+    rotation_test.cpp
     run_test.cpp
     schedule_test.cpp
     sentinel_test.cpp

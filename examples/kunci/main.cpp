@@ -101,12 +101,18 @@ void complete_servers(const CLI::App& app, ServerOptions& servers) {
     servers.is_default = servers.urls.empty();
     if (servers.is_default) servers.urls = {"redis://127.0.0.1"};
     const CLI::Option& file = *app.get_option("--password-file");
-    const std::string password = file.empty() ? as_typed(password_of_environment("KUNCI_REDIS_PASSWORD"))
-                                              : password_in_file(file.as<std::string>(), "--password-file");
-    if (!password.empty())
-        servers.connection.credentials = [password] { return kunci::RedisCredentials{.password = password}; };
+    const Password password =
+        file.empty()
+            ? password_of_environment("KUNCI_REDIS_PASSWORD", as_typed(variable("KUNCI_REDIS_PASSWORD")))
+            : password_in_file(file.as<std::string>(), "--password-file");
+    if (password)
+        servers.connection.credentials = [password] {
+            return kunci::RedisCredentials{.password = password()};
+        };
     servers.connection.sentinel_user = variable("KUNCI_SENTINEL_USER");
-    servers.connection.sentinel_password = password_of_environment("KUNCI_SENTINEL_PASSWORD");
+    const Password of_sentinels =
+        password_of_environment("KUNCI_SENTINEL_PASSWORD", variable("KUNCI_SENTINEL_PASSWORD"));
+    if (of_sentinels) servers.connection.sentinel_password = of_sentinels();
 }
 
 CLI::Option& add_key(CLI::App& app, std::string& key) {

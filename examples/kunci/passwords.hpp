@@ -6,14 +6,21 @@
 #include "url_text.hpp"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
-#include <array>
+#include <cmath>
 #include <cstddef>
-#include <fstream>
+#include <ctime>
+#include <functional>
+#include <memory>
+#include <mutex>
 #include <stdexcept>
 #include <string>
 #include <string_view>
 #include <system_error>
+#include <utility>
 
 namespace kunci::command {
 
@@ -24,35 +31,90 @@ namespace kunci::command {
     return std::string{saved.substr(0, saved.find_last_not_of("\r\n") + 1)};
 }
 
-/// Throws `std::invalid_argument` unless the file has one line. The message has `setting`, the option or variable
-/// that names the file. It leaves out `path`, which may be a password in the wrong place.
-[[nodiscard]] inline std::string password_in_file(const std::string& path, const std::string& setting) {
-    const auto refusal = [&setting](const std::string& why) {
-        return std::invalid_argument{"the file of " + setting + ' ' + why};
-    };
-    std::array<char, 65536> bytes{};  // an access token has a few thousand
-    std::ifstream file{path, std::ios::binary};
-    if (file.read(bytes.data(), bytes.size())) throw refusal("is too long for a password");
-    if (!file.eof()) {
-        throw refusal("cannot be read: " + std::generic_category().message(errno) +
-                      (path.starts_with('~') ? "; write out the '~' of its path" : ""));
+/// A file with a password, which may be rotated while kunci runs. Thread-safe.
+class PasswordFile {
+  public:
+    /// Reads the file. Throws `std::invalid_argument` unless it has one line. The message has `setting`, the option
+    /// or variable that names the file. It leaves out `path`, which may be a password in the wrong place.
+    PasswordFile(std::string path, std::string setting)
+        : path_{std::move(path)}, setting_{std::move(setting)}, saved_{checked(read(O_RDONLY))} {}
+
+    /// Returns the password that the file has now, or else the last good one.
+    [[nodiscard]] std::string password() {
+        const std::lock_guard lock{mutex_};
+        struct stat file {};
+        // Only a regular file is read again. A pipe or a terminal would block, or lose input that is the job's.
+        if (::stat(path_.c_str(), &file) != 0 || !S_ISREG(file.st_mode)) return as_typed(saved_);
+        try {
+            std::string saved = checked(read(O_RDONLY | O_NONBLOCK));
+            if (!is_half_written(saved, file)) saved_ = std::move(saved);
+        } catch (
+            const std::invalid_argument&) {  // NOLINT(bugprone-empty-catch): the next login reads it again
+        }
+        return as_typed(saved_);
     }
-    std::string password = as_typed({bytes.data(), static_cast<std::size_t>(file.gcount())});
-    if (password.empty()) throw refusal("is empty");
-    if (password.find('\0') != std::string::npos) throw refusal("has a NUL byte; save it as UTF-8");
-    if (password.find('\n') != std::string::npos) throw refusal("has several lines; leave only the password");
-    if (has_redis_scheme(password)) throw refusal("has a URL; leave only the password");
-    return password;
+
+  private:
+    [[noreturn]] void refuse(const std::string& why) const {
+        throw std::invalid_argument{"the file of " + setting_ + ' ' + why};
+    }
+
+    [[nodiscard]] std::string read(int flags) const {
+        constexpr std::size_t too_long = 65536;  // an access token has a few thousand bytes
+        std::string bytes(too_long, '\0');
+        std::size_t size = 0;
+        const int file = ::open(path_.c_str(), flags | O_CLOEXEC | O_NOCTTY);
+        ssize_t got = file < 0 ? -1 : 0;
+        while (file >= 0 && size < too_long && (got = ::read(file, &bytes[size], too_long - size)) > 0)
+            size += static_cast<std::size_t>(got);
+        const int error = errno;
+        if (file >= 0) ::close(file);
+        if (got < 0) {
+            refuse("cannot be read: " + std::generic_category().message(error) +
+                   (path_.starts_with('~') ? "; write out the '~' of its path" : ""));
+        }
+        if (size == too_long) refuse("is too long for a password");
+        return bytes.substr(0, size);
+    }
+
+    [[nodiscard]] std::string checked(std::string saved) const {
+        const std::string password = as_typed(saved);
+        if (password.empty()) refuse("is empty");
+        if (password.find('\0') != std::string::npos) refuse("has a NUL byte; save it as UTF-8");
+        if (password.find('\n') != std::string::npos) refuse("has several lines; leave only the password");
+        if (has_redis_scheme(password)) refuse("has a URL; leave only the password");
+        return saved;
+    }
+
+    /// True if the file has just become shorter and has lost its line end. Nothing else tells the beginning of a
+    /// password from a whole one. A file that stays so was saved that way.
+    [[nodiscard]] bool is_half_written(const std::string& saved, const struct stat& file) const {
+        constexpr double longest_write = 10;  // seconds
+        return saved_.ends_with('\n') && !saved.ends_with('\n') && saved.size() < saved_.size() &&
+               std::abs(std::difftime(std::time(nullptr), file.st_mtime)) < longest_write;
+    }
+
+    const std::string path_;  // not resolved, because a rotation may change a symbolic link
+    const std::string setting_;
+    std::mutex mutex_;
+    std::string saved_;  // the last good content; guarded by mutex_
+};
+
+/// Returns the password for a login. Null if there is none.
+using Password = std::function<std::string()>;
+
+/// Throws like the constructor of `PasswordFile`.
+[[nodiscard]] inline Password password_in_file(const std::string& path, const std::string& setting) {
+    return [file = std::make_shared<PasswordFile>(path, setting)] { return file->password(); };
 }
 
-/// Returns the variable `name`, or the password in the file that the variable `name`_FILE names. Throws
-/// `std::invalid_argument` if both are set.
-[[nodiscard]] inline std::string password_of_environment(const std::string& name) {
+/// Returns the password in the file that the variable `name`_FILE names, or else `value`, which is that of the
+/// variable `name`. Throws `std::invalid_argument` if both are set.
+[[nodiscard]] inline Password password_of_environment(const std::string& name, const std::string& value) {
     const std::string setting = name + "_FILE";
     const std::string path = variable(setting.c_str());
-    std::string password = variable(name.c_str());
-    if (path.empty()) return password;
-    if (!password.empty()) throw std::invalid_argument{"set " + name + " or " + setting + ", not both"};
+    if (path.empty()) return value.empty() ? Password{} : Password{[value] { return value; }};
+    if (!value.empty()) throw std::invalid_argument{"set " + name + " or " + setting + ", not both"};
     return password_in_file(path, setting);
 }
 
