@@ -181,6 +181,7 @@ set(command_tests
     sentinel_witness_test.cpp
     settings_test.cpp
     sharing_test.cpp
+    silence_test.cpp
     supervision_test.cpp
     terminal_test.cpp)
 

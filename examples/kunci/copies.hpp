@@ -6,6 +6,7 @@
 #include <kunci/kunci.hpp>
 
 #include "durations.hpp"
+#include "patience.hpp"
 #include "server_set.hpp"
 
 #include <algorithm>
@@ -35,9 +36,9 @@ struct Copies {
     [[nodiscard]] std::size_t quorum() const { return protocol::quorum_of(servers); }
     [[nodiscard]] std::size_t answered() const { return servers - errors.size(); }
 
-    /// Throws the first server's `Error` unless a quorum has answered.
+    /// Throws one server's `Error` unless a quorum has answered.
     void require_quorum() const {
-        if (answered() < quorum()) throw Error{errors.front()};
+        if (answered() < quorum()) throw reason_among(errors, servers);
     }
 };
 

@@ -65,8 +65,11 @@ void add_servers(CLI::App& app, ServerOptions& servers) {
         ->type_name("FILE");
     app.add_option("--key-prefix", servers.client.key_prefix, "Stands before KEY in Redis [lock:]")
         ->type_name("TEXT");
-    add_time(app, "--operation-timeout", "The longest that a command to Redis may take [1s]",
-             servers.client.operation_timeout);
+    add_time(app, "--operation-timeout", "The limit of a command to Redis [1s, repeated for 10s]",
+             [&servers](kunci::TimeSpan time) {
+                 servers.client.operation_timeout = time;
+                 servers.patience = {};
+             });
     kunci::HiredisOptions& connection = servers.connection;
     add_time(app, "--min-uptime", "So long a server must be up to have a vote [0]", connection.min_uptime);
     app.add_option("--acknowledged-by", connection.acknowledged_by, "So many replicas must have a lock [0]")

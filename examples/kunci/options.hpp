@@ -7,6 +7,7 @@
 #include <kunci/lock_options.hpp>
 #include <kunci/time.hpp>
 
+#include <chrono>
 #include <cstddef>
 #include <optional>
 #include <string>
@@ -32,6 +33,7 @@ struct ServerOptions {
     ClientOptions client = {};
     HiredisOptions connection = {};  ///< Its `credentials` are for the URLs that have no password.
     bool is_default = false;         ///< The user has named no server.
+    TimeSpan patience = std::chrono::seconds{10};  ///< See `Patience`.
 };
 
 struct RunOptions {

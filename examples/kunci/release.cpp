@@ -9,9 +9,10 @@
 #include "lock_text.hpp"
 #include "messages.hpp"
 #include "options.hpp"
+#include "patience.hpp"
 #include "record.hpp"
 #include "server_set.hpp"
-#include "servers.hpp"
+#include "shared_connection.hpp"
 
 #include <unistd.h>
 
@@ -21,6 +22,7 @@
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <system_error>
 #include <vector>
 
 namespace kunci::command {
@@ -51,11 +53,14 @@ struct Ending {
 
 /// Deletes the key only where it still holds the token `seen`. A client that has acquired the lock since then
 /// keeps it.
-[[nodiscard]] Ending remove(const LockToken& seen, const LockState& lock, const ServerOptions& servers) {
-    const auto release_on = [&](const std::string& url) {
-        return DistributedLock{connect(url, servers), servers.client}.release(seen);
+[[nodiscard]] Ending remove(const LockToken& seen, const LockState& lock, const ServerSet& servers,
+                            const ClientOptions& client) {
+    const auto release_on = [&](const SharedConnection& server) -> Answer<bool> {
+        std::error_code error;
+        const bool was_there = DistributedLock{server, client}.release(seen, error);
+        return {error ? std::nullopt : std::optional{was_there}};
     };
-    return ending_of(for_each_server(servers, release_on), lock);
+    return ending_of(concurrently(servers.connections(), release_on), lock);
 }
 
 [[nodiscard]] bool is_confirmed(const BreakOptions& options) {
@@ -139,8 +144,8 @@ return 0
         return {exit_code::failure, "not broken, since it is no lock; if it has to go, use redis-cli del"};
     }
     if (!is_confirmed(options)) return {exit_code::failure, "not broken"};
-    return remove({LockKey{options.servers.client.key_prefix, lock.key}.view(), value}, lock,
-                  options.servers);
+    return remove({LockKey{options.servers.client.key_prefix, lock.key}.view(), value}, lock, servers,
+                  options.servers.client);
 }
 
 }  // namespace
@@ -148,12 +153,17 @@ return 0
 int release(const ReleaseOptions& options) {
     const std::string& prefix = options.servers.client.key_prefix;
     const LockToken token{LockKey{prefix, options.key}.view(), options.token};
+    const Patience patience{options.servers.patience};
     try {
         // The key may be the name that redis-cli shows. Trying both is safe: the token fits only one lock.
         const bool released =
             ServerSet{options.servers}.with_locks(options.servers.client, [&](LockOperations& locks) {
-                return locks.release(token) || (without_prefix(options.key, prefix) &&
-                                                locks.release(LockToken{options.key, options.token}));
+                // The copy records an unanswered release, which may be why the next one finds no key.
+                const auto release_by = [&](LockToken copy) {
+                    return patience.repeat([&] { return locks.release(copy); });
+                };
+                return release_by(token) || (without_prefix(options.key, prefix) &&
+                                             release_by(LockToken{options.key, options.token}));
             });
         if (options.json) {
             print({{"key", options.key}, {"released", released}});
@@ -172,7 +182,10 @@ int release(const ReleaseOptions& options) {
 
 int break_lock(const BreakOptions& options) {
     ServerSet servers{options.servers};
-    const LockState lock = look_up(servers, {options.key}).front();
+    const Patience patience{options.servers.patience};
+    LockState lock = look_up(servers, {options.key}).front();
+    while (lock.state == State::unknown && patience.tries_again_after(errors_in({&lock, 1})))
+        lock = look_up(servers, {options.key}).front();
     if (!lock.errors.empty()) say(errors_in({&lock, 1}));
     const Record record = record_in(servers, lock);
     const bool is_record = !record.document().is_null();

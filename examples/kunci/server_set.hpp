@@ -7,6 +7,7 @@
 #include "answers.hpp"
 #include "durations.hpp"
 #include "options.hpp"
+#include "patience.hpp"
 #include "servers.hpp"
 #include "shared_connection.hpp"
 
@@ -89,7 +90,7 @@ class ServerSet {
         return outcomes;
     }
 
-    /// Sends one command to all servers. Throws the first server's `Error` unless a quorum accepts it.
+    /// Sends one command to all servers. Throws one server's `Error` unless a quorum accepts it.
     Replies ask_quorum(const Command& command, const Haste& haste) {
         const std::vector<Outcomes> answers = ask({command}, haste);
         Replies replies;
@@ -98,7 +99,7 @@ class ServerSet {
             const std::optional<Error> error = error_in(server, outcome);
             error ? replies.errors.push_back(*error) : replies.good.push_back(outcome.reply());
         }
-        if (replies.good.size() < quorum()) throw Error{replies.errors.front()};
+        if (replies.good.size() < quorum()) throw reason_among(replies.errors, size());
         return replies;
     }
 
@@ -109,6 +110,7 @@ class ServerSet {
     }
 
     [[nodiscard]] HiredisConnection& operator[](std::size_t server) { return connections_[server].get(); }
+    [[nodiscard]] const std::vector<SharedConnection>& connections() const { return connections_; }
 
   private:
     static constexpr std::chrono::milliseconds moment{100};

@@ -35,7 +35,7 @@ struct Result {
     [[nodiscard]] nlohmann::json document() const { return nlohmann::json::parse(out); }
 };
 
-inline Result result_of(Program program) {
+inline Result result_of(Program&& program) {
     const int exit_code = program.exit_code();
     return {exit_code, program.out(), program.err()};
 }

@@ -10,6 +10,7 @@
 #include "../lock_state.hpp"
 #include "../messages.hpp"
 #include "../options.hpp"
+#include "../patience.hpp"
 #include "../record.hpp"
 #include "../schedule.hpp"
 #include "../server_set.hpp"
@@ -62,14 +63,17 @@ class OncePer {
     }
 
     /// Records that the job begins, or throws `HasHadItsRun`. Retries after server errors until the wait is
-    /// over. Throws `LeaseLost` if `guard` loses the lock meanwhile. Call `take_back` if it throws.
-    void begin(const LockGuard& guard, TimePoint wait_until, const std::stop_token& cancel) {
+    /// over, and after silence within `patience`. Throws `LeaseLost` if `guard` loses the lock meanwhile. Call
+    /// `take_back` if it throws.
+    void begin(const LockGuard& guard, TimePoint wait_until, const Patience& patience,
+               const std::stop_token& cancel) {
         const Duration pause =
             (std::min)(options_.lock.retry_interval.value(), Duration{std::chrono::seconds{1}});
         while (guard.held()) {
             try {
                 return try_to_begin({true, cancel});
             } catch (const Error& error) {
+                if (patience.tries_again_after(error)) continue;
                 const bool may_pass = error.code() == Errc::unreachable ||
                                       error.code() == Errc::maybe_executed ||
                                       error.code() == Errc::server_refused;
@@ -86,17 +90,17 @@ class OncePer {
         if (has_marked_)
             static_cast<void>(locks_.release(LockToken{window_key_.value_or(""), mark_}, ignored));
         if (!own_) return;
-        if (const auto error = replace_own(before_)) {
+        if (const auto error = replace_own(before_, {})) {
             say(options_.key + " has not run, but may count as run until " +
                 time_of_day(on_wall_clock(own_->next_at)) + ": " + *error);
         }
     }
 
     /// Records how the job has ended. REQUIRES: `begin` has returned.
-    void end(int exit_code) {
+    void end(int exit_code, const Patience& patience) {
         LastRun ended = own_.value_or(LastRun{});
         ended.exit_code = exit_code;
-        const auto error = replace_own(ended);
+        const auto error = replace_own(ended, patience);
         if (error && exit_code == 0 && options_.retry_failed)
             say("the success of " + options_.key + " could not be recorded, so it may run again: " + *error);
         // A user who tries a crontab line by hand may not expect that cron then skips the job.
@@ -189,10 +193,11 @@ class OncePer {
         }
     }
 
-    /// Does nothing if another run has replaced ours. Returns the error if it fails twice. The first try may
-    /// only find out that the idle connection is dead.
-    [[nodiscard]] std::optional<std::string> replace_own(const std::optional<LastRun>& run) const {
-        for (bool is_last_try = false;; is_last_try = true) {
+    /// Does nothing if another run has replaced ours. Returns the error if it fails. It tries at least twice,
+    /// because the first try may only find out that the idle connection is dead.
+    [[nodiscard]] std::optional<std::string> replace_own(const std::optional<LastRun>& run,
+                                                         const Patience& patience) const {
+        for (bool is_first_try = true;; is_first_try = false) {
             try {
                 Record record = read({true});
                 const std::optional<LastRun> last = last_of(last_runs_in(record));
@@ -200,7 +205,7 @@ class OncePer {
                     write(record, run, {true});
                 return std::nullopt;
             } catch (const Error& error) {
-                if (is_last_try) return text_of(error);
+                if (!is_first_try && !patience.tries_again_after(error)) return text_of(error);
             }
         }
     }

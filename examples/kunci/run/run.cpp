@@ -7,6 +7,7 @@
 #include "../lock_state.hpp"
 #include "../messages.hpp"
 #include "../options.hpp"
+#include "../patience.hpp"
 #include "../server_set.hpp"
 #include "complaints.hpp"
 #include "history_writer.hpp"
@@ -157,14 +158,17 @@ class Run final : public Observer {
 
     LockGuard acquire(LockOperations& locks, OncePer* once_per, const std::stop_token& cancel) {
         const TimePoint until = saturating_add(SteadyClock::now(), options_.lock.wait_timeout);
+        // A wait tries again by itself, for as long as the user has chosen.
+        const Patience patience{options_.lock.wait_timeout > TimeSpan{} ? TimeSpan{}
+                                                                        : options_.servers.patience};
         refuse_own_lock(outer_, options_, servers_, {true, cancel});
         if (once_per != nullptr) once_per->check(cancel);
         has_complained_ = false;
         for (TimeSpan wait = options_.lock.wait_timeout;;
              wait = saturating_until(SteadyClock::now(), until)) {
-            LockGuard guard = wait_for_lock(locks, once_per, wait, cancel);
+            LockGuard guard = wait_for_lock(locks, once_per, wait, patience, cancel);
             try {
-                if (once_per != nullptr) once_per->begin(guard, until, cancel);
+                if (once_per != nullptr) once_per->begin(guard, until, patience, cancel);
                 return guard;
             } catch (const LeaseLost&) {
                 give_back(guard, locks, once_per);
@@ -178,7 +182,7 @@ class Run final : public Observer {
 
     /// A second thread looks each second whether the wait still makes sense.
     LockGuard wait_for_lock(LockOperations& locks, const OncePer* once_per, TimeSpan wait,
-                            const std::stop_token& cancel) {
+                            const Patience& patience, const std::stop_token& cancel) {
         std::stop_source give_up;
         const std::stop_callback on_signal{cancel, [&give_up] { give_up.request_stop(); }};
         std::exception_ptr reason;
@@ -199,7 +203,7 @@ class Run final : public Observer {
         wanted.wait_timeout = wait;
         wanted.cancel = give_up.get_token();
         try {
-            return locks.lock(options_.key, wanted);
+            return lock_with_patience(locks, wanted, options_, servers_, patience);
         } catch (const LockAcquisitionFailed&) {
             lookout = {};
             explain_refusal(cancel);
@@ -247,9 +251,7 @@ class Run final : public Observer {
         if (options_.restart) announce("leading " + options_.key);
         supervise(guard);
         if (result_.has_run()) {
-            // Not the code that the user has chosen for a loss: that may be 0.
-            if (once_per != nullptr) once_per->end(result_.lost ? exit_code::lost : code_of_result());
-            release_lock(guard);
+            finish(guard, once_per);
         } else {
             give_back(guard, locks, once_per);
         }
@@ -266,6 +268,23 @@ class Run final : public Observer {
         if (history && result_.status == 0 && !result_.lost && !options_.restart) history->add_success();
     }
 
+    /// Records the end of the job, and releases the lock.
+    void finish(LockGuard& guard, OncePer* once_per) {
+        const auto work = [&](const Patience& patience) {
+            // Not the code that the user has chosen for a loss: that may be 0.
+            if (once_per != nullptr)
+                once_per->end(result_.lost ? exit_code::lost : code_of_result(), patience);
+            release_lock(guard, patience);
+        };
+        // With --restart the client lives on, and repeats the release in the background.
+        if (options_.restart || result_.is_interrupted) return work({});
+        // A lock that has expired needs no release.
+        const TimeSpan time = (std::min)(options_.servers.patience.value(), guard.remaining());
+        supervisor_.while_hearing_signals([&](const std::stop_token& cancel) {
+            work(Patience{time, cancel});
+        });
+    }
+
     /// Releases a lock under which nothing has run. A token rebuilt from its strings ignores `hold_at_least`.
     static void give_back(const LockGuard& guard, LockOperations& locks, OncePer* once_per) {
         if (once_per != nullptr) once_per->take_back();
@@ -276,16 +295,17 @@ class Run final : public Observer {
 
     /// A failed release is retried once more when the client is destroyed. If that fails too, the lock
     /// expires after its ttl.
-    void release_lock(LockGuard& guard) {
-        std::error_code error;
-        const bool was_ours = guard.release(error);
-        if (error) {
+    void release_lock(LockGuard& guard, const Patience& patience) {
+        try {
+            const bool was_ours = patience.repeat([&guard] { return guard.release(); });
+            if (!was_ours && !std::exchange(result_.lost, true))
+                say("the lock " + options_.key + " was lost while the command ran");
+        } catch (const Error& error) {
             // The library's "the command may have been executed" would seem to be about the job.
-            const bool is_unanswered = error == Errc::maybe_executed || error == Errc::lease_lost;
+            const bool is_unanswered =
+                error.code() == Errc::maybe_executed || error.code() == Errc::lease_lost;
             say("the lock " + options_.key + " could not be released, and may live on for its ttl: " +
-                (is_unanswered ? "the server does not answer" : error.message()));
-        } else if (!was_ours && !std::exchange(result_.lost, true)) {
-            say("the lock " + options_.key + " was lost while the command ran");
+                (is_unanswered ? "the server does not answer" : error.code().message()));
         }
     }
 

@@ -156,6 +156,7 @@ void Supervisor::take(const signalfd_siginfo& signal) {
         cancel_.request_stop();
     }
     if (!is_running_) return;
+    if (number == SIGTERM || number == SIGINT || number == SIGQUIT) result_.is_interrupted = true;
     // The terminal signals only our own group, so the command cannot have heard it.
     is_from_terminal ? watchdog_.pass_on(number) : watchdog_.pass_on_unless_heard(number);
 }

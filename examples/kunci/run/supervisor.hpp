@@ -35,6 +35,7 @@ class Supervisor {
         int start_error = 0;             ///< The errno of exec.
         std::optional<int> status = {};  ///< The command's wait status.
         bool lost = false;               ///< The command was told to end, because its lease was ending.
+        bool is_interrupted = false;     ///< kunci got SIGTERM, SIGINT or SIGQUIT while the command ran.
         bool had_terminal = false;       ///< It ended in the foreground, where only it gets Ctrl-C.
 
         [[nodiscard]] bool has_run() const { return group != 0; }

@@ -6,6 +6,7 @@
 #include "../lock_text.hpp"
 #include "../messages.hpp"
 #include "../options.hpp"
+#include "../patience.hpp"
 #include "../server_set.hpp"
 #include "key_scan.hpp"
 
@@ -115,7 +116,10 @@ int status(const StatusOptions& options) {
         watch(servers, options);
         return exit_code::trouble;
     }
-    const Overview overview = read_overview(servers, options);
+    const Patience patience{options.servers.patience};
+    Overview overview = read_overview(servers, options);
+    while (!overview.is_reliable && patience.tries_again_after(overview.errors))
+        overview = read_overview(servers, options);
     show(overview, options);
     return overview.is_reliable ? 0 : exit_code::trouble;
 }

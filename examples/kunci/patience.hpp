@@ -1,0 +1,100 @@
+#pragma once
+
+// Tells silence from other failures, and decides whether a try that has met it is repeated.
+//
+// Lost packets are repeated by TCP after up to several seconds, and by the resolver after 5 s. A longer operation
+// timeout would outlast that too. But it would delay each refresh, each poll and the exit while a server is silent.
+
+#include <kunci/engine/protocol/node/lease_terms.hpp>
+#include <kunci/errc.hpp>
+#include <kunci/error.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <stop_token>
+#include <string_view>
+#include <system_error>
+#include <thread>
+#include <utility>
+#include <vector>
+
+namespace kunci::command {
+
+/// True if the library's `message` says that a server or the resolver has not answered.
+[[nodiscard]] inline bool tells_of_silence(std::string_view message) {
+    return message.find("no answer") != std::string_view::npos ||
+           message.find("no connection before") != std::string_view::npos;
+}
+
+/// The code alone does not tell it for a name look-up, for sentinels, or for the seeds of a cluster.
+[[nodiscard]] inline bool is_silence(const std::error_code& code, std::string_view message) {
+    if (code == Errc::connect_timeout || code == Errc::not_sent_in_time || code == Errc::no_answer)
+        return true;
+    return (code == Errc::unreachable || code == Errc::maybe_executed) && tells_of_silence(message);
+}
+
+/// True if the failure came from a lack of answers. With several servers, the silent ones must be able to
+/// complete a quorum.
+[[nodiscard]] inline bool is_silence(const Error& error) {
+    const Error::Nodes& nodes = error.nodes();
+    if (nodes.empty()) return is_silence(error.code(), error.what());
+    const auto silent = std::ranges::count_if(
+        nodes, [](const NodeOutcome& each) { return is_silence(each.error, each.detail); });
+    const auto answered = std::ranges::count_if(
+        nodes, [](const NodeOutcome& each) { return !each.error || each.error == Errc::lock_held; });
+    return silent > 0 && static_cast<std::size_t>(silent + answered) >= protocol::quorum_of(nodes.size());
+}
+
+/// Returns the one of `errors` that says why `servers` servers gave no quorum. That is silence only if the other
+/// errors leave room for a quorum. REQUIRES: `errors` is not empty.
+[[nodiscard]] inline Error reason_among(const std::vector<Error>& errors, std::size_t servers) {
+    const auto is_silent = [](const Error& each) { return is_silence(each); };
+    const std::size_t others =
+        errors.size() - static_cast<std::size_t>(std::ranges::count_if(errors, is_silent));
+    const bool is_decided = others == errors.size() || servers - others < protocol::quorum_of(servers);
+    return is_decided ? *std::ranges::find_if_not(errors, is_silent)
+                      : *std::ranges::find_if(errors, is_silent);
+}
+
+/// The time within which a try is repeated after silence. Value type.
+class Patience {
+  public:
+    /// Repeats nothing.
+    Patience() = default;
+    /// Lasts for `time` from now, or until a stop request.
+    explicit Patience(TimeSpan time, std::stop_token cancel = {})
+        : until_{saturating_add(SteadyClock::now(), time)}, cancel_{std::move(cancel)} {}
+
+    /// Returns true if time is left for another try. It then pauses first, in case a try fails at once.
+    [[nodiscard]] bool tries_again() const {
+        if (SteadyClock::now() >= until_ || cancel_.stop_requested()) return false;
+        std::this_thread::sleep_for(std::chrono::milliseconds{50});
+        return true;
+    }
+    [[nodiscard]] bool tries_again_after(const Error& error) const {
+        return is_silence(error) && tries_again();
+    }
+    /// `errors`: the messages of a read that has failed.
+    [[nodiscard]] bool tries_again_after(std::string_view errors) const {
+        return tells_of_silence(errors) && tries_again();
+    }
+
+    /// Returns the result of `attempt`, which is repeated while it throws for silence.
+    auto repeat(const auto& attempt) const {
+        while (true) {
+            try {
+                return attempt();
+            } catch (const Error& error) {
+                if (!tries_again_after(error)) throw;
+            }
+        }
+    }
+
+  private:
+    TimePoint until_ = (TimePoint::min)();
+    std::stop_token cancel_;
+};
+
+}  // namespace kunci::command
