@@ -47,7 +47,7 @@ class PasswordFile {
         if (::stat(path_.c_str(), &file) != 0 || !S_ISREG(file.st_mode)) return as_typed(saved_);
         try {
             std::string saved = checked(read(O_RDONLY | O_NONBLOCK));
-            if (!is_half_written(saved, file)) saved_ = std::move(saved);
+            if (!is_half_written(saved)) saved_ = std::move(saved);
         } catch (
             const std::invalid_argument&) {  // NOLINT(bugprone-empty-catch): the next login reads it again
         }
@@ -88,9 +88,11 @@ class PasswordFile {
 
     /// True if the file has just become shorter and has lost its line end. Nothing else tells the beginning of a
     /// password from a whole one. A file that stays so was saved that way.
-    [[nodiscard]] bool is_half_written(const std::string& saved, const struct stat& file) const {
+    [[nodiscard]] bool is_half_written(const std::string& saved) const {
         constexpr double longest_write = 10;  // seconds
-        return saved_.ends_with('\n') && !saved.ends_with('\n') && saved.size() < saved_.size() &&
+        if (!saved_.ends_with('\n') || saved.ends_with('\n') || saved.size() >= saved_.size()) return false;
+        struct stat file {};  // after the read, because the write may have begun only just before it
+        return ::stat(path_.c_str(), &file) != 0 ||
                std::abs(std::difftime(std::time(nullptr), file.st_mtime)) < longest_write;
     }
 
