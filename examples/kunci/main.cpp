@@ -108,14 +108,13 @@ void complete_servers(const CLI::App& app, ServerOptions& servers) {
         file.empty()
             ? password_of_environment("KUNCI_REDIS_PASSWORD", as_typed(variable("KUNCI_REDIS_PASSWORD")))
             : password_in_file(file.as<std::string>(), "--password-file");
-    if (password)
+    if (password.is_given())
         servers.connection.credentials = [password] {
-            return kunci::RedisCredentials{.password = password()};
+            return kunci::RedisCredentials{.password = password.current()};
         };
     servers.connection.sentinel_user = variable("KUNCI_SENTINEL_USER");
-    const Password of_sentinels =
-        password_of_environment("KUNCI_SENTINEL_PASSWORD", variable("KUNCI_SENTINEL_PASSWORD"));
-    if (of_sentinels) servers.connection.sentinel_password = of_sentinels();
+    servers.connection.sentinel_password =
+        password_of_environment("KUNCI_SENTINEL_PASSWORD", variable("KUNCI_SENTINEL_PASSWORD")).current();
 }
 
 CLI::Option& add_key(CLI::App& app, std::string& key) {

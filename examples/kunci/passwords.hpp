@@ -13,7 +13,6 @@
 #include <cmath>
 #include <cstddef>
 #include <ctime>
-#include <functional>
 #include <memory>
 #include <mutex>
 #include <stdexcept>
@@ -102,12 +101,18 @@ class PasswordFile {
     std::string saved_;  // the last good content; guarded by mutex_
 };
 
-/// Returns the password for a login. Null if there is none.
-using Password = std::function<std::string()>;
+/// Where a password comes from. Copies share the file.
+struct Password {
+    std::string fixed = {};
+    std::shared_ptr<PasswordFile> file = {};
+
+    [[nodiscard]] bool is_given() const { return file || !fixed.empty(); }
+    [[nodiscard]] std::string current() const { return file ? file->password() : fixed; }
+};
 
 /// Throws like the constructor of `PasswordFile`.
 [[nodiscard]] inline Password password_in_file(const std::string& path, const std::string& setting) {
-    return [file = std::make_shared<PasswordFile>(path, setting)] { return file->password(); };
+    return {.file = std::make_shared<PasswordFile>(path, setting)};
 }
 
 /// Returns the password in the file that the variable `name`_FILE names, or else `value`, which is that of the
@@ -115,7 +120,7 @@ using Password = std::function<std::string()>;
 [[nodiscard]] inline Password password_of_environment(const std::string& name, const std::string& value) {
     const std::string setting = name + "_FILE";
     const std::string path = variable(setting.c_str());
-    if (path.empty()) return value.empty() ? Password{} : Password{[value] { return value; }};
+    if (path.empty()) return {.fixed = value};
     if (!value.empty()) throw std::invalid_argument{"set " + name + " or " + setting + ", not both"};
     return password_in_file(path, setting);
 }
