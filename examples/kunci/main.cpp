@@ -108,13 +108,10 @@ void complete_servers(const CLI::App& app, ServerOptions& servers) {
         file.empty()
             ? password_of_environment("KUNCI_REDIS_PASSWORD", as_typed(variable("KUNCI_REDIS_PASSWORD")))
             : password_in_file(file.as<std::string>(), "--password-file");
-    if (password.is_given())
-        servers.connection.credentials = [password] {
-            return kunci::RedisCredentials{.password = password.current()};
-        };
+    servers.connection.credentials = credentials_of(password);
     servers.connection.sentinel_user = variable("KUNCI_SENTINEL_USER");
-    servers.connection.sentinel_password =
-        password_of_environment("KUNCI_SENTINEL_PASSWORD", variable("KUNCI_SENTINEL_PASSWORD")).current();
+    servers.connection.sentinel_credentials = credentials_of(
+        password_of_environment("KUNCI_SENTINEL_PASSWORD", variable("KUNCI_SENTINEL_PASSWORD")));
 }
 
 CLI::Option& add_key(CLI::App& app, std::string& key) {

@@ -2,6 +2,8 @@
 
 // Reads the passwords that stand beside the URL.
 
+#include <kunci/adapters/hiredis/options.hpp>
+
 #include "environment.hpp"
 #include "url_text.hpp"
 
@@ -13,6 +15,7 @@
 #include <cmath>
 #include <cstddef>
 #include <ctime>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <stdexcept>
@@ -47,8 +50,7 @@ class PasswordFile {
         try {
             std::string saved = checked(read(O_RDONLY | O_NONBLOCK));
             if (!is_half_written(saved)) saved_ = std::move(saved);
-        } catch (
-            const std::invalid_argument&) {  // NOLINT(bugprone-empty-catch): the next login reads it again
+        } catch (const std::invalid_argument&) {  // NOLINT(bugprone-empty-catch): the next login tries
         }
         return as_typed(saved_);
     }
@@ -105,10 +107,15 @@ class PasswordFile {
 struct Password {
     std::string fixed = {};
     std::shared_ptr<PasswordFile> file = {};
-
-    [[nodiscard]] bool is_given() const { return file || !fixed.empty(); }
-    [[nodiscard]] std::string current() const { return file ? file->password() : fixed; }
 };
+
+/// Returns the function that gives the password for each login, or null if there is no password.
+[[nodiscard]] inline std::function<RedisCredentials()> credentials_of(const Password& password) {
+    if (!password.file && password.fixed.empty()) return nullptr;
+    return [password] {
+        return RedisCredentials{.password = password.file ? password.file->password() : password.fixed};
+    };
+}
 
 /// Throws like the constructor of `PasswordFile`.
 [[nodiscard]] inline Password password_in_file(const std::string& path, const std::string& setting) {

@@ -21,7 +21,8 @@ using detail::Contact;
     // The library rejects options that do not fit the URL, but they may be meant for another server or command.
     if (!parts.password.empty()) options.credentials = nullptr;
     if (!parts.is_sentinel()) {
-        options.sentinel_user = options.sentinel_password = {};
+        options.sentinel_user = {};
+        options.sentinel_credentials = nullptr;
         options.sentinel_without_tls = false;
     }
     return HiredisConnection{url, options};
@@ -54,7 +55,8 @@ using detail::Contact;
     RedisUrl login;
     login.tls = url.tls && !(url.is_sentinel() && servers.connection.sentinel_without_tls);
     login.user = servers.connection.sentinel_user;
-    login.password = servers.connection.sentinel_password;
+    if (servers.connection.sentinel_credentials)
+        login.password = servers.connection.sentinel_credentials().password;
     servers.connection.credentials = nullptr;  // they are the master's
     if (!login.tls) servers.connection = {};   // the library rejects the tls_ options then
     return connect_to_ask(sentinel, login, std::move(servers));

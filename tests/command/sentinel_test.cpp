@@ -7,6 +7,7 @@
 #include "support/reserved_port.hpp"
 #include "support/sentinel_group.hpp"
 #include "support/slack.hpp"
+#include "support/temporary_directory.hpp"
 
 #include <gtest/gtest.h>
 #include <signal.h>
@@ -120,6 +121,30 @@ TEST(CommandWithSentinel, takes_the_login_for_the_sentinels_from_the_environment
         const std::string advice = diagnosis.advice(check);
         ASSERT_PRED2(contains, advice, "on each sentinel: ACL SETUSER app ");
     }
+}
+
+TEST(CommandWithSentinel, follows_a_rotated_password_of_the_sentinels) {
+    const RedisServer master;
+    const Sentinel sentinel;
+    monitor(sentinel, master);
+    const TemporaryDirectory directory;
+    const auto rotate = [&](const std::string& password) {
+        std::ofstream{directory.file("secret")} << password << '\n';
+        sentinel.command({"ACL", "SETUSER", "app", "on", "resetpass", '>' + password, "+@all"});
+        sentinel.command({"CLIENT", "KILL", "USER", "app"});
+    };
+    rotate("first");
+    const Arguments login{"KUNCI_SENTINEL_USER=app",
+                          "KUNCI_SENTINEL_PASSWORD_FILE=" + directory.file("secret")};
+    Program program{run_arguments("job", {}, endless_job),
+                    {.url = "redis+sentinel://" + sentinel.address() + "/main", .environment = login}};
+    static_cast<void>(program.line("running"));
+    rotate("second");
+    EXPECT_TRUE(poll_until(
+        [&] {
+            return contains(sentinel.command({"CLIENT", "LIST"}).text(), "user=app");
+        },
+        20s));
 }
 
 // With this ttl, no regular refresh comes during the test.

@@ -141,6 +141,13 @@ TEST_F(SentinelUrl, logs_in_at_the_sentinel_with_its_own_account_and_the_documen
         return run(connection, {"SET", "k", "v"});
     };
     EXPECT_EQ(text(set_with({.sentinel_user = "app", .sentinel_password = "for-sentinel"})), "OK");
+    const auto credentials = [] { return RedisCredentials{.user = "app", .password = "for-sentinel"}; };
+    EXPECT_EQ(text(set_with({.sentinel_credentials = credentials})), "OK");
+    EXPECT_TRUE(
+        contains(refusal("redis://127.0.0.1:1", {.sentinel_credentials = credentials}), "redis+sentinel://"));
+    EXPECT_TRUE(contains(refusal("redis+sentinel://127.0.0.1:1/m",
+                                 {.sentinel_password = "s3cret", .sentinel_credentials = credentials}),
+                         "not both"));
     const Outcome without = set_with({});
     EXPECT_TRUE(is_not_sent(without, Errc::password_required));
     EXPECT_TRUE(contains(text(without), "set sentinel_password")) << text(without);

@@ -68,7 +68,8 @@ namespace kunci::command {
     if (error.code() != Errc::not_permitted && error.code() != Errc::no_such_database) return std::nullopt;
     if (url.is_unix_socket() || url.is_sentinel()) return std::nullopt;
     ServerOptions anonymous = patient.options();
-    anonymous.connection.sentinel_user = anonymous.connection.sentinel_password = {};
+    anonymous.connection.sentinel_user = {};
+    anonymous.connection.sentinel_credentials = nullptr;
     HiredisConnection server = connect_to_sentinel({{url.host, url.port}, url.host}, url, anonymous);
     const auto ask_it = [&](const std::vector<std::string_view>& words) {
         return ask(server, anonymous.client.operation_timeout, words);

@@ -143,6 +143,9 @@ struct HiredisOptions {
     /// Whether the sentinels of a `rediss+sentinel://` URL are reached without TLS. The master still needs it.
     /// `sentinel_password` then crosses the network as plain text.
     bool sentinel_without_tls = false;
+
+    /// Like `credentials`, but for the sentinels. If it is set, `sentinel_password` must be empty.
+    std::function<RedisCredentials()> sentinel_credentials = {};
 };
 
 namespace detail::redis {

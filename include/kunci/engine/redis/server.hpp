@@ -22,31 +22,39 @@
 
 namespace kunci::detail::redis {
 
-/// Calls `HiredisOptions::credentials` one call at a time. The client and a subscription may connect at the same
-/// moment. Thread-safe.
+/// Calls the functions for credentials one call at a time. The client, a subscription and the links to the sentinels
+/// may connect at the same moment. Thread-safe.
 class SerialCredentials {
   public:
-    /// Returns `target` with a function that calls its old one through `self`.
+    /// Returns `target` with functions that call its old ones through `self`.
     [[nodiscard]] static Target put_into(Target target, const std::shared_ptr<SerialCredentials>& self) {
-        if (!target.options.credentials) return target;
-        self->function_ = std::exchange(target.options.credentials, [self] { return self->get(); });
+        const auto wrap = [&self](std::function<RedisCredentials()>& given, Source& source) {
+            if (given) source.function = std::exchange(given, [self, &source] { return self->get(source); });
+        };
+        wrap(target.options.credentials, self->of_server_);
+        wrap(target.options.sentinel_credentials, self->of_sentinels_);
         return target;
     }
 
-    /// Repeats the last result from now on. What the function refers to may be gone.
+    /// Repeats the last results from now on. What the functions refer to may be gone.
     void freeze() noexcept { is_frozen_ = true; }
 
   private:
-    [[nodiscard]] RedisCredentials get() {
+    struct Source {
+        std::function<RedisCredentials()> function;
+        RedisCredentials last;  // guarded by mutex_
+    };
+
+    [[nodiscard]] RedisCredentials get(Source& source) {
         const std::lock_guard lock{mutex_};
-        if (!is_frozen_) last_ = function_();
-        return last_;
+        if (!is_frozen_) source.last = source.function();
+        return source.last;
     }
 
-    std::function<RedisCredentials()> function_;
+    Source of_server_;
+    Source of_sentinels_;
     std::atomic<bool> is_frozen_{false};
     std::mutex mutex_;
-    RedisCredentials last_;  // guarded by mutex_
 };
 
 /// What a `HiredisConnection` has in one process. Thread-safe.

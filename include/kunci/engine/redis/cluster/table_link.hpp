@@ -70,7 +70,7 @@ class TableLink {
         const TimePoint begun = asked.at = SteadyClock::now();
         close_unused(begun);
         if (begun < asked.backoff.retry_at())
-            return Trouble{Errc::connect_timeout, "it was too slow for the last question"};
+            return Trouble{Errc::connect_timeout, "no answer in time to the last question"};
         // A session that has input was closed by the server.
         if (asked.session && wait_ready(asked.session->fd(), POLLIN, (TimePoint::min)()) != 0)
             asked.session.reset();

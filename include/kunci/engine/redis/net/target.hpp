@@ -54,8 +54,10 @@ struct Target {
             throw std::invalid_argument(
                 "kunci: the URL has a password, and the option credentials is set: give only one of them");
         }
+        if (options.sentinel_credentials && !options.sentinel_password.empty())
+            throw std::invalid_argument("kunci: set sentinel_password or sentinel_credentials, not both");
         if (!url.is_sentinel() && (!options.sentinel_user.empty() || !options.sentinel_password.empty() ||
-                                   options.sentinel_without_tls)) {
+                                   options.sentinel_credentials || options.sentinel_without_tls)) {
             throw std::invalid_argument(
                 "kunci: a sentinel_ option is set, but the URL does not begin with redis+sentinel://");
         }
@@ -130,7 +132,7 @@ struct Target {
         one.url.tls = url.tls && !options.sentinel_without_tls;
         one.url.user = options.sentinel_user;
         one.url.password = options.sentinel_password;
-        one.options.credentials = nullptr;
+        one.options.credentials = options.sentinel_credentials;
         return one;
     }
 
