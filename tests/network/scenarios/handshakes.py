@@ -1,0 +1,59 @@
+"""A client must stay with a TLS handshake that is only slow, and leave one that is dead."""
+
+import time
+
+from catalog import Scenario
+from clients import BOTH_CLIENTS, Settings, await_each
+from clock import wait_until
+from deployments import Single
+from faults import WITH_PAYLOAD, connections, sent_by, sent_to
+from history import Kind
+from rig import Rig
+
+CROWD = 24
+CROWD_IS_BACK = 10.0
+CONNECTIONS_PER_CLIENT = 2
+HELLO_GIVEN_UP = 2.0  # the client's kernel knows that nothing is acknowledged
+ANSWER_GIVEN_UP = 5.0  # at first, that looks like a busy server
+
+
+def stampede(rig: Rig) -> None:
+    """A crowd comes back after an outage. The server runs for a tenth of the time, so each client stands for ten."""
+    deployment = rig.deploy(Single)
+    server, host = deployment.servers[0], rig.network.add_host("a")
+    crowd = []
+    for number in range(CROWD):
+        client = BOTH_CLIENTS[number % len(BOTH_CLIENTS)]
+        crowd.append(rig.clients.worker(host, deployment.url(), f"key{number}", client, Settings(pause=1)))
+        await_each(crowd[-1:], Kind.GRANT)
+
+    rig.faults.cut_off(host)
+    rig.let_fault_last(5)
+    before = server.host.accepted_connections()
+    with server.slowed_down(runs=0.01, stands=0.09):
+        rig.expect_grants("all granted after healing", crowd, rig.faults.heal(), CROWD_IS_BACK)
+    accepted = server.host.accepted_connections() - before
+    rig.report.count(f"connections of {CROWD} clients", accepted, CROWD * CONNECTIONS_PER_CLIENT)
+
+
+def half_way(rig: Rig, is_hello_lost: bool) -> None:
+    """TCP connects, but one side's part of the handshake vanishes. Those connections stay dead, and new ones work."""
+    deployment = rig.deploy(Single)
+    server, host = deployment.servers[0], rig.network.add_host("a")
+    probes = rig.clients.probes(host, deployment.url())
+    await_each(probes, Kind.GRANT)
+
+    rig.faults.drop(f"{sent_by(host) if is_hello_lost else sent_to(host)} {WITH_PAYLOAD}")
+    before = server.host.accepted_connections()
+    server.close_connections()
+    wait_until("the handshakes begin", lambda: server.host.accepted_connections() >= before + len(probes))
+    time.sleep(rig.dice.uniform(0, 6))
+    wait_until("a handshake is under way", host.connected_ports)
+    mended = rig.faults.drop(*connections(host, host.connected_ports()))
+    within = HELLO_GIVEN_UP if is_hello_lost else ANSWER_GIVEN_UP
+    rig.expect_grants("granted after new connections work", probes, mended, within)
+
+
+Scenario("tls-stampede", tls=True).plays(stampede)
+Scenario("tls-hello-lost", tls=True).plays(half_way, is_hello_lost=True)
+Scenario("tls-answer-lost", tls=True).plays(half_way, is_hello_lost=False)
