@@ -10,7 +10,7 @@ from typing import TypeVar
 
 import rules
 from clients import Client, Clients, await_exits, records_of, tenures_of
-from clock import comes_true
+from clock import comes_true, now
 from deployments import Deployment
 from faults import Faults
 from history import CALLS, FAILED_CALLS, Kind
@@ -20,6 +20,7 @@ from servers import make_certificate
 
 RECOVERY = 1.5  # from the healing to the grant of a free lock
 SILENCE_LEFT = 1.7  # from the moment when only the open connections go silent to the next grant
+TAKEN_OVER = 5.2  # from the cut until a waiter has the lock of a holder with a ttl of 3 s
 LONGEST_TRY = 1.2  # the default `operation_timeout`, and the work around it
 SLACK_OF_A_CALL = 0.4  # a longer stall can use up a call's `operation_timeout`
 LOSS_TOLD = 0.15  # after the lease's end
@@ -67,6 +68,14 @@ class Rig:
         comes_true(lambda: math.inf not in map(time_of, clients), within + OVERTIME)
         slowest = max(clients, key=time_of)
         self.report.time(f"{name} (last {slowest.name})", time_of(slowest), within)
+
+    def expect_hand_back(self, holders: Sequence[Client], waiters: Sequence[Client], healed: float) -> None:
+        """Ends the holders once the waiters have had their time to come back."""
+        time.sleep(max(0, healed + RECOVERY - now()))
+        ending = now()
+        for each in holders:
+            each.stop()
+        self.expect_grants("handed back", waiters, ending)
 
     def expect_no_failed_call(self, name: str, clients: Sequence[Client], since: float = 0) -> None:
         self.report.none_in_time(name, len(records_of(clients, *FAILED_CALLS, since=since)), SLACK_OF_A_CALL)
