@@ -112,8 +112,9 @@ class Rig:
 
     def _check_tenures(self, clients: Sequence[Client]) -> None:
         tenures = tenures_of(clients)
-        self.report.show(f"tenures: {len(tenures)}")
-        for overlap in rules.overlaps(tenures):
+        overlaps = rules.overlaps(tenures)
+        self.report.show(f"tenures: {len(tenures)}, with {len(overlaps)} overlaps")
+        for overlap in overlaps:
             self.report.expect(overlap.end <= self.failover_until, str(overlap))
         for each in rules.stale_tokens(tenures):
             failure = f"{each.client} got the stale fencing token {each.token} at {each.begin:.4f}"

@@ -1,10 +1,11 @@
 """`kunci run` as cron starts it: a new process that tries once. If it fails, this machine skips the job."""
 
 import time
+from collections.abc import Sequence
 
 from catalog import Scenario
-from clients import FOR_EVER, await_each, await_exits, records_of
-from clock import now
+from clients import FOR_EVER, Client, await_each, await_exits, records_of
+from clock import now, wait_until
 from deployments import Cluster, Deployment, Redlock, Sentinel, Single
 from faults import DNS_QUERY, SYN, both_ways, first, one_way, sent_by, sent_to, share_of
 from history import Kind
@@ -15,7 +16,14 @@ TROUBLE, LOST, BUSY = 69, 74, 75  # exit codes
 BRIEF_OUTAGE = 5.5  # any kernel repeats a SYN after 7 s
 AT_ONCE = 0.9  # less than a SYN takes to be repeated
 GIVES_UP = 14.0  # kunci tries for about 10 s
-FIRING_INTERVAL = 0.2
+MOST_FIRINGS_AT_ONCE = 3  # more would test the processors
+
+
+def await_room(firings: Sequence[Client]) -> None:
+    def running() -> int:
+        return sum(each.exit_code is None for each in firings)
+
+    wait_until("earlier firings end", lambda: running() < MOST_FIRINGS_AT_ONCE)
 
 
 def lost_packets(rig: Rig, kind: type[Deployment]) -> None:
@@ -41,10 +49,10 @@ def lost_packets(rig: Rig, kind: type[Deployment]) -> None:
         rig.expect_success(name, [run])
 
     rig.faults.drop(share_of(sent_by(lossy), 2, rig.dice), share_of(sent_to(lossy), 2, rig.dice))
-    firings = []
+    firings: list[Client] = []
     for number in range(30):
+        await_room(firings)
         firings.append(rig.clients.kunci_run(lossy, url, f"job{number}"))
-        time.sleep(FIRING_INTERVAL)
     rig.expect_success("2 % of the packets lost", firings)
 
 
@@ -75,13 +83,10 @@ def once_per(rig: Rig, kind: type[Deployment]) -> None:
         rig.report.expect(runs == 1, f"the job {key} has run {runs} times; its firings ended with {codes}")
 
     rig.faults.drop(share_of(sent_by(*hosts), 2, rig.dice), share_of(sent_to(*hosts), 2, rig.dice))
-    keys = [f"lossy{number}" for number in range(8)]
-    for key in keys:
+    for number in range(8):
         for host in hosts:
-            rig.clients.kunci_run(host, url, key, *options, seconds=0.1)
-        time.sleep(len(hosts) * FIRING_INTERVAL)
-    for key in keys:
-        expect_one_run(key)
+            rig.clients.kunci_run(host, url, f"lossy{number}", *options, seconds=0.1)
+        expect_one_run(f"lossy{number}")
 
     # A machine that comes back while it still waits must see that the job has had its run.
     rig.faults.cut_off(a)

@@ -12,6 +12,7 @@ from faults import SYN, both_ways, connections, first, one_way, sent_to
 from history import CALLS, Kind
 from hosts import DOMAIN, IPV6
 from rig import RECOVERY, SILENCE_LEFT, Rig
+from servers import PORT
 
 LONG_OUTAGE = 16.0  # enough for a time limit that grows with the outage to show
 RESOLVER_REPEATS = 5.0
@@ -30,13 +31,12 @@ def expect_grants_in_turn(rig: Rig, groups: Sequence[list[Client]], mend: Callab
 
 
 def lost_syn(rig: Rig, kind: type[Deployment]) -> None:
-    """A new client with the default options tries once. Its first SYN to each server is lost."""
+    """A new client with the default options tries once. Its first SYN to a server is lost, in a Redlock to each."""
     deployment = rig.deploy(kind)
     host = rig.network.add_host("a")
-    # A try through sentinels or a cluster connects twice in a row, so there only the first SYN of all is lost.
     targets = [[each] for each in deployment.hosts] if kind is Redlock else [deployment.hosts]
     for client in BOTH_CLIENTS:
-        rig.faults.drop(*(first(f"{one_way([host], each)} {SYN}") for each in targets))
+        rig.faults.drop(*(first(f"{one_way([host], each)} tcp dport {PORT} {SYN}") for each in targets))
         worker = rig.clients.worker(host, deployment.url(), client, client, Settings(on_demand=True))
         await_each([worker], *CALLS)
         rig.report.expect(all(rig.faults.dropped_packets()), "no SYN was lost")

@@ -16,6 +16,7 @@ from rig import RECOVERY, Rig
 KEY_PREFIX = "lock:"
 LOOK_INTERVAL = 0.1
 KERNEL_GIVES_UP = 120.0  # on the data of a closed socket, at the latest
+FIRST_TRIES = 5
 IDLE = 2.0  # kunci trusts a connection less after a second without traffic
 OUTAGE = 7.0  # longer than the short ttl, after which a client stops sending releases
 
@@ -69,28 +70,35 @@ def heal_and_watch(rig: Rig, deployment: Deployment, host: Host, clients: Sequen
     return healed
 
 
-def await_idle_connections(clients: Sequence[Client]) -> None:
-    """Lets each client take and release its lock once."""
-    for client in clients:
-        await_each([client], *CALLS)
-        if not client.history.records(Kind.GRANT):  # a crowd that starts at once can be too slow for one try
-            client.call_again()
-    await_each(clients, Kind.END)
-    time.sleep(IDLE)
-
-
-def let_calls_fail(clients: Sequence[Client], cut: float) -> None:
-    for each in clients:
-        each.call_again()
-    await_each(clients, Kind.ERROR, since=cut)
-
-
-def expect_free_locks(rig: Rig, clients: Sequence[Client]) -> None:
+def call_again(clients: Sequence[Client]) -> float:
+    """Lets each client make one call. Returns when all have ended, with the time at which they began."""
     asked = now()
     for each in clients:
         each.call_again()
     await_each(clients, *CALLS, since=asked)
-    rig.report.count("locks that are taken though nobody holds them", len(records_of(clients, Kind.BUSY)), 0)
+    return asked
+
+
+def await_idle_connections(clients: Sequence[Client]) -> None:
+    """Lets each client take and release its lock once."""
+    await_each(clients, *CALLS)
+    for client in clients:
+        for _ in range(FIRST_TRIES):  # on a busy machine, a crowd that starts at once is too slow for one try
+            if client.history.records(Kind.GRANT):
+                break
+            call_again([client])
+    await_each(clients, Kind.END)
+    time.sleep(IDLE)
+
+
+def let_calls_fail(rig: Rig, clients: Sequence[Client]) -> None:
+    errors = records_of(clients, Kind.ERROR, since=call_again(clients))
+    rig.report.expect(len(errors) == len(clients), "a call has got through the fault")
+
+
+def expect_free_locks(rig: Rig, clients: Sequence[Client]) -> None:
+    refusals = records_of(clients, Kind.BUSY, since=call_again(clients))
+    rig.report.count("locks that are taken though nobody holds them", len(refusals), 0)
 
 
 def requests_lost(rig: Rig, kind: type[Deployment]) -> None:
@@ -103,7 +111,8 @@ def requests_lost(rig: Rig, kind: type[Deployment]) -> None:
     clients = living + exiting + killed
     await_idle_connections(clients)
 
-    let_calls_fail(clients, rig.faults.cut_off(host))
+    rig.faults.cut_off(host)
+    let_calls_fail(rig, clients)
     for each in killed:
         each.kill()
     for each in exiting:
@@ -121,7 +130,9 @@ def replies_lost(rig: Rig, kind: type[Deployment]) -> None:
     clients = [each for name, settings in LIVING.items() for each in rig.clients.pair(host, url, name, settings)]
     await_idle_connections(clients)
 
-    let_calls_fail(clients, rig.faults.drop(one_way(deployment.hosts, [host])))
+    rig.faults.drop(one_way(deployment.hosts, [host]))
+    let_calls_fail(rig, clients)
+    rig.report.show(f"keys that the failed calls have set: {len(keys_on_servers(deployment, clients))}")
     rig.let_fault_last(OUTAGE)
     heal_and_watch(rig, deployment, host, clients)
     expect_free_locks(rig, clients)
@@ -135,7 +146,7 @@ def defaults(rig: Rig) -> None:
     for name, wait_timeout in (("tries", 0), ("waits-briefly", 2), ("waits", FOR_EVER)):
         clients += rig.clients.pair(host, url, name, Settings(pause=2, wait_timeout=wait_timeout))
     await_each(clients, Kind.END)
-    time.sleep(1)  # half way to the next calls, so that the cut meets no release
+    time.sleep(1)  # so that the next acquire meets the cut, and not the last release
 
     rig.faults.cut_off(host)
     rig.let_fault_last(35)
