@@ -8,6 +8,4 @@ set_target_properties(kunci_peers_tests PROPERTIES EXCLUDE_FROM_ALL ON)
 
 if(KUNCI_NODE_MODULES)
     kunci_discover(peers peers ENVIRONMENT "NODE_PATH=${KUNCI_NODE_MODULES}" WORKING_DIRECTORY "${CMAKE_CURRENT_LIST_DIR}")
-    kunci_add_test(peers.python_types LABEL peers
-        COMMAND /usr/bin/python3 -m mypy --strict "${CMAKE_CURRENT_LIST_DIR}")
 endif()

@@ -126,6 +126,8 @@ kunci_add_test(static.only_our_checks_have_werror LABEL sources
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/werror_test.sh" "${PROJECT_SOURCE_DIR}")
 kunci_add_test(static.shellcheck LABEL sources
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/shellcheck_test.sh" "${PROJECT_SOURCE_DIR}")
+kunci_add_test(static.python LABEL sources
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/python_test.sh" "${PROJECT_SOURCE_DIR}")
 if(TARGET kunci_command)
     kunci_add_test(static.command_docs LABEL sources
         COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/command_docs_test.sh" $<TARGET_FILE:kunci_command>

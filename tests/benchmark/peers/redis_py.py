@@ -9,7 +9,7 @@ import redis
 lock = redis.Redis.from_url(sys.argv[1]).lock("lock:redis-py", timeout=30)
 
 
-def cycle():
+def cycle() -> float:
     begun = time.perf_counter()
     assert lock.acquire(blocking=False)
     lock.release()
