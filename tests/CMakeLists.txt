@@ -287,6 +287,7 @@ if(NOT KUNCI_SANITIZE)
         include(faults/own_refresher.cmake)
         include(benchmark/benchmark.cmake)
         include(peers/peers.cmake)
+        include(network/network.cmake)
     endif()
     if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")  # one compiler is enough
         include(mutants/mutants.cmake)

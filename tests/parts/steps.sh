@@ -29,6 +29,8 @@ by_labels examples gcc "$waiting" 'example usage' examples/all kunci_usage
 by_labels benchmarks gcc "$computing" benchmark kunci_benchmarks
 by_labels boost gcc "$waiting" boost kunci_with_boost
 by_labels peers gcc "$waiting" peers kunci_peers_tests
+by_labels network_core gcc "$waiting" network_core kunci_network_worker
+by_labels network_more gcc "$waiting" network_more kunci_network_worker
 by_labels matrix gcc "$waiting" '' kunci_{conformance,matrix,proxies}_tests
 
 by_labels asan_protocol asan "$waiting" 'unit conformance systems' kunci_{unit,conformance,portable}_tests
