@@ -52,7 +52,10 @@ def share_of(match: str, percent: int, dice: random.Random) -> str:
 
 
 class Faults:
-    """Each change replaces the faults before it in one step, and returns the time just after that."""
+    """Each change replaces the faults before it in one step, and returns the time just after that.
+
+    A client can be quicker than that time is read. So await what happens only once since an earlier time.
+    """
 
     def __init__(self, network: Network) -> None:
         self._network = network

@@ -56,11 +56,10 @@ def second_fault(rig: Rig, kind: type[Deployment]) -> None:
         await_each(triers + holders, Kind.GRANT)
         time.sleep(0.6)  # so that their refreshes come at different times
 
-    rig.faults.cut_off(host)
+    cut = rig.faults.cut_off(host)
     rig.let_fault_last(LONG_OUTAGE)
-    healed = rig.faults.heal()
-    rig.expect_grants("granted after the first fault", triers, healed)
-    await_each(holders, Kind.GRANT, since=healed)
+    rig.expect_grants("granted after the first fault", triers, rig.faults.heal())
+    await_each(holders, Kind.GRANT, since=cut)
 
     silenced = rig.faults.drop(*connections(host, host.connected_ports()))
     time.sleep(7)  # until each lease that was not refreshed has ended
