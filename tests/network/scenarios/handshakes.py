@@ -13,8 +13,7 @@ from rig import Rig
 CROWD = 24
 CROWD_IS_BACK = 10.0
 CONNECTIONS_PER_CLIENT = 2
-HELLO_GIVEN_UP = 2.0  # the client's kernel knows that nothing is acknowledged
-ANSWER_GIVEN_UP = 5.0  # at first, that looks like a busy server
+HANDSHAKE_LEFT = 3.0  # more than for an open connection, because at first a dead handshake looks like a slow one
 
 
 def stampede(rig: Rig) -> None:
@@ -50,8 +49,7 @@ def half_way(rig: Rig, is_hello_lost: bool) -> None:
     time.sleep(rig.dice.uniform(0, 6))
     wait_until("a handshake is under way", host.connected_ports)
     mended = rig.faults.drop(*connections(host, host.connected_ports()))
-    within = HELLO_GIVEN_UP if is_hello_lost else ANSWER_GIVEN_UP
-    rig.expect_grants("granted after new connections work", probes, mended, within)
+    rig.expect_grants("granted after new connections work", probes, mended, HANDSHAKE_LEFT)
 
 
 Scenario("tls-stampede", tls=True).plays(stampede)
