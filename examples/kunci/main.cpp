@@ -68,7 +68,8 @@ void add_servers(CLI::App& app, ServerOptions& servers) {
     add_time(app, "--operation-timeout", "The limit of a command to Redis [1s, repeated for 10s]",
              [&servers](kunci::TimeSpan time) {
                  servers.client.operation_timeout = time;
-                 servers.patience = {};
+                 if (time <= kunci::ClientOptions{}.operation_timeout)
+                     servers.patience = {};  // the user is in a hurry
              });
     kunci::HiredisOptions& connection = servers.connection;
     add_time(app, "--min-uptime", "So long a server must be up to have a vote [0]", connection.min_uptime);

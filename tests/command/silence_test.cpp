@@ -83,6 +83,11 @@ TEST_F(Silence, after_a_lost_acquire_does_not_cost_the_job) {
     expect_run(after_loss(Relay::Way::to_server, echo));
 }
 
+TEST_F(Silence, does_not_cost_the_job_of_a_user_who_has_given_a_longer_timeout) {
+    expect_run(after_loss(Relay::Way::both,
+                          run_arguments("job", {"--operation-timeout", "1500ms"}, {"echo", "ran"})));
+}
+
 TEST_F(Silence, after_a_lost_grant_does_not_cost_the_job) {
     expect_run(result_of(fire()));  // the server has the scripts now
     expect_run(after_loss(Relay::Way::to_client, echo));
@@ -191,7 +196,7 @@ TEST_F(Silence, that_lasts_ends_the_run_after_ten_seconds_in_all) {
     EXPECT_TRUE(took >= 10s && took < 10s + sooner);
 }
 
-TEST_F(Silence, is_not_outlasted_against_a_timeout_that_was_given) {
+TEST_F(Silence, is_not_outlasted_against_a_short_timeout) {
     lose(Relay::Way::both);
     for (const char* option : {"--operation-timeout", "--wait-timeout"})
         EXPECT_EQ(fire({option, "200ms"}).exit_code(sooner), 69) << option;
