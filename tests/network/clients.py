@@ -50,6 +50,7 @@ class Client:
         self.name = f"{host.name}-{name}"
         self.key = key
         self.is_killed = False
+        self.is_on_event_loop = "client=asio" in words
         self._most_holders = most_holders
         log = Path(f"{self.name}.log")
         log.touch(exist_ok=False)

@@ -22,6 +22,14 @@ class Deployment:
     def hosts(self) -> list[Host]:
         return [each.host for each in self.servers]
 
+    @property
+    def all_servers(self) -> list[Server]:
+        """Also those that have no data."""
+        return self.servers
+
+    def tolerate_slow_servers(self) -> None:
+        """Gives the servers Redis's own patience with each other."""
+
     def url(self, by_name: bool = False) -> str:
         return ",".join(f"{self.scheme}://{each.authority(by_name)}" for each in self.servers)
 
@@ -70,6 +78,14 @@ class Sentinel(Replicated):
     SIZE = 3
     GROUP = "main"
 
+    @property
+    def all_servers(self) -> list[Server]:
+        return self.servers + self.sentinels
+
+    def tolerate_slow_servers(self) -> None:
+        for each in self.sentinels:
+            each.ask("SENTINEL", "SET", self.GROUP, "down-after-milliseconds", 30_000)
+
     def url(self, by_name: bool = False) -> str:
         seeds = ",".join(each.authority(by_name) for each in self.sentinels)
         return f"{self.scheme}+sentinel://{seeds}/{self.GROUP}"
@@ -101,6 +117,10 @@ class Cluster(Replicated):
 
     MASTERS = 3
     SLOTS = 16384
+
+    def tolerate_slow_servers(self) -> None:
+        for each in self.servers:
+            each.ask("CONFIG", "SET", "cluster-node-timeout", 15_000)
 
     def url(self, by_name: bool = False) -> str:
         seeds = ",".join(each.authority(by_name) for each in self.servers[:self.MASTERS])

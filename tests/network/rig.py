@@ -81,7 +81,12 @@ class Rig:
         self.report.none_in_time(name, len(records_of(clients, *FAILED_CALLS, since=since)), SLACK_OF_A_CALL)
 
     def expect_calls_in_time(self, clients: Sequence[Client], within: float = LONGEST_TRY) -> None:
-        self.report.time("longest call", max(each.seconds for each in records_of(clients, *CALLS)), within)
+        """On an event loop, a call first waits for the release that its last guard has left behind."""
+        def longest_call(client: Client) -> float:
+            release = self.operation_timeout if client.is_on_event_loop else 0
+            return max(each.seconds for each in records_of([client], *CALLS)) - release
+
+        self.report.time("longest call", max(map(longest_call, clients)), within)
 
     def expect_locks_kept(self, holders: Sequence[Client], slack: float, since: float = 0) -> None:
         ended = records_of(holders, Kind.END, Kind.LOST, since=since)

@@ -1,11 +1,12 @@
 """A client must stay with a TLS handshake that is only slow, and leave one that is dead."""
 
 import time
+from contextlib import ExitStack
 
 from catalog import Scenario
 from clients import BOTH_CLIENTS, Settings, await_each
 from clock import wait_until
-from deployments import Single
+from deployments import Cluster, Deployment, Sentinel, Single
 from faults import WITH_PAYLOAD, connections, sent_by, sent_to
 from history import Kind
 from rig import Rig
@@ -16,23 +17,28 @@ CONNECTIONS_PER_CLIENT = 2
 HANDSHAKE_LEFT = 3.0  # more than for an open connection, because at first a dead handshake looks like a slow one
 
 
-def stampede(rig: Rig) -> None:
-    """A crowd comes back after an outage. The server runs for a tenth of the time, so each client stands for ten."""
-    deployment = rig.deploy(Single)
-    server, host = deployment.servers[0], rig.network.add_host("a")
+def stampede(rig: Rig, kind: type[Deployment]) -> None:
+    """A crowd comes back after an outage. The servers run for a tenth of the time, so each client stands for ten."""
+    deployment = rig.deploy(kind)
+    deployment.tolerate_slow_servers()
+    host = rig.network.add_host("a")
+    # A client of sentinels or of a cluster shakes hands with several servers, and all of them share this machine.
+    size, expected = (CROWD, 1) if kind is Single else (CROWD // 2, 2)
     crowd = []
-    for number in range(CROWD):
+    for number in range(size):
         client = BOTH_CLIENTS[number % len(BOTH_CLIENTS)]
         crowd.append(rig.clients.worker(host, deployment.url(), f"key{number}", client, Settings(pause=1)))
         await_each(crowd[-1:], Kind.GRANT)
 
     rig.faults.cut_off(host)
     rig.let_fault_last(5)
-    before = server.host.accepted_connections()
-    with server.slowed_down(runs=0.01, stands=0.09):
+    before = [each.accepted_connections() for each in deployment.hosts]
+    with ExitStack() as slowness:
+        for server in deployment.all_servers:
+            slowness.enter_context(server.slowed_down(runs=0.01, stands=0.09))
         rig.expect_grants("all granted after healing", crowd, rig.faults.heal(), CROWD_IS_BACK)
-    accepted = server.host.accepted_connections() - before
-    rig.report.count(f"connections of {CROWD} clients", accepted, CROWD * CONNECTIONS_PER_CLIENT)
+    accepted = max(each.accepted_connections() - old for each, old in zip(deployment.hosts, before))
+    rig.report.count(f"connections of {size} clients to one host", accepted, size * expected * CONNECTIONS_PER_CLIENT)
 
 
 def half_way(rig: Rig, is_hello_lost: bool) -> None:
@@ -52,6 +58,8 @@ def half_way(rig: Rig, is_hello_lost: bool) -> None:
     rig.expect_grants("granted after new connections work", probes, mended, HANDSHAKE_LEFT)
 
 
-Scenario("tls-stampede", tls=True).plays(stampede)
+Scenario("tls-stampede", tls=True).plays(stampede, Single)
+Scenario("tls-stampede-sentinel", tls=True).plays(stampede, Sentinel)
+Scenario("tls-stampede-cluster", tls=True).plays(stampede, Cluster)
 Scenario("tls-hello-lost", tls=True).plays(half_way, is_hello_lost=True)
 Scenario("tls-answer-lost", tls=True).plays(half_way, is_hello_lost=False)
