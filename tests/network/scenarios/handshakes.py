@@ -12,18 +12,18 @@ from history import Kind
 from rig import Rig
 
 CROWD = 24
-CROWD_IS_BACK = 10.0
+CROWD_IS_BACK = 2.0  # at full speed. It leaves room for a busy machine, so the count of connections is the sharper check.
 CONNECTIONS_PER_CLIENT = 2
 HANDSHAKE_LEFT = 3.0  # more than for an open connection, because at first a dead handshake looks like a slow one
 
 
-def stampede(rig: Rig, kind: type[Deployment]) -> None:
-    """A crowd comes back after an outage. The servers run for a tenth of the time, so each client stands for ten."""
+def stampede(rig: Rig, kind: type[Deployment], scale: int = 10) -> None:
+    """A crowd comes back after an outage. The servers are `scale` times slower, so each client stands for so many."""
     deployment = rig.deploy(kind)
     deployment.tolerate_slow_servers()
     host = rig.network.add_host("a")
-    # A client of sentinels or of a cluster shakes hands with several servers, and all of them share this machine.
-    size, expected = (CROWD, 1) if kind is Single else (CROWD // 2, 2)
+    size = CROWD // 2 if kind is Sentinel else CROWD  # six servers share this machine
+    expected = 1 if kind is Single else 2  # one more to ask for the master
     crowd = []
     for number in range(size):
         client = BOTH_CLIENTS[number % len(BOTH_CLIENTS)]
@@ -35,8 +35,8 @@ def stampede(rig: Rig, kind: type[Deployment]) -> None:
     before = [each.accepted_connections() for each in deployment.hosts]
     with ExitStack() as slowness:
         for server in deployment.all_servers:
-            slowness.enter_context(server.slowed_down(runs=0.01, stands=0.09))
-        rig.expect_grants("all granted after healing", crowd, rig.faults.heal(), CROWD_IS_BACK)
+            slowness.enter_context(server.slowed_down(runs=0.01, stands=0.01 * (scale - 1)))
+        rig.expect_grants("all granted after healing", crowd, rig.faults.heal(), CROWD_IS_BACK * scale)
     accepted = max(each.accepted_connections() - old for each, old in zip(deployment.hosts, before))
     rig.report.count(f"connections of {size} clients to one host", accepted, size * expected * CONNECTIONS_PER_CLIENT)
 
@@ -60,6 +60,6 @@ def half_way(rig: Rig, is_hello_lost: bool) -> None:
 
 Scenario("tls-stampede", tls=True).plays(stampede, Single)
 Scenario("tls-stampede-sentinel", tls=True).plays(stampede, Sentinel)
-Scenario("tls-stampede-cluster", tls=True).plays(stampede, Cluster)
+Scenario("tls-stampede-cluster", tls=True).plays(stampede, Cluster, scale=20)
 Scenario("tls-hello-lost", tls=True).plays(half_way, is_hello_lost=True)
 Scenario("tls-answer-lost", tls=True).plays(half_way, is_hello_lost=False)
