@@ -438,9 +438,29 @@ TEST_F(AddressOfMaster, is_that_of_the_majority_wherever_the_odd_sentinel_stands
                 EXPECT_FALSE(gives(each, each == odd ? "odd" : "a"));
                 EXPECT_NE(master(), "odd");
             }
+            if (order.back() != odd) finds((odd + 1) % 3, Role::master);
             EXPECT_EQ(master(), "a");
         } while (std::next_permutation(order.begin(), order.end()));
     }
+}
+
+TEST_F(AddressOfMaster, is_not_that_of_a_majority_before_a_master_has_answered_there) {
+    gives(0, "a");
+    gives(1, "private");
+    gives(2, "private");
+    let_grace_pass();
+    EXPECT_EQ(master(), "none");
+    EXPECT_FALSE(choice.failure(now, now));
+    finds(0, Role::proven);
+    EXPECT_EQ(master(), "a");
+}
+
+TEST_F(AddressOfMaster, is_the_loopback_of_other_machines_only_after_the_last_sentinel_has_had_its_time) {
+    gives(0, loopback);
+    gives(1, loopback);
+    EXPECT_EQ(master(), "none");
+    let_grace_pass();
+    EXPECT_EQ(master(), loopback);
 }
 
 TEST_F(AddressOfMaster, is_in_a_tie_the_one_that_has_the_run_id) {

@@ -145,7 +145,20 @@ class MasterChoice {
         const Winner winner = count_votes(voices);
         if (winner.report == nullptr) return;
         if (!is_overdue_ && 2 * winner.votes <= winner.voters + roster_.pending()) return;
-        choose(*winner.report, confirms(winner));
+        if (!awaits_address(voices, *winner.report)) choose(*winner.report, confirms(winner));
+    }
+
+    /// Whether a better address of that server may still turn up. A majority may give one that is wrong for this client.
+    [[nodiscard]] bool awaits_address(const std::vector<Voice>& voices, const Report& report) const {
+        if (has_other_address(voices, report)) {
+            return !Voice{.role = roster_.role_of(report.master)}.names_master() &&
+                   algo::find(voices, Role::not_asked, &Voice::role) != voices.end();
+        }
+        const auto means_other_machine = [&](const SentinelRoster::Member& each) {
+            return each.names(report.master) && is_loopback(report.master) &&
+                   !is_loopback(each.contact.address);
+        };
+        return !is_overdue_ && roster_.pending() != 0 && algo::any_of(roster_.members(), means_other_machine);
     }
 
     void reconsider(const std::vector<Voice>& voices, TimePoint now) {

@@ -34,6 +34,10 @@ namespace kunci::sentinel {
            one.epoch == other.epoch;
 }
 
+[[nodiscard]] inline bool is_loopback(const HostAndPort& address) {
+    return address.host == "127.0.0.1" || address.host == "::1" || address.host == "localhost";
+}
+
 /// The word of one sentinel.
 struct Voice {
     const Report* report = nullptr;
@@ -101,10 +105,10 @@ struct Winner {
         return voice.role != Role::replica && 2 * count_naming(all, voice.report->master) > all.size();
     };
     const auto weight = [&](const Voice& voice) {
-        const auto& host = voice.report->master.host;
-        const bool is_loopback = host == "127.0.0.1" || host == "::1" || host == "localhost";
         if (voice.role == Role::proven) return 5;
-        return has_majority(voice) ? 4 : (is_loopback ? 0 : 2) + (voice.names_master() ? 1 : 0);
+        return has_majority(voice)
+                   ? 4
+                   : (is_loopback(voice.report->master) ? 0 : 2) + (voice.names_master() ? 1 : 0);
     };
     const auto beats = [&](const Voice& one, const Voice& other) {
         if (is_other_address(*one.report, *other.report)) return weight(one) > weight(other);
