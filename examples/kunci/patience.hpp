@@ -8,12 +8,15 @@
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/error.hpp>
+#include <kunci/lock_operations.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
+#include <optional>
 #include <stop_token>
+#include <string>
 #include <string_view>
 #include <system_error>
 #include <thread>
@@ -88,6 +91,30 @@ class Patience {
                 return attempt();
             } catch (const Error& error) {
                 if (!tries_again_after(error)) throw;
+            }
+        }
+    }
+
+    /// Like `LockOperations::lock`, but tries again after silence. `timeout`: the client's `operation_timeout`.
+    ///
+    /// An unanswered try may have left a key, which must not pass for another holder. A refused try releases such keys
+    /// and asks again, and takes its whole time if that gets no answer. So only a prompt refusal counts then. It must
+    /// come twice, because the unanswered try may be executed in between.
+    [[nodiscard]] LockGuard lock(LockOperations& locks, const std::string& key, const LockOptions& options,
+                                 Duration timeout) const {
+        std::optional<Error> unanswered;
+        for (int prompt_refusals = 0;;) {
+            const TimePoint begun = SteadyClock::now();
+            try {
+                return locks.lock(key, options);
+            } catch (const LockAcquisitionFailed&) {
+                prompt_refusals = SteadyClock::now() - begun < timeout ? prompt_refusals + 1 : 0;
+                if (!unanswered || prompt_refusals == 2) throw;
+                if (!tries_again() && prompt_refusals == 0) throw Error{*unanswered};
+            } catch (const Error& error) {
+                if (!tries_again_after(error)) throw;
+                unanswered = error;
+                prompt_refusals = 0;
             }
         }
     }

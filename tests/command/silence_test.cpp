@@ -100,25 +100,13 @@ TEST_F(Silence, does_not_hide_another_holder) {
     EXPECT_EQ(result.out + result.err, "");
 }
 
-// The other process stands for a key of the first try that the client cannot release.
-TEST_F(Silence, does_not_let_a_key_with_the_own_label_skip_the_job) {
-    for (const Arguments& options : {Arguments{}, Arguments{"--shared"}}) {
-        DistributedLock locks{HiredisConnection{server.url()}, {.label = "web-3"}};
-        LockGuard own = locks.lock("job", {.ttl = 1h, .wait_timeout = 30s, .shared = !options.empty()});
-        server.command({"CONFIG", "RESETSTAT"});
-        lose(Relay::Way::to_server);
-        Program program = fire({"--label", "web-3"});
-        await_connections(2);
-        relay.heal();
-        const auto has_looked_often = [this] {
-            const std::string stats = server.command({"INFO", "commandstats"}).text();
-            const std::string field = "cmdstat_zrangebyscore:calls=";
-            return contains(stats, field) && std::stoi(stats.substr(stats.find(field) + field.size())) >= 10;
-        };
-        EXPECT_TRUE(poll_until(has_looked_often, 30s));
-        EXPECT_TRUE(own.release());
-        expect_run(result_of(std::move(program)));
-    }
+TEST_F(Silence, does_not_hide_a_holder_with_the_same_label) {
+    DistributedLock locks{HiredisConnection{server.url()}, {.label = "backup"}};
+    const LockGuard other = locks.lock("job", {.ttl = 1h, .wait_timeout = 30s});
+    const Result result =
+        after_loss(Relay::Way::to_client, run_arguments("job", {"--label", "backup"}, {"echo", "ran"}));
+    EXPECT_EQ(result.exit_code, 75);
+    EXPECT_EQ(result.out + result.err, "");
 }
 
 TEST_F(Silence, about_the_record_of_once_per_lets_the_job_run_once) {

@@ -203,7 +203,8 @@ class Run final : public Observer {
         wanted.wait_timeout = wait;
         wanted.cancel = give_up.get_token();
         try {
-            return lock_with_patience(locks, wanted, options_, servers_, patience);
+            return patience.lock(locks, options_.key, wanted,
+                                 options_.servers.client.operation_timeout.value());
         } catch (const LockAcquisitionFailed&) {
             lookout = {};
             explain_refusal(cancel);
