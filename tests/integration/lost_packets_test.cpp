@@ -299,6 +299,16 @@ TEST_F(LostPacketsToAName, leave_a_slow_server_its_time_if_the_other_address_is_
     EXPECT_EQ(reached.get(), "127.0.0.1");
 }
 
+// As for a name with an IPv6 address, on a host without IPv6.
+TEST_F(LostPacketsToAName, leave_a_slow_server_its_time_if_the_other_address_fails_at_once) {
+    ::shutdown(other_.fd(), SHUT_RDWR);
+    auto reached = std::async(std::launch::async, [&] { return connect("both", 200ms, "1"); });
+    const End abandoned = listener_.accept();
+    ScriptedServer::read(abandoned.fd());
+    listener_.accept().answer("SELECT", "+OK\r\n");
+    EXPECT_EQ(reached.get(), "127.0.0.1");
+}
+
 TEST_F(LostPacketsToAName, end_an_attempt_that_no_call_needs_before_its_limit) {
     listener_.drop_packets();
     other_.drop_packets();

@@ -361,14 +361,30 @@ TEST_F(Tls, goes_on_with_a_slow_handshake_when_its_calls_have_ended) {
     Relay link{port_, true};
     HiredisConnection connection{link.url(), trusting("authority")};
     ASSERT_EQ(text(run(connection, {"PING"})), "PONG");
-    const auto before = link.accepted();
+    const auto before = link.bytes(Way::to_server);
     link.hold(Way::to_client);
     connection.reconnect();
-    for (int i = 0; i < 3; ++i)
+    const auto send_in_vain = [&] {
         EXPECT_TRUE(is_not_sent(connection.execute(Command{"PING"}, within(1s)), Errc::connect_timeout));
+        return link.bytes(Way::to_server) - before;
+    };
+    ASSERT_TRUE(poll_until([&] { return send_in_vain() != 0; }, patience));
+    const auto hello = link.bytes(Way::to_server) - before;
+    for (int i = 0; i < 3; ++i) EXPECT_LT(send_in_vain(), 2 * hello) << "a probe has only a few bytes";
     link.let_go(Way::to_client);
     EXPECT_EQ(text(run(connection, {"PING"})), "PONG");
-    EXPECT_EQ(link.accepted(), before + 1);
+}
+
+TEST_F(Tls, leaves_a_handshake_that_is_stuck_in_a_proxy_once_new_connections_work) {
+    const RedisServer server{showing("server")};
+    Relay proxy{port_, true};
+    HiredisConnection connection{proxy.url(), trusting("authority")};
+    proxy.hold(Way::to_server);
+    EXPECT_TRUE(is_not_sent(connection.execute(Command{"PING"}, within(100ms))));
+    ASSERT_TRUE(poll_until([&] { return proxy.accepted() != 0; }, patience));
+    proxy.hold_open_connections();
+    proxy.let_go(Way::to_server);
+    EXPECT_EQ(text(run(connection, {"PING"})), "PONG");
 }
 
 TEST_F(Tls, keeps_the_deadline_against_a_server_that_never_ceases_to_greet) {

@@ -84,6 +84,9 @@ class Server:
         for kind in ("normal", "pubsub"):
             self.ask("CLIENT", "KILL", "TYPE", kind)
 
+    def hang(self) -> None:
+        self._process.send_signal(signal.SIGSTOP)
+
     @contextmanager
     def slowed_down(self, runs: float, stands: float) -> Iterator[None]:
         """The server runs and stands still in turn, for so many seconds. Its kernel still acknowledges packets."""

@@ -18,7 +18,9 @@ class TlsRecordFramer {
         constexpr std::size_t header = 5;
         if (pending_.size() < header) return std::nullopt;
         const auto byte = [this](std::size_t i) { return static_cast<unsigned char>(pending_[i]); };
-        const std::size_t size = header + 256U * byte(3) + byte(4);
+        constexpr std::size_t longest = (1U << 14U) + 2048;  // a longer one is a probe, which has no end
+        const std::size_t length = 256U * byte(3) + byte(4);
+        const std::size_t size = length > longest ? pending_.size() : header + length;
         if (pending_.size() < size) return std::nullopt;
         std::string record = pending_.substr(0, size);
         pending_.erase(0, size);

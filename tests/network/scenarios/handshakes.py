@@ -5,15 +5,15 @@ from contextlib import ExitStack
 
 from catalog import Scenario
 from clients import BOTH_CLIENTS, Settings, await_each
-from clock import wait_until
+from clock import now, wait_until
 from deployments import Cluster, Deployment, Sentinel, Single
 from faults import WITH_PAYLOAD, connections, sent_by, sent_to
 from history import Kind
 from rig import Rig
 
 CROWD = 24
-CROWD_IS_BACK = 2.0  # at full speed. It leaves room for a busy machine, so the count of connections is the sharper check.
-CONNECTIONS_PER_CLIENT = 2
+CROWD_IS_BACK = 2.0  # at the servers' full speed, with room for a busy machine
+CONNECTIONS_PER_CLIENT = 3  # the handshake, and the probes while it waits
 HANDSHAKE_LEFT = 3.0  # more than for an open connection, because at first a dead handshake looks like a slow one
 
 
@@ -58,8 +58,24 @@ def half_way(rig: Rig, is_hello_lost: bool) -> None:
     rig.expect_grants("granted after new connections work", probes, mended, HANDSHAKE_LEFT)
 
 
+def hung_server(rig: Rig) -> None:
+    """The server hangs, but its kernel accepts connections. Then its name leads to another server."""
+    deployment = rig.deploy(Single)
+    old, host = deployment.servers[0], rig.network.add_host("a")
+    rig.network.add_name_server()
+    probes = rig.clients.probes(host, deployment.url(by_name=True))
+    await_each(probes, Kind.GRANT)
+    new = deployment.add_server(rig.network.add_host("new"))
+
+    old.hang()
+    rig.let_fault_last(3)
+    rig.network.point_name(old.domain_name, new.host)
+    rig.expect_grants("granted at the new address", probes, now(), HANDSHAKE_LEFT)
+
+
 Scenario("tls-stampede", tls=True).plays(stampede, Single)
 Scenario("tls-stampede-sentinel", tls=True).plays(stampede, Sentinel)
 Scenario("tls-stampede-cluster", tls=True).plays(stampede, Cluster, scale=20)
+Scenario("tls-hung-server", tls=True).plays(hung_server)
 Scenario("tls-hello-lost", tls=True).plays(half_way, is_hello_lost=True)
 Scenario("tls-answer-lost", tls=True).plays(half_way, is_hello_lost=False)

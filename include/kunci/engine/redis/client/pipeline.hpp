@@ -351,13 +351,13 @@ class Pipeline {
         return in_flight() - 1 != awaited_ - replica_wait_.held().size();
     }
 
-    /// How long a new session would take. A connect may have been slow only because packets got lost. If they get lost
-    /// now, the kernel's round trip counts. Otherwise the server is slow, and a new session would be slow again.
+    /// How long a new session would take. The last connect may have been slow only for a passing reason. If packets get
+    /// lost now, the kernel's round trip counts alone. Otherwise the server may still be slow, or be behind a proxy.
     [[nodiscard, gnu::cold]] Duration reconnecting() const noexcept {
         constexpr int round_trips = 4;  // with TLS 1.2 and a login
         const os::LinkState link = os::link_state(session_->fd());
-        return link.is_retransmitting ? std::min<Duration>(connecting_, round_trips * link.round_trip)
-                                      : connecting_;
+        const std::chrono::milliseconds for_server{link.is_retransmitting ? 0 : 1500};
+        return std::min<Duration>(connecting_, round_trips * link.round_trip + for_server);
     }
 
     /// Discards all input.

@@ -212,9 +212,10 @@ class ClusterMap {
         const TimePoint begun = SteadyClock::now();
         const std::uint64_t sound_rounds = search_.sound_rounds();
         if (const auto question = search_.next(begun)) {
+            const bool has_table = table_.is_known();
             lock.unlock();
             cluster::Answer answer =
-                link_.ask(question->node, seems_foreign_, {begun + question->timeout, &stop});
+                link_.ask(question->node, seems_foreign_, {begun + question->timeout, &stop}, has_table);
             lock.lock();
             return search_.note(std::move(answer), SteadyClock::now());
         }

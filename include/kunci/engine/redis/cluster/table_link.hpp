@@ -64,8 +64,9 @@ class TableLink {
   public:
     explicit TableLink(const Target& cluster) : target_{cluster.for_asking()} {}
 
+    /// `may_spare`: the client can do without this answer, because it has a table.
     [[nodiscard]] cluster::Answer ask(const Contact& node, const SeemsForeign& seems_foreign,
-                                      const Limit& limit) {
+                                      const Limit& limit, bool may_spare) {
         Asked& asked = move_to_front(node);
         const TimePoint begun = asked.at = SteadyClock::now();
         close_unused(begun);
@@ -87,7 +88,7 @@ class TableLink {
                                                : asked.connector.began_at() != reached_before;
         asked.session.reset();
         const TimePoint now = SteadyClock::now();
-        if (target_.url.tls && was_reached && limit.has_passed(now)) asked.backoff.failed(now);
+        if (may_spare && target_.url.tls && was_reached && limit.has_passed(now)) asked.backoff.failed(now);
         return answer;
     }
 

@@ -5,6 +5,7 @@
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/algo.hpp>
 #include <kunci/detail/os/tcp.hpp>
 #include <kunci/engine/redis/connect/credential_source.hpp>
 #include <kunci/engine/redis/connect/login.hpp>
@@ -95,6 +96,7 @@ class Connector {
     /// While nothing answers, it looks up the name again and again, because the server may have moved.
     [[nodiscard]] std::optional<Fault> connect(std::unique_ptr<Session>& session, const Limit& limit,
                                                Deadline wanted_by) {
+        wanted_by_ = wanted_by;
         TimePoint now = SteadyClock::now();
         // The rest of the limit is for a handshake that has begun.
         const Limit reaching = limit.or_at((std::max)(wanted_by, now + longest_silence));
@@ -183,35 +185,43 @@ class Connector {
     [[nodiscard]] std::optional<Fault> try_addresses(std::unique_ptr<Session>& session, ConnectRace& race,
                                                      std::vector<Endpoint>& left, const Limit& limit,
                                                      Deadline wanted_by) {
-        while (true) {
+        std::optional<Fault> fault;
+        do {
             step_ = Step::socket;
             Connected connected =
                 race.run(left, limit.or_at(SteadyClock::now() + ConnectRace::longest_pause), wanted_by);
+            // A slow server is worth another round, whatever its other addresses say.
+            if (fault && fault->code == Errc::connect_timeout && !connected.error.empty()) break;
             if (!connected.error.empty()) return Fault::not_sent(connected.code, where_ + connected.error);
-            // A server that hangs must not use up the time of the remaining ones.
-            const bool shares = !left.empty() && SteadyClock::now() < wanted_by;
-            std::optional<Fault> fault =
-                establish(session, std::move(connected.socket), connected.endpoint,
-                          shares ? limit.or_after_part(wanted_by, left.size() + 1) : limit);
+            // A server that hangs must not use up the time of the remaining ones. With TLS, probes see to that.
+            const bool shares = !left.empty() && !target_.url.tls && SteadyClock::now() < wanted_by;
+            fault = establish(session, connected, !left.empty(),
+                              shares ? limit.or_after_part(wanted_by, left.size() + 1) : limit);
             // A server that refuses the client has been reached. Its other addresses would refuse too.
-            if (!fault || group_of(fault->code) != Errc::unreachable || left.empty() ||
-                limit.has_passed(SteadyClock::now())) {
-                return fault;
-            }
-        }
+        } while (fault && group_of(fault->code) == Errc::unreachable && !left.empty() &&
+                 !limit.has_passed(SteadyClock::now()));
+        return fault;
     }
 
-    [[nodiscard]] std::optional<Fault> establish(std::unique_ptr<Session>& session, Socket socket,
-                                                 const Endpoint& endpoint, const Limit& limit) {
-        const Duration round_trip = os::link_state(socket.fd()).round_trip;
+    [[nodiscard]] std::optional<Fault> establish(std::unique_ptr<Session>& session, Connected& connected,
+                                                 bool has_others, const Limit& limit) {
+        const Endpoint& endpoint = connected.endpoint;
+        const Duration round_trip = os::link_state(connected.socket.fd()).round_trip;
         began_at_ = SteadyClock::now() - round_trip;
-        watch_new_link(socket.fd(), round_trip);
-        socket.allow_brief_waits();
+        watch_new_link(connected.socket.fd(), round_trip);
+        connected.socket.allow_brief_waits();
+        const auto find_addresses = [&](const Limit& within) {
+            std::vector<Endpoint> found =
+                resolver_.resolve(within, SteadyClock::now() + ConnectRace::longest_pause).endpoints;
+            algo::erase_if(found, [&](const Endpoint& each) { return each == endpoint; });
+            found.push_back(endpoint);  // last, because it may hang
+            return found;
+        };
         std::optional<Stream> stream;
         if (target_.url.tls) step_ = Step::tls;
-        if (const auto error = streams_.open(std::move(socket), endpoint, limit, stream)) {
+        if (const auto error =
+                streams_.open(std::move(connected.socket), limit, has_others, find_addresses, stream))
             return Fault::not_sent(error->code, where_ + error->why);
-        }
         auto made = std::make_unique<Session>(*std::move(stream));
         std::optional<Fault> fault = target_.options.credentials ? log_in(*made, endpoint, limit)
                                                                  : send_login(login_, *made, endpoint, limit);
@@ -237,7 +247,12 @@ class Connector {
     [[nodiscard]] std::optional<Fault> send_login(const Login& login, Session& session,
                                                   const Endpoint& endpoint, const Limit& limit) {
         step_ = Step::login;
-        std::optional<Fault> fault = login.exchange(session, where_, limit);
+        // A proxy may have shaken hands for a server that it cannot reach. The handshake has shown what is slow here.
+        const TimePoint now = SteadyClock::now();
+        const Deadline patience =
+            (std::max)(wanted_by_, now + std::chrono::seconds{2} + 4 * (now - began_at_));
+        std::optional<Fault> fault =
+            login.exchange(session, where_, target_.url.tls ? limit.or_at(patience) : limit);
         if (!fault || fault->code != Errc::unreachable) return fault;
         std::optional<Fault> reason = tls_wanted(session, endpoint, limit);
         return reason ? reason : fault;
@@ -251,7 +266,8 @@ class Connector {
             return std::nullopt;
         }
         constexpr Duration longest = std::chrono::seconds{1};  // enough for two round trips
-        const auto answer = probe_for_tls(endpoint, limit.or_at(saturating_add(SteadyClock::now(), longest)));
+        const auto answer =
+            probe_for_tls({endpoint}, limit.or_at(saturating_add(SteadyClock::now(), longest)));
         if (!answer) return std::nullopt;  // inconclusive: probe again next time
         const bool without = !begins_tls(*answer);
         known_without_tls_.store(without, std::memory_order_relaxed);
@@ -269,6 +285,7 @@ class Connector {
     std::string where_;
     Endpoint reached_;  // the address of the latest session
     TimePoint began_at_;
+    Deadline wanted_by_;                    // of the running attempt
     std::atomic<Step> step_{Step::socket};  // the current step of the running attempt
     // Caches a negative TLS probe, so that a server that is down is not probed on every attempt.
     // Relaxed: an old value costs one probe, or one error that does not name TLS as its cause.

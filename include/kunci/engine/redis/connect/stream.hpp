@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/engine/redis/net/endpoint.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/socket.hpp>
 #include <kunci/engine/redis/net/target.hpp>
@@ -32,8 +31,8 @@ class StreamFactory {
     }
 
     /// Sets `stream`. Never fails in a build without TLS.
-    [[nodiscard]] std::optional<SessionError> open(Socket socket, const Endpoint& /*endpoint*/,
-                                                   const Limit& /*limit*/,
+    [[nodiscard]] std::optional<SessionError> open(Socket socket, const Limit& /*limit*/, bool /*has_others*/,
+                                                   const auto& /*find_addresses*/,
                                                    std::optional<Stream>& stream) const {
         stream.emplace(std::move(socket));
         return std::nullopt;

@@ -7,7 +7,6 @@
 #include <kunci/errc.hpp>
 
 #include <array>
-#include <chrono>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -58,12 +57,9 @@ inline constexpr std::string_view wants_tls = "a server that wants TLS: should t
 /// balancer without a backend. A Redis without TLS waits for the end of a line. So the probe is an oversized
 /// TLS record that ends a line. A TLS server answers it at once with an alert, and a plain Redis with an
 /// "unknown command" error.
-[[nodiscard]] inline std::optional<std::string> probe_for_tls(const Endpoint& endpoint, const Limit& limit,
-                                                              int meanwhile = -1) {
-    std::vector<Endpoint> endpoints{endpoint};
-    constexpr Duration longest = std::chrono::seconds{2};  // `meanwhile` is not watched yet
-    Connected connected =
-        ConnectRace{}.run(endpoints, limit.or_at(SteadyClock::now() + longest), limit.deadline());
+[[nodiscard]] inline std::optional<std::string> probe_for_tls(std::vector<Endpoint> endpoints,
+                                                              const Limit& limit, int meanwhile = -1) {
+    Connected connected = ConnectRace{}.run(endpoints, limit, limit.deadline());
     Socket& socket = connected.socket;
     if (!connected.error.empty() ||
         socket.send("\x16\x03\x01\xff\xff\r\n").status != IoResult::Status::done) {

@@ -120,8 +120,9 @@ class Socket {
             if (got == 0) return IoResult::closed();
             if (errno == EINTR && blocking == Blocking::no) continue;
             if (errno == EINTR || os::would_block(errno)) return IoResult::again();
-            const Errc code = errno == ETIMEDOUT ? Errc::no_answer : Errc::connection_lost;
-            return IoResult::failed("receive: " + error_text(errno), code);
+            if (errno == ETIMEDOUT)
+                return IoResult::failed("no answer, and the kernel has given up", Errc::no_answer);
+            return IoResult::failed("receive: " + error_text(errno));
         }
     }
 

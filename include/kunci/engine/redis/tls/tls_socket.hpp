@@ -64,7 +64,7 @@ class TlsSocket {
 
     [[nodiscard]] int fd() const noexcept { return socket_.fd(); }
 
-    /// Runs the handshake, which verifies the server. Returns nothing on success. After `connect_timeout`,
+    /// Runs the handshake, which verifies the server. Returns nothing on success. After `no_answer`,
     /// another call resumes the handshake.
     [[nodiscard]] std::optional<SessionError> handshake(const Limit& limit) {
         do {
@@ -83,7 +83,7 @@ class TlsSocket {
             unread_ = {records_.data(), result.bytes};
             if (std::exchange(silent_, false) && !begins_tls(unread_)) return error_without_tls(unread_);
         } while (!limit.has_passed(SteadyClock::now()));  // even if the server never stops sending
-        return SessionError{"TLS: no answer before the deadline", Errc::connect_timeout};
+        return SessionError{"TLS: no answer before the deadline", Errc::no_answer};
     }
 
     /// Whether no byte has been received yet.

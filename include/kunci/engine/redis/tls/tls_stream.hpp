@@ -4,7 +4,6 @@
 
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/engine/redis/net/backoff.hpp>
-#include <kunci/engine/redis/net/endpoint.hpp>
 #include <kunci/engine/redis/net/foreign_protocol.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
 #include <kunci/engine/redis/net/socket.hpp>
@@ -16,7 +15,9 @@
 #include <kunci/time.hpp>
 
 #include <fcntl.h>
+#include <poll.h>
 
+#include <chrono>
 #include <cstddef>
 #include <memory>
 #include <mutex>
@@ -60,25 +61,37 @@ class StreamFactory {
         if (target_.url.tls && !target_.is_placeholder) static_cast<void>(context());
     }
 
-    /// Sets `stream`, or returns why the handshake failed. `endpoint` is the socket's peer.
-    /// REQUIRES: the target is no placeholder.
-    [[nodiscard]] std::optional<SessionError> open(Socket socket, const Endpoint& endpoint,
-                                                   const Limit& limit, std::optional<Stream>& stream) {
+    /// Sets `stream`, or returns why the handshake failed. `has_others`: the name has further addresses to try.
+    /// `find_addresses(limit)` returns those that it has now. REQUIRES: the target is no placeholder.
+    ///
+    /// While the handshake gets no answer, probes on new connections ask why. They cost the server next to nothing.
+    /// A slow server answers them later than the handshake, which then goes on. One that is answered sooner shows a
+    /// Redis without TLS, a connection that is stuck in a proxy, or a better address.
+    [[nodiscard]] std::optional<SessionError> open(Socket socket, const Limit& limit, bool has_others,
+                                                   const auto& find_addresses,
+                                                   std::optional<Stream>& stream) {
         if (!target_.url.tls) {
             stream.emplace(std::move(socket));
             return std::nullopt;
         }
         renew_context();
         auto tls = std::make_unique<TlsSocket>(std::move(socket), context());
-        std::optional<SessionError> error = tls->handshake(soon(limit));
-        if (error && error->code == Errc::connect_timeout && !limit.has_passed(SteadyClock::now())) {
-            // A Redis without TLS waits forever for the end of a line. Only a probe distinguishes it from a
-            // slow server.
-            const auto answer =
-                tls->is_silent() && !knows_tls_ ? probe_for_tls(endpoint, limit, tls->fd()) : std::nullopt;
-            if (answer && !answer->empty() && !begins_tls(*answer)) return error_without_tls(*answer);
-            error = tls->handshake(limit);
+        const auto next_probe = [&limit] {
+            return limit.or_at(SteadyClock::now() + std::chrono::seconds{2});
+        };
+        Limit slice = knows_tls_ && !has_others ? next_probe() : soon(limit);
+        std::optional<SessionError> error = tls->handshake(slice);
+        for (bool may_leave = knows_tls_ || has_others;
+             error && error->code == Errc::no_answer && !limit.has_passed(SteadyClock::now());
+             may_leave = true) {
+            slice = next_probe();
+            const auto answer = probe_for_tls(find_addresses(slice), slice, tls->fd());
+            if (answer && !answer->empty() && !begins_tls(*answer) && tls->is_silent())
+                return error_without_tls(*answer);
+            if (answer && may_leave && wait_ready(tls->fd(), POLLIN, (Deadline::min)()) == 0) break;
+            error = tls->handshake(slice);
         }
+        if (error && error->code == Errc::no_answer) error->code = Errc::connect_timeout;
         if (error) return error;
         knows_tls_ = true;
         stream.emplace(std::move(tls));
