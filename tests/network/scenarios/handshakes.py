@@ -69,7 +69,7 @@ def hung_server(rig: Rig) -> None:
 
     old.hang()
     rig.let_fault_last(3)
-    rig.network.point_name(old.domain_name, new.host)
+    rig.network.point_name(old.host.domain_name, new.host)
     rig.expect_grants("granted at the new address", probes, now(), HANDSHAKE_LEFT)
 
 
