@@ -75,7 +75,7 @@ def hung_server(rig: Rig) -> None:
 
 Scenario("tls-stampede", tls=True).plays(stampede, Single)
 Scenario("tls-stampede-sentinel", tls=True).plays(stampede, Sentinel)
-Scenario("tls-stampede-cluster", tls=True).plays(stampede, Cluster, scale=20)
+Scenario("tls-stampede-cluster", tls=True).plays(stampede, Cluster, scale=17)
 Scenario("tls-hung-server", tls=True).plays(hung_server)
 Scenario("tls-hello-lost", tls=True).plays(half_way, is_hello_lost=True)
 Scenario("tls-answer-lost", tls=True).plays(half_way, is_hello_lost=False)

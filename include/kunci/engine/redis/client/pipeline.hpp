@@ -356,7 +356,8 @@ class Pipeline {
     [[nodiscard, gnu::cold]] Duration reconnecting() const noexcept {
         constexpr int round_trips = 4;  // with TLS 1.2 and a login
         const os::LinkState link = os::link_state(session_->fd());
-        const std::chrono::milliseconds for_server{link.is_retransmitting ? 0 : 1500};
+        const bool is_young = first_number_ < 8;  // so few replies do not show that a crowd has dispersed
+        const std::chrono::milliseconds for_server{link.is_retransmitting ? 0 : is_young ? 4000 : 1000};
         return std::min<Duration>(connecting_, round_trips * link.round_trip + for_server);
     }
 
