@@ -8,6 +8,7 @@
 #include <kunci/detail/os/wake_descriptor.hpp>
 #include <kunci/detail/os/wiped_page.hpp>
 
+#include "support/child_process.hpp"
 #include "support/process_facts.hpp"
 #include "support/slack.hpp"
 
@@ -193,6 +194,21 @@ TEST(OsTcp, keepalive_gives_unacknowledged_data_as_long_as_an_idle_link) {
     EXPECT_EQ(tcp.option(IPPROTO_TCP, TCP_KEEPINTVL), 5);
     EXPECT_EQ(tcp.option(IPPROTO_TCP, TCP_KEEPCNT), 2);
     EXPECT_EQ(tcp.option(IPPROTO_TCP, TCP_USER_TIMEOUT), 30'000);
+}
+
+TEST(OsTcp, counts_bytes_that_wait_for_room_at_the_peer_as_unacknowledged) {
+    const TcpPair tcp;
+    EXPECT_FALSE(link_state(tcp.ours).has_unacknowledged);
+    const std::string bytes(100'000, 'x');
+    const auto nothing_is_in_flight = [&] {
+        while (send_bytes(tcp.ours, bytes.data(), bytes.size()) > 0) {
+        }
+        tcp_info info{};
+        socklen_t size = sizeof info;
+        return ::getsockopt(tcp.ours, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 && info.tcpi_unacked == 0;
+    };
+    ASSERT_TRUE(test::poll_until(nothing_is_in_flight, 10s));
+    EXPECT_TRUE(link_state(tcp.ours).has_unacknowledged);
 }
 
 TEST(OsTcp, times_no_reply_on_a_unix_socket) {

@@ -5,12 +5,11 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>
-#ifndef __APPLE__
-#include <sys/syscall.h>
-#include <unistd.h>
-#endif
 
 #include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <cstring>
 #include <optional>
 
 namespace kunci::detail::os {
@@ -44,13 +43,14 @@ struct LinkState {
     return {std::chrono::milliseconds{info.tcpi_srtt}, (info.tcpi_flags & TCPCI_FLAG_LOSSRECOVERY) != 0,
             info.tcpi_snd_sbbytes != 0};
 #else
-    tcp_info info{};
+    constexpr std::size_t unsent_at = 144;  // tcpi_notsent_bytes, which the struct of glibc lacks
+    struct Longer : tcp_info {
+        char rest[unsent_at];
+    } info{};
     socklen_t size = sizeof info;
     if (::getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return {};
-    // SIOCOUTQNSD. The header of ioctl() would define names such as CTRL and CTIME in the user's program.
-    constexpr long count_unsent = 0x894B;
-    int unsent = 0;
-    ::syscall(SYS_ioctl, fd, count_unsent, &unsent);
+    std::uint32_t unsent = 0;
+    std::memcpy(&unsent, reinterpret_cast<const char*>(&info) + unsent_at, sizeof unsent);
     return {std::chrono::microseconds{info.tcpi_rtt}, info.tcpi_retransmits != 0,
             info.tcpi_unacked != 0 || unsent != 0};
 #endif

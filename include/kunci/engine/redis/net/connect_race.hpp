@@ -122,9 +122,8 @@ class ConnectRace {
         std::array<pollfd, most> interests{};
         std::array<Entry*, most> polled{};
         std::size_t count = 0;
-        for (Entry& each : entries_) {
-            if (!is_open(each))
-                continue;  // poll() refuses more entries than the process may have descriptors
+        for (Entry& each : entries_) {  // poll() refuses more than the process may have descriptors
+            if (!is_open(each)) continue;
             interests[count] = {each.socket.fd(), POLLOUT, 0};
             polled[count++] = &each;
         }

@@ -86,7 +86,7 @@ class StreamFactory {
              may_leave = true) {
             slice = next_probe();
             const auto answer = probe_for_tls(find_addresses(slice), slice, tls->fd());
-            if (answer && !answer->empty() && !begins_tls(*answer) && tls->is_silent())
+            if (answer && !answer->empty() && !begins_tls(*answer) && tls->is_silent() && !knows_tls_)
                 return error_without_tls(*answer);
             if (answer && may_leave && wait_ready(tls->fd(), POLLIN, (Deadline::min)()) == 0) break;
             error = tls->handshake(slice);
