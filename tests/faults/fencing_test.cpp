@@ -37,9 +37,10 @@ const auto enough_tenures = share_of_rounds<std::size_t>(10'000);
 /// The tokens of a lock in the order in which it was held; each holder adds its own.
 class Tenures {
   public:
-    void add(FencingToken token) {
+    /// Leaves out a holder that was paused beyond its lease, because the next one may have come before it.
+    void add(const LockToken& token) {
         const std::lock_guard lock{mutex_};
-        tokens_.push_back(token);
+        if (SteadyClock::now() < token.valid_until()) tokens_.push_back(token.fencing_token());
     }
     [[nodiscard]] std::size_t count() const {
         const std::lock_guard lock{mutex_};
@@ -66,7 +67,7 @@ void take_turns(LockOperations& locks, Tenures& tenures, std::size_t enough, Tim
         auto token = locks.acquire(
             "k", {.ttl = ttl, .wait_timeout = 10s, .retry_interval = 1ms, .fencing = true}, error);
         if (!token) continue;  // a server in trouble
-        tenures.add(token->fencing_token());
+        tenures.add(*token);
         if (i % 16 == 0) static_cast<void>(locks.refresh(*token, ttl, error));
         if (i % 512 != 7) static_cast<void>(locks.release(*token, error));
     }

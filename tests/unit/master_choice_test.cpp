@@ -537,6 +537,7 @@ TEST_F(AddressOfMaster, from_the_word_of_one_is_left_as_soon_as_another_is_given
     EXPECT_TRUE(gives(1, "a"));
     EXPECT_EQ(master(), "none");
     gives(2, "a");
+    finds(2, Role::master);
     EXPECT_EQ(master(), "a");
 }
 
@@ -566,6 +567,7 @@ TEST_F(AddressOfMaster, changes_at_once_in_a_failover_whichever_sentinel_leads_i
     for (std::size_t leader = 0; leader < 3; ++leader) {
         start_anew();
         for (std::size_t i = 0; i < 3; ++i) gives(i, i == 0 ? loopback : "a");
+        finds(1, Role::proven);
         EXPECT_TRUE(names(leader, "b", 1));
         EXPECT_EQ(master(), "b");
     }
