@@ -31,7 +31,8 @@ namespace kunci::command {
            message.find("no connection before") != std::string_view::npos;
 }
 
-/// The code alone does not tell it for a name look-up, for sentinels, or for the seeds of a cluster.
+/// The code alone does not tell it for a name look-up, for sentinels, or for the seeds of a cluster. There one code
+/// covers silence and refusal, and released programs rely on that. Tests of each case guard the words.
 [[nodiscard]] inline bool is_silence(const std::error_code& code, std::string_view message) {
     if (code == Errc::connect_timeout || code == Errc::not_sent_in_time || code == Errc::no_answer)
         return true;
@@ -79,10 +80,6 @@ class Patience {
     [[nodiscard]] bool tries_again_after(const Error& error) const {
         return is_silence(error) && tries_again();
     }
-    /// `errors`: the messages of a read that has failed.
-    [[nodiscard]] bool tries_again_after(std::string_view errors) const {
-        return tells_of_silence(errors) && tries_again();
-    }
 
     /// Returns the result of `attempt`, which is repeated while it throws for silence.
     auto repeat(const auto& attempt) const {
@@ -92,6 +89,15 @@ class Patience {
             } catch (const Error& error) {
                 if (!tries_again_after(error)) throw;
             }
+        }
+    }
+
+    /// Returns the result of `read`, which is repeated while it fails for silence. `why_failed(result)` returns the
+    /// messages of a read that has failed, and an empty string for any other.
+    auto reread(const auto& read, const auto& why_failed) const {
+        while (true) {
+            auto result = read();
+            if (!tells_of_silence(why_failed(result)) || !tries_again()) return result;
         }
     }
 

@@ -182,10 +182,11 @@ int release(const ReleaseOptions& options) {
 
 int break_lock(const BreakOptions& options) {
     ServerSet servers{options.servers};
-    const Patience patience{options.servers.patience};
-    LockState lock = look_up(servers, {options.key}).front();
-    while (lock.state == State::unknown && patience.tries_again_after(errors_in({&lock, 1})))
-        lock = look_up(servers, {options.key}).front();
+    const LockState lock = Patience{options.servers.patience}.reread(
+        [&] { return look_up(servers, {options.key}).front(); },
+        [](const LockState& read) {
+            return read.state == State::unknown ? errors_in({&read, 1}) : "";
+        });
     if (!lock.errors.empty()) say(errors_in({&lock, 1}));
     const Record record = record_in(servers, lock);
     const bool is_record = !record.document().is_null();

@@ -116,10 +116,9 @@ int status(const StatusOptions& options) {
         watch(servers, options);
         return exit_code::trouble;
     }
-    const Patience patience{options.servers.patience};
-    Overview overview = read_overview(servers, options);
-    while (!overview.is_reliable && patience.tries_again_after(overview.errors))
-        overview = read_overview(servers, options);
+    const Overview overview = Patience{options.servers.patience}.reread(
+        [&] { return read_overview(servers, options); },
+        [](const Overview& read) { return read.is_reliable ? "" : read.errors; });
     show(overview, options);
     return overview.is_reliable ? 0 : exit_code::trouble;
 }
