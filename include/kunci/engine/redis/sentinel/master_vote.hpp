@@ -5,6 +5,7 @@
 #include <kunci/engine/redis/sentinel/answer.hpp>
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 #include <utility>
 #include <vector>
@@ -104,14 +105,12 @@ struct Winner {
     const auto has_majority = [&](const Voice& voice) {
         return voice.role != Role::replica && 2 * count_naming(all, voice.report->master) > all.size();
     };
-    const auto weight = [&](const Voice& voice) {
-        if (voice.role == Role::proven) return 5;
-        return has_majority(voice)
-                   ? 4
-                   : (is_loopback(voice.report->master) ? 0 : 2) + (voice.names_master() ? 1 : 0);
+    const auto rank = [&](const Voice& voice) {
+        return std::array{voice.role == Role::proven, has_majority(voice), !is_loopback(voice.report->master),
+                          voice.names_master()};
     };
     const auto beats = [&](const Voice& one, const Voice& other) {
-        if (is_other_address(*one.report, *other.report)) return weight(one) > weight(other);
+        if (is_other_address(*one.report, *other.report)) return rank(one) > rank(other);
         return std::pair{one.role != Role::replica, one.report->epoch} >
                std::pair{other.role != Role::replica, other.report->epoch};
     };
