@@ -101,17 +101,18 @@ class Connector {
         // The rest of the limit is for a handshake that has begun.
         const Limit reaching = limit.or_at((std::max)(wanted_by, now + longest_silence));
         Deadline name_by = (std::min)(wanted_by, now + 2 * ConnectRace::longest_pause);
+        Deadline each_by = wanted_by;
         ConnectRace race;
         while (true) {
             step_ = Step::name;
             Addresses addresses = resolver_.resolve(limit, name_by);
             if (addresses.endpoints.empty())
                 return Fault::not_sent(Errc::name_not_found, where_ + addresses.error);
-            std::optional<Fault> fault = try_addresses(session, race, addresses.endpoints, limit, wanted_by);
+            std::optional<Fault> fault = try_addresses(session, race, addresses.endpoints, limit, each_by);
             now = SteadyClock::now();
             if (!fault || fault->code != Errc::connect_timeout || reaching.has_passed(now)) return fault;
             name_by = now + ConnectRace::longest_pause;
-            wanted_by = now;
+            each_by = now;
         }
     }
 
@@ -182,21 +183,22 @@ class Connector {
         return {fault.code, fault.message.substr(where_.size())};
     }
 
+    /// One round of an attempt. Each address gets a share of the time until `each_by`.
     [[nodiscard]] std::optional<Fault> try_addresses(std::unique_ptr<Session>& session, ConnectRace& race,
                                                      std::vector<Endpoint>& left, const Limit& limit,
-                                                     Deadline wanted_by) {
+                                                     Deadline each_by) {
         std::optional<Fault> fault;
         do {
             step_ = Step::socket;
             Connected connected =
-                race.run(left, limit.or_at(SteadyClock::now() + ConnectRace::longest_pause), wanted_by);
+                race.run(left, limit.or_at(SteadyClock::now() + ConnectRace::longest_pause), each_by);
             // A slow server is worth another round, whatever its other addresses say.
             if (fault && fault->code == Errc::connect_timeout && !connected.error.empty()) break;
             if (!connected.error.empty()) return Fault::not_sent(connected.code, where_ + connected.error);
             // A server that hangs must not use up the time of the remaining ones. With TLS, probes see to that.
-            const bool shares = !left.empty() && !target_.url.tls && SteadyClock::now() < wanted_by;
+            const bool shares = !left.empty() && !target_.url.tls && SteadyClock::now() < each_by;
             fault = establish(session, connected, !left.empty(),
-                              shares ? limit.or_after_part(wanted_by, left.size() + 1) : limit);
+                              shares ? limit.or_after_part(each_by, left.size() + 1) : limit);
             // A server that refuses the client has been reached. Its other addresses would refuse too.
         } while (fault && group_of(fault->code) == Errc::unreachable && !left.empty() &&
                  !limit.has_passed(SteadyClock::now()));
