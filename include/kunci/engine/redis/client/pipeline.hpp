@@ -131,15 +131,12 @@ class Pipeline {
     [[nodiscard]] PendingCall* take_first() noexcept {
         PendingCall* call = pending_[answered_].call;
         if (call != nullptr) --awaited_;
-        ++answered_;
-        if (answered_ == pending_.size()) {
+        if (++answered_ == pending_.size()) {
             pending_.clear();
-        } else if (answered_ > 64 && answered_ > pending_.size() / 2) {
-            pending_.erase(pending_.begin(), pending_.begin() + static_cast<std::ptrdiff_t>(answered_));
+            first_number_ += std::exchange(answered_, 0);
         } else {
-            return call;
+            compact();
         }
-        first_number_ += std::exchange(answered_, 0);
         return call;
     }
 
@@ -355,10 +352,22 @@ class Pipeline {
     /// lost now, the kernel's round trip counts alone. Otherwise the server may still be slow, or be behind a proxy.
     [[nodiscard, gnu::cold]] Duration reconnecting() const noexcept {
         constexpr int round_trips = 4;  // with TLS 1.2 and a login
+        // A server is slow while a crowd connects. The first replies do not show that the crowd has dispersed.
+        constexpr std::uint64_t first_replies = 8;
+        constexpr Duration crowded_server = std::chrono::seconds{4};
+        constexpr Duration calm_server = std::chrono::seconds{1};
         const os::LinkState link = os::link_state(session_->fd());
-        const bool is_young = first_number_ < 8;  // so few replies do not show that a crowd has dispersed
-        const std::chrono::milliseconds for_server{link.is_retransmitting ? 0 : is_young ? 4000 : 1000};
-        return std::min<Duration>(connecting_, round_trips * link.round_trip + for_server);
+        Duration longest = round_trips * link.round_trip;
+        if (!link.is_retransmitting) longest += first_number_ < first_replies ? crowded_server : calm_server;
+        return (std::min)(connecting_, longest);
+    }
+
+    /// Erases the answered entries once they are many, and the greater part.
+    [[gnu::noinline]] void compact() noexcept {
+        constexpr std::size_t many = 64;
+        if (answered_ <= many || answered_ <= pending_.size() / 2) return;
+        pending_.erase(pending_.begin(), pending_.begin() + static_cast<std::ptrdiff_t>(answered_));
+        first_number_ += std::exchange(answered_, 0);
     }
 
     /// Discards all input.
