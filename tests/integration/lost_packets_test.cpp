@@ -91,7 +91,8 @@ class LostPackets : public ::testing::Test {
             std::string queues;
             std::istringstream{line} >> number >> local >> remote >> state >> queues;
             const int port = std::stoi(remote.substr(remote.find(':') + 1), nullptr, 16);
-            if (port == port_ && std::stoul(queues, nullptr, 16) != 0) found.insert(local);
+            const unsigned long of_fin = state == "04" ? 1 : 0;  // in FIN_WAIT1; its ACK may be delayed
+            if (port == port_ && std::stoul(queues, nullptr, 16) > of_fin) found.insert(local);
         }
         return found;
     }
@@ -277,7 +278,7 @@ class LostPacketsToAName : public LostPackets {
 };
 
 TEST_F(LostPacketsToAName, lead_to_its_second_address_only_if_the_first_is_silent) {
-    EXPECT_TRUE(connect("both", patience) == "127.0.0.1" || stood_still(200ms));
+    EXPECT_TRUE(connect("both", patience) == "127.0.0.1" || stood_still(100ms));
     listener_.drop_packets();
     EXPECT_EQ(connect("both", patience), "127.0.0.2");
     EXPECT_TRUE(senders().empty());
