@@ -3,7 +3,7 @@
 import os
 import subprocess
 import sys
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from clock import PATIENCE, BrokenOff, wait_until
@@ -120,6 +120,11 @@ class Host:
             ),
         )
 
+    def add_family(self, family: Family) -> "Host":
+        """Gives the host an address of a second family. Returns the host as seen by that."""
+        self.configure(f"address add {family.address(self.number)}{family.address_options} dev eth")
+        return replace(self, family=family)
+
     def sockets(self) -> list[Socket]:
         """Returns the TCP sockets, also those that the kernel keeps after their process has closed them."""
         rows = (line.split() for line in self.execute("ss", "--no-header", "-tan").splitlines())
@@ -182,7 +187,7 @@ class Network:
             process.kill()
             process.wait()
 
-    def add_name_server(self) -> Host:
+    def add_name_server(self, resolver_options: str = "") -> Host:
         """It knows the hosts that exist now. Clients that start later ask it."""
         for each in self.hosts:
             self.point_name(each.domain_name, each)
@@ -190,7 +195,7 @@ class Network:
         log = Path("name-server.log")
         host.start(log, *python_program("name_server.py"), host.address)
         _await_ready(log)
-        RESOLV_CONF.write_text(f"nameserver {host.address}\n")
+        RESOLV_CONF.write_text(f"nameserver {host.address}\noptions {resolver_options}\n")
         return host
 
     def point_name(self, domain_name: str, *hosts: Host) -> None:

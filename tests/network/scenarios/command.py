@@ -56,6 +56,22 @@ def lost_packets(rig: Rig, kind: type[Deployment]) -> None:
     rig.expect_success("2 % of the packets lost", firings)
 
 
+def hasty_resolver(rig: Rig) -> None:
+    """The resolver gives up after a second, long before the command does."""
+    deployment = rig.deploy(Single)
+    host = rig.network.add_host("a")
+    rig.network.add_name_server("timeout:1 attempts:1")
+    rig.faults.drop(DNS_QUERY)
+    run = rig.clients.kunci_run(host, deployment.url(by_name=True), "job")
+    queries_in_a_look_up = 2  # A and AAAA
+    wait_until(
+        "the command looks the name up again, or ends",
+        lambda: rig.faults.dropped_packets()[0] > 2 * queries_in_a_look_up or run.exit_code is not None,
+    )
+    rig.faults.heal()
+    rig.expect_success("two look-ups without an answer", [run])
+
+
 def no_server(rig: Rig) -> None:
     """A refused connection ends the command at once. Silence ends it too, but later."""
     host, closed, silent = map(rig.network.add_host, ("a", "closed", "silent"))
@@ -111,6 +127,7 @@ Scenario("cron-lost-packets-tls", tls=True).plays(lost_packets, Single)
 Scenario("cron-lost-packets-redlock").plays(lost_packets, Redlock)
 Scenario("cron-lost-packets-sentinel").plays(lost_packets, Sentinel)
 Scenario("cron-lost-packets-cluster").plays(lost_packets, Cluster)
+Scenario("cron-hasty-resolver").plays(hasty_resolver)
 Scenario("cron-no-server").plays(no_server)
 Scenario("once-per").plays(once_per, Single)
 Scenario("once-per-redlock").plays(once_per, Redlock)

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <kunci/time.hpp>
+
 #include <netdb.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
@@ -7,6 +9,7 @@
 
 #include <array>
 #include <cerrno>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
@@ -81,11 +84,16 @@ struct Addresses {
     hints.ai_socktype = SOCK_STREAM;
     hints.ai_flags = flags | AI_NUMERICSERV;
     addrinfo* found = nullptr;
+    const TimePoint begun = SteadyClock::now();
     const int failure = ::getaddrinfo(host.c_str(), std::to_string(port).c_str(), &hints, &found);
     if (failure == EAI_SYSTEM) return {{}, "name look-up: " + std::system_category().message(errno), true};
     if (failure != 0) {
         const bool temporary = failure == EAI_AGAIN || failure == EAI_MEMORY;
-        return {{}, std::string{"name look-up: "} + ::gai_strerror(failure), temporary};
+        // Only its time tells silence from a name server's error. A resolver waits for about a second at least.
+        const bool is_silence =
+            failure == EAI_AGAIN && SteadyClock::now() - begun > std::chrono::milliseconds{900};
+        const char* step = is_silence ? "name look-up: no answer: " : "name look-up: ";
+        return {{}, step + std::string{::gai_strerror(failure)}, temporary};
     }
     const std::unique_ptr<addrinfo, decltype(&::freeaddrinfo)> owner{found, &::freeaddrinfo};
     Addresses addresses;
