@@ -5,17 +5,18 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from catalog import Scenario
-from clients import BOTH_CLIENTS, HOLDER, TRIER, Client, Settings, await_each
-from clock import now
+from clients import BOTH_CLIENTS, HOLDER, TRIER, Client, Settings, await_each, records_of
+from clock import now, wait_until
 from deployments import Cluster, Deployment, Redlock, Sentinel, Single
 from faults import SYN, both_ways, connections, first, one_way, sent_to
-from history import CALLS, Kind
+from history import CALLS, FAILED_CALLS, Kind
 from hosts import DOMAIN, IPV6
 from rig import RECOVERY, SILENCE_LEFT, Rig
 from servers import PORT
 
 LONG_OUTAGE = 16.0  # enough for a time limit that grows with the outage to show
 RESOLVER_REPEATS = 5.0
+SLACK_OF_A_VOTE = 0.05  # a longer stall can make the answer after a lost SYN too late for it
 GROUPS = 4
 BETWEEN_GROUPS = 1.1
 
@@ -42,6 +43,24 @@ def lost_syn(rig: Rig, kind: type[Deployment]) -> None:
         rig.report.expect(all(rig.faults.dropped_packets()), "no SYN was lost")
         rig.report.show(f"the {client} try took {worker.history.records(*CALLS)[0].seconds:.2f} s")
         rig.expect_no_failed_call(f"failed {client} tries", [worker])
+
+
+def lost_syn_beside_wrong_sentinel(rig: Rig) -> None:
+    """The first sentinel monitors 127.0.0.1, and the last is down. The first SYN to the one that is right is lost."""
+    deployment = rig.deploy(Sentinel)
+    wrong, right, down = deployment.sentinels
+    host = rig.network.add_host("a")
+    wrong.ask("SENTINEL", "REMOVE", Sentinel.GROUP)
+    wrong.ask("SENTINEL", "MONITOR", Sentinel.GROUP, "127.0.0.1", PORT, 2)
+    run_id = right.ask("SENTINEL", "MASTER", Sentinel.GROUP)[7]
+    wait_until("it knows the run ID", lambda: run_id in wrong.ask("SENTINEL", "MASTER", Sentinel.GROUP))
+    workers = []
+    for number, client in enumerate(3 * BOTH_CLIENTS):
+        rig.faults.drop(sent_to(down.host), first(f"{one_way([host], [right.host])} {SYN}"))
+        workers.append(rig.clients.worker(host, deployment.url(), f"key{number}", client, Settings(on_demand=True)))
+        await_each(workers[-1:], *CALLS)
+    failed = len(records_of(workers, *FAILED_CALLS))
+    rig.report.none_in_time("failed tries", failed, SLACK_OF_A_VOTE)
 
 
 def second_fault(rig: Rig, kind: type[Deployment]) -> None:
@@ -155,6 +174,7 @@ Scenario("lost-syn").plays(lost_syn, Single)
 Scenario("lost-syn-tls", tls=True).plays(lost_syn, Single)
 Scenario("lost-syn-redlock").plays(lost_syn, Redlock)
 Scenario("lost-syn-sentinel").plays(lost_syn, Sentinel)
+Scenario("lost-syn-wrong-sentinel").plays(lost_syn_beside_wrong_sentinel)
 Scenario("lost-syn-cluster").plays(lost_syn, Cluster)
 Scenario("second-fault").plays(second_fault, Single)
 Scenario("second-fault-tls", tls=True).plays(second_fault, Single)

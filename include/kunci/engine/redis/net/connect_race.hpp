@@ -70,7 +70,8 @@ class ConnectRace {
     };
 
     static constexpr Duration shortest_pause = std::chrono::milliseconds{10};
-    static constexpr Duration first_pause = std::chrono::milliseconds{250};
+    /// After a lost SYN, a near sentinel or node must still answer within the 250 ms that a vote waits for it.
+    static constexpr Duration first_pause = std::chrono::milliseconds{150};
     /// The first entries hold the repeats, of which each replaces the oldest. So a repeat lives for two pauses.
     static constexpr std::size_t repeats = 2;
     static constexpr std::size_t most = 8;
@@ -101,7 +102,7 @@ class ConnectRace {
         const Endpoint& endpoint = endpoints[turn_++ % endpoints.size()];
         const bool is_repeat = algo::find(entries_, endpoint, &Entry::endpoint) != entries_.end();
         next_at_ = SteadyClock::now() + (!is_repeat ? std::clamp(share, shortest_pause, first_pause)
-                                         : endpoints.size() > 1 ? first_pause
+                                         : endpoints.size() > 1 ? longest_pause / 2
                                                                 : longest_pause);
         std::size_t index = repeats;
         while (index < most && is_open(entries_[index])) ++index;
