@@ -14,9 +14,11 @@
 
 #ifdef KUNCI_TLS
 #include <kunci/engine/redis/tls/tls_context.hpp>
+#include <kunci/engine/redis/tls/tls_stream.hpp>
 
 #include "support/certificate.hpp"
 
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -25,6 +27,7 @@
 #include <cstdint>
 #include <filesystem>
 #include <fstream>
+#include <optional>
 #include <string>
 #include <thread>
 #include <tuple>
@@ -290,6 +293,7 @@ TEST_F(Tls, checks_the_name_of_each_node_though_they_share_the_authorities) {
     EXPECT_TRUE(contains(told, "127.0.0.2:" + port + ": TLS")) << told;
 }
 
+#ifndef __SANITIZE_THREAD__  // it ends a forked child that starts a thread
 TEST_F(Tls, forked_child_connects_though_it_may_not_read_the_files_any_more) {
     const RedisServer server{showing("server", {"--tls-auth-clients", "yes"})};
     HiredisConnection connection{url(), showing_to_server("client")};
@@ -303,6 +307,7 @@ TEST_F(Tls, forked_child_connects_though_it_may_not_read_the_files_any_more) {
     EXPECT_EQ(status, 0);
     EXPECT_EQ(text(run(connection, {"INCR", "n"})), "3") << "the parent's connection lives on";
 }
+#endif
 
 // ---- who does not speak TLS, or nothing that we do ----------------------------------------------------------
 
@@ -385,6 +390,64 @@ TEST_F(Tls, leaves_a_handshake_that_is_stuck_in_a_proxy_once_new_connections_wor
     proxy.hold_open_connections();
     proxy.let_go(Way::to_server);
     EXPECT_EQ(text(run(connection, {"PING"})), "PONG");
+}
+
+/// The server hangs until a probe has ended at another address of its name.
+class TlsProbe : public Tls {
+  protected:
+    [[nodiscard]] bool keeps_the_handshake(const ScriptedServer::Script& answer) const {
+        namespace redis = kunci::detail::redis;
+        const auto addresses_of = [](int port) {
+            return redis::get_addresses("127.0.0.1", static_cast<std::uint16_t>(port), AI_NUMERICHOST)
+                .endpoints;
+        };
+        RedisServer server{showing("server")};
+        server.pause();
+        const ScriptedServer other{{[&](int fd) {
+            ScriptedServer::read(fd, "\r\n");
+            answer(fd);
+            ScriptedServer::read(fd);
+            let_pass(1s);  // time for the client to leave
+            server.resume();
+        }}};
+        std::vector<redis::Endpoint> own = addresses_of(port_);
+        redis::Socket socket = redis::ConnectRace{}.run(own, within(patience), within(patience)).socket;
+        const auto find_other = [&](const redis::Limit& /*limit*/) { return addresses_of(other.port()); };
+        std::optional<redis::Stream> stream;
+        return !redis::StreamFactory{redis::Target{url(), trusting("authority")}}.open(
+            std::move(socket), within(patience), true, find_other, stream);
+    }
+
+    static void send_alert(int fd) { ScriptedServer::write(fd, "\x15\x03\x03"); }
+};
+
+TEST_F(TlsProbe, that_is_answered_at_once_ends_the_handshake) {
+    EXPECT_TRUE(!keeps_the_handshake(send_alert) || stood_still(50ms));
+}
+
+// As when it is another address of the same crowded server.
+TEST_F(TlsProbe, that_is_slow_too_does_not_end_the_handshake) {
+    const auto send_late = [](int fd) {
+        let_pass(1s);
+        send_alert(fd);
+    };
+    EXPECT_TRUE(keeps_the_handshake(send_late));
+}
+
+// As by a load balancer without a backend.
+TEST_F(TlsProbe, that_is_only_closed_does_not_end_the_handshake) {
+    EXPECT_TRUE(keeps_the_handshake([](int fd) { ::shutdown(fd, SHUT_WR); }));
+}
+
+TEST_F(Tls, subscription_stays_with_a_slow_handshake_beyond_its_deadline) {
+    RedisServer server{showing("server")};
+    HiredisConnection connection{url(), trusting("authority")};
+    server.pause();
+    const std::jthread recovery{[&] {
+        let_pass(500ms);
+        server.resume();
+    }};
+    EXPECT_TRUE(HiredisConnection::Subscription{connection}.subscribe("news", within(100ms)));
 }
 
 TEST_F(Tls, keeps_the_deadline_against_a_server_that_never_ceases_to_greet) {

@@ -4,41 +4,88 @@ import time
 from contextlib import ExitStack
 
 from catalog import Scenario
-from clients import BOTH_CLIENTS, Settings, await_each
+from clients import BOTH_CLIENTS, FOR_EVER, Client, Settings, await_each
 from clock import now, wait_until
 from deployments import Cluster, Deployment, Sentinel, Single
 from faults import WITH_PAYLOAD, connections, sent_by, sent_to
 from history import Kind
+from hosts import IPV6, Host
 from rig import Rig
 
 CROWD = 24
 CROWD_IS_BACK = 2.0  # at the servers' full speed, with room for a busy machine
-CONNECTIONS_PER_CLIENT = 3  # the handshake, and the probes while it waits
 HANDSHAKE_LEFT = 3.0  # more than for an open connection, because at first a dead handshake looks like a slow one
 
 
-def stampede(rig: Rig, kind: type[Deployment], scale: int = 10) -> None:
-    """A crowd comes back after an outage. The servers are `scale` times slower, so each client stands for so many."""
-    deployment = rig.deploy(kind)
-    deployment.tolerate_slow_servers()
-    host = rig.network.add_host("a")
-    size = CROWD // 2 if kind is Sentinel else CROWD  # six servers share this machine
-    expected = 1 if kind is Single else 2  # one more to ask for the master
+def start_crowd(rig: Rig, host: Host, url: str, size: int, settings: Settings) -> list[Client]:
+    """Each client has a lock of its own. They start one after the other, which is no stampede yet."""
     crowd = []
     for number in range(size):
         client = BOTH_CLIENTS[number % len(BOTH_CLIENTS)]
-        crowd.append(rig.clients.worker(host, deployment.url(), f"key{number}", client, Settings(pause=1)))
+        crowd.append(rig.clients.worker(host, url, f"key{number}", client, settings))
         await_each(crowd[-1:], Kind.GRANT)
+    return crowd
 
-    rig.faults.cut_off(host)
-    rig.let_fault_last(5)
+
+def expect_crowd_back(rig: Rig, deployment: Deployment, crowd: list[Client], scale: int, links: int) -> None:
+    """Heals the network. The servers are `scale` times slower, so each client stands for so many.
+
+    A client needs so many `links` to a host."""
     before = [each.accepted_connections() for each in deployment.hosts]
     with ExitStack() as slowness:
         for server in deployment.all_servers:
             slowness.enter_context(server.slowed_down(runs=0.01, stands=0.01 * (scale - 1)))
         rig.expect_grants("all granted after healing", crowd, rig.faults.heal(), CROWD_IS_BACK * scale)
     accepted = max(each.accepted_connections() - old for each, old in zip(deployment.hosts, before))
-    rig.report.count(f"connections of {size} clients to one host", accepted, size * expected * CONNECTIONS_PER_CLIENT)
+    probes = scale // 4  # one for each 2 s that a handshake waits
+    most = len(crowd) * links * (1 + probes)
+    rig.report.count(f"connections of {len(crowd)} clients to one host", accepted, most)
+
+
+def stampede(rig: Rig, kind: type[Deployment], scale: int = 10) -> None:
+    """A crowd comes back after an outage."""
+    deployment = rig.deploy(kind)
+    deployment.tolerate_slow_servers()
+    host = rig.network.add_host("a")
+    size = CROWD // 2 if kind is Sentinel else CROWD  # six servers share this machine
+    crowd = start_crowd(rig, host, deployment.url(), size, Settings(pause=1))
+
+    rig.faults.cut_off(host)
+    rig.let_fault_last(5)
+    expect_crowd_back(rig, deployment, crowd, scale, links=1 if kind is Single else 2)  # one to ask for the master
+
+
+def stampede_of_waiters(rig: Rig) -> None:
+    """Each client also has a subscription. The locks are free 8 s after the healing."""
+    deployment = rig.deploy(Single)
+    server, host = deployment.servers[0], rig.network.add_host("a")
+    crowd = start_crowd(rig, host, deployment.url(), CROWD, Settings(wait_timeout=FOR_EVER, on_demand=True))
+    await_each(crowd, Kind.END)
+    for number, each in enumerate(crowd, start=1):
+        server.ask("SET", f"lock:{each.key}", "of somebody else")
+        each.call_again()
+        wait_until(f"{each.name} subscribes", lambda: len(server.ask("PUBSUB", "CHANNELS")) >= number)
+
+    rig.faults.cut_off(host)
+    server.close_connections()
+    rig.let_fault_last(5)
+    for each in crowd:
+        server.ask("PEXPIRE", f"lock:{each.key}", 8000)
+    expect_crowd_back(rig, deployment, crowd, scale=20, links=2)
+
+
+def stampede_to_two_addresses(rig: Rig) -> None:
+    """The server's name has an address of each family. Redis accepts them from two queues."""
+    deployment = rig.deploy(Single)
+    server, host = deployment.hosts[0], rig.network.add_host("a")
+    rig.network.add_name_server()
+    host.add_family(IPV6)
+    rig.network.point_name(server.domain_name, server, server.add_family(IPV6))
+    crowd = start_crowd(rig, host, deployment.url(by_name=True), CROWD, Settings(pause=1))
+
+    rig.faults.drop("meta l4proto tcp")
+    rig.let_fault_last(5)
+    expect_crowd_back(rig, deployment, crowd, scale=30, links=1)
 
 
 def half_way(rig: Rig, is_hello_lost: bool) -> None:
@@ -76,6 +123,8 @@ def hung_server(rig: Rig) -> None:
 Scenario("tls-stampede", tls=True).plays(stampede, Single)
 Scenario("tls-stampede-sentinel", tls=True).plays(stampede, Sentinel)
 Scenario("tls-stampede-cluster", tls=True).plays(stampede, Cluster, scale=17)
+Scenario("tls-stampede-waiters", tls=True).plays(stampede_of_waiters)
+Scenario("tls-stampede-two-addresses", tls=True).plays(stampede_to_two_addresses)
 Scenario("tls-hung-server", tls=True).plays(hung_server)
 Scenario("tls-hello-lost", tls=True).plays(half_way, is_hello_lost=True)
 Scenario("tls-answer-lost", tls=True).plays(half_way, is_hello_lost=False)

@@ -137,7 +137,8 @@ class HiredisConnection {
         Subscription& operator=(const Subscription&) = delete;
         KUNCI_INLINE ~Subscription();
 
-        /// Connects, and returns true if the server has confirmed the subscription by `deadline`.
+        /// Connects, and returns true if the server has confirmed the subscription by `deadline`. With TLS, a slow
+        /// server gets up to 20 s more, as for any handshake.
         [[nodiscard]] KUNCI_INLINE bool subscribe(std::string_view channel, Deadline deadline);
         /// Returns the next message as a string reply, or a fault if the subscription has ended. Returns
         /// `std::nullopt` if neither has happened by `until`.

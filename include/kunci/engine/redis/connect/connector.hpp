@@ -116,6 +116,14 @@ class Connector {
         }
     }
 
+    /// Shortens a limit that includes `extra_time()`, for an answer on the new session. A proxy may have shaken hands
+    /// for a server that it cannot reach. The handshake has shown what is slow here.
+    [[nodiscard]] Limit for_answer(const Limit& limit) const {
+        if (!target_.url.tls) return limit;
+        const TimePoint now = SteadyClock::now();
+        return limit.or_at((std::max)(wanted_by_, now + std::chrono::seconds{2} + 4 * (now - began_at_)));
+    }
+
     /// When the latest session would have begun to connect, if no SYN had been lost.
     [[nodiscard]] TimePoint began_at() const noexcept { return began_at_; }
 
@@ -187,22 +195,25 @@ class Connector {
     [[nodiscard]] std::optional<Fault> try_addresses(std::unique_ptr<Session>& session, ConnectRace& race,
                                                      std::vector<Endpoint>& left, const Limit& limit,
                                                      Deadline each_by) {
-        std::optional<Fault> fault;
-        do {
+        std::optional<Fault> slow;
+        while (true) {
             step_ = Step::socket;
             Connected connected =
                 race.run(left, limit.or_at(SteadyClock::now() + ConnectRace::longest_pause), each_by);
-            // A slow server is worth another round, whatever its other addresses say.
-            if (fault && fault->code == Errc::connect_timeout && !connected.error.empty()) break;
-            if (!connected.error.empty()) return Fault::not_sent(connected.code, where_ + connected.error);
             // A server that hangs must not use up the time of the remaining ones. With TLS, probes see to that.
             const bool shares = !left.empty() && !target_.url.tls && SteadyClock::now() < each_by;
-            fault = establish(session, connected, !left.empty(),
-                              shares ? limit.or_after_part(each_by, left.size() + 1) : limit);
+            const Limit own = shares ? limit.or_after_part(each_by, left.size() + 1) : limit;
+            const bool is_connected = connected.error.empty();
+            std::optional<Fault> fault = is_connected
+                                             ? establish(session, connected, !left.empty(), own)
+                                             : Fault::not_sent(connected.code, where_ + connected.error);
             // A server that refuses the client has been reached. Its other addresses would refuse too.
-        } while (fault && group_of(fault->code) == Errc::unreachable && !left.empty() &&
-                 !limit.has_passed(SteadyClock::now()));
-        return fault;
+            if (!fault || group_of(fault->code) != Errc::unreachable) return fault;
+            // A slow server is worth another round, whatever its other addresses say.
+            if (!slow && fault->code == Errc::connect_timeout) slow = fault;
+            if (!is_connected || left.empty() || limit.has_passed(SteadyClock::now()))
+                return slow ? slow : fault;
+        }
     }
 
     [[nodiscard]] std::optional<Fault> establish(std::unique_ptr<Session>& session, Connected& connected,
@@ -249,12 +260,7 @@ class Connector {
     [[nodiscard]] std::optional<Fault> send_login(const Login& login, Session& session,
                                                   const Endpoint& endpoint, const Limit& limit) {
         step_ = Step::login;
-        // A proxy may have shaken hands for a server that it cannot reach. The handshake has shown what is slow here.
-        const TimePoint now = SteadyClock::now();
-        const Deadline patience =
-            (std::max)(wanted_by_, now + std::chrono::seconds{2} + 4 * (now - began_at_));
-        std::optional<Fault> fault =
-            login.exchange(session, where_, target_.url.tls ? limit.or_at(patience) : limit);
+        std::optional<Fault> fault = login.exchange(session, where_, for_answer(limit));
         if (!fault || fault->code != Errc::unreachable) return fault;
         std::optional<Fault> reason = tls_wanted(session, endpoint, limit);
         return reason ? reason : fault;

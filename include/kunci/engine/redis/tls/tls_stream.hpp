@@ -23,6 +23,7 @@
 #include <mutex>
 #include <optional>
 #include <stdexcept>
+#include <string>
 #include <string_view>
 #include <utility>
 
@@ -66,7 +67,8 @@ class StreamFactory {
     ///
     /// While the handshake gets no answer, probes on new connections ask why. They cost the server next to nothing.
     /// A slow server answers them later than the handshake, which then goes on. One that is answered sooner shows a
-    /// Redis without TLS, a connection that is stuck in a proxy, or a better address.
+    /// Redis without TLS, a connection that is stuck in a proxy, or a better address. It must be much sooner: another
+    /// address of the same server has a queue of its own. A probe that is only closed shows nothing.
     [[nodiscard]] std::optional<SessionError> open(Socket socket, const Limit& limit, bool has_others,
                                                    const auto& find_addresses,
                                                    std::optional<Stream>& stream) {
@@ -85,10 +87,14 @@ class StreamFactory {
              error && error->code == Errc::no_answer && !limit.has_passed(SteadyClock::now());
              may_leave = true) {
             slice = next_probe();
-            const auto answer = probe_for_tls(find_addresses(slice), slice, tls->fd());
-            if (answer && !answer->empty() && !begins_tls(*answer) && tls->is_silent() && !knows_tls_)
-                return error_without_tls(*answer);
-            if (answer && may_leave && wait_ready(tls->fd(), POLLIN, (Deadline::min)()) == 0) break;
+            auto addresses = find_addresses(slice);
+            const TimePoint asked_at = SteadyClock::now();
+            const std::string answer = probe_for_tls(std::move(addresses), slice, tls->fd()).value_or("");
+            if (!answer.empty() && !begins_tls(answer) && tls->is_silent() && !knows_tls_)
+                return error_without_tls(answer);
+            const TimePoint now = SteadyClock::now();
+            const Limit soon_after = limit.or_at(now + 4 * (now - asked_at));
+            if (!answer.empty() && may_leave && wait_ready(tls->fd(), POLLIN, soon_after) == 0) break;
             error = tls->handshake(slice);
         }
         if (error && error->code == Errc::no_answer) error->code = Errc::connect_timeout;
