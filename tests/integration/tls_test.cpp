@@ -439,17 +439,6 @@ TEST_F(TlsProbe, that_is_only_closed_does_not_end_the_handshake) {
     EXPECT_TRUE(keeps_the_handshake([](int fd) { ::shutdown(fd, SHUT_WR); }));
 }
 
-TEST_F(Tls, subscription_stays_with_a_slow_handshake_beyond_its_deadline) {
-    RedisServer server{showing("server")};
-    HiredisConnection connection{url(), trusting("authority")};
-    server.pause();
-    const std::jthread recovery{[&] {
-        let_pass(500ms);
-        server.resume();
-    }};
-    EXPECT_TRUE(HiredisConnection::Subscription{connection}.subscribe("news", within(100ms)));
-}
-
 TEST_F(Tls, keeps_the_deadline_against_a_server_that_never_ceases_to_greet) {
     const std::string hello_request{"\x16\x03\x03\0\x04\0\0\0\0", 9};  // which a client may ignore
     ScriptedServer server{{[&](int fd) {

@@ -78,6 +78,8 @@ struct Descriptor {
 /// The poller may also have `bool take_failover()`, which replaces the listeners of `FailoverConnection`. It
 /// returns true once after each switch to another server. A switch must also make a descriptor ready.
 ///
+/// It may have `extra_time_to_subscribe()`, as in `SubscribingConnection`.
+///
 /// It may have `void note_end_of_loop() noexcept`, which is called when the event loop is being destroyed. The last
 /// releases follow, but the application's objects may be gone.
 ///

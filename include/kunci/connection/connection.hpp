@@ -184,6 +184,9 @@ concept ReconnectingConnection = Connection<C> && requires(C& c) {
 ///
 /// `close()` is thread-safe. The other functions are called from one background thread. A lost message delays
 /// a waiter, and a false one costs a command. Neither affects who holds a lock.
+///
+/// The class may have `Duration extra_time_to_subscribe() const`, if connecting can be slow. The lock client adds that
+/// to `deadline`. Waiters poll meanwhile.
 template <typename C>
 concept SubscribingConnection = Connection<C> && std::constructible_from<typename C::Subscription, C&> &&
     requires(typename C::Subscription& subscription, std::string_view channel, Deadline deadline) {

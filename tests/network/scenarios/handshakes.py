@@ -14,6 +14,7 @@ from rig import Rig
 
 CROWD = 24
 CROWD_IS_BACK = 2.0  # at the servers' full speed, with room for a busy machine
+SPELL = 0.1  # a slow server runs and stands still once in this time
 HANDSHAKE_LEFT = 3.0  # more than for an open connection, because at first a dead handshake looks like a slow one
 
 
@@ -34,7 +35,7 @@ def expect_crowd_back(rig: Rig, deployment: Deployment, crowd: list[Client], sca
     before = [each.accepted_connections() for each in deployment.hosts]
     with ExitStack() as slowness:
         for server in deployment.all_servers:
-            slowness.enter_context(server.slowed_down(runs=0.01, stands=0.01 * (scale - 1)))
+            slowness.enter_context(server.slowed_down(runs=SPELL / scale, stands=SPELL - SPELL / scale))
         rig.expect_grants("all granted after healing", crowd, rig.faults.heal(), CROWD_IS_BACK * scale)
     accepted = max(each.accepted_connections() - old for each, old in zip(deployment.hosts, before))
     probes = scale // 4  # one for each 2 s that a handshake waits
@@ -85,7 +86,7 @@ def stampede_to_two_addresses(rig: Rig) -> None:
 
     rig.faults.drop("meta l4proto tcp")
     rig.let_fault_last(5)
-    expect_crowd_back(rig, deployment, crowd, scale=30, links=1)
+    expect_crowd_back(rig, deployment, crowd, scale=50, links=1)
 
 
 def half_way(rig: Rig, is_hello_lost: bool) -> None:

@@ -137,14 +137,15 @@ class HiredisConnection {
         Subscription& operator=(const Subscription&) = delete;
         KUNCI_INLINE ~Subscription();
 
-        /// Connects, and returns true if the server has confirmed the subscription by `deadline`. With TLS, a slow
-        /// server gets up to 20 s more, as for any handshake.
+        /// Connects, and returns true if the server has confirmed the subscription by `deadline`.
         [[nodiscard]] KUNCI_INLINE bool subscribe(std::string_view channel, Deadline deadline);
         /// Returns the next message as a string reply, or a fault if the subscription has ended. Returns
         /// `std::nullopt` if neither has happened by `until`.
         [[nodiscard]] KUNCI_INLINE std::optional<Outcome> next(Deadline until);
         /// Makes the current call and all later calls fail. Thread-safe.
         KUNCI_INLINE void close() noexcept;
+        /// What a lock client adds to the deadline of `subscribe()`, so that it keeps a slow TLS handshake.
+        [[nodiscard]] KUNCI_INLINE Duration extra_time_to_subscribe() const noexcept;
 
       private:
         struct State;
@@ -176,6 +177,8 @@ class HiredisConnection {
         KUNCI_INLINE void unsubscribe() noexcept;
         /// Returns the confirmation of the subscription, a message, or a fault at its end, if one has arrived.
         [[nodiscard]] KUNCI_INLINE std::optional<Outcome> next_message();
+        /// What a lock client adds to the deadline of `subscribe()`, so that it keeps a slow TLS handshake.
+        [[nodiscard]] KUNCI_INLINE Duration extra_time_to_subscribe() const noexcept;
 
         /// Returns true once after a master was replaced.
         [[nodiscard]] KUNCI_INLINE bool take_failover() noexcept;

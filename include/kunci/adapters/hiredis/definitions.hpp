@@ -100,6 +100,10 @@ KUNCI_INLINE void HiredisConnection::Subscription::close() noexcept {
     state_->close();
 }
 
+KUNCI_INLINE Duration HiredisConnection::Subscription::extra_time_to_subscribe() const noexcept {
+    return state_->extra_time();
+}
+
 struct HiredisConnection::Poller::State final : detail::redis::Poller {
     using Poller::Poller;
 };
@@ -127,6 +131,10 @@ KUNCI_INLINE std::optional<Completion> HiredisConnection::Poller::next() {
 
 KUNCI_INLINE void HiredisConnection::Poller::subscribe(std::string_view channel, Deadline deadline) {
     state_->subscribe(channel, deadline);
+}
+
+KUNCI_INLINE Duration HiredisConnection::Poller::extra_time_to_subscribe() const noexcept {
+    return state_->extra_time();
 }
 
 KUNCI_INLINE void HiredisConnection::Poller::unsubscribe() noexcept {

@@ -102,6 +102,8 @@ class Connections : public Transport {
         explicit OpenSubscription(S& connection) : subscription_{connection} {}
 
         [[nodiscard]] bool subscribe(std::string_view channel, Deadline deadline) override {
+            if constexpr (requires { subscription_.extra_time_to_subscribe(); })
+                deadline = saturating_add(deadline, subscription_.extra_time_to_subscribe());
             return subscription_.subscribe(channel, deadline);
         }
         [[nodiscard]] std::optional<Outcome> next(Deadline until) override {

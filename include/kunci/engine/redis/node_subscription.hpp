@@ -42,19 +42,18 @@ class NodeSubscription {
     /// Both arguments must outlive this.
     NodeSubscription(const Target& target, MasterFinder* finder) : route_{target, finder} {}
 
-    /// A TLS handshake that has begun may outlast `deadline`. It may be called again after a failure.
+    /// It may be called again after a failure.
     [[nodiscard]] bool subscribe(std::string_view channel, Deadline deadline) {
         const std::stop_token stop = stop_.get_token();
-        const Limit limit{saturating_add(deadline, route_.connector().extra_time()), &stop};
+        const Limit limit{deadline, &stop};
         replies_.clear();
         taken_ = 0;
         std::unique_ptr<Session> session;
         if (limit.is_stopped() || route_.connect(session, limit, deadline)) return false;
         session->limit_replies(small_reply_limit);
         on_failover_.emplace(route_.replaced(), Closer<NodeSubscription>{this});
-        const Limit answer = route_.connector().for_answer(limit);
-        if (!session->send(Command{"SUBSCRIBE"}.add(channel).wire(), answer).empty()) return false;
-        if (session->receive(replies_, answer) || !is_push(replies_[taken_++], "subscribe")) return false;
+        if (!session->send(Command{"SUBSCRIBE"}.add(channel).wire(), limit).empty()) return false;
+        if (session->receive(replies_, limit) || !is_push(replies_[taken_++], "subscribe")) return false;
         const std::lock_guard lock{mutex_};
         session_ = std::move(session);
         return !limit.is_stopped();

@@ -138,6 +138,8 @@ class Poller {
 
     [[nodiscard]] std::optional<Completion> next() { return multiplexers_.next(); }
 
+    [[nodiscard]] Duration extra_time() const noexcept { return Connector::extra_time(server_.target); }
+
     void subscribe(std::string_view channel, Deadline deadline) {
         unsubscribe();
         subscription_.emplace_back(server_, waker_, std::string{channel}, deadline);

@@ -120,6 +120,8 @@ class Subscription {
     /// `server` must outlive this.
     explicit Subscription(Server& server) : server_{server} {}
 
+    [[nodiscard]] Duration extra_time() const noexcept { return Connector::extra_time(server_.target); }
+
     [[nodiscard]] bool subscribe(std::string_view channel, Deadline deadline) {
         if (server_.cluster) {
             subscribe_on_masters(*server_.cluster, channel, deadline);

@@ -123,7 +123,7 @@ class Sessions {
   public:
     /// See `Route`.
     Sessions(const Target& target, MasterFinder* finder)
-        : route_{target, finder}, connect_time_{server().extra_time()} {}
+        : route_{target, finder}, connect_time_{Connector::extra_time(target)} {}
 
     /// The connector, for the server's address and the meaning of its refusals. Does not need the mutex.
     [[nodiscard]] const Connector& server() const noexcept { return route_.connector(); }

@@ -85,8 +85,8 @@ class Connector {
 
     /// How much longer than usual an attempt should be allowed to take. A TLS handshake costs the server as much
     /// as a thousand commands. If a crowd gave up slow handshakes, their work would keep the server from all others.
-    [[nodiscard]] Duration extra_time() const noexcept {
-        return std::chrono::seconds{target_.url.tls ? 20 : 0};
+    [[nodiscard]] static Duration extra_time(const Target& target) noexcept {
+        return std::chrono::seconds{target.url.tls ? 20 : 0};
     }
 
     /// Makes one attempt. Sets `session` on success, and returns a `not_sent` fault otherwise. Only the first
@@ -114,14 +114,6 @@ class Connector {
             name_by = now + ConnectRace::longest_pause;
             each_by = now;
         }
-    }
-
-    /// Shortens a limit that includes `extra_time()`, for an answer on the new session. A proxy may have shaken hands
-    /// for a server that it cannot reach. The handshake has shown what is slow here.
-    [[nodiscard]] Limit for_answer(const Limit& limit) const {
-        if (!target_.url.tls) return limit;
-        const TimePoint now = SteadyClock::now();
-        return limit.or_at((std::max)(wanted_by_, now + std::chrono::seconds{2} + 4 * (now - began_at_)));
     }
 
     /// When the latest session would have begun to connect, if no SYN had been lost.
@@ -260,7 +252,12 @@ class Connector {
     [[nodiscard]] std::optional<Fault> send_login(const Login& login, Session& session,
                                                   const Endpoint& endpoint, const Limit& limit) {
         step_ = Step::login;
-        std::optional<Fault> fault = login.exchange(session, where_, for_answer(limit));
+        // A proxy may have shaken hands for a server that it cannot reach. The handshake has shown what is slow here.
+        const TimePoint now = SteadyClock::now();
+        const Deadline patience =
+            (std::max)(wanted_by_, now + std::chrono::seconds{2} + 4 * (now - began_at_));
+        std::optional<Fault> fault =
+            login.exchange(session, where_, target_.url.tls ? limit.or_at(patience) : limit);
         if (!fault || fault->code != Errc::unreachable) return fault;
         std::optional<Fault> reason = tls_wanted(session, endpoint, limit);
         return reason ? reason : fault;

@@ -133,8 +133,8 @@ class SentinelLink {
         const std::stop_token stop = stop_.get_token();
         note_asking();
         std::unique_ptr<Session> session;
-        if (auto trouble =
-                connector_.dial(contact_, session, {asked_at_ + timeout, &stop}, connector_.extra_time())) {
+        const Duration extra = Connector::extra_time(target_.of_sentinels());
+        if (auto trouble = connector_.dial(contact_, session, {asked_at_ + timeout, &stop}, extra)) {
             if (trouble->code == Errc::password_required) trouble = sentinel::missing_password();
             owner_.on_answer(contact_, *std::move(trouble));
             return;
