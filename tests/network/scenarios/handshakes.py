@@ -28,19 +28,17 @@ def start_crowd(rig: Rig, host: Host, url: str, size: int, settings: Settings) -
     return crowd
 
 
-def expect_crowd_back(rig: Rig, deployment: Deployment, crowd: list[Client], scale: int, links: int) -> None:
+def expect_crowd_back(rig: Rig, deployment: Deployment, crowd: list[Client], scale: int, most_each: int) -> None:
     """Heals the network. The servers are `scale` times slower, so each client stands for so many.
 
-    A client needs so many `links` to a host."""
+    A client may make `most_each` connections to a host. That includes a probe for each 2 s that a handshake waits."""
     before = [each.accepted_connections() for each in deployment.hosts]
     with ExitStack() as slowness:
         for server in deployment.all_servers:
             slowness.enter_context(server.slowed_down(runs=SPELL / scale, stands=SPELL - SPELL / scale))
         rig.expect_grants("all granted after healing", crowd, rig.faults.heal(), CROWD_IS_BACK * scale)
     accepted = max(each.accepted_connections() - old for each, old in zip(deployment.hosts, before))
-    probes = scale // 4  # one for each 2 s that a handshake waits
-    most = len(crowd) * links * (1 + probes)
-    rig.report.count(f"connections of {len(crowd)} clients to one host", accepted, most)
+    rig.report.count(f"connections of {len(crowd)} clients to one host", accepted, len(crowd) * most_each)
 
 
 def stampede(rig: Rig, kind: type[Deployment], scale: int = 10) -> None:
@@ -53,7 +51,8 @@ def stampede(rig: Rig, kind: type[Deployment], scale: int = 10) -> None:
 
     rig.faults.cut_off(host)
     rig.let_fault_last(5)
-    expect_crowd_back(rig, deployment, crowd, scale, links=1 if kind is Single else 2)  # one to ask for the master
+    links = 1 if kind is Single else 2  # one more to ask for the master
+    expect_crowd_back(rig, deployment, crowd, scale, most_each=3 * links)
 
 
 def stampede_of_waiters(rig: Rig) -> None:
@@ -72,7 +71,7 @@ def stampede_of_waiters(rig: Rig) -> None:
     rig.let_fault_last(5)
     for each in crowd:
         server.ask("PEXPIRE", f"lock:{each.key}", 8000)
-    expect_crowd_back(rig, deployment, crowd, scale=20, links=2)
+    expect_crowd_back(rig, deployment, crowd, scale=20, most_each=12)
 
 
 def stampede_to_two_addresses(rig: Rig) -> None:
@@ -86,7 +85,7 @@ def stampede_to_two_addresses(rig: Rig) -> None:
 
     rig.faults.drop("meta l4proto tcp")
     rig.let_fault_last(5)
-    expect_crowd_back(rig, deployment, crowd, scale=50, links=1)
+    expect_crowd_back(rig, deployment, crowd, scale=50, most_each=13)
 
 
 def half_way(rig: Rig, is_hello_lost: bool) -> None:
