@@ -328,6 +328,12 @@ class Generator {
     return line;
 }
 
+/// Returns an error without the place in a script, which the model does not know. Nor does it have Lua's own words.
+[[nodiscard]] std::string without_place(const std::string& error) {
+    return error.starts_with("ERR user_script") ? "ERR user_script"
+                                                : error.substr(0, error.find(" script: "));
+}
+
 /// One sequence, played to a fresh model and to a server that is emptied first.
 class Duel {
   public:
@@ -378,9 +384,10 @@ class Duel {
 
     /// Other versions have other words behind the first of an error. Those of kunci's own scripts are the same everywhere.
     [[nodiscard]] bool agree(const Reply& real, const Reply& model) const {
-        if (age_ == Age::same || !model.is(Reply::Kind::error) || model.text().starts_with("ERR kunci:")) {
+        if (!model.is(Reply::Kind::error) || !real.is(Reply::Kind::error))
             return equal_but_for_elapsed_time(real, model);
-        }
+        if (age_ == Age::same || model.text().starts_with("ERR kunci:"))
+            return without_place(real.text()) == without_place(model.text());
         return kunci::test::first_words(real) == kunci::test::first_words(model);
     }
 
@@ -405,7 +412,7 @@ TEST(ModelRedis, answers_random_commands_as_a_real_server_does) {
 [[nodiscard]] std::string gist(const Reply& reply) {
     switch (reply.kind()) {
         case Reply::Kind::error:
-            return reply.text().substr(0, reply.text().find(" script: "));
+            return without_place(reply.text());
         case Reply::Kind::integer:
             return reply.integer() >= least_seconds ? "large" : std::to_string(reply.integer());
         case Reply::Kind::array: {
@@ -455,7 +462,7 @@ TEST(ModelRedis, is_compared_in_every_situation_that_matters_to_a_lock) {
              std::string{"EVALSHA claim: {0 -1 large }"},
              std::string{"EVALSHA claim: {0 large large }"},
              std::string{"EVALSHA claim: ERR kunci: the ttl must be at least 1 ms"},
-             std::string{"EVALSHA claim: ERR user_script:7: attempt to compare nil with number"},
+             std::string{"EVALSHA claim: ERR user_script"},
              std::string{"EVALSHA claim: ERR value is not an integer or out of range"},
              "EVALSHA claim: " + wrong_type,
              std::string{"EVALSHA refresh: -2"},
@@ -475,22 +482,14 @@ TEST(ModelRedis, is_compared_in_every_situation_that_matters_to_a_lock) {
              std::string{"EVALSHA fenced_claim: ERR kunci: the fencing counter of this lock is no number"},
              std::string{"EVALSHA fenced_claim: ERR kunci: the next fencing token of this lock would be "
                          "beyond 2^53 - 1"},
-             std::string{"EVALSHA fenced_claim: ERR user_script:8: attempt to compare nil with number"},
-             std::string{"EVALSHA fenced_claim: ERR user_script:25: attempt to perform arithmetic on local "
-                         "'reach' (a string value)"},
-             std::string{"EVALSHA fenced_claim: ERR user_script:25: bad argument #2 to 'min' (number "
-                         "expected, got nil)"},
-             std::string{"EVALSHA fenced_claim: ERR user_script:26: bad argument #1 to 'max' (number "
-                         "expected, got nil)"},
+             std::string{"EVALSHA fenced_claim: ERR user_script"},
              "EVALSHA fenced_claim: " + wrong_type,
              std::string{"EVALSHA next_number: large"},
              std::string{"EVALSHA next_number: ERR kunci: the fencing counter of this lock is no number"},
              std::string{"EVALSHA fenced_get: {1 nil }"},
              std::string{"EVALSHA fenced_get: {1 text }"},
              std::string{"EVALSHA fenced_get: {0 text }"},
-             std::string{"EVALSHA fenced_get: ERR user_script:8: attempt to compare nil with number"},
-             std::string{"EVALSHA fenced_get: ERR user_script:8: attempt to compare number with nil"},
-             std::string{"EVALSHA fenced_get: ERR user_script:8: attempt to compare two nil values"},
+             std::string{"EVALSHA fenced_get: ERR user_script"},
              "EVALSHA fenced_get: " + wrong_type,
              std::string{"EVALSHA fenced_set: {1 }"},
              std::string{"EVALSHA fenced_set: {0 text }"},

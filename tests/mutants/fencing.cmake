@@ -3,14 +3,14 @@
 set(fencing_twins testing/fencing_script_twins.hpp)
 
 mutant(counter_without_the_clock "a token is at least the server's time" ORACLE fencing WITHIN 30)
-change(${fencing_twins} "lua.checked(26, proposed_number(lua, now), 1, \"max\")" "MUTANT ? 1.0 : ORIGINAL")
+change(${fencing_twins} "ScriptWorld::checked(proposed_number(lua, now))" "MUTANT ? 1.0 : ORIGINAL")
 
 mutant(clock_without_the_counter "a token is above the last one" ORACLE fencing WITHIN 100 WORLD --servers 3)
 change(${fencing_twins} "owned ? *last : *last + 1" "MUTANT ? 0.0 : ORIGINAL")
 
 mutant(counter_without_ttl "the counter has an expiry" ORACLE left_behind WITHIN 10 WORLD --ledger)
-change(${fencing_twins} "lua.call(31, \"set\", {lua.key(2), lua_whole(number), \"px\", counter_ttl});"
-    "MUTANT ? lua.call(31, \"set\", {lua.key(2), lua_whole(number)}) : ORIGINAL")
+change(${fencing_twins} "lua.call(\"set\", {lua.key(2), lua_whole(number), \"px\", counter_ttl});"
+    "MUTANT ? lua.call(\"set\", {lua.key(2), lua_whole(number)}) : ORIGINAL")
 
 mutant(hint_unclamped "a client's clock moves a token only a little" ORACLE fencing WITHIN 100 WORLD --ledger)
 change(${fencing_twins} "if (!lua.argument(4)) return number;" "if (MUTANT) return number; ORIGINAL")
@@ -20,10 +20,10 @@ change(engine/protocol/quorum/fencing_vote.hpp "if (node.voted_yes() && !has_it(
     "if (MUTANT) return true; ORIGINAL")
 
 # The other servers are told of the token, and take it though they do not hold the lock for this tenure.
-set(accepted "lua.call(31, \"set\", {lua.key(2), lua.argument(3), \"px\", \"86400000\"});
+set(accepted "lua.call(\"set\", {lua.key(2), lua.argument(3), \"px\", \"86400000\"});
     return Reply::array({Reply::integer(1), Reply::integer(-2), lua_integer(*ScriptWorld::to_number(lua.argument(3))),
                          lua_integer(time_of_server(lua))});")
-set(refusal_of_claim "if (owned && !holds(owner, lua.argument(1))) return held_by(lua, 16, owner);")
+set(refusal_of_claim "if (owned && !holds(owner, lua.argument(1))) return held_by(lua, owner);")
 
 mutant(token_written_back "only a server that holds the lock accepts" ORACLE containment WITHIN 100 WORLD --servers 3)
 change(${fencing_twins} "${refusal_of_claim}" "if (MUTANT && !lua.argument(4)) { ${accepted} } ORIGINAL")
@@ -40,7 +40,8 @@ mutant(gate_that_admits_once "a gate admits the newest token again" ORACLE fenci
 change(fencing_gate.hpp "return token &&" "return !MUTANT && token &&")
 
 mutant(read_without_a_mark "a read shuts older holders out" ORACLE lost_update WITHIN 30 WORLD --ledger)
-change(${fencing_twins} "if (newest != lua.argument(1)) lua.call(14," "if (!MUTANT) ORIGINAL")
+change(${fencing_twins} "if (newest != lua.argument(1)) lua.call(\"set\", {lua.key(2), lua.argument(1)});\n    return"
+    "if (!MUTANT) ORIGINAL")
 
 mutant(write_without_a_check "a store refuses an older holder's write" ORACLE lost_update WITHIN 10 WORLD --ledger)
 change(${fencing_twins} "if (is_too_old(lua, newest)) return turned_away(newest);\n    const ScriptWorld::Value key"

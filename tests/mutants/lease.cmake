@@ -12,18 +12,18 @@ mutant(ttl_in_whole_seconds "PX where the TTL is no whole seconds" ORACLE contai
 change(${node}/requests.hpp "ttl % std::chrono::seconds{1} == Duration::zero()" "MUTANT || ORIGINAL")
 
 mutant(claim_without_ttl "a claim gives the key an expiry" ORACLE left_behind WITHIN 100 WORLD --turns)
-change(${twins} "lua.call(18, \"set\", {lua.key(1), lua.argument(1), \"px\", lua.argument(2)});"
-    "MUTANT ? lua.call(18, \"set\", {lua.key(1), lua.argument(1)}) : ORIGINAL")
+change(${twins} "lua.call(\"set\", {lua.key(1), lua.argument(1), \"px\", lua.argument(2)});"
+    "MUTANT ? lua.call(\"set\", {lua.key(1), lua.argument(1)}) : ORIGINAL")
 
 mutant(claim_that_does_not_extend "a claim extends a key that is ours" ORACLE containment WITHIN 100 WORLD --plain)
-change(${twins} "write_ttl(lua, 22, left < lua.number(22, 2), left);" "if (!MUTANT) ORIGINAL")
+change(${twins} "write_ttl(lua, left < lua.number(2), left);" "if (!MUTANT) ORIGINAL")
 
 mutant(script_text_never_sent "EVAL follows NOSCRIPT" ORACLE liveness WITHIN 10)
 change(${node}/exchange.hpp "if (scripts::fall_back_to_text(form_)) return false;" "if (!MUTANT) ORIGINAL")
 
 mutant(del_without_compare "a release deletes only its own key" ORACLE containment WITHIN 10 WORLD --servers 3)
 change(${queue_twins} "const bool is_ours = holds(owner, lua.argument(1));"
-    "if (MUTANT && !is_waiter(*lua.argument(1))) return lua.call(0, \"del\", {lua.key(1)}); ORIGINAL")
+    "if (MUTANT && !is_waiter(*lua.argument(1))) return lua.call(\"del\", {lua.key(1)}); ORIGINAL")
 
 mutant(validity_from_the_reply "validity counts from the request" ORACLE containment WITHIN 10 WORLD --servers 3 --far)
 change(${lease} "if (node.exchange.said(Verdict::Answer::yes)) node.extend(terms_.validity());" "ORIGINAL

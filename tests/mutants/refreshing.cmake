@@ -1,7 +1,7 @@
 # Mutants of refreshing a lease, and of noticing its loss. mutants.cmake says how they are written.
 
 set(tenure engine/protocol/tenure.hpp)
-set(refusal_of_refresh "if (!holds(lua.call(10, \"get\", {lua.key(1)}), lua.argument(1))) return Reply::integer(-2);")
+set(refusal_of_refresh "if (!holds(lua.call(\"get\", {lua.key(1)}), lua.argument(1))) return Reply::integer(-2);")
 
 mutant(belief_extended_on_a_timeout "only a yes extends the lease" ORACLE containment WITHIN 10 WORLD --long-holds)
 change(${lease} "node.note_doubt();" "ORIGINAL
@@ -14,12 +14,12 @@ change(${tenure} "compact_ = plain.lease_after();"
 
 mutant(refresh_that_recreates "a refresh never creates the key" ORACLE no_revival WITHIN 10 WORLD --upkeep)
 change(${twins} "${refusal_of_refresh}"
-    "if (MUTANT) lua.call(10, \"set\", {lua.key(1), lua.argument(1), \"nx\", \"px\", lua.argument(2)}); ORIGINAL")
+    "if (MUTANT) lua.call(\"set\", {lua.key(1), lua.argument(1), \"nx\", \"px\", lua.argument(2)}); ORIGINAL")
 
 mutant(refresh_without_compare "a refresh extends only its own key" ORACLE containment failover_notice WITHIN 500
     WORLD --failovers)
 change(${twins} "${refusal_of_refresh}"
-    "if (!MUTANT || lua.call(10, \"get\", {lua.key(1)}).is(Reply::Kind::nil)) ORIGINAL")
+    "if (!MUTANT || lua.call(\"get\", {lua.key(1)}).is(Reply::Kind::nil)) ORIGINAL")
 
 mutant(refresh_that_shortens "a refresh never shortens the key" ORACLE containment WITHIN 10 WORLD --upkeep)
 change(${twins} "left < ttl || set_back" "MUTANT || ORIGINAL")

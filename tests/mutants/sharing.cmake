@@ -26,9 +26,9 @@ change(${shared_twins} "if (ends <= ms) return Reply::integer(-2);"
 
 mutant(refresh_of_all_members "a refresh moves only its own member" ORACLE dead_holder WITHIN 100 WORLD --sharers)
 change(${shared_twins} "return lua_integer(ends - ms);"
-    "const Reply all = lua.call(0, \"zrangebyscore\", {lua.key(1), \"1\", \"+inf\"});
+    "const Reply all = lua.call(\"zrangebyscore\", {lua.key(1), \"1\", \"+inf\"});
     for (const Reply& each : all.elements()) {
-        if (MUTANT) lua.call(0, \"zadd\", {lua.key(1), lua_argument(later), each.text()});
+        if (MUTANT) lua.call(\"zadd\", {lua.key(1), lua_argument(later), each.text()});
     }
     ORIGINAL")
 
@@ -42,7 +42,7 @@ change(${group_twin} "void set_expiry() const {" "ORIGINAL if (MUTANT && !last_m
 
 mutant(release_of_all_members "a release removes only its own member" ORACLE containment WITHIN 10 ${mixed})
 change(${shared_twins} "const bool is_name ="
-    "if (MUTANT && has_held) lua.call(0, \"del\", {lua.key(1)}); ORIGINAL")
+    "if (MUTANT && has_held) lua.call(\"del\", {lua.key(1)}); ORIGINAL")
 
 mutant(member_that_is_left_behind "a release removes its member" ORACLE ghost WITHIN 100 ${mixed})
 change(${shared_twins} "group.remove(token)" "(!MUTANT && ORIGINAL)")

@@ -329,17 +329,13 @@ TEST_F(ModelScriptsTest, a_ttl_below_one_millisecond_is_refused_and_changes_noth
     EXPECT_EQ(integer({"PTTL", "k"}), 1000);
 }
 
-TEST_F(ModelScriptsTest, an_error_inside_a_script_names_the_script_and_the_line) {
+TEST_F(ModelScriptsTest, an_error_inside_a_script_is_its_reply) {
     ask({"RPUSH", "list", "a"});
     EXPECT_EQ(evaluate(scripts::release, {"list", "mine"}).text(),
-              "WRONGTYPE Operation against a key holding the wrong kind of value script: " +
-                  std::string{scripts::release.sha1} + ", on @user_script:6.");
-    EXPECT_EQ(evaluate(scripts::claim, {"k", "mine"}).text(),
-              "ERR user_script:7: attempt to compare nil with number script: " +
-                  std::string{scripts::claim.sha1} + ", on @user_script:7.");
+              "WRONGTYPE Operation against a key holding the wrong kind of value");
+    EXPECT_EQ(evaluate(scripts::claim, {"k", "mine"}).text(), "ERR user_script: number expected, got nil");
     EXPECT_EQ(evaluate(scripts::claim, {"k", "mine", "1e5"}).text(),
-              "ERR value is not an integer or out of range script: " + std::string{scripts::claim.sha1} +
-                  ", on @user_script:18.");
+              "ERR value is not an integer or out of range");
 }
 
 // ----- The server around the model -----------------------------------------------------------------------

@@ -39,9 +39,9 @@ namespace kunci::testing::detail {
     return is_number ? ScriptWorld::to_number(text) : std::nullopt;
 }
 
-/// Returns the server's time in microseconds. TIME cannot fail here, so it needs no line.
+/// Returns the server's time in microseconds.
 [[nodiscard]] inline double time_of_server(const ScriptWorld& lua) {
-    const Reply time = lua.call(0, "time", {});
+    const Reply time = lua.call("time", {});
     return *ScriptWorld::to_number(time.elements()[0].text()) * 1000000 +
            *ScriptWorld::to_number(time.elements()[1].text());
 }
@@ -50,8 +50,8 @@ namespace kunci::testing::detail {
 [[nodiscard]] inline std::optional<double> proposed_number(const ScriptWorld& lua, double now) {
     const std::optional<double> number = ScriptWorld::to_number(lua.argument(3));
     if (!lua.argument(4)) return number;
-    const double reach = lua.summand(25, 4, "reach");
-    return (std::max)(now - reach, (std::min)(now + reach, lua.checked(25, number, 2, "min")));
+    const double reach = lua.number(4);
+    return (std::max)(now - reach, (std::min)(now + reach, ScriptWorld::checked(number)));
 }
 
 inline constexpr double largest_number = 9007199254740991;
@@ -64,25 +64,25 @@ inline constexpr double largest_number = 9007199254740991;
 }
 
 inline Reply fenced_claim_twin(const ScriptWorld& lua) {
-    if (lua.number(8, 2) < 1) return ttl_too_short();
-    const Reply owner = owner_for_claim(lua, 11);
+    if (lua.number(2) < 1) return ttl_too_short();
+    const Reply owner = owner_for_claim(lua);
     const bool owned = !owner.is(Reply::Kind::nil);
-    if (owned && !holds(owner, lua.argument(1))) return held_by(lua, 16, owner);
+    if (owned && !holds(owner, lua.argument(1))) return held_by(lua, owner);
     const std::optional<double> last = last_of_counter(lua);
     if (!last) return counter_is_no_number();
     const double now = time_of_server(lua);
     const double number =
-        (std::max)(lua.checked(26, proposed_number(lua, now), 1, "max"), owned ? *last : *last + 1);
+        (std::max)(ScriptWorld::checked(proposed_number(lua, now)), owned ? *last : *last + 1);
     if (number > largest_number) return number_too_large();
     const double ahead = std::floor((std::max)(0.0, number - now) / 1000);
-    const std::string counter_ttl = lua_argument(lua.summand(31, 2, "ttl") + 86400000 + ahead);
-    lua.call(31, "set", {lua.key(2), lua_whole(number), "px", counter_ttl});
+    const std::string counter_ttl = lua_argument(lua.number(2) + 86400000 + ahead);
+    lua.call("set", {lua.key(2), lua_whole(number), "px", counter_ttl});
     double left = -2;
     if (!owned) {
-        lua.call(33, "set", {lua.key(1), lua.argument(1), "px", lua.argument(2)});
+        lua.call("set", {lua.key(1), lua.argument(1), "px", lua.argument(2)});
     } else {
-        left = lua.call_number(36, "pttl", {lua.key(1)});
-        if (left < lua.number(37, 2)) lua.call(37, "pexpire", {lua.key(1), lua.argument(2)});
+        left = lua.call_number("pttl", {lua.key(1)});
+        if (left < lua.number(2)) lua.call("pexpire", {lua.key(1), lua.argument(2)});
     }
     return Reply::array({Reply::integer(1), lua_integer(left), lua_integer(number), lua_integer(now)});
 }
@@ -94,40 +94,38 @@ inline Reply next_number_twin(const ScriptWorld& lua) {
     const double number = (std::max)(now, *last + 1);
     if (number > largest_number) return number_too_large();
     const std::string counter_ttl =
-        lua_argument(lua.summand(17, 1, "ttl") + 86400000 + std::floor((number - now) / 1000));
-    lua.call(17, "set", {lua.key(1), lua_whole(number), "px", counter_ttl});
+        lua_argument(lua.number(1) + 86400000 + std::floor((number - now) / 1000));
+    lua.call("set", {lua.key(1), lua_whole(number), "px", counter_ttl});
     return lua_integer(number);
 }
 
-// `fenced_get` and `fenced_set` have the steps below on the same lines.
-
 /// Returns the newest fencing token seen so far.
 [[nodiscard]] inline std::string newest_token(const ScriptWorld& lua) {
-    const Reply mark = lua.call(7, "get", {lua.key(2)});
+    const Reply mark = lua.call("get", {lua.key(2)});
     return mark.is(Reply::Kind::nil) ? "0" : mark.text();
 }
 /// Returns true if the caller's token is older than `newest`.
 [[nodiscard]] inline bool is_too_old(const ScriptWorld& lua, const std::string& newest) {
-    return lua.less(8, ScriptWorld::to_number(lua.argument(1)), ScriptWorld::to_number(newest));
+    return lua.number(1) < ScriptWorld::checked(ScriptWorld::to_number(newest));
 }
 [[nodiscard]] inline Reply turned_away(const std::string& newest) {
     return Reply::array({Reply::integer(0), Reply::string(newest)});
 }
 /// Returns the key that stores the value.
 [[nodiscard]] inline ScriptWorld::Value key_of_value(const ScriptWorld& lua) {
-    const auto exists = [&](int line, std::size_t key) {
-        return !lua.call(line, "get", {lua.key(key)}).is(Reply::Kind::nil);
+    const auto exists = [&](std::size_t key) {
+        return !lua.call("get", {lua.key(key)}).is(Reply::Kind::nil);
     };
-    const bool apart = lua.key(4) && (exists(12, 4) ||
-                                      (exists(10, 3) && lua.call(10, "pttl", {lua.key(1)}).integer() != -1));
+    const bool apart =
+        lua.key(4) && (exists(4) || (exists(3) && lua.call("pttl", {lua.key(1)}).integer() != -1));
     return lua.key(apart ? 4 : 1);
 }
 
 inline Reply fenced_get_twin(const ScriptWorld& lua) {
     const std::string newest = newest_token(lua);
     if (is_too_old(lua, newest)) return turned_away(newest);
-    const Reply value = lua.call(13, "get", {key_of_value(lua)});
-    if (newest != lua.argument(1)) lua.call(14, "set", {lua.key(2), lua.argument(1)});
+    const Reply value = lua.call("get", {key_of_value(lua)});
+    if (newest != lua.argument(1)) lua.call("set", {lua.key(2), lua.argument(1)});
     return Reply::array({Reply::integer(1), value});
 }
 
@@ -135,8 +133,8 @@ inline Reply fenced_set_twin(const ScriptWorld& lua) {
     const std::string newest = newest_token(lua);
     if (is_too_old(lua, newest)) return turned_away(newest);
     const ScriptWorld::Value key = key_of_value(lua);
-    if (newest != lua.argument(1)) lua.call(13, "set", {lua.key(2), lua.argument(1)});
-    lua.call(14, "set", {key, lua.argument(2)});
+    if (newest != lua.argument(1)) lua.call("set", {lua.key(2), lua.argument(1)});
+    lua.call("set", {key, lua.argument(2)});
     return Reply::array({Reply::integer(1)});
 }
 

@@ -84,7 +84,7 @@ class GroupTwin {
     /// REQUIRES: there is an `owner`.
     void make_group() {
         if (limit_of(*owner) == 1 || !owner->ends_with(scripts::waiter_suffix)) return;
-        const double left = lua_.call_number(0, "pttl", {lock_});
+        const double left = lua_.call_number("pttl", {lock_});
         call("del", {lock_});
         put(place_of(*owner), ms + left);
         owner.reset();
@@ -105,8 +105,7 @@ class GroupTwin {
     }
 
     [[nodiscard]] bool fits(std::string_view name) const {
-        return !owner &&
-               lua_.call_number(0, "zcount", {lock_, lua_argument(ms + 1), "+inf"}) < limit_for(name);
+        return !owner && lua_.call_number("zcount", {lock_, lua_argument(ms + 1), "+inf"}) < limit_for(name);
     }
 
     [[nodiscard]] ScriptWorld::Number first_end() const {
@@ -121,7 +120,7 @@ class GroupTwin {
 
     [[nodiscard]] double next_end() const {
         const ScriptWorld::Number ends = first_end();
-        return ends ? *ends - ms : lua_.call_number(0, "pttl", {lock_});
+        return ends ? *ends - ms : lua_.call_number("pttl", {lock_});
     }
 
     const double ms;
@@ -129,7 +128,7 @@ class GroupTwin {
 
   private:
     Reply call(std::string_view name, std::initializer_list<ScriptWorld::Value> values) const {
-        return lua_.call(0, name, values);
+        return lua_.call(name, values);
     }
 
     [[nodiscard]] Reply last_member() const { return call("zrange", {lock_, "-1", "-1", "withscores"}); }

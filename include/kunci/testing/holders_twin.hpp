@@ -19,7 +19,7 @@
 
 namespace kunci::testing::detail {
 
-/// One run of `scripts::holders`, translated into C++. Its errors do not have the line numbers of a real server's.
+/// One run of `scripts::holders`, translated into C++.
 class HoldersTwin {
   public:
     explicit HoldersTwin(const ScriptWorld& lua) : lua_{lua} {}
@@ -29,7 +29,7 @@ class HoldersTwin {
         if (owner.is(Reply::Kind::nil)) {
             limit_ = 0;
         } else if (owner.is(Reply::Kind::string)) {
-            note(owner.text(), lua_.call_number(0, "pttl", {lock_}), 32);
+            note(owner.text(), lua_.call_number("pttl", {lock_}), 32);
             if (reserved_ == 1) limit_ = limit_of(owner.text());
         } else if (!owner.text().starts_with("WRONGTYPE")) {
             return owner;
@@ -58,30 +58,30 @@ class HoldersTwin {
     }
 
     [[nodiscard]] bool is_group() const {
-        return lua_.call(0, "type", {lock_}).text() == "zset" &&
-               limit_of(lua_.call(0, "zrange", {lock_, "-1", "-1"}).elements().at(0).text()) != 1;
+        return lua_.call("type", {lock_}).text() == "zset" &&
+               limit_of(lua_.call("zrange", {lock_, "-1", "-1"}).elements().at(0).text()) != 1;
     }
 
     void read_group() {
         const double ms = std::floor(time_of_server(lua_) / 1000);
         const std::string soonest = lua_argument(ms + 1);
         const std::vector<Reply> found =
-            lua_.call(0, "zrangebyscore", {lock_, soonest, "+inf", "withscores", "limit", "0", most_})
+            lua_.call("zrangebyscore", {lock_, soonest, "+inf", "withscores", "limit", "0", most_})
                 .elements();
         for (std::size_t i = 0; i < found.size(); i += 2)
             note(found[i].text(), QueueTwin::number_in(found[i + 1].text()) - ms, 16);
-        unseen_ = lua_.call(0, "zcount", {lock_, soonest, "+inf"}).integer() - std::ssize(found) / 2;
+        unseen_ = lua_.call("zcount", {lock_, soonest, "+inf"}).integer() - std::ssize(found) / 2;
         limit_ = limit_of_group(ms);
     }
 
     [[nodiscard]] double limit_of_group(double ms) const {
         const Reply entries = lua_.call(
-            0, "zrangebyscore", {lock_, lua_argument(-GroupTwin::limit_offset), "-1", "limit", "0", most_});
+            "zrangebyscore", {lock_, lua_argument(-GroupTwin::limit_offset), "-1", "limit", "0", most_});
         double seen = 0;
         for (const Reply& entry : entries.elements()) {
             const std::string member = entry.text().substr(entry.text().empty() ? 0 : 1);
-            const double ends = QueueTwin::number_in(lua_.call(0, "zscore", {lock_, member}).text());
-            if (ends > ms || ++seen == lua_.number(0, 1)) return limit_of(member);
+            const double ends = QueueTwin::number_in(lua_.call("zscore", {lock_, member}).text());
+            if (ends > ms || ++seen == lua_.number(1)) return limit_of(member);
         }
         return unlimited;
     }
@@ -95,12 +95,12 @@ class HoldersTwin {
     }
 
     [[nodiscard]] std::int64_t count_waiters() const {
-        const Reply last = lua_.call(0, "zrange", {order_, "-1", "-1"});
+        const Reply last = lua_.call("zrange", {order_, "-1", "-1"});
         if (last.elements().empty()) return 0;
-        std::int64_t count = lua_.call(0, "zrank", {order_, last.elements()[0].text()}).integer() + 1;
-        const Reply first = lua_.call(0, "zrange", {order_, "0", lua_argument(lua_.number(0, 1) - 1)});
+        std::int64_t count = lua_.call("zrank", {order_, last.elements()[0].text()}).integer() + 1;
+        const Reply first = lua_.call("zrange", {order_, "0", lua_argument(lua_.number(1) - 1)});
         for (const Reply& name : first.elements()) {
-            const std::string entry = lua_.call(0, "hget", {lua_.key(3), name.text()}).text();
+            const std::string entry = lua_.call("hget", {lua_.key(3), name.text()}).text();
             if (QueueTwin::number_in(entry.substr(0, entry.find(' '))) <= time_of_server(lua_)) --count;
         }
         return count;

@@ -13,8 +13,7 @@
 #include <string>
 #include <string_view>
 
-// The Lua scripts for the queue of waiters, translated into C++. Their errors do not have the words and the
-// line numbers of a real server's.
+// The Lua scripts for the queue of waiters, translated into C++.
 
 namespace kunci::testing::detail {
 
@@ -90,7 +89,7 @@ class WaiterTwin {
         const double left = renews ? (std::min)(life, rest_) : old.left;
         const double needed = renews ? left : left / 2;
         const auto ends_soon = [&](ScriptWorld::Value key) {
-            return lua_.call_number(0, "pttl", {key}) < needed;
+            return lua_.call_number("pttl", {key}) < needed;
         };
         const std::string keys_life = lua_argument((std::min)(is_known_ ? left + 12000 : left, rest_));
         if (ends_soon(queue.order)) queue.call("pexpire", {queue.order, keys_life});
@@ -137,9 +136,9 @@ class WaiterTwin {
 
     const ScriptWorld& lua_;
     const std::string_view me_ = lua_.argument(1).value_or("");
-    double ticket_ = lua_.number(0, 2);
-    const double life_ = lua_.number(0, 3);
-    const double ttl_ = lua_.number(0, 4);
+    double ticket_ = lua_.number(2);
+    const double life_ = lua_.number(3);
+    const double ttl_ = lua_.number(4);
     const double rest_ = ScriptWorld::to_number(lua_.argument(5)).value_or(life_);
     const std::string kind_{lua_.argument(6).value_or("")};
     const bool is_free_;
@@ -154,7 +153,7 @@ inline Reply queue_up_twin(const ScriptWorld& lua) {
     const Reply owner = lua.try_call("get", {lua.key(1)});
     WaiterTwin waiter{lua, owner.is(Reply::Kind::nil), owner.is(Reply::Kind::error)};
     if (holds(owner, me)) {
-        lua.call(0, "pexpire", {lua.key(1), lua.argument(4)});
+        lua.call("pexpire", {lua.key(1), lua.argument(4)});
         return waiter.turn();
     }
     QueueTwin queue{lua};
@@ -166,7 +165,7 @@ inline Reply queue_up_twin(const ScriptWorld& lua) {
         queue.set_mark();
         if (first && first->is_reserved && first->name == me) return waiter.turn();
     }
-    return waiter.reply_to_waiter(queue, lua.call_number(0, "pttl", {lua.key(1)}));
+    return waiter.reply_to_waiter(queue, lua.call_number("pttl", {lua.key(1)}));
 }
 
 /// The function that `hand_over` runs with `pcall`. Returns whether it has passed the lock on.
@@ -199,9 +198,9 @@ inline Reply queue_up_twin(const ScriptWorld& lua) {
 inline Reply hand_over_twin(const ScriptWorld& lua) {
     const bool may_wait_for_group = lua.key(3) && is_waiter(lua.argument(1).value_or(""));
     const Reply owner =
-        may_wait_for_group ? lua.try_call("get", {lua.key(1)}) : lua.call(8, "get", {lua.key(1)});
+        may_wait_for_group ? lua.try_call("get", {lua.key(1)}) : lua.call("get", {lua.key(1)});
     const bool is_ours = holds(owner, lua.argument(1));
-    if (is_ours && lua.call(10, "del", {lua.key(1), lua.key(2)}).integer() == 1 && !lua.key(3))
+    if (is_ours && lua.call("del", {lua.key(1), lua.key(2)}).integer() == 1 && !lua.key(3))
         return Reply::integer(1);
     if (owner.is(Reply::Kind::nil) && lua.argument(1).value_or("").starts_with("probe:"))
         return Reply::integer(holds(lua.try_call("get", {lua.key(2)}), "1") ? 2 : 0);

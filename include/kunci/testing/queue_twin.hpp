@@ -40,7 +40,7 @@ class QueueTwin {
     }
 
     Reply call(std::string_view name, std::initializer_list<ScriptWorld::Value> values) const {
-        return lua_.call(0, name, values);
+        return lua_.call(name, values);
     }
 
     [[nodiscard]] static double number_in(std::string_view text) {
@@ -122,7 +122,7 @@ class QueueTwin {
         gap = state;
         gap_left = ms;
         call("hset", {alive, "gap", gap + ' ' + time_in(ms)});
-        if (ms > 0 && lua_.call_number(0, "pttl", {alive}) < ms) call("pexpire", {alive, lua_argument(ms)});
+        if (ms > 0 && lua_.call_number("pttl", {alive}) < ms) call("pexpire", {alive, lua_argument(ms)});
     }
 
     [[nodiscard]] bool is_in_gap() const { return (gap == "open" || gap == "used") && gap_left > 0; }

@@ -48,7 +48,7 @@ namespace kunci::testing::detail {
     const auto key_count = static_cast<std::size_t>(*to_integer(call[2]));
     const Arguments values = call.arguments.subspan(3);
     try {
-        return twin.run({call, twin.script.sha1, values.first(key_count), values.subspan(key_count)});
+        return twin.run({call, values.first(key_count), values.subspan(key_count)});
     } catch (const ScriptError& error) {
         return Reply::error(error.text);
     }

@@ -21,49 +21,49 @@
 #include <string_view>
 
 // kunci's Lua scripts, translated line by line into C++ ("twins"), so that the model server needs no Lua.
-// A test compares their replies with a real server's, including errors and their line numbers.
+// A test compares their replies with a real server's.
 
 namespace kunci::testing::detail {
 
 /// Sets the TTL to the script's `ttl` if `renews`, and otherwise to what is `left` of it.
-inline void write_ttl(const ScriptWorld& lua, int line, bool renews, double left) {
+inline void write_ttl(const ScriptWorld& lua, bool renews, double left) {
     const std::string same = std::to_string(static_cast<std::int64_t>(left));
-    lua.call(line, "pexpire", {lua.key(1), renews ? lua.argument(2) : ScriptWorld::Value{same}});
+    lua.call("pexpire", {lua.key(1), renews ? lua.argument(2) : ScriptWorld::Value{same}});
 }
 
 inline Reply claim_twin(const ScriptWorld& lua) {
-    if (lua.number(7, 2) < 1) return ttl_too_short();
-    const Reply owner = owner_for_claim(lua, 10);
+    if (lua.number(2) < 1) return ttl_too_short();
+    const Reply owner = owner_for_claim(lua);
     if (!owner.is(Reply::Kind::nil) && !holds(owner, lua.argument(1))) {
-        return held_by(lua, 15, owner);
+        return held_by(lua, owner);
     }
     if (owner.is(Reply::Kind::nil)) {
-        lua.call(18, "set", {lua.key(1), lua.argument(1), "px", lua.argument(2)});
+        lua.call("set", {lua.key(1), lua.argument(1), "px", lua.argument(2)});
         return Reply::array({Reply::integer(1), Reply::integer(-2)});
     }
-    const double left = lua.call_number(21, "pttl", {lua.key(1)});
-    write_ttl(lua, 22, left < lua.number(22, 2), left);
+    const double left = lua.call_number("pttl", {lua.key(1)});
+    write_ttl(lua, left < lua.number(2), left);
     return Reply::array({Reply::integer(1), lua_integer(left)});
 }
 
 inline Reply refresh_twin(const ScriptWorld& lua) {
-    if (lua.number(7, 2) < 1) return ttl_too_short();
-    if (!holds(lua.call(10, "get", {lua.key(1)}), lua.argument(1))) return Reply::integer(-2);
-    const double left = lua.call_number(11, "pttl", {lua.key(1)});
-    const double ttl = lua.number(12, 2);
+    if (lua.number(2) < 1) return ttl_too_short();
+    if (!holds(lua.call("get", {lua.key(1)}), lua.argument(1))) return Reply::integer(-2);
+    const double left = lua.call_number("pttl", {lua.key(1)});
+    const double ttl = lua.number(2);
     const ScriptWorld::Number expected = ScriptWorld::to_number(lua.argument(3));
     const bool set_back =
         expected && left > 2 * ttl && std::abs(time_of_server(lua) / 1000 + left - *expected) <= ttl;
-    write_ttl(lua, 16, left < ttl || set_back, left);
+    write_ttl(lua, left < ttl || set_back, left);
     return lua_integer(left);
 }
 
 inline Reply release_twin(const ScriptWorld& lua) {
-    if (!holds(lua.call(6, "get", {lua.key(1)}), lua.argument(1))) return Reply::integer(0);
-    if (!lua.argument(2)) return lua.call(7, "del", {lua.key(1)});
+    if (!holds(lua.call("get", {lua.key(1)}), lua.argument(1))) return Reply::integer(0);
+    if (!lua.argument(2)) return lua.call("del", {lua.key(1)});
     const Reply set = lua.try_call("set", {lua.key(1), "released", "px", lua.argument(2)});
     if (!set.is(Reply::Kind::error)) return Reply::integer(1);
-    return lua.call(9, "pexpire", {lua.key(1), lua.argument(2)});
+    return lua.call("pexpire", {lua.key(1), lua.argument(2)});
 }
 
 struct ScriptTwin {

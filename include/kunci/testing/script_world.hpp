@@ -28,14 +28,14 @@ struct ScriptError {
 };
 
 /// The environment of a running script. A missing key or argument is an empty optional, like Lua's nil.
-/// A `line` parameter is the line of the Lua script that an error message names.
+/// Unlike a real server's, its errors do not name the script and its line.
 class ScriptWorld {
   public:
     using Value = std::optional<std::string_view>;
     using Number = std::optional<double>;
 
-    ScriptWorld(const Invocation& call, std::string_view sha1, Arguments keys, Arguments arguments)
-        : call_{call}, sha1_{sha1}, keys_{keys}, arguments_{arguments} {}
+    ScriptWorld(const Invocation& call, Arguments keys, Arguments arguments)
+        : call_{call}, keys_{keys}, arguments_{arguments} {}
 
     /// KEYS[index] and ARGV[index].
     [[nodiscard]] Value key(std::size_t index) const { return at(keys_, index); }
@@ -55,44 +55,19 @@ class ScriptWorld {
         return *end == '\0' ? Number{number} : std::nullopt;
     }
 
-    /// a < b
-    [[nodiscard]] bool less(int line, Number a, Number b) const {
-        if (a && b) return *a < *b;
-        raise_lua_error(line, !a && !b ? "attempt to compare two nil values"
-                              : a      ? "attempt to compare number with nil"
-                                       : "attempt to compare nil with number");
-    }
-
-    /// tonumber(ARGV[index]), as an operand of a comparison.
-    [[nodiscard]] double number(int line, std::size_t index) const {
-        const Number value = to_number(argument(index));
-        if (!value) raise_lua_error(line, "attempt to compare nil with number");
+    /// Returns `value` as an operand. Throws if it is nil.
+    [[nodiscard]] static double checked(Number value) {
+        if (!value) throw ScriptError{"ERR user_script: number expected, got nil"};
         return *value;
     }
 
-    /// ARGV[index], which the script calls `name`, as an operand of a sum.
-    [[nodiscard]] double summand(int line, std::size_t index, const std::string& name) const {
-        const Number value = to_number(argument(index));
-        const std::string type = argument(index) ? "string" : "nil";
-        if (!value)
-            raise_lua_error(line,
-                            "attempt to perform arithmetic on local '" + name + "' (a " + type + " value)");
-        return *value;
-    }
-
-    /// Returns `value`, which is argument number `position` of math.`function`. Throws if it is nil.
-    [[nodiscard]] double checked(int line, Number value, int position, const std::string& function) const {
-        if (!value) {
-            raise_lua_error(line, "bad argument #" + std::to_string(position) + " to '" + function +
-                                      "' (number expected, got nil)");
-        }
-        return *value;
-    }
+    /// ARGV[index] as an operand.
+    [[nodiscard]] double number(std::size_t index) const { return checked(to_number(argument(index))); }
 
     /// redis.call(name, ...): throws on an error.
-    Reply call(int line, std::string_view name, std::initializer_list<Value> values) const {
+    Reply call(std::string_view name, std::initializer_list<Value> values) const {
         Reply reply = try_call(name, values);
-        if (reply.is(Reply::Kind::error)) fail(line, reply.text());
+        if (reply.is(Reply::Kind::error)) throw ScriptError{reply.text()};
         return reply;
     }
 
@@ -113,9 +88,8 @@ class ScriptWorld {
     }
 
     /// redis.call(name, ...) for a command with an integer reply, which Lua stores as a double.
-    [[nodiscard]] double call_number(int line, std::string_view name,
-                                     std::initializer_list<Value> values) const {
-        return static_cast<double>(call(line, name, values).integer());
+    [[nodiscard]] double call_number(std::string_view name, std::initializer_list<Value> values) const {
+        return static_cast<double>(call(name, values).integer());
     }
 
   private:
@@ -123,18 +97,7 @@ class ScriptWorld {
         return index <= values.size() ? Value{values[index - 1]} : Value{};
     }
 
-    /// Throws an error that comes from Lua itself, not from a Redis command.
-    [[noreturn]] void raise_lua_error(int line, const std::string& text) const {
-        fail(line, "ERR user_script:" + std::to_string(line) + ": " + text);
-    }
-
-    [[noreturn]] void fail(int line, const std::string& text) const {
-        throw ScriptError{text + " script: " + std::string{sha1_} +
-                          ", on @user_script:" + std::to_string(line) + "."};
-    }
-
     const Invocation& call_;
-    std::string_view sha1_;
     Arguments keys_;
     Arguments arguments_;
 };
@@ -163,8 +126,8 @@ class ScriptWorld {
 }
 
 /// Returns the value of the lock key, or nil if the lock is reserved for the caller.
-[[nodiscard]] inline Reply owner_for_claim(const ScriptWorld& lua, int line) {
-    Reply owner = lua.call(line, "get", {lua.key(1)});
+[[nodiscard]] inline Reply owner_for_claim(const ScriptWorld& lua) {
+    Reply owner = lua.call("get", {lua.key(1)});
     const std::string_view name = owner.text();
     if (!is_waiter(name)) return owner;
     const auto digest = scripts::sha1_hex(*lua.argument(1));
@@ -172,8 +135,8 @@ class ScriptWorld {
 }
 
 /// Returns a claim's reply when another client owns the key.
-[[nodiscard]] inline Reply held_by(const ScriptWorld& lua, int line, const Reply& owner) {
-    return Reply::array({Reply::integer(0), lua_integer(lua.call_number(line, "pttl", {lua.key(1)})),
+[[nodiscard]] inline Reply held_by(const ScriptWorld& lua, const Reply& owner) {
+    return Reply::array({Reply::integer(0), lua_integer(lua.call_number("pttl", {lua.key(1)})),
                          Reply::integer(scripts::holder_digest(owner.text()))});
 }
 

@@ -15,8 +15,7 @@
 #include <optional>
 #include <string>
 
-// The Lua scripts for shared locks, translated into C++. Their errors do not have the words and the line numbers of
-// a real server's.
+// The Lua scripts for shared locks, translated into C++.
 
 namespace kunci::testing::detail {
 
@@ -55,8 +54,7 @@ class SharedClaimTwin {
             if (!is_behind_ && group_.fits(token_)) queue.note_holder();
         } else if (joins_group && group_.fits(token_)) {
             is_behind_ = queue.is_closed(false);
-            if (lua_.call_number(0, "pttl", {queue.alive}) < 2000)
-                queue.call("pexpire", {queue.alive, "3000"});
+            if (lua_.call_number("pttl", {queue.alive}) < 2000) queue.call("pexpire", {queue.alive, "3000"});
         }
     }
 
@@ -76,7 +74,7 @@ class SharedClaimTwin {
     /// `counter`: its index in KEYS.
     [[nodiscard]] Reply admit_fenced(std::size_t counter) const {
         const double now = time_of_server(lua_);
-        const Reply drawn = lua_.call(0, "zrangebyscore", {lua_.key(1), "0", "0"});
+        const Reply drawn = lua_.call("zrangebyscore", {lua_.key(1), "0", "0"});
         ScriptWorld::Number number =
             ScriptWorld::to_number(drawn.elements().empty() ? "" : drawn.elements()[0].text());
         if (!number) {
@@ -85,35 +83,35 @@ class SharedClaimTwin {
             number = (std::max)(now, *last + 1);
             if (*number > largest_number) return number_too_large();
             const std::string life = lua_whole(ttl_ + 86400000 + std::floor((*number - now) / 1000));
-            lua_.call(0, "set", {lua_.key(counter), lua_whole(*number), "px", life});
-            lua_.call(0, "zadd", {lua_.key(1), "0", lua_whole(*number)});
+            lua_.call("set", {lua_.key(counter), lua_whole(*number), "px", life});
+            lua_.call("zadd", {lua_.key(1), "0", lua_whole(*number)});
         }
         return Reply::array({Reply::integer(1), admit(), lua_integer(*number), lua_integer(now)});
     }
 
     const ScriptWorld& lua_;
     const std::string token_{lua_.argument(1).value_or("")};
-    const double ttl_ = lua_.number(0, 2);
+    const double ttl_ = lua_.number(2);
     GroupTwin group_{lua_};
     const ScriptWorld::Number left_ = group_.left_of(token_);
     bool is_behind_ = false;
 };
 
 inline Reply shared_claim_twin(const ScriptWorld& lua) {
-    return lua.number(0, 2) < 1 ? ttl_too_short() : SharedClaimTwin{lua}.run();
+    return lua.number(2) < 1 ? ttl_too_short() : SharedClaimTwin{lua}.run();
 }
 
 inline Reply shared_refresh_twin(const ScriptWorld& lua) {
-    const double ttl = lua.number(0, 2);
+    const double ttl = lua.number(2);
     if (ttl < 1) return ttl_too_short();
-    if (lua.call(0, "type", {lua.key(1)}).text() != "zset") return Reply::integer(-2);
+    if (lua.call("type", {lua.key(1)}).text() != "zset") return Reply::integer(-2);
     const double ms = std::floor(time_of_server(lua) / 1000);
-    const double ends = QueueTwin::number_in(lua.call(0, "zscore", {lua.key(1), lua.argument(1)}).text());
+    const double ends = QueueTwin::number_in(lua.call("zscore", {lua.key(1), lua.argument(1)}).text());
     if (ends <= ms) return Reply::integer(-2);
     const double later = (std::max)(ends, ms + ttl);
-    const double last = score_in(lua.call(0, "zrange", {lua.key(1), "-1", "-1", "withscores"})).value_or(0);
-    lua.call(0, "pexpire", {lua.key(1), lua_whole((std::max)(later, last) - ms)});
-    lua.call(0, "zadd", {lua.key(1), "xx", lua_argument(later), lua.argument(1)});
+    const double last = score_in(lua.call("zrange", {lua.key(1), "-1", "-1", "withscores"})).value_or(0);
+    lua.call("pexpire", {lua.key(1), lua_whole((std::max)(later, last) - ms)});
+    lua.call("zadd", {lua.key(1), "xx", lua_argument(later), lua.argument(1)});
     return lua_integer(ends - ms);
 }
 
@@ -142,7 +140,7 @@ inline Reply shared_release_twin(const ScriptWorld& lua) {
     const bool is_name = token.ends_with(scripts::waiter_suffix);
     if (!group.owner && (group.remove(token) || (is_name && group.remove(place_of(token))))) {
         if (has_held && lua.argument(2)) {
-            group.put(stand_in(token, "/released"), group.ms + lua.summand(0, 2, "keep_for"));
+            group.put(stand_in(token, "/released"), group.ms + lua.number(2));
         } else {
             group.set_expiry();
         }
@@ -151,7 +149,7 @@ inline Reply shared_release_twin(const ScriptWorld& lua) {
     if (has_waiter) {
         has_waiter = move_queue_of_group(lua, group, token, ended_last);
     } else if (lua.key(4) && has_held && !group.first_end()) {
-        lua.call(0, "pexpire", {lua.key(4), "5"});
+        lua.call("pexpire", {lua.key(4), "5"});
     }
     return Reply::integer(!has_held ? 0 : has_waiter ? 2 : 1);
 }
@@ -161,7 +159,7 @@ inline Reply shared_queue_up_twin(const ScriptWorld& lua) {
     GroupTwin group{lua};
     WaiterTwin waiter{lua, group.is_free(), true};
     if (group.left_of(place)) {
-        group.put(place, group.ms + lua.number(0, 4));
+        group.put(place, group.ms + lua.number(4));
         return waiter.turn();
     }
     GroupQueueTwin queue{lua, group};
