@@ -147,6 +147,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/queue/queue_pace.hpp
     include/kunci/engine/protocol/queue/quorum_tries.hpp
     include/kunci/engine/protocol/queue/recent_queues.hpp
+    include/kunci/engine/protocol/queue/repeated_tries.hpp
     include/kunci/engine/protocol/queue/subscription_plan.hpp
     include/kunci/engine/protocol/quorum/fencing_vote.hpp
     include/kunci/engine/protocol/quorum/node_health.hpp
@@ -245,6 +246,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/scripts/group_functions.hpp
     include/kunci/scripts/holders_script.hpp
     include/kunci/scripts/lock_scripts.hpp
+    include/kunci/scripts/queue_functions.hpp
     include/kunci/scripts/queue_scripts.hpp
     include/kunci/scripts/script.hpp
     include/kunci/scripts/sha1.hpp

@@ -4,23 +4,42 @@
 #include <kunci/scripts/script.hpp>
 
 // The scripts for fencing tokens. Lua numbers represent integers below 2^53 exactly. The scripts format them
-// with '%.0f', because Lua's default format would give 1.7e+15.
+// with '%.0f', because Lua's default format would give 1.7e+15. They spell keys as those of lock_scripts.hpp do.
 
 namespace kunci::scripts {
 
 // NOLINTBEGIN(*-avoid-c-arrays): `joined` needs the sizes
 
-// Two parts of each script that draws a number. `read_counter` needs the variable `counter`, and sets `last`.
-// `check_number` needs the variable `number`.
-inline constexpr char read_counter[] =
-    R"lua(local last = redis.pcall('get', counter) or '0'
-if type(last) ~= 'string' or not last:find('^%d+$') then
-  return redis.error_reply('ERR kunci: the fencing counter of this lock is no number')
+inline constexpr char counter_functions[] = R"lua(
+local LARGEST_NUMBER = 9007199254740991 -- 2^53 - 1
+local COUNTER_LIFE_MS = 86400000 -- a day
+
+-- Returns the counter's value plus `step`, or `least` if that is more; or nil and an error.
+local function draw_number(value, step, least)
+  value = value or '0'
+  if type(value) ~= 'string' or not value:find('^%d+$') then
+    return nil, 'ERR kunci: the fencing counter of this lock is no number'
+  end
+  local number = math.max(least, value + step)
+  if number <= LARGEST_NUMBER then return math.floor(number) end
+  return nil, 'ERR kunci: the next fencing token of this lock would be beyond 2^53 - 1'
+end
+
+-- The counter outlives the lock by a day, and by as much as its number is ahead of the clock.
+local function life_of_counter(ttl_of_lock, number, now)
+  local ahead = math.floor(math.max(0, number - now) / 1000)
+  return string.format('%.0f', ttl_of_lock + COUNTER_LIFE_MS + ahead)
 end
 )lua";
-inline constexpr char check_number[] =
-    R"lua(if number > 9007199254740991 then
-  return redis.error_reply('ERR kunci: the next fencing token of this lock would be beyond 2^53 - 1')
+
+inline constexpr char store_keys[] = R"lua(-- KEYS: the data, and the newest fencing token that was here;
+--   then, or both missing, the fencing counter of a lock with the data key, and the spare key
+)lua";
+
+inline constexpr char spare_function[] = R"lua(
+local function uses_spare_key()
+  if not KEYS[4] then return false end
+  return redis.call('get', KEYS[4]) or redis.call('get', KEYS[3]) and redis.call('pttl', KEYS[1]) ~= -1
 end
 )lua";
 
@@ -32,33 +51,23 @@ inline constexpr auto fenced_claim_text = joined(
 --   then how far that may be from the server's clock in us, or missing: it is taken as it is
 -- returns {1, the ttl before or -2, the number, the server's clock in us}
 --   if the token holds the lock now, else the same as claim
-local lock, counter = KEYS[1], KEYS[2]
-local token, ttl, least, reach = ARGV[1], ARGV[2], ARGV[3], ARGV[4]
-if tonumber(ttl) < 1 then
-  return redis.error_reply('ERR kunci: the ttl must be at least 1 ms')
-end
-local owner = redis.call('get', lock)
-local is_reserved = owner and owner:sub(33) == '/next waiter'
-if is_reserved and owner:sub(17, 32) == redis.sha1hex(token):sub(1, 16) then owner = false end
-if owner and owner ~= token then
-  local digest = tonumber(redis.sha1hex(owner):sub(1, 8), 16)
-  return {0, redis.call('pttl', lock), digest}
-end
+local token, ttl, proposed, reach = ARGV[1], ARGV[2], tonumber(ARGV[3] or ''), ARGV[4]
 )lua",
-    read_counter, R"lua(local time = redis.call('time')
-local now = time[1] * 1000000 + time[2]
-local number = tonumber(least)
-if reach then number = math.max(now - reach, math.min(now + reach, number)) end
-number = math.max(number, owner and tonumber(last) or last + 1)
-)lua",
-    check_number, R"lua(local ahead = math.floor(math.max(0, number - now) / 1000)
-redis.call('set', counter, string.format('%.0f', number), 'px', ttl + 86400000 + ahead)
+    check_ttl, clock_function, name_constants, digest_function, knock_constants, owner_function,
+    counter_functions, R"lua(
+local owner = owner_for(token)
+if owner and owner ~= token then return {0, redis.call('pttl', KEYS[1]), digest_of(owner)} end
+local now = microseconds()
+if reach then proposed = math.max(now - reach, math.min(now + reach, proposed)) end
+local number, failure = draw_number(redis.pcall('get', KEYS[2]), owner and 0 or 1, proposed)
+if failure then return redis.error_reply(failure) end
+redis.call('set', KEYS[2], string.format('%.0f', number), 'px', life_of_counter(ttl, number, now))
 if not owner then
-  redis.call('set', lock, token, 'px', ttl)
+  redis.call('set', KEYS[1], token, 'px', ttl)
   return {1, -2, number, now}
 end
-local left = redis.call('pttl', lock)
-if left < tonumber(ttl) then redis.call('pexpire', lock, ttl) end
+local left = redis.call('pttl', KEYS[1])
+if left < tonumber(ttl) then redis.call('pexpire', KEYS[1], ttl) end
 return {1, left, number, now}
 )lua");
 
@@ -70,29 +79,37 @@ return {1, left, number, now}
 ///
 /// A repeated claim passes the token that the tenure already has, without the limit `reach`. So does a
 /// claim that restores the key on a node that lost it. The counter is then raised to at least that token.
-inline constexpr Script fenced_claim{
-    {fenced_claim_text.data(), fenced_claim_text.size()}, "c82943b28532f8591dfaca555af55dd1181d3e9b", 2};
+inline constexpr Script fenced_claim{fenced_claim_text, "91bce14724c7e4af987e8b115788c26356d23b0e", 2};
 
-inline constexpr auto next_number_text = joined(
-    R"lua(-- KEYS: the fencing counter of a lock
+inline constexpr auto next_number_text = joined(R"lua(-- KEYS: the fencing counter of a lock
 -- ARGV: the lock's ttl in ms
 -- returns the next number
-local counter = KEYS[1]
 local ttl = ARGV[1]
 )lua",
-    read_counter, R"lua(local time = redis.call('time')
-local now = time[1] * 1000000 + time[2]
-local number = math.max(now, last + 1)
-)lua",
-    check_number, R"lua(local ahead = math.floor((number - now) / 1000)
-redis.call('set', counter, string.format('%.0f', number), 'px', ttl + 86400000 + ahead)
+                                                clock_function, counter_functions, R"lua(
+local now = microseconds()
+local number, failure = draw_number(redis.pcall('get', KEYS[1]), 1, now)
+if failure then return redis.error_reply(failure) end
+redis.call('set', KEYS[1], string.format('%.0f', number), 'px', life_of_counter(ttl, number, now))
 return number
 )lua");
 
 /// The half of `fenced_claim` that advances the counter. It does not look at the lock. A cluster runs no script
 /// with two keys while their slot is being moved; engine/protocol/node/fencing_steps.hpp then uses this one.
-inline constexpr Script next_number{
-    {next_number_text.data(), next_number_text.size()}, "c24f51d615907b6e3f5cdb54da738d11cf0297f9", 1};
+inline constexpr Script next_number{next_number_text, "5e4fed30815a24eb96917991a47aa89349c254e3", 1};
+
+inline constexpr auto fenced_get_text = joined(store_keys, R"lua(-- ARGV: the fencing token
+-- returns {1, the value or nil}, or {0, the newer token}
+local token = ARGV[1]
+)lua",
+                                               spare_function, R"lua(
+local newest = redis.call('get', KEYS[2]) or '0'
+if tonumber(token) < tonumber(newest) then return {0, newest} end
+local value
+if uses_spare_key() then value = redis.call('get', KEYS[4]) else value = redis.call('get', KEYS[1]) end
+if newest ~= token then redis.call('set', KEYS[2], token) end
+return {1, value}
+)lua");
 
 /// Reads a value for a holder of the lock that protects it. Refuses if a newer holder has accessed the value.
 /// A read counts as an access, because the holder's next write depends on it.
@@ -100,44 +117,23 @@ inline constexpr Script next_number{
 /// If the data key is also a lock key, the value is stored under the spare key. The script takes the data key
 /// for a lock key if it has a fencing counter. The exception is a data key that never expires, because every
 /// lock has a TTL. Once a value is under the spare key, it stays there.
-inline constexpr Script fenced_get{
-    R"lua(-- KEYS: the data, and the newest fencing token that was here;
---   then, or both missing, the fencing counter of a lock with the data key, and the spare key
--- ARGV: the fencing token
--- returns {1, the value or nil}, or {0, the newer token}
-local data, fence, counter, spare = KEYS[1], KEYS[2], KEYS[3], KEYS[4]
-local token = ARGV[1]
-local newest = redis.call('get', fence) or '0'
-if tonumber(token) < tonumber(newest) then return {0, newest} end
-local function is_lock_key()
-  return redis.call('get', counter) and redis.call('pttl', data) ~= -1
-end
-if spare and (redis.call('get', spare) or is_lock_key()) then data = spare end
-local value = redis.call('get', data)
-if newest ~= token then redis.call('set', fence, token) end
-return {1, value}
+inline constexpr Script fenced_get{fenced_get_text, "bd3808becaa580abcdfd6537ca8a861a15150cf3", 2};
+
+inline constexpr auto fenced_set_text = joined(store_keys, R"lua(-- ARGV: the fencing token, and the value
+-- returns {1}, or {0, the newer token}
+local token, value = ARGV[1], ARGV[2]
 )lua",
-    "35307e521511be70d033993bc9c4b62ed286bceb", 2};
+                                               spare_function, R"lua(
+local newest = redis.call('get', KEYS[2]) or '0'
+if tonumber(token) < tonumber(newest) then return {0, newest} end
+local is_spare = uses_spare_key()
+if newest ~= token then redis.call('set', KEYS[2], token) end
+if is_spare then redis.call('set', KEYS[4], value) else redis.call('set', KEYS[1], value) end
+return {1}
+)lua");
 
 /// Writes a value for a holder of the lock that protects it. Refuses if a newer holder has accessed the
 /// value. The keys are the same as for `fenced_get`.
-inline constexpr Script fenced_set{
-    R"lua(-- KEYS: the data, and the newest fencing token that was here;
---   then, or both missing, the fencing counter of a lock with the data key, and the spare key
--- ARGV: the fencing token, and the value
--- returns {1}, or {0, the newer token}
-local data, fence, counter, spare = KEYS[1], KEYS[2], KEYS[3], KEYS[4]
-local token, value = ARGV[1], ARGV[2]
-local newest = redis.call('get', fence) or '0'
-if tonumber(token) < tonumber(newest) then return {0, newest} end
-local function is_lock_key()
-  return redis.call('get', counter) and redis.call('pttl', data) ~= -1
-end
-if spare and (redis.call('get', spare) or is_lock_key()) then data = spare end
-if newest ~= token then redis.call('set', fence, token) end
-redis.call('set', data, value)
-return {1}
-)lua",
-    "8ec42db0282f50dd6ddcee8b366b208cdcf50977", 2};
+inline constexpr Script fenced_set{fenced_set_text, "5f99b5d29b8dc2f022ea48f9dd2065e3758ff66d", 2};
 
 }  // namespace kunci::scripts

@@ -11,6 +11,7 @@
 //     16 digits, a KIND, /released         its end               the rest of `hold_at_least`
 //     a number                             0                     the fencing token of the group
 //     # and one of the first three         its limit - 2^31      so the lowest of these is the strictest limit
+//     !writer                              -2^32                 the knock of a writer that was refused
 //     @ and one of the first three         its start - 2^43      so the lowest of these is the oldest member
 //
 // Times are the server's, in milliseconds since 1970. The 16 digits are the start of the SHA-1 digest of a token.
@@ -19,152 +20,255 @@ namespace kunci::scripts {
 
 // NOLINTBEGIN(*-avoid-c-arrays): `joined` needs the sizes
 
-// Returns the limit in a token, a member or a waiter's name: 1 for an ordinary lock, and `math.huge` for none.
-inline constexpr char limit_function[] =
-    R"lua(local function limit_of(name)
-  local digits = name:match('^%x+%*(%d*)')
+inline constexpr char limit_function[] = R"lua(
+local LIMIT_OFFSET = 2147483648 -- 2^31
+
+-- Returns the limit in a token, a member or a waiter's name: 1 for an ordinary lock.
+local function limit_of(name)
+  local digits = name:match('^#?%x+%*(%d*)')
   return digits and (tonumber(digits) or math.huge) or 1
 end
 )lua";
 
-// The script has `limit_function` and has named `lock` before.
-//
 // The expiry is set after the last ZADD. PEXPIRE can delete the key, and a later ZADD would make it for ever.
-inline constexpr char member_functions[] =
-    R"lua(local clock = redis.call('time')
-local ms = clock[1] * 1000 + math.floor(clock[2] / 1000)
-local key_type = redis.call('type', lock).ok
-local function last_member() return redis.call('zrange', lock, '-1', '-1', 'withscores') end
-local function set_expiry(last_end)
-  local left = (last_end or tonumber(last_member()[2] or 0)) - ms
-  redis.call('pexpire', lock, left > 0 and string.format('%.0f', left) or '0')
+inline constexpr char member_functions[] = R"lua(
+local START_OFFSET = 8796093022208 -- 2^43
+
+local function read_last(group)
+  local last = redis.call('zrange', group.key, '-1', '-1', 'withscores')
+  group.last, group.ends = last[1], tonumber(last[2] or 0)
 end
-local function put(member, ends, is_alone)
-  redis.call('zadd', lock, ends, member, ms - 2^43, '@' .. member)
-  local limit = limit_of(member)
-  if limit < math.huge then redis.call('zadd', lock, limit - 2^31, '#' .. member) end
-  set_expiry(is_alone and ends)
+
+local function set_expiry(group)
+  redis.call('pexpire', group.key, string.format('%.0f', math.max(0, group.ends - group.now)))
 end
-local function remove(member)
-  return redis.call('zrem', lock, member, '#' .. member, '@' .. member) > 0
+
+-- Call when the last member may have gone.
+local function shorten(group)
+  read_last(group)
+  if group.last then set_expiry(group) end
+end
+
+local function remove(group, member)
+  redis.call('zrem', group.key, member, '#' .. member, '@' .. member)
+  group.size = nil
+  -- In a slot that is being moved, a script cannot touch a key that it has emptied.
+  if member == group.last then pcall(shorten, group) end
+end
+
+-- Adds a member for `span` ms, or moves its end forward.
+local function put(group, member, span)
+  local ends, start, limit = group.now + span, group.now - START_OFFSET, limit_of(member)
+  if limit < math.huge then
+    redis.call('zadd', group.key, ends, member, start, '@' .. member, limit - LIMIT_OFFSET, '#' .. member)
+  else
+    redis.call('zadd', group.key, ends, member, start, '@' .. member)
+  end
+  group.size, group.limit = nil, math.min(group.limit, limit)
+  if ends <= group.ends then return end
+  local is_new = not group.last
+  group.last, group.ends = member, ends
+  if pcall(set_expiry, group) then return end
+  if is_new then remove(group, member) end -- the key would stay for ever
+  set_expiry(group) -- raises the error
+end
+
+-- Returns the ms that a member has left, or false if it is none. One past its end never counts.
+local function left_of(group, member)
+  if group.owner or group.ends <= group.now then return false end
+  local ends = member == group.last and group.ends or tonumber(redis.call('zscore', group.key, member) or 0)
+  return ends > group.now and math.floor(ends - group.now)
+end
+
+-- `hand_over` knows no groups, and reserves the whole key. This turns that into a member.
+local function make_group(group)
+  local owner = group.owner
+  if limit_of(owner) == 1 or owner:sub(-#NEXT_WAITER) ~= NEXT_WAITER then return end
+  local left = redis.call('pttl', group.key)
+  redis.call('pexpire', group.key, left) -- changes nothing, but fails before the reservation is lost
+  redis.call('del', group.key)
+  group.owner, group.last, group.ends, group.limit = false, nil, 0, math.huge
+  put(group, owner:sub(DIGITS + 1), left)
+end
+
+-- Returns the table on which the functions of a group work:
+--   owner        false if the lock is free or a group, else its value, or '' for another type
+--   last, ends   the member that ends last, and when
+--   limit        the strictest limit of a member, after `survey`
+--   size         the number of members that are alive, if `fits` has counted them
+local function open_group(key)
+  local time = microseconds()
+  local last = redis.pcall('zrange', key, '-1', '-1', 'withscores')
+  local group = {key = key, microseconds = time, now = math.floor(time / 1000), owner = false,
+                 last = last[1], ends = tonumber(last[2] or 0), limit = math.huge, size = nil}
+  if last.err then
+    if not last.err:find('WRONGTYPE') then read_last(group) end -- raises the error
+    group.owner = redis.call('type', key).ok == 'string' and redis.call('get', key) or ''
+    make_group(group)
+  elseif group.last and limit_of(group.last) == 1 then
+    group.owner = ''
+  end
+  return group
 end
 )lua";
 
-// The script has `member_functions` before. Afterwards `owner` is false if the lock is free or a group. Otherwise it is
-// the key's value, or "" for another type.
-//
-// - A member past its end never counts. Each script removes at most 16 of them, so that its cost is bounded.
-// - `hand_over` knows no groups, and reserves the whole key. `make_group` turns that into a member.
-inline constexpr char group_functions[] =
-    R"lua(local function score_from(least)
-  local found = redis.call('zrangebyscore', lock, least, '+inf', 'withscores', 'limit', '0', '1')
-  return found[2] and tonumber(found[2])
-end
-local function stand_in(token, word)
-  return redis.sha1hex(token):sub(1, 16) .. token:match('%*%d*') .. word
-end
-local owner = key_type == 'string' and redis.call('get', lock) or key_type ~= 'none' and ''
-if key_type == 'zset' and limit_of(last_member()[1]) > 1 then owner = false end
-local function make_group()
-  if limit_of(owner) == 1 or owner:sub(-12) ~= '/next waiter' then return end
-  local left = redis.call('pttl', lock)
-  redis.call('pexpire', lock, left) -- changes nothing, but fails before the group is made for ever
-  redis.call('del', lock)
-  put(owner:sub(17), ms + left, true)
-  owner = false
-end
-if owner then
-  make_group()
-else
-  local dead = redis.call('zrangebyscore', lock, '1', ms, 'limit', '0', '16')
-  for _, member in ipairs(dead) do remove(member) end
-  if dead[1] then set_expiry() end
-end
-local function left_of(member)
-  local ends = not owner and tonumber(redis.call('zscore', lock, member) or 0)
-  return ends and ends > ms and ends - ms
-end
-local function limit_for(name)
-  local lowest = score_from('-2147483648') or 0
-  return math.min(limit_of(name), lowest < 0 and lowest + 2^31 or math.huge)
-end
-local function fits(name)
-  if owner then return false end
-  local limit = limit_for(name)
-  return limit == math.huge or redis.call('zcount', lock, ms + 1, '+inf') < limit
-end
-local function first_end() return not owner and score_from(ms + 1) end
-local function next_end()
-  local ends = first_end()
-  return ends and ends - ms or redis.call('pttl', lock)
+inline constexpr char stand_in_function[] = R"lua(
+-- Returns the member that takes a place for a token that does not hold the lock.
+local function stand_in(token_of_place, suffix)
+  return redis.sha1hex(token_of_place):sub(1, DIGITS) .. token_of_place:match('%*%d*') .. suffix
 end
 )lua";
 
-// The script has the functions of the queue and of the group before.
-//
-// `let_in` reserves a place for each waiter at the head of the queue that fits, for up to 32. It starts from a free
-// lock as `hand_over` does. With `pings`, it drops a killed waiter that has no room. Clients ignore that message.
-//
-// Holders that overlap never leave the lock free, and a writer that only sends SET NX leaves no trace. So when a gap
-// is due, a group lets nobody in who can wait, until it is empty. That is done only while it is cheap:
-// - Readers wait until the oldest member has stayed for 900 ms. The gap is left out if one has stayed longer.
-// - With a limit, that time is 100 ms, because free places stand idle. Otherwise the gap is one of those places.
-inline constexpr char let_in_functions[] =
-    R"lua(local function is_gap_due() return gap == 'due' and gap_left <= 0 end
-local function time_to_empty()
-  if not (is_gap_due() and first_end()) then return 0 end
-  local oldest = ms - 2^43 - score_from('-inf')
-  return (score_from('-2147483648') < 0 and 100 or 900) - math.max(oldest, -gap_left)
+inline constexpr char room_functions[] = R"lua(
+local MOST_DEAD = 16 -- that one script removes, so that its cost is bounded
+
+local function is_held(group) return not group.owner and group.ends > group.now end
+
+local function remove_dead(group)
+  local dead = redis.call('zrangebyscore', group.key, '1', group.now, 'limit', '0', MOST_DEAD)
+  for _, member in ipairs(dead) do remove(group, member) end
+  if dead[1] and group.last then set_expiry(group) end
+  return dead[1]
 end
-local function is_closed(leaves_place)
-  if is_in_gap() or time_to_empty() > 0 then return true end
-  if is_gap_due() and leaves_place then
-    set_gap('open', 57)
+
+-- Removes dead members, and reads the knock and the strictest limit. Readers have none of these.
+local function survey(group)
+  if group.owner or not group.last then return end
+  local found = redis.call('zrangebyscore', group.key, KNOCK_SCORE, group.now, 'limit', '0', '2')
+  if found[1] and remove_dead(group) then
+    found = redis.call('zrangebyscore', group.key, KNOCK_SCORE, '0', 'limit', '0', '2')
+  end
+  group.has_knock = found[1] == KNOCK
+  local first = found[group.has_knock and 2 or 1]
+  group.limit = first and first:find('^#') and limit_of(first) or math.huge
+end
+
+local function limit_for(group, name) return math.min(limit_of(name), group.limit) end
+
+local function fits(group, name)
+  if not is_held(group) then return not group.owner end
+  local limit = limit_for(group, name)
+  if limit == math.huge then return true end
+  group.size = group.size or redis.call('zcount', group.key, group.now + 1, '+inf')
+  return group.size < limit
+end
+)lua";
+
+inline constexpr char next_end_function[] = R"lua(
+-- Returns in how many ms the lock may have more room.
+local function next_end(group)
+  if not is_held(group) then return redis.call('pttl', group.key) end
+  local first = redis.call('zrangebyscore', group.key, group.now + 1, '+inf', 'withscores', 'limit', '0', '1')
+  return math.floor(first[2] - group.now)
+end
+)lua";
+
+// Holders that overlap never leave the lock free for a writer that does not queue. So when a gap is due, a group lets
+// nobody in who can wait, until it is empty. That is done only while it is cheap: not if a member has stayed long.
+// With a limit, free places stand idle, so the time is shorter. After it, the gap is one of those places.
+//
+// Waiting for a gap costs readers much, so a group is quiet, and leaves its gaps out, until somebody shows that they
+// are wanted. A writer that only sends SET NX leaves no trace. It gets a rare gap, and shows itself by using that.
+inline constexpr char closing_functions[] = R"lua(
+local READERS_EMPTY_MS = 900 -- the longest that readers wait for their group to become empty
+local PLACES_EMPTY_MS = 100 -- the same with a limit
+local QUIET_MS = 29000 -- from one rare gap to the next, less a period
+local AFTER_KNOCK_MS = 5000 -- for so long, or half as long, gaps are wanted
+local AFTER_USE_MS = 60000 -- the same after a gap that was used
+
+-- Returns for how many ms gaps are still wanted, which is negative in a quiet group; or nil.
+local function wanted_for(queue)
+  local time = redis.call('hget', queue.alive, 'quiet')
+  return time and ms_until(queue, time)
+end
+
+local function want_gaps(queue, span)
+  local left = wanted_for(queue)
+  if left and left >= span / 2 then return end
+  set_field(queue, 'quiet', time_in(queue, span))
+  if left and left <= 0 and queue.gap == 'due' then set_gap(queue, 'due', 0) end -- one was left out
+end
+
+-- Notes the signs that gaps are wanted. Without them, leaves a due gap out.
+local function review_gap(group, queue)
+  if group.has_knock then
+    want_gaps(queue, AFTER_KNOCK_MS)
+    redis.call('zrem', group.key, KNOCK)
+    group.has_knock = false
+  end
+  if queue.gap == 'used' then want_gaps(queue, AFTER_USE_MS) end
+  if not is_gap_due(queue) then return end
+  local left = wanted_for(queue)
+  if not left then set_field(queue, 'quiet', time_in(queue, 0)) end
+  if left and left > 0 then return end
+  if left and left <= -QUIET_MS then return want_gaps(queue, READERS_EMPTY_MS) end
+  queue.gap = 'open'
+  plan_gap(queue)
+end
+
+-- Returns for how many more ms the group lets nobody in, to become empty for a gap.
+local function time_to_empty(group, queue)
+  if not (is_gap_due(queue) and is_held(group)) then return 0 end
+  local start = redis.call('zrange', group.key, '0', '0', 'withscores')[2] + START_OFFSET
+  local most = group.limit < math.huge and PLACES_EMPTY_MS or READERS_EMPTY_MS
+  return math.floor(most - math.max(group.now - start, -queue.gap_left))
+end
+
+-- Returns whether one that fits must wait for a gap. With `leaves_place`, its place can be the gap.
+local function is_closed(group, queue, leaves_place)
+  if is_in_gap(queue) or time_to_empty(group, queue) > 0 then return true end
+  if is_gap_due(queue) and leaves_place then
+    set_gap(queue, 'open', GAP_MS)
     return true
   end
-  if is_gap_due() then gap = 'open' end
-  plan_gap()
+  if is_gap_due(queue) then queue.gap = 'open' end
+  plan_gap(queue)
   return false
 end
-local function first_waiter()
-  local name = name_at(0)
-  while name and entry_of(name) <= 0 do
-    drop(name)
-    name = name_at(0)
-  end
-  return name
-end
-local function reserve_place(name, me)
-  local left, ttl, kind = entry_of(name)
-  if name == me or is_called(name, kind, 'turn', 0) then put(name:sub(17), ms + math.min(ttl, left)) end
-  drop(name)
-  local near = name_at(64)
-  if near then tell('near', near) end
-end
-local function let_in(me, pings)
-  if not (owner or first_end() or is_in_gap()) then
-    local name, is_reserved = pass_on(me)
-    set_mark()
-    if not is_reserved then return end
-    owner = name
-    make_group()
-  end
-  local was_first, was_in_gap = name_at(0), is_in_gap()
-  for _ = 1, 32 do
-    local name = first_waiter()
-    if not name then break end
-    if fits(name) then
-      if is_closed(limit_for(name) < math.huge) then break end
-      reserve_place(name, me)
-    else
-      if not pings or is_called(name, select(3, entry_of(name)), 'ping', 0) then break end
-      drop(name)
+)lua";
+
+inline constexpr char let_in_function[] = R"lua(
+local MOST_LET_IN = 32 -- by one script
+
+-- Reserves a place for the first waiter if it fits. Returns whether that waiter has left the queue.
+local function move_waiter(group, queue, name, caller, newcomer)
+  local left, span, kind = entry_of(queue, name)
+  if left > 0 and fits(group, name) then
+    if is_closed(group, queue, limit_for(group, name) < math.huge) then return false end
+    if name == caller or is_called(queue, name, kind, 'turn', 0) then
+      put(group, name:sub(DIGITS + 1), math.min(span, left))
     end
+    drop(queue, name)
+    tell_near(queue)
+    return true
   end
-  if name_at(0) ~= was_first or is_in_gap() ~= was_in_gap then
-    call_first(me, is_in_gap() and 'gap' or 'first', 'first')
-    set_mark()
+  -- A killed waiter must not keep out a newcomer that fits. Clients ignore this message.
+  local is_in_way = left > 0 and newcomer and fits(group, newcomer)
+  local is_dead = left <= 0 or is_in_way and not is_called(queue, name, kind, 'ping', 0)
+  if is_dead then drop(queue, name) end
+  return is_dead
+end
+
+-- Reserves places for the waiters at the head of the queue. Returns false if the queue is as before.
+local function let_in(group, queue, caller, newcomer)
+  review_gap(group, queue)
+  local was_free = not (group.owner or is_held(group) or is_in_gap(queue))
+  if was_free then
+    local name, is_reserved = pass_on(queue, caller)
+    set_mark(queue)
+    if not is_reserved then return true end
+    group.owner = name
+    make_group(group)
   end
+  local was_in_gap, moved = is_in_gap(queue), 0
+  while moved < MOST_LET_IN do
+    local name = name_at(queue, 0)
+    if not (name and move_waiter(group, queue, name, caller, newcomer)) then break end
+    moved = moved + 1
+  end
+  if moved == 0 and is_in_gap(queue) == was_in_gap then return was_free end
+  if not call_first(queue, caller, is_in_gap(queue) and 'gap' or 'first', 'first') then set_mark(queue) end
+  return true
 end
 )lua";
 

@@ -5,8 +5,16 @@
 #include <algorithm>
 #include <array>
 #include <cstddef>
+#include <cstdint>
 #include <string_view>
 #include <utility>
+
+// A script states its contract in its first comment, and names its arguments. The functions that it shares with
+// others follow, and then its own steps. Its decisive write comes last, because Redis does not roll back a script
+// that fails halfway.
+//
+// The scripts run on Lua 5.1, and on Dragonfly's Lua 5.4. There, `math.min` and `math.max` convert no string, and a
+// float in a reply becomes a string. So a number that may be a float is returned through `math.floor`.
 
 namespace kunci::scripts {
 
@@ -22,6 +30,11 @@ struct Script {
             for (const char each : part) *at++ = each;
         }
     }
+
+    /// `lua`: the result of `joined`.
+    template <std::size_t size>
+    constexpr Script(const std::array<char, size>& lua, std::string_view digest, int key_count)
+        : Script{std::string_view{lua.data(), size}, digest, key_count} {}
 
     /// `argument`: the first one of EVAL or EVALSHA.
     [[nodiscard]] constexpr bool is_named_by(std::string_view argument) const {
@@ -41,6 +54,18 @@ template <std::size_t... sizes>
     char* at = text.data();
     ((at = std::copy_n(parts, sizes - 1, at)), ...);
     return text;
+}
+
+/// Returns the number in the line `local NAME = 123` of `lua`. So a number that C++ needs too stands only there.
+[[nodiscard]] consteval std::int64_t constant(std::string_view lua, std::string_view name) {
+    std::size_t at = lua.find(name);
+    while (!lua.substr(0, at).ends_with("local ")) at = lua.find(name, at + 1);
+    lua.remove_prefix(at + name.size() + std::string_view{" = "}.size());
+    const std::int64_t sign = lua.front() == '-' ? -1 : 1;
+    std::int64_t number = 0;
+    for (at = sign < 0 ? 1 : 0; lua[at] >= '0' && lua[at] <= '9'; ++at)
+        number = 10 * number + (lua[at] - '0');
+    return sign * number;
 }
 
 /// How a command names its script: by digest (EVALSHA) or by text (EVAL). The text is sent after a NOSCRIPT

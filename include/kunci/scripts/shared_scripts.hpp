@@ -2,197 +2,205 @@
 
 #include <kunci/scripts/fencing_scripts.hpp>
 #include <kunci/scripts/group_functions.hpp>
+#include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/scripts/queue_functions.hpp>
 #include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/scripts/script.hpp>
 
 // The scripts for a lock that has several holders. Their replies have the forms of those for one holder.
 //
-// Only `fits` decides who may hold the lock. The queue decides who is next, so a failure there is ignored.
+// Only `fits` decides who gets a place. The queue decides who is next, so a failure there is ignored. Lua makes each
+// function anew in each run, so a script ends before the functions of the queue if nobody waits.
 
 namespace kunci::scripts {
 
 inline constexpr auto shared_claim_text = joined(
     R"lua(-- KEYS: the lock; then, or missing, the three keys of its queue; then, or missing, its fencing counter
--- ARGV: the token, the ttl in ms, and 1 if the caller can wait for a gap, else 0
+-- ARGV: as named below; the last two are 0 or 1, and 1 if they are missing
 -- returns the same as claim or fenced_claim; a refusal ends with 1 if only the queue is its cause
 local lock, mark = KEYS[1], KEYS[4] and KEYS[2]
 local counter = KEYS[5] or not KEYS[4] and KEYS[2]
-local token, ttl, can_wait = ARGV[1], tonumber(ARGV[2]), ARGV[3] == '1'
-if ttl < 1 then return redis.error_reply('ERR kunci: the ttl must be at least 1 ms') end
+local token, ttl = ARGV[1], tonumber(ARGV[2])
+local manner = ARGV[3] -- the caller 'tries' once, 'hurries', or 'waits' long enough for a gap
+local has_queued = ARGV[4] ~= '0' -- so a place may be reserved for it
+local tests_server = ARGV[5] ~= '0' -- until the client has shared a lock there
 )lua",
-    limit_function, member_functions, R"lua(local function admit(span, is_alone)
-  put(token, ms + span, is_alone)
-  if not redis.call('set', lock, 'released', 'nx', 'px', '1') then return end
-  redis.call('del', lock)
-  return redis.error_reply('ERR kunci: this server cannot share a lock: SET NX overwrites a sorted set')
-end
-local function test_writes(is_free) -- they change nothing, but need the rights
-  redis.call('zadd', lock, 'xx', '0', '')
+    check_ttl, clock_function, name_constants, digest_function, knock_constants, counter_functions,
+    limit_function, member_functions, stand_in_function, room_functions, next_end_function,
+    open_queue_function, R"lua(
+-- These change nothing. They fail if the user could not keep or release the lock.
+local function test_rights(group)
+  redis.call('zadd', lock, 'xx', '0', '') -- first, because it passes under OOM after another write
   redis.call('zrem', lock, '')
-  redis.call('set', lock, '', is_free and 'xx' or 'nx', 'px', '1')
-  if is_free then redis.call('pexpire', lock, '0') else set_expiry() end
-end
-local others_wait = mark and redis.pcall('get', mark) == '1'
-if key_type == 'none' then
-  test_writes(true)
-  redis.call('zscore', lock, token)
+  redis.call('set', lock, '', group.last and 'nx' or 'xx', 'px', '1')
+  set_expiry(group)
+  redis.call('type', lock)
+  redis.call('zscore', lock, '')
   redis.call('zrangebyscore', lock, '0', '0')
   redis.call('zcount', lock, '0', '0')
-  redis.call('zrange', lock, '0', '0')
-  if not (others_wait or counter) then return admit(ttl, true) or {1, -2} end
 end
-)lua",
-    group_functions, R"lua(local left = left_of(token)
-local joins_group = mark and can_wait and first_end()
-local is_behind = false
-if not left and (others_wait or joins_group) then pcall(function()
-)lua",
-    entry_functions, turn_functions, let_in_functions, R"lua(if others_wait then let_in(nil, fits(token)) end
-local first = others_wait and name_at(0)
-if first then
-  is_behind = can_wait or not fits(first)
-  if not is_behind and fits(token) then note_holder() end
-elseif joins_group and fits(token) then
-  local ends_soon = redis.call('pttl', alive) < 2000
-  if ends_soon then redis.call('pexpire', alive, 3000) end -- fails before the hash is made for ever
-  is_behind = is_closed(false)
-  if ends_soon then redis.call('pexpire', alive, 3000) end
-end
-end) end
 
-local place = stand_in(token, '/next waiter')
-local has_turn = left_of(place) and remove(place)
-if has_turn then set_expiry() end
-if not left then
-  local has_room = fits(token)
-  if not has_room or is_behind and not has_turn then
-    local holder = owner and owner ~= '' and tonumber(redis.sha1hex(owner):sub(1, 8), 16) or 1
-    return {0, next_end(), holder, has_room and 1 or 0}
+-- `left`: the ms that the token has left as a member, or false. `is_behind`: others go first.
+local function answer(group, left, is_behind)
+  local place = has_queued and stand_in(token, NEXT_WAITER)
+  local has_turn = place and left_of(group, place)
+  if not (left or has_turn) and (is_behind or not fits(group, token)) then
+    local holder = group.owner and group.owner ~= '' and digest_of(group.owner) or 1
+    return {0, next_end(group), holder, fits(group, token) and 1 or 0}
   end
-  if key_type ~= 'none' then test_writes(not last_member()[1]) end
+  local now = group.microseconds
+  local old_number = counter and is_held(group) and redis.call('zrangebyscore', lock, '0', '0')[1]
+  local number, failure = old_number and tonumber(old_number), nil
+  if counter and not number then number, failure = draw_number(redis.pcall('get', counter), 1, now) end
+  if failure then return redis.error_reply(failure) end
+
+  if tests_server then test_rights(group) end
+  put(group, token, math.max(left or 0, ttl))
+  if has_turn then remove(group, place) end
+  if tests_server and redis.call('set', lock, 'released', 'nx', 'px', '1') then
+    redis.call('del', lock)
+    return redis.error_reply('ERR kunci: this server cannot share a lock: SET NX overwrites a sorted set')
+  end
+  if not counter then return {1, left or -2} end
+  if not old_number then
+    local digits = string.format('%.0f', number)
+    redis.call('set', counter, digits, 'px', life_of_counter(ttl, number, now))
+    redis.call('zadd', lock, '0', digits)
+    set_expiry(group)
+  end
+  return {1, left or -2, number, now}
 end
 
-local now = clock[1] * 1000000 + clock[2]
-local number = counter and tonumber(redis.call('zrangebyscore', lock, 0, 0)[1] or '')
-local drawn
-if counter and not number then
+local holders = open_group(lock)
+survey(holders)
+local time_left = left_of(holders, token)
+if time_left or not mark then return answer(holders, time_left) end
+local others_wait = redis.pcall('get', mark) == '1'
+local joins_group = manner == 'waits' and is_held(holders)
+if not (others_wait or joins_group) then return answer(holders) end
+local has_queue, waiters = pcall(open_queue, KEYS, holders.microseconds)
+local is_gap_far = has_queue and waiters.gap == 'due' and waiters.gap_left > 0 and not holders.has_knock
+if not has_queue or is_gap_far and not others_wait then return answer(holders) end
 )lua",
-    read_counter, R"lua(  number = math.max(now, last + 1)
-)lua",
-    check_number, R"lua(  drawn = string.format('%.0f', number)
-  redis.call('zadd', lock, 0, drawn)
+    entry_functions, gap_functions, note_holder_function, turn_functions, closing_functions, let_in_function,
+    R"lua(
+local function is_behind()
+  if others_wait then let_in(holders, waiters, nil, token) else review_gap(holders, waiters) end
+  local first = others_wait and name_at(waiters, 0)
+  if not first then return joins_group and fits(holders, token) and is_closed(holders, waiters) end
+  if manner == 'waits' then return true end
+  local passes = fits(holders, first)
+  if manner == 'hurries' then return not passes end
+  -- A reader that tries needs no gap from other readers.
+  local has_limit = limit_for(holders, token) < math.huge
+  if not (passes and fits(holders, token)) then
+    if has_limit then want_gaps(waiters, AFTER_KNOCK_MS) end
+  elseif has_limit or limit_of(first) == 1 then
+    note_holder(waiters)
+  end
+  return not passes
 end
-local failure = admit(math.max(left or 0, ttl))
-if failure then return failure end
-if drawn then
-  local ahead = math.floor((number - now) / 1000)
-  redis.call('set', counter, drawn, 'px', string.format('%.0f', ttl + 86400000 + ahead))
-end
-return counter and {1, left or -2, number, now} or {1, left or -2}
+
+local is_known, must_wait = pcall(is_behind)
+return answer(holders, false, is_known and must_wait)
 )lua");
 
-/// Admits a holder if it fits, or extends one that is a member already. Safe to repeat.
+/// Admits a holder if it fits or has a reservation, or extends one that is a member already. Safe to repeat.
 ///
 /// - A newcomer that can wait is refused while anybody waits. So neither readers nor writers starve.
 /// - Any other is refused only while the first waiter has no room. So it can use a gap, and a gap does not refuse it.
-/// - A holder is admitted after commands that change nothing. They fail if the user could not keep or release it.
-///   ZADD comes first, because it passes under OOM after another write.
-/// - A free lock without waiters is taken at once. That saves a quarter of a lone holder's time on the server.
 /// - All members get the fencing token of their group. The first that asks for one draws it.
 /// - SET NX changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks. The counter
 ///   is written after it, so that this refusal leaves no key.
-inline constexpr Script shared_claim{
-    {shared_claim_text.data(), shared_claim_text.size()}, "e604315a85819a1ecec340e937f68dfcb843d173", 1};
+inline constexpr Script shared_claim{shared_claim_text, "64f7d963117312061743dc95142d20698b5715ba", 1};
 
-/// Moves the end of one member forward. It never revives a member, and leaves the others alone.
-///
-/// The expiry comes first here. ZADD XX cannot make the key, and passes under OOM only after another write.
-inline constexpr Script shared_refresh{
-    R"lua(-- KEYS: the lock
+inline constexpr auto shared_refresh_text = joined(R"lua(-- KEYS: the lock
 -- ARGV: the token, and the ttl in ms
 -- returns the token's ttl before, or -2 if it does not hold the lock
 local lock = KEYS[1]
 local token, ttl = ARGV[1], tonumber(ARGV[2])
-if ttl < 1 then return redis.error_reply('ERR kunci: the ttl must be at least 1 ms') end
-if redis.call('type', lock).ok ~= 'zset' then return -2 end
-local clock = redis.call('time')
-local ms = clock[1] * 1000 + math.floor(clock[2] / 1000)
-local ends = tonumber(redis.call('zscore', lock, token) or 0)
-if ends <= ms then return -2 end
-local later = math.max(ends, ms + ttl)
-local last = tonumber(redis.call('zrange', lock, -1, -1, 'withscores')[2])
-redis.call('pexpire', lock, string.format('%.0f', math.max(later, last) - ms))
-redis.call('zadd', lock, 'xx', later, token)
-return ends - ms
 )lua",
-    "97c2cb9b1c7468278d89b8bbe161c0fa6c60e9c5", 1};
+                                                   check_ttl, clock_function, R"lua(
+if redis.call('type', lock).ok ~= 'zset' then return -2 end
+local now = math.floor(microseconds() / 1000)
+local ends = tonumber(redis.call('zscore', lock, token) or 0)
+if ends <= now then return -2 end
+local later = math.max(ends, now + ttl)
+local last = tonumber(redis.call('zrange', lock, '-1', '-1', 'withscores')[2])
+redis.call('pexpire', lock, string.format('%.0f', math.max(later, last) - now))
+redis.call('zadd', lock, 'xx', later, token)
+return math.floor(ends - now)
+)lua");
+
+/// Moves the end of one member forward. It never revives a member, and leaves the others alone.
+///
+/// The expiry comes first here. ZADD XX cannot make the key, and passes under OOM only after another write.
+inline constexpr Script shared_refresh{shared_refresh_text, "9510bf039a78ed5d8f414cab29fdc89f29e0a21d", 1};
 
 inline constexpr auto shared_release_text = joined(
     R"lua(-- KEYS: the lock; then, or missing, the three keys of its queue
 -- ARGV: the token, or a waiter's name; then, or missing, how long to leave its place taken, in ms
 -- returns 0 if it did not hold the lock, else 2 if the lock had a waiter, else 1
-local lock, mark, hash = KEYS[1], KEYS[2], KEYS[4]
+local lock, mark = KEYS[1], KEYS[2]
 local token, keep_for = ARGV[1], ARGV[2]
-local has_waiter = mark and redis.pcall('get', mark) == '1'
-local members = mark and not (has_waiter or keep_for) and redis.pcall('zrange', lock, '0', '3') or {}
-local is_alone = members[#members] == token and (#members == 2 or members[2] == '#' .. token)
-if is_alone and #members < 4 and redis.call('pttl', lock) > 0 then
-  redis.call('del', lock)
-  redis.pcall('pexpire', hash, '5')
-  return 1
-end
 )lua",
-    limit_function, member_functions, group_functions, R"lua(local left = left_of(token)
-local is_waiter = token:sub(-12) == '/next waiter'
-local ended_last = has_waiter and left and last_member()[1] == token
-if left and keep_for then
+    clock_function, name_constants, limit_function, member_functions, stand_in_function, R"lua(
+local holders = open_group(lock)
+local is_waiter = token:sub(-#NEXT_WAITER) == NEXT_WAITER
+local has_held = left_of(holders, token)
+local ended_last = has_held and holders.last == token
+if has_held and keep_for then
   redis.call('zrem', lock, '@' .. token) -- ZADD passes under OOM only after another write
-  put(stand_in(token, '/released'), ms + keep_for)
+  put(holders, stand_in(token, '/released'), tonumber(keep_for))
 end
-if not owner and (remove(token) or is_waiter and remove(token:sub(17))) then pcall(set_expiry) end
-if has_waiter then has_waiter = pcall(function()
+if not holders.owner then remove(holders, is_waiter and token:sub(DIGITS + 1) or token) end
+if not mark or redis.pcall('get', mark) ~= '1' then return has_held and 1 or 0 end
 )lua",
-    entry_functions, turn_functions, let_in_functions,
-    R"lua(local has_news = is_waiter and name_at(0) == token or ended_last and first_end()
-if is_waiter then drop(token) end
-if has_news then call_first(nil, 'first') end
-if is_waiter or has_news then set_mark() end
-let_in()
-end) elseif mark and left and not first_end() then
-  redis.pcall('pexpire', hash, '5')
+    knock_constants, room_functions, open_queue_function, entry_functions, gap_functions, turn_functions,
+    closing_functions, let_in_function, R"lua(
+local function move_queue()
+  survey(holders)
+  local waiters = open_queue(KEYS, holders.microseconds)
+  -- The first waiter hears if the group will expire sooner. The holders that are left may be dead.
+  local has_news = is_waiter and name_at(waiters, 0) == token or ended_last and is_held(holders)
+  if is_waiter then drop(waiters, token) end
+  if let_in(holders, waiters) then return end
+  if has_news then call_first(waiters, nil, 'first') end
+  if has_news or is_waiter then set_mark(waiters) end
 end
-return not left and 0 or has_waiter and 2 or 1
+
+local has_moved = pcall(move_queue)
+return not has_held and 0 or has_moved and 2 or 1
 )lua");
 
 /// Removes a holder, a waiter or its reservation, and lets the next waiters in.
-///
-/// - The only holder of a lock without waiters just deletes the key. That saves a quarter of its time on the server.
-/// - The first waiter hears if the group will expire sooner. The holders that are left may be dead.
-/// - The time of the next gap outlasts a group by 5 ms. Readers that all come back at once must not put it off.
-/// - In a slot that is being moved, a script cannot touch a key that it has emptied. So the token is removed last.
-inline constexpr Script shared_release{
-    {shared_release_text.data(), shared_release_text.size()}, "40f62373ffe125420ea726e9be064079f65ae303", 1};
+inline constexpr Script shared_release{shared_release_text, "6278baa982b25d7162e2b8b7efe08b281aaf4e73", 1};
 
 inline constexpr auto shared_queue_up_text = joined(
-    queue_up_arguments, limit_function, member_functions, group_functions, R"lua(local place = me:sub(17)
-if left_of(place) then
-  put(place, ms + ttl)
-  return {1, 0, 0, ticket, -2, 0, 0}
+    queue_up_arguments, clock_function, name_constants, digest_function, knock_constants, limit_function,
+    member_functions, room_functions, next_end_function, open_queue_function, entry_functions, gap_functions,
+    note_holder_function, turn_functions, waiter_functions, closing_functions, let_in_function, R"lua(
+local holders = open_group(KEYS[1])
+survey(holders)
+local place = me.name:sub(DIGITS + 1)
+local left = left_of(holders, place)
+if left then
+  put(holders, place, math.max(left, me.ttl))
+  return reply_of_turn(me)
 end
-local is_free, is_shared = not (owner or first_end()), true
-)lua",
-    entry_functions, turn_functions, let_in_functions, take_place, R"lua(if owner then note_holder() end
-let_in(me)
-if left_of(place) then return {1, was_queued, 0, ticket, -2, 0, 0} end
-rank = redis.call('zrank', order, me) or 0
-local closed_for, look_in = time_to_empty(), next_end() -- before the reply changes the owner
-local function next_end() return closed_for > 0 and math.min(closed_for, look_in) or look_in end
-)lua",
-    reply_to_waiter);
+local waiters = open_queue(KEYS, holders.microseconds)
+take_place(waiters, me, not (holders.owner or is_held(holders)), true)
+if holders.owner then note_holder(waiters) end
+if let_in(holders, waiters, me.name) then
+  if left_of(holders, place) then return reply_of_turn(me) end
+  read_rank(waiters, me)
+end
+local look_in, closed_for = next_end(holders), time_to_empty(holders, waiters)
+if closed_for > 0 then look_in = math.min(closed_for, look_in) end
+return reply_to(waiters, me, holders.owner or '', look_in)
+)lua");
 
 /// `queue_up` for a waiter that will share the lock. Both kinds wait in one queue.
-inline constexpr Script shared_queue_up{{shared_queue_up_text.data(), shared_queue_up_text.size()},
-                                        "45631415176631fb35bc326f01cf3aee96ab64d3",
-                                        4};
+inline constexpr Script shared_queue_up{shared_queue_up_text, "99136854427d318be250cadf7937fe425aeda87a", 4};
 
 }  // namespace kunci::scripts

@@ -26,6 +26,7 @@ struct ServerState {
     std::set<std::string, std::less<>> scripts;  // the digests that EVALSHA finds
     std::string run_id;
     WallTime started_at;
+    bool has_rare_gaps = true;  // false: a group leaves no gap that nobody has asked for
 };
 
 /// Receives what is published on a model server. The model itself has no connections.

@@ -1,6 +1,8 @@
 #pragma once
 
 #include <kunci/connection/reply.hpp>
+#include <kunci/scripts/fencing_scripts.hpp>
+#include <kunci/scripts/script.hpp>
 #include <kunci/testing/script_world.hpp>
 
 #include <algorithm>
@@ -10,6 +12,7 @@
 #include <cstddef>
 #include <optional>
 #include <string>
+#include <string_view>
 
 // The Lua scripts for fencing tokens, translated line by line into C++.
 
@@ -29,14 +32,9 @@ namespace kunci::testing::detail {
     return formatted(value, std::chars_format::general, 17);
 }
 
-/// Returns the fencing counter's value: 0 if it is missing, nullopt if it is not a number.
-[[nodiscard]] inline std::optional<double> last_of_counter(const ScriptWorld& lua, std::size_t key = 2) {
-    const Reply last = lua.try_call("get", {lua.key(key)});
-    if (last.is(Reply::Kind::nil)) return 0;
-    const std::string& text = last.text();
-    const bool is_number = last.is(Reply::Kind::string) && !text.empty() &&
-                           text.find_first_not_of("0123456789") == std::string::npos;
-    return is_number ? ScriptWorld::to_number(text) : std::nullopt;
+/// Returns a constant of the Lua, as Lua has it.
+[[nodiscard]] consteval double constant(std::string_view lua, std::string_view name) {
+    return static_cast<double>(scripts::constant(lua, name));
 }
 
 /// Returns the server's time in microseconds.
@@ -54,13 +52,22 @@ namespace kunci::testing::detail {
     return (std::max)(now - reach, (std::min)(now + reach, ScriptWorld::checked(number)));
 }
 
-inline constexpr double largest_number = 9007199254740991;
-
-[[nodiscard]] inline Reply counter_is_no_number() {
-    return Reply::error("ERR kunci: the fencing counter of this lock is no number");
+/// `draw_number` for the counter at KEYS[`key`]. Throws its errors.
+[[nodiscard]] inline double draw_number(const ScriptWorld& lua, std::size_t key, double step,
+                                        ScriptWorld::Number least) {
+    const Reply value = lua.try_call("get", {lua.key(key)});
+    const std::string last = value.is(Reply::Kind::nil) ? "0" : value.text();
+    if (last.empty() || last.find_first_not_of("0123456789") != std::string::npos)
+        throw ScriptError{"ERR kunci: the fencing counter of this lock is no number"};
+    const double number = (std::max)(ScriptWorld::checked(least), *ScriptWorld::to_number(last) + step);
+    if (number <= constant(scripts::counter_functions, "LARGEST_NUMBER")) return std::floor(number);
+    throw ScriptError{"ERR kunci: the next fencing token of this lock would be beyond 2^53 - 1"};
 }
-[[nodiscard]] inline Reply number_too_large() {
-    return Reply::error("ERR kunci: the next fencing token of this lock would be beyond 2^53 - 1");
+
+inline void set_counter(const ScriptWorld& lua, std::size_t key, double ttl, double number, double now) {
+    const double ahead = std::floor((std::max)(0.0, number - now) / 1000);
+    const std::string life = lua_whole(ttl + constant(scripts::counter_functions, "COUNTER_LIFE_MS") + ahead);
+    lua.call("set", {lua.key(key), lua_whole(number), "px", life});
 }
 
 inline Reply fenced_claim_twin(const ScriptWorld& lua) {
@@ -68,15 +75,9 @@ inline Reply fenced_claim_twin(const ScriptWorld& lua) {
     const Reply owner = owner_for_claim(lua);
     const bool owned = !owner.is(Reply::Kind::nil);
     if (owned && !holds(owner, lua.argument(1))) return held_by(lua, owner);
-    const std::optional<double> last = last_of_counter(lua);
-    if (!last) return counter_is_no_number();
     const double now = time_of_server(lua);
-    const double number =
-        (std::max)(ScriptWorld::checked(proposed_number(lua, now)), owned ? *last : *last + 1);
-    if (number > largest_number) return number_too_large();
-    const double ahead = std::floor((std::max)(0.0, number - now) / 1000);
-    const std::string counter_ttl = lua_argument(lua.number(2) + 86400000 + ahead);
-    lua.call("set", {lua.key(2), lua_whole(number), "px", counter_ttl});
+    const double number = draw_number(lua, 2, owned ? 0 : 1, proposed_number(lua, now));
+    set_counter(lua, 2, lua.number(2), number, now);
     double left = -2;
     if (!owned) {
         lua.call("set", {lua.key(1), lua.argument(1), "px", lua.argument(2)});
@@ -88,14 +89,9 @@ inline Reply fenced_claim_twin(const ScriptWorld& lua) {
 }
 
 inline Reply next_number_twin(const ScriptWorld& lua) {
-    const std::optional<double> last = last_of_counter(lua, 1);
-    if (!last) return counter_is_no_number();
     const double now = time_of_server(lua);
-    const double number = (std::max)(now, *last + 1);
-    if (number > largest_number) return number_too_large();
-    const std::string counter_ttl =
-        lua_argument(lua.number(1) + 86400000 + std::floor((number - now) / 1000));
-    lua.call("set", {lua.key(1), lua_whole(number), "px", counter_ttl});
+    const double number = draw_number(lua, 1, 1, now);
+    set_counter(lua, 1, lua.number(1), number, now);
     return lua_integer(number);
 }
 

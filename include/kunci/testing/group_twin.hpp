@@ -1,7 +1,8 @@
 #pragma once
 
 #include <kunci/connection/reply.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
+#include <kunci/scripts/group_functions.hpp>
+#include <kunci/scripts/queue_functions.hpp>
 #include <kunci/scripts/sha1.hpp>
 #include <kunci/testing/fencing_script_twins.hpp>
 #include <kunci/testing/queue_twin.hpp>
@@ -21,13 +22,6 @@
 namespace kunci::testing::detail {
 
 inline constexpr double unlimited = std::numeric_limits<double>::infinity();
-
-/// Returns "*" and the digits behind it. Empty if `name` has no star behind its hexadecimal digits.
-[[nodiscard]] inline std::string_view kind_in(std::string_view name) {
-    const std::size_t star = name.find_first_not_of("0123456789abcdefABCDEF");
-    if (star == 0 || star == std::string_view::npos || name[star] != '*') return {};
-    return name.substr(star, name.find_first_not_of("0123456789", star + 1) - star);
-}
 
 [[nodiscard]] inline double limit_of(std::string_view name) {
     const std::string_view kind = kind_in(name);
@@ -49,17 +43,25 @@ inline constexpr double unlimited = std::numeric_limits<double>::infinity();
     return found.elements().empty() ? std::nullopt : ScriptWorld::to_number(found.elements()[1].text());
 }
 
-/// `group_functions`. As there, its start removes dead members, or turns a reservation into a member.
+/// The functions of a group. Its constructor is `open_group`. It asks the server for what the Lua keeps in a table.
 class GroupTwin {
   public:
-    static constexpr double limit_offset = 2147483648.0;     // 2^31
-    static constexpr double start_offset = 8796093022208.0;  // 2^43
+    static constexpr double limit_offset = constant(scripts::limit_function, "LIMIT_OFFSET");
+    static constexpr double start_offset = constant(scripts::member_functions, "START_OFFSET");
 
     explicit GroupTwin(const ScriptWorld& lua) : ms{std::floor(time_of_server(lua) / 1000)}, lua_{lua} {
         const std::string type = call("type", {lock_}).text();
         if (type != "none") owner = type == "string" ? call("get", {lock_}).text() : "";
         if (type == "zset" && limit_of(last_member().elements()[0].text()) > 1) owner.reset();
-        owner ? make_group() : remove_dead();
+        if (owner) make_group();
+    }
+
+    void remove_dead() const {
+        if (owner) return;
+        const std::string most = lua_argument(constant(scripts::room_functions, "MOST_DEAD"));
+        const Reply dead = call("zrangebyscore", {lock_, "1", lua_argument(ms), "limit", "0", most});
+        for (const Reply& member : dead.elements()) remove(member.text());
+        if (!dead.elements().empty()) set_expiry();
     }
 
     [[nodiscard]] ScriptWorld::Number score_from(std::string_view least) const {
@@ -77,9 +79,13 @@ class GroupTwin {
         set_expiry();
     }
 
-    bool remove(const std::string& member) const {
-        return call("zrem", {lock_, member, '#' + member, '@' + member}).integer() > 0;
+    void remove(const std::string& member) const {
+        const bool is_last = ends_with(member);
+        call("zrem", {lock_, member, '#' + member, '@' + member});
+        if (is_last) set_expiry();
     }
+
+    [[nodiscard]] bool take_knock() const { return !owner && call("zrem", {lock_, knock}).integer() > 0; }
 
     /// REQUIRES: there is an `owner`.
     void make_group() {
@@ -96,7 +102,7 @@ class GroupTwin {
     }
 
     [[nodiscard]] double strictest_limit() const {
-        const double lowest = score_from(lua_argument(-limit_offset)).value_or(0);
+        const double lowest = owner ? 0 : score_from(lua_argument(-limit_offset)).value_or(0);
         return lowest < 0 ? lowest + limit_offset : unlimited;
     }
 
@@ -112,9 +118,9 @@ class GroupTwin {
         return owner ? std::nullopt : score_from(lua_argument(ms + 1));
     }
 
-    /// REQUIRES: the group has a member.
     [[nodiscard]] bool ends_with(std::string_view member) const {
-        return last_member().elements()[0].text() == member;
+        const Reply last = last_member();
+        return !last.elements().empty() && last.elements()[0].text() == member;
     }
     [[nodiscard]] bool is_free() const { return !owner && !first_end(); }
 
@@ -133,31 +139,52 @@ class GroupTwin {
 
     [[nodiscard]] Reply last_member() const { return call("zrange", {lock_, "-1", "-1", "withscores"}); }
 
-    void remove_dead() const {
-        const Reply dead = call("zrangebyscore", {lock_, "1", lua_argument(ms), "limit", "0", "16"});
-        for (const Reply& member : dead.elements()) remove(member.text());
-        if (!dead.elements().empty()) set_expiry();
-    }
-
     const ScriptWorld& lua_;
     const ScriptWorld::Value lock_ = lua_.key(1);
 };
 
-/// `let_in_functions`, on top of those of the queue.
+[[nodiscard]] consteval double of_closing(std::string_view name) {
+    return constant(scripts::closing_functions, name);
+}
+
+/// `closing_functions` and `let_in_function`, on top of those of the queue.
 class GroupQueueTwin : public QueueTwin {
   public:
-    GroupQueueTwin(const ScriptWorld& lua, GroupTwin& group) : QueueTwin{lua}, group_{group} {}
+    GroupQueueTwin(const ScriptWorld& lua, GroupTwin& group)
+        : QueueTwin{lua}, group_{group}, has_rare_gaps_{lua.has_rare_gaps()} {}
+
+    void want_gaps(double span) {
+        const ScriptWorld::Number left = wanted_for();
+        if (left >= span / 2) return;
+        set_field("quiet", time_in(span));
+        if (left && *left <= 0 && gap == "due") set_gap("due", 0);
+    }
+
+    void review_gap() {
+        if (group_.take_knock()) want_gaps(of_closing("AFTER_KNOCK_MS"));
+        if (gap == "used") want_gaps(of_closing("AFTER_USE_MS"));
+        if (!is_gap_due()) return;
+        const ScriptWorld::Number left = wanted_for();
+        if (!left) set_field("quiet", time_in(0));
+        if (left > 0) return;
+        if (left && *left <= -of_closing("QUIET_MS") && has_rare_gaps_)
+            return want_gaps(of_closing("READERS_EMPTY_MS"));
+        gap = "open";
+        plan_gap();
+    }
 
     [[nodiscard]] double time_to_empty() const {
         if (!is_gap_due() || !group_.first_end()) return 0;
         const double oldest = group_.ms - GroupTwin::start_offset - group_.score_from("-inf").value_or(0);
-        return (group_.strictest_limit() < unlimited ? 100 : 900) - (std::max)(oldest, -gap_left);
+        const bool has_limit = group_.strictest_limit() < unlimited;
+        return (has_limit ? of_closing("PLACES_EMPTY_MS") : of_closing("READERS_EMPTY_MS")) -
+               (std::max)(oldest, -gap_left);
     }
 
     [[nodiscard]] bool is_closed(bool leaves_place) {
         if (is_in_gap() || time_to_empty() > 0) return true;
         if (is_gap_due() && leaves_place) {
-            set_gap("open", 57);
+            set_gap("open", gap_length);
             return true;
         }
         if (is_gap_due()) gap = "open";
@@ -165,54 +192,52 @@ class GroupQueueTwin : public QueueTwin {
         return false;
     }
 
-    void let_in(ScriptWorld::Value me, bool pings = false) {
-        if (group_.is_free() && !is_in_gap()) {
+    /// Returns false if the queue is as before.
+    bool let_in(ScriptWorld::Value me, ScriptWorld::Value newcomer = std::nullopt) {
+        review_gap();
+        const bool was_free = group_.is_free() && !is_in_gap();
+        if (was_free) {
             const std::optional<Entry> first = pass_on(me);
             set_mark();
-            if (!first || !first->is_reserved) return;
+            if (!first || !first->is_reserved) return true;
             group_.owner = first->name;
             group_.make_group();
         }
-        const std::optional<std::string> was_first = name_at(0);
         const bool was_in_gap = is_in_gap();
-        for (int i = 0; i < 32; ++i) {
-            if (!moves_first_waiter(me, pings)) break;
-        }
-        if (name_at(0) == was_first && is_in_gap() == was_in_gap) return;
-        call_first(me, is_in_gap() ? "gap" : "first");
-        set_mark();
-    }
-
-  private:
-    [[nodiscard]] bool is_gap_due() const { return gap == "due" && gap_left <= 0; }
-
-    [[nodiscard]] std::optional<std::string> first_waiter() const {
-        std::optional<std::string> name = name_at(0);
-        for (; name && entry_of(*name).left <= 0; name = name_at(0)) drop(*name);
-        return name;
-    }
-
-    [[nodiscard]] bool moves_first_waiter(ScriptWorld::Value me, bool pings) {
-        const std::optional<std::string> name = first_waiter();
-        if (!name) return false;
-        if (group_.fits(*name)) {
-            if (is_closed(group_.limit_for(*name) < unlimited)) return false;
-            reserve_place(entry_of(*name), me);
-        } else {
-            if (!pings || is_called(entry_of(*name), "ping", 0)) return false;
-            drop(*name);
-        }
+        int moved = 0;
+        while (moved < constant(scripts::let_in_function, "MOST_LET_IN") && moves_first_waiter(me, newcomer))
+            ++moved;
+        if (moved == 0 && is_in_gap() == was_in_gap) return was_free;
+        if (!call_first(me, is_in_gap() ? "gap" : "first")) set_mark();
         return true;
     }
 
-    void reserve_place(const Entry& waiter, ScriptWorld::Value me) const {
-        if (waiter.name == me || is_called(waiter, "turn", 0))
-            group_.put(place_of(waiter.name), group_.ms + (std::min)(waiter.ttl, waiter.left));
-        drop(waiter.name);
-        if (const auto name = name_at(64)) tell("near", *name);
+  private:
+    [[nodiscard]] ScriptWorld::Number wanted_for() const {
+        const std::string time = field("quiet");
+        return time.empty() ? std::nullopt : ScriptWorld::Number{ms_until(time)};
+    }
+
+    [[nodiscard]] bool moves_first_waiter(ScriptWorld::Value me, ScriptWorld::Value newcomer) {
+        const std::optional<std::string> name = name_at(0);
+        if (!name) return false;
+        const Entry waiter = entry_of(*name);
+        const bool fits = waiter.left > 0 && group_.fits(*name);
+        if (fits) {
+            if (is_closed(group_.limit_for(*name) < unlimited)) return false;
+            if (*name == me || is_called(waiter, "turn", 0))
+                group_.put(place_of(*name), group_.ms + (std::min)(waiter.ttl, waiter.left));
+        } else if (waiter.left > 0 &&
+                   (!newcomer || !group_.fits(*newcomer) || is_called(waiter, "ping", 0))) {
+            return false;
+        }
+        drop(*name);
+        if (fits) tell_near();
+        return true;
     }
 
     GroupTwin& group_;
+    bool has_rare_gaps_;
 };
 
 }  // namespace kunci::testing::detail

@@ -29,7 +29,9 @@ namespace detail {
 /// The state that an in-memory server shares with its connections. Thread-safe.
 class SharedModel {
   public:
-    explicit SharedModel(Clock& clock) : clock_{clock}, model_{new_run_id(), wall_time(clock.now())} {}
+    explicit SharedModel(Clock& clock) : clock_{clock}, model_{new_run_id(), wall_time(clock.now())} {
+        model_.leave_no_rare_gaps();
+    }
 
     Outcome execute(const Command& command, Deadline deadline) {
         const std::lock_guard lock{mutex_};

@@ -65,6 +65,10 @@ class ModelRedis {
         return replica;
     }
 
+    /// \private
+    /// Makes readers wait only for a writer that has shown itself. On a manual clock, they would wait for ever.
+    void leave_no_rare_gaps() { state_.has_rare_gaps = false; }
+
   private:
     static Reply invoke(const detail::Invocation& call) {
         const detail::CommandRow* row = find_row(detail::data_commands, call[0]);

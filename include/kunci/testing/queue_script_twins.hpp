@@ -2,12 +2,14 @@
 
 #include <kunci/connection/reply.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
+#include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/scripts/sha1.hpp>
 #include <kunci/testing/fencing_script_twins.hpp>
 #include <kunci/testing/queue_twin.hpp>
 #include <kunci/testing/script_world.hpp>
 
 #include <algorithm>
+#include <cmath>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -17,7 +19,11 @@
 
 namespace kunci::testing::detail {
 
-/// The parts that `queue_up` and `shared_queue_up` have in common. Each step is a paragraph of the script.
+[[nodiscard]] consteval double of_waiter(std::string_view name) {
+    return constant(scripts::waiter_functions, name);
+}
+
+/// The parts that `queue_up` and `shared_queue_up` have in common. They are `waiter_functions`.
 class WaiterTwin {
   public:
     WaiterTwin(const ScriptWorld& lua, bool is_free, bool is_shared)
@@ -28,7 +34,7 @@ class WaiterTwin {
         if (!find_place(queue)) return false;
         keep_alive(queue);
         drop_overdue_neighbours(queue);
-        between_ = !is_free_ || queue.is_in_gap() ? 2 : 3;
+        passes_on_ = is_free_ && !queue.is_in_gap();
         return true;
     }
 
@@ -37,9 +43,12 @@ class WaiterTwin {
 
     [[nodiscard]] Reply reply_to_waiter(const QueueTwin& queue, double next_end) const {
         std::int64_t rank = queue.call("zrank", {queue.order, me_}).integer();
-        if (rank > 0 && rank < 16 && queue.first_listener() == me_) rank = 0;
+        if (rank > 0 && static_cast<double>(rank) < QueueTwin::front_ranks && queue.first_listener() == me_)
+            rank = 0;
+        const double look_in = rank == 0 ? (std::min)(queue.gap_left, of_waiter("LOOK_MS")) : queue.gap_left;
         if (queue.is_in_gap())
-            return reply(false, rank, rank == 0 ? (std::min)(queue.gap_left, 9.0) : queue.gap_left, between_);
+            return reply(false, rank, look_in,
+                         passes_on_ ? of_waiter("PASSED_ON") : of_waiter("BETWEEN_HOLDERS"));
         const Reply value = lua_.try_call("get", {lua_.key(1)});
         const std::string owner = value.is(Reply::Kind::string) ? value.text() : "";
         return reply(false, rank, next_end, outlook_of(queue, owner),
@@ -47,11 +56,11 @@ class WaiterTwin {
     }
 
   private:
-    [[nodiscard]] Reply reply(bool is_turn, std::int64_t ahead, double ttl = -2, std::int64_t outlook = 0,
+    [[nodiscard]] Reply reply(bool is_turn, std::int64_t ahead, double ttl = -2, double outlook = 0,
                               std::int64_t holder = 0) const {
         return Reply::array({Reply::integer(is_turn ? 1 : 0), Reply::integer(is_known_ ? 1 : 0),
                              Reply::integer(ahead), lua_integer(ticket_), lua_integer(ttl),
-                             Reply::integer(outlook), Reply::integer(holder)});
+                             lua_integer(outlook), Reply::integer(holder)});
     }
 
     [[nodiscard]] bool find_place(QueueTwin& queue) {
@@ -77,32 +86,37 @@ class WaiterTwin {
     }
 
     [[nodiscard]] bool must_renew(const QueueTwin::Entry& old, double life) const {
-        const double least = (std::min)(life * (rank_ == 0 ? 0.5 : 0.6), rest_ - 20);
+        const double share = rank_ == 0 ? of_waiter("FIRST_RENEWS_AT") : of_waiter("OTHERS_RENEW_AT");
+        const double least = (std::min)(life * share / 100, rest_ - of_waiter("END_OF_WAIT_MS"));
         return old.left <= 0 || old.left < least || old.left > 2 * life || ttl_ > old.ttl ||
                2 * ttl_ < old.ttl || kind_ != old.kind;
     }
 
     void keep_alive(QueueTwin& queue) const {
-        const double life = (std::max)(life_, 47 * (std::min)(static_cast<double>(rank_), 1280.0));
-        const QueueTwin::Entry old = queue.entry_of(me_);
+        const double rank = (std::min)(static_cast<double>(rank_), of_waiter("FAR_RANK"));
+        const double pause = of_waiter("PAUSE_MS") * rank / QueueTwin::near_rank;
+        const double life = (std::max)(life_, std::ceil(of_waiter("POLLS_TO_MISS") * pause));
+        const QueueTwin::Entry old = is_known_ ? queue.entry_of(me_) : QueueTwin::Entry{"", 0, 0, ""};
         const bool renews = must_renew(old, life);
         const double left = renews ? (std::min)(life, rest_) : old.left;
-        const double needed = renews ? left : left / 2;
-        const auto ends_soon = [&](ScriptWorld::Value key) {
-            return lua_.call_number("pttl", {key}) < needed;
-        };
-        const std::string keys_life = lua_argument((std::min)(is_known_ ? left + 12000 : left, rest_));
-        if (ends_soon(queue.order)) queue.call("pexpire", {queue.order, keys_life});
+        const bool may_make_key = old.left <= 0 && (rank_ == 0 || queue.gap == "none");
+        const bool renews_keys =
+            may_make_key || lua_.call_number("pttl", {lua_.key(2)}) < (renews ? left : left / 2);
+        const double keys_life =
+            (std::min)(rank_ == 0 && !is_known_ ? left : left + of_waiter("KEYS_OUTLIVE_MS"), rest_);
         if (renews)
             queue.call("hset", {queue.alive, me_, queue.time_in(left) + ' ' + lua_whole(ttl_) + ' ' + kind_});
-        if (ends_soon(queue.alive)) queue.call("pexpire", {queue.alive, keys_life});
-        if (ends_soon(lua_.key(2))) queue.set_mark();
+        for (const std::string& key : {queue.order, queue.alive}) {
+            if (renews_keys && lua_.call_number("pttl", {key}) < keys_life)
+                queue.call("pexpire", {key, lua_argument(keys_life)});
+        }
+        if (renews_keys) queue.set_mark();
         if (lua_.argument(7).value_or("0") != "0") give_grace(queue, old.left <= 0);
     }
 
     void give_grace(QueueTwin& queue, bool has_lost_place) const {
         if (lua_.argument(7) == "2" && has_lost_place && is_free_ && !queue.has_grace())
-            queue.set_gap("open", 300);
+            queue.set_gap("open", of_waiter("RETURN_MS"));
         queue.call("hset", {queue.alive, "grace", queue.time_in(QueueTwin::grace)});
     }
 
@@ -115,7 +129,7 @@ class WaiterTwin {
     }
 
     void drop_overdue_neighbours(const QueueTwin& queue) {
-        for (int i = 0; i < 100; ++i) {
+        for (int i = 0; i < of_waiter("MOST_DROPS"); ++i) {
             if (drop_overdue(queue, rank_ - 1)) {
                 --rank_;
             } else if (!drop_overdue(queue, rank_ + 1)) {
@@ -124,14 +138,15 @@ class WaiterTwin {
         }
     }
 
-    [[nodiscard]] std::int64_t outlook_of(const QueueTwin& queue, const std::string& owner) const {
-        if (between_ == 3) return 3;
+    [[nodiscard]] double outlook_of(const QueueTwin& queue, const std::string& owner) const {
+        if (passes_on_) return of_waiter("PASSED_ON");
         const std::string teller = queue.field("teller");
         const bool tells =
             teller.size() >= 32 &&
             (teller == owner || teller.compare(16, 16, scripts::sha1_hex(owner).data(), 16) == 0);
-        if (tells) return 1;
-        return owner.ends_with(scripts::waiter_suffix) ? 2 : 0;
+        if (tells) return of_waiter("HOLDER_TELLS");
+        return owner.ends_with(scripts::waiter_suffix) ? of_waiter("BETWEEN_HOLDERS")
+                                                       : of_waiter("NO_MESSAGE");
     }
 
     const ScriptWorld& lua_;
@@ -145,7 +160,7 @@ class WaiterTwin {
     const bool is_shared_;
     bool is_known_ = false;
     std::int64_t rank_ = 0;
-    std::int64_t between_ = 2;
+    bool passes_on_ = false;
 };
 
 inline Reply queue_up_twin(const ScriptWorld& lua) {
@@ -184,8 +199,8 @@ inline Reply queue_up_twin(const ScriptWorld& lua) {
         queue.gap = "due";
         queue.gap_left = 0;
     }
-    if (queue.pass_on(std::nullopt)) {
-        queue.set_mark();
+    if (const auto first = queue.pass_on(std::nullopt)) {
+        if (first->was_last || !lua.key(3)) queue.set_mark();
         return true;
     }
     const std::string left = lua_argument(queue.name_at(1) ? QueueTwin::grace : 0);
@@ -200,7 +215,8 @@ inline Reply hand_over_twin(const ScriptWorld& lua) {
     const Reply owner =
         may_wait_for_group ? lua.try_call("get", {lua.key(1)}) : lua.call("get", {lua.key(1)});
     const bool is_ours = holds(owner, lua.argument(1));
-    if (is_ours && lua.call("del", {lua.key(1), lua.key(2)}).integer() == 1 && !lua.key(3))
+    if (is_ours && lua.key(3)) lua.call("del", {lua.key(1)});
+    if (is_ours && !lua.key(3) && lua.call("del", {lua.key(1), lua.key(2)}).integer() == 1)
         return Reply::integer(1);
     if (owner.is(Reply::Kind::nil) && lua.argument(1).value_or("").starts_with("probe:"))
         return Reply::integer(holds(lua.try_call("get", {lua.key(2)}), "1") ? 2 : 0);

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/reply.hpp>
+#include <kunci/scripts/queue_functions.hpp>
 #include <kunci/testing/fencing_script_twins.hpp>
 #include <kunci/testing/script_world.hpp>
 
@@ -24,9 +25,13 @@ class QueueTwin {
         double ttl;  // of a reservation for it
         std::string kind;
         bool is_reserved = false;
+        bool was_last = false;
     };
 
-    static constexpr double grace = 2000;
+    static constexpr double grace = constant(scripts::entry_functions, "GRACE_MS");
+    static constexpr double front_ranks = constant(scripts::entry_functions, "FRONT_RANKS");
+    static constexpr double gap_length = constant(scripts::gap_functions, "GAP_MS");
+    static constexpr double near_rank = constant(scripts::turn_functions, "NEAR_RANK");
 
     explicit QueueTwin(const ScriptWorld& lua)
         : order{"waiters-order" + std::string{slot_part(lua)}},
@@ -36,7 +41,8 @@ class QueueTwin {
         std::string words = field("gap");
         const std::string state = take_word(words);
         gap_left = ms_until(words);
-        if (!state.empty() && gap_left <= 1000) gap = state;
+        if (!state.empty() && gap_left <= constant(scripts::open_queue_function, "LONGEST_PLAN_MS"))
+            gap = state;
     }
 
     Reply call(std::string_view name, std::initializer_list<ScriptWorld::Value> values) const {
@@ -70,7 +76,7 @@ class QueueTwin {
     }
 
     bool tell(std::string_view word, const std::string& name) const {
-        const std::string channel = "kunci:" + name.substr(0, 16);
+        const std::string channel = std::string{scripts::channel_prefix} + name.substr(0, 16);
         const std::string message = std::string{word} + ' ' + name + ' ' + std::string{*lua_.key(1)};
         return call("publish", {channel, message}).integer() > 0;
     }
@@ -81,7 +87,7 @@ class QueueTwin {
     }
 
     [[nodiscard]] std::optional<std::string> first_listener() const {
-        const Reply names = call("zrange", {order, "0", "15"});
+        const Reply names = call("zrange", {order, "0", lua_argument(front_ranks - 1)});
         for (const Reply& name : names.elements()) {
             const Entry entry = entry_of(name.text());
             if (entry.left > 0 && entry.kind != "polls") return entry.name;
@@ -118,34 +124,51 @@ class QueueTwin {
         left > 0 ? call("set", {lua_.key(2), "1", "px", std::to_string(left)}) : call("del", {lua_.key(2)});
     }
 
+    void set_field(std::string_view name, const std::string& value) const {
+        constexpr double life = constant(scripts::gap_functions, "PLAN_LIFE_MS");
+        call("hset", {alive, name, value});
+        if (lua_.call_number("pttl", {alive}) < life) call("pexpire", {alive, lua_argument(life)});
+    }
+
     void set_gap(std::string_view state, double ms) {
         gap = state;
         gap_left = ms;
-        call("hset", {alive, "gap", gap + ' ' + time_in(ms)});
-        if (ms > 0 && lua_.call_number("pttl", {alive}) < ms) call("pexpire", {alive, lua_argument(ms)});
+        set_field("gap", gap + ' ' + time_in(ms));
     }
 
+    [[nodiscard]] bool is_gap_due() const { return gap == "due" && gap_left <= 0; }
     [[nodiscard]] bool is_in_gap() const { return (gap == "open" || gap == "used") && gap_left > 0; }
     void note_holder() {
         if (gap == "open") set_gap("used", gap_left);
     }
 
     void plan_gap() {
-        if (gap == "none") set_gap("due", 970 - std::fmod(now, 397));
-        if (gap == "open") set_gap("due", 970 - std::fmod(now, 23));
-        if (gap == "used") set_gap("due", std::clamp(-gap_left, 250.0, 970.0) - std::fmod(now, 97));
+        constexpr std::string_view lua = scripts::gap_functions;
+        constexpr double period = constant(lua, "GAP_PERIOD_MS");
+        const double after_use = std::clamp(-gap_left, constant(lua, "SHORTEST_PERIOD_MS"), period);
+        if (gap == "none") set_gap("due", period - std::fmod(now, constant(lua, "FIRST_SPREAD_MS")));
+        if (gap == "open") set_gap("due", period - std::fmod(now, constant(lua, "UNUSED_SPREAD_MS")));
+        if (gap == "used") set_gap("due", after_use - std::fmod(now, constant(lua, "USED_SPREAD_MS")));
+    }
+
+    void tell_near() const {
+        if (const auto name = name_at(static_cast<std::int64_t>(near_rank))) tell("near", *name);
     }
 
     std::optional<Entry> pass_on(ScriptWorld::Value me) {
-        const bool stays_free = is_in_gap() || (gap == "due" && gap_left <= 0);
+        const bool stays_free = is_in_gap() || is_gap_due();
         std::optional<Entry> first = call_first(me, stays_free ? "gap" : "turn", "turn");
         if (!first) return first;
         if (!stays_free || first->kind.empty()) {
             reserve(*first, me);
         } else if (gap == "due") {
-            set_gap("open", 57);
+            set_gap("open", gap_length);
         }
         return first;
+    }
+
+    [[nodiscard]] double ms_until(std::string_view at) const {
+        return std::ceil((number_in(at) - now) / 1000);
     }
 
     const std::string order;
@@ -166,24 +189,21 @@ class QueueTwin {
         return word;
     }
 
-    [[nodiscard]] double ms_until(std::string_view at) const {
-        return std::ceil((number_in(at) - now) / 1000);
-    }
-
     void tell_first_listener(ScriptWorld::Value me) const {
         if (const auto name = first_listener(); name && *name != me) tell("first", *name);
     }
 
     void reserve(Entry& first, ScriptWorld::Value me) {
+        constexpr double shortest = constant(scripts::turn_functions, "SHORTEST_RESERVATION_MS");
         if (gap == "open" && first.name != me)
-            first.ttl = (std::min)(first.ttl, (std::max)(100.0, first.ttl + gap_left));
+            first.ttl = (std::min)(first.ttl, (std::max)(shortest, first.ttl + gap_left));
         plan_gap();
         call("set", {lua_.key(1), first.name, "px", lua_argument(first.ttl)});
         first.is_reserved = true;
         if (first.kind == "tells") call("hset", {alive, "teller", first.name});
         drop(first.name);
-        if (!call_first(me)) return;
-        if (const auto name = name_at(64)) tell("near", *name);
+        first.was_last = !call_first(me);
+        if (!first.was_last) tell_near();
     }
 
     const ScriptWorld& lua_;

@@ -3,7 +3,7 @@
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/whole_number.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
+#include <kunci/scripts/queue_functions.hpp>
 #include <kunci/testing/command_table.hpp>
 #include <kunci/testing/data_commands.hpp>
 #include <kunci/testing/queue_commands.hpp>
@@ -40,6 +40,9 @@ class ScriptWorld {
     /// KEYS[index] and ARGV[index].
     [[nodiscard]] Value key(std::size_t index) const { return at(keys_, index); }
     [[nodiscard]] Value argument(std::size_t index) const { return at(arguments_, index); }
+
+    /// See `ServerState`.
+    [[nodiscard]] bool has_rare_gaps() const { return call_.server.has_rare_gaps; }
 
     /// tonumber(value)
     [[nodiscard]] static Number to_number(Value value) {
@@ -125,8 +128,21 @@ class ScriptWorld {
     return value.size() > 32 && value.substr(32) == scripts::waiter_suffix;
 }
 
+/// Returns "*" and the digits behind it. Empty if `name` has no star behind its hexadecimal digits.
+[[nodiscard]] inline std::string_view kind_in(std::string_view name) {
+    const std::size_t star = name.find_first_not_of("0123456789abcdefABCDEF");
+    if (star == 0 || star == std::string_view::npos || name[star] != '*') return {};
+    return name.substr(star, name.find_first_not_of("0123456789", star + 1) - star);
+}
+
+inline constexpr std::string_view knock = "!writer";
+
 /// Returns the value of the lock key, or nil if the lock is reserved for the caller.
 [[nodiscard]] inline Reply owner_for_claim(const ScriptWorld& lua) {
+    const Reply last = lua.try_call("zrange", {lua.key(1), "-1", "-1"});
+    constexpr std::int64_t score = scripts::constant(scripts::knock_constants, "KNOCK_SCORE");
+    if (!last.elements().empty() && !kind_in(last.elements()[0].text()).empty())
+        lua.call("zadd", {lua.key(1), std::to_string(score), knock});
     Reply owner = lua.call("get", {lua.key(1)});
     const std::string_view name = owner.text();
     if (!is_waiter(name)) return owner;

@@ -136,6 +136,8 @@ class ClientState {
         if (!lease.terms().unprobed.empty()) note_unprobed(lease.unprobed());
         if (lease.terms().fencing) time_of_day_.store(lease.time_of_day(), std::memory_order_relaxed);
         if (lacks_messages_ && lease.terms().was_queued) hand_off_.store(true, std::memory_order_relaxed);
+        if (nodes_ == 1 && lease.is_shared() && lease.try_state() == LeaseTry::granted)
+            has_shared_.store(true, std::memory_order_relaxed);
         if (const auto at = lease.failure_of_queue_node())
             queue_node_.note_failure(lease.terms().queue_node, *at);
         learn_from_release(lease);  // an acquire may have probed the release
@@ -151,6 +153,7 @@ class ClientState {
     void note_new_server() noexcept {
         hand_off_.store(wants_hand_off_, std::memory_order_relaxed);
         may_use_queue_.store(true, std::memory_order_relaxed);
+        has_shared_.store(false, std::memory_order_relaxed);
     }
 
     /// See `LeaseTerms::hand_off`.
@@ -236,6 +239,7 @@ class ClientState {
     void share(LeaseTerms& terms, std::int64_t limit) const {
         if (limit == 1) return;
         terms.limit = limit;
+        terms.has_shared = has_shared_.load(std::memory_order_relaxed);
         terms.hand_off = may_use_queue_.load(std::memory_order_relaxed);
         terms.lacks_messages = terms.hand_off && !wants_hand_off_;
     }
@@ -273,6 +277,7 @@ class ClientState {
     std::atomic<bool> may_use_queue_{true};
     // Relaxed: each value was the result of some acquire. An old one costs a probe that was made already.
     std::atomic<kunci::detail::NodeSet> unprobed_;
+    std::atomic<bool> has_shared_{false};
     std::atomic<bool> has_asked_{false};
     // Relaxed: it is an estimate. An old one can cost a second round trip for a fencing token.
     std::atomic<Duration> time_of_day_;

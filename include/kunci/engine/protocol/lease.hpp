@@ -99,6 +99,7 @@ class Lease {
 
     /// See `AcquireVerbs`.
     void leave_gaps_to_others() { verbs_.leave_gaps_to_others(); }
+    void knock() { verbs_.knock(); }
 
     /// Call when the wait has got a place in the queue. The release then hands over.
     void note_queue() { terms_.hand_off = terms_.was_queued = true; }
@@ -633,7 +634,9 @@ class Lease {
         switch (verb) {
             case Verb::claim:
                 if (is_shared())
-                    return commands.shared_claim(form, terms_.key_ttl(), manner_on(node), terms_.fencing);
+                    return commands.shared_claim(
+                        form, terms_.key_ttl(),
+                        {manner_on(node), terms_.fencing, verbs_.may_be_reserved(), !terms_.has_shared});
                 return claims_are_fenced()
                            ? fencing_.command(commands, form, terms_.key_ttl(), vote().fencing_tolerance())
                            : commands.claim(form, terms_.key_ttl());
@@ -666,7 +669,7 @@ class Lease {
                                  node.hand_over == LeaseNode::HandOver::possible &&
                                  LockCommands::has_queue(key_.view());
         if (!heeds_queue) return Manner::ignores_queue;
-        return &node == &nodes_[terms_.queue_node] ? manner_ : (std::min)(manner_, Manner::cannot_wait);
+        return &node == &nodes_[terms_.queue_node] ? manner_ : (std::min)(manner_, Manner::hurries);
     }
 
     /// Whether the node's last command has named keys of the queue.
@@ -722,7 +725,7 @@ class Lease {
     Try try_state_ = Try::pending;
     Release release_state_ = Release::pending;
     TimePoint try_deadline_ = (TimePoint::max)();
-    Manner manner_ = Manner::cannot_wait;        // of the current try
+    Manner manner_ = Manner::tries;              // of the current try
     bool last_ = false;                          // no other try follows this one
     std::optional<Duration> usual_time_of_day_;  // see mend_clock_steps
     TimePoint resume_until_ = (TimePoint::max)();

@@ -8,6 +8,8 @@
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/queue/queue_entry.hpp>
 #include <kunci/errc.hpp>
+#include <kunci/scripts/group_functions.hpp>
+#include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -94,9 +96,10 @@ class Poll {
     /// Ends the poll without a result.
     void cancel() { is_running_ = false; }
 
-    /// A gap must not make a wait fail. A group takes up to 0.9 s to empty before it.
+    /// A gap must not make a wait fail. It needs the time in which a group becomes empty, and a third more.
     [[nodiscard]] bool can_wait_for_gap(TimePoint now) const {
-        constexpr Duration shortest_wait = std::chrono::milliseconds{1200};
+        constexpr Duration shortest_wait = std::chrono::milliseconds{
+            scripts::constant(scripts::closing_functions, "READERS_EMPTY_MS") * 4 / 3};
         return !policy_.once() && saturating_until(now, policy_.ends_at()) >= shortest_wait;
     }
 
@@ -146,8 +149,9 @@ class Poll {
         start_step(now, lease_->terms().try_timeout());
         has_followed_ = std::exchange(follows_, false);
         lease_->set_manner(has_followed_           ? Manner::ignores_queue
-                           : can_wait_for_gap(now) ? Manner::can_wait
-                                                   : Manner::cannot_wait);
+                           : policy_.once()        ? Manner::tries
+                           : can_wait_for_gap(now) ? Manner::waits
+                                                   : Manner::hurries);
         if (queue_.begin_try()) lease_->note_reservation();
         if (const auto node = queue_.reserved_node()) lease_->claim_by_text(*node);
         lease_->begin(limit_.deadline, limit_.is_last);

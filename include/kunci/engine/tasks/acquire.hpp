@@ -69,7 +69,8 @@ class Acquire final : protocol::Wait::Owner {
     /// Call once, before `advance`. Nothing was sent before `now`.
     void begin(TimePoint now) {
         const auto queue = client_.room.take_recent_queue(key_.view(), policy_);
-        if (!queue && has_shortcut()) [[likely]]
+        knocks_ = policy_.once() && client_.room.repeated_tries().take_knock(key_.view(), now);
+        if (!queue && !knocks_ && has_shortcut()) [[likely]]
             return take_shortcut(now);
         begin_wait(queue);
     }
@@ -195,6 +196,7 @@ class Acquire final : protocol::Wait::Owner {
     [[gnu::noinline]] void begin_wait(const std::optional<protocol::RecentQueue>& queue) {
         client_.state.begin_acquire(terms_, !why_no_quorum().empty(), policy_.started);
         machines_ = std::make_unique<Machines>(*this);
+        if (knocks_) machines_->lease.knock();
         if (queue) machines_->acquisition.start_in_queue(*queue);
         if (terms_.heeds_queue() && machines_->lease.tries_in_rounds()) {
             machines_->lease.quorum_vote().overlook(
@@ -269,6 +271,8 @@ class Acquire final : protocol::Wait::Owner {
         pump_.conclude(m.acquisition);
         leave_line_and_queue(m);
         client_.state.learn_from(m.lease);
+        if (m.acquisition.result() == protocol::LeaseTry::refused && policy_.once() && !knocks_)
+            client_.room.repeated_tries().note_refusal(key_.view(), now());
         client_.room.note_end(m.acquisition, pump_.calling_thread());
     }
 
@@ -357,6 +361,7 @@ class Acquire final : protocol::Wait::Owner {
     std::unique_ptr<Machines> machines_;
     TimePoint last_outcomes_by_ = (TimePoint::max)();  // set by a cancellation
     bool has_caller_ = true;
+    bool knocks_ = false;  // see `protocol::RepeatedTries`
     bool is_taken_over_ = false;
 };
 

@@ -6,6 +6,7 @@
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/queue/back_offs.hpp>
 #include <kunci/engine/protocol/queue/recent_queues.hpp>
+#include <kunci/engine/protocol/queue/repeated_tries.hpp>
 #include <kunci/engine/protocol/waiting_line.hpp>
 #include <kunci/engine/tasks/pump.hpp>
 #include <kunci/time.hpp>
@@ -167,6 +168,8 @@ class WaitingRoom {
         return queue;
     }
 
+    [[nodiscard]] protocol::RepeatedTries& repeated_tries() { return repeated_tries_; }
+
     /// Makes the next wait for this lock start at the front of its line and of its queue.
     void give_first_place(std::string_view key) { recent_.note(key, protocol::first_ticket, clock_.now()); }
 
@@ -211,6 +214,7 @@ class WaitingRoom {
     std::atomic<std::uint64_t> releases_{0};  // counted only during a visit
     PerProcess<Lines> lines_;
     protocol::RecentQueues recent_;
+    protocol::RepeatedTries repeated_tries_;
     protocol::BackOffs back_offs_;
 };
 

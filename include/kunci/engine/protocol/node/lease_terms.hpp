@@ -72,6 +72,8 @@ struct LeaseTerms {
     bool lacks_messages = false;
     /// False for a refresh that must not shorten the key, because the tenure may have had another ttl.
     bool has_one_ttl = true;
+    /// Whether the client's only server has granted it a shared lock. That server then needs no more tests.
+    bool has_shared = false;
     /// The node that is thought to have the queue, if `heeds_queue()`.
     std::uint8_t queue_node = 0;
     /// How many may hold the lock together, or `no_limit`. Only for an acquire: after that, the token says it.

@@ -55,8 +55,17 @@ struct QueueTerms {
 /// How the claim of a shared lock treats the waiters of that lock. See `scripts::shared_claim`.
 enum class Manner : std::uint8_t {
     ignores_queue,
-    cannot_wait,
-    can_wait,
+    tries,    ///< Once.
+    hurries,  ///< It waits, but not for long enough to let a gap pass.
+    waits,
+};
+
+/// The other arguments of that script.
+struct SharedTerms {
+    Manner manner;
+    bool is_fenced;
+    bool has_queued;
+    bool tests_server;
 };
 
 /// Builds the commands that acquire, refresh and release a lock. The token says whether the lock is shared.
@@ -96,18 +105,18 @@ class LockCommands {
         return command;
     }
 
-    [[nodiscard]] Command shared_claim(scripts::Form form, Duration ttl, Manner manner,
-                                       bool is_fenced) const {
-        const bool with_queue = manner != Manner::ignores_queue;
+    [[nodiscard]] Command shared_claim(scripts::Form form, Duration ttl, const SharedTerms& terms) const {
+        const bool with_queue = terms.manner != Manner::ignores_queue;
         Command command =
-            scripts::call(scripts::shared_claim, form, (with_queue ? 4 : 1) + (is_fenced ? 1 : 0));
+            scripts::call(scripts::shared_claim, form, (with_queue ? 4 : 1) + (terms.is_fenced ? 1 : 0));
         command.add_key(key_);
         if (with_queue) add_queue(command);
-        if (is_fenced) command.add(kunci::detail::fencing_counter(key_).view());
-        command.set_grant_test(&grants_claim)
-            .add(token_)
-            .add(in_ms(ttl))
-            .add(manner == Manner::can_wait ? "1" : "0");
+        if (terms.is_fenced) command.add(kunci::detail::fencing_counter(key_).view());
+        command.set_grant_test(&grants_claim).add(token_).add(in_ms(ttl));
+        command.add(terms.manner == Manner::waits     ? "waits"
+                    : terms.manner == Manner::hurries ? "hurries"
+                                                      : "tries");
+        command.add(terms.has_queued ? "1" : "0").add(terms.tests_server ? "1" : "0");
         return command;
     }
 

@@ -12,6 +12,7 @@
 #include <kunci/engine/protocol/queue/queue_pace.hpp>
 #include <kunci/engine/protocol/queue/quorum_tries.hpp>
 #include <kunci/errc.hpp>
+#include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
 
@@ -294,7 +295,12 @@ class QueueEntry {
         holder_digest,
         parts
     };
-    enum Outlook : std::uint8_t { no_message, holder_tells, between_holders, passed_on };
+    enum Outlook : std::uint8_t {
+        no_message = scripts::constant(scripts::waiter_functions, "NO_MESSAGE"),
+        holder_tells = scripts::constant(scripts::waiter_functions, "HOLDER_TELLS"),
+        between_holders = scripts::constant(scripts::waiter_functions, "BETWEEN_HOLDERS"),
+        passed_on = scripts::constant(scripts::waiter_functions, "PASSED_ON"),
+    };
 
     static constexpr Duration longest_poll_of_node = std::chrono::milliseconds{250};
     static constexpr Duration first_pause_in_turn = std::chrono::milliseconds{1};

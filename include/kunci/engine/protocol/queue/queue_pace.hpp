@@ -1,5 +1,7 @@
 #pragma once
 
+#include <kunci/scripts/queue_scripts.hpp>
+#include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -21,7 +23,8 @@ namespace kunci::protocol {
 /// | those behind               | 1 s for each 64 ahead, up to 20 s; a message says when it comes near       |
 /// | one without a subscription | `retry_interval`, or 5 ms for each one ahead; up to half of its reservation |
 struct QueuePace {
-    static constexpr Duration longest_pause_near_front = std::chrono::seconds{1};
+    static constexpr Duration longest_pause_near_front =
+        std::chrono::milliseconds{scripts::constant(scripts::waiter_functions, "PAUSE_MS")};
 
     std::int64_t rank = 0;      ///< How many waiters were ahead at the last poll.
     bool holder_tells = false;  ///< The holder's release will send a message.
@@ -69,15 +72,15 @@ struct QueuePace {
     }
 
   private:
-    // The scripts have these two ranks, too.
-    static constexpr std::int64_t near_front = 64;
-    static constexpr std::int64_t far_back = 1280;
+    static constexpr std::int64_t near_front = scripts::constant(scripts::turn_functions, "NEAR_RANK");
+    static constexpr std::int64_t far_back = scripts::constant(scripts::waiter_functions, "FAR_RANK");
     // Half of a reservation, so that a lost message costs no turn.
     static constexpr Duration shortest_pause_if_told = std::chrono::milliseconds{500};
     // Bounds how long the entry of a dead waiter stays on the server.
     static constexpr Duration longest_pause = std::chrono::minutes{1};
     static constexpr Duration head_start = std::chrono::milliseconds{5};
-    static constexpr int polls_to_miss = 3;
+    static constexpr std::int64_t polls_to_miss =
+        scripts::constant(scripts::waiter_functions, "POLLS_TO_MISS");
 
     [[nodiscard]] static Duration doubled(Duration pause, std::int64_t times, Duration longest) {
         for (; times > 0 && pause < longest; --times) pause *= 2;

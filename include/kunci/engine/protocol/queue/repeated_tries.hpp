@@ -1,0 +1,58 @@
+#pragma once
+
+#include <kunci/time.hpp>
+
+#include <array>
+#include <atomic>
+#include <chrono>
+#include <cstddef>
+#include <functional>
+#include <string_view>
+
+namespace kunci::protocol {
+
+/// Finds the locks that a client tries again and again. Such a try knocks now and then, because readers leave their
+/// gaps only for a writer that has shown itself. See `AcquireVerbs::knock`. Thread-safe.
+///
+/// The memory is fixed. A knock frees its note, so the locks that share one take turns.
+class RepeatedTries {
+  public:
+    /// Call after a refused try that has not knocked.
+    void note_refusal(std::string_view key, TimePoint now) {
+        const std::size_t hash = std::hash<std::string_view>{}(key);
+        Note& note = notes_[hash % notes_.size()];
+        if (now < note.until.load()) return;
+        note.hash = hash;
+        until_ = note.until = saturating_add(now, recent_for);
+    }
+
+    /// Whether the try that begins `now` knocks.
+    [[nodiscard]] bool take_knock(std::string_view key, TimePoint now) {
+        return now < until_.load() && take(key, now);
+    }
+
+  private:
+    // There is no mutex, because a forked child could find it locked.
+    struct Note {
+        std::atomic<std::size_t> hash{0};
+        std::atomic<TimePoint> until{(TimePoint::min)()};
+    };
+
+    static constexpr Duration recent_for = std::chrono::seconds{5};
+    // Most tries of a fast loop stay a SET, which costs the server less.
+    static constexpr Duration pause = std::chrono::milliseconds{200};
+
+    [[nodiscard, gnu::noinline]] bool take(std::string_view key, TimePoint now) {
+        const std::size_t hash = std::hash<std::string_view>{}(key);
+        Note& note = notes_[hash % notes_.size()];
+        const TimePoint until = note.until;
+        if (note.hash != hash || now >= until || until - now > recent_for - pause) return false;
+        note.until = (TimePoint::min)();
+        return true;
+    }
+
+    std::atomic<TimePoint> until_{(TimePoint::min)()};  // of the last note
+    std::array<Note, 64> notes_;
+};
+
+}  // namespace kunci::protocol
