@@ -99,7 +99,8 @@ set(conformance_tests
     mixed_scripts_test.cpp
     model_equals_redis_test.cpp
     queue_scripts_test.cpp
-    shared_scripts_test.cpp)
+    shared_scripts_test.cpp
+    sorted_set_test.cpp)
 
 set(integration_tests
     cluster_test.cpp
@@ -187,6 +188,7 @@ set(command_tests
 
 set(memory_tests
     held_locks_test.cpp
+    in_memory_server_test.cpp
     lock_loop_test.cpp
     lone_caller_test.cpp
     out_of_memory_test.cpp)

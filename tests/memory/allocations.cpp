@@ -23,6 +23,7 @@ long size_of(void* memory) {
 // Inlined, they look to g++ like an allocation of one kind that is freed as another.
 [[gnu::noinline]] void* operator new(std::size_t size) {
     ++kunci::test::allocations;
+    kunci::test::bytes_allocated += size;
     void* memory = fails_now() ? nullptr : std::malloc(size);
     if (memory == nullptr) throw std::bad_alloc{};
     kunci::test::bytes_in_use += size_of(memory);

@@ -197,11 +197,27 @@ TEST_F(ModelRedisTest, a_sorted_set_takes_several_members_at_once_and_is_read_by
     EXPECT_EQ(ask({"ZRANGEBYSCORE", "z", "0", "+inf", "WITHSCORES", "LIMIT", "0", "1"}),
               Reply::array({Reply::string("c"), Reply::string("3")}));
     EXPECT_EQ(error({"ZADD", "z", "1", "a", "2"}), "ERR syntax error");
-    for (const std::string& text : {error({"ZCOUNT", "z", "(1", "2"}), error({"ZADD", "z", "NX", "1", "a"}),
+    for (const std::string& text : {error({"ZCOUNT", "z", "1.5", "2"}), error({"ZADD", "z", "GT", "1", "a"}),
                                     error({"ZRANGEBYSCORE", "z", "0", "9", "LIMIT", "1", "1"})})
         EXPECT_TRUE(text.starts_with("ERR kunci's model server does not support ")) << text;
     EXPECT_EQ(integer({"ZREM", "z", "a", "b", "c", "d"}), 3);
     EXPECT_EQ(integer({"EXISTS", "z"}), 0);
+}
+
+TEST(ModelRedis, a_copy_has_a_sorted_set_of_its_own) {
+    const std::string first(40, 'a');  // too long to lie inside its std::string
+    auto original = std::make_unique<ModelRedis>();
+    original->execute(command({"ZADD", "z", "1", first, "2", "b"}), {});
+    ModelRedis constructed = *original;
+    ModelRedis assigned;
+    assigned.execute(command({"ZADD", "z", "7", "c", "8", "d"}), {});
+    assigned = *original;
+    original.reset();
+    for (ModelRedis* copy : {&constructed, &assigned}) {
+        EXPECT_EQ(copy->execute(command({"ZADD", "z", "0", "b"}), {}), Reply::integer(0));
+        EXPECT_EQ(copy->execute(command({"ZRANGE", "z", "0", "-1"}), {}),
+                  Reply::array({Reply::string("b"), Reply::string(first)}));
+    }
 }
 
 struct BadCommand {

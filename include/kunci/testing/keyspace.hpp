@@ -2,6 +2,7 @@
 
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <optional>
@@ -15,6 +16,24 @@ namespace kunci::testing {
 
 /// A server's time of day, as the time since the Unix epoch.
 using WallTime = std::chrono::microseconds;
+
+namespace detail {
+/// A member of a sorted set. It is trivially copyable, so a vector shifts many as one block.
+struct Scored {
+    std::int64_t score;
+    std::string_view member;
+    auto operator<=>(const Scored&) const = default;
+};
+/// The members of a sorted set in their order. They point into the set's `Hash`, so a copy starts empty.
+struct Ranking : std::vector<Scored> {
+    Ranking() = default;
+    Ranking(const Ranking& /*other*/) noexcept : vector{} {}
+    Ranking& operator=(const Ranking& /*other*/) noexcept {
+        clear();
+        return *this;
+    }
+};
+}  // namespace detail
 
 /// The keys of a model server, with their values and expiry times. Value type. Not thread-safe.
 class Keyspace {
@@ -34,6 +53,7 @@ class Keyspace {
         std::optional<std::chrono::milliseconds> expires_at = {};
         /// Whether the value is a sorted set. It is stored as a `Hash` from each member to its score.
         bool is_sorted_set = false;
+        detail::Ranking ranking = {};  ///< \private
     };
 
     /// Entries by key.

@@ -9,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -20,9 +21,14 @@
 namespace kunci::testing::detail {
 
 enum class Collection { hash, sorted_set };
+using Members = std::span<const Scored>;
 
-/// Returns `use(fields)` for the key of the command, or an error if that key has another type. A missing key
-/// counts as empty, and an empty one is removed.
+[[nodiscard]] inline Scored scored(const Keyspace::Hash::value_type& field) {
+    return {to_integer(field.second).value_or(0), field.first};
+}
+
+/// Returns `use(fields, ranking)` for the key of the command, or an error if that key has another type. A missing
+/// key counts as empty, and an empty one is removed.
 template <typename Use>
 [[nodiscard]] Reply with_fields(const Invocation& call, Collection kind, Use use) {
     const bool is_sorted_set = kind == Collection::sorted_set;
@@ -30,7 +36,12 @@ template <typename Use>
     Keyspace::Entry& entry = *call.find(call[1]);
     auto* fields = std::get_if<Keyspace::Hash>(&entry.value);
     if (fields == nullptr || entry.is_sorted_set != is_sorted_set) return errors::wrong_type();
-    Reply reply = use(*fields);
+    if (is_sorted_set && entry.ranking.size() != fields->size()) {  // after a copy, or a failed allocation
+        entry.ranking.clear();
+        for (const auto& field : *fields) entry.ranking.push_back(scored(field));
+        std::ranges::sort(entry.ranking);
+    }
+    Reply reply = use(*fields, entry.ranking);
     if (fields->empty()) call.server.keys.erase(call[1], call.now_ms());
     return reply;
 }
@@ -38,65 +49,62 @@ template <typename Use>
 /// HGET and ZSCORE.
 template <Collection kind>
 Reply get_field(const Invocation& call) {
-    return with_fields(call, kind, [&](const Keyspace::Hash& fields) {
+    return with_fields(call, kind, [&](const Keyspace::Hash& fields, const Ranking&) {
         const auto found = fields.find(call[2]);
         return found == fields.end() ? Reply::nil() : Reply::string(found->second);
     });
 }
 
+inline bool erase_field(Keyspace::Hash& fields, Ranking& ranking, std::string_view field) {
+    const auto found = fields.find(field);
+    if (found == fields.end()) return false;
+    if (!ranking.empty()) ranking.erase(std::ranges::lower_bound(ranking, scored(*found)));
+    fields.erase(found);
+    return true;
+}
+
 /// HDEL and ZREM.
 template <Collection kind>
 Reply remove_field(const Invocation& call) {
-    return with_fields(call, kind, [&](Keyspace::Hash& fields) {
-        std::size_t count = 0;
-        for (const std::string_view field : call.arguments.subspan(2))
-            count += fields.erase(std::string{field});
-        return Reply::integer(static_cast<std::int64_t>(count));
+    return with_fields(call, kind, [&](Keyspace::Hash& fields, Ranking& ranking) {
+        const auto erase = [&](std::string_view field) { return erase_field(fields, ranking, field); };
+        return Reply::integer(std::ranges::count_if(call.arguments.subspan(2), erase));
     });
 }
 
 inline Reply zadd(const Invocation& call) {
     const bool only_if_present = is_word(call[2], "xx");
-    const Arguments pairs = call.arguments.subspan(only_if_present ? 3 : 2);
+    const bool only_if_absent = is_word(call[2], "nx");
+    const Arguments pairs = call.arguments.subspan(only_if_present || only_if_absent ? 3 : 2);
     for (std::size_t i = 0; i + 1 < pairs.size(); i += 2) {
         if (!to_integer(pairs[i])) return errors::beyond_the_model("scores other than integers");
     }
     if (pairs.size() % 2 == 1) return errors::syntax();
-    return with_fields(call, Collection::sorted_set, [&](Keyspace::Hash& scores) {
-        std::int64_t added = 0;
+    return with_fields(call, Collection::sorted_set, [&](Keyspace::Hash& scores, Ranking& ranking) {
+        const std::int64_t before = std::ssize(scores);
         for (std::size_t i = 0; i < pairs.size(); i += 2) {
-            if (only_if_present && !scores.contains(pairs[i + 1])) continue;
-            added += scores.insert_or_assign(std::string{pairs[i + 1]}, std::string{pairs[i]}).second ? 1 : 0;
+            if (scores.contains(pairs[i + 1]) ? only_if_absent : only_if_present) continue;
+            erase_field(scores, ranking, pairs[i + 1]);
+            const Scored added = scored(*scores.emplace(pairs[i + 1], pairs[i]).first);
+            ranking.insert(std::ranges::lower_bound(ranking, added), added);
         }
-        return Reply::integer(added);
+        return Reply::integer(std::ssize(scores) - before);
     });
 }
 
-/// A score and its member.
-using Scored = std::pair<std::int64_t, std::string_view>;
-
-[[nodiscard]] inline std::vector<Scored> in_order(const Keyspace::Hash& scores) {
-    std::vector<Scored> members;
-    for (const auto& [member, score] : scores) members.emplace_back(to_integer(score).value_or(0), member);
-    std::ranges::sort(members);
-    return members;
-}
-
 inline Reply zrank(const Invocation& call) {
-    return with_fields(call, Collection::sorted_set, [&](const Keyspace::Hash& scores) {
-        const std::vector<Scored> members = in_order(scores);
-        const auto found = std::ranges::find(members, call[2], &Scored::second);
-        return found == members.end() ? Reply::nil() : Reply::integer(found - members.begin());
+    return with_fields(call, Collection::sorted_set, [&](const auto& scores, const Ranking& ranking) {
+        const auto found = scores.find(call[2]);
+        if (found == scores.end()) return Reply::nil();
+        return Reply::integer(std::ranges::lower_bound(ranking, scored(*found)) - ranking.begin());
     });
 }
 
 /// Returns the members from the rank `first` to the rank `last`, as far as they exist.
-[[nodiscard]] inline Reply listed(const std::vector<Scored>& members, std::int64_t first, std::int64_t last,
-                                  bool with_scores) {
+[[nodiscard]] inline Reply listed(Members members, std::int64_t first, std::int64_t last, bool with_scores) {
     std::vector<Reply> found;
-    std::int64_t rank = -1;
-    for (const auto& [score, member] : members) {
-        if (++rank < first || rank > last) continue;
+    for (auto rank = std::max<std::int64_t>(first, 0); rank <= last && rank < std::ssize(members); ++rank) {
+        const auto& [score, member] = members[static_cast<std::size_t>(rank)];
         found.push_back(Reply::string(std::string{member}));
         if (with_scores) found.push_back(Reply::string(std::to_string(score)));
     }
@@ -109,14 +117,14 @@ inline Reply zrange(const Invocation& call) {
     const std::optional<std::int64_t> start = to_integer(call[2]);
     const std::optional<std::int64_t> stop = to_integer(call[3]);
     if (!start || !stop) return errors::not_an_integer();
-    return with_fields(call, Collection::sorted_set, [&](const Keyspace::Hash& scores) {
-        const auto size = static_cast<std::int64_t>(scores.size());
-        const auto from_front = [size](std::int64_t index) { return index < 0 ? index + size : index; };
-        return listed(in_order(scores), from_front(*start), from_front(*stop), with_scores);
+    return with_fields(call, Collection::sorted_set, [&](const Keyspace::Hash&, const Ranking& ranking) {
+        const auto from_front = [&](std::int64_t at) { return at < 0 ? at + std::ssize(ranking) : at; };
+        return listed(ranking, from_front(*start), from_front(*stop), with_scores);
     });
 }
 
 [[nodiscard]] inline std::optional<std::int64_t> to_bound(std::string_view text) {
+    if (text.starts_with('(')) text.remove_prefix(1);
     if (is_word(text, "-inf")) return INT64_MIN;
     return is_word(text, "+inf") ? std::optional<std::int64_t>{INT64_MAX} : to_integer(text);
 }
@@ -127,17 +135,18 @@ template <typename Use>
     const std::optional<std::int64_t> least = to_bound(call[2]);
     const std::optional<std::int64_t> most = to_bound(call[3]);
     if (!least || !most) return errors::beyond_the_model("bounds other than integers, -inf and +inf");
-    return with_fields(call, Collection::sorted_set, [&](const Keyspace::Hash& scores) {
-        std::vector<Scored> members = in_order(scores);
-        std::erase_if(members, [&](const Scored& each) { return each.first < *least || each.first > *most; });
-        return use(members);
+    return with_fields(call, Collection::sorted_set, [&](const Keyspace::Hash&, const Ranking& ranking) {
+        const auto edge = [&](std::int64_t score, bool is_behind) {
+            return is_behind ? std::ranges::upper_bound(ranking, score, {}, &Scored::score)
+                             : std::ranges::lower_bound(ranking, score, {}, &Scored::score);
+        };
+        const auto first = edge(*least, call[2].starts_with('('));
+        return use({first, (std::max)(first, edge(*most, !call[3].starts_with('(')))});
     });
 }
 
 inline Reply zcount(const Invocation& call) {
-    return with_members_in_bounds(call, [](const std::vector<Scored>& members) {
-        return Reply::integer(static_cast<std::int64_t>(members.size()));
-    });
+    return with_members_in_bounds(call, [](Members members) { return Reply::integer(std::ssize(members)); });
 }
 
 /// Its options are WITHSCORES and LIMIT with the offset 0, in this order.
@@ -148,7 +157,7 @@ inline Reply zrangebyscore(const Invocation& call) {
     if (!limit.empty() && !is_limit) return errors::beyond_the_model("ZRANGEBYSCORE with these options");
     const std::optional<std::int64_t> count = is_limit ? to_integer(limit[2]) : -1;
     if (!count) return errors::not_an_integer();
-    return with_members_in_bounds(call, [&](const std::vector<Scored>& members) {
+    return with_members_in_bounds(call, [&](Members members) {
         return listed(members, 0, *count < 0 ? INT64_MAX : *count - 1, with_scores);
     });
 }
