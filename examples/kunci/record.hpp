@@ -105,7 +105,8 @@ class Record {
   private:
     static constexpr std::string_view beginning = R"({"version":)";
     static constexpr std::string_view store_script =
-        R"lua(-- KEYS: 1 record key; ARGV: 1 version, 2 record, 3 ttl in ms; returns 1 if the key has this record now, else 0
+        R"lua(-- KEYS: 1 record key; ARGV: 1 version, 2 record, 3 ttl in ms
+-- returns 1 if the key has this record now, else 0
 local old = redis.call('get', KEYS[1])
 if old == ARGV[2] then return 1 end
 if old and tonumber(old:match('^{"version":(%d+),') or ARGV[1]) >= tonumber(ARGV[1]) then return 0 end
