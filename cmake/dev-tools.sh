@@ -48,6 +48,7 @@ missing_check_tools() { # of the checks of scripts, documents and packages
     has_command file || echo file # cpack needs it and the next one
     has_command dpkg-shlibdeps || echo dpkg-dev
     has_command shellcheck || echo shellcheck
+    has_command luacheck || echo lua-check
     has_command mandoc || echo mandoc
     has_command git || echo git
     has_command patch || echo patch # applies the mutants

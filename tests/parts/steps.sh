@@ -19,7 +19,7 @@ by_labels campaign gcc "$waiting" campaign kunci_campaign
 by_labels simulation gcc "$computing" search kunci_simulate kunci_mutants
 by_labels mutants gcc "$computing" mutants kunci_mutants
 by_labels released gcc "$waiting" released kunci_released
-by_labels pages gcc "$computing" 'pages sources' kunci_command
+by_labels pages gcc "$computing" 'pages sources' kunci_command kunci_print_scripts
 by_labels stories gcc "$waiting" 'simulation own_refresher fencing_search' \
     kunci_{simulation,own_refresher}_tests kunci_fencing_search
 by_labels headers gcc "$computing" 'static compile_fail systems' all_verify_interface_header_sets \

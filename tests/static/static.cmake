@@ -126,6 +126,11 @@ kunci_add_test(static.only_our_checks_have_werror LABEL sources
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/werror_test.sh" "${PROJECT_SOURCE_DIR}")
 kunci_add_test(static.shellcheck LABEL sources
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/shellcheck_test.sh" "${PROJECT_SOURCE_DIR}")
+add_executable(kunci_print_scripts static/print_scripts.cpp)
+target_link_libraries(kunci_print_scripts PRIVATE kunci::kunci kunci_dev_settings)
+kunci_add_test(static.luacheck LABEL sources
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/luacheck_test.sh" $<TARGET_FILE:kunci_print_scripts>
+        "${PROJECT_SOURCE_DIR}/examples/kunci")
 kunci_add_test(static.python LABEL sources
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/python_test.sh" "${PROJECT_SOURCE_DIR}")
 if(TARGET kunci_command)
