@@ -36,6 +36,7 @@ missing_test_needs() {
     has_command curl || echo curl # scrapes the example with metrics
     has_header gtest/gtest.h || echo libgtest-dev
     has_header catch2/catch_all.hpp || has_header catch2/catch.hpp || echo catch2
+    has_header lua5.4/lua.hpp || pkg-config --exists 'lua >= 5.4' 'lua < 5.5' 2>/dev/null || echo liblua5.4-dev
 }
 missing_command_needs() { # of the program kunci, and of its tests
     has_header CLI/CLI.hpp || echo libcli11-dev

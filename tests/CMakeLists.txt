@@ -95,9 +95,11 @@ set(threaded_unit_tests
 
 set(conformance_tests
     connection_conformance_test.cpp
+    dragonfly_lua_test.cpp
     lock_conformance_test.cpp
     mixed_scripts_test.cpp
     model_equals_redis_test.cpp
+    other_scripts_test.cpp
     queue_scripts_test.cpp
     shared_scripts_test.cpp
     sorted_set_test.cpp)
@@ -229,7 +231,16 @@ include(${PROJECT_SOURCE_DIR}/cmake/kunci-test-frameworks.cmake)
 target_include_directories(kunci_dev_settings INTERFACE "${CMAKE_CURRENT_SOURCE_DIR}")
 
 kunci_add_gtest(unit SOURCES ${unit_tests})
-kunci_add_gtest(conformance SOURCES ${conformance_tests})
+if(CMAKE_CROSSCOMPILING)  # its toolchain has no Lua, and what a script does there is the same on each system
+    list(REMOVE_ITEM conformance_tests conformance/dragonfly_lua_test.cpp)
+    kunci_add_gtest(conformance SOURCES ${conformance_tests})
+    target_compile_definitions(kunci_conformance_tests PRIVATE KUNCI_TEST_WITHOUT_LUA)
+else()
+    find_package(Lua 5.4 EXACT REQUIRED)  # Debian and Ubuntu: liblua5.4-dev
+    kunci_add_gtest(conformance SOURCES ${conformance_tests})
+    target_include_directories(kunci_conformance_tests SYSTEM PRIVATE ${LUA_INCLUDE_DIR})
+    target_link_libraries(kunci_conformance_tests PRIVATE ${LUA_LIBRARIES})
+endif()
 if(TARGET kunci::hiredis)
     kunci_add_program(kunci_actor 20 support/actor.cpp)
     kunci_launcher_of(kunci_actor actor)

@@ -11,6 +11,10 @@
 #include "support/raw_client.hpp"
 #include "support/redis_server.hpp"
 
+#ifndef KUNCI_TEST_WITHOUT_LUA
+#include "dragonfly_lua.hpp"
+#endif
+
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -37,6 +41,12 @@ inline const std::string counter_key = "fence:{lock:k}";
 inline const Words queue_keys{lock_key, mark_key, order_key, alive_key};
 inline const Words all_keys{lock_key, mark_key, order_key, alive_key, counter_key};
 
+// Those of a fenced store.
+inline const std::string data_key = "data";
+inline const std::string newest_key = "newest:{data}";
+
+inline const Words compared_keys{lock_key, mark_key, order_key, alive_key, counter_key, data_key, newest_key};
+
 /// The clients "a" and "b" listen. The client "c" does not.
 inline const Words channels{"kunci:" + std::string(16, 'a'), "kunci:" + std::string(16, 'b')};
 
@@ -51,6 +61,15 @@ inline const Words channels{"kunci:" + std::string(16, 'a'), "kunci:" + std::str
         .append(scripts::sha1_hex(token).data(), 16)
         .append(kunci::detail::kind_of(token))
         .append(scripts::waiter_suffix);
+}
+
+/// Unlike `to_text`, it shows whether a number is a string.
+[[nodiscard]] inline std::string described(const Reply& reply) {
+    if (reply.is(Reply::Kind::string)) return '"' + reply.text() + '"';
+    if (!reply.is(Reply::Kind::array)) return to_text(reply);
+    std::string text;
+    for (const Reply& each : reply.elements()) text += (text.empty() ? "" : ", ") + described(each);
+    return '{' + text + '}';
 }
 
 /// What a server has under one key.
@@ -69,14 +88,10 @@ struct Stored {
 /// Lua that goes in front of a script, and gives it a clock that the test moves. The first argument is the time in
 /// microseconds. The first key is a hash of the expiries, which the server itself never gets.
 ///
-/// It also has the rules of Dragonfly: `math` converts no string, and a key must be named. Only a lone release may
-/// break the latter.
+/// It also has a rule of Dragonfly: a key must be named. Only a lone release may break it.
 inline constexpr std::string_view clock_of_test = R"lua(
 local real, spread, expiries, micros = redis, table.unpack or unpack, KEYS[1], ARGV[1]
 local KEYS, ARGV, millis = {spread(KEYS, 2)}, {spread(ARGV, 2)}, tonumber(micros:sub(1, -4))
-local math = {ceil = math.ceil, floor = math.floor, huge = math.huge,
-  min = function(a, b) return b < a and b or a end,
-  max = function(a, b) return a < b and b or a end}
 local function expire(key, span)
   assert(span % 1 == 0, 'no integer')
   if span + 0 <= 0 then return real.call('del', key) end
@@ -139,6 +154,8 @@ return all
 
 /// A real server and a model, with the same listeners and one clock that the test moves. Each call goes to both, and
 /// expects exactly the same replies, keys and messages. Any two errors are the same.
+///
+/// A script also runs on Lua 5.4, over a copy of the model, and must do the same there.
 class ScriptBench final : testing::detail::Audience {
   public:
     ScriptBench() {
@@ -156,7 +173,7 @@ class ScriptBench final : testing::detail::Audience {
 
     void advance(std::chrono::microseconds span) {
         now_ += span;
-        on_server(remove_expired, all_keys, {});
+        on_server(remove_expired, compared_keys, {});
         compare_keys();
     }
 
@@ -164,10 +181,15 @@ class ScriptBench final : testing::detail::Audience {
     Reply run(const scripts::Script& script, const Words& keys, const Words& arguments) {
         Words words{"EVAL", std::string{script.text}, std::to_string(keys.size())};
         for (const Words* part : {&keys, &arguments}) words.insert(words.end(), part->begin(), part->end());
-        return compared(on_server(script.text, keys, arguments), words);
+        testing::ModelRedis before = model_;
+        Reply reply = compared(on_server(script.text, keys, arguments), words);
+        compare_with_lua(before, script, keys, arguments, reply);
+        return reply;
     }
     /// REQUIRES: its name and its options are in lower case. The expiry of a SET is a PX.
-    Reply command(const Words& words) { return compared(on_server(run_command, all_keys, words), words); }
+    Reply command(const Words& words) {
+        return compared(on_server(run_command, compared_keys, words), words);
+    }
 
     /// Returns what the real server has now.
     [[nodiscard]] const Stored& stored(const std::string& key) const { return stored_.at(key); }
@@ -188,37 +210,56 @@ class ScriptBench final : testing::detail::Audience {
         return client_.command(words);
     }
 
-    Reply compared(Reply of_server, const Words& words) {
+    Reply on_model(testing::ModelRedis& model, const Words& words) {
         Command command{words.front()};
         for (std::size_t i = 1; i < words.size(); ++i) command.add(words[i]);
-        const Reply of_model = model_.execute(command, now_, this);
-        EXPECT_TRUE(of_server == of_model ||
-                    (of_server.is(Reply::Kind::error) && of_model.is(Reply::Kind::error)))
-            << "server:\n"
-            << to_text(of_server) << "\nmodel:\n"
-            << to_text(of_model);
+        return model.execute(command, now_, this);
+    }
+
+    static void compare_replies(const Reply& of_server, const Reply& other, std::string_view runner) {
+        EXPECT_TRUE(of_server == other || (of_server.is(Reply::Kind::error) && other.is(Reply::Kind::error)))
+            << "server: " << described(of_server) << '\n'
+            << runner << ": " << described(other);
+    }
+
+    Reply compared(Reply of_server, const Words& words) {
+        compare_replies(of_server, on_model(model_, words), "model");
         compare_keys();
         compare_messages();
         return of_server;
     }
 
+#ifdef KUNCI_TEST_WITHOUT_LUA
+    static void compare_with_lua(const auto&... /*unused*/) {}
+#else
+    /// `model`: has the keys from before the script.
+    void compare_with_lua(testing::ModelRedis& model, const scripts::Script& script, const Words& keys,
+                          const Words& arguments, const Reply& of_server) {
+        SCOPED_TRACE("on Lua 5.4: " + std::string{script.sha1} + ' ' + ::testing::PrintToString(arguments));
+        const auto execute = [&](const Words& words) { return on_model(model, words); };
+        compare_replies(of_server, DragonflyLua::run(script.text, keys, arguments, execute), "Lua 5.4");
+        for (const std::string& key : compared_keys) EXPECT_EQ(stored(key), in_model(model, key)) << key;
+        EXPECT_EQ(published_by_server_, std::exchange(published_by_model_, {}));
+    }
+#endif
+
     void compare_keys() {
-        const Reply all = on_server(list_keys, all_keys, {});
-        ASSERT_EQ(all.elements().size(), all_keys.size()) << to_text(all);
-        for (std::size_t i = 0; i < all_keys.size(); ++i) {
+        const Reply all = on_server(list_keys, compared_keys, {});
+        ASSERT_EQ(all.elements().size(), compared_keys.size()) << to_text(all);
+        for (std::size_t i = 0; i < compared_keys.size(); ++i) {
             const std::vector<Reply>& parts = all.elements()[i].elements();
-            Stored& stored = stored_[all_keys[i]] = {parts.at(0).text(), parts.at(1).integer()};
+            Stored& stored = stored_[compared_keys[i]] = {parts.at(0).text(), parts.at(1).integer()};
             const std::vector<Reply>& content = parts.at(2).elements();
             for (std::size_t j = 0; j + 1 < content.size(); j += 2)
                 stored.content.emplace(content[j].text(), content[j + 1].text());
-            EXPECT_EQ(stored, in_model(all_keys[i])) << all_keys[i];
+            EXPECT_EQ(stored, in_model(model_, compared_keys[i])) << compared_keys[i];
         }
     }
 
-    [[nodiscard]] Stored in_model(const std::string& key) {
-        Stored stored{model_.execute(Command{"TYPE"}.add(key), now_).text(),
-                      model_.execute(Command{"PTTL"}.add(key), now_).integer()};
-        const testing::Keyspace::Entry* entry = model_.find(key);
+    [[nodiscard]] Stored in_model(testing::ModelRedis& model, const std::string& key) const {
+        Stored stored{model.execute(Command{"TYPE"}.add(key), now_).text(),
+                      model.execute(Command{"PTTL"}.add(key), now_).integer()};
+        const testing::Keyspace::Entry* entry = model.find(key);
         if (entry == nullptr) return stored;
         if (const auto* value = std::get_if<std::string>(&entry->value)) stored.content.emplace("", *value);
         if (const auto* fields = std::get_if<testing::Keyspace::Hash>(&entry->value))
@@ -229,13 +270,13 @@ class ScriptBench final : testing::detail::Audience {
     void compare_messages() {
         client_.command({"PUBLISH", channels.front(), "end"});
         messages_.clear();
-        Published of_server;
+        published_by_server_.clear();
         for (Reply push = listener_.read_reply(); push.elements().at(2).text() != "end";
              push = listener_.read_reply()) {
             messages_.push_back(push.elements()[2].text());
-            of_server.emplace_back(push.elements()[1].text(), messages_.back());
+            published_by_server_.emplace_back(push.elements()[1].text(), messages_.back());
         }
-        EXPECT_EQ(of_server, std::exchange(published_by_model_, {}));
+        EXPECT_EQ(published_by_server_, std::exchange(published_by_model_, {}));
     }
 
     std::int64_t publish(std::string_view channel, std::string_view message) override {
@@ -252,6 +293,7 @@ class ScriptBench final : testing::detail::Audience {
     std::map<std::string_view, std::string> digests_;  // by script
     std::map<std::string, Stored> stored_;             // by key
     Words messages_;
+    Published published_by_server_;
     Published published_by_model_;
 };
 
