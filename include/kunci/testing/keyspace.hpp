@@ -27,7 +27,7 @@ struct Scored {
 /// The members of a sorted set in their order. They point into the set's `Hash`, so a copy starts empty.
 struct Ranking : std::vector<Scored> {
     Ranking() = default;
-    Ranking(const Ranking& /*other*/) noexcept : vector{} {}
+    Ranking(const Ranking& /*other*/) noexcept : vector{} {}  // NOLINT(*-init): g++ wants the base named
     Ranking& operator=(const Ranking& /*other*/) noexcept {
         clear();
         return *this;
