@@ -80,7 +80,8 @@ class Sequence {
         std::int64_t limit = kunci::detail::no_limit;
         for (const auto& [member, score] : lock.content) {
             const std::int64_t ends = std::stoll(score);
-            EXPECT_TRUE(ends >= 0 || lock.content.contains(member.substr(1))) << member;
+            EXPECT_TRUE(ends >= 0 || member == "!writer" || lock.content.contains(member.substr(1)))
+                << member;
             last = std::max(last, ends);
             if (ends <= bench_.now()) continue;
             ++alive;
@@ -104,7 +105,9 @@ class Sequence {
         const bool is_own_key = bench_.stored(lock_key).content == testing::Keyspace::Hash{{"", token}};
         Reply reply = Reply::nil();
         if (kunci::detail::is_shared(token)) {
-            reply = run("shared_claim", scripts::shared_claim, keys, {token, ttl, pick({"0", "1", "1"})});
+            reply = run("shared_claim", scripts::shared_claim, keys,
+                        {token, ttl, pick({"tries", "hurries", "waits", "waits"}), pick({"0", "1", "1", "1"}),
+                         pick({"0", "1"})});
         } else if (is_fenced) {
             reply = run("fenced_claim", scripts::fenced_claim, keys, {token, ttl, "7"});
         } else if (below(2) == 0) {
@@ -196,7 +199,10 @@ class Sequence {
         const std::size_t what = below(8);
         const std::string key = pick({mark_key, order_key, alive_key});
         if (what < 4) {
-            command({"hset", alive_key, "gap", "due " + std::to_string(bench_.now() * 1000)});
+            const std::int64_t quiet =
+                bench_.now() + std::stoll(pick({"-29000", "-1000", "0", "9000", "9000"}));
+            command({"hset", alive_key, "gap", "due " + std::to_string(bench_.now() * 1000), "quiet",
+                     std::to_string(quiet * 1000)});
         } else if (what < 5) {
             command({"rpush", key, "of another type"});
         } else if (what < 7) {

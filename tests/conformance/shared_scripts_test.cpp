@@ -44,14 +44,14 @@ const Numbers granted{1, -2};
 class SharedScripts : public ::testing::Test {
   protected:
     Numbers claim(const std::string& token, const std::string& ttl = "10000") {
-        return numbers_in(bench_.run(scripts::shared_claim, queue_keys, {token, ttl, "1"}));
+        return numbers_in(bench_.run(scripts::shared_claim, queue_keys, {token, ttl, "waits"}));
     }
     /// The claim of a caller that cannot wait for a gap.
     Numbers try_once(const std::string& token, const std::string& ttl = "10000") {
-        return numbers_in(bench_.run(scripts::shared_claim, queue_keys, {token, ttl, "0"}));
+        return numbers_in(bench_.run(scripts::shared_claim, queue_keys, {token, ttl, "tries"}));
     }
     Reply claim_fenced(const std::string& token) {
-        return bench_.run(scripts::shared_claim, all_keys, {token, "10000", "0"});
+        return bench_.run(scripts::shared_claim, all_keys, {token, "10000", "tries"});
     }
     std::int64_t release(const std::string& token) {
         return bench_.run(scripts::shared_release, queue_keys, {token}).integer();
@@ -83,9 +83,37 @@ class SharedScripts : public ::testing::Test {
                                      [&](const auto& each) { return each.starts_with(word); });
     }
 
-    /// Leaves a group whose gap is due, and whose only member is number 3 and has stayed for `age`.
+    /// The claim of a writer that a group refuses.
+    void knock() {
+        ASSERT_TRUE(
+            bench_.run(scripts::claim, {lock_key}, {writer, "10000"}).text().starts_with("WRONGTYPE"));
+    }
+
+    /// Lets a reader come every 100 ms, and the one before it leave. Returns when the first one is refused.
+    std::chrono::milliseconds time_until_reader_waits(std::chrono::milliseconds longest = 40s) {
+        std::chrono::milliseconds time{0};
+        for (; time < longest && claim(reader(++readers_)) == granted; time += 100ms) {
+            release(reader(readers_ - 1));
+            bench_.advance(100ms);
+        }
+        return time;
+    }
+    /// Lets the refused reader queue, and the last holder leave.
+    void open_gap() {
+        ASSERT_FALSE(has_turn(reader(readers_)));
+        ASSERT_EQ(release(reader(readers_ - 1)), 2);
+        ASSERT_EQ(told("gap"), 1);
+    }
+    void close_gap() {
+        bench_.advance(57ms);
+        ASSERT_TRUE(has_turn(reader(readers_)));
+        ASSERT_EQ(claim(reader(readers_)), granted);
+    }
+
+    /// Leaves a group whose gap is wanted and due, and whose only member is number 3 and has stayed for `age`.
     void reach_gap(std::string (*token)(int), std::chrono::milliseconds age) {
         ASSERT_EQ(claim(token(1)), granted);
+        knock();
         ASSERT_EQ(claim(token(2)), granted);
         ASSERT_EQ(release(token(1)), 1);
         const std::string plan = bench_.stored(alive_key).content.at("gap");
@@ -97,6 +125,7 @@ class SharedScripts : public ::testing::Test {
     }
 
     ScriptBench bench_;
+    int readers_ = 0;
 };
 
 // ---- gaps ----
@@ -130,7 +159,8 @@ TEST_F(SharedScripts, admit_a_try_to_a_group_that_empties_and_in_its_gap) {
     ASSERT_EQ(release(reader(5)), 2);
     ASSERT_EQ(release(reader(3)), 2);
     EXPECT_EQ(try_once(reader(6)), granted);
-    EXPECT_TRUE(bench_.stored(alive_key).content.at("gap").starts_with("used "));
+    EXPECT_TRUE(bench_.stored(alive_key).content.at("gap").starts_with("open "))
+        << "it is no sign of a writer";
 }
 
 TEST_F(SharedScripts, leave_a_gap_out_when_a_reader_has_stayed_for_900_ms) {
@@ -155,11 +185,55 @@ TEST_F(SharedScripts, empty_a_semaphore_for_100_ms_and_then_leave_one_place_as_i
     EXPECT_EQ(told("turn"), 1);
 }
 
-TEST_F(SharedScripts, keep_the_time_of_the_next_gap_for_5_ms_after_a_group) {
-    ASSERT_NO_FATAL_FAILURE(reach_gap(reader, 300ms));
-    ASSERT_EQ(release(reader(3)), 1);
+TEST_F(SharedScripts, leave_a_gap_once_in_30_s_if_no_writer_has_shown_itself) {
+    for (int i = 0; i < 2; ++i) {
+        const std::chrono::milliseconds time = time_until_reader_waits();
+        EXPECT_TRUE(time > 29s && time < 31500ms) << time.count();
+        ASSERT_NO_FATAL_FAILURE(open_gap());
+        ASSERT_NO_FATAL_FAILURE(close_gap());
+    }
+}
+
+TEST_F(SharedScripts, leave_a_gap_each_second_for_a_writer_that_has_used_one) {
+    ASSERT_LT(time_until_reader_waits(), 40s);
+    ASSERT_NO_FATAL_FAILURE(open_gap());
+    ASSERT_TRUE(set_nx());
+    ASSERT_FALSE(has_turn(reader(readers_)));
+    bench_.command({"del", lock_key});
+    for (int i = 0; i < 10; ++i) {
+        ASSERT_NO_FATAL_FAILURE(close_gap());
+        ASSERT_LE(time_until_reader_waits(), 1s);
+        ASSERT_NO_FATAL_FAILURE(open_gap());
+    }
+}
+
+TEST_F(SharedScripts, answer_a_knock_at_once_and_are_quiet_again_after_5_s) {
+    ASSERT_EQ(time_until_reader_waits(2s), 2s);
+    knock();
+    for (int i = 0; i < 5; ++i) {
+        ASSERT_LE(time_until_reader_waits(), i == 0 ? 0s : 1s);
+        EXPECT_FALSE(lock().content.contains("!writer"));
+        ASSERT_NO_FATAL_FAILURE(open_gap());
+        ASSERT_NO_FATAL_FAILURE(close_gap());
+    }
+    EXPECT_EQ(time_until_reader_waits(5s), 5s);
+}
+
+TEST_F(SharedScripts, end_a_knock_with_its_group) {
+    ASSERT_EQ(claim(reader(1)), granted);
+    knock();
+    EXPECT_TRUE(lock().content.contains("!writer"));
+    EXPECT_EQ(release(reader(1)), 1);
     EXPECT_EQ(lock().type, "none");
-    EXPECT_EQ(bench_.stored(alive_key).ttl, 5);
+}
+
+TEST_F(SharedScripts, want_gaps_for_a_try_at_a_full_semaphore_but_not_for_a_short_wait) {
+    for (const int i : {1, 2}) ASSERT_EQ(try_once(one_of_two(i)), granted);
+    ASSERT_FALSE(has_turn(one_of_two(3)));
+    bench_.run(scripts::shared_claim, queue_keys, {one_of_two(4), "10000", "hurries"});
+    EXPECT_FALSE(bench_.stored(alive_key).content.contains("quiet"));
+    ASSERT_NE(try_once(one_of_two(4)), granted);
+    EXPECT_EQ(bench_.stored(alive_key).content.at("quiet"), std::to_string((bench_.now() + 5000) * 1000));
 }
 
 // ---- the queue ----
@@ -229,7 +303,7 @@ TEST_F(SharedScripts, remove_16_dead_members_at_a_time_and_count_none) {
     EXPECT_EQ(try_once(one_of_two(41)), granted);
     EXPECT_EQ(members(), 2 + 24);
     EXPECT_EQ(release(reader(39)), 0);
-    EXPECT_EQ(try_once(one_of_two(42)), (Numbers{0, 9900, 1, 0}));
+    for (int i = 0; i < 2; ++i) EXPECT_EQ(try_once(one_of_two(42)), (Numbers{0, 9900, 1, 0}));
     EXPECT_EQ(members(), 2);
 }
 
@@ -269,6 +343,7 @@ TEST_F(SharedScripts, leave_a_foreign_sorted_set_alone) {
     EXPECT_EQ(refresh(reader(1), "1000"), -2);
     EXPECT_EQ(release(reader(1)), 0);
     EXPECT_EQ(release(name_of(reader(1))), 0);
+    knock();
     EXPECT_EQ(lock(), before);
 }
 

@@ -3,14 +3,14 @@
 set(fencing_twins testing/fencing_script_twins.hpp)
 
 mutant(counter_without_the_clock "a token is at least the server's time" ORACLE fencing WITHIN 30)
-change(${fencing_twins} "ScriptWorld::checked(proposed_number(lua, now))" "MUTANT ? 1.0 : ORIGINAL")
+change(${fencing_twins} "? 0 : 1, proposed_number(lua, now)" "? 0 : 1, MUTANT ? 1.0 : proposed_number(lua, now)")
 
 mutant(clock_without_the_counter "a token is above the last one" ORACLE fencing WITHIN 100 WORLD --servers 3)
-change(${fencing_twins} "owned ? *last : *last + 1" "MUTANT ? 0.0 : ORIGINAL")
+change(${fencing_twins} "*ScriptWorld::to_number(last) + step" "MUTANT ? 0.0 : ORIGINAL")
 
 mutant(counter_without_ttl "the counter has an expiry" ORACLE left_behind WITHIN 10 WORLD --ledger)
-change(${fencing_twins} "lua.call(\"set\", {lua.key(2), lua_whole(number), \"px\", counter_ttl});"
-    "MUTANT ? lua.call(\"set\", {lua.key(2), lua_whole(number)}) : ORIGINAL")
+change(${fencing_twins} "lua.call(\"set\", {lua.key(key), lua_whole(number), \"px\", life});"
+    "MUTANT ? lua.call(\"set\", {lua.key(key), lua_whole(number)}) : ORIGINAL")
 
 mutant(hint_unclamped "a client's clock moves a token only a little" ORACLE fencing WITHIN 100 WORLD --ledger)
 change(${fencing_twins} "if (!lua.argument(4)) return number;" "if (MUTANT) return number; ORIGINAL")
@@ -30,7 +30,7 @@ change(${fencing_twins} "${refusal_of_claim}" "if (MUTANT && !lua.argument(4)) {
 
 mutant(raise_accepted_where_not_held "even if the token is larger" ORACLE containment WITHIN 100 WORLD --servers 3)
 change(${fencing_twins} "${refusal_of_claim}"
-    "if (MUTANT && !lua.argument(4) && last_of_counter(lua) < ScriptWorld::to_number(lua.argument(3))) { ${accepted} }
+    "if (MUTANT && !lua.argument(4) && draw_number(lua, 2, 0, 0) < lua.number(3)) { ${accepted} }
     ORIGINAL")
 
 mutant(gate_that_admits_all "a gate refuses an older token" ORACLE fencing WITHIN 30)

@@ -41,27 +41,40 @@ change(${group_twin} "void set_expiry() const {" "ORIGINAL if (MUTANT && !last_m
     score_in(last_member()) > ms) return;")
 
 mutant(release_of_all_members "a release removes only its own member" ORACLE containment WITHIN 10 ${mixed})
-change(${shared_twins} "const bool is_name ="
+change(${shared_twins} "const bool ended_last ="
     "if (MUTANT && has_held) lua.call(\"del\", {lua.key(1)}); ORIGINAL")
 
 mutant(member_that_is_left_behind "a release removes its member" ORACLE ghost WITHIN 100 ${mixed})
-change(${shared_twins} "group.remove(token)" "(!MUTANT && ORIGINAL)")
+change(${shared_twins} "if (!group.owner) group.remove(" "if (!MUTANT) ORIGINAL")
 
 mutant(number_for_each_member "a group has one fencing token" ORACLE fencing WITHIN 10 ${mixed})
-change(${shared_twins} "if (!number) {" "if (MUTANT) number.reset(); ORIGINAL")
+change(${shared_twins} "counter != 0 && drawn.elements().empty()" "(MUTANT && counter != 0) || (ORIGINAL)")
 
 mutant(number_of_the_last_writer "that token is above every earlier one" ORACLE fencing WITHIN 10 ${mixed})
-change(${shared_twins} "(std::max)(now, *last + 1)" "MUTANT && *last > 0 ? *last : ORIGINAL")
+change(${shared_twins} "draw_number(lua_, counter, 1, now)"
+    "MUTANT && draw_number(lua_, counter, 0, 0) > 0 ? draw_number(lua_, counter, 0, 0) : ORIGINAL")
 
 mutant(reader_that_passes_the_queue "a newcomer goes behind those who wait" ORACLE order served WITHIN 100
     WORLD --sharers)
-change(${shared_twins} "is_behind_ = can_wait ||" "if (!MUTANT) ORIGINAL")
+change(${shared_twins} "const bool passes =" "if (MUTANT) return false; ORIGINAL")
 
 mutant(no_veto "the node of the queue can refuse a reader" ORACLE served WITHIN 30 WORLD --sharers --servers 3)
 change(engine/protocol/quorum/quorum_vote.hpp "has_veto(nodes);" "!MUTANT && ORIGINAL")
 
 mutant(group_without_gaps "a writer that only polls gets a turn" ORACLE served WITHIN 30 WORLD --sharers)
-change(${group_twin} "gap == \"due\" && gap_left <= 0" "!MUTANT && ORIGINAL")
+change(${group_twin} "if (is_in_gap() || time_to_empty() > 0) return true;" "if (MUTANT) return false; ORIGINAL")
+
+mutant(group_that_is_never_quiet "readers wait for no writer" ORACLE quiet WITHIN 100 WORLD --sharers)
+change(${group_twin} "if (left > 0) return;" "if (MUTANT) return; ORIGINAL")
+
+mutant(no_rare_gap "a writer that leaves no trace gets a turn" ORACLE served WITHIN 100 WORLD --sharers)
+change(${group_twin} "&& has_rare_gaps_)" "&& !MUTANT ORIGINAL")
+
+mutant(used_gap_forgotten "and then has shown itself" ORACLE served WITHIN 100 WORLD --sharers)
+change(${group_twin} "if (gap == \"used\") want_gaps(" "if (!MUTANT) ORIGINAL")
+
+mutant(try_that_never_knocks "a repeated try shows itself" ORACLE served WITHIN 100 WORLD --sharers)
+change(engine/tasks/acquire.hpp "machines_->lease.knock();" "if (!MUTANT) ORIGINAL")
 
 mutant(lock_delay_ignored "the key outlives the lease by lock_delay" ORACLE containment WITHIN 10 WORLD --lock-delay)
 change(${node}/lease_terms.hpp "return ttl + lock_delay;" "if (MUTANT) return ttl; ORIGINAL")

@@ -20,8 +20,9 @@ mutant(reservation_without_ttl "a reservation expires" ${unfair_or_slow} WITHIN 
 change(${queue_twin} "${reservation}" "MUTANT ? call(\"set\", {lua_.key(1), first.name}) : ORIGINAL")
 
 mutant(queue_without_ttl "the queue's keys expire" ORACLE left_behind WITHIN 10 WORLD --turns)
-change(${queue_twins} "queue.call(\"pexpire\", {queue.alive, keys_life});" "if (!MUTANT) ORIGINAL")
-change(${queue_twin} "call(\"pexpire\", {alive, lua_argument(ms)});" "if (!MUTANT) ORIGINAL")
+change(${queue_twins} "queue.call(\"pexpire\", {key, lua_argument(keys_life)});"
+    "if (!MUTANT || key == queue.order) ORIGINAL")
+change(${queue_twin} "call(\"pexpire\", {alive, lua_argument(life)});" "if (!MUTANT) ORIGINAL")
 
 mutant(waiter_popped_when_dead "a waiter that does not listen is skipped" ${unfair_or_slow} WITHIN 100 WORLD --turns)
 change(${queue_twin} "{channel, message}).integer() > 0" "ORIGINAL || MUTANT")

@@ -16,7 +16,9 @@
 namespace kunci::test {
 
 /// Workers share a lock and never leave it free, and a guest asks for it in another way. The rules:
-/// - "served": nobody waits for longer than 2 s, or than a dead holder explains.
+/// - "served": nobody waits for longer than 2 s, or than a dead holder explains. A writer of another library first
+///   waits for a rare gap.
+/// - "quiet": readers without any writer do not wait.
 /// - "order": on one server, no worker that comes later passes a writer that has a place in the queue.
 /// - "dead_holder": a member ends with its own ttl, though the others refresh theirs.
 class Sharers : Workload {
@@ -47,7 +49,7 @@ class Sharers : Workload {
 
     static constexpr std::size_t guest = 4;  // the others are the workers
     static constexpr Duration warm_up = std::chrono::seconds{1};
-    static constexpr Duration end = std::chrono::seconds{8};
+    static constexpr Duration until_rare_gap = std::chrono::seconds{30};
     static constexpr Duration interval = std::chrono::milliseconds{50};
     static constexpr Duration time_to_join =
         std::chrono::milliseconds{20};  // to be refused, subscribe and queue
@@ -71,6 +73,7 @@ class Sharers : Workload {
             way_ = Way::tries_once;
         }
         longest_hold_ = dice_.between(20ms, sharer_.limit || way_ == Way::reads ? 90ms : 850ms);
+        if (way_ == Way::set_nx) end_ += until_rare_gap;
         if (way_ == Way::dies) sharer_.ttl = short_ttl;
         if (way_ == Way::no_hand_off) simulation_.set_options(guest, {.hand_off = false});
         for (std::size_t i = 0; i < world().servers && way_ == Way::cannot_subscribe; ++i)
@@ -81,7 +84,7 @@ class Sharers : Workload {
         testing::SimulatedClient& client = simulation_.client(number);
         client.start([this, number, at, &client] {
             client.sleep(at);
-            while (simulation_.now() < end) {
+            while (simulation_.now() < end_) {
                 number == guest ? visit() : take_turn(number);
                 client.sleep(number == guest ? dice_.between(2 * interval, warm_up)
                                              : dice_.between({}, longest_hold_ / 10));
@@ -145,9 +148,12 @@ class Sharers : Workload {
     void note_served(std::size_t number, Duration asked) {
         ++experience_.acquired;
         require_expiries();
-        const Duration longest = std::chrono::seconds{2} + (way_ == Way::dies ? short_ttl : Duration::zero());
-        require(simulation_.now() - asked <= longest, "served",
-                who(number) + " has waited for " + in_ms(simulation_.now() - asked));
+        Duration longest = std::chrono::seconds{2} + (way_ == Way::dies ? short_ttl : Duration::zero());
+        if (way_ == Way::set_nx && number == guest && asked < until_rare_gap) longest += until_rare_gap;
+        const Duration waited = simulation_.now() - asked;
+        const std::string what = who(number) + " has waited for " + in_ms(waited);
+        require(waited <= longest, "served", what);
+        require(way_ != Way::dies || sharer_.limit || waited <= time_to_join, "quiet", what);
     }
 
     [[nodiscard]] std::string who(std::size_t number) const {
@@ -159,6 +165,7 @@ class Sharers : Workload {
     Way way_ = static_cast<Way>(dice_.below(static_cast<std::size_t>(Way::count)));
     LockOptions writer_{.wait_timeout = std::chrono::minutes{5}};
     LockOptions sharer_{.wait_timeout = std::chrono::minutes{5}, .shared = true};
+    Duration end_ = std::chrono::seconds{8};
     Duration longest_hold_{0};
     std::optional<Duration> queued_at_;  // from then on, the guest has a place
 };

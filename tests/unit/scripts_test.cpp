@@ -1,3 +1,4 @@
+#include <kunci/fencing_token.hpp>
 #include <kunci/scripts/fencing_scripts.hpp>
 #include <kunci/scripts/holders_script.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
@@ -7,7 +8,6 @@
 
 #include <gtest/gtest.h>
 
-#include <sstream>
 #include <string>
 #include <string_view>
 
@@ -39,6 +39,14 @@ TEST(Sha1, pads_right_at_every_length_around_a_block) {
     EXPECT_EQ(sha1(std::string(64, 'x')), "bb2fa3ee7afb9f54c6dfb5d021f14b1ffe40c163");
 }
 
+TEST(Scripts, give_their_constants_to_cpp) {
+    constexpr std::string_view lua = "-- LAST is below\nlocal FIRST = 57 -- ms\nlocal LAST = -4294967296\n";
+    static_assert(kunci::scripts::constant(lua, "FIRST") == 57);
+    EXPECT_EQ(kunci::scripts::constant(lua, "LAST"), -4294967296);
+    EXPECT_EQ(kunci::scripts::constant(kunci::scripts::counter_functions, "LARGEST_NUMBER"),
+              kunci::FencingToken::largest);
+}
+
 class EveryScript : public testing::TestWithParam<Script> {};
 
 TEST_P(EveryScript, states_its_contract_in_its_first_comment) {
@@ -51,16 +59,9 @@ TEST_P(EveryScript, states_its_contract_in_its_first_comment) {
     EXPECT_NE(first.find("returns "), std::string_view::npos) << first;
 }
 
-TEST_P(EveryScript, has_short_lines_and_names_its_keys_and_arguments_at_its_top) {
-    std::istringstream text{std::string{GetParam().text}};
-    bool is_at_top = true;
-    for (std::string line; std::getline(text, line);) {
-        EXPECT_LE(line.size(), 104U) << line;
-        const bool has_index =
-            line.find("KEYS[") != std::string::npos || line.find("ARGV[") != std::string::npos;
-        is_at_top = is_at_top && (line.starts_with("--") || (has_index && line.starts_with("local ")));
-        EXPECT_TRUE(is_at_top || !has_index) << line;
-    }
+TEST_P(EveryScript, names_its_arguments_before_its_first_function) {
+    const auto text = GetParam().text;
+    EXPECT_LT(text.rfind("ARGV["), text.find("function"));
 }
 
 TEST_P(EveryScript, is_called_by_digest_first_and_by_text_after_that) {

@@ -178,7 +178,7 @@ inline constexpr auto queue_up_text =
            entry_functions, gap_functions, note_holder_function, turn_functions, waiter_functions, R"lua(
 local owner = redis.pcall('get', KEYS[1])
 if owner == me.name then
-  redis.call('pexpire', KEYS[1], ARGV[4])
+  redis.call('pexpire', KEYS[1], me.ttl)
   return reply_of_turn(me)
 end
 local queue = open_queue(KEYS, microseconds())
@@ -209,7 +209,7 @@ return reply_to(queue, me, not is_shared and owner or '', redis.call('pttl', KEY
 ///
 /// KEYS 3 and 4 are named only for the server to see them. In a half-moved slot, the script would otherwise make
 /// them on the target while the source has them, and MIGRATE would fail.
-inline constexpr Script queue_up{queue_up_text, "2f3a102596a097b3267810754872415449b1a850", 4};
+inline constexpr Script queue_up{queue_up_text, "3db97f4fad26915123da39534e563e88cd01d1b9", 4};
 
 inline constexpr auto hand_over_text = joined(
     R"lua(-- KEYS: the lock, and its mark of waiters; then, or both missing, the other keys of its queue

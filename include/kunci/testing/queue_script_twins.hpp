@@ -168,7 +168,7 @@ inline Reply queue_up_twin(const ScriptWorld& lua) {
     const Reply owner = lua.try_call("get", {lua.key(1)});
     WaiterTwin waiter{lua, owner.is(Reply::Kind::nil), owner.is(Reply::Kind::error)};
     if (holds(owner, me)) {
-        lua.call("pexpire", {lua.key(1), lua.argument(4)});
+        lua.call("pexpire", {lua.key(1), lua_argument(lua.number(4))});
         return waiter.turn();
     }
     QueueTwin queue{lua};
