@@ -79,7 +79,7 @@ return {1, left, number, now}
 ///
 /// A repeated claim passes the token that the tenure already has, without the limit `reach`. So does a
 /// claim that restores the key on a node that lost it. The counter is then raised to at least that token.
-inline constexpr Script fenced_claim{fenced_claim_text, "91bce14724c7e4af987e8b115788c26356d23b0e", 2};
+inline constexpr Script fenced_claim{fenced_claim_text, "bd02cbf2724f30ceea3ba1d7029b1809c36b568e", 2};
 
 inline constexpr auto next_number_text = joined(R"lua(-- KEYS: the fencing counter of a lock
 -- ARGV: the lock's ttl in ms

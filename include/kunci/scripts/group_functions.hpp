@@ -26,7 +26,7 @@ local LIMIT_OFFSET = 2147483648 -- 2^31
 -- Returns the limit in a token, a member or a waiter's name: 1 for an ordinary lock.
 local function limit_of(name)
   local digits = name:match('^#?%x+%*(%d*)')
-  return digits and (tonumber(digits) or math.huge) or 1
+  return not digits and 1 or digits == '' and math.huge or digits + 0
 end
 )lua";
 
@@ -34,26 +34,19 @@ end
 inline constexpr char member_functions[] = R"lua(
 local START_OFFSET = 8796093022208 -- 2^43
 
-local function read_last(group)
-  local last = redis.call('zrange', group.key, '-1', '-1', 'withscores')
-  group.last, group.ends = last[1], tonumber(last[2] or 0)
-end
-
 local function set_expiry(group)
   redis.call('pexpire', group.key, string.format('%.0f', math.max(0, group.ends - group.now)))
-end
-
--- Call when the last member may have gone.
-local function shorten(group)
-  read_last(group)
-  if group.last then set_expiry(group) end
 end
 
 local function remove(group, member)
   redis.call('zrem', group.key, member, '#' .. member, '@' .. member)
   group.size = nil
+  if member ~= group.last then return end
   -- In a slot that is being moved, a script cannot touch a key that it has emptied.
-  if member == group.last then pcall(shorten, group) end
+  local last = redis.pcall('zrange', group.key, '-1', '-1', 'withscores')
+  local before = group.ends
+  group.last, group.ends = last[1], (last[2] or 0) + 0
+  if group.last and group.ends < before then pcall(set_expiry, group) end
 end
 
 -- Adds a member for `span` ms, or moves its end forward.
@@ -76,8 +69,8 @@ end
 -- Returns the ms that a member has left, or false if it is none. One past its end never counts.
 local function left_of(group, member)
   if group.owner or group.ends <= group.now then return false end
-  local ends = member == group.last and group.ends or tonumber(redis.call('zscore', group.key, member) or 0)
-  return ends > group.now and math.floor(ends - group.now)
+  local ends = member == group.last and group.ends or redis.call('zscore', group.key, member)
+  return ends and ends + 0 > group.now and math.floor(ends - group.now)
 end
 
 -- `hand_over` knows no groups, and reserves the whole key. This turns that into a member.
@@ -100,12 +93,12 @@ local function open_group(key)
   local time = microseconds()
   local last = redis.pcall('zrange', key, '-1', '-1', 'withscores')
   local group = {key = key, microseconds = time, now = math.floor(time / 1000), owner = false,
-                 last = last[1], ends = tonumber(last[2] or 0), limit = math.huge, size = nil}
+                 last = last[1], ends = (last[2] or 0) + 0, limit = math.huge}
   if last.err then
-    if not last.err:find('WRONGTYPE') then read_last(group) end -- raises the error
+    if not last.err:find('WRONGTYPE') then redis.call('zrange', key, '0', '0') end -- raises the error
     group.owner = redis.call('type', key).ok == 'string' and redis.call('get', key) or ''
     make_group(group)
-  elseif group.last and limit_of(group.last) == 1 then
+  elseif group.last and not group.last:find('^%x+%*') then
     group.owner = ''
   end
   return group
@@ -120,27 +113,25 @@ end
 )lua";
 
 inline constexpr char room_functions[] = R"lua(
-local MOST_DEAD = 16 -- that one script removes, so that its cost is bounded
+local MOST_DEAD = '16' -- that one script removes, so that its cost is bounded
 
 local function is_held(group) return not group.owner and group.ends > group.now end
-
-local function remove_dead(group)
-  local dead = redis.call('zrangebyscore', group.key, '1', group.now, 'limit', '0', MOST_DEAD)
-  for _, member in ipairs(dead) do remove(group, member) end
-  if dead[1] and group.last then set_expiry(group) end
-  return dead[1]
-end
 
 -- Removes dead members, and reads the knock and the strictest limit. Readers have none of these.
 local function survey(group)
   if group.owner or not group.last then return end
-  local found = redis.call('zrangebyscore', group.key, KNOCK_SCORE, group.now, 'limit', '0', '2')
-  if found[1] and remove_dead(group) then
+  local now = string.format('%.0f', group.now)
+  local found = redis.call('zrangebyscore', group.key, KNOCK_SCORE, now, 'limit', '0', '2')
+  if not found[1] then return end
+  local dead = redis.call('zrangebyscore', group.key, '1', now, 'limit', '0', MOST_DEAD)
+  if dead[1] then
+    for _, member in ipairs(dead) do remove(group, member) end
+    if group.last then set_expiry(group) end
     found = redis.call('zrangebyscore', group.key, KNOCK_SCORE, '0', 'limit', '0', '2')
   end
-  group.has_knock = found[1] == KNOCK
+  if found[1] == KNOCK then group.has_knock = true end
   local first = found[group.has_knock and 2 or 1]
-  group.limit = first and first:find('^#') and limit_of(first) or math.huge
+  if first and first:find('^#') then group.limit = limit_of(first) end
 end
 
 local function limit_for(group, name) return math.min(limit_of(name), group.limit) end

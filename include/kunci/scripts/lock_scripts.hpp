@@ -42,7 +42,7 @@ local function digest_of(owner) return tonumber(redis.sha1hex(owner):sub(1, 8), 
 inline constexpr char knock_constants[] = R"lua(
 -- The member by which a writer that a group has refused asks for a gap.
 local KNOCK = '!writer'
-local KNOCK_SCORE = -4294967296
+local KNOCK_SCORE = '-4294967296'
 )lua";
 
 inline constexpr char owner_function[] = R"lua(
@@ -86,7 +86,7 @@ return {1, left}
 ///
 /// A lock that is reserved for the waiter with this token counts as free: see queue_functions.hpp. A shared lock
 /// gives WRONGTYPE, and keeps the knock: see group_functions.hpp.
-inline constexpr Script claim{claim_text, "2f8b876ebd9b13983638768148228c8b859536bb", 1};
+inline constexpr Script claim{claim_text, "02492743503201eda91830616e0b76e72ad4bd4f", 1};
 
 /// Returns the digest that `claim` reports for a holder with this token. The digest distinguishes holders
 /// without revealing their tokens.

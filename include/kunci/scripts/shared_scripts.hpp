@@ -10,7 +10,7 @@
 // The scripts for a lock that has several holders. Their replies have the forms of those for one holder.
 //
 // Only `fits` decides who gets a place. The queue decides who is next, so a failure there is ignored. Lua makes each
-// function anew in each run, so a script ends before the functions of the queue if nobody waits.
+// function anew in each run, and that costs as much as the commands. So a script ends early in the ordinary case.
 
 namespace kunci::scripts {
 
@@ -25,65 +25,34 @@ local manner = ARGV[3] -- the caller 'tries' once, 'hurries', or 'waits' long en
 local has_queued = ARGV[4] ~= '0' -- so a place may be reserved for it
 local tests_server = ARGV[5] ~= '0' -- until the client has shared a lock there
 )lua",
-    check_ttl, clock_function, name_constants, digest_function, knock_constants, counter_functions,
-    limit_function, member_functions, stand_in_function, room_functions, next_end_function,
-    open_queue_function, R"lua(
--- These change nothing. They fail if the user could not keep or release the lock.
-local function test_rights(group)
-  redis.call('zadd', lock, 'xx', '0', '') -- first, because it passes under OOM after another write
-  redis.call('zrem', lock, '')
-  redis.call('set', lock, '', group.last and 'nx' or 'xx', 'px', '1')
-  set_expiry(group)
-  redis.call('type', lock)
-  redis.call('zscore', lock, '')
-  redis.call('zrangebyscore', lock, '0', '0')
-  redis.call('zcount', lock, '0', '0')
-end
-
--- `left`: the ms that the token has left as a member, or false. `is_behind`: others go first.
-local function answer(group, left, is_behind)
-  local place = has_queued and stand_in(token, NEXT_WAITER)
-  local has_turn = place and left_of(group, place)
-  if not (left or has_turn) and (is_behind or not fits(group, token)) then
-    local holder = group.owner and group.owner ~= '' and digest_of(group.owner) or 1
-    return {0, next_end(group), holder, fits(group, token) and 1 or 0}
-  end
-  local now = group.microseconds
-  local old_number = counter and is_held(group) and redis.call('zrangebyscore', lock, '0', '0')[1]
-  local number, failure = old_number and tonumber(old_number), nil
-  if counter and not number then number, failure = draw_number(redis.pcall('get', counter), 1, now) end
-  if failure then return redis.error_reply(failure) end
-
-  if tests_server then test_rights(group) end
-  put(group, token, math.max(left or 0, ttl))
-  if has_turn then remove(group, place) end
-  if tests_server and redis.call('set', lock, 'released', 'nx', 'px', '1') then
-    redis.call('del', lock)
-    return redis.error_reply('ERR kunci: this server cannot share a lock: SET NX overwrites a sorted set')
-  end
-  if not counter then return {1, left or -2} end
-  if not old_number then
-    local digits = string.format('%.0f', number)
-    redis.call('set', counter, digits, 'px', life_of_counter(ttl, number, now))
-    redis.call('zadd', lock, '0', digits)
-    set_expiry(group)
-  end
-  return {1, left or -2, number, now}
-end
-
+    check_ttl, clock_function, name_constants, knock_constants, limit_function, member_functions,
+    stand_in_function, room_functions, open_queue_function, R"lua(
 local holders = open_group(lock)
 survey(holders)
 local time_left = left_of(holders, token)
-if time_left or not mark then return answer(holders, time_left) end
-local others_wait = redis.pcall('get', mark) == '1'
-local joins_group = manner == 'waits' and is_held(holders)
-if not (others_wait or joins_group) then return answer(holders) end
-local has_queue, waiters = pcall(open_queue, KEYS, holders.microseconds)
+local place = has_queued and stand_in(token, NEXT_WAITER)
+local has_turn = place and left_of(holders, place)
+
+local function admit()
+  put(holders, token, math.max(time_left or 0, ttl))
+  if has_turn then remove(holders, place) end
+end
+
+-- One that has its turn lets the next waiters in, unless the group is full.
+local heeds_queue = mark and not time_left and (not has_turn or fits(holders, token))
+local others_wait = heeds_queue and redis.pcall('get', mark) == '1'
+local joins_group = heeds_queue and manner == 'waits' and is_held(holders)
+local has_queue, waiters = false, nil
+if others_wait or joins_group then has_queue, waiters = pcall(open_queue, KEYS, holders.microseconds) end
 local is_gap_far = has_queue and waiters.gap == 'due' and waiters.gap_left > 0 and not holders.has_knock
-if not has_queue or is_gap_far and not others_wait then return answer(holders) end
+local asks_queue = has_queue and (others_wait or not is_gap_far)
+if not (asks_queue or counter or tests_server) and (time_left or has_turn or fits(holders, token)) then
+  admit()
+  return {1, time_left or -2}
+end
 )lua",
-    entry_functions, gap_functions, note_holder_function, turn_functions, closing_functions, let_in_function,
-    R"lua(
+    digest_function, counter_functions, next_end_function, entry_functions, gap_functions,
+    note_holder_function, turn_functions, closing_functions, let_in_function, R"lua(
 local function is_behind()
   if others_wait then let_in(holders, waiters, nil, token) else review_gap(holders, waiters) end
   local first = others_wait and name_at(waiters, 0)
@@ -91,7 +60,7 @@ local function is_behind()
   if manner == 'waits' then return true end
   local passes = fits(holders, first)
   if manner == 'hurries' then return not passes end
-  -- A reader that tries needs no gap from other readers.
+  -- A try shows that gaps are wanted. But a reader needs none from other readers.
   local has_limit = limit_for(holders, token) < math.huge
   if not (passes and fits(holders, token)) then
     if has_limit then want_gaps(waiters, AFTER_KNOCK_MS) end
@@ -101,8 +70,42 @@ local function is_behind()
   return not passes
 end
 
-local is_known, must_wait = pcall(is_behind)
-return answer(holders, false, is_known and must_wait)
+local must_wait = asks_queue and select(2, pcall(is_behind)) == true
+has_turn = place and left_of(holders, place)
+if not (time_left or has_turn) and (must_wait or not fits(holders, token)) then
+  local holder = holders.owner and holders.owner ~= '' and digest_of(holders.owner) or 1
+  return {0, next_end(holders), holder, fits(holders, token) and 1 or 0}
+end
+
+local now = holders.microseconds
+local old_number = counter and is_held(holders) and redis.call('zrangebyscore', lock, '0', '0')[1]
+local number, failure = old_number and tonumber(old_number), nil
+if counter and not number then number, failure = draw_number(redis.pcall('get', counter), 1, now) end
+if failure then return redis.error_reply(failure) end
+
+if tests_server then -- These change nothing. They fail if the user could not keep or release the lock.
+  redis.call('zadd', lock, 'xx', '0', '') -- first, because it passes under OOM after another write
+  redis.call('zrem', lock, '')
+  redis.call('set', lock, '', is_held(holders) and 'nx' or 'xx', 'px', '1')
+  set_expiry(holders)
+  redis.call('type', lock)
+  redis.call('zscore', lock, '')
+  redis.call('zrangebyscore', lock, '0', '0')
+  redis.call('zcount', lock, '0', '0')
+end
+admit()
+if tests_server and redis.call('set', lock, 'released', 'nx', 'px', '1') then
+  redis.call('del', lock)
+  return redis.error_reply('ERR kunci: this server cannot share a lock: SET NX overwrites a sorted set')
+end
+if not counter then return {1, time_left or -2} end
+if not old_number then
+  local digits = string.format('%.0f', number)
+  redis.call('set', counter, digits, 'px', life_of_counter(ttl, number, now))
+  redis.call('zadd', lock, '0', digits)
+  set_expiry(holders)
+end
+return {1, time_left or -2, number, now}
 )lua");
 
 /// Admits a holder if it fits or has a reservation, or extends one that is a member already. Safe to repeat.
@@ -112,7 +115,7 @@ return answer(holders, false, is_known and must_wait)
 /// - All members get the fencing token of their group. The first that asks for one draws it.
 /// - SET NX changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks. The counter
 ///   is written after it, so that this refusal leaves no key.
-inline constexpr Script shared_claim{shared_claim_text, "64f7d963117312061743dc95142d20698b5715ba", 1};
+inline constexpr Script shared_claim{shared_claim_text, "42897ccdc4afcaddc675c5afcb1a41f7daf9ecac", 1};
 
 inline constexpr auto shared_refresh_text = joined(R"lua(-- KEYS: the lock
 -- ARGV: the token, and the ttl in ms
@@ -144,7 +147,20 @@ inline constexpr auto shared_release_text = joined(
 local lock, mark = KEYS[1], KEYS[2]
 local token, keep_for = ARGV[1], ARGV[2]
 )lua",
-    clock_function, name_constants, limit_function, member_functions, stand_in_function, R"lua(
+    clock_function, name_constants, R"lua(
+local has_waiter = mark and redis.pcall('get', mark) == '1'
+local its_end = not (has_waiter or keep_for) and tonumber(redis.pcall('zscore', lock, token))
+if its_end then
+  local now = math.floor(microseconds() / 1000)
+  redis.call('zrem', lock, token, '#' .. token, '@' .. token)
+  local last_end = tonumber(redis.pcall('zrange', lock, '-1', '-1', 'withscores')[2] or its_end)
+  if last_end < its_end then
+    redis.pcall('pexpire', lock, string.format('%.0f', math.max(0, last_end - now)))
+  end
+  return its_end > now and 1 or 0
+end
+)lua",
+    limit_function, member_functions, stand_in_function, R"lua(
 local holders = open_group(lock)
 local is_waiter = token:sub(-#NEXT_WAITER) == NEXT_WAITER
 local has_held = left_of(holders, token)
@@ -154,7 +170,7 @@ if has_held and keep_for then
   put(holders, stand_in(token, '/released'), tonumber(keep_for))
 end
 if not holders.owner then remove(holders, is_waiter and token:sub(DIGITS + 1) or token) end
-if not mark or redis.pcall('get', mark) ~= '1' then return has_held and 1 or 0 end
+if not has_waiter then return has_held and 1 or 0 end
 )lua",
     knock_constants, room_functions, open_queue_function, entry_functions, gap_functions, turn_functions,
     closing_functions, let_in_function, R"lua(
@@ -174,7 +190,7 @@ return not has_held and 0 or has_moved and 2 or 1
 )lua");
 
 /// Removes a holder, a waiter or its reservation, and lets the next waiters in.
-inline constexpr Script shared_release{shared_release_text, "6278baa982b25d7162e2b8b7efe08b281aaf4e73", 1};
+inline constexpr Script shared_release{shared_release_text, "4c000dcd15fde1d1ccda821b42f731d1451d6275", 1};
 
 inline constexpr auto shared_queue_up_text = joined(
     queue_up_arguments, clock_function, name_constants, digest_function, knock_constants, limit_function,
@@ -201,6 +217,6 @@ return reply_to(waiters, me, holders.owner or '', look_in)
 )lua");
 
 /// `queue_up` for a waiter that will share the lock. Both kinds wait in one queue.
-inline constexpr Script shared_queue_up{shared_queue_up_text, "99136854427d318be250cadf7937fe425aeda87a", 4};
+inline constexpr Script shared_queue_up{shared_queue_up_text, "d0d3059f02b18a1040c287e61b53a699eb246c18", 4};
 
 }  // namespace kunci::scripts

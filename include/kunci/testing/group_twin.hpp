@@ -80,9 +80,9 @@ class GroupTwin {
     }
 
     void remove(const std::string& member) const {
-        const bool is_last = ends_with(member);
+        const ScriptWorld::Number before = score_in(last_member());
         call("zrem", {lock_, member, '#' + member, '@' + member});
-        if (is_last) set_expiry();
+        if (score_in(last_member()) < before) set_expiry();
     }
 
     [[nodiscard]] bool take_knock() const { return !owner && call("zrem", {lock_, knock}).integer() > 0; }

@@ -27,13 +27,14 @@ class SharedClaimTwin {
     [[nodiscard]] Reply run() {
         group_.remove_dead();
         const ScriptWorld::Number left = group_.left_of(token_);
+        const std::string place = lua_.argument(4) != "0" ? stand_in(token_, scripts::waiter_suffix) : "";
         bool must_wait = false;
         try {
-            must_wait = !left && lua_.key(4) && is_behind();
+            must_wait =
+                !left && lua_.key(4) && (!group_.left_of(place) || group_.fits(token_)) && is_behind();
         } catch (const ScriptError&) {  // NOLINT(bugprone-empty-catch): the script ignores it
         }
-        const std::string place = stand_in(token_, scripts::waiter_suffix);
-        const bool has_turn = lua_.argument(4) != "0" && group_.left_of(place);
+        const bool has_turn = group_.left_of(place).has_value();
         if (!left && !has_turn && (must_wait || !group_.fits(token_))) return refusal();
         const std::size_t counter = lua_.key(5)                   ? 5
                                     : lua_.key(2) && !lua_.key(4) ? 2
