@@ -4,6 +4,7 @@
 #include "judge.hpp"
 #include "one_core.hpp"
 #include "program.hpp"
+#include "server_cost.hpp"
 #include "support/built_file.hpp"
 #include "support/redis_server.hpp"
 
@@ -31,11 +32,12 @@ How a lock passes between contenders. Each is a process with one client, and hol
 processes and servers run on one core. The tables show:
 
 1. The hand-over, from just before a release to the return of the next owner's acquire. The previous owner
-   waits again as soon as there is a new one. A ping is the median of a bare PING in the same run.
+   waits again as soon as there is a new one. A ping is the median of a bare PING in the same run. The
+   aim is 15 of them at the median.
 2. The commands that clients send for each of these acquisitions. Calls inside scripts do not count.
 3. The hand-over through a relay with a delay. The hold is three round trips longer there.
 4. How the turns are shared if everybody asks again right after a release. Use is the acquisitions a second
-   over 1/hold.
+   over 1/hold. The commands on the first server include those in scripts. The aim is 25.
 5. The longest hand-over after waiters were killed or frozen.
 
 "By hand" runs kunci's scripts with hiredis on one thread. "Without the claim" is no lock: it stops at the
@@ -210,17 +212,22 @@ class Report {
         std::cout << "\nTurns in " << scale_.time_for_turns.count()
                   << " ms.\n\n"
                      "| | contenders | fewest | most | fewest over most | bound | | Jain's index | use | "
-                     "bound | |\n"
-                     "|---|---|---|---|---|---|---|---|---|---|---|\n";
+                     "bound | | server's commands for a turn |\n"
+                     "|---|---|---|---|---|---|---|---|---|---|---|---|\n";
         const auto possible = static_cast<double>(scale_.time_for_turns / usual_hold);
         for (const Entry& entry : entries_) {
+            const ServerCost before{entry.entrant.servers.front()};
             const Shares shares =
                 contest_for_turns(entry.entrant, entry.contenders_for_turns, scale_.time_for_turns);
             std::cout << row_start(entry, entry.contenders_for_turns) << shares.fewest() << " | "
                       << shares.most() << " | "
                       << at_least(entry, shares.fewest() / shares.most(), bound::fewest_over_most) << " | "
                       << rounded(shares.jain(), 2) << " | "
-                      << at_least(entry, shares.total() / possible, bound::use) << " |\n"
+                      << at_least(entry, shares.total() / possible, bound::use) << " | "
+                      << rounded((ServerCost{entry.entrant.servers.front()}.commands - before.commands) /
+                                     shares.total(),
+                                 1)
+                      << " |\n"
                       << std::flush;
         }
     }

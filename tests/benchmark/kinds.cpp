@@ -1,6 +1,7 @@
 // What readers and semaphores cost. See --help.
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
+#include <kunci/scripts/lock_scripts.hpp>
 
 #include "beside.hpp"
 #include "by_hand.hpp"
@@ -13,6 +14,7 @@
 #include "readers_behind_writer.hpp"
 #include "runs.hpp"
 #include "server.hpp"
+#include "server_cost.hpp"
 #include "server_times.hpp"
 #include "sharers.hpp"
 #include "stranger.hpp"
@@ -26,6 +28,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <iomanip>
 #include <iostream>
 #include <list>
@@ -48,16 +51,19 @@ constexpr std::string_view usage =
 What readers and semaphores cost. The tables show:
 
 1. The round trips after which all readers behind a writer are in, through a relay with a delay.
-2. What the gaps of a group cost. A client that waits for only 1 s begins no gap, unless it has to queue.
-3. How long a writer waits that only sends SET NX every 50 ms, beside holders that overlap.
+2. What the gaps of a group cost without a writer. A client that waits for only 1 s begins no gap, unless it
+   has to queue.
+3. How long a writer waits that only sends SET NX every 50 ms, beside holders that overlap. Its first wait is
+   for a rare gap.
 4. The server's time for one more holder, in groups of several sizes. It should not grow with the size.
-5. The time to take a place of a free semaphore and give it back. A guard should beat each other client.
-6. The turns of processes that compete for a semaphore, and hold a place for 2 ms. kunci should have most.
+5. The server's processor time and commands for one holder, beside those of a semaphore by hand.
+6. The time to take a place of a free semaphore and give it back. A guard should beat each other client.
+7. The turns of processes that compete for a semaphore, and hold a place for 2 ms. kunci should have most.
 
-For the last three, all processes run on one core. The result is 1 if a bound is missed; on a busy machine
+For the last four, all processes run on one core. The result is 1 if a bound is missed; on a busy machine
 that may be the machine. --quick only shows that everything runs.
 
---beside adds another client's semaphore to the last two tables. `COMMAND LIMIT URL` times cycles: see
+--beside adds another client's semaphore to the last three tables. `COMMAND LIMIT URL` times cycles: see
 stranger.hpp. `COMMAND LIMIT KEY URL` starts a contender: see take_turns.hpp.
 
 It starts redis-servers of its own.
@@ -66,6 +72,8 @@ It starts redis-servers of its own.
 namespace bound {
 constexpr double round_trips = 5;
 constexpr double ms_of_writer = 2000;
+constexpr double ms_of_first_wait = 30'000 + ms_of_writer;
+constexpr double server_time_over_by_hand = 2;
 constexpr double largest_group_over_smallest = 1.3;
 constexpr double time_over_peer = 1;
 }  // namespace bound
@@ -85,10 +93,11 @@ struct Extent {
     std::vector<std::size_t> group_sizes{1, 40, 100, 10'000};
     Scale cycles{.runs = 11, .cycles = 500};
     std::size_t contenders = 12;
+    bool writer_knocks = false;  ///< As one of kunci does, so that it need not wait for a rare gap.
 };
 
 Extent quick_extent() {
-    return {2, 2ms, 1, {5ms}, 20ms, {1, 2}, {.runs = 1, .cycles = 10}, 4};
+    return {2, 2ms, 1, {5ms}, 20ms, {1, 2}, {.runs = 1, .cycles = 10}, 4, true};
 }
 
 std::string name_of(Limit limit) {
@@ -130,35 +139,43 @@ void print_gaps(const Extent& extent) {
     }
 }
 
-/// Takes the lock like a library without a queue, and returns the wait. It gives up at five times the bound.
+/// Takes the lock like a library without a queue, and returns the wait. It gives up at twice the longer bound.
 Milliseconds write_by_polling(ByHand& writer) {
     const auto begin = monotonic_now();
-    for (auto next = 50ms; next <= Milliseconds{5 * bound::ms_of_writer}; next += 50ms) {
+    for (auto next = 50ms; next <= Milliseconds{2 * bound::ms_of_first_wait}; next += 50ms) {
         if (writer.ask("SET", "lock:k", "writer", "NX", "PX", "5")->type != REDIS_REPLY_NIL) break;
         std::this_thread::sleep_for(begin + next - monotonic_now());
     }
     return monotonic_now() - begin;
 }
 
-void print_writer(Limit limit, std::chrono::milliseconds hold, int rounds, Judge& judge) {
+void print_writer(Limit limit, std::chrono::milliseconds hold, const Extent& extent, Judge& judge) {
     Sharers sharers{{limit, hold, 10s}};
     ByHand writer{sharers.server().url()};
     Runs waits;
-    for (int i = 0; i < rounds; ++i) {
+    double first = 0;
+    for (int i = 0; i <= extent.rounds; ++i) {
         std::this_thread::sleep_for(100ms + i * 70ms);  // arrives at another point between two gaps each time
-        waits.add(write_by_polling(writer).count());
+        if (extent.writer_knocks)
+            sharers.server().command({"EVAL", scripts::claim.text, "1", "lock:k", "writer", "5"});
+        const double wait = write_by_polling(writer).count();
+        if (i == 0) first = wait;
+        if (i > 0) waits.add(wait);
     }
     sharers.end();
-    std::cout << "| " << name_of(limit) << " | " << hold.count() << " | " << waits << " | "
-              << bound::ms_of_writer << " | " << judge.judge(waits.most() <= bound::ms_of_writer) << " |\n";
+    std::cout << "| " << name_of(limit) << " | " << hold.count() << " | " << first << " | "
+              << bound::ms_of_first_wait << " | " << judge.judge(first <= bound::ms_of_first_wait) << " | "
+              << waits << " | " << bound::ms_of_writer << " | "
+              << judge.judge(waits.most() <= bound::ms_of_writer) << " |\n";
 }
 
 void print_writers(const Extent& extent, Judge& judge) {
     std::cout << "\nThe wait of a writer that sends SET NX every 50 ms, in ms.\n\n"
-                 "| beside | hold, ms | median | min | max | bound | |\n|---|---|---|---|---|---|---|\n";
-    for (const auto hold : extent.holds) print_writer({}, hold, extent.rounds, judge);
+                 "| beside | hold, ms | first | bound | | then: median | min | max | bound | "
+                 "|\n|---|---|---|---|---|---|---|---|---|---|\n";
+    for (const auto hold : extent.holds) print_writer({}, hold, extent, judge);
     for (const auto hold : extent.holds) {
-        if (hold < 100ms) print_writer(places, hold, extent.rounds, judge);  // longer holds leave it no gap
+        if (hold < 100ms) print_writer(places, hold, extent, judge);  // longer holds leave it no gap
     }
 }
 
@@ -197,6 +214,60 @@ Client client_of(std::string_view name, auto cycle) {
 
 std::string with_limit(std::string_view command) {
     return std::string{command} + ' ' + std::to_string(places);
+}
+
+void print_server_costs(const Extent& extent, const std::vector<Beside>& peers, Judge& judge) {
+    struct Row {
+        std::string name;
+        std::function<void(int cycles)> run;
+        bool has_bound = false;
+        Runs microseconds = {};
+        Runs commands = {};
+    };
+    const test::RedisServer server;
+    SemaphoreByHand by_hand{server.url()};
+    DistributedLock locks{HiredisConnection{server.url()}, patient};
+    std::vector<Row> rows{{"a semaphore by hand, beside one", [&](int cycles) {
+                               for (int i = 0; i < cycles; ++i) by_hand.cycle();
+                           }}};
+    for (const bool is_alone : {false, true}) {
+        for (const Limit limit : {Limit{}, Limit{places}}) {
+            const std::string name = name_of(limit) + (is_alone ? ", alone" : ", beside one");
+            const LockOptions options{.ttl = 1h, .wait_timeout = 10s, .shared = true, .limit = limit};
+            if (!is_alone) static_cast<void>(locks.acquire(name, options));
+            const auto run = [&locks, name, options](int cycles) {
+                for (int i = 0; i < cycles; ++i)
+                    static_cast<void>(locks.release(locks.acquire(name, options)));
+            };
+            rows.push_back({name, run, true});
+        }
+    }
+    std::list<Stranger> strangers;
+    for (const Beside& each : peers) {
+        Stranger& added = strangers.emplace_back(with_limit(each.command), server.url());
+        rows.push_back({std::string{each.name} + ", alone", [&added](int cycles) { added.run(cycles); }});
+    }
+    const int cycles = 4 * extent.cycles.cycles;
+    for (int run = 0; run < extent.cycles.runs; ++run) {
+        for (Row& row : rows) {
+            const ServerCost before{server};
+            row.run(cycles);
+            const ServerCost after{server};
+            row.microseconds.add((after.microseconds - before.microseconds) / cycles);
+            row.commands.add((after.commands - before.commands) / cycles);
+        }
+    }
+    std::cout << "\nWhat a claim and a release cost the server.\n\n"
+                 "| | commands | microseconds | over by hand | bound | |\n|---|---|---|---|---|---|\n";
+    for (const Row& row : rows) {
+        const double ratio = row.microseconds.ratio_to(rows.front().microseconds);
+        std::cout << "| " << row.name << " | " << row.commands.median() << " | " << row.microseconds.median()
+                  << " | " << ratio << " | ";
+        if (row.has_bound)
+            std::cout << bound::server_time_over_by_hand << " | "
+                      << judge.judge(ratio <= bound::server_time_over_by_hand);
+        std::cout << (row.has_bound ? " |\n" : "| |\n");
+    }
 }
 
 void print_alone(const Extent& extent, const std::vector<Beside>& peers, Judge& judge) {
@@ -247,16 +318,18 @@ double print_contest(const Beside& entrant, const Extent& extent) {
     const Shares shares{turns, extent.contenders, begin, begin + extent.time};
     const double rate = a_second(static_cast<std::size_t>(shares.total()), extent.time);
     std::cout << "| " << entrant.name << " | " << shares.fewest() / shares.most() << " | "
-              << longest_wait(turns, extent.contenders, begin).count() << " | " << rate << " | ";
+              << longest_wait(turns, extent.contenders, begin).count() << " | "
+              << ServerCost{server}.commands / shares.total() << " | " << rate << " | ";
     return rate;
 }
 
 void print_contended(const Extent& extent, const std::vector<Beside>& peers, Judge& judge) {
     std::cout << '\n'
               << extent.contenders << " processes and " << places
-              << " places.\n\n| | fewest turns over most | longest wait, ms | turns a second | over kunci's "
+              << " places.\n\n| | fewest turns over most | longest wait, ms | server's commands for a turn | "
+                 "turns a second | over kunci's "
                  "| bound | |\n"
-                 "|---|---|---|---|---|---|---|\n";
+                 "|---|---|---|---|---|---|---|---|\n";
     const double of_kunci =
         print_contest({"kunci", "'" + test::built_file(KUNCI_CONTENDER) + "' --limit"}, extent);
     std::cout << "| | |\n";
@@ -278,6 +351,7 @@ bool measure(bool quick, const Arguments& others) {
     print_writers(extent, judge);
     stay_on_one_core();
     print_server_times(extent, judge);
+    print_server_costs(extent, peers, judge);
     print_alone(extent, peers, judge);
     print_contended(extent, peers, judge);
     return judge.all_kept();

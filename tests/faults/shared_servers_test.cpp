@@ -103,6 +103,29 @@ TEST_F(SharedServers, user_that_lacks_a_right_to_write_joins_no_group_and_leaves
     }
 }
 
+TEST_F(SharedServers, client_tests_its_rights_only_until_it_has_shared_a_lock) {
+    auto locks = client(server_);
+    EXPECT_TRUE(locks.lock("k", reading()).release());
+    const std::size_t tests = server_.executed("set");
+    EXPECT_GT(tests, 0U);
+    EXPECT_TRUE(locks.lock("other", one_of(2)).release());
+    EXPECT_EQ(server_.executed("set"), tests);
+}
+
+TEST_F(SharedServers, user_that_loses_its_right_to_set_an_expiry_leaves_no_key_without_one) {
+    auto locks = client_with(sharing_with_hand_off);
+    const LockGuard stays = locks.lock("k", reading());
+    server_.command({"ACL", "SETUSER", "worker", "-@keyspace"});
+    for (const char* name : {"other", "k"}) {
+        std::error_code error;
+        EXPECT_FALSE(locks.try_acquire(name, reading({.ttl = 10min, .wait_timeout = in_the_end}), error));
+        EXPECT_EQ(error, make_error_code(Errc::acl_denied));
+    }
+    EXPECT_EQ(server_.cli({"KEYS", "*"}), "lock:k");
+    EXPECT_GT(ttl_on(server_), 0ms);
+    EXPECT_EQ(members_on(server_).size(), 1U);
+}
+
 TEST_F(SharedServers, user_that_lacks_a_right_does_not_make_a_reservation_last_for_ever) {
     const std::string reservation = std::string(32, 'a') + "*/next waiter";
     for (const std::string lacks : {"-zrange", "-pexpire"}) {

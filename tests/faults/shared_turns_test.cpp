@@ -1,4 +1,5 @@
 // Neither readers nor writers starve, whatever their clients can do. The simulation checks how soon each is served.
+#include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/scripts/shared_scripts.hpp>
 
 #include "shared_bench.hpp"
@@ -149,8 +150,19 @@ TEST_F(SharedTurns, writer_that_only_tries_gets_in_beside_readers_that_overlap) 
     expect_turns(locks_, at_once, 0);
 }
 
+// As a job that a shell starts again and again.
+TEST_F(SharedTurns, writer_with_a_new_client_knocks_at_its_first_try) {
+    for (const bool fencing : {false, true}) {
+        const LockGuard reader = locks_.lock("k", reading());
+        EXPECT_FALSE(client(server_).try_lock("k", {.fencing = fencing}));
+        EXPECT_NE(server_.cli({"ZSCORE", "lock:k", "!writer"}), "") << fencing;
+    }
+}
+
 TEST_F(SharedTurns, writer_that_only_sends_set_nx_gets_in_beside_readers_that_overlap) {
     start(reading(polling));
+    server_.command(
+        {"HSET", "waiters-alive:{lock:k}", "quiet", "1"});  // so long ago that the rare gap is due
     expect_turns([&] { return server_.cli({"SET", "lock:k", "foreign", "NX", "PX", "10"}) == "OK"; });
 }
 
@@ -165,9 +177,18 @@ TEST_F(SharedTurns, one_that_only_tries_gets_into_a_semaphore_whose_queue_never_
     EXPECT_LE(regulars_.most_inside(), 2);
 }
 
-// The tries span two of the gaps that the readers leave for writers.
-TEST_F(SharedTurns, readers_alone_are_never_refused) {
+// The tries span two of the times at which a gap is due.
+TEST_F(SharedTurns, readers_without_a_writer_never_queue) {
     start(reading(polling));
+    for (const Deadline end = within(2200ms); SteadyClock::now() < end; let_pass(10ms))
+        ASSERT_TRUE(locks_.try_lock("k", reading()));
+    EXPECT_EQ(server_.executed("zrank"), 0U);
+}
+
+// The tries span two gaps.
+TEST_F(SharedTurns, readers_are_not_refused_for_a_gap) {
+    start(reading(polling));
+    server_.command({"EVAL", scripts::claim.text, "1", "lock:k", "writer", "1"});
     for (const Deadline end = within(2200ms); SteadyClock::now() < end; let_pass(10ms)) {
         ASSERT_TRUE(locks_.try_lock("k", reading()));
         std::error_code error;
@@ -179,6 +200,7 @@ TEST_F(SharedTurns, readers_alone_are_never_refused) {
 TEST_F(SharedTurns, long_reader_keeps_no_other_reader_waiting) {
     const LockGuard stays = locks_.lock("k", reading());
     let_pass(1s);
+    server_.command({"EVAL", scripts::claim.text, "1", "lock:k", "writer", "1"});
     for (const Deadline end = within(1500ms); SteadyClock::now() < end; let_pass(10ms))
         ASSERT_TRUE(locks_.try_lock("k", reading(patient)));
     EXPECT_EQ(server_.executed("subscribe"), 0U) << "a reader has waited";
@@ -224,7 +246,7 @@ TEST_F(SharedTurns, writer_hears_when_only_a_dead_reader_is_left) {
     Queued writer{server_, 1};
     // It passes the queue, as one that had come before the writer and had ended sooner.
     const std::string dead = std::string(32, 'a') + '*';
-    server_.command({"EVAL", std::string{scripts::shared_claim.text}, "1", "lock:k", dead, "300", "0"});
+    server_.command({"EVAL", std::string{scripts::shared_claim.text}, "1", "lock:k", dead, "300", "tries"});
     EXPECT_TRUE(alive.release());
     EXPECT_TRUE(writer[0].gets_it());
 }

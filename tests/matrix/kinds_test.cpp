@@ -178,6 +178,7 @@ TEST_F(Kinds, a_writer_that_only_sends_set_nx_gets_in_between_readers_that_overl
         }
     }};
     EXPECT_TRUE(poll_until([&] { return milliseconds_left() > 0; }, patience));
+    server.command({"HSET", "waiters-alive:{lock:k}", "quiet", "1"});  // so long ago that the rare gap is due
     EXPECT_TRUE(poll_until(
         [&] {
             return server.cli({"SET", "lock:k", "other", "NX", "PX", "1"}) == "OK";

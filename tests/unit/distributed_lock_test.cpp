@@ -44,6 +44,40 @@ TEST(DistributedLock, sends_one_set_and_one_evalsha_and_nothing_else) {
     EXPECT_EQ(bench.server.commands(), expected);
 }
 
+TEST(DistributedLock, knocks_now_and_then_with_a_try_that_is_refused_again_and_again) {
+    ModelBench bench;
+    const auto reader = bench.locks.acquire("k", {.shared = true});
+    const auto first_command_of_try = [&](const char* name) {
+        bench.server.clear_commands();
+        EXPECT_EQ(bench.locks.try_acquire(name).has_value(), name != std::string{"k"});
+        return bench.server.commands().at(0).at(0) + ' ';
+    };
+    std::string names;
+    for (int i = 0; i < 10; ++i, bench.clock.advance(50ms)) names += first_command_of_try("k");
+    EXPECT_EQ(names, "SET SET SET SET EVALSHA SET SET SET SET EVALSHA ");
+    EXPECT_FALSE(bench.server.command({"ZSCORE", "lock:k", "!writer"}).is(Reply::Kind::nil));
+    EXPECT_EQ(first_command_of_try("k"), "SET ");
+    bench.clock.advance(1s);
+    EXPECT_EQ(first_command_of_try("free"), "SET ");
+    bench.clock.advance(4s);
+    EXPECT_EQ(first_command_of_try("k"), "SET ") << "that is no loop";
+}
+
+TEST(DistributedLock, lets_readers_on_a_manual_clock_overlap_for_ever) {
+    ModelBench bench;
+    const kunci::LockOptions reading{.wait_timeout = 10s, .shared = true};
+    auto last = bench.locks.acquire("k", reading);
+    // A reader that had to wait would block this thread, so a bare claim goes before each.
+    for (int i = 0; i < 200; ++i, bench.clock.advance(400ms)) {
+        const std::string token = std::string(32, 'a') + '*';
+        const Reply reply = bench.server.command({"EVAL", kunci::scripts::shared_claim.text, "4", "lock:k",
+                                                  "waiters:{lock:k}", "waiters-order:{lock:k}",
+                                                  "waiters-alive:{lock:k}", token, "1", "waits"});
+        ASSERT_EQ(reply.elements().at(0).integer(), 1) << i;
+        ASSERT_TRUE(bench.locks.release(std::exchange(last, bench.locks.acquire("k", reading))));
+    }
+}
+
 TEST(DistributedLock, lets_a_leader_step_down_by_a_wait_that_its_token_cancels) {
     ModelBench bench;
     std::stop_source shutdown;

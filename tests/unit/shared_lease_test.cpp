@@ -40,7 +40,7 @@ TEST(SharedLease, is_claimed_refreshed_and_released_by_its_own_scripts) {
     s.lease.begin(s.now + 1s, false);
     const Request claim = s.request();
     EXPECT_EQ(claim.command[1], scripts::shared_claim.sha1);
-    EXPECT_EQ(arguments_of(claim), "4 lock:k " + queue + std::string{token} + " 10000 0");
+    EXPECT_EQ(arguments_of(claim), "4 lock:k " + queue + std::string{token} + " 10000 tries 0 1");
     s.answer(claim, LeaseScript::claimed());
     s.now = s.lease.wake_at();
     const Request refresh = s.request();
@@ -60,7 +60,7 @@ TEST(SharedLease, is_claimed_without_the_queue_if_its_keys_are_refused) {
         s.lease.begin(s.now + 1s, false);
         s.answer(s.request(), LeaseScript::error(error));
         const Request plain = s.request();
-        EXPECT_EQ(arguments_of(plain), "1 lock:k " + std::string{token} + " 10000 0");
+        EXPECT_EQ(arguments_of(plain), "1 lock:k " + std::string{token} + " 10000 tries 0 1");
         s.answer(plain, LeaseScript::claimed());
         EXPECT_EQ(s.lease.try_state(), LeaseTry::granted);
     }
@@ -73,23 +73,23 @@ TEST(SharedLease, with_fencing_fails_in_a_half_moved_slot) {
     s.lease.begin(s.now + 1s, false);
     s.answer(s.request(), LeaseScript::error("TRYAGAIN later"));
     const Request plain = s.request();
-    EXPECT_EQ(arguments_of(plain), "2 lock:k fence:{lock:k} " + std::string{token} + " 10000 0");
+    EXPECT_EQ(arguments_of(plain), "2 lock:k fence:{lock:k} " + std::string{token} + " 10000 tries 0 1");
     s.answer(plain, LeaseScript::error("TRYAGAIN later"));
     EXPECT_EQ(s.lease.try_state(), LeaseTry::failed);
     EXPECT_EQ(s.lease.verdict().code, Errc::cluster_down);
 }
 
 TEST(SharedLease, waits_for_a_gap_only_if_that_cannot_end_its_wait) {
-    const auto can_wait = [](Duration wait) {
+    const auto manner = [](Duration wait) {
         LeaseScript s{reader, token};
         Acquisition acquisition{s.lease, {s.now, wait}, 1};
         const Command claim = acquisition.next_request(s.now).value().command;
-        EXPECT_EQ(acquisition.can_wait_for_others(), claim[claim.size() - 1] == "1");
-        return claim[claim.size() - 1] == "1";
+        EXPECT_EQ(acquisition.can_wait_for_others(), claim[claim.size() - 3] == "waits");
+        return std::string{claim[claim.size() - 3]};
     };
-    EXPECT_FALSE(can_wait(0s));
-    EXPECT_FALSE(can_wait(1s));
-    EXPECT_TRUE(can_wait(2s));
+    EXPECT_EQ(manner(0s), "tries");
+    EXPECT_EQ(manner(1s), "hurries");
+    EXPECT_EQ(manner(2s), "waits");
 }
 
 TEST(SharedLease, with_a_short_wait_tries_first_though_its_client_has_just_left_the_queue) {

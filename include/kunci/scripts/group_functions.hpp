@@ -52,17 +52,18 @@ end
 -- Adds a member for `span` ms, or moves its end forward.
 local function put(group, member, span)
   local ends, start, limit = group.now + span, group.now - START_OFFSET, limit_of(member)
+  local added
   if limit < math.huge then
-    redis.call('zadd', group.key, ends, member, start, '@' .. member, limit - LIMIT_OFFSET, '#' .. member)
+    local score = limit - LIMIT_OFFSET
+    added = redis.call('zadd', group.key, ends, member, start, '@' .. member, score, '#' .. member)
   else
-    redis.call('zadd', group.key, ends, member, start, '@' .. member)
+    added = redis.call('zadd', group.key, ends, member, start, '@' .. member)
   end
   group.size, group.limit = nil, math.min(group.limit, limit)
   if ends <= group.ends then return end
-  local is_new = not group.last
   group.last, group.ends = member, ends
   if pcall(set_expiry, group) then return end
-  if is_new then remove(group, member) end -- the key would stay for ever
+  if added > 0 then remove(group, member) end -- a new key would stay for ever
   set_expiry(group) -- raises the error
 end
 

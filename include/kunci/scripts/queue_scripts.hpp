@@ -44,6 +44,7 @@ local KEYS_OUTLIVE_MS = 12000 -- an entry, so that most calls need not renew the
 local RETURN_MS = 300 -- for the waiters whose entries a new master has lost
 local MOST_DROPS = 100 -- in one call
 local LOOK_MS = 9 -- the first waiter's pause in a gap
+local SHARED_LOOK_MS = 1 -- the same in a group, whose gaps stay rare if it misses a writer
 -- The outlooks:
 local NO_MESSAGE = 0
 local HOLDER_TELLS = 1 -- its release will send a message
@@ -154,7 +155,8 @@ local function reply_to(queue, waiter, owner, look_in)
   if may_be_first and first_listener(queue) == waiter.name then rank = 0 end
   local outlook = waiter.passes_on and PASSED_ON or BETWEEN_HOLDERS
   if is_in_gap(queue) then
-    look_in = rank == 0 and math.min(queue.gap_left, LOOK_MS) or queue.gap_left
+    local pause = waiter.name:find('%*') and SHARED_LOOK_MS or LOOK_MS
+    look_in = rank == 0 and math.min(queue.gap_left, pause) or queue.gap_left
     return {0, waiter.was_queued, rank, waiter.ticket, look_in, outlook, 0}
   end
   if not waiter.passes_on then
@@ -209,7 +211,7 @@ return reply_to(queue, me, not is_shared and owner or '', redis.call('pttl', KEY
 ///
 /// KEYS 3 and 4 are named only for the server to see them. In a half-moved slot, the script would otherwise make
 /// them on the target while the source has them, and MIGRATE would fail.
-inline constexpr Script queue_up{queue_up_text, "3db97f4fad26915123da39534e563e88cd01d1b9", 4};
+inline constexpr Script queue_up{queue_up_text, "f52ff42baafab487674c9edb595a033fc1fca81c", 4};
 
 inline constexpr auto hand_over_text = joined(
     R"lua(-- KEYS: the lock, and its mark of waiters; then, or both missing, the other keys of its queue

@@ -115,7 +115,7 @@ return {1, time_left or -2, number, now}
 /// - All members get the fencing token of their group. The first that asks for one draws it.
 /// - SET NX changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks. The counter
 ///   is written after it, so that this refusal leaves no key.
-inline constexpr Script shared_claim{shared_claim_text, "42897ccdc4afcaddc675c5afcb1a41f7daf9ecac", 1};
+inline constexpr Script shared_claim{shared_claim_text, "18ea338d47d30ab7f8620ecc830b702a1beeda40", 1};
 
 inline constexpr auto shared_refresh_text = joined(R"lua(-- KEYS: the lock
 -- ARGV: the token, and the ttl in ms
@@ -190,7 +190,7 @@ return not has_held and 0 or has_moved and 2 or 1
 )lua");
 
 /// Removes a holder, a waiter or its reservation, and lets the next waiters in.
-inline constexpr Script shared_release{shared_release_text, "4c000dcd15fde1d1ccda821b42f731d1451d6275", 1};
+inline constexpr Script shared_release{shared_release_text, "707eb2c8547e139e73c848a49504aa6435f67f09", 1};
 
 inline constexpr auto shared_queue_up_text = joined(
     queue_up_arguments, clock_function, name_constants, digest_function, knock_constants, limit_function,
@@ -217,6 +217,6 @@ return reply_to(waiters, me, holders.owner or '', look_in)
 )lua");
 
 /// `queue_up` for a waiter that will share the lock. Both kinds wait in one queue.
-inline constexpr Script shared_queue_up{shared_queue_up_text, "d0d3059f02b18a1040c287e61b53a699eb246c18", 4};
+inline constexpr Script shared_queue_up{shared_queue_up_text, "8c07087e50e3a9aec6b7b3d1344d10f26a45bf28", 4};
 
 }  // namespace kunci::scripts

@@ -45,7 +45,8 @@ class WaiterTwin {
         std::int64_t rank = queue.call("zrank", {queue.order, me_}).integer();
         if (rank > 0 && static_cast<double>(rank) < QueueTwin::front_ranks && queue.first_listener() == me_)
             rank = 0;
-        const double look_in = rank == 0 ? (std::min)(queue.gap_left, of_waiter("LOOK_MS")) : queue.gap_left;
+        const double pause = kind_in(me_).empty() ? of_waiter("LOOK_MS") : of_waiter("SHARED_LOOK_MS");
+        const double look_in = rank == 0 ? (std::min)(queue.gap_left, pause) : queue.gap_left;
         if (queue.is_in_gap())
             return reply(false, rank, look_in,
                          passes_on_ ? of_waiter("PASSED_ON") : of_waiter("BETWEEN_HOLDERS"));
