@@ -222,9 +222,12 @@ local lock, mark, has_queued = KEYS[1], KEYS[2], KEYS[3]
 local token = ARGV[1]
 )lua",
     name_constants, R"lua(
--- A waiter may wait for a group, whose key is no string.
-local may_meet_group = has_queued and token:sub(2 * DIGITS + 1) == NEXT_WAITER
-local owner = (may_meet_group and redis.pcall or redis.call)('get', lock)
+local owner
+if has_queued and token:sub(2 * DIGITS + 1) == NEXT_WAITER then
+  owner = redis.pcall('get', lock) -- a waiter may wait for a group, whose key is no string
+else
+  owner = redis.call('get', lock)
+end
 if owner == token and has_queued then
   redis.call('del', lock)
 elseif owner == token then
@@ -275,6 +278,6 @@ return is_passed_on == true and 2 or 1
 ///
 /// With a waiter's name for a token, it takes that waiter out of the queue, and passes on its reservation. So a
 /// waiter may give up in the instant of its turn.
-inline constexpr Script hand_over{hand_over_text, "67af12025000bdb9fb1e652a903bc43800eddff6", 2};
+inline constexpr Script hand_over{hand_over_text, "8aabfdedaa587e6ae12003faf321b73aae1fdf3b", 2};
 
 }  // namespace kunci::scripts

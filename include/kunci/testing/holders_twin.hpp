@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/connection/reply.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
+#include <kunci/scripts/queue_functions.hpp>
 #include <kunci/scripts/sha1.hpp>
 #include <kunci/testing/fencing_script_twins.hpp>
 #include <kunci/testing/group_twin.hpp>

@@ -25,7 +25,7 @@
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
+#include <kunci/scripts/queue_functions.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

@@ -4,7 +4,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/small_bytes.hpp>
 #include <kunci/detail/token_kind.hpp>
-#include <kunci/scripts/queue_scripts.hpp>
+#include <kunci/scripts/queue_functions.hpp>
 #include <kunci/scripts/sha1.hpp>
 
 #include <cstddef>
@@ -25,7 +25,7 @@ struct QueueMessage {
     std::string_view key;
 };
 
-/// The channel of one client, and the names of its waiters. queue_scripts.hpp has the formats. Value type.
+/// The channel of one client, and the names of its waiters. queue_functions.hpp has the formats. Value type.
 class Channel {
   public:
     /// REQUIRES: `random_digits` begins with 16 random hexadecimal digits.
