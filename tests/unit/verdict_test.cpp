@@ -99,8 +99,9 @@ TEST_P(ServerErrors, are_told_apart) {
     EXPECT_EQ(verdict.answer, expected.answer);
     EXPECT_EQ(verdict.code, expected.code);
     EXPECT_EQ(verdict.permanent, expected.permanent);
-    EXPECT_EQ(verdict.detail.str(),
-              std::string{expected.text} + kunci::detail::hint_for(verdict.code_word.view()));
+    const auto* known = kunci::detail::find_phrase(expected.text);
+    EXPECT_EQ(verdict.detail.str(), expected.text + kunci::detail::hint_for(verdict.code_word.view()) +
+                                        std::string{known != nullptr ? known->hint : ""});
 }
 
 INSTANTIATE_TEST_SUITE_P(
@@ -150,6 +151,11 @@ INSTANTIATE_TEST_SUITE_P(
         ErrorCase{"ERR max number of clients reached", Answer::failed, Errc::too_many_clients, false},
         ErrorCase{"ERR max concurrent connections exceeded", Answer::failed, Errc::too_many_clients, false},
         ErrorCase{"ERR Unknown Redis command called from script", Answer::failed, Errc::misconfigured, true},
+        ErrorCase{"ERR This Redis command is not allowed from script", Answer::failed, Errc::misconfigured,
+                  true},
+        ErrorCase{"ERR command eval not support for normal user", Answer::failed, Errc::misconfigured, true},
+        ErrorCase{"ERR bad lua script for redis cluster, nobody knows this rule", Answer::failed,
+                  Errc::misconfigured, true},
         ErrorCase{"MOVED 3999 127.0.0.1:6381", Answer::failed, Errc::wrong_node, true},
         ErrorCase{"CROSSSLOT Keys in request don't hash to the same slot", Answer::failed, Errc::cross_slot,
                   true},

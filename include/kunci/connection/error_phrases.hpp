@@ -24,12 +24,19 @@ inline constexpr std::string_view needs_scripts =
     " (kunci needs SET and Lua scripts: are they switched off, or is this a Sentinel's port? "
     "A Sentinel needs a redis+sentinel:// URL)";
 
-/// The command `kunci` looks for this hint, and adds advice of its own.
+/// The command `kunci` looks for these hints, and adds advice of its own.
 inline constexpr const char* fencing_needs_scripts = " (fencing tokens need scripts)";
+inline constexpr std::string_view scripts_are_checked =
+    " (shared locks and the queue fail this proxy's check of scripts: use exclusive locks, or switch it off; "
+    "on Alibaba Cloud, set script_check_enable to 0)";
+inline constexpr std::string_view script_lacks_command =
+    " (scripts cannot use a command here, and `kunci doctor` names it: allow it, or do without the fencing "
+    "tokens or shared locks that need it)";
+inline constexpr std::string_view script_lacks_right = " (`kunci doctor` names the rights to grant)";
 
 inline constexpr std::array error_phrases{
-    ErrorPhrase{"user executing the script can't", Errc::acl_denied, "NOPERM"},  // up to Redis 7.0
-    ErrorPhrase{"ACL failure in script: ", Errc::acl_denied, "NOPERM"},          // Redis 7.2, Valkey
+    ErrorPhrase{"user executing the script can't", Errc::acl_denied, "NOPERM", script_lacks_right},  // to 7.0
+    ErrorPhrase{"ACL failure in script: ", Errc::acl_denied, "NOPERM", script_lacks_right},  // 7.2, Valkey
     ErrorPhrase{"while the cluster is down", Errc::cluster_down, "CLUSTERDOWN"},
     ErrorPhrase{"slot not served", Errc::cluster_down, "CLUSTERDOWN"},
     // The script has emptied a key in a slot that is being moved. The next try goes to the target.
@@ -40,7 +47,10 @@ inline constexpr std::array error_phrases{
     ErrorPhrase{"ERR unknown command", Errc::misconfigured, "ERR", needs_scripts},
     ErrorPhrase{"scripting support disabled", Errc::misconfigured, "ERR", needs_scripts},  // Garnet
     ErrorPhrase{"not find scripting engine", Errc::misconfigured, "ERR", needs_scripts},   // Valkey 9.1
-    ErrorPhrase{"Unknown Redis command called from", Errc::misconfigured, "ERR"},
+    ErrorPhrase{"eval not support for", Errc::misconfigured, "ERR", needs_scripts},        // Alibaba
+    ErrorPhrase{"ERR bad lua script", Errc::misconfigured, "ERR", scripts_are_checked},    // Alibaba
+    ErrorPhrase{" command called from ", Errc::misconfigured, "ERR", script_lacks_command},
+    ErrorPhrase{"is not allowed from script", Errc::misconfigured, "ERR", script_lacks_command},
 };
 
 /// Returns what to append to the message of an error with this code word.
