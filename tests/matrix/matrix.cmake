@@ -5,7 +5,8 @@ set(matrix_tests
     kinds_test.cpp
     own_commands_test.cpp
     proxy_errors_test.cpp
-    refusals_test.cpp)
+    refusals_test.cpp
+    refused_scripts_test.cpp)
 kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*_test.cpp" ${matrix_tests} real_proxies_test.cpp)
 list(TRANSFORM matrix_tests PREPEND matrix/)
 kunci_add_gtest(matrix SOURCES ${matrix_tests})

@@ -32,13 +32,16 @@ class StandIn {
     /// By the name of the command.
     using Answers = std::map<std::string, Reply>;
 
-    explicit StandIn(Rule rule) : rule_{std::move(rule)} {}
-    explicit StandIn(Answers answers)
+    /// `arguments`: for the real server.
+    explicit StandIn(Rule rule, const std::vector<std::string>& arguments = {})
+        : rule_{std::move(rule)}, server_{arguments} {}
+    explicit StandIn(Answers answers, const std::vector<std::string>& arguments = {})
         : StandIn{[answers = std::move(answers)](const std::string& request) -> std::optional<Reply> {
-              const auto known = answers.find(RespFramer::name_of(request));
-              if (known == answers.end()) return std::nullopt;
-              return known->second;
-          }} {}
+                      const auto known = answers.find(RespFramer::name_of(request));
+                      if (known == answers.end()) return std::nullopt;
+                      return known->second;
+                  },
+                  arguments} {}
 
     [[nodiscard]] int port() const { return listener_.port(); }
     [[nodiscard]] std::string url() const { return "redis://127.0.0.1:" + std::to_string(port()); }

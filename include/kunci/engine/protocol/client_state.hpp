@@ -112,7 +112,7 @@ class ClientState {
         LeaseTerms terms = terms_for(checked_ttl(options.ttl, drift_factor_));
         terms.auto_refresh = options.auto_refresh;
         terms.fencing = options.fencing;
-        terms.lacks_messages = lacks_messages_;
+        terms.lacks_messages = lacks_messages_ && may_use_queue_.load(std::memory_order_relaxed);
         terms.hold_at_least = options.hold_at_least;
         if (options.lock_delay != TimeSpan{})
             terms.lock_delay = std::chrono::ceil<std::chrono::milliseconds>(options.lock_delay.value());
@@ -145,7 +145,10 @@ class ClientState {
 
     /// Call when a release has ended. A client whose releases may not hand over stays out of the queue, too.
     void learn_from_release(const Lease& lease) {
-        if (!lease.hand_over_is_forbidden()) return;
+        if (lease.hand_over_is_forbidden()) do_without_queue();
+    }
+    /// Call when the server has refused a script of the queue.
+    void do_without_queue() {
         hand_off_.store(false, std::memory_order_relaxed);
         may_use_queue_.store(false, std::memory_order_relaxed);
     }

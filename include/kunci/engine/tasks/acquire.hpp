@@ -271,6 +271,7 @@ class Acquire final : protocol::Wait::Owner {
         pump_.conclude(m.acquisition);
         leave_line_and_queue(m);
         client_.state.learn_from(m.lease);
+        if (m.acquisition.queue_entry().is_unsupported()) client_.state.do_without_queue();
         if (m.acquisition.result() == protocol::LeaseTry::refused && policy_.once() && !knocks_)
             client_.room.repeated_tries().note_refusal(key_.view(), now());
         client_.room.note_end(m.acquisition, pump_.calling_thread());

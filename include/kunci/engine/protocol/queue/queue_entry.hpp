@@ -136,6 +136,11 @@ class QueueEntry {
     /// Whether the waiter has a place that it keeps without a subscription.
     [[nodiscard]] bool has_place() const { return !is_redlock_ && ticket() != 0; }
     [[nodiscard]] bool has_turn() const { return has_turn_; }
+    /// Whether the server cannot run the script of the queue. No poll follows, so this lasts for the wait.
+    [[nodiscard]] bool is_unsupported() const {
+        return verdict_.in_reply && verdict_.answer == Verdict::Answer::failed &&
+               verdict_.code == Errc::misconfigured;
+    }
     /// A digest of the holder's token, if the queue knows it for the whole lock. 0 in a gap.
     [[nodiscard]] std::optional<std::int64_t> holder() const {
         return is_queued() && !is_redlock_ ? std::optional{verdict_.holder} : std::nullopt;
@@ -250,6 +255,7 @@ class QueueEntry {
         verdict_ = interpret(Verb::probe, outcome, news_.name.view());
         is_unsent_ = verdict_.asks_for_text() && scripts::fall_back_to_text(form_);
         if (is_unsent_) return Answer::again;
+        if (is_unsupported() && ticket() == 0) trace_.reset();
         if (has_place() && pauses_writes(verdict_)) {
             queue_terms_.master_may_be_new = true;  // entries may have expired, as they do in a failover
             return Answer::unavailable;
@@ -309,6 +315,7 @@ class QueueEntry {
 
     /// In a Redlock, only the subscription knows which node has the queue.
     [[nodiscard]] bool uses_queue() const {
+        if (is_unsupported()) return false;
         return listens() || (!is_redlock_ && pollers_place_.is_wanted() && !news_.name.view().empty());
     }
 
