@@ -177,6 +177,7 @@ set(command_tests
     listing_test.cpp
     nesting_test.cpp
     once_per_test.cpp
+    refused_scripts_test.cpp
     rotation_test.cpp
     run_test.cpp
     schedule_test.cpp

@@ -60,8 +60,12 @@ inline void print(const Json& document) {
                                                    std::string_view expected = {}) {
     const std::string_view word = server_error_word(reply.text());
     if (!reply.is(Reply::Kind::error) || word == expected) return std::nullopt;
-    return Error{not_executed_error(word).value_or(Errc::server_refused),
-                 "redis at " + server.address() + ": " + reply.text() + detail::hint_for(word)};
+    const std::string text = "redis at " + server.address() + ": " + reply.text();
+    // `needs_scripts` would be wrong for most unknown commands, such as SCAN.
+    const detail::ErrorPhrase* known = detail::find_phrase(reply.text());
+    if (known != nullptr && !known->hint.empty() && known->hint != detail::needs_scripts)
+        return Error{known->code, text + std::string{known->hint}};
+    return Error{not_executed_error(word).value_or(Errc::server_refused), text + detail::hint_for(word)};
 }
 
 /// Throws what `error_of` returns.

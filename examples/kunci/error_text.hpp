@@ -47,6 +47,11 @@ namespace kunci::command {
     return in_own_terms(error.code(), std::string{text});
 }
 
+/// Whether the message of `error` has `words`, such as a hint of the library.
+[[nodiscard]] inline bool says(const Error& error, std::string_view words) {
+    return text_of(error).find(words) != std::string::npos;
+}
+
 /// Appends `error` to a line of errors, unless it is there already.
 inline void add_error(std::string& line, const Error& error) {
     const std::string text = text_of(error);

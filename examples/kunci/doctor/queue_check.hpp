@@ -10,15 +10,13 @@
 #include "findings.hpp"
 #include "info_checks.hpp"
 #include "patient.hpp"
+#include "script_refusals.hpp"
 
 #include <optional>
 #include <string>
 #include <string_view>
-#include <vector>
 
 namespace kunci::command {
-
-using Probes = std::vector<std::vector<std::string_view>>;
 
 /// Returns the rights to `probes` that the user lacks, each with a space before it. The probes are commands for
 /// hashes and sorted sets, on the patient's lock key.
@@ -33,15 +31,18 @@ using Probes = std::vector<std::vector<std::string_view>>;
     return missing;
 }
 
+/// Returns the commands that the queue needs beyond those of any lock.
+[[nodiscard]] inline Probes commands_of_queue(std::string_view lock) {
+    return {{"hdel", lock, "probe"},      {"hget", lock, "probe"},    {"hset", lock, "probe", "0"},
+            {"zadd", lock, "0", "probe"}, {"zrange", lock, "0", "0"}, {"zrank", lock, "probe"},
+            {"zrem", lock, "probe"},      {"zscore", lock, "probe"}};
+}
+
 /// Returns the rights that the user lacks for a place in the queue.
 [[nodiscard]] inline std::string rights_missing_for_queue(Patient& patient) {
     const std::string_view lock = patient.lock_key();
-    const Probes probes{{"hdel", lock, "probe"},      {"hget", lock, "probe"},
-                        {"hset", lock, "probe", "0"}, {"zadd", lock, "0", "probe"},
-                        {"zrange", lock, "0", "0"},   {"zrank", lock, "probe"},
-                        {"zrem", lock, "probe"},      {"zscore", lock, "probe"}};
     const bool lacks_keys = is_error(patient.ask({"GET", detail::mark_of_waiters(lock).view()}), "NOPERM");
-    return rights_missing_for(patient, probes) + (lacks_keys ? " ~waiters*" : "");
+    return rights_missing_for(patient, commands_of_queue(lock)) + (lacks_keys ? " ~waiters*" : "");
 }
 
 /// Returns the rights that the user lacks for the messages that wake a waiter.
@@ -60,11 +61,22 @@ using Probes = std::vector<std::vector<std::string_view>>;
     return has_channel ? missing : missing + " &" + std::string{scripts::channel_prefix} + '*';
 }
 
-/// Returns a warning if the user lacks rights of the queue. It is never worse, because a waiter can poll.
+/// Returns why the scripts of the queue cannot run, whatever the user's rights are.
+[[nodiscard]] inline std::optional<ScriptRefusal> refusal_of_queue(Patient& patient) {
+    if (auto refusal = refusal_of_texts(patient, {scripts::queue_up.text, scripts::hand_over.text}))
+        return refusal;
+    return refusal_of_commands(patient, commands_of_queue(patient.lock_key()));
+}
+
+/// Returns a warning if the queue is refused, or the user lacks its rights. It is never worse, because a waiter can
+/// poll.
 [[nodiscard]] inline std::optional<Finding> check_queue(Patient& patient, const Info& info) {
     std::string for_place;
     std::string for_messages;
     try {
+        if (const auto refusal = refusal_of_queue(patient))
+            return Finding{Grade::warn, "queue",
+                           "refused: waiters poll, in no order (" + refusal->cause + ')', refusal->advice};
         for_place = rights_missing_for_queue(patient);
         for_messages = rights_missing_for_messages(patient, info);
     } catch (const Error&) {  // NOLINT(bugprone-empty-catch): a proxy hangs up on a command that it lacks

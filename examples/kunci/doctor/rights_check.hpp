@@ -9,6 +9,7 @@
 
 #include "findings.hpp"
 #include "patient.hpp"
+#include "script_refusals.hpp"
 
 #include <optional>
 #include <set>
@@ -32,7 +33,7 @@ class RightsCheck {
         probe("+pttl", locks_, {"PTTL", lock});
         probe("+pexpire", locks_, {"PEXPIRE", lock, "10000"});
         probe("+del", locks_, {"DEL", lock});
-        probe("+eval", "", {"EVAL", "return 1", "0"});
+        note("+eval", "", "EVAL", run_empty_script(patient_));
         probe("+time", "", {"TIME"});
         probe("+get", fences_, {"GET", counter});
         probe("+set", fences_, {"SET", counter, "0", "PX", "10000"});
@@ -65,7 +66,10 @@ class RightsCheck {
     /// Tries one command. `keys` is the ACL key pattern that the command needs, or empty if it has no key.
     void probe(const std::string& right, const std::string& keys,
                const std::vector<std::string_view>& command) {
-        const Reply reply = patient_.ask(command);
+        note(right, keys, command.front(), patient_.ask(command));
+    }
+
+    void note(const std::string& right, const std::string& keys, std::string_view name, const Reply& reply) {
         if (is_error(reply, "NOPERM")) {
             const bool is_about_keys = !keys.empty() && reply.text().find("to run the") == std::string::npos;
             refused_.insert(is_about_keys ? keys : right);
@@ -74,7 +78,7 @@ class RightsCheck {
         unproven_.erase(keys);
         if (!says_command_is_absent(reply)) return;
         if (absent_.empty()) first_words_ = without_arguments(reply.text());
-        absent_.emplace(command.front());
+        absent_.emplace(name);
     }
 
     /// Servers phrase "unknown command" in many ways. So every error counts as that, except the errors that

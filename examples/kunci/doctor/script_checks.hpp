@@ -6,6 +6,7 @@
 
 #include "findings.hpp"
 #include "patient.hpp"
+#include "script_refusals.hpp"
 #include "trial_checks.hpp"
 
 #include <optional>
@@ -15,7 +16,7 @@ namespace kunci::command {
 
 /// Returns a finding only if scripts are refused and a lock works all the same, by the server's own commands.
 [[nodiscard]] inline std::optional<Finding> check_locks_without_scripts(Patient& patient) {
-    const Reply refusal = patient.ask({"EVAL", "return 1", "0"});
+    const Reply refusal = run_empty_script(patient);
     if (!refusal.is(Reply::Kind::error)) return std::nullopt;
     // With EVALSHA alone, a lock may work just as long as the server has cached the scripts of others.
     if (is_error(patient.ask({"EVALSHA", "none", "0"}), "NOSCRIPT")) return std::nullopt;

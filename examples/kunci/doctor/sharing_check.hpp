@@ -8,6 +8,7 @@
 #include "findings.hpp"
 #include "patient.hpp"
 #include "queue_check.hpp"
+#include "script_refusals.hpp"
 
 #include <chrono>
 #include <optional>
@@ -16,12 +17,16 @@
 
 namespace kunci::command {
 
+/// Returns the commands that shared locks need beyond those of any lock and of the queue.
+[[nodiscard]] inline Probes commands_of_sharing(std::string_view lock) {
+    return {{"type", lock}, {"zcount", lock, "0", "0"}, {"zrangebyscore", lock, "0", "0"}};
+}
+
 /// Returns the rights that shared locks need beyond those of any lock, as far as the user lacks them. Each has a
 /// space before it.
 [[nodiscard]] inline std::string rights_missing_for_sharing(Patient& patient) {
-    const std::string_view lock = patient.lock_key();
-    const Probes probes{{"type", lock}, {"zcount", lock, "0", "0"}, {"zrangebyscore", lock, "0", "0"}};
-    return rights_missing_for(patient, probes) + rights_missing_for_queue(patient);
+    return rights_missing_for(patient, commands_of_sharing(patient.lock_key())) +
+           rights_missing_for_queue(patient);
 }
 
 /// Lets two holders share a lock, which must keep a third one and a writer out. Throws an `Error` if a step fails.
@@ -46,8 +51,13 @@ inline void run_shared_trial(LockOperations& locks, const std::string& name) {
         run_shared_trial(locks, patient.lock_name());
         return std::nullopt;
     } catch (const Error& error) {
-        return Finding{Grade::warn, "sharing", "failed" + effect + " (" + text_of(error) + ')',
-                       "use only ordinary locks on this server"};
+        Probes probes = commands_of_sharing(patient.lock_key());
+        for (const auto& each : commands_of_queue(patient.lock_key())) probes.push_back(each);
+        const std::string advice = "use only ordinary locks on this server";
+        if (const auto refusal = refusal_behind(error, patient, probes))
+            return Finding{Grade::warn, "sharing", "refused" + effect + " (" + refusal->cause + ')',
+                           advice + ", or " + refusal->advice};
+        return Finding{Grade::warn, "sharing", "failed" + effect + " (" + text_of(error) + ')', advice};
     }
 }
 

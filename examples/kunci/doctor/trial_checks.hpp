@@ -10,6 +10,7 @@
 #include "findings.hpp"
 #include "info_checks.hpp"
 #include "patient.hpp"
+#include "script_refusals.hpp"
 
 #include <algorithm>
 #include <array>
@@ -108,6 +109,13 @@ inline void run_trial(LockOperations& locks, const std::string& name, bool fenci
     if (!locks.release(token) || !kept) throw LeaseLost{"a lock was lost within moments"};
 }
 
+/// Returns the commands that the scripts of an exclusive lock use.
+[[nodiscard]] inline Probes commands_of_locks(std::string_view lock) {
+    return {{"get", lock},  {"set", lock, "probe", "px", "10000"},
+            {"pttl", lock}, {"pexpire", lock, "10000"},
+            {"del", lock},  {"time"}};
+}
+
 /// Tries a test lock: first without a fencing token, then with one.
 [[nodiscard]] inline Finding check_locks(Patient& patient) {
     Finding finding{Grade::ok, "locks", "acquired, refreshed and released, also with a fencing token"};
@@ -119,11 +127,16 @@ inline void run_trial(LockOperations& locks, const std::string& name, bool fenci
             plain_lock_works = true;
         }
     } catch (const Error& error) {
+        const char* const without_fencing = "they work, but not with a fencing token: ";
         finding = {Grade::bad, "locks", text_of(error), remedy(error)};
+        if (const auto refusal = refusal_behind(error, patient, commands_of_locks(patient.lock_key()))) {
+            finding.found = (plain_lock_works ? without_fencing : "") + refusal->cause;
+            finding.advice = (plain_lock_works ? "use kunci run --no-fencing, or " : "") + refusal->advice;
+        }
         // Match `server_refused` exactly. The more specific codes in its group are transient states, which
         // say nothing about fencing.
         if (plain_lock_works && error.code() == make_error_code(Errc::server_refused)) {
-            finding.found = "they work, but not with a fencing token: " + finding.found;
+            finding.found = without_fencing + finding.found;
             finding.advice =
                 "use Redis 5 or later without lua-replicate-commands no, or kunci run --no-fencing";
         }

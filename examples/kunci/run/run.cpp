@@ -54,13 +54,14 @@ using namespace std::chrono_literals;
                                 : in_own_terms(event.error, std::string{event.detail});
 }
 
-[[nodiscard]] std::string advice_on(const Error& error) {
-    const auto says = [text = text_of(error)](const char* words) {
-        return text.find(words) != std::string::npos;
-    };
-    if (error.code() == Errc::password_required && !says("KUNCI_SENTINEL_PASSWORD"))
+[[nodiscard]] std::string advice_on(const Error& error, const RunOptions& options) {
+    if (error.code() == Errc::password_required && !says(error, "KUNCI_SENTINEL_PASSWORD"))
         return "; set KUNCI_REDIS_PASSWORD, or give --password-file";
-    if (!says(detail::fencing_needs_scripts)) return {};
+    if (says(error, detail::scripts_are_checked) || says(error, detail::script_lacks_command)) {
+        if (options.shares()) return "; without --shared and --limit, the lock is exclusive";
+        if (options.lock.fencing) return "; try --no-fencing";
+    }
+    if (!says(error, detail::fencing_needs_scripts)) return {};
     return "; --no-fencing works without scripts on Valkey 8.1, Redis 8.4 or later, but waiters then poll";
 }
 
@@ -339,7 +340,7 @@ int run(const RunOptions& given) {
     } catch (const LockAcquisitionFailed&) {
         return options.busy_exit_code;
     } catch (const Error& trouble) {
-        say(text_of(trouble) + advice_on(trouble));
+        say(text_of(trouble) + advice_on(trouble, options));
         return options.trouble_exit_code;
     } catch (const std::system_error& trouble) {
         say(trouble.what());
