@@ -117,7 +117,7 @@ class Lease {
     void renew(std::string_view token) {
         quorum_->end_round(token_.view());
         token_ = kunci::detail::SmallBytes<40>{token};
-        nodes_ = LeaseNodes{nodes_.size()};
+        for (LeaseNode& node : nodes_) node.renew();
         phase_ = Phase::idle;
     }
 

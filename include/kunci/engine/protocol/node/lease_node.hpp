@@ -80,6 +80,13 @@ struct LeaseNode {
     std::uint64_t server = 0;            ///< `Outcome::origin()` of the last yes that counted; 0 if unknown.
     std::optional<TimePoint> missed_at;  ///< The key was found missing, and the cause is not known yet.
 
+    /// Forgets the last round. A refusal of the queue stays, or each round would ask for it again.
+    void renew() {
+        const bool is_refused = hand_over == HandOver::refused;
+        *this = LeaseNode{};
+        if (is_refused) hand_over = HandOver::refused;
+    }
+
     [[nodiscard]] bool is_due(TimePoint now) const { return due && *due <= now && !exchange.in_flight(); }
     [[nodiscard]] bool answered() const { return progress == Progress::answered; }
     /// The node's vote in the current operation, once it has `answered()`.
