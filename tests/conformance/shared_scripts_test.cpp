@@ -219,6 +219,16 @@ TEST_F(SharedScripts, answer_a_knock_at_once_and_are_quiet_again_after_5_s) {
     EXPECT_EQ(time_until_reader_waits(5s), 5s);
 }
 
+TEST_F(SharedScripts, keep_the_plan_after_a_group_for_as_long_as_a_gap_or_as_gaps_are_wanted) {
+    for (const bool is_wanted : {false, true}) {
+        ASSERT_EQ(claim(reader(1)), granted);
+        if (is_wanted) knock();
+        ASSERT_EQ(claim(reader(2)), granted);
+        for (const int i : {1, 2}) ASSERT_EQ(release(reader(i)), 1);
+        EXPECT_EQ(bench_.stored(alive_key).ttl, is_wanted ? 5000 : 57);
+    }
+}
+
 TEST_F(SharedScripts, end_a_knock_with_its_group) {
     ASSERT_EQ(claim(reader(1)), granted);
     knock();

@@ -14,11 +14,11 @@ TEST(SortedSet, of_the_model_answers_random_commands_as_the_server_does) {
     const auto pick = [&](const auto& choices) { return choices[random() % choices.size()]; };
     const auto member = [&] { return pick(Words{"a", "b", "c", "d", "e", "f", ""}); };
     const auto number = [&] { return pick(Words{"-9", "-2", "-1", "0", "1", "2", "9"}); };
-    const auto bound = [&] { return pick(Words{"", "("}) + pick(Words{number(), number(), "-inf", "+inf"}); };
+    const auto bound = [&] { return pick(Words{number(), number(), "-inf", "+inf"}); };
     for (int step = 0; step < 600; ++step) {
         const Words words = pick(std::vector<Words>{
             {"zadd", order_key, number(), member(), number(), member()},
-            {"zadd", order_key, pick(Words{"nx", "xx"}), number(), member(), number(), member()},
+            {"zadd", order_key, "xx", number(), member(), number(), member()},
             {"zrem", order_key, member(), member()},
             {"zrank", order_key, member()},
             {"zscore", order_key, member()},

@@ -75,7 +75,7 @@ TEST_F(SharedRedlock, refuses_what_is_unsafe_before_anything_is_sent) {
     EXPECT_THROW(DistributedMutex(locks_, "k", one_of(2)), std::invalid_argument);
     DistributedMutex fenced{locks_, "k", {.fencing = true}};
     EXPECT_THROW(fenced.lock_shared(), std::invalid_argument);
-    EXPECT_TRUE(nodes_.all([](const RedisServer& each) { return each.executed("type") == 0; }));
+    EXPECT_TRUE(nodes_.all([](const RedisServer& each) { return each.executed("zrange") == 0; }));
     EXPECT_TRUE(locks_.lock("k", reading(one_of(1, {.fencing = true}))).fencing_token());
 }
 

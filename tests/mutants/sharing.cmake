@@ -74,7 +74,7 @@ mutant(used_gap_forgotten "and then has shown itself" ORACLE served WITHIN 100 W
 change(${group_twin} "if (gap == \"used\") want_gaps(" "if (!MUTANT) ORIGINAL")
 
 mutant(try_that_never_knocks "a repeated try shows itself" ORACLE served WITHIN 100 WORLD --sharers)
-change(engine/tasks/acquire.hpp "machines_->lease.knock();" "if (!MUTANT) ORIGINAL")
+change(${node}/acquire_verbs.hpp "knocks_ = true;" "if (!MUTANT) ORIGINAL")
 
 mutant(lock_delay_ignored "the key outlives the lease by lock_delay" ORACLE containment WITHIN 10 WORLD --lock-delay)
 change(${node}/lease_terms.hpp "return ttl + lock_delay;" "if (MUTANT) return ttl; ORIGINAL")

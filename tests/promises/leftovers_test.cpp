@@ -25,6 +25,11 @@ class Leftovers : public OnEachForm {
 INSTANTIATE_TEST_SUITE_P(On, Leftovers, ::testing::ValuesIn(joined(all_forms, shared_forms)), name_of_form);
 
 // leandromoreira/redlock-rb#76, redisson/redisson#1966
+/// Counts the commands that can put a holder on the server.
+std::size_t grants_of(const RedisServer& server) {
+    return server.executed("set") + server.executed("zadd");
+}
+
 TEST_P(Leftovers, none_of_an_acquire_that_a_stopped_server_executes_later) {
     Client locks = client({.operation_timeout = 200ms});
     servers_.pause();
@@ -130,18 +135,16 @@ TEST_P(Leftovers, none_of_a_cancelled_acquire_whose_grant_comes_late) {
 TEST_P(Leftovers, none_of_a_cancelled_acquire_that_a_hung_majority_executes_later) {
     Client locks = relayed_client();
     const std::size_t before = servers_[0].relay.requests();
-    const std::size_t sets = servers_[0].server.executed("set");
+    const std::size_t grants = grants_of(servers_[0].server);
     {
         const auto first = freeze(servers_[0]);
         const auto second = is_redlock() ? freeze(servers_[1]) : nullptr;
         const auto is_sent = [&] { return servers_[0].relay.requests() > before; };
         EXPECT_EQ(cancel_when(locks, "k", lasting, is_sent), Errc::cancelled);
     }
-    EXPECT_TRUE(poll_until([&] { return servers_[0].server.executed("set") > sets; }, in_the_end));
+    EXPECT_TRUE(poll_until([&] { return grants_of(servers_[0].server) > grants; }, in_the_end));
     EXPECT_TRUE(servers_.become_empty(in_the_end));
-    if (!is_shared()) {  // the script of a shared claim has several
-        EXPECT_EQ(servers_[0].server.executed("set"), sets + 1);
-    }
+    EXPECT_EQ(grants_of(servers_[0].server), grants + 1);
 }
 
 TEST_P(Leftovers, none_of_a_cancelled_acquire_whose_reply_is_lost) {
@@ -164,8 +167,8 @@ TEST_P(Leftovers, none_of_a_cancelled_acquire_refuse_the_next_one_though_a_minor
     const auto trouble = is_redlock() ? freeze(servers_[2]) : nullptr;
     for (std::size_t i = 0; i < 5; ++i) {
         const std::string key = numbered(i);
-        const std::size_t before = servers_[0].server.executed("set");
-        cancel_when(locks, key, {}, [&] { return servers_[0].server.executed("set") > before; });
+        const std::size_t before = grants_of(servers_[0].server);
+        cancel_when(locks, key, {}, [&] { return grants_of(servers_[0].server) > before; });
         std::optional<Guard> next = locks.try_lock(key, {.limit = 1});
         ASSERT_TRUE(next) << i;
         EXPECT_TRUE(next->release());

@@ -177,7 +177,7 @@ end
 local function want_gaps(queue, span)
   local left = wanted_for(queue)
   if left and left >= span / 2 then return end
-  set_field(queue, 'quiet', time_in(queue, span))
+  set_field(queue, 'quiet', time_in(queue, span), span)
   if left and left <= 0 and queue.gap == 'due' then set_gap(queue, 'due', 0) end -- one was left out
 end
 
@@ -191,7 +191,7 @@ local function review_gap(group, queue)
   if queue.gap == 'used' then want_gaps(queue, AFTER_USE_MS) end
   if not is_gap_due(queue) then return end
   local left = wanted_for(queue)
-  if not left then set_field(queue, 'quiet', time_in(queue, 0)) end
+  if not left then set_field(queue, 'quiet', time_in(queue, 0), 0) end
   if left and left > 0 then return end
   if left and left <= -QUIET_MS then return want_gaps(queue, READERS_EMPTY_MS) end
   queue.gap = 'open'

@@ -147,8 +147,11 @@ end
 // - If the lock is taken in one, other such clients may miss it. So the next comes sooner: when the queue has had the
 //   lock for as long as they had.
 // - The times vary. A client that holds one lock and tries another needs their gaps at different times.
-inline constexpr char gap_functions[] = R"lua(
+inline constexpr char gap_constant[] = R"lua(
 local GAP_MS = 57 -- long enough for a client that asks every 50 ms
+)lua";
+
+inline constexpr char gap_functions[] = R"lua(
 local GAP_PERIOD_MS = 970 -- from one gap to the next
 local SHORTEST_PERIOD_MS = 250 -- the same after a gap that was used
 -- The next gap comes sooner by up to this. They are primes, because the clock serves as a die.
@@ -157,17 +160,18 @@ local UNUSED_SPREAD_MS = 23
 local USED_SPREAD_MS = 97
 local PLAN_LIFE_MS = 3000 -- of the hash, if it has no waiter
 
-local function set_field(queue, field, value)
-  local ends_soon = redis.call('pttl', queue.alive) < PLAN_LIFE_MS
+local function set_field(queue, field, value, span)
+  local life = math.max(span, PLAN_LIFE_MS)
+  local ends_soon = redis.call('pttl', queue.alive) < life
   -- The first PEXPIRE fails for a user that would otherwise make the hash for ever.
-  if ends_soon then redis.call('pexpire', queue.alive, PLAN_LIFE_MS) end
+  if ends_soon then redis.call('pexpire', queue.alive, life) end
   redis.call('hset', queue.alive, field, value)
-  if ends_soon then redis.call('pexpire', queue.alive, PLAN_LIFE_MS) end
+  if ends_soon then redis.call('pexpire', queue.alive, life) end
 end
 
 local function set_gap(queue, state, ms)
   queue.gap, queue.gap_left = state, ms
-  set_field(queue, 'gap', state .. ' ' .. time_in(queue, ms))
+  set_field(queue, 'gap', state .. ' ' .. time_in(queue, ms), ms)
 end
 
 local function is_gap_due(queue) return queue.gap == 'due' and queue.gap_left <= 0 end

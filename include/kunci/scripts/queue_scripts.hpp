@@ -175,9 +175,9 @@ end
 
 // NOLINTEND(*-avoid-c-arrays)
 
-inline constexpr auto queue_up_text =
-    joined(queue_up_arguments, clock_function, name_constants, digest_function, open_queue_function,
-           entry_functions, gap_functions, note_holder_function, turn_functions, waiter_functions, R"lua(
+inline constexpr auto queue_up_text = joined(
+    queue_up_arguments, clock_function, name_constants, digest_function, open_queue_function, entry_functions,
+    gap_constant, gap_functions, note_holder_function, turn_functions, waiter_functions, R"lua(
 local owner = redis.pcall('get', KEYS[1])
 if owner == me.name then
   redis.call('pexpire', KEYS[1], me.ttl)
@@ -211,7 +211,7 @@ return reply_to(queue, me, not is_shared and owner or '', redis.call('pttl', KEY
 ///
 /// KEYS 3 and 4 are named only for the server to see them. In a half-moved slot, the script would otherwise make
 /// them on the target while the source has them, and MIGRATE would fail.
-inline constexpr Script queue_up{queue_up_text, "f52ff42baafab487674c9edb595a033fc1fca81c", 4};
+inline constexpr Script queue_up{queue_up_text, "a84096953f7b1fc128e061ecd9de2dd1dc964615", 4};
 
 inline constexpr auto hand_over_text = joined(
     R"lua(-- KEYS: the lock, and its mark of waiters; then, or both missing, the other keys of its queue
@@ -238,7 +238,8 @@ elseif token:sub(2 * DIGITS + 1) ~= NEXT_WAITER then
   return 0
 end
 )lua",
-    clock_function, open_queue_function, entry_functions, gap_functions, note_holder_function, turn_functions,
+    clock_function, open_queue_function, entry_functions, gap_constant, gap_functions, note_holder_function,
+    turn_functions,
     R"lua(
 -- Returns true if the lock goes to a waiter, now or after a gap.
 local function move_queue()
@@ -278,6 +279,6 @@ return is_passed_on == true and 2 or 1
 ///
 /// With a waiter's name for a token, it takes that waiter out of the queue, and passes on its reservation. So a
 /// waiter may give up in the instant of its turn.
-inline constexpr Script hand_over{hand_over_text, "8aabfdedaa587e6ae12003faf321b73aae1fdf3b", 2};
+inline constexpr Script hand_over{hand_over_text, "f6c188b2184bdeb56153b140512571f2b6cf5b1e", 2};
 
 }  // namespace kunci::scripts

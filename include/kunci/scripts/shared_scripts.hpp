@@ -51,7 +51,7 @@ if not (asks_queue or counter or tests_server) and (time_left or has_turn or fit
   return {1, time_left or -2}
 end
 )lua",
-    digest_function, counter_functions, next_end_function, entry_functions, gap_functions,
+    digest_function, counter_functions, next_end_function, entry_functions, gap_constant, gap_functions,
     note_holder_function, turn_functions, closing_functions, let_in_function, R"lua(
 local function is_behind()
   if others_wait then let_in(holders, waiters, nil, token) else review_gap(holders, waiters) end
@@ -115,7 +115,7 @@ return {1, time_left or -2, number, now}
 /// - All members get the fencing token of their group. The first that asks for one draws it.
 /// - SET NX changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks. The counter
 ///   is written after it, so that this refusal leaves no key.
-inline constexpr Script shared_claim{shared_claim_text, "18ea338d47d30ab7f8620ecc830b702a1beeda40", 1};
+inline constexpr Script shared_claim{shared_claim_text, "a7747499afe075688a39c6a55833639d14ae1db4", 1};
 
 inline constexpr auto shared_refresh_text = joined(R"lua(-- KEYS: the lock
 -- ARGV: the token, and the ttl in ms
@@ -144,18 +144,23 @@ inline constexpr auto shared_release_text = joined(
     R"lua(-- KEYS: the lock; then, or missing, the three keys of its queue
 -- ARGV: the token, or a waiter's name; then, or missing, how long to leave its place taken, in ms
 -- returns 0 if it did not hold the lock, else 2 if the lock had a waiter, else 1
-local lock, mark = KEYS[1], KEYS[2]
+local lock, mark, alive = KEYS[1], KEYS[2], KEYS[4]
 local token, keep_for = ARGV[1], ARGV[2]
 )lua",
-    clock_function, name_constants, R"lua(
+    clock_function, name_constants, gap_constant, R"lua(
 local has_waiter = mark and redis.pcall('get', mark) == '1'
 local its_end = not (has_waiter or keep_for) and tonumber(redis.pcall('zscore', lock, token))
 if its_end then
   local now = math.floor(microseconds() / 1000)
   redis.call('zrem', lock, token, '#' .. token, '@' .. token)
-  local last_end = tonumber(redis.pcall('zrange', lock, '-1', '-1', 'withscores')[2] or its_end)
-  if last_end < its_end then
+  local last_end = tonumber(redis.pcall('zrange', lock, '-1', '-1', 'withscores')[2] or '')
+  if last_end and last_end < its_end then
     redis.pcall('pexpire', lock, string.format('%.0f', math.max(0, last_end - now)))
+  end
+  -- The plan of gaps ends if the lock stays free for as long as a gap, unless gaps are wanted.
+  if alive and (last_end or 0) <= now and redis.pcall('pexpire', alive, GAP_MS) == 1 then
+    local wanted_for = math.floor((tonumber(redis.pcall('hget', alive, 'quiet')) or 0) / 1000 - now)
+    if wanted_for > GAP_MS then redis.call('pexpire', alive, wanted_for) end
   end
   return its_end > now and 1 or 0
 end
@@ -190,12 +195,13 @@ return not has_held and 0 or has_moved and 2 or 1
 )lua");
 
 /// Removes a holder, a waiter or its reservation, and lets the next waiters in.
-inline constexpr Script shared_release{shared_release_text, "707eb2c8547e139e73c848a49504aa6435f67f09", 1};
+inline constexpr Script shared_release{shared_release_text, "efe065e5e93b87428e11d8a0ac7bc9ad73a24374", 1};
 
-inline constexpr auto shared_queue_up_text = joined(
-    queue_up_arguments, clock_function, name_constants, digest_function, knock_constants, limit_function,
-    member_functions, room_functions, next_end_function, open_queue_function, entry_functions, gap_functions,
-    note_holder_function, turn_functions, waiter_functions, closing_functions, let_in_function, R"lua(
+inline constexpr auto shared_queue_up_text =
+    joined(queue_up_arguments, clock_function, name_constants, digest_function, knock_constants,
+           limit_function, member_functions, room_functions, next_end_function, open_queue_function,
+           entry_functions, gap_constant, gap_functions, note_holder_function, turn_functions,
+           waiter_functions, closing_functions, let_in_function, R"lua(
 local holders = open_group(KEYS[1])
 survey(holders)
 local place = me.name:sub(DIGITS + 1)
@@ -217,6 +223,6 @@ return reply_to(waiters, me, holders.owner or '', look_in)
 )lua");
 
 /// `queue_up` for a waiter that will share the lock. Both kinds wait in one queue.
-inline constexpr Script shared_queue_up{shared_queue_up_text, "8c07087e50e3a9aec6b7b3d1344d10f26a45bf28", 4};
+inline constexpr Script shared_queue_up{shared_queue_up_text, "d61e92975dd15a898a065a177fa371bc7a34d86d", 4};
 
 }  // namespace kunci::scripts

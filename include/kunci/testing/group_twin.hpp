@@ -156,7 +156,7 @@ class GroupQueueTwin : public QueueTwin {
     void want_gaps(double span) {
         const ScriptWorld::Number left = wanted_for();
         if (left >= span / 2) return;
-        set_field("quiet", time_in(span));
+        set_field("quiet", time_in(span), span);
         if (left && *left <= 0 && gap == "due") set_gap("due", 0);
     }
 
@@ -165,7 +165,7 @@ class GroupQueueTwin : public QueueTwin {
         if (gap == "used") want_gaps(of_closing("AFTER_USE_MS"));
         if (!is_gap_due()) return;
         const ScriptWorld::Number left = wanted_for();
-        if (!left) set_field("quiet", time_in(0));
+        if (!left) set_field("quiet", time_in(0), 0);
         if (left > 0) return;
         if (left && *left <= -of_closing("QUIET_MS") && has_rare_gaps_)
             return want_gaps(of_closing("READERS_EMPTY_MS"));

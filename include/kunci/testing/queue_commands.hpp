@@ -74,8 +74,7 @@ Reply remove_field(const Invocation& call) {
 
 inline Reply zadd(const Invocation& call) {
     const bool only_if_present = is_word(call[2], "xx");
-    const bool only_if_absent = is_word(call[2], "nx");
-    const Arguments pairs = call.arguments.subspan(only_if_present || only_if_absent ? 3 : 2);
+    const Arguments pairs = call.arguments.subspan(only_if_present ? 3 : 2);
     for (std::size_t i = 0; i + 1 < pairs.size(); i += 2) {
         if (!to_integer(pairs[i])) return errors::beyond_the_model("scores other than integers");
     }
@@ -83,7 +82,7 @@ inline Reply zadd(const Invocation& call) {
     return with_fields(call, Collection::sorted_set, [&](Keyspace::Hash& scores, Ranking& ranking) {
         const std::int64_t before = std::ssize(scores);
         for (std::size_t i = 0; i < pairs.size(); i += 2) {
-            if (scores.contains(pairs[i + 1]) ? only_if_absent : only_if_present) continue;
+            if (only_if_present && !scores.contains(pairs[i + 1])) continue;
             erase_field(scores, ranking, pairs[i + 1]);
             const Scored added = scored(*scores.emplace(pairs[i + 1], pairs[i]).first);
             ranking.insert(std::ranges::lower_bound(ranking, added), added);
@@ -124,7 +123,6 @@ inline Reply zrange(const Invocation& call) {
 }
 
 [[nodiscard]] inline std::optional<std::int64_t> to_bound(std::string_view text) {
-    if (text.starts_with('(')) text.remove_prefix(1);
     if (is_word(text, "-inf")) return INT64_MIN;
     return is_word(text, "+inf") ? std::optional<std::int64_t>{INT64_MAX} : to_integer(text);
 }
@@ -136,12 +134,8 @@ template <typename Use>
     const std::optional<std::int64_t> most = to_bound(call[3]);
     if (!least || !most) return errors::beyond_the_model("bounds other than integers, -inf and +inf");
     return with_fields(call, Collection::sorted_set, [&](const Keyspace::Hash&, const Ranking& ranking) {
-        const auto edge = [&](std::int64_t score, bool is_behind) {
-            return is_behind ? std::ranges::upper_bound(ranking, score, {}, &Scored::score)
-                             : std::ranges::lower_bound(ranking, score, {}, &Scored::score);
-        };
-        const auto first = edge(*least, call[2].starts_with('('));
-        return use({first, (std::max)(first, edge(*most, !call[3].starts_with('(')))});
+        const auto first = std::ranges::lower_bound(ranking, *least, {}, &Scored::score);
+        return use({first, std::ranges::upper_bound(first, ranking.end(), *most, {}, &Scored::score)});
     });
 }
 

@@ -30,7 +30,7 @@ class QueueTwin {
 
     static constexpr double grace = constant(scripts::entry_functions, "GRACE_MS");
     static constexpr double front_ranks = constant(scripts::entry_functions, "FRONT_RANKS");
-    static constexpr double gap_length = constant(scripts::gap_functions, "GAP_MS");
+    static constexpr double gap_length = constant(scripts::gap_constant, "GAP_MS");
     static constexpr double near_rank = constant(scripts::turn_functions, "NEAR_RANK");
 
     explicit QueueTwin(const ScriptWorld& lua)
@@ -124,8 +124,8 @@ class QueueTwin {
         left > 0 ? call("set", {lua_.key(2), "1", "px", std::to_string(left)}) : call("del", {lua_.key(2)});
     }
 
-    void set_field(std::string_view name, const std::string& value) const {
-        constexpr double life = constant(scripts::gap_functions, "PLAN_LIFE_MS");
+    void set_field(std::string_view name, const std::string& value, double span) const {
+        const double life = (std::max)(span, constant(scripts::gap_functions, "PLAN_LIFE_MS"));
         call("hset", {alive, name, value});
         if (lua_.call_number("pttl", {alive}) < life) call("pexpire", {alive, lua_argument(life)});
     }
@@ -133,7 +133,7 @@ class QueueTwin {
     void set_gap(std::string_view state, double ms) {
         gap = state;
         gap_left = ms;
-        set_field("gap", gap + ' ' + time_in(ms));
+        set_field("gap", gap + ' ' + time_in(ms), ms);
     }
 
     [[nodiscard]] bool is_gap_due() const { return gap == "due" && gap_left <= 0; }

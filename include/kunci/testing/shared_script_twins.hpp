@@ -128,11 +128,18 @@ inline Reply shared_release_twin(const ScriptWorld& lua) {
     const std::string token{lua.argument(1).value_or("")};
     GroupTwin group{lua};
     const bool has_held = group.left_of(token).has_value();
+    const bool was_member = lua.try_call("zscore", {lua.key(1), token}).is(Reply::Kind::string);
     const bool ended_last = has_held && group.ends_with(token);
     if (has_held && lua.argument(2)) group.put(stand_in(token, "/released"), group.ms + lua.number(2));
     if (!group.owner) group.remove(token.ends_with(scripts::waiter_suffix) ? place_of(token) : token);
-    const bool has_waiter = lua.key(2) && holds(lua.try_call("get", {lua.key(2)}), "1") &&
-                            move_queue_of_group(lua, group, token, ended_last);
+    bool has_waiter = lua.key(2) && holds(lua.try_call("get", {lua.key(2)}), "1");
+    if (has_waiter) {
+        has_waiter = move_queue_of_group(lua, group, token, ended_last);
+    } else if (was_member && lua.key(4) && !lua.argument(2) && group.is_free()) {
+        const double quiet = QueueTwin::number_in(lua.try_call("hget", {lua.key(4), "quiet"}).text());
+        const double life = (std::max)(QueueTwin::gap_length, std::floor(quiet / 1000 - group.ms));
+        lua.call("pexpire", {lua.key(4), lua_argument(life)});
+    }
     return Reply::integer(!has_held ? 0 : has_waiter ? 2 : 1);
 }
 
