@@ -8,6 +8,7 @@
 #include <cstdlib>
 #include <map>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -22,21 +23,23 @@ class GroupReader {
   public:
     explicit GroupReader(ServerRecord& record) : record_{record} {}
 
-    /// ZADD key end member start @member, for a member; ZADD key XX end member, for a refresh; ZADD key score name,
-    /// for a limit or a fencing token.
+    /// ZADD key end member start @member, and any limit, for a member; ZADD key XX end member, for a refresh;
+    /// ZADD key score name, for a knock, a fencing token, or a limit of 0.3.0.
     void add(const std::vector<std::string>& write) {
         const std::string& key = write.at(1);
         if (write.size() == 5) return extend(key, write[4], number_in(write[3]));
-        if (write.size() == 6)
+        if (write.size() == 6 || write.size() == 8)
             return admit(key, write[3], number_in(write[2]), number_in(write[4]) + start_offset);
         if (write.size() != 4) return odd("an unexpected ZADD", key);
         Group& group = groups_[key];
-        if (write[3].starts_with('#')) return;
+        group.has_knock |= write[3] == knock;
+        if (write[3].starts_with('#') || write[3] == knock) return;
         if (std::exchange(group.has_number, true)) odd("a second fencing token in a group", key);
     }
 
-    /// ZREM key member #member @member
+    /// ZREM key member #member @member, or ZREM key knock
     void remove(const std::vector<std::string>& write) {
+        if (write.at(2) == knock && std::exchange(groups_[write[1]].has_knock, false)) return;
         Member* member = find(write.at(1), write.at(2));
         if (member == nullptr) return odd("an end of what is not there", write[1] + ' ' + write[2]);
         if (is_holder(write[2])) {
@@ -45,7 +48,7 @@ class GroupReader {
         }
         Group& group = groups_.at(write[1]);
         group.members.erase(write[2]);
-        if (group.members.empty() && !group.has_number) groups_.erase(write[1]);
+        if (group.members.empty() && !group.has_number && !group.has_knock) groups_.erase(write[1]);
     }
 
     /// PEXPIREAT key ms. Returns false if the key is no group, as does the next one.
@@ -67,7 +70,7 @@ class GroupReader {
         return true;
     }
 
-    /// Call after the last write of each script. By then, a group must expire with its last member.
+    /// Call after the last write of each script. By then, a group must keep its limit, and expire with its last member.
     void end_script() {
         for (const std::size_t each : std::exchange(removed_by_script_, {})) {
             if (record_.tenures[each].last_expiry <= now_) {
@@ -76,12 +79,16 @@ class GroupReader {
                 removed_before_.push_back(each);
             }
         }
-        for (auto& [key, group] : groups_) check_expiry(key, group);
+        for (auto& [key, group] : groups_) {
+            if (std::exchange(group.has_new_member, false)) check_limit(key, group);
+            check_expiry(key, group);
+        }
     }
 
   private:
     static constexpr std::int64_t start_offset = std::int64_t{1} << 43U;
     static constexpr std::size_t digits = 32;
+    static constexpr std::string_view knock = "!writer";
 
     struct Member {
         std::int64_t end = 0;
@@ -91,6 +98,8 @@ class GroupReader {
     struct Group {
         std::map<std::string, Member> members;  ///< Holders and reservations.
         bool has_number = false;
+        bool has_knock = false;
+        bool has_new_member = false;  ///< From this script.
         std::int64_t expiry = 0;
         std::int64_t last_end = 0;    ///< After the script before this one.
         bool has_new_expiry = false;  ///< From this script.
@@ -123,7 +132,7 @@ class GroupReader {
         if (!is_holder(name) && !group.members.empty()) ++record_.reservations;
         group.members[name] = {end, record_.tenures.size()};
         if (is_holder(name)) record_.tenures.push_back({key, name.substr(0, digits), end, End::not_yet, end});
-        check_limit(key, group);
+        group.has_new_member = true;
     }
 
     void extend(const std::string& key, const std::string& name, std::int64_t end) {

@@ -104,8 +104,10 @@ class SharedScripts : public ::testing::Test {
         ASSERT_EQ(release(reader(readers_ - 1)), 2);
         ASSERT_EQ(told("gap"), 1);
     }
-    void close_gap() {
-        bench_.advance(57ms);
+    void close_gap(std::chrono::milliseconds length) {
+        bench_.advance(length - 1ms);
+        ASSERT_FALSE(has_turn(reader(readers_)));
+        bench_.advance(1ms);
         ASSERT_TRUE(has_turn(reader(readers_)));
         ASSERT_EQ(claim(reader(readers_)), granted);
     }
@@ -190,7 +192,7 @@ TEST_F(SharedScripts, leave_a_gap_once_in_30_s_if_no_writer_has_shown_itself) {
         const std::chrono::milliseconds time = time_until_reader_waits();
         EXPECT_TRUE(time > 29s && time < 31500ms) << time.count();
         ASSERT_NO_FATAL_FAILURE(open_gap());
-        ASSERT_NO_FATAL_FAILURE(close_gap());
+        ASSERT_NO_FATAL_FAILURE(close_gap(257ms));
     }
 }
 
@@ -201,7 +203,7 @@ TEST_F(SharedScripts, leave_a_gap_each_second_for_a_writer_that_has_used_one) {
     ASSERT_FALSE(has_turn(reader(readers_)));
     bench_.command({"del", lock_key});
     for (int i = 0; i < 10; ++i) {
-        ASSERT_NO_FATAL_FAILURE(close_gap());
+        ASSERT_NO_FATAL_FAILURE(close_gap(i == 0 ? 257ms : 57ms));
         ASSERT_LE(time_until_reader_waits(), 1s);
         ASSERT_NO_FATAL_FAILURE(open_gap());
     }
@@ -214,9 +216,38 @@ TEST_F(SharedScripts, answer_a_knock_at_once_and_are_quiet_again_after_5_s) {
         ASSERT_LE(time_until_reader_waits(), i == 0 ? 0s : 1s);
         EXPECT_FALSE(lock().content.contains("!writer"));
         ASSERT_NO_FATAL_FAILURE(open_gap());
-        ASSERT_NO_FATAL_FAILURE(close_gap());
+        ASSERT_NO_FATAL_FAILURE(close_gap(i == 4 ? 257ms : 57ms));
     }
     EXPECT_EQ(time_until_reader_waits(5s), 5s);
+}
+
+TEST_F(SharedScripts, take_the_plan_of_an_older_release_for_a_used_gap) {
+    ASSERT_EQ(time_until_reader_waits(2s), 2s);
+    bench_.command({"hset", alive_key, "gap", "due " + std::to_string(bench_.now() * 1000)});
+    EXPECT_EQ(time_until_reader_waits(), 0s);
+    EXPECT_EQ(bench_.stored(alive_key).ttl, 60000);
+}
+
+TEST_F(SharedScripts, want_gaps_for_a_writer_in_the_queue_only_if_its_wait_is_short) {
+    ASSERT_EQ(claim(reader(1)), granted);
+    for (const std::string rest_of_wait : {"60000", "100"}) {
+        bench_.run(scripts::queue_up, queue_keys,
+                   {name_of(writer), "0", "3000", "1000", rest_of_wait, "tells"});
+        ASSERT_NE(claim(reader(2)), granted);
+        EXPECT_EQ(bench_.stored(alive_key).content.contains("quiet"), rest_of_wait == "100");
+        bench_.run(scripts::hand_over, queue_keys, {name_of(writer)});
+    }
+}
+
+TEST_F(SharedScripts, leave_the_gaps_between_writers_alone) {
+    const std::string second = token_of('b', 1, "");
+    ASSERT_TRUE(set_nx());
+    ASSERT_FALSE(has_turn(second));
+    bench_.command({"hset", alive_key, "gap", "due " + std::to_string(bench_.now() * 1000) + " noted"});
+    ASSERT_NE(claim(reader(1)), granted);
+    ASSERT_EQ(hand_over(), 2);
+    EXPECT_EQ(told("gap"), 1);
+    EXPECT_EQ(try_once(reader(1)), granted);
 }
 
 TEST_F(SharedScripts, keep_the_plan_after_a_group_for_as_long_as_a_gap_or_as_gaps_are_wanted) {
@@ -334,6 +365,14 @@ TEST_F(SharedScripts, move_only_one_member_and_only_forward) {
     EXPECT_EQ(lock().ttl, 2000);
     EXPECT_EQ(release(reader(1)), 1);
     EXPECT_EQ(lock().ttl, 500);
+}
+
+TEST_F(SharedScripts, write_for_a_repeated_claim_that_changes_no_member_so_that_wait_can_follow) {
+    ASSERT_EQ(claim(reader(1), "9000"), granted);
+    ASSERT_EQ(claim(reader(2), "500"), granted);
+    bench_.command({"pexpire", lock_key, "7000"});  // shows the write
+    EXPECT_EQ(claim(reader(2), "500"), (Numbers{1, 500}));
+    EXPECT_EQ(lock().ttl, 9000);
 }
 
 TEST_F(SharedScripts, keep_one_place_taken_after_a_release_that_asks_for_it) {

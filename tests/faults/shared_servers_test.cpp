@@ -139,18 +139,23 @@ TEST_F(SharedServers, user_that_lacks_a_right_does_not_make_a_reservation_last_f
     }
 }
 
-TEST_F(SharedServers, waiter_that_may_set_no_expiry_leaves_no_queue) {
-    auto others = client(server_);
-    const LockGuard writer = others.lock("k", {.ttl = 5min});
-    static_cast<void>(account(server_, rights_for_locks + ' ' + sharing_with_hand_off + " -pexpire"));
-    RawClient user = server_.control();
-    ASSERT_EQ(user.command({"AUTH", "worker", "sesame"}).text(), "OK");
-    for (const scripts::Script& script : {scripts::queue_up, scripts::shared_queue_up}) {
-        const Reply reply = user.command({"EVAL", script.text, "4", "lock:k", "waiters:{lock:k}",
-                                          "waiters-order:{lock:k}", "waiters-alive:{lock:k}",
-                                          std::string(32, 'a') + "*/next waiter", "0", "300000", "1000"});
-        EXPECT_TRUE(reply.is(Reply::Kind::error));
-        EXPECT_EQ(server_.cli({"KEYS", "*"}), "lock:k");
+TEST_F(SharedServers, waiter_that_lacks_any_one_right_leaves_no_key_without_an_expiry) {
+    for (const std::string lacks : {"pexpire", "pttl", "set", "get", "time", "zadd", "zrem", "zscore",
+                                    "zrank", "zrange", "hset", "hget", "hdel"}) {
+        static_cast<void>(account(server_, rights_for_locks + ' ' + sharing_with_hand_off + " -" + lacks));
+        RawClient user = server_.control();
+        ASSERT_EQ(user.command({"AUTH", "worker", "sesame"}).text(), "OK");
+        for (const scripts::Script& script : {scripts::queue_up, scripts::shared_queue_up}) {
+            server_.command({"FLUSHALL"});
+            server_.command({"SET", "lock:k", "writer", "EX", "300"});
+            user.command({"EVAL", script.text, "4", "lock:k", "waiters:{lock:k}", "waiters-order:{lock:k}",
+                          "waiters-alive:{lock:k}", std::string(32, 'a') + "*/next waiter", "0", "300000",
+                          "1000"});
+            const Names keys = texts_of(server_.command({"KEYS", "*"}));
+            EXPECT_TRUE(lacks != "pexpire" || keys == Names{"lock:k"});
+            for (const std::string& key : keys)
+                EXPECT_GT(server_.command({"PTTL", key}).integer(), 0) << lacks << ' ' << key;
+        }
     }
 }
 

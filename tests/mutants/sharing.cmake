@@ -65,13 +65,13 @@ mutant(group_without_gaps "a writer that only polls gets a turn" ORACLE served W
 change(${group_twin} "if (is_in_gap() || time_to_empty() > 0) return true;" "if (MUTANT) return false; ORIGINAL")
 
 mutant(group_that_is_never_quiet "readers wait for no writer" ORACLE quiet WITHIN 100 WORLD --sharers)
-change(${group_twin} "if (left > 0) return;" "if (MUTANT) return; ORIGINAL")
+change(${group_twin} "if (wanted_for() <= 0) return plan_gap();" "if (MUTANT) return; ORIGINAL")
 
 mutant(no_rare_gap "a writer that leaves no trace gets a turn" ORACLE served WITHIN 100 WORLD --sharers)
 change(${group_twin} "&& has_rare_gaps_)" "&& !MUTANT ORIGINAL")
 
 mutant(used_gap_forgotten "and then has shown itself" ORACLE served WITHIN 100 WORLD --sharers)
-change(${group_twin} "if (gap == \"used\") want_gaps(" "if (!MUTANT) ORIGINAL")
+change(${group_twin} "if (gap == \"used\" || is_old_plan)" "if (!MUTANT) ORIGINAL")
 
 mutant(try_that_never_knocks "a repeated try shows itself" ORACLE served WITHIN 100 WORLD --sharers)
 change(${node}/acquire_verbs.hpp "knocks_ = true;" "if (!MUTANT) ORIGINAL")

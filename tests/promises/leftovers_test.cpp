@@ -24,12 +24,12 @@ class Leftovers : public OnEachForm {
 };
 INSTANTIATE_TEST_SUITE_P(On, Leftovers, ::testing::ValuesIn(joined(all_forms, shared_forms)), name_of_form);
 
-// leandromoreira/redlock-rb#76, redisson/redisson#1966
 /// Counts the commands that can put a holder on the server.
 std::size_t grants_of(const RedisServer& server) {
     return server.executed("set") + server.executed("zadd");
 }
 
+// leandromoreira/redlock-rb#76, redisson/redisson#1966
 TEST_P(Leftovers, none_of_an_acquire_that_a_stopped_server_executes_later) {
     Client locks = client({.operation_timeout = 200ms});
     servers_.pause();

@@ -41,7 +41,8 @@ class Sharers : Workload {
         cannot_subscribe,  // the same, and it polls for its turn
         no_hand_off,       // the same, with `hand_off = false`
         tries_once,        // every 50 ms
-        set_nx,            // the same by plain commands, as another library
+        waits_briefly,     // the same, each time for up to 40 ms
+        set_nx,            // every 50 ms by plain commands, as another library
         reads,             // the workers are writers, and the guest is a reader
         dies,              // it shares the lock, and is killed
         count
@@ -116,6 +117,7 @@ class Sharers : Workload {
         testing::SimulatedClient& client = simulation_.client(guest);
         LockOptions options = way_ == Way::reads || way_ == Way::dies ? sharer_ : writer_;
         if (way_ == Way::tries_once) options.wait_timeout = {};
+        if (way_ == Way::waits_briefly) options.wait_timeout = dice_.between(interval / 5, interval * 4 / 5);
         std::error_code error;
         const auto guard = client.locks().try_lock(name, options, error);
         if (!guard) return false;

@@ -64,6 +64,17 @@ TEST(DistributedLock, knocks_now_and_then_with_a_try_that_is_refused_again_and_a
     EXPECT_EQ(first_command_of_try("k"), "SET ") << "that is no loop";
 }
 
+TEST(DistributedLock, knocks_soon_though_many_other_locks_were_refused_before) {
+    ModelBench bench;
+    const auto reader = bench.locks.acquire("k", {.shared = true});
+    for (int i = 0; i < 1000; ++i) {
+        bench.server.command({"SET", "lock:" + std::to_string(i), "other"});
+        ASSERT_FALSE(bench.locks.try_acquire(std::to_string(i)));
+    }
+    for (int i = 0; i <= 12; ++i, bench.clock.advance(50ms)) ASSERT_FALSE(bench.locks.try_acquire("k"));
+    EXPECT_FALSE(bench.server.command({"ZSCORE", "lock:k", "!writer"}).is(Reply::Kind::nil));
+}
+
 TEST(DistributedLock, lets_readers_on_a_manual_clock_overlap_for_ever) {
     ModelBench bench;
     const kunci::LockOptions reading{.wait_timeout = 10s, .shared = true};

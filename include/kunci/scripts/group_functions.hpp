@@ -1,20 +1,6 @@
 #pragma once
 
 // The Lua functions that the scripts of shared locks are made of.
-//
-// While a lock is shared, its key is a sorted set, called a group. The group expires with its last member. So every
-// SET NX fails, and a delete or an eviction ends all holders together. A KIND is "*" and the limit, if there is one.
-//
-//     member                               score                 meaning
-//     32 digits, a KIND, any /label        its end               a holder; this is its token
-//     16 digits, a KIND, /next waiter      its end               a reservation
-//     16 digits, a KIND, /released         its end               the rest of `hold_at_least`
-//     a number                             0                     the fencing token of the group
-//     # and one of the first three         its limit - 2^31      so the lowest of these is the strictest limit
-//     !writer                              -2^32                 the knock of a writer that was refused
-//     @ and one of the first three         its start - 2^43      so the lowest of these is the oldest member
-//
-// Times are the server's, in milliseconds since 1970. The 16 digits are the start of the SHA-1 digest of a token.
 
 namespace kunci::scripts {
 
@@ -32,6 +18,19 @@ end
 
 // The expiry is set after the last ZADD. PEXPIRE can delete the key, and a later ZADD would make it for ever.
 inline constexpr char member_functions[] = R"lua(
+-- While a lock is shared, its key is a sorted set, called a group. It expires with its last member.
+-- So every SET NX fails, and a delete or an eviction ends all holders together.
+--
+--   member                            score              meaning
+--   32 digits, a KIND, any /label     its end            a holder; this is its token
+--   16 digits, a KIND, /next waiter   its end            a reservation
+--   16 digits, a KIND, /released      its end            the rest of hold_at_least
+--   a number                          0                  the fencing token of the group
+--   # and one of the first three      its limit - 2^31   the lowest is the strictest limit
+--   !writer                           -2^32              the knock of a writer that was refused
+--   @ and one of the first three      its start - 2^43   the lowest is the oldest member
+--
+-- A KIND is * and any limit. The 16 digits start the SHA-1 of a token. Times are ms since 1970.
 local START_OFFSET = 8796093022208 -- 2^43
 
 local function set_expiry(group)
@@ -60,8 +59,9 @@ local function put(group, member, span)
     added = redis.call('zadd', group.key, ends, member, start, '@' .. member)
   end
   group.size, group.limit = nil, math.min(group.limit, limit)
-  if ends <= group.ends then return end
-  group.last, group.ends = member, ends
+  -- A repeated claim writes the expiry too. It might change nothing else, and WAIT needs a write.
+  if ends <= group.ends and added > 0 then return end
+  if ends > group.ends then group.last, group.ends = member, ends end
   if pcall(set_expiry, group) then return end
   if added > 0 then remove(group, member) end -- a new key would stay for ever
   set_expiry(group) -- raises the error
@@ -118,12 +118,12 @@ local MOST_DEAD = '16' -- that one script removes, so that its cost is bounded
 
 local function is_held(group) return not group.owner and group.ends > group.now end
 
--- Removes dead members, and reads the knock and the strictest limit. Readers have none of these.
+-- Removes dead members, and reads the knock and the strictest limit.
 local function survey(group)
   if group.owner or not group.last then return end
   local now = string.format('%.0f', group.now)
   local found = redis.call('zrangebyscore', group.key, KNOCK_SCORE, now, 'limit', '0', '2')
-  if not found[1] then return end
+  if not found[1] then return end -- as is usual for readers
   local dead = redis.call('zrangebyscore', group.key, '1', now, 'limit', '0', MOST_DEAD)
   if dead[1] then
     for _, member in ipairs(dead) do remove(group, member) end
@@ -165,6 +165,8 @@ inline constexpr char closing_functions[] = R"lua(
 local READERS_EMPTY_MS = 900 -- the longest that readers wait for their group to become empty
 local PLACES_EMPTY_MS = 100 -- the same with a limit
 local QUIET_MS = 29000 -- from one rare gap to the next, less a period
+local RARE_GAP_MS = 257 -- its length, for a client that asks every 250 ms
+local RARE_CHANCE_MS = 900 -- the time in which it can begin; any gap so close to the quiet is as long
 local AFTER_KNOCK_MS = 5000 -- for so long, or half as long, gaps are wanted
 local AFTER_USE_MS = 60000 -- the same after a gap that was used
 
@@ -188,14 +190,17 @@ local function review_gap(group, queue)
     redis.call('zrem', group.key, KNOCK)
     group.has_knock = false
   end
-  if queue.gap == 'used' then want_gaps(queue, AFTER_USE_MS) end
-  if not is_gap_due(queue) then return end
+  if queue.gap == 'used' or queue.is_old_plan then want_gaps(queue, AFTER_USE_MS) end
+  if group.owner or not is_gap_due(queue) then return end -- the gaps between writers all stay
   local left = wanted_for(queue)
-  if not left then set_field(queue, 'quiet', time_in(queue, 0), 0) end
-  if left and left > 0 then return end
-  if left and left <= -QUIET_MS then return want_gaps(queue, READERS_EMPTY_MS) end
-  queue.gap = 'open'
-  plan_gap(queue)
+  if not left then
+    set_field(queue, 'quiet', time_in(queue, 0), 0)
+  elseif left <= -QUIET_MS then
+    want_gaps(queue, RARE_CHANCE_MS)
+    left = RARE_CHANCE_MS
+  end
+  if not left or left <= 0 then return plan_gap(queue) end
+  if left <= RARE_CHANCE_MS then queue.gap_ms = RARE_GAP_MS end
 end
 
 -- Returns for how many more ms the group lets nobody in, to become empty for a gap.
@@ -210,11 +215,10 @@ end
 local function is_closed(group, queue, leaves_place)
   if is_in_gap(queue) or time_to_empty(group, queue) > 0 then return true end
   if is_gap_due(queue) and leaves_place then
-    set_gap(queue, 'open', GAP_MS)
+    set_gap(queue, 'open', queue.gap_ms or GAP_MS)
     return true
   end
-  if is_gap_due(queue) then queue.gap = 'open' end
-  plan_gap(queue)
+  if queue.gap ~= 'due' or is_gap_due(queue) then plan_gap(queue) end
   return false
 end
 )lua";
@@ -233,6 +237,10 @@ local function move_waiter(group, queue, name, caller, newcomer)
     drop(queue, name)
     tell_near(queue)
     return true
+  end
+  -- A writer whose wait may end before the readers have left needs gaps, as one that only tries does.
+  if left > 0 and left < READERS_EMPTY_MS and limit_of(name) == 1 and is_held(group) then
+    want_gaps(queue, AFTER_KNOCK_MS)
   end
   -- A killed waiter must not keep out a newcomer that fits. Clients ignore this message.
   local is_in_way = left > 0 and newcomer and fits(group, newcomer)

@@ -17,8 +17,8 @@
 //
 //     field       value
 //     each name   its entry: the TIME until which it counts, the TTL of its reservation in ms, and its kind
-//     gap         "due TIME", "open TIME" until then, or "used TIME" if the lock was seen taken in that gap
-//     quiet       the TIME from which a group leaves its gaps out; see group_functions.hpp
+//     gap         the state and the TIME that `open_queue` describes; then "noted", unless 0.3.0 or older wrote it
+//     quiet       the TIME until which gaps are wanted, and from which a group leaves them out
 //     teller      the name of the last waiter of the kind "tells" that has had its turn
 //     grace       the TIME until which a waiter that does not listen keeps its turn
 //
@@ -50,10 +50,18 @@ local LONGEST_PLAN_MS = 1000 -- a later gap shows that the clock was set back
 local function ms_until(queue, time) return math.ceil((time - queue.now) / 1000) end
 
 -- Returns the table on which the functions of the queue work. `now` is in microseconds.
+-- A gap is a short time in which the lock stays free, for the clients that do not queue.
+--   gap = 'none'   none is planned
+--   gap = 'due'    the next begins in `gap_left` ms, or as soon as it can after that
+--   gap = 'open'   one ends in `gap_left` ms, or has ended
+--   gap = 'used'   the same, and the lock was seen taken in it
+--   is_old_plan    an older release has set that state, and may have forgotten a 'used'
+--   gap_ms         the length of the next gap, if it is not the usual one
 local function open_queue(keys, now)
+  local plan = redis.call('hget', keys[4], 'gap') or 'none 0 noted'
+  local state, time, note = plan:match('(%a+) (%d+) ?(%a*)')
   local queue = {lock = keys[1], mark = keys[2], order = keys[3], alive = keys[4], now = now,
-                 gap = 'none', gap_left = 0}
-  local state, time = (redis.call('hget', queue.alive, 'gap') or 'none 0'):match('(%a+) (%d+)')
+                 gap = 'none', gap_left = 0, is_old_plan = note == ''}
   queue.gap_left = ms_until(queue, time)
   if queue.gap_left <= LONGEST_PLAN_MS then queue.gap = state end
   return queue
@@ -170,8 +178,8 @@ local function set_field(queue, field, value, span)
 end
 
 local function set_gap(queue, state, ms)
-  queue.gap, queue.gap_left = state, ms
-  set_field(queue, 'gap', state .. ' ' .. time_in(queue, ms), ms)
+  queue.gap, queue.gap_left, queue.is_old_plan = state, ms, false
+  set_field(queue, 'gap', state .. ' ' .. time_in(queue, ms) .. ' noted', ms)
 end
 
 local function is_gap_due(queue) return queue.gap == 'due' and queue.gap_left <= 0 end
@@ -180,9 +188,8 @@ local function is_in_gap(queue)
   return (queue.gap == 'open' or queue.gap == 'used') and queue.gap_left > 0
 end
 
--- Sets the time of the next gap, unless it has one.
+-- Sets the time of the next gap. One that is due is left out.
 local function plan_gap(queue)
-  if queue.gap == 'due' then return end
   local period, spread = GAP_PERIOD_MS, queue.gap == 'none' and FIRST_SPREAD_MS or UNUSED_SPREAD_MS
   if queue.gap == 'used' then
     period, spread = math.min(period, math.max(SHORTEST_PERIOD_MS, -queue.gap_left)), USED_SPREAD_MS
@@ -215,13 +222,13 @@ local function pass_on(queue, caller)
   local name, span, kind = call_first(queue, caller, stays_free and 'gap' or 'turn', 'turn')
   if not name then return end
   if stays_free and kind ~= '' then
-    if queue.gap == 'due' then set_gap(queue, 'open', GAP_MS) end
+    if queue.gap == 'due' then set_gap(queue, 'open', queue.gap_ms or GAP_MS) end
     return name, false, true
   end
   if queue.gap == 'open' and name ~= caller then
     span = math.min(span, math.max(SHORTEST_RESERVATION_MS, span + queue.gap_left))
   end
-  plan_gap(queue)
+  if queue.gap ~= 'due' then plan_gap(queue) end
   redis.call('set', queue.lock, name, 'px', span)
   if kind == 'tells' then redis.call('hset', queue.alive, 'teller', name) end
   drop(queue, name)

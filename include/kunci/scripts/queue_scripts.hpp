@@ -30,7 +30,10 @@ local me = {
   rest = tonumber(ARGV[5] or ARGV[3]), -- of its wait
   kind = ARGV[6] or '',
   new_master = ARGV[7] or '0', -- if there may be one: 1 for the first waiter, 2 for the others
-  rank = 0, was_queued = 0}
+  rank = 0, -- the number of waiters ahead
+  was_queued = 0, -- as in the reply
+  follows_listener = false, -- the waiter just ahead is alive, and has a subscription
+  passes_on = false} -- this call has found the lock free outside a gap
 )lua";
 
 inline constexpr char waiter_functions[] = R"lua(
@@ -51,6 +54,10 @@ local HOLDER_TELLS = 1 -- its release will send a message
 local BETWEEN_HOLDERS = 2 -- a gap or a reservation
 local PASSED_ON = 3 -- the same, begun by this call
 
+local function prolong(key, span)
+  if redis.call('pttl', key) < span then redis.call('pexpire', key, span) end
+end
+
 -- Returns false if the waiter gets no place.
 local function find_place(queue, waiter, is_free, is_shared)
   local ticket = redis.call('zscore', queue.order, waiter.name)
@@ -65,13 +72,14 @@ local function find_place(queue, waiter, is_free, is_shared)
     if not last and is_free and not is_shared then queue.gap = 'none' end
     if is_new then waiter.ticket = math.floor(math.max(queue.now, (last or 0) + 1)) end
     redis.call('zadd', queue.order, waiter.ticket, waiter.name)
+    local life = math.min(waiter.life, waiter.rest)
+    if not last and not pcall(prolong, queue.order, life) then
+      redis.call('zrem', queue.order, waiter.name) -- the key would stay for ever
+      prolong(queue.order, life) -- raises the error
+    end
   end
   waiter.rank = redis.call('zrank', queue.order, waiter.name)
   return true
-end
-
-local function prolong(key, span)
-  if redis.call('pttl', key) < span then redis.call('pexpire', key, span) end
 end
 
 -- Renews the entry and the keys, if that is due. Returns true if the waiter had no entry.
@@ -87,14 +95,15 @@ local function keep_alive(queue, waiter)
   local renews = is_missing or left < least or left > 2 * life or has_other_terms
   if renews then left = math.min(life, waiter.rest) end
 
-  -- The three keys are renewed together, so the mark tells the life of those that are not new.
+  -- The three keys are renewed together, so the mark tells the life of all. But a key may be new
+  -- if this entry is: when nobody is ahead, or when the hash has no plan of gaps.
   local may_make_key = is_missing and (waiter.rank == 0 or queue.gap == 'none')
   local renews_keys = may_make_key or redis.call('pttl', queue.mark) < (renews and left or left / 2)
-  local is_only_one = waiter.rank == 0 and waiter.was_queued == 0
+  local is_only_one = waiter.rank == 0 and waiter.was_queued == 0 -- it may never poll again
   local life_of_keys = math.min(is_only_one and left or left + KEYS_OUTLIVE_MS, waiter.rest)
-  if renews_keys and not pcall(prolong, queue.order, life_of_keys) then
-    redis.call('zrem', queue.order, waiter.name) -- the key would stay for ever
-    prolong(queue.order, life_of_keys) -- raises the error
+  -- The first PEXPIRE fails for a user that would otherwise make the hash for ever.
+  if renews_keys then
+    redis.call('pexpire', queue.order, math.max(life_of_keys, redis.call('pttl', queue.order)))
   end
   if renews then
     local entry = string.format('%s %d %s', time_in(queue, left), waiter.ttl, waiter.kind)
@@ -121,8 +130,9 @@ end
 
 -- Puts the waiter into the queue, or keeps it there. Returns false if it gets no place.
 local function take_place(queue, waiter, is_free, is_shared)
-  local is_last = waiter.ticket == 0
+  local has_ticket = waiter.ticket ~= 0
   if not find_place(queue, waiter, is_free, is_shared) then return false end
+  local is_last = not has_ticket and waiter.was_queued == 0
   local was_missing = keep_alive(queue, waiter)
   if waiter.new_master == '2' and was_missing and is_free and not has_grace(queue) then
     set_gap(queue, 'open', RETURN_MS)
@@ -133,7 +143,7 @@ local function take_place(queue, waiter, is_free, is_shared)
   for _ = 1, MOST_DROPS do
     if drop_overdue(queue, waiter, waiter.rank - 1) then
       waiter.rank = waiter.rank - 1
-    elseif is_last and waiter.was_queued == 0 or not drop_overdue(queue, waiter, waiter.rank + 1) then
+    elseif is_last or not drop_overdue(queue, waiter, waiter.rank + 1) then
       break
     end
   end
@@ -211,7 +221,7 @@ return reply_to(queue, me, not is_shared and owner or '', redis.call('pttl', KEY
 ///
 /// KEYS 3 and 4 are named only for the server to see them. In a half-moved slot, the script would otherwise make
 /// them on the target while the source has them, and MIGRATE would fail.
-inline constexpr Script queue_up{queue_up_text, "a84096953f7b1fc128e061ecd9de2dd1dc964615", 4};
+inline constexpr Script queue_up{queue_up_text, "6020e3f3ae4acc70a69704470b4db3ac28a0685e", 4};
 
 inline constexpr auto hand_over_text = joined(
     R"lua(-- KEYS: the lock, and its mark of waiters; then, or both missing, the other keys of its queue
@@ -279,6 +289,6 @@ return is_passed_on == true and 2 or 1
 ///
 /// With a waiter's name for a token, it takes that waiter out of the queue, and passes on its reservation. So a
 /// waiter may give up in the instant of its turn.
-inline constexpr Script hand_over{hand_over_text, "f6c188b2184bdeb56153b140512571f2b6cf5b1e", 2};
+inline constexpr Script hand_over{hand_over_text, "6414845cdb5edf20e43e916ea0883daf56eb29e7", 2};
 
 }  // namespace kunci::scripts

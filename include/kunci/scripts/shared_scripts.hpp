@@ -50,27 +50,31 @@ if not (asks_queue or counter or tests_server) and (time_left or has_turn or fit
   admit()
   return {1, time_left or -2}
 end
+-- The other cases go on at the end, behind the functions that only they need.
 )lua",
     digest_function, counter_functions, next_end_function, entry_functions, gap_constant, gap_functions,
     note_holder_function, turn_functions, closing_functions, let_in_function, R"lua(
-local function is_behind()
+-- Moves the queue on. Returns whether the caller must then wait, for others or for a gap.
+local function ask_queue()
   if others_wait then let_in(holders, waiters, nil, token) else review_gap(holders, waiters) end
   local first = others_wait and name_at(waiters, 0)
   if not first then return joins_group and fits(holders, token) and is_closed(holders, waiters) end
   if manner == 'waits' then return true end
-  local passes = fits(holders, first)
-  if manner == 'hurries' then return not passes end
-  -- A try shows that gaps are wanted. But a reader needs none from other readers.
-  local has_limit = limit_for(holders, token) < math.huge
-  if not (passes and fits(holders, token)) then
-    if has_limit then want_gaps(waiters, AFTER_KNOCK_MS) end
-  elseif has_limit or limit_of(first) == 1 then
-    note_holder(waiters)
+  local waits_for_room = not fits(holders, first) -- else only for a gap, which this caller may use
+  if manner == 'hurries' then return waits_for_room end
+  if waits_for_room or not fits(holders, token) then
+    want_gaps(waiters, AFTER_KNOCK_MS)
+  elseif limit_for(holders, token) < math.huge or limit_of(first) == 1 then
+    note_holder(waiters) -- but a reader among readers has not needed the gap
   end
-  return not passes
+  return waits_for_room
 end
 
-local must_wait = asks_queue and select(2, pcall(is_behind)) == true
+local must_wait = false
+if asks_queue then
+  local has_answer, answer = pcall(ask_queue) -- a broken queue must not keep anybody out
+  must_wait = has_answer and answer
+end
 has_turn = place and left_of(holders, place)
 if not (time_left or has_turn) and (must_wait or not fits(holders, token)) then
   local holder = holders.owner and holders.owner ~= '' and digest_of(holders.owner) or 1
@@ -115,7 +119,7 @@ return {1, time_left or -2, number, now}
 /// - All members get the fencing token of their group. The first that asks for one draws it.
 /// - SET NX changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks. The counter
 ///   is written after it, so that this refusal leaves no key.
-inline constexpr Script shared_claim{shared_claim_text, "a7747499afe075688a39c6a55833639d14ae1db4", 1};
+inline constexpr Script shared_claim{shared_claim_text, "b4aa206de3c889636e976a3cd0e50688a3330f1c", 1};
 
 inline constexpr auto shared_refresh_text = joined(R"lua(-- KEYS: the lock
 -- ARGV: the token, and the ttl in ms
@@ -164,6 +168,7 @@ if its_end then
   end
   return its_end > now and 1 or 0
 end
+-- The other cases follow, each behind the functions that only it needs.
 )lua",
     limit_function, member_functions, stand_in_function, R"lua(
 local holders = open_group(lock)
@@ -195,7 +200,7 @@ return not has_held and 0 or has_moved and 2 or 1
 )lua");
 
 /// Removes a holder, a waiter or its reservation, and lets the next waiters in.
-inline constexpr Script shared_release{shared_release_text, "efe065e5e93b87428e11d8a0ac7bc9ad73a24374", 1};
+inline constexpr Script shared_release{shared_release_text, "5b107fe5af4934d2a62387a7fcf46c3d90236cc5", 1};
 
 inline constexpr auto shared_queue_up_text =
     joined(queue_up_arguments, clock_function, name_constants, digest_function, knock_constants,
@@ -223,6 +228,6 @@ return reply_to(waiters, me, holders.owner or '', look_in)
 )lua");
 
 /// `queue_up` for a waiter that will share the lock. Both kinds wait in one queue.
-inline constexpr Script shared_queue_up{shared_queue_up_text, "d61e92975dd15a898a065a177fa371bc7a34d86d", 4};
+inline constexpr Script shared_queue_up{shared_queue_up_text, "59c7e4e39896c90e245411d861c1ec8cf1e66cf8", 4};
 
 }  // namespace kunci::scripts

@@ -162,15 +162,13 @@ class GroupQueueTwin : public QueueTwin {
 
     void review_gap() {
         if (group_.take_knock()) want_gaps(of_closing("AFTER_KNOCK_MS"));
-        if (gap == "used") want_gaps(of_closing("AFTER_USE_MS"));
-        if (!is_gap_due()) return;
-        const ScriptWorld::Number left = wanted_for();
-        if (!left) set_field("quiet", time_in(0), 0);
-        if (left > 0) return;
-        if (left && *left <= -of_closing("QUIET_MS") && has_rare_gaps_)
-            return want_gaps(of_closing("READERS_EMPTY_MS"));
-        gap = "open";
-        plan_gap();
+        if (gap == "used" || is_old_plan) want_gaps(of_closing("AFTER_USE_MS"));
+        if (group_.owner || !is_gap_due()) return;
+        if (!wanted_for()) set_field("quiet", time_in(0), 0);
+        constexpr double chance = of_closing("RARE_CHANCE_MS");
+        if (wanted_for() <= -of_closing("QUIET_MS") && has_rare_gaps_) want_gaps(chance);
+        if (wanted_for() <= 0) return plan_gap();
+        if (wanted_for() <= chance) gap_ms = of_closing("RARE_GAP_MS");
     }
 
     [[nodiscard]] double time_to_empty() const {
@@ -184,11 +182,10 @@ class GroupQueueTwin : public QueueTwin {
     [[nodiscard]] bool is_closed(bool leaves_place) {
         if (is_in_gap() || time_to_empty() > 0) return true;
         if (is_gap_due() && leaves_place) {
-            set_gap("open", gap_length);
+            set_gap("open", gap_ms);
             return true;
         }
-        if (is_gap_due()) gap = "open";
-        plan_gap();
+        if (gap != "due" || is_gap_due()) plan_gap();
         return false;
     }
 
@@ -223,6 +220,8 @@ class GroupQueueTwin : public QueueTwin {
         if (!name) return false;
         const Entry waiter = entry_of(*name);
         const bool fits = waiter.left > 0 && group_.fits(*name);
+        const bool is_brief = waiter.left > 0 && waiter.left < of_closing("READERS_EMPTY_MS");
+        if (is_brief && limit_of(*name) == 1 && group_.first_end()) want_gaps(of_closing("AFTER_KNOCK_MS"));
         if (fits) {
             if (is_closed(group_.limit_for(*name) < unlimited)) return false;
             if (*name == me || is_called(waiter, "turn", 0))

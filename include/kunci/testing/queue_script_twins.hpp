@@ -84,6 +84,7 @@ class WaiterTwin {
         const double last_ticket = is_empty ? 0 : QueueTwin::number_in(last.elements()[1].text());
         if (ticket_ == 0) ticket_ = (std::max)(queue.now, last_ticket + 1);
         queue.call("zadd", {queue.order, lua_argument(ticket_), me_});
+        if (is_empty) queue.call("pexpire", {queue.order, lua_argument((std::min)(life_, rest_))});
     }
 
     [[nodiscard]] bool must_renew(const QueueTwin::Entry& old, double life) const {

@@ -40,7 +40,8 @@ class QueueTwin {
           lua_{lua} {
         std::string words = field("gap");
         const std::string state = take_word(words);
-        gap_left = ms_until(words);
+        gap_left = ms_until(take_word(words));
+        is_old_plan = !state.empty() && words.empty();
         if (!state.empty() && gap_left <= constant(scripts::open_queue_function, "LONGEST_PLAN_MS"))
             gap = state;
     }
@@ -133,7 +134,8 @@ class QueueTwin {
     void set_gap(std::string_view state, double ms) {
         gap = state;
         gap_left = ms;
-        set_field("gap", gap + ' ' + time_in(ms), ms);
+        set_field("gap", gap + ' ' + time_in(ms) + " noted", ms);
+        is_old_plan = false;
     }
 
     [[nodiscard]] bool is_gap_due() const { return gap == "due" && gap_left <= 0; }
@@ -146,9 +148,10 @@ class QueueTwin {
         constexpr std::string_view lua = scripts::gap_functions;
         constexpr double period = constant(lua, "GAP_PERIOD_MS");
         const double after_use = std::clamp(-gap_left, constant(lua, "SHORTEST_PERIOD_MS"), period);
-        if (gap == "none") set_gap("due", period - std::fmod(now, constant(lua, "FIRST_SPREAD_MS")));
-        if (gap == "open") set_gap("due", period - std::fmod(now, constant(lua, "UNUSED_SPREAD_MS")));
-        if (gap == "used") set_gap("due", after_use - std::fmod(now, constant(lua, "USED_SPREAD_MS")));
+        if (gap == "used") return set_gap("due", after_use - std::fmod(now, constant(lua, "USED_SPREAD_MS")));
+        const double spread =
+            gap == "none" ? constant(lua, "FIRST_SPREAD_MS") : constant(lua, "UNUSED_SPREAD_MS");
+        set_gap("due", period - std::fmod(now, spread));
     }
 
     void tell_near() const {
@@ -162,7 +165,7 @@ class QueueTwin {
         if (!stays_free || first->kind.empty()) {
             reserve(*first, me);
         } else if (gap == "due") {
-            set_gap("open", gap_length);
+            set_gap("open", gap_ms);
         }
         return first;
     }
@@ -176,6 +179,8 @@ class QueueTwin {
     const double now;
     std::string gap = "none";
     double gap_left = 0;
+    double gap_ms = gap_length;
+    bool is_old_plan = false;
 
   private:
     [[nodiscard]] static std::string_view slot_part(const ScriptWorld& lua) {
@@ -197,7 +202,7 @@ class QueueTwin {
         constexpr double shortest = constant(scripts::turn_functions, "SHORTEST_RESERVATION_MS");
         if (gap == "open" && first.name != me)
             first.ttl = (std::min)(first.ttl, (std::max)(shortest, first.ttl + gap_left));
-        plan_gap();
+        if (gap != "due") plan_gap();
         call("set", {lua_.key(1), first.name, "px", lua_argument(first.ttl)});
         first.is_reserved = true;
         if (first.kind == "tells") call("hset", {alive, "teller", first.name});

@@ -66,10 +66,9 @@ class SharedClaimTwin {
         if (!first) return joins_group && group_.fits(token_) && queue.is_closed(false);
         const bool passes = !can_wait && group_.fits(*first);
         if (can_wait || lua_.argument(3) == "hurries") return !passes;
-        const bool has_limit = group_.limit_for(token_) < unlimited;
         if (!passes || !group_.fits(token_)) {
-            if (has_limit) queue.want_gaps(of_closing("AFTER_KNOCK_MS"));
-        } else if (has_limit || limit_of(*first) == 1) {
+            queue.want_gaps(of_closing("AFTER_KNOCK_MS"));
+        } else if (group_.limit_for(token_) < unlimited || limit_of(*first) == 1) {
             queue.note_holder();
         }
         return !passes;

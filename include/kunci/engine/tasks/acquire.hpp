@@ -69,7 +69,7 @@ class Acquire final : protocol::Wait::Owner {
     /// Call once, before `advance`. Nothing was sent before `now`.
     void begin(TimePoint now) {
         const auto queue = client_.room.take_recent_queue(key_.view(), policy_);
-        knocks_ = policy_.once() && client_.room.repeated_tries().take_knock(key_.view(), now);
+        knocks_ = client_.room.repeated_tries().take_knock(key_.view(), now);
         if (!queue && !knocks_ && has_shortcut()) [[likely]]
             return take_shortcut(now);
         begin_wait(queue);
@@ -272,7 +272,7 @@ class Acquire final : protocol::Wait::Owner {
         leave_line_and_queue(m);
         client_.state.learn_from(m.lease);
         if (m.acquisition.queue_entry().is_unsupported()) client_.state.do_without_queue();
-        if (m.acquisition.result() == protocol::LeaseTry::refused && policy_.once() && !knocks_)
+        if (m.acquisition.result() == protocol::LeaseTry::refused && !knocks_)
             client_.room.repeated_tries().note_refusal(key_.view(), now());
         client_.room.note_end(m.acquisition, pump_.calling_thread());
     }

@@ -11,22 +11,25 @@
 
 namespace kunci::protocol {
 
-/// Finds the locks that a client tries again and again. Such a try knocks now and then, because readers leave their
+/// Finds the locks that a client asks for again and again. Such an acquire knocks now and then, because readers leave their
 /// gaps only for a writer that has shown itself. See `AcquireVerbs::knock`. Thread-safe.
 ///
 /// The memory is fixed. A knock frees its note, so the locks that share one take turns.
 class RepeatedTries {
   public:
-    /// Call after a refused try that has not knocked.
+    /// Call after a refused acquire that has not knocked.
     void note_refusal(std::string_view key, TimePoint now) {
         const std::size_t hash = std::hash<std::string_view>{}(key);
         Note& note = notes_[hash % notes_.size()];
-        if (now < note.until.load()) return;
+        // Another lock gets the note once this one has had time to knock.
+        if (saturating_add(now, note.hash == hash ? Duration::zero() : recent_for - 2 * pause) <
+            note.until.load())
+            return;
         note.hash = hash;
         until_ = note.until = saturating_add(now, recent_for);
     }
 
-    /// Whether the try that begins `now` knocks.
+    /// Whether the acquire that begins `now` knocks.
     [[nodiscard]] bool take_knock(std::string_view key, TimePoint now) {
         return now < until_.load() && take(key, now);
     }
