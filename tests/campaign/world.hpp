@@ -216,11 +216,13 @@ class World {
         return std::make_unique<NeighbourGroup>();
     }
 
-    /// A queue remembers a killed waiter for 15 s. Its keys' TTL shows that they go, so no run has to wait for that.
+    /// A queue remembers a killed waiter for 15 s, and a group a used gap for a minute. Their keys' TTL shows that
+    /// they go, so no run has to wait for that.
     [[nodiscard]] static bool may_stay(test::RedisServer& server, const std::string& key) {
         if (!is_of_a_queue(key)) return is_fencing_counter(key);
         const std::chrono::milliseconds left{server.command({"PTTL", key}).integer()};
-        return left.count() >= 0 && left <= std::chrono::seconds{15};
+        const bool is_of_group = server.command({"HGET", key, "quiet"}).is(Reply::Kind::string);
+        return left.count() >= 0 && left <= std::chrono::seconds{is_of_group ? 60 : 15};
     }
 
     /// All but those that may stay.

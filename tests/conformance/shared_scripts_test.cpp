@@ -260,6 +260,23 @@ TEST_F(SharedScripts, keep_the_plan_after_a_group_for_as_long_as_a_gap_or_as_gap
     }
 }
 
+TEST_F(SharedScripts, count_the_30_s_on_through_a_moment_in_which_the_lock_is_free) {
+    ASSERT_EQ(time_until_reader_waits(2s), 2s);
+    const std::string quiet = bench_.stored(alive_key).content.at("quiet");
+    ASSERT_EQ(release(reader(readers_)), 1);
+    bench_.advance(50ms);
+    ASSERT_EQ(time_until_reader_waits(2s), 2s);
+    EXPECT_EQ(bench_.stored(alive_key).content.at("quiet"), quiet);
+}
+
+TEST_F(SharedScripts, leave_a_free_lock_free_for_a_gap_that_is_wanted_and_due) {
+    ASSERT_NO_FATAL_FAILURE(reach_gap(reader, 300ms));
+    ASSERT_EQ(release(reader(3)), 1);
+    EXPECT_EQ(claim(reader(4)), (Numbers{0, -2, 1, 1}));
+    bench_.advance(57ms);
+    EXPECT_EQ(claim(reader(4)), granted);
+}
+
 TEST_F(SharedScripts, end_a_knock_with_its_group) {
     ASSERT_EQ(claim(reader(1)), granted);
     knock();

@@ -155,8 +155,9 @@ end
 // - If the lock is taken in one, other such clients may miss it. So the next comes sooner: when the queue has had the
 //   lock for as long as they had.
 // - The times vary. A client that holds one lock and tries another needs their gaps at different times.
-inline constexpr char gap_constant[] = R"lua(
+inline constexpr char gap_constants[] = R"lua(
 local GAP_MS = 57 -- long enough for a client that asks every 50 ms
+local PLAN_LIFE_MS = 3000 -- of the hash, if it has no waiter
 )lua";
 
 inline constexpr char gap_functions[] = R"lua(
@@ -166,7 +167,6 @@ local SHORTEST_PERIOD_MS = 250 -- the same after a gap that was used
 local FIRST_SPREAD_MS = 397
 local UNUSED_SPREAD_MS = 23
 local USED_SPREAD_MS = 97
-local PLAN_LIFE_MS = 3000 -- of the hash, if it has no waiter
 
 local function set_field(queue, field, value, span)
   local life = math.max(span, PLAN_LIFE_MS)

@@ -187,7 +187,7 @@ end
 
 inline constexpr auto queue_up_text = joined(
     queue_up_arguments, clock_function, name_constants, digest_function, open_queue_function, entry_functions,
-    gap_constant, gap_functions, note_holder_function, turn_functions, waiter_functions, R"lua(
+    gap_constants, gap_functions, note_holder_function, turn_functions, waiter_functions, R"lua(
 local owner = redis.pcall('get', KEYS[1])
 if owner == me.name then
   redis.call('pexpire', KEYS[1], me.ttl)
@@ -221,7 +221,7 @@ return reply_to(queue, me, not is_shared and owner or '', redis.call('pttl', KEY
 ///
 /// KEYS 3 and 4 are named only for the server to see them. In a half-moved slot, the script would otherwise make
 /// them on the target while the source has them, and MIGRATE would fail.
-inline constexpr Script queue_up{queue_up_text, "6020e3f3ae4acc70a69704470b4db3ac28a0685e", 4};
+inline constexpr Script queue_up{queue_up_text, "91c7e8ffef476a19eac7b7d36b5d0134acf87df6", 4};
 
 inline constexpr auto hand_over_text = joined(
     R"lua(-- KEYS: the lock, and its mark of waiters; then, or both missing, the other keys of its queue
@@ -248,7 +248,7 @@ elseif token:sub(2 * DIGITS + 1) ~= NEXT_WAITER then
   return 0
 end
 )lua",
-    clock_function, open_queue_function, entry_functions, gap_constant, gap_functions, note_holder_function,
+    clock_function, open_queue_function, entry_functions, gap_constants, gap_functions, note_holder_function,
     turn_functions,
     R"lua(
 -- Returns true if the lock goes to a waiter, now or after a gap.
@@ -289,6 +289,6 @@ return is_passed_on == true and 2 or 1
 ///
 /// With a waiter's name for a token, it takes that waiter out of the queue, and passes on its reservation. So a
 /// waiter may give up in the instant of its turn.
-inline constexpr Script hand_over{hand_over_text, "6414845cdb5edf20e43e916ea0883daf56eb29e7", 2};
+inline constexpr Script hand_over{hand_over_text, "3eb0f2db277278ac4086972dd80b6543f8fee003", 2};
 
 }  // namespace kunci::scripts

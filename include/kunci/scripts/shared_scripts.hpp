@@ -18,32 +18,37 @@ inline constexpr auto shared_claim_text = joined(
     R"lua(-- KEYS: the lock; then, or missing, the three keys of its queue; then, or missing, its fencing counter
 -- ARGV: as named below; the last two are 0 or 1, and 1 if they are missing
 -- returns the same as claim or fenced_claim; a refusal ends with 1 if only the queue is its cause
-local lock, mark = KEYS[1], KEYS[4] and KEYS[2]
+local lock, mark, alive = KEYS[1], KEYS[4] and KEYS[2], KEYS[4]
 local counter = KEYS[5] or not KEYS[4] and KEYS[2]
 local token, ttl = ARGV[1], tonumber(ARGV[2])
 local manner = ARGV[3] -- the caller 'tries' once, 'hurries', or 'waits' long enough for a gap
 local has_queued = ARGV[4] ~= '0' -- so a place may be reserved for it
 local tests_server = ARGV[5] ~= '0' -- until the client has shared a lock there
 )lua",
-    check_ttl, clock_function, name_constants, knock_constants, limit_function, member_functions,
-    stand_in_function, room_functions, open_queue_function, R"lua(
+    check_ttl, clock_function, name_constants, knock_constants, gap_constants, limit_function,
+    member_functions, stand_in_function, room_functions, open_queue_function, R"lua(
 local holders = open_group(lock)
 survey(holders)
 local time_left = left_of(holders, token)
 local place = has_queued and stand_in(token, NEXT_WAITER)
 local has_turn = place and left_of(holders, place)
 
-local function admit()
-  put(holders, token, math.max(time_left or 0, ttl))
-  if has_turn then remove(holders, place) end
-end
-
 -- One that has its turn lets the next waiters in, unless the group is full.
 local heeds_queue = mark and not time_left and (not has_turn or fits(holders, token))
 local others_wait = heeds_queue and redis.pcall('get', mark) == '1'
-local joins_group = heeds_queue and manner == 'waits' and is_held(holders)
+-- The last group has left its plan of gaps for a moment, or for longer if gaps are wanted.
+local is_free = not (holders.owner or is_held(holders))
+local plan_left = heeds_queue and is_free and tonumber(redis.pcall('pttl', alive)) or 0
+local heeds_gap = heeds_queue and manner == 'waits' and (is_held(holders) or plan_left > GAP_MS)
+
+local function admit()
+  put(holders, token, math.max(time_left or 0, ttl))
+  if has_turn then remove(holders, place) end
+  if plan_left > 0 and plan_left <= GAP_MS then redis.pcall('pexpire', alive, PLAN_LIFE_MS) end
+end
+
 local has_queue, waiters = false, nil
-if others_wait or joins_group then has_queue, waiters = pcall(open_queue, KEYS, holders.microseconds) end
+if others_wait or heeds_gap then has_queue, waiters = pcall(open_queue, KEYS, holders.microseconds) end
 local is_gap_far = has_queue and waiters.gap == 'due' and waiters.gap_left > 0 and not holders.has_knock
 local asks_queue = has_queue and (others_wait or not is_gap_far)
 if not (asks_queue or counter or tests_server) and (time_left or has_turn or fits(holders, token)) then
@@ -52,13 +57,15 @@ if not (asks_queue or counter or tests_server) and (time_left or has_turn or fit
 end
 -- The other cases go on at the end, behind the functions that only they need.
 )lua",
-    digest_function, counter_functions, next_end_function, entry_functions, gap_constant, gap_functions,
+    digest_function, counter_functions, next_end_function, entry_functions, gap_functions,
     note_holder_function, turn_functions, closing_functions, let_in_function, R"lua(
 -- Moves the queue on. Returns whether the caller must then wait, for others or for a gap.
 local function ask_queue()
   if others_wait then let_in(holders, waiters, nil, token) else review_gap(holders, waiters) end
   local first = others_wait and name_at(waiters, 0)
-  if not first then return joins_group and fits(holders, token) and is_closed(holders, waiters) end
+  if not first then
+    return heeds_gap and fits(holders, token) and is_closed(holders, waiters, not is_held(holders))
+  end
   if manner == 'waits' then return true end
   local waits_for_room = not fits(holders, first) -- else only for a gap, which this caller may use
   if manner == 'hurries' then return waits_for_room end
@@ -119,7 +126,7 @@ return {1, time_left or -2, number, now}
 /// - All members get the fencing token of their group. The first that asks for one draws it.
 /// - SET NX changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks. The counter
 ///   is written after it, so that this refusal leaves no key.
-inline constexpr Script shared_claim{shared_claim_text, "b4aa206de3c889636e976a3cd0e50688a3330f1c", 1};
+inline constexpr Script shared_claim{shared_claim_text, "807e86b5017fdcf109dade242a99a50a39b9d641", 1};
 
 inline constexpr auto shared_refresh_text = joined(R"lua(-- KEYS: the lock
 -- ARGV: the token, and the ttl in ms
@@ -151,7 +158,7 @@ inline constexpr auto shared_release_text = joined(
 local lock, mark, alive = KEYS[1], KEYS[2], KEYS[4]
 local token, keep_for = ARGV[1], ARGV[2]
 )lua",
-    clock_function, name_constants, gap_constant, R"lua(
+    clock_function, name_constants, gap_constants, R"lua(
 local has_waiter = mark and redis.pcall('get', mark) == '1'
 local its_end = not (has_waiter or keep_for) and tonumber(redis.pcall('zscore', lock, token))
 if its_end then
@@ -200,12 +207,12 @@ return not has_held and 0 or has_moved and 2 or 1
 )lua");
 
 /// Removes a holder, a waiter or its reservation, and lets the next waiters in.
-inline constexpr Script shared_release{shared_release_text, "5b107fe5af4934d2a62387a7fcf46c3d90236cc5", 1};
+inline constexpr Script shared_release{shared_release_text, "7d1b736ebdf50e1eeb169f12a8cf290e80cea24a", 1};
 
 inline constexpr auto shared_queue_up_text =
     joined(queue_up_arguments, clock_function, name_constants, digest_function, knock_constants,
            limit_function, member_functions, room_functions, next_end_function, open_queue_function,
-           entry_functions, gap_constant, gap_functions, note_holder_function, turn_functions,
+           entry_functions, gap_constants, gap_functions, note_holder_function, turn_functions,
            waiter_functions, closing_functions, let_in_function, R"lua(
 local holders = open_group(KEYS[1])
 survey(holders)
@@ -228,6 +235,6 @@ return reply_to(waiters, me, holders.owner or '', look_in)
 )lua");
 
 /// `queue_up` for a waiter that will share the lock. Both kinds wait in one queue.
-inline constexpr Script shared_queue_up{shared_queue_up_text, "59c7e4e39896c90e245411d861c1ec8cf1e66cf8", 4};
+inline constexpr Script shared_queue_up{shared_queue_up_text, "8446eb5baec9acd93fbfc1b1e133562cc25e032b", 4};
 
 }  // namespace kunci::scripts

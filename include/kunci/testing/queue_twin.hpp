@@ -30,7 +30,7 @@ class QueueTwin {
 
     static constexpr double grace = constant(scripts::entry_functions, "GRACE_MS");
     static constexpr double front_ranks = constant(scripts::entry_functions, "FRONT_RANKS");
-    static constexpr double gap_length = constant(scripts::gap_constant, "GAP_MS");
+    static constexpr double gap_length = constant(scripts::gap_constants, "GAP_MS");
     static constexpr double near_rank = constant(scripts::turn_functions, "NEAR_RANK");
 
     explicit QueueTwin(const ScriptWorld& lua)
@@ -126,7 +126,7 @@ class QueueTwin {
     }
 
     void set_field(std::string_view name, const std::string& value, double span) const {
-        const double life = (std::max)(span, constant(scripts::gap_functions, "PLAN_LIFE_MS"));
+        const double life = (std::max)(span, constant(scripts::gap_constants, "PLAN_LIFE_MS"));
         call("hset", {alive, name, value});
         if (lua_.call_number("pttl", {alive}) < life) call("pexpire", {alive, lua_argument(life)});
     }

@@ -28,10 +28,12 @@ class SharedClaimTwin {
         group_.remove_dead();
         const ScriptWorld::Number left = group_.left_of(token_);
         const std::string place = lua_.argument(4) != "0" ? stand_in(token_, scripts::waiter_suffix) : "";
+        const bool heeds_queue = !left && lua_.key(4) && (!group_.left_of(place) || group_.fits(token_));
+        const double plan_left =
+            heeds_queue && group_.is_free() ? lua_.call_number("pttl", {lua_.key(4)}) : 0;
         bool must_wait = false;
         try {
-            must_wait =
-                !left && lua_.key(4) && (!group_.left_of(place) || group_.fits(token_)) && is_behind();
+            must_wait = heeds_queue && is_behind(group_.first_end() || plan_left > QueueTwin::gap_length);
         } catch (const ScriptError&) {  // NOLINT(bugprone-empty-catch): the script ignores it
         }
         const bool has_turn = group_.left_of(place).has_value();
@@ -47,6 +49,9 @@ class SharedClaimTwin {
 
         group_.put(token_, group_.ms + (std::max)(left.value_or(0), ttl_));
         if (has_turn) group_.remove(place);
+        if (plan_left > 0 && plan_left <= QueueTwin::gap_length)
+            lua_.call("pexpire",
+                      {lua_.key(4), lua_argument(constant(scripts::gap_constants, "PLAN_LIFE_MS"))});
         if (counter == 0) return Reply::array({Reply::integer(1), lua_integer(left.value_or(-2))});
         if (draws) set_counter(lua_, counter, ttl_, number, now);
         lua_.call("zadd", {lua_.key(1), "0", lua_whole(number)});
@@ -55,15 +60,15 @@ class SharedClaimTwin {
     }
 
   private:
-    [[nodiscard]] bool is_behind() {
+    [[nodiscard]] bool is_behind(bool has_gaps) {
         const bool can_wait = lua_.argument(3) == "waits";
         const bool others_wait = holds(lua_.try_call("get", {lua_.key(2)}), "1");
-        const bool joins_group = can_wait && group_.first_end();
-        if (!others_wait && !joins_group) return false;
+        const bool heeds_gap = can_wait && has_gaps;
+        if (!others_wait && !heeds_gap) return false;
         GroupQueueTwin queue{lua_, group_};
         others_wait ? static_cast<void>(queue.let_in(std::nullopt, token_)) : queue.review_gap();
         const auto first = others_wait ? queue.name_at(0) : std::nullopt;
-        if (!first) return joins_group && group_.fits(token_) && queue.is_closed(false);
+        if (!first) return heeds_gap && group_.fits(token_) && queue.is_closed(!group_.first_end());
         const bool passes = !can_wait && group_.fits(*first);
         if (can_wait || lua_.argument(3) == "hurries") return !passes;
         if (!passes || !group_.fits(token_)) {
