@@ -69,8 +69,7 @@ class Acquire final : protocol::Wait::Owner {
     /// Call once, before `advance`. Nothing was sent before `now`.
     void begin(TimePoint now) {
         const auto queue = client_.room.take_recent_queue(key_.view(), policy_);
-        knocks_ = client_.room.repeated_tries().take_knock(key_.view(), now);
-        if (!queue && !knocks_ && has_shortcut()) [[likely]]
+        if (!queue && has_shortcut() && !client_.room.repeated_tries().is_knock_due(key_, now)) [[likely]]
             return take_shortcut(now);
         begin_wait(queue);
     }
@@ -146,6 +145,7 @@ class Acquire final : protocol::Wait::Owner {
         protocol::Lease* releasing = nullptr;  // see Wait::end_poll
         std::optional<protocol::TtlQuery> ttl_query;
         std::optional<protocol::Failure> failure;
+        bool knocks = false;  // see `protocol::RepeatedTries`
     };
 
     /// All that follows unless the shortcut succeeds.
@@ -196,7 +196,8 @@ class Acquire final : protocol::Wait::Owner {
     [[gnu::noinline]] void begin_wait(const std::optional<protocol::RecentQueue>& queue) {
         client_.state.begin_acquire(terms_, !why_no_quorum().empty(), policy_.started);
         machines_ = std::make_unique<Machines>(*this);
-        if (knocks_) machines_->lease.knock();
+        machines_->knocks = client_.room.repeated_tries().take_knock(key_, now());
+        if (machines_->knocks) machines_->lease.knock();
         if (queue) machines_->acquisition.start_in_queue(*queue);
         if (terms_.heeds_queue() && machines_->lease.tries_in_rounds()) {
             machines_->lease.quorum_vote().overlook(
@@ -272,8 +273,8 @@ class Acquire final : protocol::Wait::Owner {
         leave_line_and_queue(m);
         client_.state.learn_from(m.lease);
         if (m.acquisition.queue_entry().is_unsupported()) client_.state.do_without_queue();
-        if (m.acquisition.result() == protocol::LeaseTry::refused && !knocks_)
-            client_.room.repeated_tries().note_refusal(key_.view(), now());
+        if (m.acquisition.result() == protocol::LeaseTry::refused && !m.knocks)
+            client_.room.repeated_tries().note_refusal(key_, now());
         client_.room.note_end(m.acquisition, pump_.calling_thread());
     }
 
@@ -362,7 +363,6 @@ class Acquire final : protocol::Wait::Owner {
     std::unique_ptr<Machines> machines_;
     TimePoint last_outcomes_by_ = (TimePoint::max)();  // set by a cancellation
     bool has_caller_ = true;
-    bool knocks_ = false;  // see `protocol::RepeatedTries`
     bool is_taken_over_ = false;
 };
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/lock_key.hpp>
 #include <kunci/time.hpp>
 
 #include <array>
@@ -18,8 +19,8 @@ namespace kunci::protocol {
 class RepeatedTries {
   public:
     /// Call after a refused acquire that has not knocked.
-    void note_refusal(std::string_view key, TimePoint now) {
-        const std::size_t hash = std::hash<std::string_view>{}(key);
+    void note_refusal(const LockKey& key, TimePoint now) {
+        const std::size_t hash = hash_of(key);
         Note& note = notes_[hash % notes_.size()];
         // Another lock gets the note once this one has had time to knock.
         if (saturating_add(now, note.hash == hash ? Duration::zero() : recent_for - 2 * pause) <
@@ -30,8 +31,14 @@ class RepeatedTries {
     }
 
     /// Whether the acquire that begins `now` knocks.
-    [[nodiscard]] bool take_knock(std::string_view key, TimePoint now) {
-        return now < until_.load() && take(key, now);
+    [[nodiscard]] bool is_knock_due(const LockKey& key, TimePoint now) {
+        return now < until_.load() && due_note(key, now) != nullptr;
+    }
+    /// The same, for the acquire that then does so.
+    [[nodiscard]] bool take_knock(const LockKey& key, TimePoint now) {
+        Note* note = due_note(key, now);
+        if (note != nullptr) note->until = (TimePoint::min)();
+        return note != nullptr;
     }
 
   private:
@@ -45,13 +52,15 @@ class RepeatedTries {
     // Most tries of a fast loop stay a SET, which costs the server less.
     static constexpr Duration pause = std::chrono::milliseconds{200};
 
-    [[nodiscard, gnu::noinline]] bool take(std::string_view key, TimePoint now) {
-        const std::size_t hash = std::hash<std::string_view>{}(key);
+    [[nodiscard]] static std::size_t hash_of(const LockKey& key) {
+        return std::hash<std::string_view>{}(key.view());
+    }
+
+    [[nodiscard, gnu::cold]] Note* due_note(const LockKey& key, TimePoint now) {
+        const std::size_t hash = hash_of(key);
         Note& note = notes_[hash % notes_.size()];
         const TimePoint until = note.until;
-        if (note.hash != hash || now >= until || until - now > recent_for - pause) return false;
-        note.until = (TimePoint::min)();
-        return true;
+        return note.hash == hash && now < until && until - now <= recent_for - pause ? &note : nullptr;
     }
 
     std::atomic<TimePoint> until_{(TimePoint::min)()};  // of the last note
