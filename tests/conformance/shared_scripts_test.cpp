@@ -384,12 +384,14 @@ TEST_F(SharedScripts, move_only_one_member_and_only_forward) {
     EXPECT_EQ(lock().ttl, 500);
 }
 
-TEST_F(SharedScripts, write_for_a_repeated_claim_that_changes_no_member_so_that_wait_can_follow) {
+// As after a move from a server whose clock is ahead.
+TEST_F(SharedScripts, mend_an_expiry_before_the_last_end_with_each_claim) {
     ASSERT_EQ(claim(reader(1), "9000"), granted);
-    ASSERT_EQ(claim(reader(2), "500"), granted);
-    bench_.command({"pexpire", lock_key, "7000"});  // shows the write
-    EXPECT_EQ(claim(reader(2), "500"), (Numbers{1, 500}));
-    EXPECT_EQ(lock().ttl, 9000);
+    for (const Numbers& reply : {granted, Numbers{1, 500}}) {
+        bench_.command({"pexpire", lock_key, "100"});
+        EXPECT_EQ(claim(reader(2), "500"), reply);
+        EXPECT_EQ(lock().ttl, 9000);
+    }
 }
 
 TEST_F(SharedScripts, keep_one_place_taken_after_a_release_that_asks_for_it) {

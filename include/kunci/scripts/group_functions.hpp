@@ -59,9 +59,8 @@ local function put(group, member, span)
     added = redis.call('zadd', group.key, ends, member, start, '@' .. member)
   end
   group.size, group.limit = nil, math.min(group.limit, limit)
-  -- A repeated claim writes the expiry too. It might change nothing else, and WAIT needs a write.
-  if ends <= group.ends and added > 0 then return end
   if ends > group.ends then group.last, group.ends = member, ends end
+  -- Also if the last end stays. WAIT needs a write, and the key may come from a server with another clock.
   if pcall(set_expiry, group) then return end
   if added > 0 then remove(group, member) end -- a new key would stay for ever
   set_expiry(group) -- raises the error

@@ -126,7 +126,7 @@ return {1, time_left or -2, number, now}
 /// - All members get the fencing token of their group. The first that asks for one draws it.
 /// - SET NX changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks. The counter
 ///   is written after it, so that this refusal leaves no key.
-inline constexpr Script shared_claim{shared_claim_text, "807e86b5017fdcf109dade242a99a50a39b9d641", 1};
+inline constexpr Script shared_claim{shared_claim_text, "a23a7b98819e39ffdd18f2215b7f7c370f0906f4", 1};
 
 inline constexpr auto shared_refresh_text = joined(R"lua(-- KEYS: the lock
 -- ARGV: the token, and the ttl in ms
@@ -207,7 +207,7 @@ return not has_held and 0 or has_moved and 2 or 1
 )lua");
 
 /// Removes a holder, a waiter or its reservation, and lets the next waiters in.
-inline constexpr Script shared_release{shared_release_text, "7d1b736ebdf50e1eeb169f12a8cf290e80cea24a", 1};
+inline constexpr Script shared_release{shared_release_text, "665d6ef91c3382df4ac5df87a2008e507ec7f537", 1};
 
 inline constexpr auto shared_queue_up_text =
     joined(queue_up_arguments, clock_function, name_constants, digest_function, knock_constants,
@@ -235,6 +235,6 @@ return reply_to(waiters, me, holders.owner or '', look_in)
 )lua");
 
 /// `queue_up` for a waiter that will share the lock. Both kinds wait in one queue.
-inline constexpr Script shared_queue_up{shared_queue_up_text, "8446eb5baec9acd93fbfc1b1e133562cc25e032b", 4};
+inline constexpr Script shared_queue_up{shared_queue_up_text, "1522bd8f9b4eb8267825e74bcdb8261ad32d73db", 4};
 
 }  // namespace kunci::scripts
