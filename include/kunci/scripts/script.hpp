@@ -59,9 +59,13 @@ template <std::size_t... sizes>
 /// Returns the number in the line `local NAME = 123` of `lua`. So a number that C++ needs too stands only there.
 /// It may be in quotes: Redis takes longer to convert a number than to run a small command.
 [[nodiscard]] consteval std::int64_t constant(std::string_view lua, std::string_view name) {
-    std::size_t at = lua.find(name);
-    while (!lua.substr(0, at).ends_with("local ")) at = lua.find(name, at + 1);
-    lua.remove_prefix(at + name.size() + std::string_view{" = "}.size());
+    constexpr std::string_view start = "\nlocal ";
+    // Not `find`: with -fsanitize=undefined, g++ does not run that at compile time.
+    std::size_t at = 0;
+    while (lua[at] != '\n' || !lua.substr(at).starts_with(start) ||
+           !lua.substr(at + start.size()).starts_with(name))
+        ++at;
+    lua.remove_prefix(at + start.size() + name.size() + std::string_view{" = "}.size());
     if (lua.front() == '\'') lua.remove_prefix(1);
     const std::int64_t sign = lua.front() == '-' ? -1 : 1;
     std::int64_t number = 0;

@@ -108,7 +108,7 @@ class WaiterTwin {
             (std::min)(rank_ == 0 && !is_known_ ? left : left + of_waiter("KEYS_OUTLIVE_MS"), rest_);
         if (renews)
             queue.call("hset", {queue.alive, me_, queue.time_in(left) + ' ' + lua_whole(ttl_) + ' ' + kind_});
-        for (const std::string& key : {queue.order, queue.alive}) {
+        for (const std::string_view key : {std::string_view{queue.order}, std::string_view{queue.alive}}) {
             if (renews_keys && lua_.call_number("pttl", {key}) < keys_life)
                 queue.call("pexpire", {key, lua_argument(keys_life)});
         }

@@ -38,9 +38,8 @@ class SharedClaimTwin {
         }
         const bool has_turn = group_.left_of(place).has_value();
         if (!left && !has_turn && (must_wait || !group_.fits(token_))) return refusal();
-        const std::size_t counter = lua_.key(5)                   ? 5
-                                    : lua_.key(2) && !lua_.key(4) ? 2
-                                                                  : 0;  // its index in KEYS
+        const std::size_t last_key = lua_.key(4) ? 5 : 2;
+        const std::size_t counter = lua_.key(last_key) ? last_key : 0;  // its index in KEYS
         const double now = time_of_server(lua_);
         const Reply drawn = lua_.call("zrangebyscore", {lua_.key(1), "0", "0"});
         const bool draws = counter != 0 && drawn.elements().empty();

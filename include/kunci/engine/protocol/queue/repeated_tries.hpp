@@ -12,8 +12,8 @@
 
 namespace kunci::protocol {
 
-/// Finds the locks that a client asks for again and again. Such an acquire knocks now and then, because readers leave their
-/// gaps only for a writer that has shown itself. See `AcquireVerbs::knock`. Thread-safe.
+/// Finds the locks that a client asks for again and again. Such an acquire knocks now and then, because readers
+/// leave their gaps only for a writer that has shown itself. See `AcquireVerbs::knock`. Thread-safe.
 ///
 /// The memory is fixed. A knock frees its note, so the locks that share one take turns.
 class RepeatedTries {
@@ -23,9 +23,8 @@ class RepeatedTries {
         const std::size_t hash = hash_of(key);
         Note& note = notes_[hash % notes_.size()];
         // Another lock gets the note once this one has had time to knock.
-        if (saturating_add(now, note.hash == hash ? Duration::zero() : recent_for - 2 * pause) <
-            note.until.load())
-            return;
+        const Duration kept_for = note.hash == hash ? recent_for : 2 * pause;
+        if (saturating_add(now, recent_for - kept_for) < note.until.load()) return;
         note.hash = hash;
         until_ = note.until = saturating_add(now, recent_for);
     }
