@@ -232,15 +232,22 @@ include(${PROJECT_SOURCE_DIR}/cmake/kunci-test-frameworks.cmake)
 target_include_directories(kunci_dev_settings INTERFACE "${CMAKE_CURRENT_SOURCE_DIR}")
 
 kunci_add_gtest(unit SOURCES ${unit_tests})
-if(CMAKE_CROSSCOMPILING)  # its toolchain has no Lua, and what a script does there is the same on each system
-    list(REMOVE_ITEM conformance_tests conformance/dragonfly_lua_test.cpp)
-    kunci_add_gtest(conformance SOURCES ${conformance_tests})
-    target_compile_definitions(kunci_conformance_tests PRIVATE KUNCI_TEST_WITHOUT_LUA)
-else()
-    find_package(Lua 5.4 EXACT REQUIRED)  # Debian and Ubuntu: liblua5.4-dev
+# A cross toolchain has no Lua, and what a script does there is the same on each system. Elsewhere a test fails for want
+# of Lua, and not the configuration: that is also the first step of an installation.
+if(NOT CMAKE_CROSSCOMPILING)
+    find_package(Lua 5.4 EXACT)
+    if(NOT LUA_FOUND)
+        kunci_add_test(conformance.needs_lua_5.4_from_liblua5.4-dev LABEL conformance COMMAND "${CMAKE_COMMAND}" -E false)
+    endif()
+endif()
+if(LUA_FOUND)
     kunci_add_gtest(conformance SOURCES ${conformance_tests})
     target_include_directories(kunci_conformance_tests SYSTEM PRIVATE ${LUA_INCLUDE_DIR})
     target_link_libraries(kunci_conformance_tests PRIVATE ${LUA_LIBRARIES})
+else()
+    list(REMOVE_ITEM conformance_tests conformance/dragonfly_lua_test.cpp)
+    kunci_add_gtest(conformance SOURCES ${conformance_tests})
+    target_compile_definitions(kunci_conformance_tests PRIVATE KUNCI_TEST_WITHOUT_LUA)
 endif()
 if(TARGET kunci::hiredis)
     kunci_add_program(kunci_actor 20 support/actor.cpp)

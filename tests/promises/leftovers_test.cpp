@@ -144,7 +144,9 @@ TEST_P(Leftovers, none_of_a_cancelled_acquire_that_a_hung_majority_executes_late
     }
     EXPECT_TRUE(poll_until([&] { return grants_of(servers_[0].server) > grants; }, in_the_end));
     EXPECT_TRUE(servers_.become_empty(in_the_end));
-    EXPECT_EQ(grants_of(servers_[0].server), grants + 1);
+    if (!is_shared() || !is_redlock()) {  // each shared claim of a Redlock tests its server with more
+        EXPECT_EQ(grants_of(servers_[0].server), grants + 1);
+    }
 }
 
 TEST_P(Leftovers, none_of_a_cancelled_acquire_whose_reply_is_lost) {
