@@ -133,7 +133,17 @@ unit_test_your_app) prints '' "$program" ;;
     ;;
 esac
 
-if [ -n "$url" ]; then # the counters of fencing tokens outlive their locks
-    left=$(redis-cli -u "$url" keys '*' | sed '/^fence:/d')
+# A group's plan of gaps outlives it by up to a minute. No waiter may be left in it.
+is_plan_of_gaps() { # KEY
+    local life fields
+    life=$(redis-cli -u "$url" pttl "$1")
+    fields=$(redis-cli -u "$url" hkeys "$1" | sed '/^gap$/d; /^quiet$/d')
+    [[ $1 == waiters-alive:* && $life -ne -1 && $life -le 60000 && -z $fields ]]
+}
+
+if [ -n "$url" ]; then # the counters of fencing tokens outlive their locks, too
+    left=$(redis-cli -u "$url" keys '*' | sed '/^fence:/d' | while read -r key; do
+        [ -z "$key" ] || is_plan_of_gaps "$key" || echo "$key"
+    done)
     expect 'the server afterwards' '' "$left"
 fi
