@@ -5,6 +5,7 @@
 #include <kunci/scripts/shared_scripts.hpp>
 
 #include "script_bench.hpp"
+#include "support/mentions.hpp"
 #include "support/raw_client.hpp"
 #include "support/redis_server.hpp"
 
@@ -85,8 +86,8 @@ class SharedScripts : public ::testing::Test {
 
     /// The claim of a writer that a group refuses.
     void knock() {
-        ASSERT_TRUE(
-            bench_.run(scripts::claim, {lock_key}, {writer, "10000"}).text().starts_with("WRONGTYPE"));
+        // Redis 6.0 puts other words in front.
+        ASSERT_TRUE(mentions(bench_.run(scripts::claim, {lock_key}, {writer, "10000"}).text(), "WRONGTYPE"));
     }
 
     /// Lets a reader come every 100 ms, and the one before it leave. Returns when the first one is refused.
