@@ -102,10 +102,11 @@ class Clients:
         """Starts a worker of each client on each host. All want the same lock."""
         return [self.worker(host, url, key, client, settings) for host in hosts for client in BOTH_CLIENTS]
 
-    def probes(self, host: Host, url: str, name: str = "probe", acknowledged_by: int = 0) -> list[Client]:
+    def probes(self, host: Host, url: str, name: str = "probe", acknowledged_by: int = 0,
+               ttl: float | None = None) -> list[Client]:
         """Starts workers that show when a free lock can be had: a pair that tries, and a pair that waits."""
-        triers = self.pair(host, url, f"{name}-try", replace(TRIER, acknowledged_by=acknowledged_by))
-        return triers + self.pair(host, url, f"{name}-wait", replace(WAITER, acknowledged_by=acknowledged_by))
+        triers = self.pair(host, url, f"{name}-try", replace(TRIER, acknowledged_by=acknowledged_by, ttl=ttl))
+        return triers + self.pair(host, url, f"{name}-wait", replace(WAITER, acknowledged_by=acknowledged_by, ttl=ttl))
 
     def kunci_run(self, host: Host, url: str, key: str, *options: str, seconds: float = 0) -> Client:
         """Starts `kunci run` with a job that takes so many seconds."""

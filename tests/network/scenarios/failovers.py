@@ -42,7 +42,8 @@ def split_brain(rig: Rig, kind: type[Replicated], acknowledged_by: int = 0) -> N
     url, key = deployment.url(), deployment.key_on_first_master
     a, b = map(rig.network.add_host, "ab")
     holder = replace(HOLDER, acknowledged_by=acknowledged_by)
-    minority = rig.clients.probes(a, url, key("minority"), acknowledged_by)
+    # A release that reaches only the old master is lost. Such a key must expire before the network heals.
+    minority = rig.clients.probes(a, url, key("minority"), acknowledged_by, ttl=9)
     majority = rig.clients.probes(b, url, key("majority"), acknowledged_by)
     holders = rig.clients.holders(a, url, key("held"), holder)
     await_each(minority + majority + holders, Kind.GRANT)
