@@ -38,7 +38,7 @@ class HoldersScript : public ::testing::Test {
     }
 
     void share(const std::string& token, const std::string& ttl = "10000") {
-        const Reply reply = bench_.run(scripts::shared_claim, queue_keys, {token, ttl, "0"});
+        const Reply reply = bench_.run(scripts::shared_claim, queue_keys, {token, ttl, "tries"});
         EXPECT_EQ(reply.elements().at(0), Reply::integer(1)) << token;
     }
     void queue_up(const std::string& token, const std::string& life = "5000") {

@@ -66,8 +66,7 @@ class ScriptCheckingProxy {
         const bool has_arguments = rest.starts_with(',');
         if (rule_ == ScriptRule::literal_commands && !has_arguments && !rest.starts_with(')'))
             return "ERR bad lua script for redis cluster, first parameter of redis.call/redis.pcall must be "
-                   "a "
-                   "single literal string";
+                   "a single literal string";
         const bool has_key = has_arguments && !call.starts_with("('publish'");
         if (rule_ == ScriptRule::keys_by_index && has_key && !rest.starts_with(", KEYS["))
             return "ERR bad lua script for redis cluster, all the keys that the script uses should be passed "

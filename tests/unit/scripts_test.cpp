@@ -42,6 +42,7 @@ TEST(Sha1, pads_right_at_every_length_around_a_block) {
 TEST(Scripts, give_their_constants_to_cpp) {
     constexpr std::string_view lua = "-- LAST is below\nlocal FIRST = 57 -- ms\nlocal LAST = '-4294967296'\n";
     static_assert(kunci::scripts::constant(lua, "FIRST") == 57);
+    static_assert(kunci::scripts::constant("\nlocal GAP_MS = 1\nlocal GAP = 2\n", "GAP") == 2);
     EXPECT_EQ(kunci::scripts::constant(lua, "LAST"), -4294967296);
     EXPECT_EQ(kunci::scripts::constant(kunci::scripts::counter_functions, "LARGEST_NUMBER"),
               kunci::FencingToken::largest);

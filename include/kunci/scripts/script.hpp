@@ -60,12 +60,14 @@ template <std::size_t... sizes>
 /// It may be in quotes: Redis takes longer to convert a number than to run a small command.
 [[nodiscard]] consteval std::int64_t constant(std::string_view lua, std::string_view name) {
     constexpr std::string_view start = "\nlocal ";
+    constexpr std::string_view equals = " = ";
     // Not `find`: with -fsanitize=undefined, g++ does not run that at compile time.
     std::size_t at = 0;
     while (lua[at] != '\n' || !lua.substr(at).starts_with(start) ||
-           !lua.substr(at + start.size()).starts_with(name))
+           !lua.substr(at + start.size()).starts_with(name) ||
+           !lua.substr(at + start.size() + name.size()).starts_with(equals))
         ++at;
-    lua.remove_prefix(at + start.size() + name.size() + std::string_view{" = "}.size());
+    lua.remove_prefix(at + start.size() + name.size() + equals.size());
     if (lua.front() == '\'') lua.remove_prefix(1);
     const std::int64_t sign = lua.front() == '-' ? -1 : 1;
     std::int64_t number = 0;
