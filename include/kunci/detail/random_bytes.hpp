@@ -31,14 +31,14 @@ void fill_random(std::array<T, N>& values) {
     }
 }
 
-/// The secret token of one tenure: 128 random bits as 32 hexadecimal digits. If the lock is shared, its
+/// The secret token of one tenure: 32 hexadecimal digits, at least 28 of them random. If the lock is shared, its
 /// `kind_of` follows. If the holder has a label, "/" and the label follow. The label is not secret.
 class RandomToken {
   public:
     static constexpr std::size_t digits = token_digits;
 
-    /// `limit`: how many may hold the lock together.
-    explicit RandomToken(std::string_view label = {}, std::int64_t limit = 1) {
+    /// `limit`: how many may hold the lock together. `tells`: see `tells_release`.
+    explicit RandomToken(std::string_view label = {}, std::int64_t limit = 1, bool tells = false) {
         std::array<std::uint64_t, 2> bits;  // NOLINT: filled next
         fill_random(bits);
         char* at = text_.extend(digits);
@@ -46,6 +46,7 @@ class RandomToken {
             at = write_digits(half & low_half_of_bytes, at);
             at = write_digits(half >> 4U & low_half_of_bytes, at);
         }
+        if (tells) std::memcpy(at - sign_digits, at - digits, sign_digits);
         if (limit != 1) [[unlikely]]
             add_kind(limit);
         if (label.empty()) return;

@@ -88,7 +88,7 @@ end
 --   owner        false if the lock is free or a group, else its value, or '' for another type
 --   last, ends   the member that ends last, and when
 --   limit        the strictest limit of a member, after `survey`
---   size         the number of members that are alive, if `fits` has counted them
+--   size         the number of members that are alive, if `room_for` has counted them
 local function open_group(key)
   local time = microseconds()
   local last = redis.pcall('zrange', key, '-1', '-1', 'withscores')
@@ -136,13 +136,16 @@ end
 
 local function limit_for(group, name) return math.min(limit_of(name), group.limit) end
 
-local function fits(group, name)
-  if not is_held(group) then return not group.owner end
+-- Returns how many more of this kind the lock has room for.
+local function room_for(group, name)
+  if not is_held(group) then return group.owner and 0 or limit_of(name) end
   local limit = limit_for(group, name)
-  if limit == math.huge then return true end
+  if limit == math.huge then return limit end
   group.size = group.size or redis.call('zcount', group.key, group.now + 1, '+inf')
-  return group.size < limit
+  return limit - group.size
 end
+
+local function fits(group, name) return room_for(group, name) > 0 end
 )lua";
 
 inline constexpr char next_end_function[] = R"lua(

@@ -48,6 +48,8 @@ local RETURN_MS = 300 -- for the waiters whose entries a new master has lost
 local MOST_DROPS = 100 -- in one call
 local LOOK_MS = 9 -- the first waiter's pause in a gap
 local SHARED_LOOK_MS = 1 -- the same in a group, whose gaps stay rare if it misses a writer
+local SIGN_DIGITS = 4 -- a token whose digits end as they begin is released with a message
+local MOST_SIGNS = 16 -- that are read in a group
 -- The outlooks:
 local NO_MESSAGE = 0
 local HOLDER_TELLS = 1 -- its release will send a message
@@ -158,6 +160,25 @@ end
 
 local function reply_of_turn(waiter) return {1, waiter.was_queued, 0, waiter.ticket, -2, 0, 0} end
 
+local function has_sign(token)
+  local digits = token:match('^%x*')
+  return #digits == 2 * DIGITS and digits:sub(1, SIGN_DIGITS) == digits:sub(-SIGN_DIGITS)
+end
+
+-- Returns whether a message will say when the lock is released.
+local function will_tell(queue, owner)
+  if owner == '' then
+    local members = redis.pcall('zrangebyscore', queue.lock, '1', '+inf', 'limit', '0', MOST_SIGNS)
+    for _, member in ipairs(members) do
+      if not has_sign(member) then return false end
+    end
+    return members[1] ~= nil
+  end
+  if has_sign(owner) then return true end
+  local teller = redis.call('hget', queue.alive, 'teller') or ''
+  return teller == owner or teller:sub(DIGITS + 1, 2 * DIGITS) == redis.sha1hex(owner):sub(1, DIGITS)
+end
+
 -- `owner` is the value of the lock, or '' if it has none. `look_in`: when it may become free.
 local function reply_to(queue, waiter, owner, look_in)
   local rank = waiter.rank
@@ -170,9 +191,7 @@ local function reply_to(queue, waiter, owner, look_in)
     return {0, waiter.was_queued, rank, waiter.ticket, look_in, outlook, 0}
   end
   if not waiter.passes_on then
-    local teller = owner ~= '' and redis.call('hget', queue.alive, 'teller')
-    local digits = teller and teller:sub(DIGITS + 1, 2 * DIGITS)
-    if teller and (teller == owner or digits == redis.sha1hex(owner):sub(1, DIGITS)) then
+    if will_tell(queue, owner) then
       outlook = HOLDER_TELLS
     elseif owner:sub(-#NEXT_WAITER) ~= NEXT_WAITER then
       outlook = NO_MESSAGE
@@ -221,7 +240,7 @@ return reply_to(queue, me, not is_shared and owner or '', redis.call('pttl', KEY
 ///
 /// KEYS 3 and 4 are named only for the server to see them. In a half-moved slot, the script would otherwise make
 /// them on the target while the source has them, and MIGRATE would fail.
-inline constexpr Script queue_up{queue_up_text, "91c7e8ffef476a19eac7b7d36b5d0134acf87df6", 4};
+inline constexpr Script queue_up{queue_up_text, "f57ad3ef6c223d77b044f811a0e0c3412c9b7565", 4};
 
 inline constexpr auto hand_over_text = joined(
     R"lua(-- KEYS: the lock, and its mark of waiters; then, or both missing, the other keys of its queue

@@ -17,7 +17,8 @@ namespace kunci::scripts {
 inline constexpr auto shared_claim_text = joined(
     R"lua(-- KEYS: the lock; then, or missing, the three keys of its queue; then, or missing, its fencing counter
 -- ARGV: as named below; the last two are 0 or 1, and 1 if they are missing
--- returns the same as claim or fenced_claim; a refusal ends with 1 if only the queue is its cause
+-- returns the same as claim or fenced_claim; a refusal ends with 1 if only the queue is its cause,
+--   and a grant with the number of places that are still free, if there is a limit
 local lock, mark, alive = KEYS[1], KEYS[4] and KEYS[2], KEYS[4]
 local counter = KEYS[5] or not KEYS[4] and KEYS[2]
 local token, ttl = ARGV[1], tonumber(ARGV[2])
@@ -41,10 +42,13 @@ local is_free = not (holders.owner or is_held(holders))
 local plan_left = heeds_queue and is_free and tonumber(redis.pcall('pttl', alive)) or 0
 local heeds_gap = heeds_queue and manner == 'waits' and (is_held(holders) or plan_left > GAP_MS)
 
+-- Returns the number of places that are still free, or nil.
 local function admit()
+  local room = room_for(holders, token) - ((time_left or has_turn) and 0 or 1)
   put(holders, token, math.max(time_left or 0, ttl))
   if has_turn then remove(holders, place) end
   if plan_left > 0 and plan_left <= GAP_MS then redis.pcall('pexpire', alive, PLAN_LIFE_MS) end
+  return room < math.huge and math.floor(math.max(room, 0)) or nil
 end
 
 local has_queue, waiters = false, nil
@@ -52,8 +56,7 @@ if others_wait or heeds_gap then has_queue, waiters = pcall(open_queue, KEYS, ho
 local is_gap_far = has_queue and waiters.gap == 'due' and waiters.gap_left > 0 and not holders.has_knock
 local asks_queue = has_queue and (others_wait or not is_gap_far)
 if not (asks_queue or counter or tests_server) and (time_left or has_turn or fits(holders, token)) then
-  admit()
-  return {1, time_left or -2}
+  return {1, time_left or -2, admit()}
 end
 -- The other cases go on at the end, behind the functions that only they need.
 )lua",
@@ -104,19 +107,19 @@ if tests_server then -- These change nothing. They fail if the user could not ke
   redis.call('zrangebyscore', lock, '0', '0')
   redis.call('zcount', lock, '0', '0')
 end
-admit()
+local room = admit()
 if tests_server and redis.call('set', lock, 'released', 'nx', 'px', '1') then
   redis.call('del', lock)
   return redis.error_reply('ERR kunci: this server cannot share a lock: SET NX overwrites a sorted set')
 end
-if not counter then return {1, time_left or -2} end
+if not counter then return {1, time_left or -2, room} end
 if not old_number then
   local digits = string.format('%.0f', number)
   redis.call('set', counter, digits, 'px', life_of_counter(ttl, number, now))
   redis.call('zadd', lock, '0', digits)
   set_expiry(holders)
 end
-return {1, time_left or -2, number, now}
+return {1, time_left or -2, number, now, room}
 )lua");
 
 /// Admits a holder if it fits or has a reservation, or extends one that is a member already. Safe to repeat.
@@ -126,7 +129,7 @@ return {1, time_left or -2, number, now}
 /// - All members get the fencing token of their group. The first that asks for one draws it.
 /// - SET NX changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks. The counter
 ///   is written after it, so that this refusal leaves no key.
-inline constexpr Script shared_claim{shared_claim_text, "a23a7b98819e39ffdd18f2215b7f7c370f0906f4", 1};
+inline constexpr Script shared_claim{shared_claim_text, "3fefd93491767824587b43d8ea18bccd5a6edaeb", 1};
 
 inline constexpr auto shared_refresh_text = joined(R"lua(-- KEYS: the lock
 -- ARGV: the token, and the ttl in ms
@@ -207,7 +210,7 @@ return not has_held and 0 or has_moved and 2 or 1
 )lua");
 
 /// Removes a holder, a waiter or its reservation, and lets the next waiters in.
-inline constexpr Script shared_release{shared_release_text, "665d6ef91c3382df4ac5df87a2008e507ec7f537", 1};
+inline constexpr Script shared_release{shared_release_text, "2e5a7a7572752953f079990c2c108a6afda3a6b7", 1};
 
 inline constexpr auto shared_queue_up_text =
     joined(queue_up_arguments, clock_function, name_constants, digest_function, knock_constants,
@@ -235,6 +238,6 @@ return reply_to(waiters, me, holders.owner or '', look_in)
 )lua");
 
 /// `queue_up` for a waiter that will share the lock. Both kinds wait in one queue.
-inline constexpr Script shared_queue_up{shared_queue_up_text, "1522bd8f9b4eb8267825e74bcdb8261ad32d73db", 4};
+inline constexpr Script shared_queue_up{shared_queue_up_text, "bc69d0b4b4e073c075731a267a9bb38d183b61bd", 4};
 
 }  // namespace kunci::scripts

@@ -110,9 +110,11 @@ class GroupTwin {
         return (std::min)(limit_of(name), strictest_limit());
     }
 
-    [[nodiscard]] bool fits(std::string_view name) const {
-        return !owner && lua_.call_number("zcount", {lock_, lua_argument(ms + 1), "+inf"}) < limit_for(name);
+    [[nodiscard]] double room_for(std::string_view name) const {
+        return owner ? 0
+                     : limit_for(name) - lua_.call_number("zcount", {lock_, lua_argument(ms + 1), "+inf"});
     }
+    [[nodiscard]] bool fits(std::string_view name) const { return room_for(name) > 0; }
 
     [[nodiscard]] ScriptWorld::Number first_end() const {
         return owner ? std::nullopt : score_from(lua_argument(ms + 1));

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/token_kind.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/scripts/sha1.hpp>
@@ -140,13 +141,23 @@ class WaiterTwin {
         }
     }
 
+    [[nodiscard]] bool will_tell(const QueueTwin& queue, const std::string& owner) const {
+        using kunci::detail::tells_release;
+        if (owner.empty()) {
+            const Reply members = lua_.try_call("zrangebyscore", {lua_.key(1), "1", "+inf", "limit", "0",
+                                                                  lua_whole(of_waiter("MOST_SIGNS"))});
+            return !members.elements().empty() &&
+                   std::ranges::all_of(members.elements(),
+                                       [](const Reply& each) { return tells_release(each.text()); });
+        }
+        const std::string teller = queue.field("teller");
+        return tells_release(owner) || teller == owner ||
+               (teller.size() >= 32 && teller.compare(16, 16, scripts::sha1_hex(owner).data(), 16) == 0);
+    }
+
     [[nodiscard]] double outlook_of(const QueueTwin& queue, const std::string& owner) const {
         if (passes_on_) return of_waiter("PASSED_ON");
-        const std::string teller = queue.field("teller");
-        const bool tells =
-            teller.size() >= 32 &&
-            (teller == owner || teller.compare(16, 16, scripts::sha1_hex(owner).data(), 16) == 0);
-        if (tells) return of_waiter("HOLDER_TELLS");
+        if (will_tell(queue, owner)) return of_waiter("HOLDER_TELLS");
         return owner.ends_with(scripts::waiter_suffix) ? of_waiter("BETWEEN_HOLDERS")
                                                        : of_waiter("NO_MESSAGE");
     }

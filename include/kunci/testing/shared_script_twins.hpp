@@ -12,8 +12,11 @@
 #include <algorithm>
 #include <cmath>
 #include <cstddef>
+#include <initializer_list>
 #include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
 // The Lua scripts for shared locks, translated into C++.
 
@@ -46,16 +49,16 @@ class SharedClaimTwin {
         double number = drawn.elements().empty() ? 0 : QueueTwin::number_in(drawn.elements()[0].text());
         if (draws) number = draw_number(lua_, counter, 1, now);
 
+        const double room = (std::max)(group_.room_for(token_) - (left || has_turn ? 0 : 1), 0.0);
         group_.put(token_, group_.ms + (std::max)(left.value_or(0), ttl_));
         if (has_turn) group_.remove(place);
         if (plan_left > 0 && plan_left <= QueueTwin::gap_length)
             lua_.call("pexpire",
                       {lua_.key(4), lua_argument(constant(scripts::gap_constants, "PLAN_LIFE_MS"))});
-        if (counter == 0) return Reply::array({Reply::integer(1), lua_integer(left.value_or(-2))});
+        if (counter == 0) return grant({1, left.value_or(-2), room});
         if (draws) set_counter(lua_, counter, ttl_, number, now);
         lua_.call("zadd", {lua_.key(1), "0", lua_whole(number)});
-        return Reply::array(
-            {Reply::integer(1), lua_integer(left.value_or(-2)), lua_integer(number), lua_integer(now)});
+        return grant({1, left.value_or(-2), number, now, room});
     }
 
   private:
@@ -76,6 +79,14 @@ class SharedClaimTwin {
             queue.note_holder();
         }
         return !passes;
+    }
+
+    [[nodiscard]] static Reply grant(std::initializer_list<double> numbers) {
+        std::vector<Reply> parts;
+        for (const double each : numbers) {
+            if (each < unlimited) parts.push_back(lua_integer(each));
+        }
+        return Reply::array(std::move(parts));
     }
 
     [[nodiscard]] Reply refusal() const {

@@ -4,6 +4,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/server_error.hpp>
 #include <kunci/detail/rare_text.hpp>
+#include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/node/script_errors.hpp>
 #include <kunci/error.hpp>
 #include <kunci/fencing_token.hpp>
@@ -62,6 +63,8 @@ struct Verdict {
     std::uint64_t number = 0;
     /// With `yes` to a fenced claim: the time since 1970 by the node's clock.
     std::optional<Duration> time_of_day = std::nullopt;
+    /// With `yes` to a shared claim: how many more fit in.
+    std::int64_t room = kunci::detail::no_limit;
     /// With `yes` to a claim: the key was ours already.
     bool was_ours = false;
     /// With `yes` to a release: the lock goes to a waiter, now or after a gap.
@@ -192,9 +195,11 @@ namespace detail {
     if (parts.size() < 2 || !parts[0].is(Reply::Kind::integer)) return unexpected_reply();
     if (grants_claim(reply)) {
         Verdict verdict{.answer = Verdict::Answer::yes, .was_ours = parts[1].integer() != no_key};
-        if (parts.size() == 2 && !is_fenced) return verdict;
-        if (parts.size() != 4 || !is_sound_number(parts[2]) || !is_sound_number(parts[3]))
-            return unexpected_reply();
+        const bool has_room = parts.size() % 2 == 1;
+        if (has_room) verdict.room = std::max<std::int64_t>(parts.back().integer(), 0);
+        const std::size_t size = parts.size() - (has_room ? 1 : 0);
+        if (size == 2 && !is_fenced) return verdict;
+        if (size != 4 || !is_sound_number(parts[2]) || !is_sound_number(parts[3])) return unexpected_reply();
         verdict.number = static_cast<std::uint64_t>(parts[2].integer());
         verdict.time_of_day = std::chrono::microseconds{parts[3].integer()};
         return verdict;
