@@ -107,7 +107,6 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/loop/several_operations.hpp
     include/kunci/engine/loop/subscriber.hpp
     include/kunci/engine/loop/wind_down.hpp
-    include/kunci/engine/protocol/acquisition.hpp
     include/kunci/engine/protocol/admission.hpp
     include/kunci/engine/protocol/client_state.hpp
     include/kunci/engine/protocol/compact_lease.hpp
@@ -130,6 +129,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/node/lease_node.hpp
     include/kunci/engine/protocol/node/lease_states.hpp
     include/kunci/engine/protocol/node/lease_terms.hpp
+    include/kunci/engine/protocol/node/queue_reply.hpp
     include/kunci/engine/protocol/node/refresh_plan.hpp
     include/kunci/engine/protocol/node/release_plan.hpp
     include/kunci/engine/protocol/node/requests.hpp
@@ -139,13 +139,12 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/node/verdict.hpp
     include/kunci/engine/protocol/node/vote.hpp
     include/kunci/engine/protocol/owed_releases.hpp
-    include/kunci/engine/protocol/poll.hpp
     include/kunci/engine/protocol/queue/back_offs.hpp
     include/kunci/engine/protocol/queue/channel.hpp
     include/kunci/engine/protocol/queue/queue_entry.hpp
     include/kunci/engine/protocol/queue/queue_news.hpp
     include/kunci/engine/protocol/queue/queue_pace.hpp
-    include/kunci/engine/protocol/queue/quorum_tries.hpp
+    include/kunci/engine/protocol/queue/queue_poll.hpp
     include/kunci/engine/protocol/queue/recent_queues.hpp
     include/kunci/engine/protocol/queue/repeated_tries.hpp
     include/kunci/engine/protocol/queue/subscription_plan.hpp
@@ -153,6 +152,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/quorum/node_health.hpp
     include/kunci/engine/protocol/quorum/queue_node.hpp
     include/kunci/engine/protocol/quorum/quorum_vote.hpp
+    include/kunci/engine/protocol/quorum/quorum_wait.hpp
     include/kunci/engine/protocol/quorum/server_identities.hpp
     include/kunci/engine/protocol/quorum/servers.hpp
     include/kunci/engine/protocol/quorum/silent_nodes.hpp
@@ -166,11 +166,12 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/stall.hpp
     include/kunci/engine/protocol/tenure.hpp
     include/kunci/engine/protocol/timers.hpp
-    include/kunci/engine/protocol/try_constraints.hpp
     include/kunci/engine/protocol/ttl_query.hpp
-    include/kunci/engine/protocol/wait.hpp
-    include/kunci/engine/protocol/wait_report.hpp
-    include/kunci/engine/protocol/waiting_line.hpp
+    include/kunci/engine/protocol/wait/caller.hpp
+    include/kunci/engine/protocol/wait/line.hpp
+    include/kunci/engine/protocol/wait/times.hpp
+    include/kunci/engine/protocol/wait/try_constraints.hpp
+    include/kunci/engine/protocol/wait/wait_report.hpp
     include/kunci/engine/redis/cluster/layout.hpp
     include/kunci/engine/redis/cluster/layout_vote.hpp
     include/kunci/engine/redis/cluster/node_order.hpp

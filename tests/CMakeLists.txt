@@ -4,9 +4,9 @@
 
 set(unit_tests
     acquire_verbs_test.cpp
-    acquisition_test.cpp
     admission_test.cpp
     back_offs_test.cpp
+    caller_test.cpp
     campaign_checker_test.cpp
     campaign_kinds_test.cpp
     channel_test.cpp
@@ -24,6 +24,7 @@ set(unit_tests
     holders_test.cpp
     lease_quorum_test.cpp
     lease_test.cpp
+    line_test.cpp
     lock_key_test.cpp
     lock_loop_test.cpp
     lock_token_test.cpp
@@ -61,8 +62,6 @@ set(unit_tests
     url_list_test.cpp
     verdict_test.cpp
     wait_report_test.cpp
-    wait_test.cpp
-    waiting_line_test.cpp
     wind_down_test.cpp
     wrong_node_test.cpp
     wrong_sentinel_test.cpp)

@@ -3,13 +3,13 @@
 // The input begins with 12 digits, which `terms_from` and `Life` read. Each further letter is one event.
 // `Life::act` lists them. After the end of the input no server answers, and the life must still end.
 
-#include <kunci/engine/protocol/acquisition.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 
 #include "fuzz/checks.hpp"
 #include "fuzz/input.hpp"
 #include "fuzz/lease_ledger.hpp"
 #include "fuzz/lease_outcomes.hpp"
+#include "support/caller_script.hpp"
 
 #include <algorithm>
 #include <chrono>
@@ -25,7 +25,6 @@ namespace kunci::fuzz {
 namespace {
 
 using namespace std::chrono_literals;
-using protocol::Acquisition;
 using protocol::Lease;
 using protocol::LeaseTerms;
 using protocol::Verb;
@@ -84,15 +83,15 @@ class Life {
     // ---- the stages of a life --------------------------------------------------------------------------
 
     void acquire(Duration wait) {
-        Acquisition acquisition{lease_, {now_, wait, 200ms}, 1};
-        drive(acquisition, [&] {
-            if (acquisition.take_end_of_poll()) end_poll(acquisition);
-            if (!acquisition.is_polling() && acquisition.wants_queue()) tell_news(acquisition);
-            return acquisition.result() != Try::pending;
+        test::CallerScript script{client_, lease_, {now_, wait, 200ms}, 1};
+        drive(script.caller, [&] {
+            advance(script);
+            return script.caller.is_over();
         });
         std::erase_if(flights_, [](const Flight& each) { return each.asks_queue; });
         const bool is_held = lease_.phase() == Phase::held;
-        require(is_held == (acquisition.result() == Try::granted), "a wait succeeds if the lease is held");
+        require(is_held == (script.caller.state() == protocol::Caller::State::granted),
+                "a wait succeeds if the lease is held");
         if (!is_held) return;
         if (terms_.fencing) ledger_.check_fencing(lease_);
         held_by_quorum.note(terms_.fencing && terms_.nodes > 1);
@@ -100,20 +99,11 @@ class Life {
         held_in_turn.note(has_asked_queue_);
     }
 
-    /// Does what `protocol::Wait` does. That class draws random tokens, so a run would not be repeatable.
-    void end_poll(Acquisition& acquisition) {
-        if (acquisition.result() == Try::granted) return;
-        forget_requests();
-        if (!lease_.tries_in_rounds() || acquisition.keeps_token() || acquisition.result() != Try::pending)
-            return;
-        static_cast<void>(acquisition.queue_entry().leave());
-        lease_.renew("secret-" + std::to_string(++round_));
-        ledger_ = LeaseLedger{terms_};
-    }
-
-    void tell_news(Acquisition& acquisition) {
-        acquisition.hear_from_queue(news_, now_);
-        news_.is_turn = news_.is_first = false;
+    void advance(test::CallerScript& script) {
+        const std::string token{lease_.token()};
+        if (script.caller.has_ended_step()) flights_.clear();
+        script.advance();
+        if (lease_.token() != token || lease_.phase() == Phase::idle) ledger_ = LeaseLedger{terms_};
     }
 
     void resume() {
@@ -156,6 +146,8 @@ class Life {
             while (const auto request = machine.next_request(now_)) send(*request);
             ledger_.check(lease_);
             if (is_over()) return;
+            while (const auto request = machine.next_request(now_))
+                send(*request);  // of a step that has just begun
             const bool goes_on = act(machine, input_.is_empty() ? 'w' : event_of(input_.letter()));
             ledger_.check(lease_);
             if (!goes_on) return;
@@ -163,7 +155,7 @@ class Life {
     }
 
     void send(const protocol::Request& request) {
-        const bool asks_queue = contains(request.command.wire(), news_.name.view());
+        const bool asks_queue = scripts::queue_up.is_named_by(request.command[1]);
         const Flight flight{request.node, request.id, request.verb, asks_queue, now_, request.deadline};
         require(std::ranges::count(flights_, flight.node, &Flight::node) == 0, "a node has one request");
         require(flight.deadline <= now_ + terms_.operation_timeout, "a request keeps the timeout");
@@ -284,10 +276,9 @@ class Life {
     }
 
     void make_news(std::size_t kind) {
-        news_.is_turn = kind == 0;
-        news_.is_first = kind == 1;
-        news_.session += kind == 2 ? 1 : 0;
-        news_.node = kind == 3 ? std::nullopt : std::optional{news_.session % terms_.nodes};
+        if (kind < 2) return client_.tell(kind == 0 ? "turn" : "first");
+        const std::uint64_t session = kind == 2 ? ++sessions_ : 0;
+        client_.subscribe(session, session % terms_.nodes);
     }
 
     void hurry() {
@@ -299,13 +290,13 @@ class Life {
     const LeaseTerms terms_ = terms_from(input_);
     Lease lease_{LockKey{"lock:", "k"}, "secret-0", terms_, 42};
     LeaseLedger ledger_{terms_};
-    TimePoint now_{1h};
+    test::LineScript client_;
+    TimePoint& now_ = client_.now;
     std::vector<Flight> flights_;     // the oldest first
     std::optional<Flight> answered_;  // the last request of the lease that got an outcome
-    protocol::QueueNews news_{.node = 0, .session = 1, .name = protocol::WaiterName{"name of the waiter"}};
     std::int64_t number_ = 100;
     std::uint64_t origin_ = 0;
-    int round_ = 0;
+    std::uint64_t sessions_ = 1;
     bool has_asked_queue_ = false;
     bool has_asked_for_number_ = false;
 };

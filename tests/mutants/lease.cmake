@@ -59,7 +59,7 @@ mutant(timeout_taken_for_a_refusal "a command without a reply may have run" ORAC
 change(${node}/verdict.hpp "fault.delivery == Fault::Delivery::not_sent" "MUTANT || ORIGINAL")
 
 mutant(wait_that_ends_at_a_fault "a wait outlasts passing faults" ORACLE patience WITHIN 100 WORLD --lone-caller)
-change(engine/protocol/acquisition.hpp "report_.verdict().permanent;" "(MUTANT || report_.verdict().permanent);")
+change(engine/protocol/wait/wait_report.hpp "verdict_.permanent" "(MUTANT || ORIGINAL)")
 
 mutant(try_that_outlasts_the_wait "a call ends with its wait_timeout" ORACLE deadline WITHIN 600 WORLD --lone-caller)
 change(${node}/lease_terms.hpp "(std::min)(by_timeout, by_wait)" "MUTANT ? by_timeout : ORIGINAL")

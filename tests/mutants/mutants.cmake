@@ -54,6 +54,8 @@ endfunction()
 
 set(node engine/protocol/node)
 set(lease engine/protocol/lease.hpp)
+set(caller engine/protocol/wait/caller.hpp)
+set(line engine/protocol/wait/line.hpp)
 set(twins testing/script_twins.hpp)
 set(queue_twins testing/queue_script_twins.hpp)
 foreach(subject lease refreshing redlock fencing waiting failover sharing)

@@ -41,14 +41,12 @@ change(${quorum_vote} "if (state == LeaseTry::pending) return state;" "ORIGINAL
 
 mutant(failed_round_that_is_kept "a failed round is released" ORACLE orphan patience WITHIN 100
     WORLD --servers 3 --lone-caller)
-change(engine/protocol/wait.hpp "if (lease_.owes_a_release(HolderIs::unaware)) round_.emplace(lease_);"
-    "if (!MUTANT) ORIGINAL")
+change(${caller} "owner_.give_back(spent);" "if (!MUTANT) ORIGINAL")
 
 # On an event loop, the oracle allows a Redlock one more operation timeout, which hides this fault.
 mutant(release_that_outlasts_the_wait "that release does not prolong the wait" ORACLE deadline WITHIN 400
     DRIVER blocking WORLD --servers 3 --lone-caller)
-change(engine/protocol/wait.hpp "(std::min)(acquisition_.ends_at(),"
-    "MUTANT ? now + lease_.terms().operation_timeout : ORIGINAL")
+change(${caller} "(std::min)(policy_.ends_at()," "MUTANT ? now + terms().operation_timeout : ORIGINAL")
 
 mutant(release_only_where_granted "silent servers get the release, too" ORACLE orphan patience WITHIN 100
     WORLD --servers 3 --lone-caller)

@@ -5,7 +5,7 @@ set(shared_twins testing/shared_script_twins.hpp)
 set(mixed WORLD --kinds --clients 5)
 
 mutant(limit_off_by_one "a full group admits nobody" ORACLE limit WITHIN 30 ${mixed})
-change(${group_twin} "0 : limit_for(name)" "ORIGINAL + (MUTANT ? 1 : 0)")
+change(${group_twin} ": limit_for(name)" "ORIGINAL + (MUTANT ? 1 : 0)")
 
 mutant(strictest_limit_ignored "the limits of the holders count" ORACLE limit WITHIN 30 ${mixed})
 change(${group_twin} "return (std::min)(limit_of(name), strictest_limit());"

@@ -33,11 +33,9 @@ change(${queue_twin} "const double ttl = number_in(take_word(words));"
 
 # The waiter takes the message for the reply to a claim that it never sends.
 mutant(grant_starts_the_lease "a waiter confirms its turn" ORACLE containment WITHIN 10 WORLD --plain)
-change(engine/protocol/poll.hpp "if (queue_.begin_try()) lease_->note_reservation();"
-    "bool skips_claim = MUTANT && queue_.is_due(); ORIGINAL")
-change(engine/protocol/poll.hpp "lease_->begin(limit_.deadline, limit_.is_last);" "ORIGINAL
-    if (const auto claim = skips_claim ? lease_->next_request(now) : std::nullopt)
-        lease_->on_outcome(claim->node, claim->id, Reply::array({Reply::integer(1), Reply::integer(-2)}), now);")
+change(${caller} "lease_.begin(limit_.deadline, limit_.is_last);" "ORIGINAL
+    if (const auto claim = MUTANT && claim_ == Claim::in_turn ? lease_.next_request(now) : std::nullopt)
+        lease_.on_outcome(claim->node, claim->id, Reply::array({Reply::integer(1), Reply::integer(-2)}), now);")
 
 # All waits of a client have one name. A claim then has to accept the reservation for that name.
 mutant(entry_named_by_the_client "each wait has an entry of its own" ${unfair_or_slow} WITHIN 100 WORLD --turns)
@@ -45,7 +43,7 @@ change(engine/protocol/queue/channel.hpp "WaiterName name{id_.view()};" "if (MUT
 change(testing/script_world.hpp "scripts::sha1_hex(*lua.argument(1))" "MUTANT ? scripts::sha1_hex(\"\") : ORIGINAL")
 
 mutant(waiter_that_does_not_leave "a waiter that gives up leaves the queue" ${unfair_or_slow} WITHIN 100 WORLD --turns)
-change(engine/protocol/wait.hpp "owner_.leave_queue(*trace);" "if (!MUTANT) ORIGINAL")
+change(${line} "caller.owner_.leave_queue(" "if (!MUTANT) ORIGINAL")
 
 mutant(turn_that_is_not_passed_on "a waiter that gives up passes its turn on" ${unfair_or_slow} WITHIN 100
     WORLD --turns)
@@ -55,7 +53,7 @@ mutant(turn_of_nobody_is_kept "a turn for an unknown waiter is passed on" ${unfa
 change(engine/tasks/subscriber.hpp "client_.leave_queue(" "if (!MUTANT) ORIGINAL")
 
 mutant(no_poll_at_the_expiry "waiters poll when the holder's key expires" ${unfair_or_slow} WITHIN 100 WORLD --turns)
-change(engine/protocol/acquisition.hpp "if (!holder_ttl) return at;" "if (MUTANT) return at; ORIGINAL")
+change(${line} "if (!holder_ttl) return at;" "if (MUTANT) return at; ORIGINAL")
 
 mutant(new_head_not_told "the next waiter hears that it is first" ${unfair_or_slow} WITHIN 500 WORLD --turns)
 change(${queue_twin} "!call_first(me)" "MUTANT || ORIGINAL")
@@ -65,9 +63,10 @@ change(${pace} "if (rank > near_front)" "if (MUTANT) return std::chrono::hours{1
 
 mutant(fast_poll "waiters poll seldom" ORACLE commands WITHIN 10 WORLD --turns)
 change(${pace} "if (rank > near_front)" "if (MUTANT) return std::chrono::milliseconds{50}; ORIGINAL")
+change(${line} "if (will_be_told)" "if (!MUTANT) ORIGINAL")
 
 mutant(no_poll_on_a_new_subscription "a new subscription polls at once" ${unfair_or_slow} WITHIN 100 WORLD --turns)
-change(${entry} "must_join_ |= has_changed" "if (!MUTANT) ORIGINAL")
+change(${line} "!entry_.has_other_session()" "(MUTANT && entry_.exists()) || ORIGINAL")
 
 mutant(queue_on_any_server "all clients queue on the same server" ${unfair_or_slow} WITHIN 30 WORLD --servers 3 --turns)
 change(engine/protocol/queue/subscription_plan.hpp "jitter_{seed} {}"
@@ -80,13 +79,21 @@ mutant(poller_without_a_place "a place needs no subscription" ORACLE order serve
 change(${entry} "has_reason_ && !paused_until_" "!MUTANT && ORIGINAL")
 
 mutant(new_ticket_for_each_wait "short waits keep their place" ORACLE order served WITHIN 50 WORLD --unequal)
-change(engine/tasks/waiting_room.hpp "line_->ticket() != 0" "!MUTANT && ORIGINAL")
+change(engine/tasks/waiting_room.hpp "line_->entry().ticket != 0" "!MUTANT && ORIGINAL")
 
 mutant(one_second_for_any_link "a slow link gets a longer reservation" ORACLE served WITHIN 50 WORLD --unequal)
-change(${entry} "QueuePace::reservation(ttl_, time_for_poll)" "MUTANT ? QueuePace::reservation(ttl_, {}) : ORIGINAL")
+change(${line} "QueuePace::reservation(ttl_, poll_time_.last())"
+    "MUTANT ? QueuePace::reservation(ttl_, {}) : ORIGINAL")
 
 mutant(rounds_that_never_wait "std::lock gets both locks" ORACLE served WITHIN 50 WORLD --unequal)
 change(distributed_mutex.hpp "wait_in_order(mode, rounds)" "(!MUTANT && ORIGINAL)")
 
 mutant(barging_that_never_ends "the queue wins the lock back" ORACLE served WITHIN 300 WORLD --unequal)
 change(${pace} "changes_ < 2" "MUTANT || ORIGINAL")
+
+mutant(line_for_each_wait_timeout "a client has one place in the queue" ORACLE one_place WITHIN 10 WORLD --service)
+change(engine/tasks/waiting_room.hpp "caller.terms().limit}"
+    "MUTANT ? caller.retry_policy().wait_timeout.count() : ORIGINAL")
+
+mutant(one_claim_at_a_time "as many claim as there is room for" ORACLE idle WITHIN 20 WORLD --service)
+change(${line} "steps_ < limit_" "(MUTANT ? steps_ == 0 : ORIGINAL)")

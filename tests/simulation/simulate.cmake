@@ -50,7 +50,8 @@ add_simulation(lock_delay 300 --lock-delay --kinds --long-holds --servers 1)
 add_simulation(event_loop_lock_delay_on_three_servers 300 --event-loop --lock-delay --servers 3)
 
 foreach(servers 1 3)
-    foreach(workload IN ITEMS "ledger;100" "lone-caller;2000" "sharers;60" "turns;500" "unequal;80" "upkeep;200")
+    foreach(workload IN ITEMS "ledger;100" "lone-caller;2000" "service;50" "sharers;60" "turns;500"
+            "unequal;80" "upkeep;200")
         list(POP_FRONT workload name schedules)
         add_simulation(${name}_${servers} ${schedules} --${name} --servers ${servers})
         add_simulation(event_loop_${name}_${servers} ${schedules} --${name} --servers ${servers} --event-loop)

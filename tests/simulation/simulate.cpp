@@ -4,6 +4,7 @@
 #include "simulation/burst.hpp"
 #include "simulation/ledger.hpp"
 #include "simulation/lone_caller.hpp"
+#include "simulation/service.hpp"
 #include "simulation/sharers.hpp"
 #include "simulation/turns.hpp"
 #include "simulation/unequal.hpp"
@@ -32,7 +33,7 @@ constexpr std::string_view usage =
     R"(usage: kunci_simulate [--servers N] [--clients N] [--threads N] [--seed N] [--schedules N | --seconds N]
                       [--storm] [--plain] [--far] [--long-holds] [--moving-names | --failovers]
                       [--event-loop] [--own-refresher] [--kinds] [--lock-delay]
-                      [--burst | --ledger | --lone-caller | --sharers | --turns | --unequal | --upkeep]
+                      [--burst | --ledger | --lone-caller | --service | --sharers | --turns | --unequal | --upkeep]
                       [--trace | --digest | --brief]
 
 Simulates clients that contend for a lock while much goes wrong, one schedule for each seed from N on (1), and looks after
@@ -61,6 +62,7 @@ Other workloads, with further rules:
 --burst      one client has thousands of locks on a server that takes its time, and nothing goes wrong
 --ledger     holders add to a value in a fenced store, and some are paused between read and write
 --lone-caller  one client asks for a free lock while many commands go wrong
+--service    clients with many callers keep a lock or a semaphore busy, and one is cut off for a while
 --sharers    beside readers or a semaphore that never leave the lock free, a writer waits or polls
 --turns      five waiters queue up, and one dies, freezes, gives up or misses a message
 --unequal    beside a queue that never empties, a client tries once, polls, is slow or needs two keys
@@ -159,6 +161,7 @@ std::vector<Option> options_of_world(Settings& settings) {
             {"--burst", [&](auto) { settings.simulate = simulate_other<Burst>; }},
             {"--ledger", [&](auto) { settings.simulate = simulate_other<Ledger>; }},
             {"--lone-caller", [&](auto) { settings.simulate = simulate_other<LoneCaller>; }},
+            {"--service", [&](auto) { settings.simulate = simulate_other<Service>; }},
             {"--sharers", [&](auto) { settings.simulate = simulate_other<Sharers>; }},
             {"--turns", [&](auto) { settings.simulate = simulate_other<Turns>; }},
             {"--unequal", [&](auto) { settings.simulate = simulate_other<Unequal>; }},

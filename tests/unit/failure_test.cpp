@@ -1,6 +1,6 @@
 #include <kunci/engine/protocol/failure.hpp>
 
-#include "support/lease_script.hpp"
+#include "support/scripted_waiter.hpp"
 
 #include <gtest/gtest.h>
 
@@ -115,11 +115,11 @@ TEST(FailureTest, does_not_add_to_a_timeout_that_the_wait_has_ended) {
 
 TEST(FailureTest, of_a_wait_has_the_code_of_what_ended_it) {
     const auto code_after = [](const Outcome& outcome, Duration wait_timeout) {
-        LeaseScript script;
-        Acquisition acquisition{script.lease, {script.now, wait_timeout}, 1};
-        acquisition.on_outcome(0, acquisition.next_request(script.now).value().id, outcome, script.now);
-        acquisition.cancel();  // only a wait that goes on is cancelled
-        const Failure failure = failure_of_wait("k", acquisition, {}, letter_of);
+        test::LineScript client;
+        test::scripted::Waiter waiter{client, {}, wait_timeout};
+        waiter.poll({outcome});
+        waiter.caller.cancel();  // only a wait that goes on is cancelled
+        const Failure failure = failure_of_wait("k", waiter.caller, {}, letter_of);
         EXPECT_EQ(failure.attempts, 1U);
         return failure.code;
     };

@@ -1,11 +1,8 @@
 // The machines together: a wait in the server's queue, and the release that hands over.
 #include <kunci/engine/protocol/client_state.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>
-#include <kunci/engine/protocol/wait.hpp>
-#include <kunci/engine/protocol/waiting_line.hpp>
 
-#include "support/lease_script.hpp"
-#include "support/queue_replies.hpp"
+#include "support/scripted_waiter.hpp"
 
 #include <gtest/gtest.h>
 
@@ -24,128 +21,12 @@ using namespace std::chrono_literals;
 using test::LeaseScript;
 using test::queued;
 using test::reserved;
-using Words = std::vector<std::string>;
+using test::scripted::name_of;
+using test::scripted::Waiter;
+using test::scripted::Words;
+using Process = test::LineScript;
 
 constexpr TimePoint origin{1h};
-
-/// The name of the command, or of its script.
-std::string name_of(const Command& command) {
-    if (command.name() == "SET") return "SET";
-    const auto is = [&](const scripts::Script& script) {
-        return command[1] == script.sha1 || command[1] == script.text;
-    };
-    if (is(scripts::queue_up)) return "queue_up";
-    if (is(scripts::hand_over)) return "hand_over";
-    if (is(scripts::release)) return "release";
-    return is(scripts::claim) ? "claim" : "other";
-}
-
-/// What the waiters of one client share.
-struct Process {
-    TimePoint now = origin;
-    WaitingLine line;
-};
-
-/// A waiter without a thread. Its client has subscribed on node 0, and records what the waiter asks of it.
-struct Waiter final : Wait::Owner, WaitingLine::Place {
-    explicit Waiter(Process& of, const LeaseTerms& terms = one_node, Duration wait_timeout = 1h)
-        : Place{50ms, terms},
-          process{of},
-          lease{LockKey{"lock:", "k"}, "token", terms, 1},
-          acquisition{lease, {of.now, wait_timeout, 50ms}, 2},
-          wait{*this, acquisition, lease} {}
-
-    static constexpr LeaseTerms one_node{.hand_off = true};
-    static constexpr LeaseTerms three_nodes{.nodes = 3, .hand_off = true};
-
-    std::vector<Lease> unfinished_releases() override { return unfinished; }
-    void give_back(Lease&) override { ++given_back; }
-    void join_line_behind_others() override {
-        if (process.line.empty()) return;
-        join();
-        process.line.welcome(acquisition, process.now);
-    }
-    [[nodiscard]] bool is_in_line() const override { return in_line; }
-    void share(const PollResult& result) override {
-        join();
-        process.line.note(*this, result);
-    }
-    void call_first_in_line() override {}
-    QueueNews queue_news(std::string_view token) override {
-        has_subscribed = true;
-        return {node, 1, WaiterName{token}, std::exchange(is_turn, false), std::exchange(is_first, false)};
-    }
-    void report(const QueueTrouble&) override {
-        ++troubles;
-        node.reset();
-    }
-    void leave_queue(const QueueEntry::Trace& trace) noexcept override { left = trace; }
-    std::string why_no_quorum() override { return {}; }
-    kunci::detail::RandomToken new_token() override { return kunci::detail::RandomToken{}; }
-    void wake() noexcept override { ++wakes; }
-
-    void join() {
-        if (!std::exchange(in_line, true)) process.line.join(*this);
-    }
-    void leave() {
-        process.line.leave(*this, process.now);
-        wait.end();
-    }
-
-    /// Does what a thread does when it wakes. Returns how long it would sleep.
-    Duration pause() {
-        wait.hear_from_queue(process.now);
-        if (in_line) process.line.brief(*this, acquisition, process.now);
-        return (std::max)(acquisition.wake_at(), process.now) - process.now;
-    }
-
-    /// Sleeps, and polls. Each request gets the next of the `replies`, after `took`. Returns their names.
-    Words poll(const std::vector<Outcome>& replies, Duration took = 0s) {
-        process.now += pause();
-        Words names;
-        std::size_t answered = 0;
-        sent.clear();
-        for (;; ++answered) {
-            while (auto next = acquisition.next_request(process.now)) sent.push_back(*std::move(next));
-            if (answered == sent.size()) break;
-            process.now += took;
-            acquisition.on_outcome(sent[answered].node, sent[answered].id, replies.at(answered), process.now);
-            names.push_back(name_of(sent[answered].command));
-            if (!acquisition.is_polling() && answered + 1 == sent.size()) break;
-        }
-        EXPECT_TRUE(acquisition.take_end_of_poll());
-        const Lease* due = wait.end_poll(process.now);
-        EXPECT_EQ(due == nullptr ? "" : due->token(), must_release);
-        return names;
-    }
-
-    /// Finds the lock taken, and joins the queue.
-    void queue_up(const Outcome& reply) {
-        EXPECT_EQ(poll({3, LeaseScript::taken()}).at(0), "SET");
-        EXPECT_EQ(pause(), 0s);
-        EXPECT_EQ(poll({reply}), Words{"queue_up"});
-    }
-
-    /// The ticket in the last poll.
-    [[nodiscard]] std::string_view ticket_sent() const { return sent.at(0).command[8]; }
-
-    Process& process;
-    Lease lease;
-    Acquisition acquisition;
-    Wait wait;
-    std::optional<NodeIndex> node = 0;
-    std::vector<Request> sent;  // in the last poll
-    std::vector<Lease> unfinished;
-    std::string_view must_release;  // the token that the wait is expected to release first, after a poll
-    std::optional<QueueEntry::Trace> left;
-    int troubles = 0;
-    int wakes = 0;
-    int given_back = 0;
-    bool is_turn = false;
-    bool is_first = false;
-    bool in_line = false;
-    bool has_subscribed = false;
-};
 
 class HandOffTest : public ::testing::Test {
   protected:
@@ -155,43 +36,28 @@ class HandOffTest : public ::testing::Test {
 
 // ---- one waiter ------------------------------------------------------------------------------------------
 
-TEST_F(HandOffTest, subscribes_only_after_a_refusal_and_only_if_it_waits_with_hand_off) {
-    const auto subscribes = [](const LeaseTerms& terms, Duration wait_timeout, const Outcome& reply) {
-        Process process;
-        Waiter waiter{process, terms, wait_timeout};
-        waiter.poll({reply});
-        waiter.pause();
-        return waiter.has_subscribed;
-    };
-    EXPECT_TRUE(subscribes(Waiter::one_node, 1h, LeaseScript::taken()));
-    EXPECT_FALSE(subscribes(Waiter::one_node, 1h, LeaseScript::ok()));
-    EXPECT_FALSE(subscribes(Waiter::one_node, 1h, LeaseScript::unreachable()));
-    EXPECT_FALSE(subscribes(Waiter::one_node, 0s, LeaseScript::taken()));
-    EXPECT_FALSE(subscribes({}, 1h, LeaseScript::taken()));
-}
-
 TEST_F(HandOffTest, claims_at_once_in_its_turn_and_counts_the_lease_from_that_claim) {
     waiter_.queue_up(queued(5));
     EXPECT_GE(waiter_.pause(), 500ms);
     process_.now += 300ms;
     const TimePoint told_at = process_.now;
-    waiter_.is_turn = true;
+    process_.tell("turn");
     EXPECT_EQ(waiter_.poll({LeaseScript::claimed()}, 1ms), Words{"claim"});
-    EXPECT_EQ(waiter_.acquisition.result(), LeaseTry::granted);
+    EXPECT_TRUE(waiter_.is_granted());
     EXPECT_EQ(waiter_.lease.valid_until(), told_at + waiter_.lease.terms().validity());
     waiter_.leave();
-    EXPECT_FALSE(waiter_.left);
+    EXPECT_TRUE(process_.left.empty());
 }
 
 TEST_F(HandOffTest, claims_within_the_poll_that_finds_its_turn) {
     waiter_.queue_up(queued(0));
     EXPECT_EQ(waiter_.poll({reserved(), LeaseScript::claimed()}), (Words{"queue_up", "claim"}));
-    EXPECT_EQ(waiter_.acquisition.result(), LeaseTry::granted);
+    EXPECT_TRUE(waiter_.is_granted());
 }
 
 TEST_F(HandOffTest, returns_to_its_place_at_once_after_a_turn_that_has_run_out) {
     waiter_.queue_up(queued(0, 1234));
-    waiter_.is_turn = true;
+    process_.tell("turn");
     waiter_.poll({LeaseScript::claim_refused(9000)});
     EXPECT_EQ(waiter_.pause(), 0s);
     EXPECT_EQ(waiter_.poll({queued(0)}), Words{"queue_up"});
@@ -200,31 +66,31 @@ TEST_F(HandOffTest, returns_to_its_place_at_once_after_a_turn_that_has_run_out) 
 
 TEST_F(HandOffTest, learns_when_the_lock_expires_soon_after_it_has_become_the_first) {
     waiter_.queue_up(queued(5));
-    waiter_.is_first = true;
+    process_.tell("first");
     EXPECT_LE(waiter_.pause(), 50ms);
     waiter_.poll({queued(0, 77, 7)});
     EXPECT_EQ(waiter_.pause(), 8ms);
 }
 
 TEST_F(HandOffTest, starts_in_the_queue_if_it_expects_others_and_never_sends_set_to_its_reservation) {
-    waiter_.acquisition.start_in_queue({});
+    waiter_.enter(RecentQueue{});
     EXPECT_EQ(waiter_.poll({reserved(), LeaseScript::claimed()}), (Words{"queue_up", "claim"}));
 
     Process other;
     Waiter unsubscribed{other};
-    unsubscribed.node.reset();
-    unsubscribed.acquisition.start_in_queue({});
+    unsubscribed.client.subscribe(0);
+    unsubscribed.enter(RecentQueue{});
     EXPECT_EQ(unsubscribed.poll({queued(-1, 0), LeaseScript::ok()}), (Words{"queue_up", "SET"}));
 }
 
 TEST_F(HandOffTest, stays_out_of_the_queue_for_the_pause_after_a_back_off) {
-    waiter_.acquisition.start_in_queue({.ticket = 0, .away_for = 0s, .pause = 100ms});
+    waiter_.enter(RecentQueue{.ticket = 0, .away_for = 0s, .pause = 100ms});
     EXPECT_TRUE(waiter_.pause() >= 50ms && waiter_.pause() <= 100ms);
     EXPECT_EQ(waiter_.poll({queued(0)}), Words{"queue_up"});
 }
 
 TEST_F(HandOffTest, asks_for_a_place_at_its_second_poll_if_the_subscription_is_late) {
-    waiter_.node.reset();
+    waiter_.client.subscribe(0);
     waiter_.poll({LeaseScript::taken()});
     EXPECT_GE(waiter_.pause(), 25ms);
     EXPECT_EQ(waiter_.poll({queued(1000)}), Words{"queue_up"});
@@ -235,17 +101,17 @@ TEST_F(HandOffTest, goes_on_with_tries_when_the_queue_fails_even_for_good) {
     waiter_.queue_up(queued(5));
     EXPECT_EQ(waiter_.poll({LeaseScript::error("NOPERM no"), LeaseScript::claim_refused(9000)}),
               (Words{"queue_up", "claim"}));
-    EXPECT_EQ(waiter_.troubles, 1);
-    EXPECT_TRUE(waiter_.acquisition.waiting());
+    EXPECT_EQ(process_.troubles.size(), 1U);
+    EXPECT_TRUE(waiter_.caller.report().refused());
     EXPECT_TRUE(waiter_.pause() >= 25ms && waiter_.pause() <= 50ms);
     EXPECT_EQ(waiter_.poll({LeaseScript::claimed()}), Words{"claim"});
     waiter_.leave();
-    EXPECT_TRUE(waiter_.left);
+    EXPECT_EQ(process_.left.size(), 1U);
 }
 
 TEST_F(HandOffTest, keeps_its_place_by_polling_when_its_client_has_lost_the_subscription) {
     waiter_.queue_up(queued(5));
-    waiter_.node.reset();
+    waiter_.client.subscribe(0);
     EXPECT_EQ(waiter_.pause(), 0s);
     EXPECT_EQ(waiter_.poll({queued(5)}), Words{"queue_up"});
     EXPECT_EQ(waiter_.sent.at(0).command[12], "polls");
@@ -271,29 +137,16 @@ TEST_F(HandOffTest, keeps_its_place_and_its_subscription_while_the_master_takes_
         EXPECT_EQ(waiter_.poll({LeaseScript::error(error)}), Words{"queue_up"}) << error;
     EXPECT_EQ(waiter_.poll({queued(5)}), Words{"queue_up"});
     EXPECT_EQ(waiter_.ticket_sent(), "1234");
-    EXPECT_EQ(waiter_.troubles, 0);
-}
-
-TEST_F(HandOffTest, releases_only_the_leftover_that_the_queue_names_as_the_holder) {
-    for (const std::string_view holder : {"second", "foreign"}) {
-        Process process;
-        Waiter waiter{process};
-        for (const char* token : {"first", "second"})
-            waiter.unfinished.emplace_back(LockKey{"lock:", "k"}, token, Waiter::one_node, 1);
-        if (holder == "second") waiter.must_release = holder;
-        waiter.acquisition.start_in_queue({});
-        EXPECT_EQ(waiter.poll({queued(0, 77, 1000, false, 0, scripts::holder_digest(holder))}),
-                  Words{"queue_up"});
-    }
+    EXPECT_EQ(process_.troubles.size(), 0U);
 }
 
 TEST_F(HandOffTest, claims_without_asking_if_a_slow_link_leaves_time_for_one_round_trip) {
     Waiter far{process_, Waiter::one_node, 500ms};
-    far.node.reset();
-    far.acquisition.start_in_queue({.ticket = 77, .away_for = 0s});
+    far.client.subscribe(0);
+    far.enter(RecentQueue{.ticket = 77, .away_for = 0s});
     EXPECT_EQ(far.poll({queued(0)}, 200ms), Words{"queue_up"});
     EXPECT_EQ(far.poll({LeaseScript::claimed()}, 200ms), Words{"claim"});
-    EXPECT_EQ(far.acquisition.result(), LeaseTry::granted);
+    EXPECT_TRUE(far.is_granted());
 }
 
 TEST_F(HandOffTest, goes_on_polling_after_one_slow_poll_and_takes_its_turn_after_any_number) {
@@ -302,7 +155,7 @@ TEST_F(HandOffTest, goes_on_polling_after_one_slow_poll_and_takes_its_turn_after
     waiter.poll({queued(0)}, 800ms);
     EXPECT_LE(waiter.pause(), 50ms);
     waiter.poll({queued(0)}, 800ms);
-    waiter.is_turn = true;
+    process_.tell("turn");
     EXPECT_EQ(waiter.pause(), 0s);
     EXPECT_EQ(waiter.poll({LeaseScript::claimed()}), Words{"claim"});
 }
@@ -310,27 +163,25 @@ TEST_F(HandOffTest, goes_on_polling_after_one_slow_poll_and_takes_its_turn_after
 TEST_F(HandOffTest, polls_within_a_second_once_it_has_come_near_the_front) {
     waiter_.queue_up(queued(1280));
     EXPECT_GE(waiter_.pause(), 10s);
-    QueueNews news = waiter_.queue_news("token");
-    news.is_near = true;
-    waiter_.acquisition.hear_from_queue(news, process_.now);
+    process_.tell("near");
     EXPECT_LE(waiter_.pause(), 1s);
 }
 
 TEST_F(HandOffTest, does_not_wait_twice_in_one_poll_for_a_silent_server) {
     waiter_.queue_up(queued(0));
     EXPECT_EQ(waiter_.poll({LeaseScript::maybe_executed()}, 1s), Words{"queue_up"});
-    EXPECT_TRUE(waiter_.wait.goes_on());
+    EXPECT_FALSE(waiter_.caller.is_over());
 }
 
 TEST_F(HandOffTest, leaves_the_queue_when_it_is_cancelled_with_a_poll_in_flight) {
     waiter_.poll({LeaseScript::taken()});
     waiter_.pause();
-    const Request request = waiter_.acquisition.next_request(origin).value();
-    waiter_.acquisition.cancel();
-    waiter_.acquisition.on_outcome(request.node, request.id, reserved(), origin);
-    EXPECT_FALSE(waiter_.acquisition.next_request(origin));
+    const Request request = waiter_.caller.next_request(origin).value();
+    waiter_.caller.cancel();
+    waiter_.caller.on_outcome(request.node, request.id, reserved(), origin);
+    EXPECT_FALSE(waiter_.caller.next_request(origin));
     waiter_.leave();
-    EXPECT_EQ(waiter_.left.value().name.view(), request.command[7]);
+    EXPECT_EQ(process_.left.at(0), request.command[7]);
 }
 
 TEST_F(HandOffTest, passes_on_a_turn_that_comes_too_late_for_a_claim) {
@@ -339,116 +190,48 @@ TEST_F(HandOffTest, passes_on_a_turn_that_comes_too_late_for_a_claim) {
     // The entry ends one poll before the wait does.
     EXPECT_EQ(hasty.sent.at(0).command[11], "199");
     process_.now += 199500us;
-    hasty.is_turn = true;
+    process_.tell("turn");
     process_.now += hasty.pause();
-    EXPECT_FALSE(hasty.acquisition.next_request(process_.now));
-    EXPECT_EQ(hasty.acquisition.result(), LeaseTry::refused);
+    hasty.advance();
+    EXPECT_FALSE(hasty.caller.next_request(process_.now));
+    EXPECT_TRUE(hasty.caller.is_refused());
     hasty.leave();
-    EXPECT_TRUE(hasty.left);
+    EXPECT_EQ(process_.left.size(), 1U);
 }
 
-// ---- the line of a process -------------------------------------------------------------------------------
-
-TEST_F(HandOffTest, the_next_in_line_inherits_the_ticket_of_a_waiter_that_gives_up) {
-    waiter_.queue_up(queued(5, 1234));
-    const Duration of_first = waiter_.pause();  // the line learns from this call when the first polls
-    Waiter next{process_};
-    next.wait.begin();
-    EXPECT_GT(next.pause(), of_first);
-    waiter_.leave();
-    EXPECT_EQ(next.poll({queued(5)}), Words{"queue_up"});
-    EXPECT_EQ(next.ticket_sent(), "1234");
-}
-
-TEST_F(HandOffTest, the_next_in_line_is_woken_for_that_ticket_though_it_has_polled_itself) {
-    waiter_.queue_up(queued(5, 1234));
-    Waiter next{process_};
-    next.wait.begin();
-    next.pause();
-    process_.now += 10s;
-    EXPECT_EQ(next.poll({LeaseScript::taken()}), Words{"SET"});
-    next.wakes = 0;
-    waiter_.leave();
-    EXPECT_EQ(next.wakes, 1);
-    EXPECT_EQ(next.pause(), 0s);
-}
-
-TEST_F(HandOffTest, the_line_goes_to_the_end_of_the_queue_after_its_turn) {
-    waiter_.queue_up(queued(0, 1234));
-    Waiter next{process_};
-    next.wait.begin();
-    waiter_.is_turn = true;
-    waiter_.poll({LeaseScript::claimed()});
-    waiter_.leave();
-    EXPECT_EQ(next.poll({queued(5)}), Words{"queue_up"});
-    EXPECT_EQ(next.ticket_sent(), "0");
-}
-
-TEST_F(HandOffTest, a_later_waiter_stays_out_of_the_queue_even_if_the_first_is_overdue) {
-    waiter_.queue_up(queued(0));
-    Waiter next{process_};
-    next.wait.begin();
-    next.pause();
-    process_.now += 10s;
-    EXPECT_EQ(next.poll({LeaseScript::taken()}), Words{"SET"});
-    EXPECT_GT(next.pause(), 0s);
-}
-
-TEST_F(HandOffTest, a_release_of_its_own_client_wakes_a_queued_waiter_only_if_it_has_not_handed_over) {
-    waiter_.queue_up(queued(5));
-    process_.line.call(process_.now, true);
-    EXPECT_GE(waiter_.pause(), 500ms);
-    process_.line.call(process_.now, false);
-    EXPECT_EQ(waiter_.pause(), 0s);
-}
-
-TEST_F(HandOffTest, a_waiter_outside_the_queue_joins_it_after_a_hand_over_and_else_tries_the_lock) {
-    for (const bool handed_over : {false, true}) {
-        Process process;
-        Waiter first{process};
-        Waiter next{process};
-        first.poll({LeaseScript::taken()});
-        next.wait.begin();
-        first.leave();
-        process.line.call(process.now, handed_over);
-        EXPECT_EQ(next.pause(), 0s);
-        EXPECT_EQ(next.poll({handed_over ? queued(1) : LeaseScript::ok()}),
-                  Words{handed_over ? "queue_up" : "SET"});
-    }
-}
-
-TEST_F(HandOffTest, a_waiter_whose_set_may_still_arrive_tries_the_lock_between_its_polls_of_the_queue) {
-    Waiter waiter{process_};
-    waiter.poll({LeaseScript::maybe_executed()}, 1s);
-    EXPECT_EQ(waiter.poll({LeaseScript::claim_refused(9000)}), Words{"claim"});
-    EXPECT_EQ(waiter.poll({queued(3)}), Words{"queue_up"});
-    EXPECT_EQ(waiter.poll({LeaseScript::claimed()}), Words{"claim"});
-    EXPECT_EQ(waiter.acquisition.result(), LeaseTry::granted);
+TEST_F(HandOffTest, gives_back_a_token_whose_set_may_still_arrive_once_the_lock_is_known_to_be_taken) {
+    const std::string token{waiter_.lease.token()};
+    waiter_.poll({LeaseScript::maybe_executed()}, 1s);
+    EXPECT_TRUE(process_.given_back.empty());
+    EXPECT_EQ(waiter_.poll({LeaseScript::claim_refused(9000)}), Words{"claim"});
+    EXPECT_EQ(process_.given_back.at(0).token(), token);
+    EXPECT_NE(waiter_.lease.token(), token);
+    EXPECT_EQ(waiter_.poll({queued(3)}), Words{"queue_up"});
 }
 
 TEST_F(HandOffTest, a_poll_that_the_end_of_the_wait_cuts_off_leaves_the_subscription_alone) {
     Waiter waiter{process_, Waiter::one_node, 500ms};
     waiter.queue_up(queued(0));
     EXPECT_EQ(waiter.poll({LeaseScript::maybe_executed()}, 500ms), Words{"queue_up"});
-    EXPECT_EQ(waiter.acquisition.result(), LeaseTry::refused);
-    EXPECT_EQ(waiter.troubles, 0);
+    EXPECT_TRUE(waiter.caller.is_refused());
+    EXPECT_EQ(process_.troubles.size(), 0U);
 }
 
 // ---- the rounds of a Redlock -----------------------------------------------------------------------------
 
 TEST_F(HandOffTest, a_redlock_polls_one_node_under_one_name_and_claims_all_in_its_turn) {
     Waiter waiter{process_, Waiter::three_nodes};
-    waiter.node = 1;
+    process_.subscribe(1, 1);
     waiter.queue_up(queued(1));
     const std::string name{waiter.sent.at(0).command[7]};
     EXPECT_EQ(waiter.poll({queued(1)}), Words{"queue_up"});
     EXPECT_EQ(waiter.sent.at(0).node, 1U);
     EXPECT_EQ(waiter.sent.at(0).command[7], name);
-    waiter.is_turn = true;
+    process_.tell("turn");
     EXPECT_EQ(waiter.poll({3, LeaseScript::claimed()}), Words(3, "claim"));
-    EXPECT_EQ(waiter.acquisition.result(), LeaseTry::granted);
-    EXPECT_EQ(waiter.lease.token(), name);
-    EXPECT_FALSE(waiter.left);
+    EXPECT_TRUE(waiter.is_granted());
+    EXPECT_EQ(waiter.name_of_token(), name);
+    EXPECT_TRUE(process_.left.empty());
 }
 
 const std::vector<Outcome> only_queue_node{LeaseScript::claimed(), LeaseScript::claim_refused(9000),
@@ -458,24 +241,23 @@ TEST_F(HandOffTest, a_redlock_keeps_its_turn_while_the_release_may_be_on_its_way
     Waiter waiter{process_, Waiter::three_nodes};
     waiter.queue_up(queued(0));
     const std::string name{waiter.sent.at(0).command[7]};
-    waiter.given_back = 0;
-    waiter.is_turn = true;
+    process_.tell("turn");
     for (const Duration pause : {1ms, 2ms, 4ms}) {
         waiter.poll(only_queue_node);
         EXPECT_EQ(waiter.pause(), pause);
     }
     EXPECT_EQ(waiter.poll({3, LeaseScript::claimed()}), Words(3, "claim"));
-    EXPECT_EQ(waiter.acquisition.result(), LeaseTry::granted);
-    EXPECT_EQ(waiter.lease.token(), name);
-    EXPECT_EQ(waiter.given_back, 0);
-    waiter.wait.end();
-    EXPECT_FALSE(waiter.left);
+    EXPECT_TRUE(waiter.is_granted());
+    EXPECT_EQ(waiter.name_of_token(), name);
+    EXPECT_EQ(process_.given_back.size(), 0U);
+    waiter.leave();
+    EXPECT_TRUE(process_.left.empty());
 }
 
 TEST_F(HandOffTest, a_redlock_that_has_missed_its_turn_returns_to_the_queue_at_once) {
     Waiter waiter{process_, Waiter::three_nodes};
     waiter.queue_up(queued(0));
-    waiter.is_turn = true;
+    process_.tell("turn");
     waiter.poll({3, LeaseScript::claim_refused(9000)});
     EXPECT_EQ(waiter.pause(), 0s);
     EXPECT_EQ(waiter.poll({queued(0)}), Words{"queue_up"});
@@ -485,18 +267,17 @@ TEST_F(HandOffTest, a_redlock_gives_back_a_failed_turn_and_returns_later_with_a_
     Waiter waiter{process_, Waiter::three_nodes};
     waiter.queue_up(queued(0, 1234));
     const std::string name{waiter.sent.at(0).command[7]};
-    waiter.given_back = 0;
-    waiter.is_turn = true;
+    process_.tell("turn");
     for (int round = 0; round < 10; ++round) waiter.poll(only_queue_node);
-    EXPECT_EQ(waiter.given_back, 1);
+    EXPECT_EQ(process_.given_back.size(), 1U);
     EXPECT_GE(waiter.pause(), 25ms);
     EXPECT_EQ(waiter.poll({queued(0, 1234, 9000, false)}), Words{"queue_up"});
     EXPECT_NE(waiter.sent.at(0).command[7], name);
     EXPECT_EQ(waiter.ticket_sent(), "1234");
 
-    waiter.is_turn = true;
+    process_.tell("turn");
     waiter.poll(only_queue_node);
-    EXPECT_EQ(waiter.given_back, 2) << "a wait keeps its turn only once";
+    EXPECT_EQ(process_.given_back.size(), 2U) << "a wait keeps its turn only once";
 }
 
 TEST_F(HandOffTest, the_first_waiter_of_a_redlock_tries_all_nodes_and_keeps_its_entry) {
@@ -510,12 +291,12 @@ TEST_F(HandOffTest, the_first_waiter_of_a_redlock_tries_all_nodes_and_keeps_its_
         EXPECT_EQ(waiter.sent.at(0).command[7], name);
         EXPECT_GE(waiter.pause(), 25ms);
     }
-    EXPECT_FALSE(waiter.left);
+    EXPECT_TRUE(process_.left.empty());
 
     waiter.poll({queued(0), refusal, LeaseScript::claimed(), LeaseScript::claimed()});
-    EXPECT_EQ(waiter.acquisition.result(), LeaseTry::granted);
-    waiter.wait.end();
-    EXPECT_EQ(waiter.left.value().name.view(), name);
+    EXPECT_TRUE(waiter.is_granted());
+    waiter.leave();
+    EXPECT_EQ(process_.left.at(0), name);
 }
 
 TEST_F(HandOffTest, a_waiter_of_a_redlock_asks_only_the_queue_between_two_holders_and_behind_a_new_one) {
@@ -541,8 +322,8 @@ TEST_F(HandOffTest, a_redlock_tries_all_nodes_when_that_of_the_queue_is_silent) 
     EXPECT_EQ(
         waiter.poll({LeaseScript::maybe_executed(), LeaseScript::unreachable(), refusal, refusal}, 250ms),
         (Words{"queue_up", "claim", "claim", "claim"}));
-    EXPECT_EQ(waiter.troubles, 1);
-    EXPECT_EQ(waiter.left.value().name.view(), name);
+    EXPECT_EQ(process_.troubles.size(), 1U);
+    EXPECT_EQ(process_.left.at(0), name);
 }
 
 TEST_F(HandOffTest, a_redlock_stays_with_the_node_of_the_queue_if_all_nodes_are_as_slow) {
@@ -550,7 +331,7 @@ TEST_F(HandOffTest, a_redlock_stays_with_the_node_of_the_queue_if_all_nodes_are_
     waiter.queue_up(queued(1));
     const Outcome refusal = LeaseScript::claim_refused(9000);
     waiter.poll({LeaseScript::maybe_executed(), refusal, refusal, refusal}, 250ms);
-    EXPECT_EQ(waiter.troubles, 0);
+    EXPECT_EQ(process_.troubles.size(), 0U);
     EXPECT_EQ(waiter.poll({queued(1)}), Words{"queue_up"});
 }
 

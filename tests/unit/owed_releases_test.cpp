@@ -121,17 +121,28 @@ TEST(OwedReleasesTest, a_lease_that_knows_something_new_is_no_duplicate) {
     EXPECT_TRUE(owed.add(tried({ok, ok, std::nullopt}), HolderIs::gone, origin));
 }
 
-TEST(OwedReleasesTest, only_leases_that_can_keep_a_quorum_from_this_key_block_it) {
+TEST(OwedReleasesTest, names_the_nodes_that_may_have_this_key_from_an_earlier_lease) {
+    using kunci::detail::NodeSet;
     const Outcome ok = LeaseScript::ok();
     const Outcome taken = LeaseScript::taken();
     OwedReleases owed{1s};
-    for (const char* key : {"j", "k", "kk"})
-        owed.add(tried({ok, ok, taken}, key, key), HolderIs::gone, origin);
-    owed.add(tried({ok, taken, taken}, "k", "minority"), HolderIs::unaware, origin);
-    (void)owed.take_new();
-    const auto blocking = owed.blocking("lock:k");
-    ASSERT_EQ(blocking.size(), 1U);
-    EXPECT_EQ(blocking[0].token(), "k");
+    for (const char* key : {"j", "kk"}) owed.add(tried({ok, ok, ok}, key), HolderIs::gone, origin);
+    owed.add(tried({ok, taken, taken}, "k", "earlier"), HolderIs::unaware, origin);
+    const auto until_then = owed.additions();
+    owed.add(tried({taken, ok, taken}, "k", "later"), HolderIs::unaware, origin);
+    EXPECT_EQ(owed.owed_on("lock:k"), NodeSet::of(0) | NodeSet::of(1));
+    EXPECT_EQ(owed.owed_on("lock:k", until_then), NodeSet::of(0));
+}
+
+TEST(OwedReleasesTest, a_lease_that_only_echoes_is_in_the_way_of_nobody) {
+    OwedReleases owed{1s};
+    owed.add(tried({LeaseScript::maybe_executed()}), HolderIs::unaware, origin);
+    const Lease lease = owed.take_new().front();
+    owed.note_outcome(answered(lease, {LeaseScript::unreachable()}));
+    EXPECT_FALSE(owed.owed_on("lock:k").empty());
+    owed.note_outcome(answered(lease, {LeaseScript::integer(0)}));
+    EXPECT_TRUE(owed.owed_on("lock:k").empty());
+    EXPECT_EQ(owed.size(), 1U);
 }
 
 TEST(OwedReleasesTest, names_the_writers_that_one_node_may_still_have) {

@@ -1,131 +1,83 @@
 #include <kunci/engine/protocol/queue/queue_entry.hpp>
 
-#include "support/lease_script.hpp"
-#include "support/queue_replies.hpp"
+#include "support/scripted_waiter.hpp"
 
 #include <gtest/gtest.h>
 
 #include <chrono>
 #include <cstdint>
 #include <string>
-#include <tuple>
+#include <string_view>
 
 namespace kunci::protocol::queue_entry_test {
 
 using namespace std::chrono_literals;
-using Answer = QueueEntry::Answer;
 using test::LeaseScript;
 using test::queued;
 using test::reserved;
+using test::scripted::Waiter;
+using test::scripted::Words;
 
-QueueNews news_of(std::uint64_t session = 1) {
-    return {.node = 2, .session = session, .name = WaiterName{"me"}};
-}
-
-/// The entry of a waiter whose client has subscribed.
-struct Rig {
-    explicit Rig(const LeaseTerms& terms = {}) : entry{terms} { std::ignore = entry.hear(news_of()); }
-
-    Request request() { return entry.next_request("k", now, now + 1s).value(); }
-
-    Answer poll(const Outcome& outcome) {
-        now += 10ms;
-        entry.begin_poll(50ms, 1h, 1ms);
-        request();
-        return entry.on_outcome(outcome, now);
-    }
-
-    bool hear(bool QueueNews::*message) {
-        QueueNews news = news_of();
-        news.*message = true;
-        return entry.hear(news);
-    }
-
-    /// Returns whether the try expected a reservation. In rounds, the queue's node does not refuse it.
-    bool try_lock(LeaseTry result) {
-        const bool is_turn = entry.begin_try();
-        entry.end_try(result, {});
-        return is_turn;
-    }
-
-    TimePoint now{1h};
-    QueueEntry entry;
+class QueueEntryTest : public ::testing::Test {
+  protected:
+    test::LineScript client_;
+    Waiter waiter_{client_};
 };
 
-TEST(QueueEntryTest, joins_after_a_refusal_as_soon_as_it_has_a_subscription_and_leads_its_line) {
-    QueueEntry entry{LeaseTerms{}};
-    entry.end_try(LeaseTry::refused, {});
-    EXPECT_FALSE(entry.can_poll() || entry.is_due());
-    entry.set_lead(false, 0);
-    std::ignore = entry.hear(news_of());
-    EXPECT_FALSE(entry.can_poll() || entry.is_due());
-    entry.set_lead(true, 0);
-    EXPECT_TRUE(entry.can_poll() && entry.is_due());
-    entry.begin_poll(50ms, 1h, 1ms);
-    EXPECT_FALSE(entry.is_due());
+TEST_F(QueueEntryTest, joins_after_a_refusal_as_soon_as_it_has_a_subscription) {
+    client_.subscribe(0);
+    waiter_.poll({LeaseScript::taken()});
+    EXPECT_GE(waiter_.pause(), 25ms);
+    client_.subscribe(1);
+    EXPECT_EQ(waiter_.wakes, 1);
+    EXPECT_EQ(waiter_.pause(), 0s);
 }
 
-TEST(QueueEntryTest, sends_one_request_for_each_poll_with_the_ticket_of_the_last) {
-    Rig rig;
-    EXPECT_EQ(rig.poll(queued(2, 1234, 700)), Answer::queued);
-    EXPECT_EQ(rig.entry.verdict().code, Errc::lock_held);
-    EXPECT_EQ(rig.entry.verdict().holder_ttl, 700ms);
-    rig.entry.begin_poll(50ms, 1h, 1ms);
-    const Request request = rig.request();
+TEST_F(QueueEntryTest, sends_one_request_for_each_poll_with_the_ticket_of_the_last) {
+    waiter_.queue_up(queued(2, 1234, 9));
+    EXPECT_EQ(waiter_.caller.report().verdict().holder_ttl, 9ms);
+    EXPECT_EQ(waiter_.pause(), 10ms + 2 * 5ms) << "those ahead have a head start";
+    waiter_.poll({queued(2)});
+    const Request& request = waiter_.sent.at(0);
     EXPECT_EQ(test::line_of(request.command),
               "EVALSHA " + std::string{scripts::queue_up.sha1} +
-                  " 4 k waiters:{k} waiters-order:{k} waiters-alive:{k} me 1234 3000 1000 3600000 tells 0");
-    EXPECT_EQ(request.node, 2U);
-    EXPECT_EQ(request.deadline, rig.now + 1s);
+                  " 4 lock:k waiters:{lock:k} waiters-order:{lock:k} waiters-alive:{lock:k} " +
+                  waiter_.name_sent() + " 1234 3000 1000 3599979 listens 0");
+    EXPECT_EQ(request.deadline, client_.now + 1s);
     EXPECT_FALSE(request.recall);
-    EXPECT_FALSE(rig.entry.next_request("k", rig.now, rig.now + 1s));
 }
 
-TEST(QueueEntryTest, asks_for_no_longer_an_entry_or_reservation_than_is_of_use) {
-    const auto times = [](Duration retry_interval, Duration useful_for, Duration ttl) {
-        Rig rig{{.ttl = ttl}};
-        rig.entry.begin_poll(retry_interval, useful_for, 1ms);
-        const Command command = rig.request().command;
-        return std::string{command[9]}.append(" ").append(command[10]).append(" ").append(command[11]);
-    };
-    EXPECT_EQ(times(10s, 1h, 200ms), "30000 200 3600000");
-    EXPECT_EQ(times((Duration::max)(), (Duration::max)(), 1h), "180000 1000 9223372036854");
-    EXPECT_EQ(times(50ms, 70ms, 1h), "3000 1000 70");
-    EXPECT_EQ(times(50ms, -5ms, 1h), "3000 1000 1");
+TEST_F(QueueEntryTest, polls_as_often_as_its_rank_and_the_holder_call_for) {
+    waiter_.queue_up(queued(3));
+    EXPECT_TRUE(waiter_.pause() >= 200ms && waiter_.pause() <= 400ms);
+    waiter_.poll({queued(0, 77, 9000, true, QueueReply::holder_tells)});
+    EXPECT_TRUE(waiter_.pause() >= 800ms && waiter_.pause() <= 900ms);
+    waiter_.poll({queued(0)});
+    EXPECT_LE(waiter_.pause(), 50ms);
 }
 
-TEST(QueueEntryTest, polls_as_often_as_its_rank_and_the_holder_call_for) {
-    Rig rig;
-    EXPECT_EQ(rig.entry.pause(1h), 1h);
-    rig.poll(queued(3));
-    EXPECT_EQ(rig.entry.pause(50ms), 400ms);
-    rig.poll(queued(0, 77, 1000, true, 1));
-    EXPECT_EQ(rig.entry.pause(50ms), 500ms);
-}
-
-TEST(QueueEntryTest, polls_faster_as_the_first_while_the_lock_goes_to_others) {
-    Rig rig;
+TEST_F(QueueEntryTest, polls_faster_as_the_first_while_the_lock_goes_to_others) {
+    waiter_.queue_up(queued(1));
     const auto pause_behind = [&](std::int64_t holder, std::int64_t ahead = 0) {
-        rig.poll(queued(ahead, 77, 1000, true, 0, holder));
-        return rig.entry.pause(64ms);
+        waiter_.poll({queued(ahead, 77, 1000, true, 0, holder)});
+        return waiter_.pause();
     };
-    for (const int holder : {7, 8, 9}) EXPECT_EQ(pause_behind(holder, 1), 128ms);
-    for (const int holder : {1, 2, 2}) EXPECT_EQ(pause_behind(holder), 64ms);
-    EXPECT_EQ(pause_behind(3), 4ms);
-    EXPECT_EQ(pause_behind(4), 250us);
-    for (int holder = 5; holder <= 50; ++holder) EXPECT_EQ(pause_behind(holder), 50us);
-    rig.now += 5s;
-    EXPECT_EQ(pause_behind(50), 64ms);
+    for (const int holder : {7, 8, 9}) EXPECT_GE(pause_behind(holder, 1), 50ms);
+    for (const int holder : {1, 2, 2}) EXPECT_GE(pause_behind(holder), 25ms);
+    EXPECT_LE(pause_behind(3), 4ms);
+    EXPECT_LE(pause_behind(4), 250us);
+    for (int holder = 5; holder <= 50; ++holder) EXPECT_LE(pause_behind(holder), 50us);
+    client_.now += 6s;
+    EXPECT_GE(pause_behind(50), 25ms);
 }
 
-TEST(QueueEntryTest, rests_ever_longer_from_fast_polls_that_do_not_win_the_lock) {
-    Rig rig;
+TEST_F(QueueEntryTest, rests_ever_longer_from_fast_polls_that_do_not_win_the_lock) {
+    Barging barging;
     auto fast_seconds_of = [&, holder = 0](int seconds) mutable {
         int fast = 0;
         for (int i = 0; i < seconds; ++i) {
-            rig.now += 1s;
-            rig.poll(queued(0, 77, 1000, true, 0, ++holder));
-            fast += rig.entry.pause(64ms) < 64ms ? 1 : 0;
+            barging.note(++holder, client_.now += 1s);
+            fast += barging.shortened(64ms) < 64ms ? 1 : 0;
         }
         return fast;
     };
@@ -134,156 +86,91 @@ TEST(QueueEntryTest, rests_ever_longer_from_fast_polls_that_do_not_win_the_lock)
     EXPECT_TRUE(later > 0 && later <= 20) << later;
 }
 
-TEST(QueueEntryTest, promises_a_message_only_for_a_guard_that_frees_one_server) {
-    const auto kind = [](const LeaseTerms& terms) {
-        Rig rig{terms};
-        rig.entry.begin_poll(50ms, 1h, 1ms);
-        return std::string{rig.request().command[12]};
+TEST_F(QueueEntryTest, promises_older_releases_a_message_only_for_a_guard_that_frees_one_server) {
+    const auto kind = [&](std::string_view token, bool is_one_server = true) {
+        QueueEntry entry{client_.news, is_one_server};
+        entry.make(token);
+        return entry.begin_poll({}).terms.kind;
     };
-    EXPECT_EQ(kind({}), "tells");
-    EXPECT_EQ(kind({.nodes = 3}), "listens");
-    EXPECT_EQ(kind({.auto_refresh = false}), "listens");
-    EXPECT_EQ(kind({.hold_at_least = 1s}), "listens");
+    EXPECT_EQ(kind("0123456789abcdef0123456789ab0123/label"), "tells");
+    EXPECT_EQ(kind("0123456789abcdef0123456789ab0123", false), "listens");
+    EXPECT_EQ(kind("0123456789abcdef0123456789ab0123*"), "listens");
+    EXPECT_EQ(kind("0123456789abcdef0123456789abcdef"), "listens");
 }
 
-TEST(QueueEntryTest, hurries_when_it_becomes_the_first_or_loses_its_queue) {
-    Rig rig{{.nodes = 3}};
-    rig.poll(queued(3));
-    EXPECT_FALSE(rig.entry.hear(news_of()));
-    EXPECT_EQ(rig.entry.head_start_of_others(), 3 * 5ms);
-    EXPECT_TRUE(rig.hear(&QueueNews::is_first));
-    EXPECT_EQ(rig.entry.head_start_of_others(), 0ms);
-    rig.poll(queued(3));
-    EXPECT_TRUE(rig.entry.hear({.session = 1}));
-    EXPECT_FALSE(rig.entry.is_queued() || rig.entry.can_poll());
+TEST_F(QueueEntryTest, polls_at_once_after_a_new_subscription_because_messages_may_be_lost) {
+    waiter_.queue_up(queued(3));
+    client_.subscribe(2);
+    EXPECT_EQ(waiter_.pause(), 0s);
 }
 
-TEST(QueueEntryTest, polls_at_once_after_a_new_subscription_because_messages_may_be_lost) {
-    Rig rig;
-    EXPECT_FALSE(rig.entry.is_due());
-    rig.poll(queued(3));
-    std::ignore = rig.entry.hear(news_of(2));
-    EXPECT_TRUE(rig.entry.is_due());
+TEST_F(QueueEntryTest, keeps_a_turn_whose_message_overtakes_the_reply_to_a_poll) {
+    waiter_.queue_up(queued(0));
+    client_.now += waiter_.pause();
+    waiter_.advance();
+    client_.tell("turn");
+    EXPECT_EQ(waiter_.poll({queued(0), LeaseScript::claimed()}), (Words{"queue_up", "claim"}));
 }
 
-TEST(QueueEntryTest, keeps_a_turn_for_exactly_one_try) {
-    Rig rig;
-    rig.poll(queued(0));
-    rig.hear(&QueueNews::is_turn);
-    std::ignore = rig.entry.hear(news_of());
-    EXPECT_TRUE(rig.entry.is_due());
-    EXPECT_FALSE(rig.entry.can_poll());
-    EXPECT_TRUE(rig.try_lock(LeaseTry::refused));
-    EXPECT_FALSE(rig.try_lock(LeaseTry::refused));
+TEST_F(QueueEntryTest, sends_the_text_of_the_script_once) {
+    waiter_.queue_up(queued(0));
+    EXPECT_EQ(waiter_.poll({LeaseScript::no_script(), LeaseScript::no_script(), LeaseScript::claimed()}),
+              (Words{"queue_up", "queue_up", "claim"}));
+    EXPECT_EQ(waiter_.sent.at(1).command[1], scripts::queue_up.text);
 }
 
-TEST(QueueEntryTest, keeps_its_ticket_until_it_has_the_lock) {
-    Rig rig;
-    rig.entry.set_lead(false, 5);
-    EXPECT_EQ(rig.entry.ticket(), 0);
-    rig.entry.set_lead(true, 6);
-    rig.entry.set_lead(true, 7);
-    EXPECT_EQ(rig.entry.ticket(), 6);
-    EXPECT_EQ(rig.poll(reserved()), Answer::turn);
-    rig.try_lock(LeaseTry::refused);
-    EXPECT_EQ(rig.entry.ticket(), 77);
-    rig.try_lock(LeaseTry::granted);
-    EXPECT_EQ(rig.entry.ticket(), 0);
-}
-
-TEST(QueueEntryTest, rejoins_at_once_after_a_missed_turn_except_in_rounds) {
-    for (const bool in_rounds : {false, true}) {
-        Rig rig{{.nodes = in_rounds ? 3U : 1U}};
-        rig.poll(reserved());
-        rig.try_lock(LeaseTry::refused);
-        EXPECT_EQ(rig.entry.is_due(), !in_rounds);
-    }
-}
-
-TEST(QueueEntryTest, leaves_a_trace_unless_the_try_in_its_turn_got_an_answer) {
-    const auto leaves_trace = [](const Outcome& of_poll, LeaseTry of_try) {
-        Rig rig;
-        rig.poll(of_poll);
-        rig.try_lock(of_try);
-        return rig.entry.leave().has_value();
-    };
-    EXPECT_FALSE(leaves_trace(reserved(), LeaseTry::granted));
-    EXPECT_FALSE(leaves_trace(reserved(), LeaseTry::refused));
-    EXPECT_TRUE(leaves_trace(reserved(), LeaseTry::failed));
-    EXPECT_TRUE(leaves_trace(queued(0), LeaseTry::granted));
-    EXPECT_TRUE(leaves_trace(LeaseScript::maybe_executed(), LeaseTry::refused));
-}
-
-TEST(QueueEntryTest, has_a_trace_from_the_moment_its_poll_is_sent) {
-    Rig rig;
-    rig.entry.begin_poll(50ms, 1h, 1ms);
-    EXPECT_FALSE(QueueEntry{rig.entry}.leave());
-    rig.request();
-    const QueueEntry::Trace trace = rig.entry.leave().value();
-    EXPECT_EQ(trace.node, 2U);
-    EXPECT_EQ(trace.name.view(), "me");
-    EXPECT_FALSE(rig.entry.leave());
-}
-
-TEST(QueueEntryTest, sends_the_text_of_the_script_once) {
-    Rig rig;
-    EXPECT_EQ(rig.poll(LeaseScript::no_script()), Answer::again);
-    EXPECT_EQ(rig.request().command[1], scripts::queue_up.text);
-    EXPECT_EQ(rig.entry.on_outcome(LeaseScript::no_script(), rig.now), Answer::failed);
-}
-
-TEST(QueueEntryTest, stops_using_a_queue_that_fails_and_reports_that_once) {
+TEST_F(QueueEntryTest, stops_using_a_queue_that_fails_and_reports_that_once) {
     const Reply one = Reply::integer(1);
     for (const Outcome& outcome :
          {LeaseScript::error("NOPERM no"), LeaseScript::unreachable(), LeaseScript::ok(),
           LeaseScript::claimed(), Outcome{Reply::array({one, one, one, one, one, one, Reply::nil()})}}) {
-        Rig rig;
-        EXPECT_EQ(rig.poll(outcome), Answer::failed);
-        EXPECT_FALSE(rig.entry.can_poll());
-        const QueueTrouble trouble = rig.entry.take_trouble().value();
-        EXPECT_EQ(trouble.session, 1U);
-        EXPECT_FALSE(trouble.unheard_since || rig.entry.take_trouble());
+        test::LineScript client;
+        Waiter waiter{client};
+        waiter.poll({LeaseScript::taken()});
+        EXPECT_EQ(waiter.poll({outcome, LeaseScript::claim_refused(9000)}), (Words{"queue_up", "claim"}));
+        EXPECT_EQ(waiter.poll({LeaseScript::claim_refused(9000)}), Words{"claim"});
+        ASSERT_EQ(client.troubles.size(), 1U);
+        EXPECT_FALSE(client.troubles[0].unheard_since);
     }
 }
 
-TEST(QueueEntryTest, keeps_its_place_while_the_server_behind_a_proxy_is_away) {
-    Rig rig;
-    EXPECT_EQ(rig.poll(queued(2, 1234, 700)), Answer::queued);
-    EXPECT_EQ(rig.poll(LeaseScript::error("upstream failure")), Answer::again);
-    EXPECT_EQ(rig.poll(LeaseScript::error("ERR Connection refused")), Answer::unavailable);
-    EXPECT_TRUE(rig.entry.has_place() && rig.entry.can_poll());
+TEST_F(QueueEntryTest, keeps_its_place_while_the_server_behind_a_proxy_is_away) {
+    waiter_.queue_up(queued(2, 1234));
+    EXPECT_EQ(
+        waiter_.poll({LeaseScript::error("upstream failure"), LeaseScript::error("ERR Connection refused")}),
+        Words(2, "queue_up"));
+    EXPECT_EQ(waiter_.poll({queued(2)}), Words{"queue_up"});
+    EXPECT_EQ(waiter_.ticket_sent(), "1234");
 }
 
-TEST(QueueEntryTest, does_not_blame_the_queue_for_a_cancelled_poll) {
-    Rig rig;
-    EXPECT_EQ(rig.poll(Fault::not_sent(Errc::cancelled, "cancelled")), Answer::failed);
-    EXPECT_FALSE(rig.entry.take_trouble());
+TEST_F(QueueEntryTest, does_not_blame_the_queue_for_a_cancelled_poll) {
+    waiter_.queue_up(queued(2));
+    waiter_.poll({Fault::not_sent(Errc::cancelled, "cancelled")});
+    EXPECT_EQ(waiter_.caller.state(), Caller::State::cancelled);
+    EXPECT_TRUE(client_.troubles.empty());
 }
 
-TEST(QueueEntryTest, reports_a_missing_message_if_it_has_left_the_queue_without_one) {
+TEST_F(QueueEntryTest, reports_a_missing_message_if_it_has_left_the_queue_without_one) {
     const Outcome joined = queued(0, 77, 1000, false);
+    waiter_.queue_up(joined);
+    client_.tell("turn");
+    waiter_.poll({LeaseScript::claim_refused(9000)});
+    waiter_.poll({joined});
+    EXPECT_TRUE(client_.troubles.empty());
     for (const Outcome& next : {joined, reserved(false)}) {
-        Rig rig;
-        rig.poll(joined);
-        rig.poll(queued(0));
-        EXPECT_FALSE(rig.entry.take_trouble());
-        const TimePoint last_seen = rig.now;
-        rig.poll(next);
-        EXPECT_EQ(rig.entry.take_trouble().value().unheard_since, last_seen);
+        const TimePoint last_seen = client_.now;
+        client_.troubles.clear();
+        waiter_.poll({next, LeaseScript::claimed()});
+        EXPECT_EQ(client_.troubles.at(0).unheard_since, last_seen);
     }
-    Rig told;
-    told.poll(joined);
-    told.hear(&QueueNews::is_turn);
-    told.try_lock(LeaseTry::refused);
-    told.poll(joined);
-    EXPECT_FALSE(told.entry.take_trouble());
 }
 
-TEST(QueueEntryTest, waits_only_briefly_for_one_node_of_several) {
-    EXPECT_EQ(QueueEntry::poll_timeout({.nodes = 1}, 1ms), 1s);
-    EXPECT_EQ(QueueEntry::poll_timeout({.nodes = 3}, 1ms), 250ms);
-    EXPECT_EQ(QueueEntry::poll_timeout({.nodes = 3}, 300ms), 600ms);
-    EXPECT_EQ(QueueEntry::poll_timeout({.nodes = 3, .operation_timeout = 20ms}, 1ms), 20ms);
+TEST_F(QueueEntryTest, waits_only_briefly_for_one_node_of_several) {
+    EXPECT_EQ(QuorumWait{Waiter::one_node}.poll_timeout(1ms, 100ms), Duration::max());
+    const QuorumWait three{Waiter::three_nodes};
+    EXPECT_EQ(three.poll_timeout(1ms, 1h), 250ms);
+    EXPECT_EQ(three.poll_timeout(300ms, 1h), 600ms);
+    EXPECT_EQ(three.poll_timeout(1ms, 100ms), 50ms);
 }
 
 }  // namespace kunci::protocol::queue_entry_test

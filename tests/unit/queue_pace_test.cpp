@@ -9,21 +9,19 @@ namespace kunci::protocol::queue_pace_test {
 
 using namespace std::chrono_literals;
 
-Duration pause_at(std::int64_t rank, Duration retry_interval = 50ms, bool holder_tells = false) {
-    return QueuePace{rank, holder_tells}.pause_of_listener(retry_interval);
+Duration pause_at(std::int64_t rank, Duration retry_interval = 50ms) {
+    return QueuePace{rank}.pause_of_listener(retry_interval);
 }
 
-TEST(QueuePaceTest, lets_the_first_poll_at_its_interval_unless_a_message_will_come) {
+TEST(QueuePaceTest, lets_the_first_poll_at_its_interval) {
     EXPECT_EQ(pause_at(0), 50ms);
-    EXPECT_EQ(pause_at(0, 50ms, true), 500ms);
-    EXPECT_EQ(pause_at(0, 10s, true), 10s);
+    EXPECT_EQ(pause_at(0, 10s), 10s);
     // The server would drop a waiter that polled more rarely.
     EXPECT_EQ(pause_at(0, 1h), 1min);
 }
 
 TEST(QueuePaceTest, lets_those_near_the_front_poll_once_a_second_whatever_their_interval) {
     EXPECT_EQ(pause_at(3), 400ms);
-    EXPECT_EQ(pause_at(1, 50ms, true), 1s);
     EXPECT_EQ(pause_at(1, 1h), 1s);
     EXPECT_EQ(pause_at(64), 1s);
 }

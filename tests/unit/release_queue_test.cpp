@@ -50,7 +50,8 @@ struct Rig {
         return all;
     }
     const LockKey* answer(const Request& request, const Outcome& outcome = LeaseScript::integer(1)) {
-        return queue.on_outcome(request.node, request.id, outcome, now);
+        const ReleaseQueue::Progress progress = queue.on_outcome(request.node, request.id, outcome, now);
+        return progress.may_be_free ? &progress.lease->key() : nullptr;
     }
     /// Sends all that is due while node 0 is down. Returns how many requests went to that node.
     std::size_t run_without_first_node() {

@@ -1,8 +1,7 @@
 // What differs for a lease with several holders: its commands, their fall-backs, and the veto in a Redlock.
-#include <kunci/engine/protocol/acquisition.hpp>
 #include <kunci/engine/protocol/client_state.hpp>
 
-#include "support/lease_script.hpp"
+#include "support/scripted_waiter.hpp"
 
 #include <gtest/gtest.h>
 
@@ -81,10 +80,10 @@ TEST(SharedLease, with_fencing_fails_in_a_half_moved_slot) {
 
 TEST(SharedLease, waits_for_a_gap_only_if_that_cannot_end_its_wait) {
     const auto manner = [](Duration wait) {
-        LeaseScript s{reader, token};
-        Acquisition acquisition{s.lease, {s.now, wait}, 1};
-        const Command claim = acquisition.next_request(s.now).value().command;
-        EXPECT_EQ(acquisition.can_wait_for_others(), claim[claim.size() - 3] == "waits");
+        test::LineScript client;
+        test::scripted::Waiter waiter{client, reader, wait};
+        const Command claim = waiter.caller.next_request(client.now).value().command;
+        EXPECT_EQ(!wait::is_short({client.now, wait}, reader.limit), claim[claim.size() - 3] == "waits");
         return std::string{claim[claim.size() - 3]};
     };
     EXPECT_EQ(manner(0s), "tries");
@@ -94,11 +93,11 @@ TEST(SharedLease, waits_for_a_gap_only_if_that_cannot_end_its_wait) {
 
 TEST(SharedLease, with_a_short_wait_tries_first_though_its_client_has_just_left_the_queue) {
     const auto first_script = [](Duration wait) {
-        LeaseScript s{reader, token};
-        Acquisition acquisition{s.lease, {s.now, wait}, 1};
-        acquisition.start_in_queue({.ticket = 0, .away_for = 0s});
-        acquisition.hear_from_queue({.node = 0, .name = Channel::of_nobody().name_of_waiter(token)}, s.now);
-        return std::string{acquisition.next_request(s.now).value().command[1]};
+        test::LineScript client;
+        test::scripted::Waiter waiter{client, reader, wait};
+        waiter.enter(RecentQueue{});
+        waiter.advance();
+        return std::string{waiter.caller.next_request(client.now).value().command[1]};
     };
     EXPECT_EQ(first_script(300ms), scripts::shared_claim.sha1);
     EXPECT_EQ(first_script(2s), scripts::shared_queue_up.sha1);

@@ -1,9 +1,9 @@
 // A shortcut must do exactly what the lease would do. These tests take both ways with random terms and times.
-#include <kunci/engine/protocol/acquisition.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>
 #include <kunci/engine/protocol/tenure.hpp>
 
+#include "support/caller_script.hpp"
 #include "support/lease_script.hpp"
 
 #include <gtest/gtest.h>
@@ -67,13 +67,14 @@ struct BothWays {
     RetryPolicy policy{started, choices.flip() ? 0s : choices.time()};
     PlainAcquire plain{"lock:k", "token", terms, policy, policy.started};
     Lease lease{LockKey{"lock:", "k"}, "token", terms, seed};
-    Acquisition acquisition{lease, policy, seed};
+    test::LineScript client;
+    test::CallerScript script{client, lease, policy, seed};
     Outcome outcome = choices.outcome();
     TimePoint now = started + choices.one_of<Duration>({0ms, 1ms, terms.validity() - 1ns, terms.validity()});
 
     /// Returns whether the shortcut has got the lock.
     [[nodiscard]] bool answer() {
-        catch_up(acquisition, started, &outcome, now);
+        catch_up(script.caller, started, &outcome, now);
         return plain.is_granted_by(outcome, now);
     }
 };
@@ -104,7 +105,7 @@ TEST(PlainAcquire, sends_what_the_lease_sends_first) {
     for (std::uint64_t seed = 0; seed < cases; ++seed) {
         BothWays both{seed};
         ASSERT_TRUE(PlainAcquire::fits(both.terms));
-        const Request request = both.acquisition.next_request(started).value();
+        const Request request = both.script.caller.next_request(started).value();
         ASSERT_EQ(both.plain.command().wire(), request.command.wire()) << seed;
         ASSERT_EQ(both.plain.deadline(), request.deadline) << seed;
         ASSERT_EQ(both.plain.may_be_recalled(), request.recall) << seed;
@@ -117,7 +118,7 @@ TEST(PlainAcquire, gets_the_lock_exactly_when_the_lease_does_and_knows_the_same)
     for (std::uint64_t seed = 0; seed < cases; ++seed) {
         BothWays both{seed};
         const bool granted = both.answer();
-        ASSERT_EQ(granted, both.acquisition.result() == LeaseTry::granted) << seed;
+        ASSERT_EQ(granted, both.lease.try_state() == LeaseTry::granted) << seed;
         if (!granted) continue;
         ++grants;
         ASSERT_TRUE(fields_of(both.plain.known_token()) == fields_of(known_token_of(both.lease))) << seed;
@@ -136,7 +137,7 @@ TEST(PlainAcquire, does_not_fit_a_lease_that_begins_with_another_command_or_has_
 
 TEST(PlainAcquire, leaves_a_release_owed_if_its_outcome_never_comes) {
     BothWays both{1};
-    catch_up(both.acquisition, started, nullptr, started);
+    catch_up(both.script.caller, started, nullptr, started);
     EXPECT_TRUE(both.lease.owes_a_release(HolderIs::unaware));
 }
 

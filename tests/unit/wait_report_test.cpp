@@ -1,4 +1,4 @@
-#include <kunci/engine/protocol/wait_report.hpp>
+#include <kunci/engine/protocol/wait/wait_report.hpp>
 
 #include <gtest/gtest.h>
 

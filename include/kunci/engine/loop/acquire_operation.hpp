@@ -60,13 +60,16 @@ class AcquireOperation final : public Operation {
     }
     [[nodiscard]] Deadline end_of_following() const { return (std::min)(latest_begin(), policy_.ends_at()); }
 
+    [[nodiscard]] bool reads() const { return options_.shared && !options_.limit; }
+
     [[nodiscard]] bool follows_a_release() {
+        const EarlierReleases::Name name{key_.view(), reads(), pump_.place.arrival()};
         const bool follows =
-            client_.earlier_releases.has(key_.view()) && client_.clock.now() < end_of_following();
+            client_.earlier_releases.go_before(name) && client_.clock.now() < end_of_following();
         if (!follows) {
             follower_.reset();
         } else if (!follower_) {
-            follower_.emplace(client_.earlier_releases, key_.view(), pump_.place.arrival(), *this);
+            follower_.emplace(client_.earlier_releases, name, *this);
             pump_.place.leave();
         }
         return follows;
@@ -101,7 +104,7 @@ class AcquireOperation final : public Operation {
     void on_cancel() noexcept override {
         if (task_) {
             task_->cancel();
-            go_before_acquires_of(key_.view());
+            go_before_acquires_of(key_.view(), reads());
         }
         notify_failure({.code = Errc::cancelled, .attempts = task_ ? task_->attempts() : 0});
         signal();

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/loop/client.hpp>
 #include <kunci/engine/loop/keeper.hpp>
 #include <kunci/engine/loop/operation.hpp>
@@ -29,14 +30,16 @@ class ReleaseOperation : public Operation {
 
     [[nodiscard]] bool may_begin() {
         if (is_admitted()) return true;
-        go_before_acquires_of(key());
+        go_before_acquires();
         return false;
     }
 
-    void on_cancel() noexcept override { go_before_acquires_of(key()); }
+    void on_cancel() noexcept override { go_before_acquires(); }
+    void go_before_acquires() noexcept { go_before_acquires_of(key(), kind_of(token()) == "*"); }
 
   private:
     [[nodiscard]] virtual std::string_view key() const = 0;
+    [[nodiscard]] virtual std::string_view token() const = 0;
 };
 
 /// Without a call, it stands for the guard's destructor. It begins after the refresh in flight, and after the earlier
@@ -45,13 +48,14 @@ class GuardReleaseOperation final : public ReleaseOperation {
   public:
     GuardReleaseOperation(LoopClient& client, const Call& call, std::shared_ptr<LoopKeeper> keeper)
         : ReleaseOperation{client, call}, keeper_{std::move(keeper)}, is_last_{call == nullptr} {
-        if (is_last_) go_before_acquires_of(key());
+        if (is_last_) go_before_acquires();
         keeper_->end();
         link_to(nullptr) = this;
     }
 
   private:
     std::string_view key() const override { return keeper_->key(); }
+    std::string_view token() const override { return keeper_->grant().name.token(); }
 
     std::optional<TimePoint> advance() override {
         if (!task_) {
@@ -107,11 +111,12 @@ class TokenReleaseOperation final : public ReleaseOperation {
     TokenReleaseOperation(LoopClient& client, const Call& call, LockToken& token)
         : ReleaseOperation{client, call}, token_{token} {
         TokenAccess::known(token).is_spent = true;
-        if (!call) go_before_acquires_of(key());
+        if (!call) go_before_acquires();
     }
 
   private:
     std::string_view key() const override { return token_.key(); }
+    std::string_view token() const override { return token_.token(); }
 
     std::optional<TimePoint> advance() override {
         if (!may_begin()) return (TimePoint::max)();

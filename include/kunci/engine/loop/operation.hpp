@@ -89,10 +89,12 @@ class Operation : public Runner, public Called {
     /// Returns false until the first command has room. The operation is woken then.
     [[nodiscard]] bool is_admitted() { return is_admitted_ = is_admitted_ || pump_.place.may_send(); }
 
-    /// Makes later acquires of `key` wait for the end of this operation.
-    void go_before_acquires_of(std::string_view key) noexcept {
+    /// Makes later acquires of `key` wait for the end of this operation. `reads`: it is a reader's.
+    void go_before_acquires_of(std::string_view key, bool reads) noexcept {
         try {
-            if (!earlier_) earlier_.emplace(client_.earlier_releases, key);
+            if (!earlier_)
+                earlier_.emplace(client_.earlier_releases,
+                                 EarlierReleases::Name{key, reads, pump_.place.arrival()});
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; an acquire may be refused once
         }
     }

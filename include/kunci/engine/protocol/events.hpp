@@ -1,8 +1,8 @@
 #pragma once
 
-#include <kunci/engine/protocol/acquisition.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/wait/caller.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/observer.hpp>
 #include <kunci/time.hpp>
@@ -15,19 +15,19 @@
 namespace kunci::protocol {
 
 /// An event of the kind `waiting` or `trouble`, without its cause.
-[[nodiscard]] inline Event event_of_wait(Event::Kind kind, std::string_view key,
-                                         const Acquisition& acquisition, TimePoint now) {
+[[nodiscard]] inline Event event_of_wait(Event::Kind kind, std::string_view key, const Caller& caller,
+                                         TimePoint now) {
     return {.kind = kind,
             .key = key,
-            .attempts = acquisition.attempts(),
-            .waited = now - acquisition.retry_policy().started};
+            .attempts = caller.attempts(),
+            .waited = now - caller.retry_policy().started};
 }
 
 /// `words` describe the verdict of the last poll.
-[[nodiscard]] inline Event event_of_trouble(std::string_view key, const Acquisition& acquisition,
+[[nodiscard]] inline Event event_of_trouble(std::string_view key, const Caller& caller,
                                             std::string_view words, TimePoint now) {
-    Event event = event_of_wait(Event::Kind::trouble, key, acquisition, now);
-    event.error = make_error_code(acquisition.report().verdict().code);
+    Event event = event_of_wait(Event::Kind::trouble, key, caller, now);
+    event.error = make_error_code(caller.report().verdict().code);
     event.detail = words;
     return event;
 }

@@ -2,10 +2,10 @@
 
 #include <kunci/detail/printable.hpp>
 #include <kunci/detail/token_kind.hpp>
-#include <kunci/engine/protocol/acquisition.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
-#include <kunci/engine/protocol/wait_report.hpp>
+#include <kunci/engine/protocol/wait/caller.hpp>
+#include <kunci/engine/protocol/wait/wait_report.hpp>
 #include <kunci/error.hpp>
 
 #include <chrono>
@@ -222,19 +222,19 @@ struct HolderFacts {
 }
 
 /// The failure of an acquisition that has ended without the lock.
-[[nodiscard]] inline Failure failure_of_wait(std::string_view key, const Acquisition& acquisition,
+[[nodiscard]] inline Failure failure_of_wait(std::string_view key, const Caller& caller,
                                              const HolderFacts& holder, const AddressOf& address_of) {
-    const WaitReport& report = acquisition.report();
+    const WaitReport& report = caller.report();
     Failure failure;
-    if (acquisition.was_cancelled()) {
+    if (caller.state() == Caller::State::cancelled) {
         failure = failure_of_cancelled_wait(key, report, address_of);
-    } else if (acquisition.result() == LeaseTry::refused) {
-        failure = failure_of_refusal(key, report.verdict(), holder, address_of, acquisition.terms().limit);
+    } else if (caller.is_refused()) {
+        failure = failure_of_refusal(key, report.verdict(), holder, address_of, caller.terms().limit);
     } else {
         failure = failure_of("acquire", key, report.verdict(), address_of, report.verdict().code);
     }
     if (failure.code != Errc::cancelled) failure.what += note_on_wait(report);
-    failure.attempts = acquisition.attempts();
+    failure.attempts = caller.attempts();
     return failure;
 }
 

@@ -91,10 +91,10 @@ class Lease {
     /// Call before a try if the lock may be reserved for this lease. See `QueueEntry`.
     void note_reservation() { verbs_.note_reservation(); }
 
-    /// Call before a try of a Redlock that has a reservation on `node`. The other nodes may end the try before a
+    /// Call before a try that has a reservation on `node`. In a Redlock, the other nodes may end the try before a
     /// NOSCRIPT comes, and the reservation would then outlast the tenure. A reader awaits that node anyway.
-    void claim_by_text(NodeIndex node) {
-        if (!is_shared()) nodes_[node].exchange.send_text();
+    void note_turn(NodeIndex node) {
+        if (quorum_ && !is_shared()) nodes_[node].exchange.send_text();
     }
 
     /// See `AcquireVerbs`.
@@ -112,10 +112,10 @@ class Lease {
     /// For the exceptions to the veto on a reader. REQUIRES: tries_in_rounds().
     [[nodiscard]] QuorumVote& quorum_vote() { return *quorum_; }
 
-    /// Call after a try that was not granted. The next try uses `token`. It prefers a claim to SET, because
-    /// the reply to a claim identifies the holder. REQUIRES: tries_in_rounds().
+    /// Makes the next try use `token`. A Redlock then prefers a claim to SET, because the reply to a claim identifies
+    /// the holder. REQUIRES: no try was granted, and a copy of the lease releases what the old token may have left.
     void renew(std::string_view token) {
-        quorum_->end_round(token_.view());
+        if (quorum_) quorum_->end_round(may_hold_a_key() ? token_.view() : "");
         token_ = kunci::detail::SmallBytes<40>{token};
         for (LeaseNode& node : nodes_) node.renew();
         phase_ = Phase::idle;
@@ -286,14 +286,9 @@ class Lease {
         });
     }
 
-    /// The nodes that have refused the last try.
-    [[nodiscard]] kunci::detail::NodeSet refusing_nodes() const {
-        kunci::detail::NodeSet found;
-        for (std::size_t i = 0; i < nodes_.size(); ++i) {
-            if (nodes_[i].voted_no()) found.add(i);
-        }
-        return found;
-    }
+    /// The nodes that have refused the last try, and those that have granted it.
+    [[nodiscard]] kunci::detail::NodeSet refusing_nodes() const { return nodes_that(&LeaseNode::voted_no); }
+    [[nodiscard]] kunci::detail::NodeSet granting_nodes() const { return nodes_that(&LeaseNode::voted_yes); }
 
     /// Whether a quorum has refused the last try in favour of the token with this digest.
     [[nodiscard]] bool quorum_is_held_by(std::int64_t holder) const {
@@ -381,7 +376,10 @@ class Lease {
     [[nodiscard]] bool may_hold_a_key() const {
         return algo::any_of(nodes_, [](const LeaseNode& node) { return node.key.may_exist(); });
     }
-    [[nodiscard]] bool may_hold_the_key_on(NodeIndex node) const { return nodes_[node].key.may_exist(); }
+    /// REQUIRES: a persistent release has begun.
+    [[nodiscard]] kunci::detail::NodeSet unreleased_nodes() const {
+        return nodes_that(&LeaseNode::is_unreleased);
+    }
     [[nodiscard]] bool may_lock_others_out() const { return vote().may_lock_others_out(nodes_); }
     /// Whether it only takes a waiter out of the queue.
     [[nodiscard]] bool is_of_waiter() const { return token().ends_with(scripts::waiter_suffix); }
@@ -444,6 +442,14 @@ class Lease {
   private:
     [[nodiscard]] Vote& vote() { return quorum_ ? *quorum_ : one_server_; }
     [[nodiscard]] const Vote& vote() const { return quorum_ ? *quorum_ : one_server_; }
+
+    [[nodiscard]] kunci::detail::NodeSet nodes_that(bool (LeaseNode::*is_so)() const) const {
+        kunci::detail::NodeSet found;
+        for (std::size_t i = 0; i < nodes_.size(); ++i) {
+            if ((nodes_[i].*is_so)()) found.add(i);
+        }
+        return found;
+    }
 
     // ---- transitions ----------------------------------------------------------------------------------
 

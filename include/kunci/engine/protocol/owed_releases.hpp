@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/token_kind.hpp>
 #include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
@@ -25,11 +26,8 @@ namespace kunci::protocol {
 /// release, a loss, or the end of its guard. `Lease::owes_a_release` is the one rule for all of them. A
 /// `ReleaseQueue` then sends the releases, for one TTL at most. After that the key has expired anyway.
 ///
-/// Two releases take a path of their own, because their order on the connection matters:
-/// - A recall follows an acquire that timed out (`Request::recall`). Only the connection knows the stream on
-///   which that acquire went. The lease still comes here, because a recall gets no reply.
-/// - An acquire that this client's own keys may have refused releases them before it tries again (`Wait`).
-///   The queue may be pausing or far behind. The leases stay here meanwhile.
+/// Only a recall takes a path of its own (`Request::recall`), because only the connection knows the stream on which the
+/// acquire went. The lease still comes here, because a recall gets no reply.
 class OwedReleases {
   public:
     /// A lease that comes again within `operation_timeout` is ignored, if it knows nothing new. That happens
@@ -42,9 +40,12 @@ class OwedReleases {
         lease.forget_requests();
         if (holder == HolderIs::unaware) lease.give_up_least_hold();
         lease.release(now, saturating_add(now, lease.terms().key_ttl()), true);
-        if (is_duplicate(lease, now)) return false;
+        if (is_duplicate(lease, unanswered_, now) || is_duplicate(lease, answered_, now)) return false;
         const Lease& added = new_.emplace_back(std::move(lease));
-        unfinished_.insert_or_assign(name_of(added), Unfinished{added, now});
+        nodes_ = added.terms().nodes;
+        finish(added);
+        unanswered_.emplace(view_of(added),
+                            Owed{added.traces(), added.unreleased_nodes(), now, ++additions_});
         return true;
     }
 
@@ -53,64 +54,89 @@ class OwedReleases {
 
     [[nodiscard]] bool has_new() const { return !new_.empty(); }
 
-    /// Call when the queue is done with `lease`.
-    void finish(const Lease& lease) { unfinished_.erase(name_of(lease)); }
-    /// Call when the queue has dropped all its leases.
-    void finish_all() noexcept { unfinished_.clear(); }
-
-    /// How many leases are not finished.
-    [[nodiscard]] std::size_t size() const { return unfinished_.size(); }
-
-    /// Returns copies of the unfinished leases that may lock other clients out of `key`, as `add` got them.
-    /// The entry of a waiter may keep readers out, also on a Redlock.
-    [[nodiscard]] std::vector<Lease> blocking(std::string_view key) const {
-        std::vector<Lease> found;
-        for_each_of(key, [&](const Lease& each) {
-            if (each.may_lock_others_out() || each.is_of_waiter()) found.push_back(each);
-        });
-        return found;
+    /// Call after each outcome of `lease`. Echoes may follow for a long time, and no acquire must pay for them.
+    void note_outcome(const Lease& lease) {
+        const auto found = unanswered_.find(view_of(lease));
+        if (found == unanswered_.end()) return;
+        found->second.nodes = lease.unreleased_nodes();
+        if (found->second.nodes.empty()) answered_.insert(unanswered_.extract(found));
     }
 
-    /// Returns the digests of the unfinished leases that may keep a reader of `key` out of `node`.
+    /// Call when the queue is done with `lease`.
+    void finish(const Lease& lease) {
+        for (Leases* leases : {&unanswered_, &answered_}) {
+            if (const auto found = leases->find(view_of(lease)); found != leases->end()) leases->erase(found);
+        }
+    }
+    /// Call when the queue has dropped all its leases.
+    void finish_all() noexcept {
+        unanswered_.clear();
+        answered_.clear();
+    }
+
+    /// How many leases are not finished.
+    [[nodiscard]] std::size_t size() const { return unanswered_.size() + answered_.size(); }
+    /// How many have ever been added.
+    [[nodiscard]] std::uint64_t additions() const { return additions_; }
+
+    /// Returns the nodes that have yet to answer a release of `key`, of the first `additions` leases.
+    [[nodiscard]] kunci::detail::NodeSet owed_on(std::string_view key,
+                                                 std::uint64_t additions = UINT64_MAX) const {
+        kunci::detail::NodeSet nodes;
+        for (auto each = unanswered_.lower_bound(View{key, {}}); is_of(key, each) && nodes.size() < nodes_;
+             ++each) {
+            if (each->second.addition <= additions) nodes = nodes | each->second.nodes;
+        }
+        return nodes;
+    }
+
+    /// Returns the digests of the tokens that may still keep a reader of `key` out of `node`.
     [[nodiscard]] std::vector<std::int64_t> writers_on(NodeIndex node, std::string_view key) const {
         std::vector<std::int64_t> digests;
-        for_each_of(key, [&](const Lease& each) {
-            if (!each.is_shared() && each.may_hold_the_key_on(node))
-                digests.push_back(scripts::holder_digest(each.token()));
-        });
+        for (auto each = unanswered_.lower_bound(View{key, {}}); is_of(key, each); ++each) {
+            const std::string& token = each->first.second;
+            if (!kunci::detail::is_shared(token) && each->second.nodes.has(node))
+                digests.push_back(scripts::holder_digest(token));
+        }
         return digests;
     }
 
   private:
     /// The key and the token of a lease.
-    using Name = std::pair<std::string, std::string>;
-
-    struct Unfinished {
-        Lease lease;
-        TimePoint added_at;
+    using View = std::pair<std::string_view, std::string_view>;
+    struct ByView {
+        using is_transparent = void;  // NOLINT(readability-identifier-naming): as std::map wants it
+        bool operator()(const View& a, const View& b) const { return a < b; }
     };
 
-    [[nodiscard]] static Name name_of(const Lease& lease) {
-        return {std::string{lease.key().view()}, std::string{lease.token()}};
+    struct Owed {
+        kunci::detail::Traces traces;  // as `add` got them
+        kunci::detail::NodeSet nodes;  // see `Lease::unreleased_nodes`
+        TimePoint added_at;
+        std::uint64_t addition;
+    };
+    using Leases = std::map<std::pair<std::string, std::string>, Owed, ByView>;
+
+    [[nodiscard]] static View view_of(const Lease& lease) { return {lease.key().view(), lease.token()}; }
+
+    [[nodiscard]] bool is_of(std::string_view key, Leases::const_iterator each) const {
+        return each != unanswered_.end() && each->first.first == key;
     }
 
-    void for_each_of(std::string_view key, const auto& visit) const {
-        for (auto each = unfinished_.lower_bound({std::string{key}, {}});
-             each != unfinished_.end() && each->first.first == key; ++each)
-            visit(each->second.lease);
-    }
-
-    [[nodiscard]] bool is_duplicate(const Lease& lease, TimePoint now) const {
-        const auto found = unfinished_.find(name_of(lease));
-        if (found == unfinished_.end() || now - found->second.added_at >= operation_timeout_) return false;
-        const kunci::detail::Traces known = found->second.lease.traces();
+    [[nodiscard]] bool is_duplicate(const Lease& lease, const Leases& among, TimePoint now) const {
+        const auto found = among.find(view_of(lease));
+        if (found == among.end() || now - found->second.added_at >= operation_timeout_) return false;
+        const kunci::detail::Traces& known = found->second.traces;
         const kunci::detail::Traces given = lease.traces();
         return known.absent == given.absent && known.in_doubt == given.in_doubt &&
                known.asked_again == given.asked_again;
     }
 
     Duration operation_timeout_;
-    std::map<Name, Unfinished> unfinished_;
+    Leases unanswered_;
+    Leases answered_;
+    std::uint64_t additions_ = 0;
+    std::size_t nodes_ = 0;
     std::list<Lease> new_;
 };
 

@@ -54,7 +54,8 @@ class ReleaseQueue {
     [[nodiscard]] bool begin_batch(std::list<Lease> added, TimePoint now) noexcept {
         if (added.empty() && (leases_.empty() || last_round_ == Round::done)) return false;
         if (is_stopping() && last_round_ == Round::not_yet) begin_last_round(now);
-        insert(added);
+        // With several servers new leases go first, because the requests of the older ones were all sent at once.
+        insert(added, is_one_server_ ? leases_.end() : next_);
         batch_size_ = 0;
         return true;
     }
@@ -83,6 +84,22 @@ class ReleaseQueue {
     /// of a pause.
     void note_failover(TimePoint now) {
         for (Lease& lease : leases_) lease.retry_release(now);
+    }
+
+    /// Sends the unanswered releases of some keys next. `nodes` have just replied to the callers that want them.
+    void put_first(const auto& is_wanted, kunci::detail::NodeSet nodes, TimePoint now) {
+        std::list<Lease> wanted;
+        for (auto behind = leases_.begin(); behind != leases_.end();) {
+            const auto each = behind++;
+            if (!each->unreleased_nodes().meets(nodes) || !is_wanted(each->key().view())) continue;
+            each->retry_release(now);
+            if (next_ == each) next_ = behind;
+            wanted.splice(wanted.end(), leases_, each);
+        }
+        insert(wanted, next_);
+        for (NodeIndex node = 0; node < kunci::detail::NodeSet::capacity; ++node) {
+            if (nodes.has(node)) silent_.note_answer(node, now);
+        }
     }
 
     /// Call when there is nothing to send and no request in flight. Returns when to begin the next batch;
@@ -128,15 +145,21 @@ class ReleaseQueue {
         return std::nullopt;
     }
 
-    /// Returns the key of a lock that may have become free, or null. It is valid until the next call.
-    [[nodiscard]] const LockKey* on_outcome(NodeIndex node, std::uint64_t id, const Outcome& outcome,
-                                            TimePoint now) {
+    /// What an outcome means. `lease` is null if it means nothing, and is valid until the next call.
+    struct Progress {
+        const Lease* lease = nullptr;
+        bool may_be_free = false;
+        bool has_failed = false;  ///< The next attempt comes after a pause.
+    };
+
+    [[nodiscard]] Progress on_outcome(NodeIndex node, std::uint64_t id, const Outcome& outcome,
+                                      TimePoint now) {
         if (outcome.has_reply()) {
             silent_.note_answer(node, now);
             heard_at_ = now;
         }
         const auto found = in_flight_.find(id);
-        if (found == in_flight_.end()) return nullptr;
+        if (found == in_flight_.end()) return {};
         const Release sent = found->second;
         note_pace(node, sent, outcome.has_reply(), now);
         in_flight_.erase(found);
@@ -150,7 +173,7 @@ class ReleaseQueue {
         const bool released = verdict != nullptr && verdict->answer == Verdict::Answer::yes;
         const bool has_answer = !had_answer && lease.only_echoes();
         const bool may_be_free = (released || has_answer) && lease.may_free_the_lock() && !is_stopping();
-        return may_be_free ? &lease.key() : nullptr;
+        return {&lease, may_be_free, verdict != nullptr && !verdict->is_definite()};
     }
 
     [[nodiscard]] TimePoint wake_at(TimePoint now) const {
@@ -204,12 +227,9 @@ class ReleaseQueue {
         next_ = leases_.begin();
     }
 
-    /// With one server leases keep their order. With several, new leases go first, because the requests of
-    /// the older ones were all sent at once.
-    void insert(std::list<Lease>& added) noexcept {
+    void insert(std::list<Lease>& added, std::list<Lease>::iterator place) noexcept {
         if (added.empty()) return;
         const auto first_new = added.begin();
-        const auto place = is_one_server_ ? leases_.end() : next_;
         leases_.splice(place, added);
         if (next_ == place) next_ = first_new;
     }

@@ -2,14 +2,16 @@
 
 #include <kunci/connection/recall.hpp>
 #include <kunci/detail/random_bytes.hpp>
-#include <kunci/engine/protocol/acquisition.hpp>
+#include <kunci/detail/small_bytes.hpp>
+#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>
 #include <kunci/engine/protocol/ttl_query.hpp>
-#include <kunci/engine/protocol/wait.hpp>
+#include <kunci/engine/protocol/wait/caller.hpp>
+#include <kunci/engine/tasks/background_releaser.hpp>
 #include <kunci/engine/tasks/client.hpp>
 #include <kunci/engine/tasks/pump.hpp>
 #include <kunci/engine/tasks/subscriber.hpp>
@@ -26,18 +28,17 @@
 #include <string>
 #include <string_view>
 #include <utility>
-#include <vector>
 
 namespace kunci::detail::tasks {
 
 /// The task that acquires a lock, in four stages:
 /// 1. The shortcut: one SET, which is all that most locks need.
-/// 2. Otherwise the wait: the polls of a `protocol::Acquisition`, and what `protocol::Wait` does between them.
+/// 2. Otherwise the wait: the steps of a `protocol::Caller`, which stands in a `protocol::Line` between them.
 /// 3. After a failure, its explanation. That may take one more command.
 /// 4. After a grant, a guard or a token takes the lock over.
 ///
 /// The destructor gives back whatever no holder has taken over, also after an exception or a thread cancellation.
-class Acquire final : protocol::Wait::Owner {
+class Acquire final : protocol::Caller::Owner {
   public:
     /// What the caller needs.
     struct Purpose {
@@ -56,7 +57,7 @@ class Acquire final : protocol::Wait::Owner {
           policy_{policy},
           purpose_{purpose},
           terms_{client.state.terms_of(options)},
-          token_{client.options.label, terms_.limit},
+          token_{random_token()},
           visit_{client.room} {
         terms_.auto_refresh &= !purpose.token;
     }
@@ -68,10 +69,14 @@ class Acquire final : protocol::Wait::Owner {
 
     /// Call once, before `advance`. Nothing was sent before `now`.
     void begin(TimePoint now) {
+        // Read before the first try: a key that is released by the time of a refusal may have caused it.
+        owed_on_ = client_.releaser().owed_on(key_.view());
         const auto queue = client_.room.take_recent_queue(key_.view(), policy_);
-        if (!queue && has_shortcut() && !client_.room.repeated_tries().is_knock_due(key_, now)) [[likely]]
+        const bool others_wait = queue || (!policy_.once() && client_.room.has_line(key_.view()));
+        if (!others_wait && has_shortcut(now)) [[likely]]
             return take_shortcut(now);
-        begin_wait(queue);
+        begin_wait();
+        if (others_wait) machines_->seat.enter(queue);
     }
 
     /// At the end, the lock is granted unless there is a `failure()`, or the task was cancelled.
@@ -86,7 +91,7 @@ class Acquire final : protocol::Wait::Owner {
     /// flight, because they tell what to release.
     void cancel() noexcept {
         has_caller_ = false;
-        end_by(protocol::Wait::last_outcomes_by(now(), terms_));
+        end_by(protocol::wait::last_outcomes_by(now(), terms_));
     }
 
     /// Null if the lock is granted.
@@ -94,7 +99,7 @@ class Acquire final : protocol::Wait::Owner {
         return machines_ && machines_->failure ? &*machines_->failure : nullptr;
     }
     /// The polls of the wait. The shortcut counts only once it has failed.
-    [[nodiscard]] std::size_t attempts() const { return machines_ ? machines_->acquisition.attempts() : 0; }
+    [[nodiscard]] std::size_t attempts() const { return machines_ ? machines_->caller.attempts() : 0; }
 
     // ---- 4. the holder ----------------------------------------------------------------------------------
 
@@ -132,21 +137,23 @@ class Acquire final : protocol::Wait::Owner {
             : tracked{task.pump_.track_thread(
                   task.key_.view().substr(task.client_.options.key_prefix.size()))},
               lease{LockKey{task.key_}, task.token_.view(), task.terms_, task.token_.seed(0)},
-              acquisition{lease, task.policy_, task.token_.seed(1)},
-              wait{task, acquisition, lease},
-              seat{std::in_place, task.visit_, task.key_.view(), acquisition, task.pump_} {}
+              caller{task, lease, task.policy_, task.token_.seed(1), task.owed_on_},
+              seat{task.visit_, task.key_.view(), caller, task.token_.seed(0)} {}
 
         const std::shared_ptr<void> tracked;
         protocol::Lease lease;
-        protocol::Acquisition acquisition;
-        protocol::Wait wait;
-        std::optional<WaitingRoom::Seat> seat;  // empty once no poll follows
-        std::optional<Subscriber::Mailbox> mailbox;
-        protocol::Lease* releasing = nullptr;  // see Wait::end_poll
+        protocol::Caller caller;
+        WaitingRoom::Seat seat;
+        std::optional<Subscriber::Listener> listener;
+        std::optional<BackgroundReleaser::Follower> follower;
+        protocol::TroubleThrottle troubles;
+        std::string why_no_quorum;  // if it is not empty, even a grant does not count
         std::optional<protocol::TtlQuery> ttl_query;
         std::optional<protocol::Failure> failure;
         bool knocks = false;  // see `protocol::RepeatedTries`
+        bool has_told_of_waiting = false;
     };
+    using State = protocol::Caller::State;
 
     /// All that follows unless the shortcut succeeds.
     [[nodiscard, gnu::noinline]] std::optional<TimePoint> go_on() {
@@ -158,18 +165,16 @@ class Acquire final : protocol::Wait::Owner {
         if (!m.ttl_query) {
             if (const std::optional<TimePoint> until = wait(m)) return until;
             end_wait(m);
-            if (m.acquisition.result() == protocol::LeaseTry::granted && m.wait.why_no_quorum().empty())
-                return std::nullopt;
+            if (m.caller.state() == State::granted && m.why_no_quorum.empty()) return std::nullopt;
         }
         return has_caller_ ? explain(m) : std::nullopt;
     }
 
     // ---- 1. the shortcut --------------------------------------------------------------------------------
 
-    /// It is not taken if `protocol::Wait::begin` may have something to do.
-    [[nodiscard]] bool has_shortcut() const {
-        return protocol::PlainAcquire::fits(terms_) && !pump_.stop_requested() && !client_.room.has_lines() &&
-               !client_.releaser().has_unfinished();
+    [[nodiscard]] bool has_shortcut(TimePoint now) const {
+        return protocol::PlainAcquire::fits(terms_) && !pump_.stop_requested() &&
+               !client_.room.repeated_tries().is_knock_due(key_, now);
     }
 
     void take_shortcut(TimePoint now) {
@@ -186,80 +191,94 @@ class Acquire final : protocol::Wait::Owner {
     void catch_up() {
         pump_.forget();
         auto made = std::make_unique<Machines>(*this);
-        protocol::catch_up(made->acquisition, shortcut_->sent_at(), &outcome_.get(), now());
+        protocol::catch_up(made->caller, shortcut_->sent_at(), &outcome_.get(), now());
         machines_ = std::move(made);  // only now, so that `give_back` starts over after an exception
         if (is_cancelled()) end_by(last_outcomes_by_);
     }
 
     // ---- 2. the wait ------------------------------------------------------------------------------------
 
-    [[gnu::noinline]] void begin_wait(const std::optional<protocol::RecentQueue>& queue) {
-        client_.state.begin_acquire(terms_, !why_no_quorum().empty(), policy_.started);
+    [[gnu::noinline]] void begin_wait() {
+        client_.state.begin_acquire(terms_, !client_.nodes->why_no_quorum().empty(), policy_.started);
         machines_ = std::make_unique<Machines>(*this);
         machines_->knocks = client_.room.repeated_tries().take_knock(key_, now());
         if (machines_->knocks) machines_->lease.knock();
-        if (queue) machines_->acquisition.start_in_queue(*queue);
         if (terms_.heeds_queue() && machines_->lease.tries_in_rounds()) {
             machines_->lease.quorum_vote().overlook(
                 client_.releaser().writers_on(terms_.queue_node, key_.view()));
         }
-        machines_->wait.begin();
     }
 
     /// Returns when to go on, or nothing once the wait has ended.
     [[nodiscard]] std::optional<TimePoint> wait(Machines& m) {
-        while (true) {
-            if (m.releasing != nullptr) {
-                if (pump_.drive(*m.releasing) && !pump_.stop_requested()) return m.releasing->wake_at();
-                pump_.conclude(*m.releasing);
-                m.releasing = m.wait.end_release(now());
-            } else if (is_cancelled()) {
-                m.acquisition.cancel();  // again, because the end of a release may have begun a poll
-                return awaits_last_outcomes() ? std::optional{last_outcomes_by_} : std::nullopt;
-            } else if (m.acquisition.take_end_of_poll()) {
-                pump_.conclude(m.acquisition);
-                m.releasing = m.wait.end_poll(now());
-            } else if (m.acquisition.take_trouble()) {
-                notify_trouble(m.acquisition);
-            } else if (!m.wait.goes_on()) {
-                return std::nullopt;
+        protocol::Caller& caller = m.caller;
+        while (!caller.is_over()) {
+            if (caller.has_ended_step()) {
+                end_step(m);
             } else if (pump_.stop_requested()) {
                 end_by(now());  // a caller that blocks does not wait for the outcomes
-            } else if (const std::optional<TimePoint> until = poll(m)) {
-                return until;
+            } else if (caller.state() == State::standing ? stands(m) : m.follower ? follows(m) : sends(m)) {
+                return caller.wake_at();
             }
         }
+        return is_cancelled() && awaits_last_outcomes() ? std::optional{last_outcomes_by_} : std::nullopt;
     }
 
-    /// Sends what is due. Returns when to go on; nothing: at once.
-    [[nodiscard]] std::optional<TimePoint> poll(Machines& m) {
-        bool is_due = m.acquisition.is_polling();
-        bool has_room = true;
-        if (!is_due) {
-            m.wait.hear_from_queue(now());
-            // A poll starts only when the line allows it. The other waiters rely on it, so they must know.
-            is_due = m.seat->brief(m.acquisition);
-            if (is_due && attempts() != 0) has_room = pump_.may_poll(m.acquisition.wants_routine_poll(now()));
-        }
-        if (is_due && has_room) pump_.send_due(m.acquisition);
-        if (m.acquisition.has_ended_poll() || !m.wait.goes_on()) return std::nullopt;
-        if (!m.wait.take_start_of_waiting())
-            return has_room ? m.acquisition.wake_at() : m.acquisition.ends_at();
-        client_.notify(protocol::event_of_wait(Event::Kind::waiting, key_.view(), m.acquisition, now()));
-        return std::nullopt;  // the observer may have been slow, or may have forked
+    // Each of the next three returns true if the caller has nothing more to do for now.
+
+    [[nodiscard]] bool sends(Machines& m) {
+        pump_.send_due(m.caller);
+        return !m.caller.has_ended_step() && !m.caller.is_over();
     }
 
-    void notify_trouble(const protocol::Acquisition& acquisition) const {
-        if (!client_.has_observer()) return;
-        const std::string words = protocol::words_of(acquisition.report().verdict(), client_.address_of());
-        client_.notify(protocol::event_of_trouble(key_.view(), acquisition, words, now()));
+    [[nodiscard]] bool follows(Machines& m) const {
+        const protocol::LeaseRelease state = m.follower->state();
+        if (state == protocol::LeaseRelease::pending && now() < m.caller.wake_at()) return true;
+        m.follower.reset();
+        m.caller.end_following(state == protocol::LeaseRelease::released);
+        return false;
+    }
+
+    [[nodiscard]] bool stands(Machines& m) {
+        review_subscription(m);
+        if (m.caller.attempts() != 0) tell_of_waiting(m);
+        const bool listens =
+            m.seat.attend() && terms_.hand_off && !terms_.lacks_messages && m.caller.may_queue();
+        if (listens && !(m.listener && m.listener->is_open()))
+            m.listener.emplace(client_.subscriber(), key_.view());
+        return m.caller.state() == State::standing && !tell_of_waiting(m);
+    }
+
+    /// Returns true if the observer has heard of it now. It may have been slow, or may have forked.
+    bool tell_of_waiting(Machines& m) const {
+        if (!m.caller.report().refused() || std::exchange(m.has_told_of_waiting, true)) return false;
+        client_.notify(protocol::event_of_wait(Event::Kind::waiting, key_.view(), m.caller, now()));
+        return true;
+    }
+
+    void end_step(Machines& m) {
+        pump_.conclude(m.caller);
+        m.caller.end_step(now());
+        if (m.lease.tries_in_rounds()) m.why_no_quorum = client_.nodes->why_no_quorum();
+        if (!m.why_no_quorum.empty()) return m.caller.cancel();
+        review_subscription(m);
+        if (!m.seat.note()) client_.state.do_without_queue();
+        m.caller.go_on(now());
+        const protocol::WaitReport& report = m.caller.report();
+        if (m.caller.is_over() || m.caller.is_in_step() || report.refused() || !client_.has_observer())
+            return;
+        if (!m.troubles.is_news(report.verdict().code, now())) return;
+        const std::string words = protocol::words_of(report.verdict(), client_.address_of());
+        client_.notify(protocol::event_of_trouble(key_.view(), m.caller, words, now()));
+    }
+
+    static void review_subscription(Machines& m) {
+        if (m.listener) m.listener->review(m.caller.take_trouble());
     }
 
     void end_by(TimePoint last_outcomes_by) noexcept {
         last_outcomes_by_ = last_outcomes_by;
-        if (!machines_) return;
-        machines_->acquisition.cancel();
-        machines_->seat.reset();
+        if (machines_) machines_->caller.cancel();
     }
     [[nodiscard]] bool is_cancelled() const { return last_outcomes_by_ != (TimePoint::max)(); }
 
@@ -269,59 +288,51 @@ class Acquire final : protocol::Wait::Owner {
     }
 
     void end_wait(Machines& m) {
-        pump_.conclude(m.acquisition);
-        leave_line_and_queue(m);
+        pump_.conclude(m.caller);
+        leave_line(m);
         client_.state.learn_from(m.lease);
-        if (m.acquisition.queue_entry().is_unsupported()) client_.state.do_without_queue();
-        if (m.acquisition.result() == protocol::LeaseTry::refused && !m.knocks)
-            client_.room.repeated_tries().note_refusal(key_, now());
-        client_.room.note_end(m.acquisition, pump_.calling_thread());
+        if (m.caller.is_refused() && !m.knocks) client_.room.repeated_tries().note_refusal(key_, now());
+        client_.room.note_end(m.caller, pump_.calling_thread());
     }
 
-    static void leave_line_and_queue(Machines& m) noexcept {
-        m.wait.end();
-        m.seat.reset();
-        m.mailbox.reset();
+    static void leave_line(Machines& m) noexcept {
+        m.seat.leave();
+        m.listener.reset();
+        m.follower.reset();
     }
 
-    // What `protocol::Wait` needs:
-    std::vector<protocol::Lease> unfinished_releases() override {
-        return client_.releaser().unfinished(key_.view());
+    // What `protocol::Caller` needs:
+    void wake() noexcept override { pump_.signal(); }
+    bool may_send(bool is_routine) override { return pump_.may_poll(is_routine); }
+    SmallBytes<40> new_token() override { return SmallBytes<40>{random_token().view()}; }
+    void give_back(protocol::Lease& spent) override { client_.give_back(spent, protocol::HolderIs::unaware); }
+    void leave_queue(std::string_view name, protocol::NodeIndex node) noexcept override {
+        client_.leave_queue(key_.view(), name, node);
     }
-    void give_back(protocol::Lease& round) override { client_.give_back(round, protocol::HolderIs::unaware); }
-    void join_line_behind_others() override { machines_->seat->take_behind_others(machines_->acquisition); }
-    bool is_in_line() const override { return machines_->seat && machines_->seat->taken(); }
-    void share(const protocol::PollResult& poll) override { machines_->seat->share(poll); }
-    void call_first_in_line() override { client_.room.call(key_.view()); }
-    protocol::QueueNews queue_news(std::string_view token) override {
-        auto& mailbox = machines_->mailbox;
-        if (!mailbox || !mailbox->is_for(token))
-            mailbox.emplace(client_.subscriber(), pump_, key_.view(), token);
-        return mailbox->take_news();
+    void hurry_releases(NodeSet nodes, bool follows) override {
+        if (follows) machines_->follower.emplace(client_.releaser(), pump_, key_.view(), nodes);
+        client_.releaser().put_first(key_.view(), nodes);
     }
-    void report(const protocol::QueueTrouble& trouble) override {
-        if (machines_->mailbox) machines_->mailbox->report(trouble);
+
+    /// Only a guard is sure to be released by its own client, and `hold_at_least` sends no message.
+    [[nodiscard]] RandomToken random_token() const {
+        const bool tells = terms_.hand_off && !purpose_.token && terms_.hold_at_least == Duration::zero();
+        return RandomToken{client_.options.label, terms_.limit, tells};
     }
-    void leave_queue(const protocol::QueueEntry::Trace& trace) noexcept override {
-        client_.leave_queue(key_.view(), trace.name.view(), trace.node);
-    }
-    std::string why_no_quorum() override { return client_.nodes->why_no_quorum(); }
-    RandomToken new_token() override { return RandomToken{client_.options.label, terms_.limit}; }
 
     // ---- 3. the failure ---------------------------------------------------------------------------------
 
     /// Returns when to go on, or nothing once the failure is known and the observer has heard of it.
     [[nodiscard]] std::optional<TimePoint> explain(Machines& m) {
         protocol::HolderFacts holder;
-        if (purpose_.holder_ttl && m.acquisition.result() == protocol::LeaseTry::refused) {
-            if (!m.acquisition.report().verdict().holder_ttl && is_asking_ttl(m)) return (TimePoint::max)();
+        if (purpose_.holder_ttl && m.caller.is_refused()) {
+            if (!m.caller.report().verdict().holder_ttl && is_asking_ttl(m)) return (TimePoint::max)();
             holder = {m.ttl_query ? m.ttl_query->answer() : std::nullopt,
                       client_.loss_timer().watches(key_.view())};
         }
-        const auto& no_quorum = m.wait.why_no_quorum();
-        m.failure = no_quorum.empty()
-                        ? protocol::failure_of_wait(key_.view(), m.acquisition, holder, client_.address_of())
-                        : protocol::failure_of_no_quorum(key_.view(), no_quorum.str());
+        m.failure = m.why_no_quorum.empty()
+                        ? protocol::failure_of_wait(key_.view(), m.caller, holder, client_.address_of())
+                        : protocol::failure_of_no_quorum(key_.view(), m.why_no_quorum);
         if (client_.has_observer())
             client_.notify(
                 protocol::event_of_failed_acquire(key_.view(), *m.failure, now() - policy_.started));
@@ -344,7 +355,7 @@ class Acquire final : protocol::Wait::Owner {
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the key will expire
         }
         if (!machines_) return;
-        leave_line_and_queue(*machines_);
+        leave_line(*machines_);
         give_back(machines_->lease);
     }
 
@@ -358,6 +369,7 @@ class Acquire final : protocol::Wait::Owner {
     protocol::LeaseTerms terms_;
     const RandomToken token_;
     const WaitingRoom::Visit visit_;
+    NodeSet owed_on_;
     std::optional<protocol::PlainAcquire> shortcut_;  // set once its command may be sent
     SingleOutcome outcome_;                           // to the shortcut
     std::unique_ptr<Machines> machines_;

@@ -2,13 +2,14 @@
 
 #include <kunci/clock.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/algo.hpp>
+#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/owed_releases.hpp>
 #include <kunci/engine/protocol/release_queue.hpp>
 #include <kunci/engine/tasks/pump.hpp>
 #include <kunci/engine/tasks/waiting_room.hpp>
-#include <kunci/lock_key.hpp>
 #include <kunci/time.hpp>
 
 #include <atomic>
@@ -16,6 +17,7 @@
 #include <cstdint>
 #include <mutex>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -26,7 +28,46 @@ namespace kunci::detail::tasks {
 /// `protocol::ReleaseQueue` while there are any. Thread-safe, except where it says otherwise.
 class BackgroundReleaser final {
   public:
-    /// `timeout`: for one command. The oldest waiter in `room` is called when its lock may be free. All references
+    /// Awaits the releases of one key that some nodes have not answered, but no later ones. For use by one task.
+    class Follower {
+      public:
+        /// `waker` is signalled at each outcome of such a release. All arguments must outlive this.
+        Follower(BackgroundReleaser& releaser, Waker& waker, std::string_view key, NodeSet nodes)
+            : releaser_{releaser}, waker_{waker}, key_{key}, nodes_{nodes} {
+            const std::lock_guard lock{releaser_.mutex_};
+            additions_ = releaser_.owed_.additions();
+            batches_ = releaser_.batches_;
+            releaser_.followers_.push_back(this);
+        }
+        Follower(const Follower&) = delete;
+        Follower& operator=(const Follower&) = delete;
+        ~Follower() {
+            const std::lock_guard lock{releaser_.mutex_};
+            algo::erase_if(releaser_.followers_, [this](const Follower* each) { return each == this; });
+        }
+
+        /// `unknown` if an attempt has failed.
+        [[nodiscard]] protocol::LeaseRelease state() const {
+            const std::lock_guard lock{releaser_.mutex_};
+            if (!releaser_.owed_.owed_on(key_, additions_).meets(nodes_))
+                return protocol::LeaseRelease::released;
+            return has_failed_ || !releaser_.is_running_ ? protocol::LeaseRelease::unknown
+                                                         : protocol::LeaseRelease::pending;
+        }
+
+      private:
+        friend BackgroundReleaser;
+
+        BackgroundReleaser& releaser_;
+        Waker& waker_;
+        const std::string_view key_;
+        const NodeSet nodes_;
+        std::uint64_t additions_;
+        std::uint64_t batches_;  // a failure in one of these is older than the follower
+        bool has_failed_ = false;
+    };
+
+    /// `timeout`: for one command. A line in `room` hears when its lock may be free. All references
     /// must outlive this.
     BackgroundReleaser(Pump& pump, const Clock& clock, WaitingRoom& room, std::size_t nodes, Duration timeout)
         : pump_{pump}, clock_{clock}, room_{room}, queue_{nodes, timeout}, owed_{timeout} {}
@@ -47,11 +88,20 @@ class BackgroundReleaser final {
     /// Takes no mutex.
     [[nodiscard]] bool has_unfinished() const { return has_unfinished_; }
 
-    /// See `protocol::OwedReleases::blocking`.
-    [[nodiscard]] std::vector<protocol::Lease> unfinished(std::string_view key) const {
+    /// See `protocol::OwedReleases::owed_on`.
+    [[nodiscard]] NodeSet owed_on(std::string_view key) const {
         if (!has_unfinished()) return {};
         const std::lock_guard lock{mutex_};
-        return owed_.blocking(key);
+        return owed_.owed_on(key);
+    }
+
+    /// See `protocol::ReleaseQueue::put_first`.
+    void put_first(std::string_view key, NodeSet nodes) {
+        if (!owed_on(key).meets(nodes)) return;
+        const std::lock_guard lock{mutex_};
+        if (!algo::contains(wanted_keys_, key)) wanted_keys_.emplace_back(key);
+        wanted_nodes_ = wanted_nodes_ | nodes;
+        pump_.signal();
     }
 
     /// See `protocol::OwedReleases::writers_on`.
@@ -124,9 +174,25 @@ class BackgroundReleaser final {
         if (wants_retry_.exchange(false)) queue_.note_failover(clock_.now());
         const std::lock_guard lock{mutex_};
         if (stopped_at_) queue_.stop(*stopped_at_, ends_by_);
-        if (queue_.begin_batch(owed_.take_new(), clock_.now())) return true;
-        become_idle();
-        return false;
+        if (!queue_.begin_batch(owed_.take_new(), clock_.now())) {
+            become_idle();
+            return false;
+        }
+        ++batches_;
+        const auto is_wanted = [this](std::string_view key) { return algo::contains(wanted_keys_, key); };
+        if (!wanted_keys_.empty())
+            queue_.put_first(is_wanted, std::exchange(wanted_nodes_, {}), clock_.now());
+        wanted_keys_.clear();
+        return true;
+    }
+
+    /// `failed_on`: where the release of `lease` has just failed. REQUIRES: `mutex_` is held.
+    void tell_followers(const protocol::Lease& lease, NodeSet failed_on) {
+        for (Follower* each : followers_) {
+            if (each->key_ != lease.key().view()) continue;
+            each->has_failed_ |= each->batches_ < batches_ && each->nodes_.meets(failed_on);
+            each->waker_.signal();
+        }
     }
 
     /// After a last round, the keys are left to expire. REQUIRES: `mutex_` is held.
@@ -135,6 +201,7 @@ class BackgroundReleaser final {
         queue_.start_anew();
         stopped_at_.reset();
         has_unfinished_ = is_running_ = false;
+        for (Follower* each : followers_) each->waker_.signal();
     }
 
     // ---- the queue as the pump needs it -----------------------------------------------------------------
@@ -144,11 +211,17 @@ class BackgroundReleaser final {
         for (const protocol::Lease& lease : queue_.take_finished()) {
             const std::lock_guard lock{mutex_};
             owed_.finish(lease);
+            tell_followers(lease, {});
         }
         return request;
     }
     void on_outcome(protocol::NodeIndex node, std::uint64_t id, const Outcome& outcome, TimePoint now) {
-        if (const LockKey* key = queue_.on_outcome(node, id, outcome, now)) room_.call(key->view());
+        const protocol::ReleaseQueue::Progress progress = queue_.on_outcome(node, id, outcome, now);
+        if (progress.lease == nullptr) return;
+        if (progress.may_be_free) room_.call(progress.lease->key().view());
+        const std::lock_guard lock{mutex_};
+        owed_.note_outcome(*progress.lease);
+        tell_followers(*progress.lease, progress.has_failed ? NodeSet::of(node) : NodeSet{});
     }
     [[nodiscard]] bool awaits_outcomes() const { return queue_.awaits_outcomes(clock_.now()); }
     void forget_requests() { queue_.forget_requests(); }
@@ -162,6 +235,10 @@ class BackgroundReleaser final {
 
     mutable std::mutex mutex_;  // guards all that follows
     protocol::OwedReleases owed_;
+    std::vector<Follower*> followers_;
+    std::vector<std::string> wanted_keys_;  // for the next batch
+    NodeSet wanted_nodes_;
+    std::uint64_t batches_ = 0;
     std::optional<TimePoint> stopped_at_;
     bool is_running_ = false;
     std::atomic<bool> has_unfinished_{false};  // may be read without the mutex

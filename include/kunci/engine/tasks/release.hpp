@@ -17,7 +17,7 @@
 namespace kunci::detail::tasks {
 
 /// The task that releases a lock for its holder. It tries a `protocol::PlainRelease` if it may, and otherwise drives
-/// a lease. If the lock may be free then, it wakes the oldest waiter in this process.
+/// a lease. If the lock may be free then, it tells the client's lines.
 class Release {
   public:
     Release(const Release&) = delete;

@@ -2,13 +2,15 @@
 
 #include <kunci/clock.hpp>
 #include <kunci/detail/per_process.hpp>
-#include <kunci/engine/protocol/acquisition.hpp>
+#include <kunci/detail/random_bytes.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/queue/back_offs.hpp>
+#include <kunci/engine/protocol/queue/channel.hpp>
+#include <kunci/engine/protocol/queue/queue_news.hpp>
 #include <kunci/engine/protocol/queue/recent_queues.hpp>
 #include <kunci/engine/protocol/queue/repeated_tries.hpp>
-#include <kunci/engine/protocol/waiting_line.hpp>
-#include <kunci/engine/tasks/pump.hpp>
+#include <kunci/engine/protocol/wait/caller.hpp>
+#include <kunci/engine/protocol/wait/line.hpp>
 #include <kunci/time.hpp>
 
 #include <atomic>
@@ -23,9 +25,10 @@
 
 namespace kunci::detail::tasks {
 
-/// Holds the waiters of this process for the locks of one client, in one line for each lock key and limit. It
-/// only synchronises and wakes them. `protocol::WaitingLine` decides which waiter polls the lock, and
-/// when. A forked child has its own lines. Thread-safe.
+/// Holds the `protocol::Line`s of a client, one for each lock key and limit, and guards them with one mutex. A forked
+/// child has its own lines. Thread-safe.
+///
+/// The order of the mutexes is: the subscriber's, the room's, the releaser's.
 class WaitingRoom {
     /// A lock key and a limit.
     using Name = std::pair<std::string_view, std::int64_t>;
@@ -37,9 +40,15 @@ class WaitingRoom {
     struct Lines {
         void leave_to_parent() noexcept {}
 
-        std::mutex mutex;
-        // Guarded by mutex. No line is empty.
-        std::map<std::pair<std::string, std::int64_t>, protocol::WaitingLine, ByName> of_name;
+        /// Made late, because most clients never wait.
+        [[nodiscard]] protocol::QueueNews& news() {
+            if (!made_news) made_news = protocol::QueueNews{protocol::Channel{RandomToken{}.view()}};
+            return *made_news;
+        }
+
+        std::mutex mutex;  // guards all
+        std::optional<protocol::QueueNews> made_news;
+        std::map<std::pair<std::string, std::int64_t>, protocol::Line, ByName> of_name;
     };
 
   public:
@@ -63,85 +72,87 @@ class WaitingRoom {
         std::uint64_t releases_before_ = 0;
     };
 
-    /// A waiter's place in a line. A new seat is not taken: the waiter is in no line yet. The destructor
-    /// leaves the line, however the wait ends. For use by that waiter only.
-    class Seat final : private protocol::WaitingLine::Place {
+    /// A caller's way to its line. The destructor leaves the line, however the wait ends. For use by that caller only.
+    class Seat {
       public:
-        /// `waiter` is signalled when it has something to do. All arguments must outlive the seat.
-        Seat(const Visit& visit, std::string_view key, const protocol::Acquisition& acquisition,
-             Waker& waiter)
-            : Place{acquisition.retry_policy().retry_interval, acquisition.terms()},
-              visit_{visit},
+        /// `seed`: for a new line. All other arguments must outlive the seat.
+        Seat(const Visit& visit, std::string_view key, protocol::Caller& caller, std::uint64_t seed)
+            : visit_{visit},
               room_{visit.room()},
-              name_{key, acquisition.terms().limit},
-              waiter_{waiter} {}
+              name_{key, caller.terms().limit},
+              caller_{caller},
+              seed_{seed} {}
         Seat(const Seat&) = delete;
         Seat& operator=(const Seat&) = delete;
-        ~Seat() override {
-            if (taken()) leave();
-        }
+        ~Seat() { leave(); }
 
-        /// Whether the waiter is in a line. False in a child that was forked during the wait, because the
-        /// lines belong to the parent.
-        [[nodiscard]] bool taken() const { return lines_ != nullptr && lines_ == room_.lines_.find(); }
-
-        /// Joins the line if others already wait for this lock. Otherwise the waiter must try first.
-        void take_behind_others(protocol::Acquisition& acquisition) {
-            if (!room_.has_lines()) return;
+        /// See `protocol::Line::enter`. Does nothing if the client knows of nobody else who waits.
+        void enter(const std::optional<protocol::RecentQueue>& recent) {
             Lines& lines = room_.lines_.get();
             const std::lock_guard lock{lines.mutex};
-            const auto line = lines.of_name.find(name_);
-            if (line == lines.of_name.end() || !line->second.has_live_waiters()) return;
-            join(lines, line->second, acquisition.queue_entry().ticket());
-            line->second.welcome(acquisition, acquisition.retry_policy().started);
+            if (!recent && !lines.of_name.contains(name_)) return;
+            with_line(lines, [&](protocol::Line& line) { line.enter(caller_, recent, room_.clock_.now()); });
         }
 
-        /// Shares the result of this waiter's own poll with the line. Joins the line first if necessary.
-        void share(const protocol::PollResult& poll) {
+        /// See `protocol::Line::note`. Returns false if the server has refused the script of the queue.
+        [[nodiscard]] bool note() {
+            const bool joins = !is_taken();
+            if (!caller_.needs_line()) return true;
             Lines& lines = room_.lines_.get();
             const std::lock_guard lock{lines.mutex};
-            if (lines_ != &lines) {
-                const auto [line, is_first] =
-                    lines.of_name.try_emplace({std::string{name_.first}, name_.second});
-                join(lines, line->second, poll.ticket);
-                room_.size_ = lines.of_name.size();
-                // A release right after the poll found no waiter to wake. It may have been a release of
-                // another lock, which costs one needless poll.
-                if (is_first && visit_.has_seen_a_release()) line_->call(poll.at);
-            }
-            line_->note(*this, poll);
+            with_line(lines, [&](protocol::Line& line) {
+                const bool is_new = joins && line.empty();
+                line.note(caller_, room_.clock_.now());
+                // A release right after the try has found no line. That of another lock costs one needless try.
+                if (is_new && visit_.has_seen_a_release()) line.note_release(false, room_.clock_.now());
+            });
+            return line_->entry().state() != protocol::QueueEntry::State::unsupported;
         }
 
-        /// Passes the other waiters' results to `acquisition` and schedules its next action. Returns whether
-        /// that action is due now. REQUIRES: the waiter has no poll in flight.
-        [[nodiscard]] bool brief(protocol::Acquisition& acquisition) {
-            if (lines_ == nullptr) return true;  // not in a line: the waiter polls for itself
-            const TimePoint now = room_.clock_.now();
-            if (!taken()) {
-                lines_ = nullptr;
-                acquisition.schedule_poll(now);  // forked: the waiters that it relied on do not exist here
-                return true;
-            }
+        /// See `protocol::Line::attend`. Returns whether the line needs the messages of the queue.
+        [[nodiscard]] bool attend() {
+            if (!is_taken()) return false;
             const std::lock_guard lock{lines_->mutex};
-            line_->brief(*this, acquisition, now);
-            return now >= acquisition.wake_at();
-        }
-
-      private:
-        void wake() noexcept override { waiter_.signal(); }
-
-        void join(Lines& lines, protocol::WaitingLine& line, std::int64_t ticket) noexcept {
-            line.join(*this, ticket == protocol::first_ticket);
-            line_ = &line;
-            lines_ = &lines;
+            line_->attend(caller_, room_.clock_.now());
+            return line_->is_taken();
         }
 
         void leave() noexcept {
+            if (!is_taken()) return;
             const std::lock_guard lock{lines_->mutex};
+            leave_line();
+        }
+
+      private:
+        /// False in a child that was forked during the wait, because the lines belong to the parent.
+        [[nodiscard]] bool is_taken() {
+            if (caller_.is_in_line() && lines_ != room_.lines_.find()) caller_.forget_line();
+            return caller_.is_in_line();
+        }
+
+        /// Makes the line if necessary. No other thread finds an empty one, even after an exception.
+        void with_line(Lines& lines, const auto& act) {
+            if (!caller_.is_in_line()) {
+                line_ = &lines.of_name
+                             .try_emplace({std::string{name_.first}, name_.second}, lines.news(),
+                                          caller_.terms(), seed_)
+                             .first->second;
+                lines_ = &lines;
+                room_.size_ = lines.of_name.size();
+            }
+            try {
+                act(*line_);
+            } catch (...) {
+                leave_line();
+                throw;
+            }
+        }
+
+        void leave_line() noexcept {
             const TimePoint now = room_.clock_.now();
-            line_->leave(*this, now);
+            line_->leave(caller_, now);
             if (!line_->empty()) return;
-            if (line_->ticket() != 0) room_.recent_.note(name_.first, line_->ticket(), now);
+            if (line_->entry().ticket != 0) room_.recent_.note(name_.first, line_->entry().ticket, now);
             lines_->of_name.erase(lines_->of_name.find(name_));
             room_.size_ = lines_->of_name.size();
         }
@@ -149,15 +160,18 @@ class WaitingRoom {
         const Visit& visit_;
         WaitingRoom& room_;
         const Name name_;
-        Waker& waiter_;
-        Lines* lines_ = nullptr;  // null: not taken
-        protocol::WaitingLine* line_ = nullptr;
+        protocol::Caller& caller_;
+        const std::uint64_t seed_;
+        Lines* lines_ = nullptr;  // both are valid while the caller is in line
+        protocol::Line* line_ = nullptr;
     };
 
     explicit WaitingRoom(const Clock& clock) : clock_{clock} {}
 
-    /// Whether anybody waits in a line, for whatever lock.
-    [[nodiscard]] bool has_lines() const { return size_ != 0; }
+    /// Whether anybody waits for this lock. Costs one atomic load if nobody waits for any.
+    [[nodiscard]] bool has_line(std::string_view key) {
+        return size_ != 0 && any_line_of(key, [](const protocol::Line&) { return true; });
+    }
 
     /// Returns nothing unless an acquire with this policy starts in the queue. See `protocol::RecentQueues`.
     [[nodiscard]] std::optional<protocol::RecentQueue> take_recent_queue(
@@ -174,28 +188,25 @@ class WaitingRoom {
     void give_first_place(std::string_view key) { recent_.note(key, protocol::first_ticket, clock_.now()); }
 
     /// Call when an acquire has ended, unless by its shortcut. `thread`: the caller's, or 0 on an event loop.
-    void note_end(const protocol::Acquisition& acquisition, std::uint64_t thread) {
-        if (!acquisition.once() && acquisition.result() == protocol::LeaseTry::granted)
+    void note_end(const protocol::Caller& caller, std::uint64_t thread) {
+        if (!caller.retry_policy().once() && caller.state() == protocol::Caller::State::granted)
             back_offs_.note_grant(thread, clock_.now());
-        if (acquisition.once() && acquisition.result() == protocol::LeaseTry::refused)
-            back_offs_.note_refusal(thread, acquisition.retry_policy().started, clock_.now());
+        if (caller.retry_policy().once() && caller.is_refused())
+            back_offs_.note_refusal(thread, caller.retry_policy().started, clock_.now());
     }
 
-    /// Wakes the oldest waiter of each line for this lock, which may have just been released. Costs one atomic load
-    /// if no thread is acquiring any lock of this client. `handed_over`: see `WaitingLine::call`.
+    /// See `protocol::Line::note_release`. Costs one atomic load if no thread is acquiring any lock of this client.
     void call(std::string_view key, bool handed_over = false) {
         if (present_ == 0) return;
         ++releases_;
-        if (!has_lines()) return;
-        Lines* lines = lines_.find();
-        if (lines == nullptr) return;  // a forked child in which no thread has waited yet
-        const std::lock_guard lock{lines->mutex};
-        auto line = lines->of_name.lower_bound(Name{key, 0});
-        for (; line != lines->of_name.end() && line->first.first == key; ++line)
-            line->second.call(clock_.now(), handed_over);
+        if (size_ == 0) return;
+        any_line_of(key, [&](protocol::Line& line) {
+            line.note_release(handed_over, clock_.now());
+            return false;
+        });
     }
 
-    /// Calls the oldest waiter, if the release that `lease` has ended may have freed the lock.
+    /// The same, if the release that `lease` has ended may have freed the lock.
     void call_after_release(const protocol::Lease& lease) {
         if (lease.may_have_handed_over()) {
             const TimePoint now = clock_.now();
@@ -206,7 +217,43 @@ class WaitingRoom {
             call(lease.key().view(), lease.has_handed_over());
     }
 
+    // ---- for the subscriber ------------------------------------------------------------------------------
+
+    [[nodiscard]] protocol::Channel channel() {
+        Lines& lines = lines_.get();
+        const std::lock_guard lock{lines.mutex};
+        return lines.news().channel;
+    }
+
+    /// See `protocol::QueueNews`.
+    void note_subscription(std::uint64_t session, protocol::NodeIndex node) {
+        Lines* lines = lines_.find();
+        if (lines == nullptr) return;
+        const std::lock_guard lock{lines->mutex};
+        lines->news().session = session;
+        lines->news().node = node;
+        for (auto& [name, line] : lines->of_name) line.note_subscription(clock_.now());
+    }
+
+    /// Returns false if no line has the entry that the message names.
+    [[nodiscard]] bool deliver(const protocol::QueueMessage& message) {
+        return any_line_of(message.key,
+                           [&](protocol::Line& line) { return line.hear(message, clock_.now()); });
+    }
+
   private:
+    template <typename Predicate>
+    [[gnu::noinline]] bool any_line_of(std::string_view key, Predicate is_so) {
+        Lines* lines = lines_.find();
+        if (lines == nullptr) return false;  // a forked child in which no thread has waited yet
+        const std::lock_guard lock{lines->mutex};
+        auto line = lines->of_name.lower_bound(Name{key, 0});
+        for (; line != lines->of_name.end() && line->first.first == key; ++line) {
+            if (is_so(line->second)) return true;
+        }
+        return false;
+    }
+
     const Clock& clock_;
     // In a forked child these may still count the parent's waiters. That costs at most a needless poll.
     std::atomic<std::size_t> present_{0};     // visits

@@ -127,6 +127,9 @@ struct LeaseNode {
     /// Whether a release found no key of ours here, or was not needed. REQUIRES: answered().
     [[nodiscard]] bool lacked_the_key() const { return !key.touched() || exchange.said(Verdict::Answer::no); }
 
+    /// Whether the key may be there, and the node has yet to answer the release.
+    [[nodiscard]] bool is_unreleased() const { return key.may_exist() && !answered() && !pace.echoing(); }
+
     /// Whether nothing is left to release on this node.
     [[nodiscard]] bool is_clean() const {
         return answered() && exchange.is_definite() && !key.may_exist() && !key.may_revive();

@@ -47,7 +47,7 @@ struct QueueTerms {
     Duration life{0};
     Duration reservation{0};
     Duration rest_of_wait{0};
-    std::string_view kind;
+    std::string_view kind = {};
     bool master_may_be_new = false;
     bool was_first = false;
 };

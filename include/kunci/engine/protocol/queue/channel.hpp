@@ -20,7 +20,7 @@ using WaiterName = kunci::detail::SmallBytes<48>;
 
 /// A message from the queue of a lock to one waiter. It refers to the text that it was read from.
 struct QueueMessage {
-    std::string_view word;  ///< See `QueueNews`.
+    std::string_view word;  ///< See `Line::hear`.
     std::string_view name;
     std::string_view key;
 };
@@ -30,9 +30,6 @@ class Channel {
   public:
     /// REQUIRES: `random_digits` begins with 16 random hexadecimal digits.
     explicit Channel(std::string_view random_digits) : id_{random_digits.substr(0, digits)} {}
-
-    /// For a client that cannot subscribe.
-    [[nodiscard]] static Channel of_nobody() { return Channel{"0000000000000000"}; }
 
     [[nodiscard]] std::string name() const { return std::string{scripts::channel_prefix}.append(id_.view()); }
 

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <kunci/detail/jitter.hpp>
+#include <kunci/engine/protocol/node/queue_reply.hpp>
 #include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
@@ -18,9 +20,10 @@ namespace kunci::protocol {
 ///
 /// | waiter                     | pause                                                                      |
 /// |----------------------------|----------------------------------------------------------------------------|
-/// | the first                  | `retry_interval`; at least 0.5 s if the holder will send a message         |
+/// | the first                  | `retry_interval`                                                           |
 /// | the next 64                | twice that of the one ahead, up to 1 s: the time that a frozen one may cost |
 /// | those behind               | 1 s for each 64 ahead, up to 20 s; a message says when it comes near       |
+/// | each of these              | at least 0.8 s, if the holder will send a message                          |
 /// | one without a subscription | `retry_interval`, or 5 ms for each one ahead; up to half of its reservation |
 struct QueuePace {
     static constexpr Duration longest_pause_near_front =
@@ -32,16 +35,21 @@ struct QueuePace {
     /// The digest of the reservation that this waiter's own poll has made for another, or 0 for such a gap.
     std::optional<std::int64_t> own_move = std::nullopt;
 
-    /// Call after each poll. `is_own_move`: it has found the lock free, and passed it on.
-    void note_holder(std::int64_t digest, bool is_own_move) {
-        if (is_own_move) own_move = digest;
-        if (own_move != digest) own_move.reset();
+    void note(const QueueReply& reply) {
+        rank = std::max<std::int64_t>(reply.ahead, 0);
+        holder_tells = reply.outlook == QueueReply::holder_tells;
+        if (reply.outlook == QueueReply::passed_on) own_move = reply.holder;
+        if (own_move != reply.holder) own_move.reset();
+    }
+
+    /// The least pause behind a holder that tells. It is shorter than a reservation, so a lost message costs no turn.
+    [[nodiscard]] static Duration quiet_pause(kunci::detail::Jitter& jitter) {
+        return longest_pause_near_front * 9 / 10 - jitter.up_to(longest_pause_near_front / 10);
     }
 
     [[nodiscard]] Duration pause_of_listener(Duration retry_interval) const {
         if (rank > near_front) return longest_pause_near_front * (std::min)(rank, far_back) / near_front;
-        const Duration of_first = std::clamp(
-            retry_interval, holder_tells ? shortest_pause_if_told : Duration::zero(), longest_pause);
+        const Duration of_first = (std::min)(retry_interval, longest_pause);
         return rank == 0 ? of_first : doubled(of_first, rank, longest_pause_near_front);
     }
 
@@ -74,8 +82,6 @@ struct QueuePace {
   private:
     static constexpr std::int64_t near_front = scripts::constant(scripts::turn_functions, "NEAR_RANK");
     static constexpr std::int64_t far_back = scripts::constant(scripts::waiter_functions, "FAR_RANK");
-    // Half of a reservation, so that a lost message costs no turn.
-    static constexpr Duration shortest_pause_if_told = std::chrono::milliseconds{500};
     // Bounds how long the entry of a dead waiter stays on the server.
     static constexpr Duration longest_pause = std::chrono::minutes{1};
     static constexpr Duration head_start = std::chrono::milliseconds{5};

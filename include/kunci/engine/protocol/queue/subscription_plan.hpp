@@ -57,15 +57,6 @@ class SubscriptionPlan {
     }
     [[nodiscard]] std::uint64_t session() const { return session_; }
 
-    /// Returns the news for a waiter, and empties `heard`, which has the messages for it.
-    [[nodiscard]] QueueNews take_news(const WaiterName& name, QueueNews& heard) const {
-        QueueNews news = std::exchange(heard, {});
-        news.node = queue_node();
-        news.session = session_;
-        news.name = name;
-        return news;
-    }
-
     /// Returns true if the subscription must be dropped now.
     [[nodiscard]] bool note(const QueueTrouble& trouble, TimePoint now) {
         if (trouble.session != session_ || !is_usable_) return false;
@@ -108,8 +99,8 @@ class SubscriptionPlan {
         return Step::subscribe;
     }
 
-    /// Returns true once after the queue has become usable or unusable, or the subscription is new. All waiters
-    /// must be woken then.
+    /// Returns true once after the queue has become usable or unusable, or the subscription is new. All lines
+    /// must hear of that.
     [[nodiscard]] bool take_change() {
         const std::uint64_t session = is_usable_ ? session_ : 0;
         return std::exchange(announced_, session) != session;

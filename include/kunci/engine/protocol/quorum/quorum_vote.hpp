@@ -110,7 +110,7 @@ class QuorumVote final : public Vote {
           fencing_{terms.fencing},
           first_contact_{terms.first_contact} {}
 
-    /// Call when a failed round is over, and the next one gets another token.
+    /// Call when a failed round is over, and the next one gets another token. `token` is empty if it has left no key.
     void end_round(std::string_view token) {
         earlier_rounds_.add(token);
         common_verdict_.reset();

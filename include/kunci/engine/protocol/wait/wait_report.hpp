@@ -39,6 +39,8 @@ class WaitReport {
 
     /// True if the lock was found taken. False if the request failed.
     [[nodiscard]] bool refused() const { return refused_; }
+    /// Whether waiting cannot mend the failure.
+    [[nodiscard]] bool is_permanent() const { return !refused_ && verdict_.permanent; }
     [[nodiscard]] const Verdict& verdict() const { return verdict_; }
     /// How many consecutive tries had this result, not counting those that learnt nothing. 0: this wait has
     /// no result yet.

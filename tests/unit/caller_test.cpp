@@ -1,5 +1,7 @@
-#include <kunci/engine/protocol/acquisition.hpp>
+// One caller, alone in its line and without a queue.
+#include <kunci/engine/protocol/wait/caller.hpp>
 
+#include "support/caller_script.hpp"
 #include "support/lease_script.hpp"
 
 #include <gtest/gtest.h>
@@ -21,7 +23,7 @@ using kunci::Duration;
 using kunci::Errc;
 using kunci::Outcome;
 using kunci::TimePoint;
-using kunci::protocol::Acquisition;
+using kunci::protocol::Caller;
 using kunci::protocol::Lease;
 using kunci::protocol::LeaseTerms;
 using kunci::protocol::Request;
@@ -31,58 +33,52 @@ using kunci::test::LeaseScript;
 using Result = kunci::protocol::LeaseTry;
 
 /// A server that answers after `latency`, and a client that is run against it until it is done.
-class Attempt {
+class Attempt : public kunci::test::LineScript {
   public:
     explicit Attempt(Duration wait_timeout, Duration retry_interval = 50ms, LeaseTerms terms = {.ttl = 10s},
                      std::uint64_t seed = 2)
         : lease{kunci::LockKey{"lock:", "k"}, "token", terms, 1},
-          acquisition{lease, {start, wait_timeout, retry_interval}, seed} {}
+          script{*this, lease, {start, wait_timeout, retry_interval}, seed} {}
 
     using Server = std::function<Outcome(const Request&, TimePoint)>;
 
     Result run(const Server& server, Duration latency = 0ms) {
-        while (acquisition.result() == Result::pending) {
-            if (const auto request = acquisition.next_request(now)) {
+        for (script.advance(); !caller.is_over(); script.advance()) {
+            if (const auto request = caller.next_request(now)) {
                 asked.push_back(now);
                 const Outcome outcome = server(*request, now);
                 now += latency;
-                acquisition.on_outcome(request->node, request->id, outcome, now);
-                if (acquisition.take_end_of_poll() && lease.terms().nodes > 1) leave_round();
-            } else {
-                now = std::max(now, acquisition.wake_at());
+                caller.on_outcome(request->node, request->id, outcome, now);
+            } else if (!caller.has_ended_step()) {
+                now = std::max(now, caller.wake_at());
             }
         }
-        return acquisition.result();
+        if (caller.state() == Caller::State::granted) return Result::granted;
+        return caller.is_refused() ? Result::refused : Result::failed;
     }
 
     [[nodiscard]] Duration elapsed() const { return now - start; }
 
-    const TimePoint start{1h};
-    TimePoint now = start;
+    const TimePoint start = now;
     Lease lease;
-    Acquisition acquisition;
+    kunci::test::CallerScript script;
+    Caller& caller = script.caller;
     std::vector<TimePoint> asked;
-
-  private:
-    /// Does what the real driver does after a round.
-    void leave_round() {
-        if (acquisition.result() != Result::granted) lease.renew("token " + std::to_string(asked.size()));
-    }
 };
 
 Outcome busy(const Request& request, TimePoint) {
     return request.verb == Verb::set ? LeaseScript::taken() : LeaseScript::claim_refused(60'000);
 }
 
-TEST(Acquisition, without_patience_asks_once) {
+TEST(LoneCaller, without_patience_asks_once) {
     Attempt a{0ms};
     EXPECT_EQ(a.run(busy), Result::refused);
     EXPECT_EQ(a.asked.size(), 1U);
-    EXPECT_EQ(a.acquisition.attempts(), 1U);
+    EXPECT_EQ(a.caller.attempts(), 1U);
     EXPECT_EQ(a.elapsed(), 0ms);
 }
 
-TEST(Acquisition, waits_exactly_as_long_as_it_was_told) {
+TEST(LoneCaller, waits_exactly_as_long_as_it_was_told) {
     for (const Duration wait : {Duration{1ms}, Duration{30ms}, Duration{333ms}, Duration{1s}}) {
         Attempt a{wait};
         EXPECT_EQ(a.run(busy), Result::refused);
@@ -90,7 +86,7 @@ TEST(Acquisition, waits_exactly_as_long_as_it_was_told) {
     }
 }
 
-TEST(Acquisition, looks_again_within_the_retry_interval_and_not_in_step) {
+TEST(LoneCaller, looks_again_within_the_retry_interval_and_not_in_step) {
     Attempt a{10s, 100ms};
     a.run(busy);
     EXPECT_LE(a.asked.at(1) - a.asked.at(0), 50ms) << "a refused SET does not tell how long the key lives";
@@ -106,7 +102,7 @@ TEST(Acquisition, looks_again_within_the_retry_interval_and_not_in_step) {
     EXPECT_GT(longest - shortest, 10ms);
 }
 
-TEST(Acquisition, looks_right_after_the_holders_key_has_ended) {
+TEST(LoneCaller, looks_right_after_the_holders_key_has_ended) {
     Attempt a{10s, 5s};
     const TimePoint free_at = a.start + 5300ms;
     const auto server = [&](const Request& request, TimePoint now) {
@@ -118,7 +114,7 @@ TEST(Acquisition, looks_right_after_the_holders_key_has_ended) {
     EXPECT_LE(a.now, free_at + 2ms);
 }
 
-TEST(Acquisition, keeps_one_token_for_the_whole_wait) {
+TEST(LoneCaller, keeps_one_token_for_the_whole_wait) {
     Attempt a{1s};
     a.run([](const Request& request, TimePoint now) {
         EXPECT_EQ(request.command[request.verb == Verb::set ? 2 : 4], "token");
@@ -127,7 +123,7 @@ TEST(Acquisition, keeps_one_token_for_the_whole_wait) {
     EXPECT_GT(a.asked.size(), 5U);
 }
 
-TEST(Acquisition, waits_out_a_passing_trouble) {
+TEST(LoneCaller, waits_out_a_passing_trouble) {
     Attempt a{5s};
     const auto server = [&](const Request&, TimePoint now) {
         return now < a.start + 2s ? LeaseScript::error("LOADING Redis is loading the dataset in memory")
@@ -137,7 +133,7 @@ TEST(Acquisition, waits_out_a_passing_trouble) {
     EXPECT_LE(a.elapsed(), 2050ms);
 }
 
-TEST(Acquisition, soon_asks_for_the_holders_ttl_when_a_set_after_a_trouble_is_refused) {
+TEST(LoneCaller, soon_asks_for_the_holders_ttl_when_a_set_after_a_trouble_is_refused) {
     Attempt a{1min, 20s};
     a.run([&](const Request& request, TimePoint now) {
         return a.asked.size() == 1 ? LeaseScript::error("LOADING") : busy(request, now);
@@ -145,7 +141,7 @@ TEST(Acquisition, soon_asks_for_the_holders_ttl_when_a_set_after_a_trouble_is_re
     EXPECT_LE(a.asked.at(2) - a.asked.at(1), 50ms);
 }
 
-TEST(Acquisition, does_not_hammer_a_server_that_cuts_every_connection) {
+TEST(LoneCaller, does_not_hammer_a_server_that_cuts_every_connection) {
     Attempt a{2s};
     const auto cuts = [](const Request&, TimePoint) { return LeaseScript::maybe_executed(); };
     EXPECT_EQ(a.run(cuts), Result::failed);
@@ -153,7 +149,7 @@ TEST(Acquisition, does_not_hammer_a_server_that_cuts_every_connection) {
     EXPECT_LE(a.asked.size(), 2U * 2s / 25ms);  // each try asks twice
 }
 
-TEST(Acquisition, does_not_overflow_on_a_holder_that_lives_almost_for_ever) {
+TEST(LoneCaller, does_not_overflow_on_a_holder_that_lives_almost_for_ever) {
     Attempt a{300ms};
     const auto server = [](const Request& request, TimePoint) {
         return request.verb == Verb::set
@@ -165,7 +161,7 @@ TEST(Acquisition, does_not_overflow_on_a_holder_that_lives_almost_for_ever) {
     EXPECT_LE(a.asked.size(), 13U);
 }
 
-TEST(Acquisition, tells_the_trouble_when_it_does_not_pass) {
+TEST(LoneCaller, tells_the_trouble_when_it_does_not_pass) {
     Attempt a{500ms};
     const auto loading = [](const Request&, TimePoint) {
         return LeaseScript::error("LOADING Redis is loading the dataset in memory");
@@ -176,7 +172,7 @@ TEST(Acquisition, tells_the_trouble_when_it_does_not_pass) {
     EXPECT_EQ(a.lease.verdict().code_word, "LOADING");
 }
 
-TEST(Acquisition, tells_the_trouble_though_the_last_try_was_cut_off_by_the_end_of_the_wait) {
+TEST(LoneCaller, tells_the_trouble_though_the_last_try_was_cut_off_by_the_end_of_the_wait) {
     Attempt a{500ms, 50ms, {.ttl = 10s, .operation_timeout = 200ms}};
     const auto then_hangs = [&](const Request& request, TimePoint now) {
         if (now < a.start + 400ms)
@@ -186,14 +182,14 @@ TEST(Acquisition, tells_the_trouble_though_the_last_try_was_cut_off_by_the_end_o
     };
     EXPECT_EQ(a.run(then_hangs), Result::failed);
     EXPECT_EQ(a.elapsed(), 500ms);
-    const auto& report = a.acquisition.report();
+    const auto& report = a.caller.report();
     EXPECT_EQ(report.verdict().code, Errc::loading);
     EXPECT_EQ(report.times(), a.asked.size() - 1);
     EXPECT_TRUE(report.last_was_cut_off());
     EXPECT_TRUE(a.lease.may_hold_a_key()) << "what the last try may have left must be cleaned up";
 }
 
-TEST(Acquisition, tells_that_the_server_hangs_when_a_try_had_its_whole_time) {
+TEST(LoneCaller, tells_that_the_server_hangs_when_a_try_had_its_whole_time) {
     Attempt a{1s, 50ms, {.ttl = 10s, .operation_timeout = 200ms}};
     const auto then_hangs = [&](const Request& request, TimePoint now) {
         if (now < a.start + 400ms)
@@ -202,11 +198,11 @@ TEST(Acquisition, tells_that_the_server_hangs_when_a_try_had_its_whole_time) {
         return LeaseScript::maybe_executed();
     };
     EXPECT_EQ(a.run(then_hangs), Result::failed);
-    EXPECT_EQ(a.acquisition.report().verdict().code, Errc::maybe_executed);
-    EXPECT_TRUE(a.acquisition.report().last_was_cut_off());
+    EXPECT_EQ(a.caller.report().verdict().code, Errc::maybe_executed);
+    EXPECT_TRUE(a.caller.report().last_was_cut_off());
 }
 
-TEST(Acquisition, stays_refused_though_the_last_try_was_cut_off_by_the_end_of_the_wait) {
+TEST(LoneCaller, stays_refused_though_the_last_try_was_cut_off_by_the_end_of_the_wait) {
     Attempt a{500ms, 50ms, {.ttl = 10s, .operation_timeout = 200ms}};
     const auto then_hangs = [&](const Request& request, TimePoint now) {
         if (now < a.start + 400ms) return busy(request, now);
@@ -214,10 +210,10 @@ TEST(Acquisition, stays_refused_though_the_last_try_was_cut_off_by_the_end_of_th
         return LeaseScript::maybe_executed();
     };
     EXPECT_EQ(a.run(then_hangs), Result::refused);
-    EXPECT_TRUE(a.acquisition.report().last_was_cut_off());
+    EXPECT_TRUE(a.caller.report().last_was_cut_off());
 }
 
-TEST(Acquisition, tells_what_its_only_try_was_told_though_it_was_cut_off) {
+TEST(LoneCaller, tells_what_its_only_try_was_told_though_it_was_cut_off) {
     Attempt a{150ms, 50ms, {.ttl = 10s, .operation_timeout = 200ms}};
     const auto hangs = [&](const Request& request, TimePoint) {
         a.now = request.deadline;
@@ -225,10 +221,10 @@ TEST(Acquisition, tells_what_its_only_try_was_told_though_it_was_cut_off) {
     };
     EXPECT_EQ(a.run(hangs), Result::failed);
     EXPECT_EQ(a.asked.size(), 1U);
-    EXPECT_EQ(a.acquisition.report().verdict().code, Errc::maybe_executed);
+    EXPECT_EQ(a.caller.report().verdict().code, Errc::maybe_executed);
 }
 
-TEST(Acquisition, does_not_wait_for_what_waiting_cannot_mend) {
+TEST(LoneCaller, does_not_wait_for_what_waiting_cannot_mend) {
     Attempt a{10s};
     const auto denied = [](const Request&, TimePoint) {
         return LeaseScript::error("NOPERM this user has no permissions to run the 'set' command");
@@ -238,7 +234,7 @@ TEST(Acquisition, does_not_wait_for_what_waiting_cannot_mend) {
     EXPECT_EQ(a.elapsed(), 0ms);
 }
 
-TEST(Acquisition, is_not_locked_out_by_its_own_lost_reply) {
+TEST(LoneCaller, is_not_locked_out_by_its_own_lost_reply) {
     Attempt a{3s};
     bool set = false;
     const auto server = [&](const Request& request, TimePoint) {
@@ -251,7 +247,7 @@ TEST(Acquisition, is_not_locked_out_by_its_own_lost_reply) {
     EXPECT_LE(a.elapsed(), 1s);
 }
 
-TEST(Acquisition, ends_in_time_when_the_server_hangs) {
+TEST(LoneCaller, ends_in_time_when_the_server_hangs) {
     Attempt a{400ms, 50ms, {.ttl = 30s, .operation_timeout = 200ms}};
     const auto hangs = [&](const Request& request, TimePoint) {
         a.now = request.deadline;
@@ -263,7 +259,7 @@ TEST(Acquisition, ends_in_time_when_the_server_hangs) {
     EXPECT_TRUE(a.lease.may_hold_a_key());
 }
 
-TEST(Acquisition, recalls_only_the_request_that_nothing_follows) {
+TEST(LoneCaller, recalls_only_the_request_that_nothing_follows) {
     Attempt a{400ms, 50ms, {.ttl = 30s, .operation_timeout = 150ms}};
     std::vector<bool> recall;
     a.run([&](const Request& request, TimePoint) {
@@ -274,7 +270,7 @@ TEST(Acquisition, recalls_only_the_request_that_nothing_follows) {
     EXPECT_EQ(recall, (std::vector<bool>{false, false, true}));
 }
 
-TEST(Acquisition, never_claims_again_what_may_have_been_recalled) {
+TEST(LoneCaller, never_claims_again_what_may_have_been_recalled) {
     for (const Duration wait :
          {Duration{0ms}, Duration{1ms}, Duration{70ms}, Duration{200ms}, Duration{777ms}}) {
         Attempt a{wait, 50ms, {.ttl = 30s, .operation_timeout = 200ms}};
@@ -289,13 +285,13 @@ TEST(Acquisition, never_claims_again_what_may_have_been_recalled) {
     }
 }
 
-TEST(Acquisition, gives_a_very_short_wait_one_fair_try) {
+TEST(LoneCaller, gives_a_very_short_wait_one_fair_try) {
     Attempt a{1ms};
     const auto slow = [&](const Request&, TimePoint) { return LeaseScript::ok(); };
     EXPECT_EQ(a.run(slow, 20ms), Result::granted);
 }
 
-TEST(Acquisition, claims_again_what_was_granted_too_late) {
+TEST(LoneCaller, claims_again_what_was_granted_too_late) {
     Attempt a{5s, 50ms, {.ttl = 100ms, .operation_timeout = 2s}};
     int asked = 0;
     const auto server = [&](const Request& request, TimePoint) {
@@ -310,7 +306,7 @@ TEST(Acquisition, claims_again_what_was_granted_too_late) {
     EXPECT_EQ(asked, 2);
 }
 
-TEST(Acquisition, waits_without_limit_when_told_so) {
+TEST(LoneCaller, waits_without_limit_when_told_so) {
     Attempt a{Duration::max(), 1h};
     const auto server = [&](const Request& request, TimePoint now) {
         return now < a.start + 24h * 365 ? busy(request, now) : LeaseScript::claimed();
@@ -327,7 +323,7 @@ Outcome refusal_of(const Request& request, std::int64_t holder_ttl) {
     return request.verb == Verb::set ? LeaseScript::taken() : LeaseScript::claim_refused(holder_ttl);
 }
 
-TEST(Acquisition, begins_no_try_whose_answer_would_come_too_late) {
+TEST(LoneCaller, begins_no_try_whose_answer_would_come_too_late) {
     for (const auto wait : {101ms, 333ms, 1000ms}) {
         Attempt a{wait};
         EXPECT_EQ(a.run([](const Request& request, TimePoint) { return refusal_of(request, 60'000); }, 8ms),
@@ -337,73 +333,39 @@ TEST(Acquisition, begins_no_try_whose_answer_would_come_too_late) {
     }
 }
 
-TEST(Acquisition, stays_refused_though_the_last_try_could_not_be_sent_in_time) {
+TEST(LoneCaller, stays_refused_though_the_last_try_could_not_be_sent_in_time) {
     Attempt a{500ms};
     const auto crowded = [&](const Request& request, TimePoint) -> Outcome {
         if (a.asked.size() < 4) return refusal_of(request, 7'000);
         return kunci::Fault::not_sent(Errc::not_sent_in_time, "other commands held the connection");
     };
     EXPECT_EQ(a.run(crowded), Result::refused);
-    EXPECT_EQ(a.acquisition.report().verdict().holder_ttl, 7s);
-}
-
-TEST(Acquisition, can_ask_once_more_when_it_was_refused_at_first) {
-    for (const Duration wait : {Duration{0ms}, Duration{1s}}) {
-        Attempt a{wait};
-        EXPECT_FALSE(a.acquisition.refused_at_first());
-        const auto set = a.acquisition.next_request(a.now);
-        EXPECT_FALSE(a.acquisition.refused_at_first());
-        a.acquisition.on_outcome(0, set->id, LeaseScript::taken(), a.now);
-        ASSERT_TRUE(a.acquisition.refused_at_first());
-        a.acquisition.ask_once_more(a.now);
-        EXPECT_FALSE(a.acquisition.refused_at_first());
-        const auto claim = a.acquisition.next_request(a.now);
-        ASSERT_TRUE(claim);
-        EXPECT_EQ(claim->verb, Verb::claim);
-        a.acquisition.on_outcome(0, claim->id, LeaseScript::claim_refused(1000), a.now);
-        EXPECT_FALSE(a.acquisition.refused_at_first()) << "once";
-        EXPECT_EQ(a.acquisition.result(), wait == 0ms ? Result::refused : Result::pending);
-        EXPECT_EQ(a.acquisition.attempts(), 2U);
-    }
-}
-
-TEST(Acquisition, does_not_ask_once_more_when_the_wait_is_over) {
-    Attempt a{1s};
-    const auto set = a.acquisition.next_request(a.now);
-    a.acquisition.on_outcome(0, set->id, LeaseScript::taken(), a.now);
-    a.now += 1s;
-    a.acquisition.ask_once_more(a.now);
-    EXPECT_FALSE(a.acquisition.next_request(a.now));
-    EXPECT_EQ(a.acquisition.result(), Result::refused);
+    EXPECT_EQ(a.caller.report().verdict().holder_ttl, 7s);
 }
 
 /// How many troubles a wait of `time` tells, whose server answers like that.
 std::size_t troubles(Duration time, const Attempt::Server& server) {
-    Attempt a{Duration::max()};
+    Attempt a{time};
+    kunci::protocol::TroubleThrottle throttle;
     std::size_t told = 0;
-    while (a.now < a.start + time) {
-        if (const auto request = a.acquisition.next_request(a.now)) {
-            a.acquisition.on_outcome(request->node, request->id, server(*request, a.now), a.now);
-            if (a.acquisition.take_trouble()) ++told;
-            EXPECT_FALSE(a.acquisition.take_trouble()) << "once";
-        } else {
-            a.now = std::max(a.now, a.acquisition.wake_at());
-        }
-    }
+    a.run([&](const Request& request, TimePoint now) {
+        Outcome outcome = server(request, now);
+        if (throttle.is_news(interpret(request.verb, outcome, "token").code, now)) ++told;
+        return outcome;
+    });
     return told;
 }
 
 // redis/redis#4850
-TEST(Acquisition, tells_a_trouble_at_once_and_then_every_ten_seconds) {
+TEST(LoneCaller, tells_a_trouble_at_once_and_then_every_ten_seconds) {
     const auto refused = [](const Request&, TimePoint) { return LeaseScript::unreachable(); };
     EXPECT_EQ(troubles(1ms, refused), 1U);
     EXPECT_EQ(troubles(9s, refused), 1U);
     EXPECT_EQ(troubles(61s, refused), 7U);
-    EXPECT_EQ(troubles(61s, busy), 0U) << "to be refused is no trouble";
 }
 
 // redis/redis#4850
-TEST(Acquisition, tells_another_trouble_but_none_more_often_than_once_a_second) {
+TEST(LoneCaller, tells_another_trouble_but_none_more_often_than_once_a_second) {
     int asked = 0;
     const auto either = [&](const Request&, TimePoint) {
         return ++asked % 2 == 0 ? LeaseScript::unreachable() : LeaseScript::error("LOADING dataset");
@@ -413,130 +375,17 @@ TEST(Acquisition, tells_another_trouble_but_none_more_often_than_once_a_second) 
     EXPECT_LE(told, 10U);
 }
 
-TEST(Acquisition, ends_at_once_when_it_is_cancelled) {
+TEST(LoneCaller, ends_at_once_when_it_is_cancelled) {
     Attempt a{10s};
-    const auto request = a.acquisition.next_request(a.now);
-    a.acquisition.on_outcome(0, request->id, LeaseScript::taken(), a.now);
-    EXPECT_TRUE(a.acquisition.waiting());
-    a.acquisition.cancel();
-    EXPECT_EQ(a.acquisition.result(), Result::failed);
-    EXPECT_TRUE(a.acquisition.was_cancelled());
-    EXPECT_FALSE(a.acquisition.next_request(a.now + 1h).has_value());
+    const auto request = a.caller.next_request(a.now);
+    a.caller.on_outcome(0, request->id, LeaseScript::taken(), a.now);
+    a.script.advance();
+    a.caller.cancel();
+    EXPECT_EQ(a.caller.state(), Caller::State::cancelled);
+    EXPECT_FALSE(a.caller.next_request(a.now + 1h).has_value());
 }
 
-// ---- waiting together with others ----
-
-using kunci::protocol::LeaseTry;
-using kunci::protocol::Verdict;
-using kunci::protocol::WaitReport;
-
-WaitReport others_were_refused(Duration holder_ttl) {
-    WaitReport report;
-    report.note(LeaseTry::refused, {.answer = Verdict::Answer::no, .holder_ttl = holder_ttl}, false);
-    return report;
-}
-
-TEST(Acquisition, reports_what_others_have_found_and_asks_nothing_itself) {
-    Attempt a{1s};
-    a.acquisition.hear(others_were_refused(9s), 0, 1ms);
-    EXPECT_TRUE(a.acquisition.waiting());
-    a.acquisition.hear(others_were_refused(7s), 5, 1ms);
-    a.acquisition.leave_polling_to_others(TimePoint::max());
-    EXPECT_EQ(a.run(busy), Result::refused);
-    EXPECT_EQ(a.elapsed(), 1s);
-    EXPECT_TRUE(a.asked.empty());
-    EXPECT_EQ(a.acquisition.attempts(), 5U);
-    EXPECT_EQ(a.acquisition.report().verdict().holder_ttl, 7s);
-}
-
-TEST(Acquisition, asks_itself_in_time_if_it_has_heard_of_no_look) {
-    Attempt a{1s, 500ms};
-    a.acquisition.hear(others_were_refused(9s), 0, 1ms);  // from before this wait
-    a.acquisition.leave_polling_to_others(TimePoint::max());
-    const auto then_dead = [](const Request&, TimePoint) { return LeaseScript::unreachable(); };
-    EXPECT_EQ(a.run(then_dead), Result::failed) << "that it was taken once says nothing of this wait";
-    EXPECT_EQ(a.elapsed(), 1s);
-    ASSERT_FALSE(a.asked.empty());
-    EXPECT_EQ(a.asked.front(), a.start + 900ms) << "a first try has 100 ms";
-}
-
-TEST(Acquisition, fails_at_once_when_others_have_heard_what_waiting_cannot_mend) {
-    Attempt a{1s};
-    WaitReport denied;
-    denied.note(LeaseTry::failed,
-                {.answer = Verdict::Answer::failed, .code = Errc::acl_denied, .permanent = true}, false);
-    a.acquisition.hear(denied, 1, 1ms);
-    EXPECT_EQ(a.acquisition.result(), Result::failed);
-    EXPECT_EQ(a.acquisition.report().verdict().code, Errc::acl_denied);
-}
-
-TEST(Acquisition, goes_on_looking_in_the_pace_of_another_and_never_beyond_the_holders_ttl) {
-    Attempt a{10s, 1s};
-    a.now += 2s;
-    a.acquisition.hear(others_were_refused(9s), 3, 1ms);
-    a.acquisition.take_over_polling(a.now - 100ms, a.now);
-    EXPECT_GE(a.acquisition.wake_at(), a.now + 400ms);
-    EXPECT_LE(a.acquisition.wake_at(), a.now + 900ms);
-    a.acquisition.hear(others_were_refused(300ms), 1, 1ms);
-    a.acquisition.take_over_polling(a.now - 100ms, a.now);
-    EXPECT_EQ(a.acquisition.wake_at(), a.now + 201ms);
-}
-
-TEST(Acquisition, tells_others_once_what_it_has_found) {
-    Attempt a{10s};
-    EXPECT_FALSE(a.acquisition.take_poll_result());
-    const auto set = a.acquisition.next_request(a.now);
-    EXPECT_FALSE(a.acquisition.take_poll_result());
-    a.acquisition.on_outcome(0, set->id, LeaseScript::unreachable(), a.now);
-    const auto trouble = a.acquisition.take_poll_result();
-    ASSERT_TRUE(trouble);
-    EXPECT_EQ(trouble->state, LeaseTry::failed);
-    EXPECT_EQ(trouble->verdict.code, Errc::unreachable);
-    EXPECT_FALSE(a.acquisition.take_poll_result());
-
-    a.now += 50ms;
-    const auto claim = a.acquisition.next_request(a.now);
-    a.acquisition.on_outcome(0, claim->id,
-                             claim->verb == Verb::set ? LeaseScript::ok() : LeaseScript::claimed(), a.now);
-    ASSERT_EQ(a.acquisition.result(), Result::granted);
-    const auto taken = a.acquisition.take_poll_result();
-    ASSERT_TRUE(taken);
-    EXPECT_EQ(taken->at, a.now);
-    EXPECT_EQ(taken->state, LeaseTry::refused) << "to the others it is taken";
-    EXPECT_EQ(taken->verdict.holder_ttl, 10s);
-}
-
-TEST(Acquisition, tells_others_nothing_while_a_look_is_under_way) {
-    Attempt a{0ms};
-    const auto set = a.acquisition.next_request(a.now);
-    a.acquisition.on_outcome(0, set->id, LeaseScript::taken(), a.now);
-    a.acquisition.ask_once_more(a.now);
-    const auto claim = a.acquisition.next_request(a.now);
-    a.acquisition.on_outcome(0, claim->id, LeaseScript::maybe_executed(), a.now);
-    ASSERT_TRUE(a.acquisition.is_polling()) << "it is repeated at once";
-    EXPECT_FALSE(a.acquisition.take_poll_result());
-}
-
-TEST(Acquisition, may_own_the_lock_from_an_outcome_in_doubt_to_the_next_definite_answer) {
-    Attempt a{1h, 50ms, {.ttl = 100ms}};
-    const auto look = [&](const Outcome& outcome, Duration latency = 0ms) {
-        a.now = std::max(a.now, a.acquisition.wake_at());
-        while (const auto request = a.acquisition.next_request(a.now)) {
-            a.now += latency;
-            a.acquisition.on_outcome(0, request->id, outcome, a.now);
-        }
-        return a.acquisition.must_poll_itself();
-    };
-    EXPECT_FALSE(look(LeaseScript::taken()));
-    EXPECT_FALSE(look(LeaseScript::unreachable()));
-    EXPECT_TRUE(look(LeaseScript::maybe_executed()));
-    EXPECT_TRUE(look(LeaseScript::unreachable()));
-    EXPECT_FALSE(look(LeaseScript::claim_refused(1000)));
-    EXPECT_TRUE(look(LeaseScript::claimed(), 100ms)) << "granted too late";
-    EXPECT_FALSE(look(LeaseScript::claim_refused(1000)));
-}
-
-TEST(Acquisition, looks_again_within_a_second_after_a_look_that_failed) {
+TEST(LoneCaller, looks_again_within_a_second_after_a_look_that_failed) {
     for (const Outcome& failure :
          {LeaseScript::unreachable(), LeaseScript::maybe_executed(),
           Outcome{kunci::Fault::not_sent(Errc::not_sent_in_time, "other commands held the connection")}}) {
@@ -550,32 +399,13 @@ TEST(Acquisition, looks_again_within_a_second_after_a_look_that_failed) {
     }
 }
 
-TEST(Acquisition, begins_no_look_that_would_take_too_long_by_what_others_have_seen) {
-    Attempt a{1s};
-    for (int i = 0; i < 2; ++i) a.acquisition.hear(others_were_refused(9s), 1, 200ms);
-    a.acquisition.schedule_poll(a.start + 850ms);
-    EXPECT_FALSE(a.acquisition.polls_at());
-    EXPECT_EQ(a.run(busy), Result::refused);
-    EXPECT_TRUE(a.asked.empty());
-}
-
-TEST(Acquisition, tells_others_nothing_when_it_was_cut_off_by_the_end_of_its_own_wait) {
-    Attempt a{150ms, 50ms, {.ttl = 10s, .operation_timeout = 200ms}};
-    const auto hangs = [&](const Request& request, TimePoint) {
-        a.now = request.deadline;
-        return LeaseScript::maybe_executed();
-    };
-    EXPECT_EQ(a.run(hangs), Result::failed);
-    EXPECT_FALSE(a.acquisition.take_poll_result());
-}
-
 /// Five nodes on which others have so many votes each, in turns.
 Outcome split(const Request& request, TimePoint) {
     const auto holder = static_cast<std::int64_t>(request.node % 3 + 1);
     return request.verb == Verb::set ? LeaseScript::taken() : LeaseScript::claim_refused(60'000, holder);
 }
 
-TEST(AcquisitionOnFiveNodes, asks_again_after_a_split_vote_though_it_does_not_wait) {
+TEST(CallerOnFiveNodes, asks_again_after_a_split_vote_though_it_does_not_wait) {
     Attempt a{0ms, 50ms, {.nodes = 5, .ttl = 10s}};
     std::size_t rounds = 0;
     const auto server = [&](const Request& request, TimePoint now) {
@@ -588,7 +418,7 @@ TEST(AcquisitionOnFiveNodes, asks_again_after_a_split_vote_though_it_does_not_wa
     EXPECT_LT(a.elapsed(), 150ms);
 }
 
-TEST(AcquisitionOnFiveNodes, pauses_for_a_random_time_when_the_vote_stays_split) {
+TEST(CallerOnFiveNodes, pauses_for_a_random_time_when_the_vote_stays_split) {
     constexpr std::size_t clients = 10;
     std::set<Duration::rep> pauses;
     for (std::uint64_t seed = 1; seed <= clients; ++seed) {
@@ -605,7 +435,7 @@ TEST(AcquisitionOnFiveNodes, pauses_for_a_random_time_when_the_vote_stays_split)
     EXPECT_EQ(pauses.size(), clients) << "clients that retry in step split the vote again";
 }
 
-TEST(AcquisitionOnFiveNodes, does_not_take_its_own_earlier_round_for_a_holder) {
+TEST(CallerOnFiveNodes, does_not_take_its_own_earlier_round_for_a_holder) {
     Attempt a{0ms, 50ms, {.nodes = 5, .ttl = 10s}};
     std::size_t rounds = 0;
     const auto server = [&](const Request& request, TimePoint) {
@@ -618,7 +448,7 @@ TEST(AcquisitionOnFiveNodes, does_not_take_its_own_earlier_round_for_a_holder) {
     EXPECT_EQ(rounds, 3U);
 }
 
-TEST(AcquisitionOnFiveNodes, does_not_ask_for_ever_when_nobody_gets_a_quorum) {
+TEST(CallerOnFiveNodes, does_not_ask_for_ever_when_nobody_gets_a_quorum) {
     Attempt a{0ms, 50ms, {.nodes = 5, .ttl = 10s}};
     EXPECT_EQ(a.run([](const Request& request, TimePoint now) {
         return request.node == 0 && request.verb == Verb::set ? LeaseScript::ok() : split(request, now);

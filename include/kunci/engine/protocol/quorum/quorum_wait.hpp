@@ -1,0 +1,96 @@
+#pragma once
+
+#include <kunci/engine/protocol/node/lease_terms.hpp>
+#include <kunci/engine/protocol/node/queue_reply.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <utility>
+
+namespace kunci::protocol {
+
+/// Answers the questions of a `Line` that waits for a Redlock. With one server, no answer changes anything. Value type.
+///
+/// The queue sees only one node. That has three consequences:
+/// - That node may hang while a quorum works. So a poll gets little time, and a try of all nodes follows its failure.
+/// - A leftover key there may keep the queue from moving, though a quorum is free. So the first waiter also tries all
+///   nodes. It asks the queue first, or it would take a free lock in place of a gap.
+/// - A turn may come before the release has reached the other nodes. So the waiter keeps its keys for a few more tries.
+///   Otherwise the turn would go from waiter to waiter, and fail for each.
+class QuorumWait {
+  public:
+    explicit QuorumWait(const LeaseTerms& terms) : nodes_{terms.nodes}, limit_{terms.limit} {}
+
+    /// Whether a try can succeed without the node of the queue. Only a subscription says which node that is.
+    [[nodiscard]] bool has_other_nodes() const { return nodes_ > 1; }
+
+    /// The longest that a poll may take. `time_for_try`: how soon the caller needs the result of a try.
+    [[nodiscard]] Duration poll_timeout(Duration time_for_poll, Duration time_for_try) const {
+        if (!has_other_nodes()) return (Duration::max)();
+        return (std::min)((std::max)(longest_poll, 2 * time_for_poll), time_for_try / 2);
+    }
+
+    /// Call with each reply that leaves the waiter in the queue. Returns whether a try of all nodes must confirm it.
+    [[nodiscard]] bool wants_try(const QueueReply& reply, TimePoint now) {
+        const std::int64_t holder = reply.outlook < QueueReply::between_holders ? reply.holder : 0;
+        if (std::exchange(holder_, holder) != holder) {
+            // A reader that waits for a group would take the other nodes in the gap that follows.
+            const bool may_be_emptying = limit_ > 1 && holder == holder_of_other_type;
+            due_at_ = saturating_add(now, may_be_emptying ? time_to_empty : time_to_claim);
+            pause_ = Duration::zero();
+        }
+        return has_other_nodes() && reply.ahead == 0 && reply.was_queued && holder != 0 && now >= due_at_ &&
+               reply.holder_ttl.value_or(worth_awaiting) >= worth_awaiting;
+    }
+
+    /// A digest of the token on the node of the queue.
+    [[nodiscard]] std::int64_t holder() const { return holder_; }
+
+    /// Call when such a try has failed. Those tries get rarer while they show that the key is no leftover, if they
+    /// leave keys to give back (`is_costly`), or if that holder `tells` of its release.
+    void note_try(bool holder_has_quorum, bool is_costly, bool tells, TimePoint now) {
+        const Duration longest =
+            is_costly ? longest_pause : static_cast<int>(nodes_) * quiet_pause_for_each_node;
+        const bool gets_rarer = holder_has_quorum && (is_costly || tells);
+        pause_ = gets_rarer ? std::clamp(2 * pause_, shortest_pause, longest) : Duration::zero();
+        due_at_ = saturating_add(now, pause_);
+    }
+
+    /// Whether the key on the node of the queue may be a leftover, of whose end no message tells.
+    [[nodiscard]] bool suspects_leftover() const { return has_other_nodes() && pause_ == Duration::zero(); }
+
+    /// Call when only other nodes have refused a turn. Returns the pause before the next try, if the turn is kept.
+    [[nodiscard]] std::optional<Duration> keep_turn(Duration retry_interval) {
+        if (retries_ == most_retries) return std::nullopt;
+        return (std::min)(retry_interval, first_pause_in_turn * (1 << retries_++));
+    }
+
+  private:
+    static constexpr Duration longest_poll = std::chrono::milliseconds{250};
+    // A new holder may still be claiming the other nodes.
+    static constexpr Duration time_to_claim = std::chrono::milliseconds{10};
+    // A group takes up to 0.9 s to empty before a gap.
+    static constexpr Duration time_to_empty = std::chrono::seconds{1};
+    // The keys of one holder expire at slightly different times. A winner should get the queue's node, too.
+    static constexpr Duration worth_awaiting = std::chrono::milliseconds{40};
+    static constexpr Duration shortest_pause = std::chrono::milliseconds{100};
+    static constexpr Duration longest_pause = std::chrono::seconds{30};
+    // It keeps a standby under three requests a second, on any number of nodes.
+    static constexpr Duration quiet_pause_for_each_node = std::chrono::milliseconds{700};
+    static constexpr Duration first_pause_in_turn = std::chrono::milliseconds{1};
+    static constexpr int most_retries = 9;  // until a grant; their pauses add up to at most 511 ms
+
+    std::size_t nodes_;
+    std::int64_t limit_;
+    std::int64_t holder_ = 0;  // 0 in a gap or a reservation
+    Duration pause_{0};
+    TimePoint due_at_;
+    int retries_ = 0;
+};
+
+}  // namespace kunci::protocol

@@ -1,0 +1,326 @@
+#pragma once
+
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/detail/jitter.hpp>
+#include <kunci/detail/small_bytes.hpp>
+#include <kunci/detail/token_kind.hpp>
+#include <kunci/detail/traces.hpp>
+#include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
+#include <kunci/engine/protocol/queue/queue_news.hpp>
+#include <kunci/engine/protocol/queue/queue_poll.hpp>
+#include <kunci/engine/protocol/quorum/split_votes.hpp>
+#include <kunci/engine/protocol/wait/times.hpp>
+#include <kunci/engine/protocol/wait/wait_report.hpp>
+#include <kunci/errc.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string_view>
+#include <utility>
+
+namespace kunci::protocol {
+
+/// One call that wants a lock. It tries once, and then sends only what its `Line` tells it to. A state machine on top
+/// of a `Lease`: it uses no clock, thread or socket. Not thread-safe.
+///
+/// When a step has ended, the driver calls `end_step`, then `Line::note` if `needs_line()`, and then `go_on`.
+class Caller {
+  public:
+    enum class State : std::uint8_t {
+        pausing,    ///< It tries at `wake_at()`, without being told.
+        trying,     ///< A step: its lease asks for the lock.
+        polling,    ///< A step: it asks the queue, for its line.
+        following,  ///< It awaits releases of its own client. The driver calls `end_following`.
+        standing,   ///< It awaits the word of its line. The driver calls `Line::attend` each time it wakes.
+        granted,
+        given_up,
+        cancelled,
+    };
+
+    /// What a caller needs from the task that runs it. No function may block.
+    class Owner {
+      public:
+        /// The only function that another caller's thread may call.
+        virtual void wake() noexcept = 0;
+        /// See `tasks::Pump::may_poll`.
+        [[nodiscard]] virtual bool may_send(bool is_routine) = 0;
+        [[nodiscard]] virtual kunci::detail::SmallBytes<40> new_token() = 0;
+        /// These two leave their work to the background.
+        virtual void give_back(Lease& spent) = 0;
+        virtual void leave_queue(std::string_view name, NodeIndex node) noexcept = 0;
+        /// Asks the background for the releases of this key that `nodes` have not answered.
+        virtual void hurry_releases(kunci::detail::NodeSet nodes, bool follows) = 0;
+
+      protected:
+        ~Owner() = default;
+    };
+
+    /// `owed_on`: the nodes where the client's own keys may be in the way of the first try.
+    /// REQUIRES: `lease` is idle. It and `owner` outlive this.
+    Caller(Owner& owner, Lease& lease, RetryPolicy policy, std::uint64_t seed,
+           kunci::detail::NodeSet owed_on = {})
+        : owner_{owner}, lease_{lease}, policy_{policy}, jitter_{seed}, owed_on_{owed_on} {
+        if (terms().hand_off && !lease.tries_in_rounds() && !wait::is_short(policy, 1))
+            lease.leave_gaps_to_others();
+    }
+    Caller(const Caller&) = delete;
+    Caller& operator=(const Caller&) = delete;
+
+    // ---- requests and outcomes -------------------------------------------------------------------------
+
+    [[nodiscard]] std::optional<Request> next_request(TimePoint now) {
+        if (state_ == State::pausing && now >= wake_at_) {
+            if (has_run_out(now)) return std::nullopt;
+            begin_attempt(now);
+            begin_try(now);
+        }
+        if (!awaits_outcomes()) return std::nullopt;
+        return poll_ ? poll_->next_request(lease_.key().view(), limit_.deadline) : lease_.next_request(now);
+    }
+
+    void on_outcome(NodeIndex node, std::uint64_t id, const Outcome& outcome, TimePoint now) {
+        if (poll_) return poll_->on_outcome(outcome);
+        lease_.on_outcome(node, id, outcome, now);
+    }
+
+    [[nodiscard]] bool awaits_outcomes() const {
+        return is_in_step() &&
+               (poll_ ? poll_->state != QueuePoll::State::ended : lease_.try_state() == LeaseTry::pending);
+    }
+    void forget_requests() { lease_.forget_requests(); }
+    [[nodiscard]] Command recall_command() const { return lease_.recall_command(); }
+    [[nodiscard]] TimePoint wake_at() const {
+        if (!is_in_step()) return wake_at_;
+        return poll_ ? (TimePoint::max)() : lease_.wake_at();
+    }
+
+    // ---- between two steps -----------------------------------------------------------------------------
+
+    /// Call when `has_ended_step()`, and the remaining requests are forgotten. The line judges a poll.
+    void end_step(TimePoint now) {
+        ended_at_ = now;
+        if (found() == LeaseTry::failed && verdict().code == Errc::cancelled) return cancel();
+        if (poll_) return;
+        // A node that keeps up with the others does not hang. The whole link is slow.
+        if (trouble_ && trouble_->silent_node && lease_.refusing_nodes().has(*trouble_->silent_node))
+            trouble_.reset();
+        if (found() == LeaseTry::granted) {
+            state_ = State::granted;
+            return;
+        }
+        if (verdict().holder == holder_of_other_type && !lease_.is_shared()) lease_.note_readers();
+        split_pause_ =
+            split_votes_.note(lease_.vote_was_split(), time_for_step(), policy_.retry_interval, jitter_);
+        end_attempt();
+        // The key may be ours. It would refuse every other token.
+        if (found() == LeaseTry::failed && !lease_.tries_in_rounds() && lease_.may_hold_a_key())
+            try_again(end_of_rest(policy_.retry_interval));
+    }
+
+    [[nodiscard]] bool needs_line() const {
+        return state_ != State::cancelled && (is_in_line() || (!is_over() && !policy_.once()));
+    }
+
+    /// Gives back what a failed try has left, and sees to the client's own keys that may have refused it.
+    void go_on(TimePoint now) {
+        if (state_ != State::standing) return;
+        const bool is_refused = found() == LeaseTry::refused;
+        if (poll_) {
+            if (is_refused) owner_.hurry_releases(kunci::detail::NodeSet::of(poll_->node), false);
+            return;
+        }
+        // The round after a split vote comes soon, and must not find the keys of this one.
+        const bool is_in_own_way = split_pause_ && is_spent();
+        const kunci::detail::NodeSet nodes =
+            lease_.refusing_nodes() | (is_in_own_way ? lease_.granting_nodes() : kunci::detail::NodeSet{});
+        const bool was_in_own_way = is_refused && std::exchange(owed_on_, {}).meets(nodes);
+        // A line hears of each release, so its callers need not follow the earlier ones.
+        const bool follows = is_in_own_way || (was_in_own_way && policy_.once());
+        if (is_spent() || lease_.tries_in_rounds() || claim_ >= Claim::for_entry)
+            renew(owner_.new_token().view());
+        claim_ = Claim::alone;
+        if (is_refused) owner_.hurry_releases(nodes, follows);
+        if (!follows) return end_following(false);
+        state_ = State::following;
+        wake_at_ = (std::min)(policy_.ends_at(), saturating_add(now, terms().operation_timeout));
+    }
+
+    /// `are_released`: the keys that it has followed are gone.
+    void end_following(bool are_released) {
+        state_ = State::standing;
+        if (!policy_.once()) return;
+        state_ = are_released || split_pause_ ? State::pausing : State::given_up;
+        wake_at_ = saturating_add(ended_at_, split_pause_.value_or(Duration::zero()));
+    }
+
+    /// Ends the wait now, even in a step.
+    void cancel() {
+        if (!is_over()) state_ = State::cancelled;
+    }
+
+    /// For a forked child, which has none of the parent's lines.
+    void forget_line() {
+        place_ = {};
+        claim_ = Claim::alone;
+        if (state_ == State::standing) try_again((TimePoint::min)());
+    }
+
+    /// Returns once what the subscription must know of the last poll. That waits for the try that follows the poll.
+    [[nodiscard]] std::optional<QueueTrouble> take_trouble() {
+        return state_ == State::trying ? std::nullopt : std::exchange(trouble_, std::nullopt);
+    }
+
+    // ---- state -----------------------------------------------------------------------------------------
+
+    [[nodiscard]] State state() const { return state_; }
+    [[nodiscard]] bool is_over() const { return state_ >= State::granted; }
+    [[nodiscard]] bool is_in_step() const { return state_ == State::trying || state_ == State::polling; }
+    [[nodiscard]] bool has_ended_step() const { return is_in_step() && !awaits_outcomes(); }
+    [[nodiscard]] bool is_in_line() const { return place_.rank.second != 0; }
+    /// Whether the wait has ended because the lock is taken.
+    [[nodiscard]] bool is_refused() const { return state_ == State::given_up && report_.refused(); }
+    [[nodiscard]] bool may_queue() const {
+        return (terms().hand_off || terms().lacks_messages) && !lease_.hand_over_is_forbidden() &&
+               LockCommands::has_queue(lease_.key().view());
+    }
+    [[nodiscard]] const RetryPolicy& retry_policy() const { return policy_; }
+    [[nodiscard]] const LeaseTerms& terms() const { return lease_.terms(); }
+    /// The number of polls and tries: its own, and those of its line. A poll that goes on with a try counts once.
+    [[nodiscard]] std::size_t attempts() const { return attempts_; }
+    /// Why the lock has not been granted, as far as is known.
+    [[nodiscard]] const WaitReport& report() const { return report_; }
+
+  private:
+    friend class Line;
+
+    /// Why it tries. From `for_entry` on, it has the token of the line's entry.
+    enum class Claim : std::uint8_t {
+        alone,       // no line has told it to
+        for_room,    // the lock may have room
+        in_company,  // a reader ahead of it has had the turn, which counts for this one too
+        for_entry,   // the queue cannot say whether the lock is reserved
+        for_quorum,  // see `QuorumWait::wants_try`
+        in_turn,
+    };
+
+    /// A time by which callers are sorted, and the number of the caller in its line, from 1.
+    using Rank = std::pair<Duration, std::uint64_t>;
+
+    /// What the line knows of it. Other callers' threads use that too, under the mutex of the line.
+    struct Place {
+        Rank rank;  // by the time of its call
+        std::size_t results_heard = 0;
+        TimePoint not_before = (TimePoint::min)();
+        TimePoint sleeps_until = (TimePoint::min)();
+        bool owes_result = false;  // the line awaits the end of its poll or claim
+    };
+
+    void begin_attempt(TimePoint now) {
+        ends_by_ = attempts_++ == 0 ? policy_.end_of_first_try(now) : policy_.ends_at();
+    }
+
+    void begin_step(State step, Duration timeout, TimePoint now) {
+        state_ = step;
+        limit_ = policy_.limit_of_try(now, (std::min)(timeout, terms().try_timeout()), ends_by_);
+        began_at_ = now;
+    }
+
+    void begin_try(TimePoint now) {
+        begin_step(State::trying, (Duration::max)(), now);
+        poll_.reset();
+        const bool can_wait_for_gap =
+            saturating_until(now, policy_.ends_at()) >= wait::time_for_gap_of_readers;
+        lease_.set_manner(claim_ == Claim::in_company ? Manner::ignores_queue
+                          : policy_.once()            ? Manner::tries
+                          : can_wait_for_gap          ? Manner::waits
+                                                      : Manner::hurries);
+        lease_.begin(limit_.deadline, limit_.is_last);
+    }
+
+    /// Call after a step that has not got the lock. A temporary failure does not end the wait.
+    void end_attempt() {
+        report_.note(found(), verdict(), was_cut_off());
+        const bool is_hopeless = report_.is_permanent() || (policy_.once() && found() == LeaseTry::failed);
+        state_ = is_hopeless || ended_at_ >= policy_.ends_at() ? State::given_up : State::standing;
+    }
+
+    /// Repeats the claim with the same token, if the wait goes on.
+    void try_again(TimePoint at) {
+        if (is_over()) return;
+        state_ = State::pausing;
+        wake_at_ = has_time(at, wait::PollTime::margin) ? at : policy_.ends_at();
+    }
+
+    /// A token that is given back is never used again.
+    void renew(std::string_view token) {
+        if (is_spent()) {
+            Lease spent = lease_;
+            owner_.give_back(spent);
+        }
+        lease_.renew(token);
+    }
+
+    /// Gives up if the wait is over. Each wait gets at least one result.
+    [[nodiscard]] bool has_run_out(TimePoint now) {
+        if (!has_time(now, {})) state_ = State::given_up;
+        return is_over();
+    }
+    /// A step whose reply comes after the wait could only turn a definite result into an unknown one.
+    [[nodiscard]] bool has_time(TimePoint at, Duration needed) const {
+        return attempts_ == 0 || saturating_add(at, needed) < policy_.ends_at();
+    }
+
+    // ---- the last step, once it has ended --------------------------------------------------------------
+
+    [[nodiscard]] const Verdict& verdict() const { return poll_ ? poll_->verdict : lease_.verdict(); }
+    [[nodiscard]] LeaseTry found() const {
+        if (!poll_) return lease_.try_state();
+        return poll_->verdict.is_definite() ? LeaseTry::refused : LeaseTry::failed;
+    }
+    [[nodiscard]] bool is_spent() const { return lease_.owes_a_release(HolderIs::unaware); }
+    [[nodiscard]] bool is_late() const { return ended_at_ >= limit_.deadline; }
+    [[nodiscard]] bool has_timed_out() const {
+        const Errc group = group_of(verdict().code);
+        return is_late() && found() == LeaseTry::failed &&
+               (group == Errc::unreachable || group == Errc::maybe_executed);
+    }
+    /// Whether the wait has ended before the reply came. That says nothing to callers with more time.
+    [[nodiscard]] bool was_cut_off() const { return limit_.ends_with_wait && has_timed_out(); }
+    [[nodiscard]] Duration time_for_step() const {
+        return wait::PollTime::estimate(is_late() ? Duration::zero() : ended_at_ - began_at_);
+    }
+    /// When to go on after a failure. If there was no reply, the timeout has served as the pause.
+    [[nodiscard]] TimePoint end_of_rest(Duration retry_interval) {
+        return is_late() ? ended_at_
+                         : wait::after(ended_at_, (std::min)(retry_interval, wait::longest_rest), jitter_);
+    }
+
+    Owner& owner_;
+    Lease& lease_;
+    const RetryPolicy policy_;
+    kunci::detail::Jitter jitter_;
+    kunci::detail::NodeSet owed_on_;
+    State state_ = State::pausing;
+    Claim claim_ = Claim::alone;
+    Place place_;
+    TimePoint wake_at_ = (TimePoint::min)();
+    std::size_t attempts_ = 0;
+    WaitReport report_;
+    SplitVotes split_votes_;
+    std::optional<QueueTrouble> trouble_;
+
+    // The current step, or else the last one:
+    std::optional<QueuePoll> poll_;  // empty for a try
+    Deadline ends_by_;               // for a poll and its try together
+    TryLimit limit_{};
+    TimePoint began_at_;
+    TimePoint ended_at_;
+    std::optional<Duration> split_pause_;
+};
+
+}  // namespace kunci::protocol

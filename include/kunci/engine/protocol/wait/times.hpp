@@ -1,0 +1,82 @@
+#pragma once
+
+#include <kunci/detail/jitter.hpp>
+#include <kunci/detail/token_kind.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
+#include <kunci/scripts/group_functions.hpp>
+#include <kunci/scripts/script.hpp>
+#include <kunci/time.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <utility>
+
+// The times by which a wait goes. `QueuePace` has those of an entry in the queue.
+
+namespace kunci::protocol::wait {
+
+/// A result counts as new for this long. It also is the longest pause of a line that must poll soon.
+inline constexpr Duration moment = std::chrono::milliseconds{50};
+/// The longest pause after a failure, which does not show when the lock becomes free.
+inline constexpr Duration longest_rest = std::chrono::seconds{1};
+
+/// A gap must not make a wait fail. So a wait needs the time in which a group lets nobody in, and a third more.
+inline constexpr Duration time_for_gap_of_readers =
+    std::chrono::milliseconds{scripts::constant(scripts::closing_functions, "READERS_EMPTY_MS") * 4 / 3};
+inline constexpr Duration time_for_gap_of_places =
+    std::chrono::milliseconds{(scripts::constant(scripts::closing_functions, "PLACES_EMPTY_MS") +
+                               scripts::constant(scripts::closing_functions, "RARE_GAP_MS")) *
+                              4 / 3};
+
+/// Whether a wait is too short to stand behind others without a try. They may wait only for a gap.
+[[nodiscard]] inline bool is_short(const RetryPolicy& policy, std::int64_t limit) {
+    if (limit == 1) return policy.wait_timeout < 2 * RetryPolicy::shortest_first_try;
+    return policy.wait_timeout <
+           (limit == kunci::detail::no_limit ? time_for_gap_of_readers : time_for_gap_of_places);
+}
+
+/// Whether a wait begins with a try, though its client has left the queue only `away_for` ago. Brief waits with pauses
+/// between them miss most of their turns, so they need the gaps.
+[[nodiscard]] inline bool needs_gap(const RetryPolicy& policy, std::int64_t limit, Duration away_for) {
+    if (limit > 1) return is_short(policy, limit);
+    return policy.wait_timeout <= (std::min)(RetryPolicy::shortest_first_try, 4 * away_for);
+}
+
+/// Returns the end of a pause of at most `longest`. The jitter keeps clients out of step.
+[[nodiscard]] inline TimePoint after(TimePoint start, Duration longest, kunci::detail::Jitter& jitter) {
+    return saturating_add(start, longest - jitter.up_to(longest / 2));
+}
+
+/// Until when a cancelled caller that need not block awaits the outcomes in flight. They tell what it must release, and
+/// so save the echoes. A Redlock waits briefly, because its keys on the other nodes wait too.
+[[nodiscard]] inline TimePoint last_outcomes_by(TimePoint cancelled_at, const LeaseTerms& terms) {
+    return saturating_add(cancelled_at,
+                          terms.nodes > 1 ? moment : background_timeout(terms.operation_timeout));
+}
+
+/// How long a line expects a poll and a claim to take. Value type.
+class PollTime {
+  public:
+    static constexpr Duration margin = std::chrono::milliseconds{1};
+
+    [[nodiscard]] static Duration estimate(Duration round_trip) { return 2 * round_trip + margin; }
+
+    /// Steps that overlap count as one, because one stall delays them all.
+    void note(Duration estimate, TimePoint began_at, TimePoint ended_at) {
+        if (began_at < noted_at_ && estimate >= last_) return;
+        if (std::exchange(noted_at_, ended_at) != (TimePoint::min)()) before_ = last_;
+        last_ = estimate;
+    }
+
+    [[nodiscard]] Duration last() const { return last_; }
+    /// The smaller of the last two estimates. One slow step must not end the polling long before the wait.
+    [[nodiscard]] Duration least() const { return (std::min)(last_, before_); }
+
+  private:
+    Duration last_ = margin;
+    Duration before_ = RetryPolicy::shortest_first_try;
+    TimePoint noted_at_ = (TimePoint::min)();
+};
+
+}  // namespace kunci::protocol::wait

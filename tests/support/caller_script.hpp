@@ -1,0 +1,112 @@
+#pragma once
+
+#include <kunci/engine/protocol/wait/caller.hpp>
+#include <kunci/engine/protocol/wait/line.hpp>
+
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace kunci::test {
+
+/// What the callers of one client share for one lock. The client has subscribed on node 0.
+struct LineScript {
+    /// Sends a message to the line's entry, if it has one.
+    void tell(std::string_view word) {
+        if (line) static_cast<void>(line->hear({word, line->entry().name(), "lock:k"}, now));
+    }
+
+    /// 0 ends the subscription.
+    void subscribe(std::uint64_t session, protocol::NodeIndex node = 0) {
+        news.session = session;
+        news.node = node;
+        if (line) line->note_subscription(now);
+    }
+
+    TimePoint now{std::chrono::hours{1}};
+    protocol::QueueNews news{protocol::Channel{"0123456789abcdef"}, 1};
+    std::optional<protocol::Line> line;
+    int tokens = 0;
+    std::vector<std::string> left;            ///< The names that have left the queue.
+    std::vector<protocol::Lease> given_back;  ///< To the background.
+    std::vector<protocol::QueueTrouble> troubles;
+};
+
+/// Runs a `Caller` as `tasks::Acquire` does, without a thread and without chance.
+class CallerScript : protocol::Caller::Owner {
+  public:
+    using State = protocol::Caller::State;
+
+    CallerScript(LineScript& its_client, protocol::Lease& its_lease, const protocol::RetryPolicy& policy,
+                 std::uint64_t seed = 2, kunci::detail::NodeSet owed_on = {})
+        : caller{*this, its_lease, policy, seed, owed_on},
+          client_{its_client},
+          lease_{its_lease},
+          seed_{seed} {}
+    CallerScript(const CallerScript&) = delete;
+    CallerScript& operator=(const CallerScript&) = delete;
+    virtual ~CallerScript() { leave(); }
+
+    void enter(const std::optional<protocol::RecentQueue>& recent = {}) {
+        line().enter(caller, recent, client_.now);
+    }
+
+    /// Does all that is due, up to the next request.
+    void advance() {
+        if (caller.has_ended_step()) end_step();
+        if (caller.state() == State::following) caller.end_following(releases_succeed);
+        if (caller.state() == State::standing) line().attend(caller, client_.now);
+    }
+
+    void end_step() {
+        caller.forget_requests();
+        caller.end_step(client_.now);
+        review_subscription();
+        if (caller.needs_line()) line().note(caller, client_.now);
+        caller.go_on(client_.now);
+        review_subscription();
+    }
+
+    void leave() {
+        if (!caller.is_in_line()) return;
+        line().leave(caller, client_.now);
+        if (line().empty()) client_.line.reset();
+    }
+
+    protocol::Caller caller;
+    bool releases_succeed = true;
+    int wakes = 0;
+
+  private:
+    protocol::Line& line() {
+        return client_.line ? *client_.line : client_.line.emplace(client_.news, lease_.terms(), seed_);
+    }
+
+    void review_subscription() {
+        const auto trouble = caller.take_trouble();
+        if (trouble) client_.troubles.push_back(*trouble);
+        if (trouble && !trouble->unheard_since) client_.subscribe(0);
+    }
+
+    void wake() noexcept override { ++wakes; }
+    bool may_send(bool /*is_routine*/) override { return true; }
+    kunci::detail::SmallBytes<40> new_token() override {
+        std::string token = std::to_string(++client_.tokens);
+        token.insert(0, kunci::detail::token_digits - token.size(), 'a');
+        return kunci::detail::SmallBytes<40>{token.append(kunci::detail::kind_of(lease_.token()))};
+    }
+    void give_back(protocol::Lease& spent) override { client_.given_back.push_back(spent); }
+    void leave_queue(std::string_view name, protocol::NodeIndex /*node*/) noexcept override {
+        client_.left.emplace_back(name);
+    }
+    void hurry_releases(kunci::detail::NodeSet /*nodes*/, bool /*follows*/) override {}
+
+    LineScript& client_;
+    protocol::Lease& lease_;
+    std::uint64_t seed_;
+};
+
+}  // namespace kunci::test

@@ -1,0 +1,254 @@
+// Several callers in one line: which of them takes a step, and what the others learn of it.
+#include <kunci/engine/protocol/wait/line.hpp>
+
+#include "support/scripted_waiter.hpp"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <string>
+
+namespace kunci::protocol::line_test {
+
+using namespace std::chrono_literals;
+using test::LeaseScript;
+using test::queued;
+using test::scripted::Waiter;
+using test::scripted::Words;
+
+constexpr LeaseTerms places{.hand_off = true, .limit = 50};
+constexpr LeaseTerms readers{.hand_off = true, .limit = kunci::detail::no_limit};
+
+Outcome claimed_with_room(std::int64_t room) {
+    return Reply::array({Reply::integer(1), Reply::integer(-2), Reply::integer(room)});
+}
+
+class LineTest : public ::testing::Test {
+  protected:
+    /// The first one joins the queue. All sleep afterwards.
+    void line_up(std::size_t count, const LeaseTerms& terms = Waiter::one_node) {
+        all_.emplace_back(client_, terms).queue_up(queued(5, 1234));
+        all_[0].advance();
+        while (all_.size() < count) arrive(terms);
+    }
+
+    Waiter& arrive(const LeaseTerms& terms = Waiter::one_node, Duration wait_timeout = 1h) {
+        Waiter& waiter = all_.emplace_back(client_, terms, wait_timeout);
+        waiter.enter();
+        waiter.advance();
+        return waiter;
+    }
+
+    /// Wakes all. Returns a letter for each: it claims, polls or stands, or has ended.
+    std::string states() {
+        std::string letters;
+        for (Waiter& each : all_) {
+            each.advance();
+            if (each.caller.is_over()) each.leave();
+            const Caller::State state = each.caller.state();
+            letters += each.caller.is_over()              ? '-'
+                       : state == Caller::State::standing ? 's'
+                       : state == Caller::State::polling  ? 'p'
+                                                          : 'c';
+        }
+        return letters;
+    }
+
+    test::LineScript client_;
+    std::deque<Waiter> all_;
+};
+
+// ---- the entry ---------------------------------------------------------------------------------------------
+
+TEST_F(LineTest, keeps_its_entry_when_a_caller_gives_up_and_lends_the_token_to_the_next) {
+    line_up(2);
+    const std::string name = all_[0].name_sent();
+    all_[0].leave();
+    EXPECT_GE(all_[1].pause(), 500ms);
+    EXPECT_EQ(all_[1].poll({queued(5, 1234)}), Words{"queue_up"});
+    EXPECT_EQ(all_[1].name_sent(), name);
+    client_.tell("turn");
+    EXPECT_EQ(all_[1].poll({LeaseScript::claimed()}), Words{"claim"});
+    EXPECT_EQ(all_[1].name_of_token(), name);
+    EXPECT_TRUE(client_.left.empty());
+}
+
+TEST_F(LineTest, never_lends_a_token_again_whose_claim_may_still_succeed) {
+    line_up(2);
+    const std::string name = all_[0].name_sent();
+    client_.tell("turn");
+    all_[0].poll({LeaseScript::maybe_executed()}, 1s);
+    EXPECT_EQ(states(), "cs");
+    all_[0].leave();
+    EXPECT_EQ(client_.left, Words{name});
+    all_[1].poll({queued(0, 1234)});
+    EXPECT_NE(all_[1].name_sent(), name);
+    EXPECT_EQ(all_[1].ticket_sent(), "1234");
+}
+
+TEST_F(LineTest, takes_the_token_from_a_caller_that_was_refused) {
+    line_up(2);
+    const std::string name = all_[0].name_sent();
+    client_.tell("turn");
+    all_[0].poll({LeaseScript::claim_refused(9000)});
+    EXPECT_NE(all_[0].name_of_token(), name);
+    EXPECT_EQ(states(), "ps");
+}
+
+TEST_F(LineTest, goes_to_the_end_of_the_queue_after_its_turn) {
+    line_up(2);
+    client_.tell("turn");
+    all_[0].poll({LeaseScript::claimed()});
+    EXPECT_EQ(states(), "-s");
+    EXPECT_EQ(all_[1].poll({queued(5)}), Words{"queue_up"});
+    EXPECT_EQ(all_[1].ticket_sent(), "0");
+}
+
+TEST_F(LineTest, polls_after_a_release_of_its_client_only_if_that_has_not_handed_over) {
+    line_up(2);
+    client_.line->note_release(true, client_.now);
+    EXPECT_EQ(states(), "ss");
+    client_.line->note_release(false, client_.now);
+    EXPECT_EQ(states(), "ps");
+}
+
+TEST_F(LineTest, without_an_entry_tries_after_a_release_and_joins_the_queue_after_a_hand_over) {
+    line_up(3);
+    client_.tell("turn");
+    all_[0].poll({LeaseScript::claimed()});
+    client_.line->note_release(false, client_.now);
+    EXPECT_EQ(all_[1].poll({LeaseScript::ok()}), Words{"SET"});
+    client_.line->note_release(true, client_.now);
+    EXPECT_EQ(states(), "--p");
+}
+
+// ---- room --------------------------------------------------------------------------------------------------
+
+TEST_F(LineTest, lets_as_many_claim_as_there_is_room_for) {
+    line_up(7, places);
+    client_.tell("turn");
+    EXPECT_EQ(states(), "cssssss");
+    all_[0].poll({claimed_with_room(3)});
+    EXPECT_EQ(states(), "-cccsss");
+    all_[1].poll({claimed_with_room(2)});
+    EXPECT_EQ(states(), "--ccsss") << "those two places are being claimed";
+    client_.line->note_release(false, client_.now);
+    EXPECT_EQ(states(), "--cccss");
+}
+
+TEST_F(LineTest, puts_refused_callers_back_in_their_order_and_then_joins_the_queue) {
+    line_up(4, places);
+    client_.tell("turn");
+    all_[0].poll({claimed_with_room(2)});
+    EXPECT_EQ(states(), "-ccs");
+    all_[1].poll({LeaseScript::claim_refused(9000)});
+    EXPECT_EQ(states(), "-scs");
+    all_[2].poll({LeaseScript::claim_refused(9000)});
+    EXPECT_EQ(states(), "-pss");
+}
+
+TEST_F(LineTest, lets_its_readers_use_one_turn_but_no_later_reader) {
+    line_up(3, readers);
+    client_.tell("turn");
+    all_[0].poll({LeaseScript::claimed()});
+    EXPECT_EQ(states(), "-cc");
+    all_[1].poll({LeaseScript::claimed()});
+    EXPECT_EQ(all_[1].sent.at(0).command[2], "1") << "it names no key of the queue";
+    arrive(readers).poll({LeaseScript::claim_refused(9000)});
+    EXPECT_EQ(all_[3].sent.at(0).command[2], "4");
+    all_[2].poll({LeaseScript::claimed()});
+    EXPECT_EQ(states(), "---p");
+}
+
+TEST_F(LineTest, wakes_each_of_a_thousand_readers_once) {
+    line_up(1000, readers);
+    client_.tell("turn");
+    for (Waiter& each : all_) {
+        each.poll({LeaseScript::claimed()});
+        each.leave();
+    }
+    EXPECT_TRUE(
+        std::ranges::all_of(all_, [](const Waiter& each) { return each.is_granted() && each.wakes == 1; }));
+}
+
+// ---- time --------------------------------------------------------------------------------------------------
+
+TEST_F(LineTest, gives_its_turn_to_the_first_caller_with_time_for_a_claim) {
+    all_.emplace_back(client_, Waiter::one_node, 1s).poll({LeaseScript::taken()}, 30ms);
+    all_[0].poll({queued(5)}, 30ms);
+    arrive();
+    client_.now += 920ms;
+    client_.tell("turn");
+    EXPECT_EQ(states(), "sc");
+    client_.now += 20ms;
+    EXPECT_EQ(states(), "-c");
+    EXPECT_TRUE(all_[0].caller.is_refused());
+}
+
+TEST_F(LineTest, lets_a_caller_try_alone_shortly_before_its_end_if_it_has_no_result) {
+    line_up(1);
+    client_.now += 1s;
+    EXPECT_EQ(states(), "p");  // and that poll hangs
+    Waiter& late = arrive(Waiter::one_node, 500ms);
+    EXPECT_EQ(late.pause(), 400ms);
+    EXPECT_EQ(late.poll({LeaseScript::unreachable()}), Words{"SET"});
+    client_.now += 100ms;
+    EXPECT_EQ(states(), "p-");
+    EXPECT_EQ(late.caller.report().verdict().code, Errc::unreachable)
+        << "the refusal is older than this wait";
+}
+
+TEST_F(LineTest, tells_nobody_of_a_step_that_the_end_of_a_wait_has_cut_off) {
+    all_.emplace_back(client_, Waiter::one_node, 500ms).queue_up(queued(0));
+    arrive();
+    all_[0].poll({LeaseScript::maybe_executed()}, 500ms);
+    EXPECT_EQ(states(), "-p");
+    EXPECT_TRUE(all_[1].caller.report().refused());
+}
+
+TEST_F(LineTest, is_not_held_up_by_a_caller_whose_ttl_is_too_short_for_the_link) {
+    line_up(1, {.ttl = 10ms, .hand_off = true});
+    arrive();
+    client_.tell("turn");
+    all_[0].poll({LeaseScript::claimed()}, 20ms);
+    EXPECT_EQ(states(), "cp");
+}
+
+// ---- the client's own keys ---------------------------------------------------------------------------------
+
+TEST_F(LineTest, is_not_needed_by_a_single_try_which_follows_earlier_releases_and_asks_once_more) {
+    for (const bool succeed : {false, true}) {
+        Waiter single{client_, Waiter::one_node, 0s, kunci::detail::NodeSet::of(0)};
+        single.releases_succeed = succeed;
+        single.poll({LeaseScript::taken()});
+        EXPECT_EQ(single.caller.state(), Caller::State::following);
+        EXPECT_EQ(single.caller.wake_at(), client_.now + 1s);
+        EXPECT_EQ(single.poll({LeaseScript::claim_refused(9000)}).size(), succeed ? 1U : 0U);
+        EXPECT_TRUE(single.caller.is_refused());
+        EXPECT_FALSE(client_.line);
+    }
+}
+
+TEST_F(LineTest, follows_the_release_of_a_split_round_but_not_beyond_the_wait) {
+    Waiter waiter{client_, Waiter::three_nodes, 300ms};
+    waiter.poll({LeaseScript::ok(), LeaseScript::taken(), LeaseScript::unreachable()});
+    EXPECT_EQ(waiter.caller.state(), Caller::State::following);
+    EXPECT_EQ(waiter.caller.wake_at(), client_.now + 300ms);
+    EXPECT_TRUE(client_.given_back.at(0).may_hold_a_key());
+    EXPECT_NE(client_.given_back.at(0).token(), waiter.lease.token());
+}
+
+TEST_F(LineTest, follows_no_other_round_and_gives_back_only_one_with_keys) {
+    Waiter waiter{client_, {.nodes = 3}};
+    waiter.poll({3, LeaseScript::taken()});
+    EXPECT_TRUE(client_.given_back.empty());
+    waiter.poll({LeaseScript::claimed(), LeaseScript::unreachable(), LeaseScript::unreachable()});
+    EXPECT_EQ(waiter.caller.state(), Caller::State::standing);
+    EXPECT_EQ(client_.given_back.size(), 1U);
+}
+
+}  // namespace kunci::protocol::line_test
