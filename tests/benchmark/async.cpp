@@ -10,19 +10,17 @@
 #include "program.hpp"
 #include "server.hpp"
 #include "short_delay.hpp"
+#include "spawn.hpp"
 #include "support/monitor.hpp"
 #include "support/process_facts.hpp"
 #include "support/redis_server.hpp"
 #include "times.hpp"
 
-#include <asio/awaitable.hpp>
-#include <asio/co_spawn.hpp>
 #include <asio/io_context.hpp>
 
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
-#include <exception>
 #include <functional>
 #include <iomanip>
 #include <iostream>
@@ -59,15 +57,7 @@ It starts redis-servers of its own. The result is 1 if a bound is missed; on a b
 machine. --quick only shows that everything runs.
 )";
 
-using Task = asio::awaitable<void>;
 using Seconds = std::chrono::duration<double>;
-
-/// An exception of the task comes out of the call that runs the event loop.
-void spawn(asio::io_context& context, Task task) {
-    asio::co_spawn(context, std::move(task), [](const std::exception_ptr& error) {
-        if (error) std::rethrow_exception(error);
-    });
-}
 
 [[nodiscard]] HiredisConnection hiredis_to(int port) {
     return HiredisConnection{"redis://127.0.0.1:" + std::to_string(port)};

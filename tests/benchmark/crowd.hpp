@@ -3,6 +3,7 @@
 #include <kunci/hiredis.hpp>
 #include <kunci/kunci.hpp>
 
+#include <sys/prctl.h>
 #include <sys/resource.h>
 
 #include <chrono>
@@ -23,6 +24,14 @@ inline void allow_all_descriptors() {
     ::getrlimit(RLIMIT_NOFILE, &limit);
     limit.rlim_cur = limit.rlim_max;
     ::setrlimit(RLIMIT_NOFILE, &limit);
+}
+
+/// Recent kernels size a process's table of sleeping threads by the number of processors. With thousands of threads,
+/// each wake-up then searches a long list, which clients in separate processes would not. Older kernels refuse this.
+inline void widen_futex_table() {
+    constexpr int futex_hash = 78;  // PR_FUTEX_HASH
+    constexpr unsigned long set_slots = 1;
+    ::prctl(futex_hash, set_slots, 16384UL, 0UL, 0UL);
 }
 
 /// Threads that each repeat a step with a client of their own. To the server they are like as many processes.

@@ -15,8 +15,6 @@
 #include "take_turns.hpp"
 #include "turns.hpp"
 
-#include <sys/prctl.h>
-
 #include <algorithm>
 #include <atomic>
 #include <chrono>
@@ -217,14 +215,6 @@ class Standby {
     std::size_t writes_before_ = 0;
     std::chrono::nanoseconds begin_{};
 };
-
-/// Recent kernels size a process's table of sleeping threads by the number of processors. With thousands of threads,
-/// each wake-up then searches a long list, which clients in separate processes would not. Older kernels refuse this.
-void widen_futex_table() {
-    constexpr int futex_hash = 78;  // PR_FUTEX_HASH
-    constexpr unsigned long set_slots = 1;
-    ::prctl(futex_hash, set_slots, 16384UL, 0UL, 0UL);
-}
 
 bool measure(bool quick) {
     allow_all_descriptors();
