@@ -138,7 +138,7 @@ void add_run(CLI::App& app, RunOptions& options) {
     add_time(app, "--ttl", "How long the lock outlives this machine [30s]", options.lock.ttl);
     add_time(app, "--wait-timeout", "How long to wait for the lock [0; with --restart, unlimited]",
              options.lock.wait_timeout);
-    add_time(app, "--retry-interval", "The longest time between two looks [50ms]",
+    add_time(app, "--retry-interval", "The longest time between two polls [50ms]",
              options.lock.retry_interval);
     add_time(app, "--hold-at-least", "Keep it so long, however soon the command ends [0]",
              options.lock.hold_at_least);

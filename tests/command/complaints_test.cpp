@@ -2,14 +2,17 @@
 #include "fixtures.hpp"
 #include "program.hpp"
 #include "support/locks_on_redis.hpp"
+#include "support/monitor.hpp"
 #include "support/wall_clock.hpp"
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
 #include <chrono>
+#include <cmath>
 #include <memory>
 #include <string>
+#include <thread>
 #include <vector>
 
 namespace kunci::test {
@@ -93,7 +96,7 @@ TEST_F(Complaint, is_not_made_about_the_lock_of_another_library) {
 TEST_F(Complaint, is_not_made_by_a_machine_that_waits_for_another_library) {
     server.command({"HSET", "lock:job", "6f1c0b52-client:1", "1"});
     server.command({"EXPIRE", "lock:job", "600"});
-    EXPECT_EQ(of_firing({"--wait-timeout", "1500ms"}), "");  // it looks at the lock each second
+    EXPECT_EQ(of_firing({"--wait-timeout", "1500ms"}), "");  // it looks at the lock after a second
     Program waiter{server, run_arguments("job", {"--wait-timeout", "unlimited"}, {"echo", "it runs"})};
     server.command({"PEXPIRE", "lock:job", "200"});
     EXPECT_EQ(waiter.exit_code(), 0);
@@ -107,6 +110,38 @@ TEST_F(Complaint, is_made_once_by_a_machine_that_waits) {
     server.command({"DEL", "lock:job"});
     EXPECT_EQ(waiter.exit_code(), 0);
     EXPECT_EQ(std::ranges::count(waiter.err(), '\n'), 1) << waiter.err();
+}
+
+TEST_F(Complaint, is_made_by_a_standby_about_a_key_that_loses_its_expiry_later) {
+    server.command({"SET", "lock:job", std::string(32, 'a'), "EX", "600"});
+    const Program standby{server, run_arguments("job", {"--restart"}, {"true"})};
+    ASSERT_TRUE(poll_until([&] { return contains(standby.err(), "waiting"); }, 60s));
+    std::this_thread::sleep_for(1500ms);  // past its first look
+    EXPECT_FALSE(contains(standby.err(), "no expiry"));
+    server.command({"PERSIST", "lock:job"});
+    EXPECT_TRUE(poll_until([&] { return contains(standby.err(), "no expiry"); }, 60s));
+}
+
+TEST_F(Complaint, is_looked_for_less_and_less_often_and_not_within_the_retry_interval) {
+    for (const char* key : {"lock:usual", "lock:slow", "lock:leader"})
+        server.command({"SET", key, std::string(32, 'a'), "EX", "600"});
+    Monitor monitor{server};
+    const auto begun = std::chrono::steady_clock::now();
+    const Program usual{server, run_arguments("usual", {"--wait-timeout", "1h"}, {"true"})};
+    const Program slow{server,
+                       run_arguments("slow", {"--wait-timeout", "1h", "--retry-interval", "10m"}, {"true"})};
+    const Program standby{server, run_arguments("leader", {"--restart"}, {"true"})};
+    std::this_thread::sleep_for(3800ms);
+    const auto commands = monitor.stop();
+    const std::chrono::duration<double> time = std::chrono::steady_clock::now() - begun;
+
+    // The library never reads the history.
+    const auto full_looks = [&](const std::string& key) {
+        return std::ranges::count(commands, Arguments{"PTTL", "history:{lock:" + key + '}'});
+    };
+    EXPECT_LE(full_looks("usual"), std::ilogb(time.count() + 1));  // after 1 s, 3 s, 7 s and so on
+    EXPECT_LE(full_looks("slow"), 1);
+    EXPECT_LE(full_looks("leader"), 1);  // to say who leads
 }
 
 TEST_F(Complaint, is_made_once_a_day_about_a_holder_of_more_than_a_day) {

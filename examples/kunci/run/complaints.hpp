@@ -21,6 +21,16 @@
 
 namespace kunci::command {
 
+/// If this is false, `complaint_about_key` has none. It costs each server one request.
+[[nodiscard]] inline bool lacks_expiry_anywhere(const std::string& key, ServerSet& servers,
+                                                const Haste& haste) {
+    const Command read = Command{"PTTL"}.add_key(servers.key_prefix() + key);
+    return std::ranges::any_of(servers.ask({read}, haste), [](const Outcomes& server) {
+        const Outcome& outcome = server.of_commands.front();
+        return outcome.has_reply() && outcome.reply().integer() == -1;
+    });
+}
+
 /// Returns a complaint if the key never expires. A key with an expiry is a held lock, also if another library wrote it.
 [[nodiscard]] inline std::optional<std::string> complaint_about_key(const LockState& lock) {
     if (!lock.is_stuck) return std::nullopt;

@@ -2,6 +2,8 @@
 
 #include <kunci/time.hpp>
 
+#include <algorithm>
+#include <chrono>
 #include <condition_variable>
 #include <mutex>
 #include <stop_token>
@@ -14,6 +16,17 @@ inline bool pause_for(Duration time, const std::stop_token& stop) {
     std::unique_lock lock{mutex};
     std::condition_variable_any{}.wait_for(lock, stop, time, [] { return false; });
     return !stop.stop_requested();
+}
+
+/// When a waiter first looks whether its wait makes sense. No option delays that: most of what it can find is there
+/// from the start.
+inline constexpr Duration first_look_after = std::chrono::seconds{1};
+
+/// A standby may wait for months, and some providers charge for each request. The limit of an hour lets a waiter see
+/// the record of another machine's run before that expires.
+[[nodiscard]] inline Duration next_pause_between_looks(Duration last, TimeSpan retry_interval) {
+    const Duration doubled = (std::min)(2 * last, Duration{std::chrono::minutes{1}});
+    return std::clamp<Duration>(retry_interval.value(), doubled, std::chrono::hours{1});
 }
 
 }  // namespace kunci::command

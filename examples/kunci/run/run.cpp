@@ -181,7 +181,7 @@ class Run final : public Observer {
         }
     }
 
-    /// A second thread looks each second whether the wait still makes sense.
+    /// A second thread looks now and then whether the wait still makes sense.
     LockGuard wait_for_lock(LockOperations& locks, const OncePer* once_per, TimeSpan wait,
                             const Patience& patience, const std::stop_token& cancel) {
         std::stop_source give_up;
@@ -189,9 +189,10 @@ class Run final : public Observer {
         std::exception_ptr reason;
         const auto keep_watch = [&](const std::stop_token& stop) {
             try {
-                while (pause_for(1s, stop)) {
+                for (Duration pause = first_look_after; pause_for(pause, stop);
+                     pause = next_pause_between_looks(pause, options_.lock.retry_interval)) {
                     if (once_per != nullptr) once_per->check(stop);
-                    if (!has_complained_) complain(look_at_lock(stop), stop);
+                    if (may_have_complaint(stop)) complain(look_at_lock(stop), stop);
                 }
             } catch (...) {
                 if (!stop.stop_requested()) reason = std::current_exception();
@@ -199,7 +200,7 @@ class Run final : public Observer {
             }
         };
         std::jthread lookout;
-        if (wait.value() > 1s) lookout = std::jthread{keep_watch};
+        if (wait.value() > first_look_after) lookout = std::jthread{keep_watch};
         LockOptions wanted = lock_options();
         wanted.wait_timeout = wait;
         wanted.cancel = give_up.get_token();
@@ -227,10 +228,20 @@ class Run final : public Observer {
         if (is_watched() || options_.restart) say(holder_and_age(lock));
     }
 
+    /// A user at a terminal must not use up the day's mail. A leader's rivals expect it to stay.
+    [[nodiscard]] bool reports_holders() const {
+        return options_.keeps_history() && !is_watched() && !options_.restart;
+    }
+
+    /// Spares a standby the dozen requests of `look_at_lock`.
+    [[nodiscard]] bool may_have_complaint(const std::stop_token& cancel) {
+        if (has_complained_) return false;
+        return reports_holders() || lacks_expiry_anywhere(options_.key, servers_, {true, cancel});
+    }
+
     void complain(const LockState& lock, const std::stop_token& cancel) {
         std::optional<std::string> complaint = complaint_about_key(lock);
-        // A user at a terminal must not use up the day's mail. A leader's rivals expect it to stay.
-        if (!complaint && !is_watched() && !options_.restart)
+        if (!complaint && reports_holders())
             complaint = complaint_about_holder(lock, options_, servers_, {true, cancel});
         if (complaint && !has_complained_.exchange(true)) say(*complaint);
     }
