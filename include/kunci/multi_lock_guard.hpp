@@ -36,8 +36,8 @@ class MultiLockGuard {
     MultiLockGuard(const MultiLockGuard&) = delete;
     MultiLockGuard& operator=(const MultiLockGuard&) = delete;
 
-    /// Releases the locks in reverse order, as the destructor of `LockGuard` does. Once a release has failed, it leaves
-    /// the other locks to a background thread. So a server that hangs does not delay it once for each key.
+    /// Releases the locks in batches, each as the destructor of `LockGuard` does. Once a release has failed, it leaves
+    /// the later batches to a background thread. So a server that hangs does not delay it once for each key.
     ~MultiLockGuard() {
         if (locks_) locks_->abandon();
     }
@@ -64,9 +64,9 @@ class MultiLockGuard {
         return locks_ ? locks_->fencing_token(key) : FencingToken{};
     }
 
-    /// Releases the locks now, in reverse order. Returns true if all were held until now.
+    /// Releases the locks now, in reverse order and in batches. Returns true if all were held until now.
     ///
-    /// It tries every lock even if a release fails, and each try may take `ClientOptions::operation_timeout`. It then
+    /// It tries every lock even if a release fails, and each batch may take `ClientOptions::operation_timeout`. It then
     /// throws the first `Error`, and may be repeated. In every case `held()` is false afterwards.
     [[nodiscard]] bool release() { return locks_ && locks_->release(nullptr); }
 

@@ -47,7 +47,7 @@ struct Event {
         /// A server that was reported as missed is available again.
         server_back,
         /// A guard is gone, and no result of its release will be reported. The release is left to the background.
-        /// This happens to the other keys of a `MultiLockGuard` after one release has failed, and when the
+        /// This happens to the unsent keys of a `MultiLockGuard` after one release has failed, and when the
         /// `shutdown()` of an asynchronous client gives up.
         abandoned,
     };

@@ -12,6 +12,7 @@
 #include <cstddef>
 #include <exception>
 #include <memory>
+#include <span>
 #include <stop_token>
 #include <string_view>
 #include <system_error>
@@ -78,26 +79,23 @@ class HeldLocks {
 
     /// REQUIRES: `*error` is clear, unless `error` is null.
     [[nodiscard]] bool release(std::error_code* error) {
-        std::exception_ptr first_thrown;
-        bool were_ours = false;
-        for (std::size_t i = tenures_.size(); i-- > 0;) {
-            std::error_code failure;
-            try {
-                if (tenures_[i]->release(error != nullptr ? &failure : nullptr))
-                    were_ours = ++released_ == tenures_.size();
-            } catch (const std::exception&) {
-                if (!first_thrown) first_thrown = std::current_exception();
-            }
-            if (error != nullptr && !*error) *error = failure;
-        }
-        if (first_thrown) std::rethrow_exception(first_thrown);
-        return were_ours && (error == nullptr || !*error);
+        const Releases releases = tenures_.front()->release_all(tenures_, nullptr);
+        const bool were_ours = releases.ours != 0 && (released_ += releases.ours) == tenures_.size();
+        if (!releases.error) return were_ours;
+        if (error == nullptr) std::rethrow_exception(releases.exception);
+        *error = releases.error;
+        return false;
     }
 
-    /// Call it once. It changes no member, because it waits for stop callbacks, which may use the guard.
-    void abandon() const noexcept {
+    /// Call it once for a tenure. It changes no member, because it waits for stop callbacks, which may use the guard.
+    void abandon(std::size_t first = 0) const noexcept {
+        const auto locks = std::span{tenures_}.subspan(first);
         GuardEnd end{.is_used = is_used_};
-        for (std::size_t i = tenures_.size(); i-- > 0;) tenures_[i]->abandon(end);
+        try {
+            end.has_failed = locks.size() > 1 && locks.front()->release_all(locks, &end).error;
+        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; they are released one by one
+        }
+        for (std::size_t i = locks.size(); i-- > 0;) locks[i]->abandon(end);
     }
 
   private:

@@ -49,6 +49,16 @@ class SortedKeys {
     std::vector<std::string> keys_;
 };
 
+/// How many keys to send together, after `last` keys `took` so long. Even on a link whose time grows with each key,
+/// they need only half of `timeout`.
+[[nodiscard]] inline std::size_t next_batch_size(std::size_t last, Duration took, Duration timeout) {
+    constexpr std::size_t growth = 16;
+    constexpr std::size_t most = 1024;
+    const Duration each = (std::max)(took / static_cast<Duration::rep>(last), Duration{1});
+    const auto limit = static_cast<Duration::rep>((std::min)(growth * last, most));
+    return static_cast<std::size_t>(std::clamp<Duration::rep>(timeout / 2 / each, 1, limit));
+}
+
 /// Decides the steps of a `lock_all`, for both clients. It uses no clock, thread or socket.
 ///
 /// The driver acquires `key()` with `options_at()`, and reports the grant. If an acquire fails, the call fails in the

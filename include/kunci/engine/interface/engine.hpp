@@ -7,8 +7,11 @@
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
 
+#include <cstddef>
+#include <exception>
 #include <memory>
 #include <optional>
+#include <span>
 #include <stop_token>
 #include <string_view>
 #include <system_error>
@@ -26,6 +29,13 @@ struct GuardEnd {
     bool has_failed = false;  ///< A release has failed, so the later ones are left to the background.
 };
 
+/// What the releases of several locks add up to.
+struct Releases {
+    std::size_t ours = 0;          ///< So many were held until now.
+    std::error_code error;         ///< The first failure.
+    std::exception_ptr exception;  ///< The same, to be thrown.
+};
+
 /// The implementation interface of `LockGuard`. See that class for the functions. Thread-safe.
 class HeldLock {
   public:
@@ -40,6 +50,10 @@ class HeldLock {
     [[nodiscard]] virtual LockToken token() = 0;
 
     [[nodiscard]] virtual bool release(std::error_code* error) = 0;
+    /// Releases `locks`, which are of the same guard as this one, from the last to the first. With an `end`, it may
+    /// leave some to `abandon`, which must follow for all.
+    [[nodiscard]] virtual Releases release_all(std::span<const std::shared_ptr<HeldLock>> locks,
+                                               const GuardEnd* end) = 0;
     /// Releases the lock. A failed release is retried in the background. No code of this tenure runs
     /// afterwards.
     virtual void abandon(GuardEnd& end) noexcept = 0;

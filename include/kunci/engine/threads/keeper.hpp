@@ -3,6 +3,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/process_mark.hpp>
+#include <kunci/detail/several_keys.hpp>
 #include <kunci/detail/small_mutex.hpp>
 #include <kunci/detail/stop_at_fork.hpp>
 #include <kunci/engine/interface/engine.hpp>
@@ -13,6 +14,7 @@
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/tasks/release.hpp>
 #include <kunci/engine/tasks/tenure_keeper.hpp>
+#include <kunci/engine/tasks/together.hpp>
 #include <kunci/engine/threads/background_thread.hpp>
 #include <kunci/engine/threads/callback_executor.hpp>
 #include <kunci/engine/threads/client.hpp>
@@ -24,7 +26,9 @@
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
 
+#include <algorithm>
 #include <atomic>
+#include <cstddef>
 #include <cstdint>
 #include <exception>
 #include <memory>
@@ -34,6 +38,7 @@
 #include <stop_token>
 #include <system_error>
 #include <utility>
+#include <vector>
 
 namespace kunci::detail::threads {
 
@@ -91,11 +96,32 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
                       error);
     }
 
+    [[nodiscard]] Releases release_all(std::span<const std::shared_ptr<HeldLock>> locks,
+                                       const GuardEnd* guard) override {
+        Releases sum;
+        if (!home_.is_of_this_process()) return sum;
+        std::optional<os::CancellationDeferred> deferred;
+        if (guard != nullptr) {
+            deferred.emplace();
+            for (const auto& each : locks) static_cast<ThreadKeeper&>(*each).prepare_for(*guard);
+        }
+        const Duration time =
+            guard != nullptr ? grant().terms().destructor_timeout() : grant().operation_timeout;
+        for (std::size_t size = 1; !locks.empty() && (guard == nullptr || !sum.error);) {
+            const TimePoint begun = client_->clock.now();
+            release_together(locks.last(size), time, sum);
+            locks = locks.first(locks.size() - size);
+            // A server that hangs must not cost a timeout for each key.
+            const Duration took = sum.error ? Duration::zero() : client_->clock.now() - begun;
+            if (client_->nodes->can_submit())
+                size = (std::min)(next_batch_size(size, took, time), locks.size());
+        }
+        return sum;
+    }
+
     void abandon(GuardEnd& guard) noexcept override {
         if (!home_.is_of_this_process()) return leave_to_parent();
-        if (!guard.is_used) tenure()->give_up_least_hold();
-        if (client_->is_kept_only_by_guards()) [[unlikely]]
-            limit_last_round();
+        prepare_for(guard);
         if (is_done_.load(std::memory_order_acquire)) return;
         const os::CancellationDeferred deferred;
         try {
@@ -187,15 +213,71 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
     /// Releases without the event `released`. Returns nothing if the tenure is already released, or if
     /// another thread is releasing it and this thread must not wait.
     [[nodiscard]] std::optional<Result> release_silently(Duration time) {
-        // A releasing thread may wait for a background thread, so a background thread must not wait for it.
-        const auto one_at_a_time = on_background_thread ? std::unique_lock{release_mutex_, std::try_to_lock}
-                                                        : std::unique_lock{release_mutex_};
+        const auto one_at_a_time = lock_release();
         if (!one_at_a_time) return std::nullopt;
         const std::optional<protocol::Ending> ending = end();
         if (!ending) return std::nullopt;
         std::optional<Result> result{follow(ending->steps(), time)};
         if (ending->is_final() && !result->failure) is_done_.store(true, std::memory_order_release);
         return result;
+    }
+
+    /// `release_within` for several tenures, which take the step `release` at the same time.
+    void release_together(std::span<const std::shared_ptr<HeldLock>> locks, Duration time, Releases& sum) {
+        struct Part {
+            ThreadKeeper* keeper;
+            std::unique_lock<SmallMutex> one_at_a_time;
+            std::span<const EndStep> rest;  // from the step `release` on, if there is one
+            tasks::GuardRelease* task = nullptr;
+            Result result = {};
+        };
+        std::vector<Part> parts;
+        for (std::size_t i = locks.size(); i-- > 0;) {
+            auto& keeper = static_cast<ThreadKeeper&>(*locks[i]);
+            auto one_at_a_time = keeper.lock_release();
+            const std::optional<protocol::Ending> ending = one_at_a_time ? keeper.end() : std::nullopt;
+            if (!ending) continue;
+            const auto steps = ending->steps();
+            const auto middle = std::find(steps.begin(), steps.end(), EndStep::release);
+            static_cast<void>(keeper.follow({steps.begin(), middle}, time));
+            parts.push_back({&keeper, std::move(one_at_a_time), {middle, steps.end()}});
+        }
+        if (parts.size() > 1) {
+            ThreadPump pump = client_->make_pump();
+            pump.send_together();
+            tasks::Together<tasks::GuardRelease> all{*client_, pump};
+            for (Part& each : parts) {
+                if (!each.rest.empty()) each.task = &all.add(*each.keeper, client_->clock.now(), time);
+            }
+            pump.run(all);
+            for (Part& each : parts) {
+                if (!each.rest.empty()) each.result = std::move(each.task->result());
+            }
+        }
+        for (Part& each : parts) {
+            if (each.task == nullptr) {
+                each.result = each.keeper->follow(each.rest, time);
+            } else {
+                static_cast<void>(each.keeper->follow(each.rest.subspan(1), time));
+            }
+            each.one_at_a_time.unlock();
+        }
+        // Only now, because the observer may use the guard.
+        for (const Part& each : parts) each.keeper->notify_released(*client_, each.result);
+        for (const Part& each : parts) {
+            if (!each.result.failure) {
+                sum.ours += each.result.was_ours ? 1U : 0U;
+            } else if (!sum.error) {
+                sum.error = make_error_code(each.result.failure->code);
+                sum.exception = protocol::exception_of(*each.result.failure);
+            }
+        }
+    }
+
+    /// A releasing thread may wait for a background thread, so a background thread must not wait for it.
+    [[nodiscard]] std::unique_lock<SmallMutex> lock_release() {
+        return on_background_thread ? std::unique_lock{release_mutex_, std::try_to_lock}
+                                    : std::unique_lock{release_mutex_};
     }
 
     /// Marks the lease as not held, whatever the server says. Returns nothing if it is released already.
@@ -238,6 +320,12 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
             }
         }
         return result;
+    }
+
+    void prepare_for(const GuardEnd& guard) noexcept {
+        if (!guard.is_used) tenure()->give_up_least_hold();
+        if (client_->is_kept_only_by_guards()) [[unlikely]]
+            limit_last_round();
     }
 
     /// The client may end with this guard. Its last round then counts towards the time of the destructor.

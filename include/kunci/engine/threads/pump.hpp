@@ -68,11 +68,11 @@ class ThreadPump : public tasks::Pump {
         return clock_.track_thread(&wakeup_, key);
     }
 
-  protected:
     /// For a task with many leases. Submits to a single node too, if its connection can. Delivers all outcomes that
     /// are ready at once, because each step of such a task is expensive.
     void send_together() { is_together_ = true; }
 
+  protected:
     /// It does not use the clock of the locks, so a test need not advance that.
     void pause_after_exception() { wakeup_.wait_for(protocol::pause_after_exception); }
 

@@ -12,10 +12,12 @@
 #include <kunci/testing/simulation/simulated_nodes.hpp>
 #include <kunci/time.hpp>
 
+#include <cstddef>
 #include <exception>
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <stop_token>
 #include <string>
 #include <string_view>
@@ -131,6 +133,18 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
             loop_->engine_->release(call, tenure_);
             loop_->await(*call);
             return call->report(error);
+        }
+        kunci::detail::Releases release_all(std::span<const std::shared_ptr<HeldLock>> locks,
+                                            const kunci::detail::GuardEnd* end) override {
+            kunci::detail::Releases sum;
+            for (std::size_t i = locks.size(); end == nullptr && i-- > 0;) {
+                try {
+                    if (locks[i]->release(nullptr)) ++sum.ours;
+                } catch (const Error& failure) {
+                    if (!sum.error) sum = {sum.ours, failure.code(), std::current_exception()};
+                }
+            }
+            return sum;
         }
         void abandon(kunci::detail::GuardEnd& end) noexcept override {
             if (!end.is_used) tenure_->give_up_least_hold();
