@@ -202,6 +202,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/tasks/subscriber.hpp
     include/kunci/engine/tasks/tenure_keeper.hpp
     include/kunci/engine/tasks/timer_queue.hpp
+    include/kunci/engine/tasks/together.hpp
     include/kunci/engine/tasks/token_refresh.hpp
     include/kunci/engine/tasks/transport/addresses.hpp
     include/kunci/engine/tasks/transport/identified_calls.hpp
@@ -209,6 +210,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/tasks/transport/server_events.hpp
     include/kunci/engine/tasks/transport/translated_calls.hpp
     include/kunci/engine/tasks/transport/watched_nodes.hpp
+    include/kunci/engine/tasks/try_batch.hpp
     include/kunci/engine/tasks/waiting_room.hpp
     include/kunci/engine/threads/background_thread.hpp
     include/kunci/engine/threads/callback_executor.hpp

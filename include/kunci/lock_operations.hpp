@@ -91,9 +91,9 @@ class LockOperations {
     ///
     ///     auto both = locks.lock_all({from, to}, {.ttl = 5s, .wait_timeout = 2s});
     ///
-    /// It takes the keys one after the other, in the order of their bytes. So two calls cannot deadlock, in whatever
-    /// order they name the keys. Earlier keys stay taken while it waits for a later one. A key that is named twice
-    /// counts once. There may be from 1 to 10 000 keys, in any slots of a cluster.
+    /// It takes the keys in the order of their bytes, and keeps only earlier keys while it waits for one. So two calls
+    /// cannot deadlock, in whatever order they name the keys. More than 8 keys are sent in batches while they are free.
+    /// A key that is named twice counts once. There may be from 1 to 10 000 keys, in any slots of a cluster.
     ///
     /// All options apply to each key, but `LockOptions::wait_timeout` is for the whole call. When it is over, each
     /// remaining key still gets one attempt. A failure releases what was taken, and ignores `hold_at_least`. The times

@@ -4,6 +4,7 @@
 #include <kunci/detail/several_keys.hpp>
 #include <kunci/engine/interface/engine.hpp>
 #include <kunci/errc.hpp>
+#include <kunci/error.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/time.hpp>
@@ -39,25 +40,22 @@ class HeldLocks {
     /// keys that were taken.
     [[nodiscard]] bool acquire(Engine& engine, const LockOptions& options, IfHeld if_held,
                                std::error_code* error) {
-        KeyWalk walk{keys_, options, clock_.now()};
+        KeyWalk walk{keys_, options, clock_.now(), engine.operation_timeout()};
         const auto is_held = [this](std::size_t index) {
             return tenures_[index]->remaining() > Duration::zero();
         };
+        std::size_t granted = 0;
         for (auto step = KeyWalk::Step::acquire; step != KeyWalk::Step::succeed;
-             step = walk.after_grant(clock_.now(), is_held)) {
+             step = walk.after_grant(clock_.now(), is_held, granted)) {
             if (step == KeyWalk::Step::fail) {
                 if (error == nullptr) throw walk.loss();
                 *error = make_error_code(Errc::lease_lost);
                 return false;
             }
-            if (step == KeyWalk::Step::begin_again) {
-                abandon();
-                tenures_.clear();
-            }
-            std::shared_ptr<HeldLock> tenure =
-                engine.lock(walk.key(), walk.options_at(clock_.now()), if_held, error);
-            if (!tenure) return false;
-            tenures_.push_back(std::move(tenure));
+            abandon(walk.taken());
+            tenures_.resize(walk.taken());
+            if (walk.batch().empty() && !acquire_alone(engine, walk, if_held, error)) return false;
+            granted = walk.batch().empty() ? 1 : engine.try_batch(walk, options, tenures_);
         }
         for (const auto& each : tenures_) each->stop_at_loss(lost_);
         is_used_ = true;
@@ -99,6 +97,20 @@ class HeldLocks {
     }
 
   private:
+    [[nodiscard]] bool acquire_alone(Engine& engine, KeyWalk& walk, IfHeld if_held, std::error_code* error) {
+        std::shared_ptr<HeldLock> tenure;
+        while (!tenure) {
+            try {
+                tenure = engine.lock(walk.key(), walk.options_at(clock_.now()), if_held, error);
+                if (!tenure && (error == nullptr || !walk.tries_again(*error, clock_.now()))) return false;
+            } catch (const Error& failure) {
+                if (!walk.tries_again(failure.code(), clock_.now())) throw;
+            }
+        }
+        tenures_.push_back(std::move(tenure));
+        return true;
+    }
+
     const SortedKeys keys_;
     const Clock& clock_;
     std::vector<std::shared_ptr<HeldLock>> tenures_;  // in the order of the keys

@@ -1,15 +1,18 @@
 #pragma once
 
 #include <kunci/detail/printable.hpp>
+#include <kunci/errc.hpp>
 #include <kunci/error.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
 #include <cstddef>
+#include <span>
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -61,24 +64,29 @@ class SortedKeys {
 
 /// Decides the steps of a `lock_all`, for both clients. It uses no clock, thread or socket.
 ///
-/// The driver acquires `key()` with `options_at()`, and reports the grant. If an acquire fails, the call fails in the
-/// same way. After any failure, the driver withdraws what it has taken.
+/// The driver tries all keys of `batch()` at once. If that is empty, it acquires `key()` alone, with `options_at()`. It
+/// reports the result, and withdraws all but the first `taken()` keys. So it never waits while it keeps a later key.
+/// After a failure of the call, it withdraws all.
 class KeyWalk {
   public:
     enum class Step {
-        acquire,      ///< Acquire `key()`.
+        acquire,      ///< Go on with `batch()` or `key()`.
         succeed,      ///< All keys are held.
         begin_again,  ///< A key was lost. Withdraw all, and acquire `key()`.
         fail,         ///< A key was lost, and the time is over. Fail with `loss()`.
     };
 
-    /// `keys` must outlive this.
-    KeyWalk(const SortedKeys& keys, LockOptions options, TimePoint now)
+    /// `keys` must outlive this. `timeout`: for one command.
+    KeyWalk(const SortedKeys& keys, LockOptions options, TimePoint now, Duration timeout = {})
         : keys_{keys},
           options_{std::move(options)},
-          ends_at_{saturating_add(now, (std::max)(options_.wait_timeout.value(), Duration::zero()))} {}
+          ends_at_{saturating_add(now, (std::max)(options_.wait_timeout.value(), Duration::zero()))},
+          timeout_{timeout},
+          step_began_{now} {}
 
+    [[nodiscard]] std::size_t taken() const { return index_; }
     [[nodiscard]] const std::string& key() const { return keys_[index_]; }
+    [[nodiscard]] std::span<const std::string> batch() const { return {&key(), size_ > 1 ? size_ : 0}; }
 
     /// The caller's options, with the rest of the one wait. Once that is over, each key still gets one try.
     [[nodiscard]] LockOptions options_at(TimePoint now) const {
@@ -88,10 +96,25 @@ class KeyWalk {
         return options;
     }
 
-    /// `is_held(index)` says whether an acquired key is still held. It is asked only after the last grant.
+    /// Whether to acquire `key()` again after `error`, since the end of the wait may have cut its first try short.
+    /// Otherwise the call fails in the same way.
+    [[nodiscard]] bool tries_again(std::error_code error, TimePoint now) {
+        const TimePoint began = std::exchange(step_began_, now);
+        return error && error != Errc::lock_held && error != Errc::cancelled && began < ends_at_ &&
+               ends_at_ <= now && now - began < timeout_;
+    }
+
+    /// `granted`: how many keys in a row, from `key()` on. `is_held(index)` says whether an acquired key is still held.
+    /// It is asked only after the last grant.
     template <typename IsHeld>
-    [[nodiscard]] Step after_grant(TimePoint now, IsHeld is_held) {
-        if (++index_ < keys_.size()) return Step::acquire;
+    [[nodiscard]] Step after_grant(TimePoint now, IsHeld is_held, std::size_t granted = 1) {
+        const Duration took = now - std::exchange(step_began_, now);
+        const Duration time = (std::min)(timeout_, options_.ttl.value() / 4);  // a batch delays refreshes
+        const std::size_t next = granted == size_ ? next_batch_size(size_, took, time) : 1;
+        index_ += granted;
+        spare_tries_ -= size_ - granted;
+        size_ = std::max<std::size_t>((std::min)({next, spare_tries_, keys_.size() - index_}), 1);
+        if (index_ < keys_.size()) return Step::acquire;
         index_ = 0;
         while (lost_ < keys_.size() && is_held(lost_)) ++lost_;
         if (lost_ == keys_.size()) return Step::succeed;
@@ -106,9 +129,16 @@ class KeyWalk {
     }
 
   private:
+    // So many keys go one by one. A batch would save them little, and may make another caller's try fail.
+    static constexpr std::size_t few = 8;
+
     const SortedKeys& keys_;
     const LockOptions options_;
     const TimePoint ends_at_;
+    const Duration timeout_;
+    TimePoint step_began_;
+    std::size_t size_ = 1;  // the first key goes alone, so that it decides between callers with the same keys
+    std::size_t spare_tries_ = keys_.size() > few ? keys_.size() : 0;  // that batches may still make in vain
     std::size_t index_ = 0;
     std::size_t lost_ = 0;
 };

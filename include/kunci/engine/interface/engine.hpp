@@ -15,6 +15,7 @@
 #include <stop_token>
 #include <string_view>
 #include <system_error>
+#include <vector>
 
 namespace kunci::detail {
 
@@ -64,6 +65,8 @@ class HeldLock {
     ~HeldLock() = default;
 };
 
+class KeyWalk;
+
 /// What an acquire does if the lock is already held.
 enum class IfHeld { fail, return_empty };
 
@@ -76,6 +79,11 @@ class Engine {
 
     [[nodiscard]] virtual std::shared_ptr<HeldLock> lock(std::string_view key, const LockOptions& options,
                                                          IfHeld if_held, std::error_code* error) = 0;
+    /// Tries `walk.batch()`, if it can, and appends all grants. Returns their number before the first failure.
+    [[nodiscard]] virtual std::size_t try_batch(const KeyWalk& /*walk*/, const LockOptions& /*options*/,
+                                                std::vector<std::shared_ptr<HeldLock>>& /*grants*/) {
+        return 0;
+    }
     [[nodiscard]] virtual std::optional<LockToken> acquire(std::string_view key, const LockOptions& options,
                                                            IfHeld if_held, std::error_code* error) = 0;
     [[nodiscard]] virtual bool release(LockToken& token, std::error_code* error) = 0;
@@ -90,6 +98,7 @@ class Engine {
 
     virtual void validate(std::string_view key, const LockOptions& options) const = 0;
     [[nodiscard]] virtual std::string_view key_prefix() const = 0;
+    [[nodiscard]] virtual Duration operation_timeout() const = 0;
     [[nodiscard]] virtual const Clock& clock() const = 0;
     virtual void await_callbacks() = 0;
 

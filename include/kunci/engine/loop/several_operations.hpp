@@ -3,10 +3,12 @@
 #include <kunci/detail/several_keys.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/engine/loop/client.hpp>
+#include <kunci/engine/loop/keeper.hpp>
 #include <kunci/engine/loop/keepers.hpp>
 #include <kunci/engine/loop/operation.hpp>
 #include <kunci/engine/loop/runner.hpp>
 #include <kunci/engine/protocol/admission.hpp>
+#include <kunci/engine/tasks/try_batch.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/time.hpp>
@@ -19,7 +21,7 @@
 #include <utility>
 #include <vector>
 
-// The operations on several keys. They send nothing themselves, but call the engine once for each key.
+// The operations on several keys. Except for a batch of tries, they call the engine once for each key.
 
 namespace kunci::detail::loop {
 
@@ -54,7 +56,7 @@ class PartCall {
     std::shared_ptr<Waking> call_;
 };
 
-/// Acquires one key after the other, as a `KeyWalk` decides.
+/// Acquires keys alone and in batches, as a `KeyWalk` decides.
 class AcquireAllOperation final : public Operation {
   public:
     AcquireAllOperation(LoopClient& client, const Call& call, AsyncEngine& engine, SortedKeys keys,
@@ -62,30 +64,62 @@ class AcquireAllOperation final : public Operation {
         : Operation{client, call, protocol::Lane::single_tries},
           engine_{engine},
           keepers_{std::make_shared<LoopKeepers>(client, std::move(keys))},
-          walk_{keepers_->keys, options, client.clock.now()},
+          walk_{keepers_->keys, options, client.clock.now(), client.options.operation_timeout},
           purpose_{purpose} {}
 
   private:
     std::optional<TimePoint> advance() override {
-        if (!has_caller()) return std::nullopt;
+        if (!has_caller()) {
+            if (batch_) pump_.withdraw_all();
+            return std::nullopt;
+        }
         if (part_ && part_->is_running()) return (TimePoint::max)();
         if (part_ && !take_result(part_->get())) return std::nullopt;
+        while (!walk_.batch().empty()) {
+            if (!batch_) begin_batch();
+            if (const std::optional<TimePoint> until = batch_->advance()) return until;
+            const std::size_t granted = batch_->take_grants([this](tasks::Acquire& task) {
+                auto keeper = task.make_keeper<LoopKeeper>(client_);
+                LoopKeeper::start(keeper);
+                task.notify_acquired(*keeper);
+                keepers_->tenures.push_back(std::move(keeper));
+            });
+            end_batch();
+            if (!go_on(granted)) return std::nullopt;
+        }
         part_.emplace(*this, call().wants_exception);
         engine_.acquire(part_->shared(), walk_.key(), walk_.options_at(client_.clock.now()), purpose_);
         return (TimePoint::max)();
     }
 
-    /// Returns true if another key is to be acquired. Otherwise ends the call.
+    /// The walk paces its batches, so they wait for no room. But each key takes room, and so shows how much there is.
+    void begin_batch() {
+        batch_.emplace(client_, pump_, walk_);
+        for (; room_ < walk_.batch().size(); ++room_) pump_.place.note_awaiting(true);
+    }
+    void end_batch() noexcept {
+        batch_.reset();
+        for (; room_ > 0; --room_) pump_.place.note_awaiting(false);
+    }
+
+    /// Both return true if another key is to be acquired. Otherwise they end the call.
     [[nodiscard]] bool take_result(AsyncCall& part) {
-        if (!part.tenure) return fail(part.error, part.exception);
+        if (!part.tenure)
+            return walk_.tries_again(part.error, client_.clock.now()) || fail(part.error, part.exception);
         keepers_->tenures.push_back(std::move(part.tenure));
-        const KeyWalk::Step step = walk_.after_grant(client_.clock.now(), [this](std::size_t index) {
+        return go_on(1);
+    }
+    [[nodiscard]] bool go_on(std::size_t granted) {
+        const auto is_held = [this](std::size_t index) {
             return keepers_->tenures[index]->remaining() > Duration::zero();
-        });
+        };
+        const KeyWalk::Step step = walk_.after_grant(client_.clock.now(), is_held, granted);
         if (step == KeyWalk::Step::fail)
             return fail(make_error_code(Errc::lease_lost), std::make_exception_ptr(walk_.loss()));
-        if (step == KeyWalk::Step::begin_again) withdraw();
-        if (step != KeyWalk::Step::succeed) return true;
+        if (step != KeyWalk::Step::succeed) {
+            withdraw(walk_.taken());
+            return true;
+        }
         call().tenure = std::move(keepers_);
         end_call({});
         return false;
@@ -100,22 +134,26 @@ class AcquireAllOperation final : public Operation {
 
     /// The releases begin at once, so that the caller's next acquire comes after them.
     void on_cancel() noexcept override {
+        if (batch_) batch_->notify_cancelled(client_);
         withdraw();
         signal();
     }
-    void clean_up() noexcept override { withdraw(); }
+    void clean_up() noexcept override {
+        end_batch();
+        withdraw();
+    }
 
-    void withdraw() noexcept {
+    void withdraw(std::size_t first = 0) noexcept {
         if (client_.is_inherited()) return;  // the locks are the parent's
         if (part_) {
             part_->cancel();
             engine_.give_back(part_->get());
             part_.reset();
         }
-        if (!keepers_ || keepers_->tenures.empty()) return;
-        keepers_->give_up_least_hold();
-        engine_.abandon(keepers_);
-        keepers_->tenures.clear();
+        for (; keepers_ && keepers_->tenures.size() > first; keepers_->tenures.pop_back()) {
+            keepers_->tenures.back()->give_up_least_hold();
+            engine_.abandon(keepers_->tenures.back());
+        }
     }
 
     AsyncEngine& engine_;
@@ -123,6 +161,8 @@ class AcquireAllOperation final : public Operation {
     KeyWalk walk_;
     const AcquirePurpose purpose_;
     std::optional<PartCall> part_;
+    std::optional<tasks::TryBatch> batch_;
+    std::size_t room_ = 0;  // that the batch takes in the lane
 };
 
 /// Starts the releases of all keys, the last key first, and adds up their results.

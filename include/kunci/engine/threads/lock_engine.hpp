@@ -10,6 +10,7 @@
 #include <kunci/engine/tasks/holders_read.hpp>
 #include <kunci/engine/tasks/release.hpp>
 #include <kunci/engine/tasks/token_refresh.hpp>
+#include <kunci/engine/tasks/try_batch.hpp>
 #include <kunci/engine/threads/client.hpp>
 #include <kunci/engine/threads/keeper.hpp>
 #include <kunci/engine/threads/pump.hpp>
@@ -18,11 +19,13 @@
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
 
+#include <cstddef>
 #include <memory>
 #include <optional>
 #include <string_view>
 #include <system_error>
 #include <utility>
+#include <vector>
 
 namespace kunci::detail::threads {
 
@@ -39,11 +42,17 @@ class LockEngine final : public Engine {
                                    std::error_code* error) override {
         AcquireCall call{*client_, key, options, {.holder_ttl = throws_refusal(if_held, error)}};
         if (!call.run(if_held, error)) return nullptr;
-        auto keeper = call.task.template make_keeper<ThreadKeeper<OnDemand>>(client_);
-        keeper->start(options.own_refresher);
-        // The lock is already being refreshed, so the observer may be slow.
-        call.task.notify_acquired(*keeper);
-        return keeper;
+        return keep(call.task, options);
+    }
+
+    std::size_t try_batch(const KeyWalk& walk, const LockOptions& options,
+                          std::vector<std::shared_ptr<HeldLock>>& grants) override {
+        if (!client_->nodes->can_submit()) return 0;
+        ThreadPump pump = client_->make_pump(&options.cancel);
+        pump.send_together();
+        tasks::TryBatch batch{*client_, pump, walk};
+        pump.run(batch);
+        return batch.take_grants([&](tasks::Acquire& task) { grants.push_back(keep(task, options)); });
     }
 
     std::optional<LockToken> acquire(std::string_view key, const LockOptions& options, IfHeld if_held,
@@ -95,6 +104,7 @@ class LockEngine final : public Engine {
     }
 
     std::string_view key_prefix() const override { return client_->options.key_prefix; }
+    Duration operation_timeout() const override { return client_->options.operation_timeout; }
     const Clock& clock() const override { return client_->clock; }
     void await_callbacks() override { client_->await_callbacks(); }
 
@@ -123,6 +133,14 @@ class LockEngine final : public Engine {
         ThreadPump pump;
         tasks::Acquire task;
     };
+
+    [[nodiscard]] std::shared_ptr<HeldLock> keep(tasks::Acquire& task, const LockOptions& options) {
+        auto keeper = task.make_keeper<ThreadKeeper<OnDemand>>(client_);
+        keeper->start(options.own_refresher);
+        // The lock is already being refreshed, so the observer may be slow.
+        task.notify_acquired(*keeper);
+        return keeper;
+    }
 
     /// Only the exception reports the holder's TTL. Finding that out may cost a command.
     [[nodiscard]] static bool throws_refusal(IfHeld if_held, const std::error_code* error) {

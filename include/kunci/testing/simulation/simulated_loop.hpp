@@ -37,6 +37,7 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
     SimulatedLoop(const std::vector<SimulatedConnection>& connections, Clock& clock, ClientOptions options)
         : clock_{clock},
           key_prefix_{options.key_prefix},
+          operation_timeout_{options.operation_timeout},
           nodes_{connections, clock},
           engine_{
               kunci::detail::make_async_engine(nodes_, connections.size() > 1, clock, std::move(options))} {}
@@ -92,6 +93,7 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
         engine_->validate(key, options);
     }
     std::string_view key_prefix() const override { return key_prefix_; }
+    Duration operation_timeout() const override { return operation_timeout_; }
     const Clock& clock() const override { return clock_; }
     void await_callbacks() override {}
 
@@ -207,6 +209,7 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
 
     Clock& clock_;
     const std::string key_prefix_;
+    const Duration operation_timeout_;
     SimulatedNodes nodes_;
     const std::unique_ptr<kunci::detail::AsyncEngine> engine_;
     bool is_closed_ = false;
