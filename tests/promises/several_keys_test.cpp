@@ -2,6 +2,8 @@
 #include "fixture.hpp"
 #include "support/cluster.hpp"
 
+#include <algorithm>
+#include <array>
 #include <future>
 
 namespace kunci::test::promises::several_keys {
@@ -208,6 +210,182 @@ TEST_P(SeveralKeys, may_be_thousands) {
     EXPECT_TRUE(poll_until([&] { return servers_.keys() == keys.size() * servers_.size(); }, in_the_end));
     EXPECT_TRUE(all.release());
     EXPECT_TRUE(servers_.become_empty(in_the_end));
+}
+
+/// Keys that sort as they are numbered.
+std::vector<std::string> many_keys(std::size_t count) {
+    std::vector<std::string> keys;
+    for (std::size_t i = 0; i < count; ++i) keys.push_back(numbered(1000 + i));
+    return keys;
+}
+
+/// Enough keys for the first one alone, and one batch.
+class KeysInBatches : public OnEachForm {
+  protected:
+    void hold(Way way) const {
+        servers_.each_relay([way](Relay& relay) { relay.hold(way); });
+    }
+    void let_go(Way way) const {
+        servers_.each_relay([way](Relay& relay) { relay.let_go(way); });
+    }
+
+    [[nodiscard]] std::size_t taken() const {
+        return static_cast<std::size_t>(
+            std::ranges::count_if(keys_, [&](const auto& key) { return servers_.is_taken(key); }));
+    }
+    [[nodiscard]] bool taken_become(std::size_t count) const {
+        return poll_until([&] { return taken() == count; }, in_the_end);
+    }
+
+    /// Starts `call`, and lets it have the replies that it needs for its first event of `kind`, but no later ones.
+    template <typename Call>
+    auto with_replies_until(Kind kind, Call call) {
+        hold(Way::to_client);
+        const std::size_t before = taken();
+        const std::size_t events = observer_.count(kind);
+        auto result = std::async(std::launch::async, call);
+        EXPECT_TRUE(poll_until([&] { return taken() != before; }, in_the_end));
+        hold(Way::to_server);
+        let_go(Way::to_client);
+        EXPECT_TRUE(observer_.await(kind, events + 1));
+        hold(Way::to_client);
+        let_go(Way::to_server);
+        return result;
+    }
+
+    const std::vector<std::string> keys_ = many_keys(17);
+    const LockOptions patient_{.ttl = 1h, .wait_timeout = 5min};
+};
+INSTANTIATE_TEST_SUITE_P(On, KeysInBatches, ::testing::ValuesIn(joined(all_forms, both_kinds)), name_of_form);
+
+// redisson/redisson#1970
+TEST_P(KeysInBatches, are_taken_in_two_round_trips_and_released_in_two) {
+    Client locks = relayed_client(observed(5min));
+    for (const bool by_destructor : {false, true}) {
+        auto taking = with_replies_until(Kind::acquired, [&] { return locks.lock_all(keys_, patient_); });
+        EXPECT_TRUE(taken_become(keys_.size()));
+        servers_.heal();
+        std::optional all{taking.get()};
+        auto ending = with_replies_until(Kind::released, [&] {
+            EXPECT_TRUE(by_destructor || all->release());
+            all.reset();
+        });
+        EXPECT_TRUE(taken_become(0));
+        servers_.heal();
+        ending.get();
+        EXPECT_TRUE(servers_.become_empty(in_the_end));
+        EXPECT_TRUE(poll_until([&] { return observer_.held() == 0; }, in_the_end));
+    }
+}
+
+TEST_P(KeysInBatches, leave_nothing_if_a_batch_is_cancelled) {
+    Client locks = relayed_client(observed(5min));
+    std::stop_source cancel;
+    auto result = with_replies_until(Kind::acquired, [&] {
+        return locks.lock_all(keys_, {.ttl = 1h, .hold_at_least = 1h, .cancel = cancel.get_token()});
+    });
+    EXPECT_TRUE(taken_become(keys_.size()));
+    cancel.request_stop();
+    EXPECT_TRUE(observer_.await(Kind::failed));
+    servers_.heal();
+    EXPECT_EQ(thrown_by([&] { result.get(); }).code(), Errc::cancelled);
+    EXPECT_TRUE(servers_.become_empty(in_the_end));
+}
+
+TEST_P(KeysInBatches, keep_only_the_earlier_keys_during_a_wait) {
+    Client locks = new_client(observed());
+    servers_.occupy(keys_[5]);
+    auto result = std::async(std::launch::async, [&] {
+        return locks.lock_all(keys_, {.ttl = 1h, .wait_timeout = 5min, .hold_at_least = 1h});
+    });
+    EXPECT_TRUE(observer_.await(Kind::waiting));
+    EXPECT_TRUE(is_asio() ? taken_become(6) : taken() == 6);
+    servers_.command({"DEL", "lock:" + keys_[5]});
+    const Guard all = result.get();
+    EXPECT_EQ(taken(), keys_.size());
+    EXPECT_LE(observer_.count(Kind::released), keys_.size());
+    EXPECT_EQ(observer_.count(Kind::refused), 0U);
+}
+
+TEST_P(KeysInBatches, report_only_the_first_busy_key_and_leave_nothing) {
+    Client locks = client(observed());
+    servers_.occupy(keys_[5]);
+    servers_.occupy(keys_[9]);
+    EXPECT_TRUE(mentions(thrown_by<LockAcquisitionFailed>([&] { locks.lock_all(keys_, {.ttl = 1h}); }).what(),
+                         keys_[5]));
+    EXPECT_TRUE(is_asio() ? taken_become(2) : taken() == 2);
+    EXPECT_EQ(observer_.count(Kind::refused), 1U);
+}
+
+TEST_P(KeysInBatches, are_all_tried_by_a_release_that_fails_and_may_be_repeated) {
+    Client locks = client();
+    Guard all = locks.lock_all(keys_, patient_);
+    servers_.command({"ACL", "SETUSER", "default", "resetkeys", "~*lock:k10?[^9]*"});
+    EXPECT_THROW(all.release(), Error);
+    servers_.command({"ACL", "SETUSER", "default", "allkeys"});
+    EXPECT_LE(taken(), 1U);
+    EXPECT_TRUE(all.release() || is_redlock());
+    EXPECT_EQ(taken(), 0U);
+}
+
+TEST_P(SeveralKeys, go_to_one_of_two_tries_at_once) {
+    std::array clients{client(), client()};
+    for (int round = 0; round < 5; ++round) {
+        std::array<std::optional<Guard>, 2> guards;
+        share_out(2, 2, [&](std::size_t i) { guards[i] = clients[i].try_lock_all(many_keys(300)); });
+        EXPECT_FALSE(guards[0] && guards[1]);
+        EXPECT_TRUE(guards[0] || guards[1] || is_redlock());  // whose vote on the first key may split
+        guards = {};
+        ASSERT_TRUE(servers_.become_empty(in_the_end));
+    }
+}
+
+TEST_P(SeveralKeys, exclude_without_a_deadlock_if_their_batches_overlap) {
+    std::array clients{client(), client(), client()};
+    std::atomic<int> holders = 0;
+    share_out(18, 4, [&](std::size_t i) {
+        std::vector<std::string> keys = many_keys(40);
+        keys.erase(keys.begin(), keys.begin() + static_cast<int>(i));
+        Guard guard = clients[i % 3].lock_all(keys, {.ttl = 5min, .wait_timeout = 5min, .fencing = true});
+        EXPECT_EQ(++holders, 1);
+        EXPECT_TRUE(servers_.is_taken(keys.back()) && guard.fencing_token(keys.back()));
+        --holders;
+        EXPECT_TRUE(guard.release());
+    });
+}
+
+TEST_P(SeveralKeys, do_not_overtake_an_earlier_waiter_of_their_client) {
+    Client locks = client(observed());
+    const std::vector<std::string> keys = many_keys(17);
+    const LockOptions slow{.ttl = 1h, .wait_timeout = 5min, .retry_interval = 500ms};
+    servers_.occupy(keys[5]);
+    std::atomic<bool> is_served = false;
+    const std::jthread earlier{[&] { is_served = locks.lock(keys[5], slow).held(); }};
+    EXPECT_TRUE(observer_.await(Kind::waiting));
+    servers_.command({"DEL", "lock:" + keys[5]});
+    const Guard all = locks.lock_all(keys, slow);
+    EXPECT_TRUE(is_served);
+}
+
+TEST_P(SeveralKeys, succeed_though_the_wait_ends_during_a_try) {
+    Client locks = relayed_client(observed(5min));
+    servers_.each_relay([](Relay& relay) { relay.hold(Way::to_client); });
+    auto result = std::async(std::launch::async, [&] {
+        return locks.lock_all({"a", "b"}, {.ttl = 1h, .wait_timeout = 200ms});
+    });
+    EXPECT_TRUE(observer_.await(Kind::failed) || stood_still(100ms));
+    servers_.heal();
+    EXPECT_TRUE(result.get().held());
+}
+
+TEST(SeveralKeysInACluster, may_be_on_different_masters_within_a_batch) {
+    const Cluster cluster;
+    for (const auto& runtime : {blocking_runtime(false), asio_runtime()}) {
+        Client locks = runtime->client({cluster.url()}, unhurried);
+        Guard all = locks.lock_all(many_keys(300), {.wait_timeout = 10s, .fencing = true});
+        EXPECT_TRUE(all.fencing_token("k1299"));
+        EXPECT_TRUE(all.release());
+    }
 }
 
 // mike-marcacci/node-redlock#64

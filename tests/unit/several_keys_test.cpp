@@ -6,8 +6,10 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
+#include <numeric>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -106,6 +108,56 @@ TEST_F(KeyWalks, never_begin_again_without_a_wait) {
         KeyWalk walk{keys_, {.wait_timeout = wait}, start_};
         EXPECT_EQ(walk.options_at(start_).wait_timeout.value(), 0s);
         EXPECT_EQ(grant_all(walk, start_, second_is_lost), Step::fail);
+    }
+}
+
+TEST_F(KeyWalks, repeat_only_a_try_that_the_end_of_the_wait_has_cut_short) {
+    const auto tries_again = [&](Duration wait, Errc error, Duration after) {
+        KeyWalk walk{keys_, {.wait_timeout = wait}, start_, 2s};
+        const bool again = walk.tries_again(make_error_code(error), start_ + after);
+        EXPECT_FALSE(walk.tries_again(make_error_code(error), start_ + after));
+        return again;
+    };
+    EXPECT_TRUE(tries_again(1s, Errc::no_answer, 1s));
+    EXPECT_FALSE(tries_again(1s, Errc::lock_held, 1s));
+    EXPECT_FALSE(tries_again(1s, Errc::cancelled, 1s));
+    EXPECT_FALSE(tries_again(1s, Errc::no_answer, 1ms));
+    EXPECT_FALSE(tries_again(0s, Errc::no_answer, 1s));
+    EXPECT_FALSE(tries_again(3s, Errc::no_answer, 3s));
+}
+
+class LongKeyWalks : public KeyWalks {
+  protected:
+    using Sizes = std::vector<std::size_t>;
+
+    /// Returns how many of 1000 keys each step sends. A batch finds every key busy whose index `busy` divides.
+    [[nodiscard]] Sizes steps(Duration round_trip, Duration for_each_key, std::size_t busy = 1000) const {
+        std::vector<std::string> names;
+        for (int i = 0; i < 1000; ++i) names.push_back(std::to_string(i));
+        const SortedKeys keys = sorted(names);
+        KeyWalk walk{keys, {}, start_, 2s};
+        Sizes sizes;
+        for (TimePoint now = start_;;) {
+            const std::size_t size = sizes.emplace_back(std::max<std::size_t>(walk.batch().size(), 1));
+            now += round_trip + for_each_key * static_cast<int>(size);
+            const std::size_t granted = size == 1 ? 1 : std::min(size, (busy - walk.taken() % busy) % busy);
+            if (walk.after_grant(now, all_held, granted) == Step::succeed) return sizes;
+        }
+    }
+};
+
+TEST_F(LongKeyWalks, take_1000_free_keys_in_4_round_trips) {
+    EXPECT_EQ(steps(30ms, 10us), (Sizes{1, 16, 256, 727}));
+}
+
+TEST_F(LongKeyWalks, keep_a_batch_within_half_a_timeout_on_a_slow_link) {
+    EXPECT_EQ(std::ranges::max(steps(0ms, 20ms)), 50U);
+}
+
+TEST_F(LongKeyWalks, make_at_most_twice_as_many_tries_as_they_have_keys) {
+    for (std::size_t busy = 1; busy < 1000; busy += 1 + busy / 20) {
+        const Sizes sizes = steps(1ms, 0ms, busy);
+        EXPECT_LE(std::reduce(sizes.begin(), sizes.end()), 2000U) << busy;
     }
 }
 
