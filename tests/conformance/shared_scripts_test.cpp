@@ -32,6 +32,12 @@ using Numbers = std::vector<std::int64_t>;
     return numbers;
 }
 
+[[nodiscard]] Numbers without_room(const Reply& reply) {
+    Numbers numbers = numbers_in(reply);
+    if (numbers.size() == 3) numbers.pop_back();
+    return numbers;
+}
+
 [[nodiscard]] std::string reader(int number) {
     return token_of('a', number);
 }
@@ -45,11 +51,11 @@ const Numbers granted{1, -2};
 class SharedScripts : public ::testing::Test {
   protected:
     Numbers claim(const std::string& token, const std::string& ttl = "10000") {
-        return numbers_in(bench_.run(scripts::shared_claim, queue_keys, {token, ttl, "waits"}));
+        return without_room(bench_.run(scripts::shared_claim, queue_keys, {token, ttl, "waits"}));
     }
     /// The claim of a caller that cannot wait for a gap.
     Numbers try_once(const std::string& token, const std::string& ttl = "10000") {
-        return numbers_in(bench_.run(scripts::shared_claim, queue_keys, {token, ttl, "tries"}));
+        return without_room(bench_.run(scripts::shared_claim, queue_keys, {token, ttl, "tries"}));
     }
     Reply claim_fenced(const std::string& token) {
         return bench_.run(scripts::shared_claim, all_keys, {token, "10000", "tries"});
@@ -353,6 +359,31 @@ TEST_F(SharedScripts, ignore_a_queue_of_another_type) {
 }
 
 // ---- members ----
+
+TEST_F(SharedScripts, say_how_many_places_a_grant_leaves_free) {
+    const auto reply_to = [&](const std::string& token) {
+        return numbers_in(bench_.run(scripts::shared_claim, queue_keys, {token, "10000", "waits", "0", "0"}));
+    };
+    EXPECT_EQ(reply_to(reader(1)), granted);
+    EXPECT_EQ(reply_to(token_of('a', 2, "*5")), (Numbers{1, -2, 3}));
+    EXPECT_EQ(reply_to(token_of('a', 2, "*5")), (Numbers{1, 10000, 3}));
+    EXPECT_EQ(reply_to(reader(3)), (Numbers{1, -2, 2}));
+    EXPECT_EQ(numbers_in(claim_fenced(token_of('a', 4, "*4"))).at(4), 0);
+}
+
+TEST_F(SharedScripts, promise_a_message_only_if_each_holder_has_the_sign_in_its_token) {
+    const std::string with_sign = "0123456789abcdef0123456789ab0123";
+    const std::string without = "0123456789abcdef0123456789ab0124";
+    ASSERT_EQ(claim(with_sign + "*"), granted);
+    ASSERT_EQ(claim(without + "*"), granted);
+    EXPECT_EQ(queue_up(writer).at(5), 0);
+    release(without + "*");
+    EXPECT_EQ(queue_up(writer).at(5), 1);
+    for (const std::string& value : {with_sign, with_sign + "/label", without, with_sign + "0123", std::string{"0123"}}) {
+        bench_.command({"set", lock_key, value, "px", "10000"});
+        EXPECT_EQ(queue_up(writer).at(5), value == with_sign || value.ends_with("label") ? 1 : 0) << value;
+    }
+}
 
 TEST_F(SharedScripts, remove_16_dead_members_at_a_time_and_count_none) {
     for (int i = 0; i < 40; ++i) ASSERT_EQ(try_once(reader(i), "100"), granted);

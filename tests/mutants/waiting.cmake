@@ -53,7 +53,7 @@ mutant(turn_of_nobody_is_kept "a turn for an unknown waiter is passed on" ${unfa
 change(engine/tasks/subscriber.hpp "client_.leave_queue(" "if (!MUTANT) ORIGINAL")
 
 mutant(no_poll_at_the_expiry "waiters poll when the holder's key expires" ${unfair_or_slow} WITHIN 100 WORLD --turns)
-change(${line} "if (!holder_ttl) return at;" "if (MUTANT) return at; ORIGINAL")
+change(${line} "!refusal.holder_ttl" "MUTANT || ORIGINAL")
 
 mutant(new_head_not_told "the next waiter hears that it is first" ${unfair_or_slow} WITHIN 500 WORLD --turns)
 change(${queue_twin} "!call_first(me)" "MUTANT || ORIGINAL")

@@ -9,6 +9,7 @@ set(promises_tests
     leader_test.cpp
     leftovers_test.cpp
     limits_test.cpp
+    lines_test.cpp
     loss_test.cpp
     other_holders_test.cpp
     outcomes_test.cpp

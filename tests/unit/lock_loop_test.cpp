@@ -165,6 +165,42 @@ TEST(LockLoop, begins_an_acquire_after_the_release_of_a_guard_that_is_gone) {
     EXPECT_EQ(bench.observer.count(Event::Kind::refused), 0U);
 }
 
+TEST(LockLoop, lets_an_acquire_follow_no_later_release_and_a_reader_no_reader) {
+    for (const LockOptions& options : {LockOptions{.limit = 5}, LockOptions{.shared = true}}) {
+        LoopBench bench;
+        bench.engine->abandon(bench.lock("k", options));  // loads the scripts
+        bench.settle();
+        const auto earlier = bench.lock("k", options);
+        const auto later = bench.lock("k", options);
+        bench.engine->abandon(earlier);
+        const auto call = bench.start_lock("k", options);
+        bench.turn();
+        bench.nodes.answer();
+        bench.engine->abandon(later);
+        bench.turn();
+        EXPECT_EQ(call->is_complete, options.shared);
+        bench.nodes.answer();
+        bench.turn();
+        EXPECT_TRUE(call->tenure);
+    }
+}
+
+TEST(LockLoop, sends_one_command_for_a_refused_try_while_earlier_releases_only_echo) {
+    LoopBench bench;
+    bench.nodes.servers[0].command({"SET", "lock:k", "stranger"});
+    bench.nodes.hanging = {0};
+    for (int i = 0; i < 10; ++i) bench.start_lock("k");
+    bench.pass(1300ms);
+    bench.nodes.hanging.clear();
+    bench.pass(10s);
+    bench.nodes.sent = 0;
+    const auto call = std::make_shared<LoopBench::Call>();
+    bench.engine->acquire(call, "k", {}, {.may_be_held = true});
+    bench.settle();
+    EXPECT_TRUE(call->is_complete);
+    EXPECT_EQ(bench.nodes.sent, 1U);
+}
+
 TEST(LockLoop, does_not_let_a_caller_overtake_the_waiters_by_dropping_its_guard) {
     LoopBench bench;
     const auto tenure = bench.lock("k");

@@ -46,6 +46,8 @@ class Acquire final : protocol::Caller::Owner {
         bool token = false;
         /// A refusal reports the remaining TTL of the holder's key, even if that takes an extra command.
         bool holder_ttl = false;
+        /// The observer hears of a failure.
+        bool tells_failure = true;
     };
 
     /// Throws `std::invalid_argument` for bad options. The other references must outlive the task.
@@ -333,7 +335,7 @@ class Acquire final : protocol::Caller::Owner {
         m.failure = m.why_no_quorum.empty()
                         ? protocol::failure_of_wait(key_.view(), m.caller, holder, client_.address_of())
                         : protocol::failure_of_no_quorum(key_.view(), m.why_no_quorum);
-        if (client_.has_observer())
+        if (client_.has_observer() && purpose_.tells_failure)
             client_.notify(
                 protocol::event_of_failed_acquire(key_.view(), *m.failure, now() - policy_.started));
         return std::nullopt;

@@ -40,14 +40,7 @@ class Client {
     /// Passes pending server events and then `event` to the observer. REQUIRES: no mutex is held, if a thread runs
     /// the task.
     virtual void notify(const Event& event) noexcept = 0;
-    [[nodiscard]] bool has_observer() const { return options.observer != nullptr && !Unobserved::is_on; }
-
-    /// While it lives, the tasks of this thread find no observer. The thread must not block meanwhile.
-    struct Unobserved {
-        Unobserved() { is_on = true; }
-        ~Unobserved() { is_on = false; }
-        static inline constinit thread_local bool is_on = false;
-    };
+    [[nodiscard]] bool has_observer() const { return options.observer != nullptr; }
 
     /// Throws `std::invalid_argument` if an acquire would.
     void validate(std::string_view key, const LockOptions& lock_options) const {

@@ -30,14 +30,14 @@ class TryBatch {
         for (const std::string& name : walk.batch()) {
             const LockKey& key = keys_.emplace_back(client.options.key_prefix, name);
             // A try stands in no line, so it could overtake the earlier callers of this client.
-            if (pump.stop_requested() || (waits && client.room.has_lines())) break;
-            tries_.push_back(&together_.add(key, options, policy_, Acquire::Purpose{}));
+            if (pump.stop_requested() || (waits && client.room.has_line(key.view()))) break;
+            // A key that fails here is acquired alone, and that is reported.
+            tries_.push_back(&together_.add(key, options, policy_, Acquire::Purpose{.tells_failure = false}));
             tries_.back()->begin(client.clock.now());
         }
     }
 
     [[nodiscard]] std::optional<TimePoint> advance() {
-        const Client::Unobserved quiet;  // a key that fails here is acquired alone, and that is reported
         return pump_.stop_requested() ? std::nullopt : together_.advance();
     }
 

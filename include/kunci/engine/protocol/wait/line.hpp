@@ -218,9 +218,9 @@ class Line {
         caller.claim_ = caller.place_.rank.second <= company_ ? Claim::in_company : Claim::for_room;
         if (entry_.state() == QueueEntry::State::present) {
             caller.claim_ = entry_.has_turn() ? Claim::in_turn : outside_turn;
+            if (entry_.has_waited()) lease.note_queue();
             caller.renew(entry_.lend());
             lease.note_reservation();
-            if (entry_.has_waited()) lease.note_queue();
             if (caller.claim_ == Claim::in_turn) lease.note_turn(entry_.node());
             if (caller.claim_ == Claim::for_quorum) lease.quorum_vote().look_past_queue();
         }
@@ -262,6 +262,7 @@ class Line {
         if (entry_.has_waited()) caller.lease_.note_queue();
         if (next == Next::poll) return poll(caller, now);
         if (next == Next::claim) return claim(caller, Claim::for_entry, now);
+        poll_by(expiry(ended.verdict, now));  // the refusal of a try may not say that
         if (ended.reply && quorum_.wants_try(*ended.reply, now)) return claim(caller, Claim::for_quorum, now);
         caller.end_attempt();
         take_result(caller, now);
@@ -381,12 +382,16 @@ class Line {
         const bool will_be_told = entry_.is_queued() && entry_.listens() && pace.holder_tells &&
                                   (pace.rank > 0 || !quorum_.suspects_leftover());
         if (will_be_told) at = (std::max)(at, result_at_ + QueuePace::quiet_pause(jitter_));
-        const auto& holder_ttl = report_.verdict().holder_ttl;
-        if (!holder_ttl) return at;
+        return (std::min)(at, expiry(report_.verdict(), result_at_));
+    }
+
+    /// When to poll because the holder's key has expired, by a refusal that came `at`.
+    [[nodiscard]] TimePoint expiry(const Verdict& refusal, TimePoint at) const {
+        if (!refusal.holder_ttl) return (TimePoint::max)();
         // Redis expires a key only after its last millisecond, so add one.
         const Duration margin = std::chrono::milliseconds{1} +
-                                (entry_.is_queued() ? pace.head_start_of_others() : Duration::zero());
-        return (std::min)(at, saturating_add(saturating_add(result_at_, *holder_ttl), margin));
+                                (entry_.is_queued() ? entry_.pace.head_start_of_others() : Duration::zero());
+        return saturating_add(saturating_add(at, *refusal.holder_ttl), margin);
     }
 
     // ---- the order -------------------------------------------------------------------------------------
