@@ -379,7 +379,8 @@ TEST_F(SharedScripts, promise_a_message_only_if_each_holder_has_the_sign_in_its_
     EXPECT_EQ(queue_up(writer).at(5), 0);
     release(without + "*");
     EXPECT_EQ(queue_up(writer).at(5), 1);
-    for (const std::string& value : {with_sign, with_sign + "/label", without, with_sign + "0123", std::string{"0123"}}) {
+    for (const std::string& value :
+         {with_sign, with_sign + "/label", without, with_sign + "0123", std::string{"0123"}}) {
         bench_.command({"set", lock_key, value, "px", "10000"});
         EXPECT_EQ(queue_up(writer).at(5), value == with_sign || value.ends_with("label") ? 1 : 0) << value;
     }

@@ -73,10 +73,13 @@ TEST_P(OnOneServer, claim_all_free_places_at_once) {
     Client writer = client();
     std::optional locks{relayed_client(observed())};
     Guard guard = writer.lock("k");
-    for (int i = 0; i < 20; ++i) locks->start_waiter("k", {.wait_timeout = 5min, .hold_at_least = 5min, .limit = 12});
+    for (int i = 0; i < 20; ++i)
+        locks->start_waiter("k", {.wait_timeout = 5min, .hold_at_least = 5min, .limit = 12});
     ASSERT_TRUE(observer_.await(Kind::waiting, 20));
     ASSERT_TRUE(poll_until([&] { return entries() == 1; }, in_the_end));
-    const auto places = [&] { return servers_[0].server.command({"ZCOUNT", "lock:k", "1", "+inf"}).integer(); };
+    const auto places = [&] {
+        return servers_[0].server.command({"ZCOUNT", "lock:k", "1", "+inf"}).integer();
+    };
     servers_[0].relay.delay(Way::to_client, 200ms, 200ms);
     ASSERT_TRUE(guard.release());
     ASSERT_TRUE(poll_until([&] { return places() > 1; }, in_the_end));

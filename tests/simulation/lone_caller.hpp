@@ -63,6 +63,7 @@ class LoneCaller : Workload {
         require(took <= longest_call(wait), "deadline",
                 "a wait of " + in_ms(wait) + " has taken " + in_ms(took));
         require(guard || !is_patient, "patience", "the wait has failed: " + error.message());
+        require(error != Errc::lock_held || world().servers > 1, "patience", "its own key has refused it");
         if (!guard) return;
         require_expiries();
         const auto watch = simulation_.watch(client_, *guard);

@@ -135,20 +135,21 @@ TEST_F(BackgroundReleaserTest, tries_the_others_though_one_has_failed_when_it_is
     EXPECT_NE(exists("one"), exists("two"));
 }
 
-TEST_F(BackgroundReleaserTest, names_what_is_unfinished_until_it_is_finished) {
+TEST_F(BackgroundReleaserTest, names_a_key_until_its_release_is_answered_and_then_only_echoes) {
     BackgroundReleaser releaser{transport_, clock_, room_, 1U, 1s};
-    const kunci::LockKey key{"", "k"};
-    EXPECT_TRUE(releaser->unfinished(key.view()).empty());
+    faults_.cut_link();
     releaser->take(in_doubt("k"), HolderIs::gone);
     releaser->take(in_doubt("other"), HolderIs::gone);
-    const auto unfinished = releaser->unfinished(key.view());
-    ASSERT_EQ(unfinished.size(), 1U);
-    EXPECT_EQ(unfinished[0].key().view(), "k");
-    EXPECT_EQ(unfinished[0].token(), "token");
-    ASSERT_TRUE(clock_.await_sleepers(1));
-    EXPECT_EQ(releaser->unfinished(key.view()).size(), 1U) << "it is looked after for one TTL";
-    server_.command({"SET", "k", "token", "PX", "30000"});
-    while (!releaser->unfinished(key.view()).empty()) {
+    ASSERT_TRUE(clock_.await_idle());
+    EXPECT_TRUE(releaser->owed_on("j").empty());
+    EXPECT_FALSE(releaser->owed_on("k").empty());
+    faults_.mend_link();
+    releaser->put_first("k", releaser->owed_on("k"));
+    ASSERT_TRUE(clock_.await_idle());
+    EXPECT_TRUE(releaser->owed_on("k").empty());
+    EXPECT_FALSE(releaser->owed_on("other").empty()) << "it keeps its pause";
+    server_.command({"SET", "k", "token", "PX", "60000"});
+    while (releaser->has_unfinished()) {
         if (clock_.sleepers() >= 1) clock_.advance(10ms);
         std::this_thread::yield();
     }

@@ -77,6 +77,15 @@ TEST_F(LineTest, keeps_its_entry_when_a_caller_gives_up_and_lends_the_token_to_t
     EXPECT_TRUE(client_.left.empty());
 }
 
+TEST_F(LineTest, renews_its_entry_in_time_for_a_caller_that_waits_for_longer_than_the_others) {
+    all_.emplace_back(client_, Waiter::one_node, 300ms).queue_up(queued(9));
+    EXPECT_EQ(all_[0].sent.at(0).command[11], "299");
+    arrive(Waiter::one_node, 10s);
+    EXPECT_EQ(all_[0].pause(), 150ms);
+    all_[0].poll({queued(9)});
+    EXPECT_EQ(all_[0].sent.at(0).command[11], "9849");
+}
+
 TEST_F(LineTest, never_lends_a_token_again_whose_claim_may_still_succeed) {
     line_up(2);
     const std::string name = all_[0].name_sent();

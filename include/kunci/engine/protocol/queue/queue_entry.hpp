@@ -93,7 +93,9 @@ class QueueEntry {
     /// Whether it has a place that it keeps without a subscription.
     [[nodiscard]] bool has_place() const { return sees_whole_lock_ && ticket != 0; }
     /// Whether the release of its caller must expect others in the queue.
-    [[nodiscard]] bool has_waited() const { return has_place() || waited_at_ || (sees_whole_lock_ && has_turn_); }
+    [[nodiscard]] bool has_waited() const {
+        return has_place() || waited_at_ || (sees_whole_lock_ && has_turn_);
+    }
     [[nodiscard]] bool has_turn() const { return has_turn_ && state_ == State::present; }
     /// Whether the subscription is another than at the last poll.
     [[nodiscard]] bool has_other_session() const { return news_->session != session_; }

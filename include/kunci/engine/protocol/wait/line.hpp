@@ -64,7 +64,7 @@ class Line {
             caller.place_.not_before =
                 wait::after(policy.started, (std::min)(recent->pause, policy.wait_timeout / 4), jitter_);
         }
-        join(caller, goes_first);
+        join(caller, goes_first, now);
         stand(caller);
         if (results_ != 0 && concerns(caller)) caller.report_.hear(report_, 0);
         // The lock may be free by now. But without the queue, a round would take the nodes that are not reserved.
@@ -95,7 +95,7 @@ class Line {
     void note(Caller& caller, TimePoint now) {
         if (!caller.is_in_line()) {
             const bool is_new = empty();
-            join(caller, false);
+            join(caller, false, now);
             if (is_new) begin_step(caller, State::claiming);
         }
         if (!caller.was_cut_off()) poll_time_.note(caller.time_for_step(), caller.began_at_, now);
@@ -198,11 +198,12 @@ class Line {
         if (!entry_.exists()) entry_.make(caller.owner_.new_token().view());
         room_ = 0;
         ttl_ = caller.terms().ttl;
+        interval_ = retry_interval();
         // The entry ends before the last wait does, so that the lock is not reserved for a line that has gone.
         const Duration rest =
             saturating_until(now, ends_at_) - (std::min)(poll_time_.least(), RetryPolicy::shortest_first_try);
         caller.poll_ =
-            entry_.begin_poll({.life = QueuePace::life(retry_interval(), poll_time_.last()),
+            entry_.begin_poll({.life = QueuePace::life(interval_, poll_time_.last()),
                                .reservation = QueuePace::reservation(ttl_, poll_time_.last()),
                                .rest_of_wait = std::max<Duration>(rest, std::chrono::milliseconds{1})});
         const Duration left =
@@ -375,9 +376,11 @@ class Line {
     [[nodiscard]] TimePoint next_poll() {
         const QueuePace& pace = entry_.pace;
         Duration pause = retry_interval();
-        if (entry_.is_queued())
+        if (entry_.is_queued()) {
+            pause = (std::min)(pause, interval_);
             pause = entry_.barging.shortened(entry_.listens() ? pace.pause_of_listener(pause)
                                                               : pace.pause_of_poller(pause, ttl_));
+        }
         TimePoint at = wait::after(result_at_, pause, jitter_);
         const bool will_be_told = entry_.is_queued() && entry_.listens() && pace.holder_tells &&
                                   (pace.rank > 0 || !quorum_.suspects_leftover());
@@ -400,12 +403,14 @@ class Line {
         return {caller.policy_.retry_interval, caller.place_.rank.second};
     }
 
-    void join(Caller& caller, bool in_front) {
+    void join(Caller& caller, bool in_front, TimePoint now) {
         const bool is_more_urgent = !empty() && caller.policy_.retry_interval < retry_interval();
         caller.place_.rank = {in_front ? (Duration::min)() : caller.policy_.started.time_since_epoch(),
                               ++joins_};
         caller.place_.results_heard = results_;
         by_interval_.emplace(interval_rank_of(caller), &caller);
+        // The entry must be renewed before it ends with the earlier waits.
+        if (entry_.exists() && caller.policy_.ends_at() > ends_at_) poll_by(now + saturating_until(now, ends_at_) / 2);
         ends_at_ = (std::max)(ends_at_, caller.policy_.ends_at());
         longest_ttl_ = (std::max)(longest_ttl_, caller.terms().ttl);
         if (is_more_urgent && state_ == State::pausing) poll_by(next_poll());
@@ -449,7 +454,9 @@ class Line {
     std::uint64_t company_ = 0;               // the readers that had joined by then share the last turn
     TimePoint ends_at_ = (TimePoint::min)();  // no wait ends later
     Duration longest_ttl_{0};
-    Duration ttl_{0};  // of the caller that has polled last
+    // The entry has its reservation and its life from these, whichever callers have left since the last poll.
+    Duration ttl_{0};
+    Duration interval_{0};
 
     WaitReport report_;
     std::optional<TryConstraints> report_is_for_;  // none: all callers
