@@ -44,10 +44,8 @@ struct LockOptions {
     /// known to hand over.
     ///
     /// Threads that wait for one lock through the same client form a line:
-    /// - The oldest waiter polls, and shares the result with the others.
-    /// - A waiter also polls if its interval is shorter than that of all waiters ahead of it.
-    /// - If a poll hangs, the next waiter polls.
-    /// - When this client releases the lock, the oldest waiter polls at once.
+    /// - The line polls for all, at the shortest of their intervals.
+    /// - When this client releases the lock, the oldest waiter gets it at once, unless other clients wait.
     /// - A new waiter joins the end of the line if its `wait_timeout` is at least twice this interval plus
     ///   100 ms. With a shorter timeout, it first makes an attempt of its own.
     TimeSpan retry_interval = std::chrono::milliseconds{50};

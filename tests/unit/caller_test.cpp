@@ -392,7 +392,8 @@ TEST(LoneCaller, looks_again_within_a_second_after_a_look_that_failed) {
         Attempt a{10h, 1h};
         const auto then_fails = [&](const Request& request, TimePoint) -> Outcome {
             if (a.asked.size() == 3) return failure;
-            return a.asked.size() > 4 ? LeaseScript::claimed() : refusal_of(request, 30'000);
+            if (a.asked.size() <= 4) return refusal_of(request, 30'000);
+            return request.verb == Verb::set ? LeaseScript::ok() : LeaseScript::claimed();
         };
         EXPECT_EQ(a.run(then_fails), Result::granted);
         EXPECT_LE(a.asked[3] - a.asked[2], 1s);

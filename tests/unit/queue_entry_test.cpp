@@ -113,7 +113,7 @@ TEST_F(QueueEntryTest, keeps_a_turn_whose_message_overtakes_the_reply_to_a_poll)
 }
 
 TEST_F(QueueEntryTest, sends_the_text_of_the_script_once) {
-    waiter_.queue_up(queued(0));
+    waiter_.poll({LeaseScript::taken()});
     EXPECT_EQ(waiter_.poll({LeaseScript::no_script(), LeaseScript::no_script(), LeaseScript::claimed()}),
               (Words{"queue_up", "queue_up", "claim"}));
     EXPECT_EQ(waiter_.sent.at(1).command[1], scripts::queue_up.text);

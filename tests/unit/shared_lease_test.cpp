@@ -83,7 +83,7 @@ TEST(SharedLease, waits_for_a_gap_only_if_that_cannot_end_its_wait) {
         test::LineScript client;
         test::scripted::Waiter waiter{client, reader, wait};
         const Command claim = waiter.caller.next_request(client.now).value().command;
-        EXPECT_EQ(!wait::is_short({client.now, wait}, reader.limit), claim[claim.size() - 3] == "waits");
+        EXPECT_EQ(!wait::tries_first({client.now, wait}, reader.limit), claim[claim.size() - 3] == "waits");
         return std::string{claim[claim.size() - 3]};
     };
     EXPECT_EQ(manner(0s), "tries");

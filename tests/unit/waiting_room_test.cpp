@@ -168,33 +168,24 @@ TEST_F(WaitingRoom, sends_no_more_commands_for_many_waiters_than_for_one) {
     EXPECT_EQ(bench_.observer.count(Event::Kind::waiting), 40U);
 }
 
-TEST_F(WaitingRoom, lets_a_waiter_poll_only_if_no_earlier_one_polls_often_enough) {
+TEST_F(WaitingRoom, polls_at_the_pace_of_the_most_urgent_waiter) {
     take();
     wait({.wait_timeout = 1h, .retry_interval = 400ms});
     Waiting& often = wait({.wait_timeout = 1h, .retry_interval = 50ms});
-    wait({.wait_timeout = 1h, .retry_interval = 100ms});
-    wait({.wait_timeout = 1h, .retry_interval = 50ms});
-    let_pass(400ms);
-    static_cast<void>(looks());
-    const auto expect_about = [](int count, Duration interval) {
-        EXPECT_GE(count, 4s / interval - 1);
-        EXPECT_LE(count, 2 * 4s / interval + 1);
+    wait({.wait_timeout = 1h, .retry_interval = 200ms});
+    const auto expect_pace = [&](Duration interval) {
+        static_cast<void>(looks());
+        let_pass(4s);
+        const auto looked = looks();
+        ASSERT_EQ(looked.size(), 1U);
+        EXPECT_GE(looked[0], 4s / interval - 1);
+        EXPECT_LE(looked[0], 2 * 4s / interval + 1);
     };
-    let_pass(4s);
-    const auto before = looks();
-    ASSERT_EQ(before.size(), 2U);
-    expect_about(before[0], 400ms);
-    expect_about(before[1], 50ms);
-
+    expect_pace(50ms);
     often.cancel();
     EXPECT_EQ(often.ending().error, Errc::cancelled);
-    expect_asleep(3);
-    let_pass(4s);
-    const auto after = looks();
-    ASSERT_EQ(after.size(), 3U) << "both relied on it";
-    expect_about(after[0], 400ms);
-    expect_about(after[1], 100ms);
-    expect_about(after[2], 50ms);
+    expect_asleep(2);
+    expect_pace(200ms);
 }
 
 TEST_F(WaitingRoom, lets_a_waiter_poll_if_it_cannot_wait_for_the_poll_of_another) {
@@ -436,36 +427,22 @@ class HangingConnection {
     Switch* switch_;
 };
 
-TEST_F(WaitingRoom, does_not_wait_for_a_look_that_hangs) {
-    for (const bool released_here : {true, false}) {
-        for (const Duration interval : {Duration{50ms}, Duration{1h}}) {
-            HangingConnection::Switch hang;
-            kunci::DistributedLock locks{HangingConnection{bench_.server.connect(), bench_.clock, hang},
-                                         bench_.clock,
-                                         {.operation_timeout = 10s}};
-            const auto held = locks.acquire("k", {.ttl = 1h});
-            const LockOptions options{.ttl = 1h, .wait_timeout = 10h, .retry_interval = interval};
-            Waiting first{locks, bench_.clock, "k", options};
-            ASSERT_TRUE(bench_.clock.await_sleepers(1));
-            Waiting second{locks, bench_.clock, "k", options};
-            ASSERT_TRUE(bench_.clock.await_sleepers(2));
-            Waiting third{locks, bench_.clock, "k", options};
-            ASSERT_TRUE(bench_.clock.await_sleepers(3));
-            hang.hangs_next = true;
-            bench_.clock.advance(50ms);
-            while (!hang.hangs) std::this_thread::yield();
-            released_here ? void(locks.release(held)) : free();
-            let_pass_until_over(second, 100ms);
-            const auto token = second.ending().token;
-            ASSERT_TRUE(token);
-            ASSERT_TRUE(locks.release(*token));
-            EXPECT_TRUE(third.ending().token) << "it is called though the first one still hangs";
-            first.cancel();
-            bench_.clock.advance(10s);
-            static_cast<void>(first.ending());
-            free();
-        }
-    }
+TEST_F(WaitingRoom, ends_each_wait_on_time_while_a_look_hangs_and_goes_on_after_its_timeout) {
+    HangingConnection::Switch hang;
+    kunci::DistributedLock locks{HangingConnection{bench_.server.connect(), bench_.clock, hang}, bench_.clock, {.operation_timeout = 10s}};
+    take();
+    Waiting first{locks, bench_.clock, "k", {.wait_timeout = 10h}};
+    expect_asleep(1);
+    Waiting second{locks, bench_.clock, "k", {.wait_timeout = 1s}};
+    expect_asleep(2);
+    hang.hangs_next = true;
+    bench_.clock.advance(50ms);
+    while (!hang.hangs) std::this_thread::yield();
+    let_pass_until_over(second, 955ms, 1);
+    EXPECT_EQ(second.ending().error, Errc::lock_held);
+    free();
+    bench_.clock.advance(10s);
+    EXPECT_TRUE(first.ending().token);
 }
 
 TEST_F(WaitingRoom, sends_nothing_just_before_the_end_of_a_wait) {

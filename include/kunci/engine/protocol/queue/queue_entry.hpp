@@ -74,7 +74,7 @@ class QueueEntry {
     /// What follows a poll.
     enum class Next : std::uint8_t {
         pause,  ///< The lock is taken. Or the server takes no writes, and a try could overtake the others later.
-        poll,  ///< The next connection may lead to a new master.
+        poll,  ///< The same poll again, because the next connection may lead to a new master.
         claim,  ///< It is the entry's turn. Or the queue has failed, and only a try shows the state of the lock.
     };
 
@@ -148,9 +148,9 @@ class QueueEntry {
     }
 
     /// Sets `trouble` to what the subscription must know of this poll, if anything.
-    [[nodiscard]] Next end_poll(const QueuePoll& poll, TimePoint sent_at, TimePoint now,
+    [[nodiscard]] Next end_poll(QueuePoll& poll, TimePoint sent_at, TimePoint now,
                                 std::optional<QueueTrouble>& trouble) {
-        if (!poll.reply) return note_failure(poll.verdict, now, trouble);
+        if (!poll.reply) return note_failure(poll, now, trouble);
         const QueueReply& reply = *poll.reply;
         if (reply.ahead < 0 && session_ == 0) {
             forget();
@@ -177,15 +177,19 @@ class QueueEntry {
     PollersPlace pollers_place;
 
   private:
-    [[nodiscard]] Next note_failure(const Verdict& verdict, TimePoint now,
+    [[nodiscard]] Next note_failure(QueuePoll& poll, TimePoint now,
                                     std::optional<QueueTrouble>& trouble) {
+        const Verdict& verdict = poll.verdict;
         if (has_place() && pauses_writes(verdict)) {
             master_may_be_new_ = true;  // entries may have expired, as they do in a failover
             return Next::pause;
         }
         if (session_ != 0) trouble = QueueTrouble{std::exchange(session_, 0)};
-        if (has_place() && has_lost_master(verdict))
+        if (has_place() && has_lost_master(verdict)) {
+            poll.terms.kind = "polls";
+            poll.terms.master_may_be_new = true;
             return std::exchange(master_may_be_new_, true) ? Next::pause : Next::poll;
+        }
         const bool is_refused = verdict.in_reply && verdict.answer == Verdict::Answer::failed;
         if (is_refused && verdict.code == Errc::misconfigured) state_ = State::unsupported;
         pollers_place.note_failure(now);

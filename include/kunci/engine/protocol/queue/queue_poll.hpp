@@ -38,6 +38,8 @@ struct QueuePoll {
         state = verdict.asks_for_text() && scripts::fall_back_to_text(form) ? State::unsent : State::ended;
     }
 
+    void repeat() { state = State::unsent; }
+
     NodeIndex node;
     WaiterName name;
     QueueTerms terms;

@@ -57,7 +57,7 @@ class Line {
         const RetryPolicy& policy = caller.policy_;
         const bool goes_first = recent && recent->ticket == first_ticket;
         if (recent && entry_.ticket == 0) entry_.ticket = recent->ticket;
-        if (!empty() && !goes_first && wait::is_short(policy, limit_)) return;
+        if (!empty() && !goes_first && wait::tries_first(policy, limit_)) return;
         if (recent) {
             entry_.pollers_place.note_queue();
             if (empty() && wait::needs_gap(policy, limit_, recent->away_for)) room_ = 1;
@@ -252,7 +252,7 @@ class Line {
 
     // ---- its result ------------------------------------------------------------------------------------
 
-    void note_poll(Caller& caller, const QueuePoll& ended, TimePoint now) {
+    void note_poll(Caller& caller, QueuePoll& ended, TimePoint now) {
         using Next = QueueEntry::Next;
         Next next = caller.was_cut_off() ? Next::pause
                                          : entry_.end_poll(ended, caller.began_at_, now, caller.trouble_);
@@ -261,7 +261,7 @@ class Line {
             if (!quorum_.has_other_nodes()) next = Next::pause;  // a try would wait as long again
         }
         if (entry_.has_waited()) caller.lease_.note_queue();
-        if (next == Next::poll) return poll(caller, now);
+        if (next == Next::poll) return ended.repeat();
         if (next == Next::claim) return claim(caller, Claim::for_entry, now);
         poll_by(expiry(ended.verdict, now));  // the refusal of a try may not say that
         if (ended.reply && quorum_.wants_try(*ended.reply, now)) return claim(caller, Claim::for_quorum, now);
@@ -410,7 +410,8 @@ class Line {
         caller.place_.results_heard = results_;
         by_interval_.emplace(interval_rank_of(caller), &caller);
         // The entry must be renewed before it ends with the earlier waits.
-        if (entry_.exists() && caller.policy_.ends_at() > ends_at_) poll_by(now + saturating_until(now, ends_at_) / 2);
+        if (entry_.exists() && caller.policy_.ends_at() > ends_at_)
+            poll_by(now + saturating_until(now, ends_at_) / 2);
         ends_at_ = (std::max)(ends_at_, caller.policy_.ends_at());
         longest_ttl_ = (std::max)(longest_ttl_, caller.terms().ttl);
         if (is_more_urgent && state_ == State::pausing) poll_by(next_poll());

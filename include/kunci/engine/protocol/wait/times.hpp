@@ -29,17 +29,21 @@ inline constexpr Duration time_for_gap_of_places =
                                scripts::constant(scripts::closing_functions, "RARE_GAP_MS")) *
                               4 / 3};
 
-/// Whether a wait is too short to stand behind others without a try. They may wait only for a gap.
-[[nodiscard]] inline bool is_short(const RetryPolicy& policy, std::int64_t limit) {
-    if (limit == 1) return policy.wait_timeout < 2 * RetryPolicy::shortest_first_try;
-    return policy.wait_timeout <
-           (limit == kunci::detail::no_limit ? time_for_gap_of_readers : time_for_gap_of_places);
+[[nodiscard]] inline bool must_pass_gap(const RetryPolicy& policy, std::int64_t limit) {
+    const bool reads = limit == kunci::detail::no_limit;
+    return limit > 1 && policy.wait_timeout < (reads ? time_for_gap_of_readers : time_for_gap_of_places);
+}
+
+/// Whether a wait is too short to stand behind others without a try: their next poll may come too late, or they may
+/// wait only for a gap.
+[[nodiscard]] inline bool tries_first(const RetryPolicy& policy, std::int64_t limit) {
+    return (policy.wait_timeout - RetryPolicy::shortest_first_try) / 2 < policy.retry_interval || must_pass_gap(policy, limit);
 }
 
 /// Whether a wait begins with a try, though its client has left the queue only `away_for` ago. Brief waits with pauses
 /// between them miss most of their turns, so they need the gaps.
 [[nodiscard]] inline bool needs_gap(const RetryPolicy& policy, std::int64_t limit, Duration away_for) {
-    if (limit > 1) return is_short(policy, limit);
+    if (limit > 1) return must_pass_gap(policy, limit);
     return policy.wait_timeout <= (std::min)(RetryPolicy::shortest_first_try, 4 * away_for);
 }
 
