@@ -429,7 +429,9 @@ class HangingConnection {
 
 TEST_F(WaitingRoom, ends_each_wait_on_time_while_a_look_hangs_and_goes_on_after_its_timeout) {
     HangingConnection::Switch hang;
-    kunci::DistributedLock locks{HangingConnection{bench_.server.connect(), bench_.clock, hang}, bench_.clock, {.operation_timeout = 10s}};
+    kunci::DistributedLock locks{HangingConnection{bench_.server.connect(), bench_.clock, hang},
+                                 bench_.clock,
+                                 {.operation_timeout = 10s}};
     take();
     Waiting first{locks, bench_.clock, "k", {.wait_timeout = 10h}};
     expect_asleep(1);

@@ -177,8 +177,7 @@ class QueueEntry {
     PollersPlace pollers_place;
 
   private:
-    [[nodiscard]] Next note_failure(QueuePoll& poll, TimePoint now,
-                                    std::optional<QueueTrouble>& trouble) {
+    [[nodiscard]] Next note_failure(QueuePoll& poll, TimePoint now, std::optional<QueueTrouble>& trouble) {
         const Verdict& verdict = poll.verdict;
         if (has_place() && pauses_writes(verdict)) {
             master_may_be_new_ = true;  // entries may have expired, as they do in a failover

@@ -65,7 +65,8 @@ class Caller {
     Caller(Owner& owner, Lease& lease, RetryPolicy policy, std::uint64_t seed,
            kunci::detail::NodeSet owed_on = {})
         : owner_{owner}, lease_{lease}, policy_{policy}, jitter_{seed}, owed_on_{owed_on} {
-        if (terms().hand_off && !lease.tries_in_rounds() && policy.wait_timeout >= 2 * RetryPolicy::shortest_first_try)
+        if (terms().hand_off && !lease.tries_in_rounds() &&
+            policy.wait_timeout >= 2 * RetryPolicy::shortest_first_try)
             lease.leave_gaps_to_others();
     }
     Caller(const Caller&) = delete;

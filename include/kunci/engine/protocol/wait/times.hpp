@@ -37,7 +37,8 @@ inline constexpr Duration time_for_gap_of_places =
 /// Whether a wait is too short to stand behind others without a try: their next poll may come too late, or they may
 /// wait only for a gap.
 [[nodiscard]] inline bool tries_first(const RetryPolicy& policy, std::int64_t limit) {
-    return (policy.wait_timeout - RetryPolicy::shortest_first_try) / 2 < policy.retry_interval || must_pass_gap(policy, limit);
+    return (policy.wait_timeout - RetryPolicy::shortest_first_try) / 2 < policy.retry_interval ||
+           must_pass_gap(policy, limit);
 }
 
 /// Whether a wait begins with a try, though its client has left the queue only `away_for` ago. Brief waits with pauses
