@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/clock.hpp>
+#include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/several_keys.hpp>
 #include <kunci/engine/interface/engine.hpp>
 #include <kunci/errc.hpp>
@@ -88,6 +89,7 @@ class HeldLocks {
     /// Call it once for a tenure. It changes no member, because it waits for stop callbacks, which may use the guard.
     void abandon(std::size_t first = 0) const noexcept {
         const auto locks = std::span{tenures_}.subspan(first);
+        const os::CancellationDeferred deferred;
         GuardEnd end{.is_used = is_used_};
         try {
             end.has_failed = locks.size() > 1 && locks.front()->release_all(locks, &end).error;

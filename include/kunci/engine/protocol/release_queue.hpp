@@ -20,7 +20,6 @@
 #include <list>
 #include <map>
 #include <optional>
-#include <set>
 #include <utility>
 
 namespace kunci::protocol {
@@ -259,20 +258,19 @@ class ReleaseQueue {
     }
 
     void drop_finished() {
-        std::set<const Lease*> dropped;
         for (auto behind = leases_.end(); behind != leases_.begin();) {  // the oldest batch first
             const auto each = std::prev(behind);
             const bool may_be_dropped =
                 leases_.size() > most_for_silent_nodes && each->remains_only_on(silent_.all());
             if (each->phase() == LeasePhase::over || may_be_dropped) {
-                dropped.insert(&*each);
+                each->forget_requests();
                 finished_.splice(finished_.end(), leases_, each);
             } else {
                 behind = each;
             }
         }
-        if (dropped.empty()) return;
-        std::erase_if(in_flight_, [&](const auto& item) { return dropped.contains(item.second.lease); });
+        if (finished_.empty()) return;
+        std::erase_if(in_flight_, [](const auto& item) { return !item.second.lease->has_requests(); });
     }
 
     /// When to stop, even if work is left.

@@ -37,13 +37,15 @@ class BackgroundReleaser final {
             const std::lock_guard lock{releaser_.mutex_};
             additions_ = releaser_.owed_.additions();
             batches_ = releaser_.batches_;
-            releaser_.followers_.push_back(this);
+            next_ = std::exchange(releaser_.followers_, this);
         }
         Follower(const Follower&) = delete;
         Follower& operator=(const Follower&) = delete;
         ~Follower() {
             const std::lock_guard lock{releaser_.mutex_};
-            algo::erase_if(releaser_.followers_, [this](const Follower* each) { return each == this; });
+            Follower** link = &releaser_.followers_;
+            while (*link != this) link = &(*link)->next_;
+            *link = next_;
         }
 
         /// `unknown` if an attempt has failed.
@@ -62,6 +64,7 @@ class BackgroundReleaser final {
         Waker& waker_;
         const std::string_view key_;
         const NodeSet nodes_;
+        Follower* next_;
         std::uint64_t additions_;
         std::uint64_t batches_;  // a failure in one of these is older than the follower
         bool has_failed_ = false;
@@ -188,7 +191,7 @@ class BackgroundReleaser final {
 
     /// `failed_on`: where the release of `lease` has just failed. REQUIRES: `mutex_` is held.
     void tell_followers(const protocol::Lease& lease, NodeSet failed_on) {
-        for (Follower* each : followers_) {
+        for (Follower* each = followers_; each != nullptr; each = each->next_) {
             if (each->key_ != lease.key().view()) continue;
             each->has_failed_ |= each->batches_ < batches_ && each->nodes_.meets(failed_on);
             each->waker_.signal();
@@ -201,7 +204,7 @@ class BackgroundReleaser final {
         queue_.start_anew();
         stopped_at_.reset();
         has_unfinished_ = is_running_ = false;
-        for (Follower* each : followers_) each->waker_.signal();
+        for (Follower* each = followers_; each != nullptr; each = each->next_) each->waker_.signal();
     }
 
     // ---- the queue as the pump needs it -----------------------------------------------------------------
@@ -235,7 +238,7 @@ class BackgroundReleaser final {
 
     mutable std::mutex mutex_;  // guards all that follows
     protocol::OwedReleases owed_;
-    std::vector<Follower*> followers_;
+    Follower* followers_ = nullptr;
     std::vector<std::string> wanted_keys_;  // for the next batch
     NodeSet wanted_nodes_;
     std::uint64_t batches_ = 0;

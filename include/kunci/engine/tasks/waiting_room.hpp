@@ -40,14 +40,14 @@ class WaitingRoom {
     struct Lines {
         void leave_to_parent() noexcept {}
 
-        /// Made late, because most clients never wait.
+        /// The channel is named late, because most clients never wait.
         [[nodiscard]] protocol::QueueNews& news() {
-            if (!made_news) made_news = protocol::QueueNews{protocol::Channel{RandomToken{}.view()}};
-            return *made_news;
+            if (made_news.channel.empty()) made_news.channel = protocol::Channel{RandomToken{}.view()};
+            return made_news;
         }
 
         std::mutex mutex;  // guards all
-        std::optional<protocol::QueueNews> made_news;
+        protocol::QueueNews made_news;
         std::map<std::pair<std::string, std::int64_t>, protocol::Line, ByName> of_name;
     };
 

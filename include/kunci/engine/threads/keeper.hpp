@@ -31,6 +31,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <exception>
+#include <list>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -38,7 +39,6 @@
 #include <stop_token>
 #include <system_error>
 #include <utility>
-#include <vector>
 
 namespace kunci::detail::threads {
 
@@ -100,11 +100,8 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
                                        const GuardEnd* guard) override {
         Releases sum;
         if (!home_.is_of_this_process()) return sum;
-        std::optional<os::CancellationDeferred> deferred;
-        if (guard != nullptr) {
-            deferred.emplace();
-            for (const auto& each : locks) static_cast<ThreadKeeper&>(*each).prepare_for(*guard);
-        }
+        for (std::size_t i = 0; guard != nullptr && i < locks.size(); ++i)
+            static_cast<ThreadKeeper&>(*locks[i]).prepare_for(*guard);
         const Duration time =
             guard != nullptr ? grant().terms().destructor_timeout() : grant().operation_timeout;
         for (std::size_t size = 1; !locks.empty() && (guard == nullptr || !sum.error);) {
@@ -224,41 +221,45 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
 
     /// `release_within` for several tenures, which take the step `release` at the same time.
     void release_together(std::span<const std::shared_ptr<HeldLock>> locks, Duration time, Releases& sum) {
-        struct Part {
-            ThreadKeeper* keeper;
+        struct Part final : tasks::Together::Part {
+            using tasks::Together::Part::Part;
+            std::optional<TimePoint> advance() override { return task ? task->advance() : std::nullopt; }
+
+            ThreadKeeper* keeper = nullptr;
             std::unique_lock<SmallMutex> one_at_a_time;
-            std::span<const EndStep> rest;  // from the step `release` on, if there is one
-            tasks::GuardRelease* task = nullptr;
-            Result result = {};
+            std::span<const EndStep> rest;
+            std::optional<tasks::GuardRelease> task;
+            Result result;
         };
-        std::vector<Part> parts;
+        ThreadPump pump = client_->make_pump();
+        pump.send_together();
+        tasks::Together all{client_->clock, pump};
+        std::list<Part> parts;
         for (std::size_t i = locks.size(); i-- > 0;) {
             auto& keeper = static_cast<ThreadKeeper&>(*locks[i]);
             auto one_at_a_time = keeper.lock_release();
             const std::optional<protocol::Ending> ending = one_at_a_time ? keeper.end() : std::nullopt;
             if (!ending) continue;
-            const auto steps = ending->steps();
-            const auto middle = std::find(steps.begin(), steps.end(), EndStep::release);
-            static_cast<void>(keeper.follow({steps.begin(), middle}, time));
-            parts.push_back({&keeper, std::move(one_at_a_time), {middle, steps.end()}});
-        }
-        if (parts.size() > 1) {
-            ThreadPump pump = client_->make_pump();
-            pump.send_together();
-            tasks::Together<tasks::GuardRelease> all{*client_, pump};
-            for (Part& each : parts) {
-                if (!each.rest.empty()) each.task = &all.add(*each.keeper, client_->clock.now(), time);
-            }
-            pump.run(all);
-            for (Part& each : parts) {
-                if (!each.rest.empty()) each.result = std::move(each.task->result());
-            }
+            Part& part = parts.emplace_back(all);
+            part.keeper = &keeper;
+            part.one_at_a_time.swap(one_at_a_time);
+            for (part.rest = ending->steps(); !part.rest.empty() && part.rest[0] != EndStep::release;
+                 part.rest = part.rest.subspan(1))
+                static_cast<void>(keeper.follow(part.rest.first(1), time));
         }
         for (Part& each : parts) {
-            if (each.task == nullptr) {
-                each.result = each.keeper->follow(each.rest, time);
-            } else {
+            if (parts.size() > 1 && !each.rest.empty())
+                each.task.emplace(*client_, each, *each.keeper, client_->clock.now(), time);
+        }
+        pump.run(all);
+        pump.forget();
+        for (Part& each : parts) {
+            if (each.task) {
+                each.result = std::move(each.task->result());
+                each.task.reset();
                 static_cast<void>(each.keeper->follow(each.rest.subspan(1), time));
+            } else {
+                each.result = each.keeper->follow(each.rest, time);
             }
             each.one_at_a_time.unlock();
         }

@@ -30,7 +30,9 @@ class Channel {
   public:
     /// REQUIRES: `random_digits` begins with 16 random hexadecimal digits.
     explicit Channel(std::string_view random_digits) : id_{random_digits.substr(0, digits)} {}
+    Channel() = default;
 
+    [[nodiscard]] bool empty() const { return id_.view().empty(); }
     [[nodiscard]] std::string name() const { return std::string{scripts::channel_prefix}.append(id_.view()); }
 
     /// A command that tests whether a message reaches this channel. `read` ignores that message. In a cluster it

@@ -44,7 +44,6 @@ class Line {
     Line(const Line&) = delete;
     Line& operator=(const Line&) = delete;
 
-    [[nodiscard]] State state() const { return state_; }
     [[nodiscard]] bool empty() const { return by_interval_.empty(); }
     [[nodiscard]] const QueueEntry& entry() const { return entry_; }
     /// Whether the lock is thought to be taken. A line without any result was made for a `RecentQueue`.
