@@ -63,7 +63,7 @@ change(${pace} "if (rank > near_front)" "if (MUTANT) return std::chrono::hours{1
 
 mutant(fast_poll "waiters poll seldom" ORACLE commands WITHIN 10 WORLD --turns)
 change(${pace} "if (rank > near_front)" "if (MUTANT) return std::chrono::milliseconds{50}; ORIGINAL")
-change(${line} "if (will_be_told)" "if (!MUTANT) ORIGINAL")
+change(${line} "if (will_be_told())" "if (!MUTANT) ORIGINAL")
 
 mutant(no_poll_on_a_new_subscription "a new subscription polls at once" ${unfair_or_slow} WITHIN 100 WORLD --turns)
 change(${line} "!entry_.has_other_session()" "(MUTANT && entry_.exists()) || ORIGINAL")

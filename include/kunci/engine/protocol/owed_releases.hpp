@@ -40,12 +40,13 @@ class OwedReleases {
         lease.forget_requests();
         if (holder == HolderIs::unaware) lease.give_up_least_hold();
         lease.release(now, saturating_add(now, lease.terms().key_ttl()), true);
-        if (is_duplicate(lease, unanswered_, now) || is_duplicate(lease, answered_, now)) return false;
+        if (is_duplicate(lease, now)) return false;
         const Lease& added = new_.emplace_back(std::move(lease));
         nodes_ = added.terms().nodes;
         finish(added);
-        unanswered_.emplace(view_of(added),
-                            Owed{added.traces(), added.unreleased_nodes(), now, ++additions_});
+        const Owed owed{added.traces(), added.unreleased_nodes(), now, ++additions_};
+        unfinished_.emplace(view_of(added), owed);
+        unanswered_.emplace(view_of(added), owed);
         return true;
     }
 
@@ -59,23 +60,23 @@ class OwedReleases {
         const auto found = unanswered_.find(view_of(lease));
         if (found == unanswered_.end()) return;
         found->second.nodes = lease.unreleased_nodes();
-        if (found->second.nodes.empty()) answered_.insert(unanswered_.extract(found));
+        if (found->second.nodes.empty()) unanswered_.erase(found);
     }
 
     /// Call when the queue is done with `lease`.
     void finish(const Lease& lease) {
-        for (Leases* leases : {&unanswered_, &answered_}) {
+        for (Leases* leases : {&unanswered_, &unfinished_}) {
             if (const auto found = leases->find(view_of(lease)); found != leases->end()) leases->erase(found);
         }
     }
     /// Call when the queue has dropped all its leases.
     void finish_all() noexcept {
         unanswered_.clear();
-        answered_.clear();
+        unfinished_.clear();
     }
 
     /// How many leases are not finished.
-    [[nodiscard]] std::size_t size() const { return unanswered_.size() + answered_.size(); }
+    [[nodiscard]] std::size_t size() const { return unfinished_.size(); }
     /// How many have ever been added.
     [[nodiscard]] std::uint64_t additions() const { return additions_; }
 
@@ -123,9 +124,9 @@ class OwedReleases {
         return each != unanswered_.end() && each->first.first == key;
     }
 
-    [[nodiscard]] bool is_duplicate(const Lease& lease, const Leases& among, TimePoint now) const {
-        const auto found = among.find(view_of(lease));
-        if (found == among.end() || now - found->second.added_at >= operation_timeout_) return false;
+    [[nodiscard]] bool is_duplicate(const Lease& lease, TimePoint now) const {
+        const auto found = unfinished_.find(view_of(lease));
+        if (found == unfinished_.end() || now - found->second.added_at >= operation_timeout_) return false;
         const kunci::detail::Traces& known = found->second.traces;
         const kunci::detail::Traces given = lease.traces();
         return known.absent == given.absent && known.in_doubt == given.in_doubt &&
@@ -133,8 +134,8 @@ class OwedReleases {
     }
 
     Duration operation_timeout_;
-    Leases unanswered_;
-    Leases answered_;
+    Leases unfinished_;
+    Leases unanswered_;  // a part of those
     std::uint64_t additions_ = 0;
     std::size_t nodes_ = 0;
     std::list<Lease> new_;

@@ -96,7 +96,7 @@ class WaitingRoom {
 
         /// See `protocol::Line::note`. Returns false if the server has refused the script of the queue.
         [[nodiscard]] bool note() {
-            const bool joins = !is_taken();
+            const bool joins = !is_in_line();
             if (!caller_.needs_line()) return true;
             Lines& lines = room_.lines_.get();
             const std::lock_guard lock{lines.mutex};
@@ -111,21 +111,21 @@ class WaitingRoom {
 
         /// See `protocol::Line::attend`. Returns whether the line needs the messages of the queue.
         [[nodiscard]] bool attend() {
-            if (!is_taken()) return false;
+            if (!is_in_line()) return false;
             const std::lock_guard lock{lines_->mutex};
             line_->attend(caller_, room_.clock_.now());
             return line_->is_taken();
         }
 
         void leave() noexcept {
-            if (!is_taken()) return;
+            if (!is_in_line()) return;
             const std::lock_guard lock{lines_->mutex};
             leave_line();
         }
 
       private:
         /// False in a child that was forked during the wait, because the lines belong to the parent.
-        [[nodiscard]] bool is_taken() {
+        [[nodiscard]] bool is_in_line() {
             if (caller_.is_in_line() && lines_ != room_.lines_.find()) caller_.forget_line();
             return caller_.is_in_line();
         }

@@ -102,6 +102,7 @@ class QueueEntry {
     /// REQUIRES: exists().
     [[nodiscard]] NodeIndex node() const { return node_; }
     [[nodiscard]] std::string_view name() const { return name_.view(); }
+    [[nodiscard]] bool tells() const { return kunci::detail::tells_release(token_.view()); }
 
     /// Call before the first poll of an entry that is absent.
     void make(std::string_view token) {
@@ -138,9 +139,8 @@ class QueueEntry {
         ++pace.polls;
         node_ = news_->node;
         // Older releases read no sign in a token, and are quiet only behind an entry that tells.
-        const bool tells = sees_whole_lock_ && kunci::detail::tells_release(token_.view()) &&
-                           !kunci::detail::is_shared(token_.view());
-        terms.kind = !listens() ? "polls" : tells ? "tells" : "listens";
+        const bool is_teller = sees_whole_lock_ && tells() && !kunci::detail::is_shared(token_.view());
+        terms.kind = !listens() ? "polls" : is_teller ? "tells" : "listens";
         terms.ticket = ticket;
         terms.was_first = pace.rank == 0;
         terms.master_may_be_new = master_may_be_new_;

@@ -25,14 +25,14 @@
 
 namespace kunci::protocol {
 
-/// One call that wants a lock. It tries once, and then sends only what its `Line` tells it to. A state machine on top
+/// One call that wants a lock. After its first try, it sends what its `Line` tells it to. A state machine on top
 /// of a `Lease`: it uses no clock, thread or socket. Not thread-safe.
 ///
 /// When a step has ended, the driver calls `end_step`, then `Line::note` if `needs_line()`, and then `go_on`.
 class Caller {
   public:
     enum class State : std::uint8_t {
-        pausing,    ///< It tries at `wake_at()`, without being told.
+        resting,    ///< It tries at `wake_at()`, without being told.
         trying,     ///< A step: its lease asks for the lock.
         polling,    ///< A step: it asks the queue, for its line.
         following,  ///< It awaits releases of its own client. The driver calls `end_following`.
@@ -75,7 +75,7 @@ class Caller {
     // ---- requests and outcomes -------------------------------------------------------------------------
 
     [[nodiscard]] std::optional<Request> next_request(TimePoint now) {
-        if (state_ == State::pausing && now >= wake_at_) {
+        if (state_ == State::resting && now >= wake_at_) {
             if (has_run_out(now)) return std::nullopt;
             begin_attempt(now);
             begin_try(now);
@@ -155,7 +155,7 @@ class Caller {
     void end_following(bool are_released) {
         state_ = State::standing;
         if (!policy_.once()) return;
-        state_ = are_released || split_pause_ ? State::pausing : State::given_up;
+        state_ = are_released || split_pause_ ? State::resting : State::given_up;
         wake_at_ = saturating_add(ended_at_, split_pause_.value_or(Duration::zero()));
     }
 
@@ -214,10 +214,11 @@ class Caller {
 
     /// What the line knows of it. Other callers' threads use that too, under the mutex of the line.
     struct Place {
-        Rank rank;  // by the time of its call
+        Rank rank;  // by the time of its call, or `Line::front`
         std::size_t results_heard = 0;
         TimePoint not_before = (TimePoint::min)();
         TimePoint sleeps_until = (TimePoint::min)();
+        bool tells = false;        // see `tells_release`
         bool owes_result = false;  // the line awaits the end of its poll or claim
     };
 
@@ -253,7 +254,7 @@ class Caller {
     /// Repeats the claim with the same token, if the wait goes on.
     void try_again(TimePoint at) {
         if (is_over()) return;
-        state_ = State::pausing;
+        state_ = State::resting;
         wake_at_ = has_time(at, wait::PollTime::margin) ? at : policy_.ends_at();
     }
 
@@ -292,9 +293,7 @@ class Caller {
     }
     /// Whether the wait has ended before the reply came. That says nothing to callers with more time.
     [[nodiscard]] bool was_cut_off() const { return limit_.ends_with_wait && has_timed_out(); }
-    [[nodiscard]] Duration time_for_step() const {
-        return wait::PollTime::estimate(is_late() ? Duration::zero() : ended_at_ - began_at_);
-    }
+    [[nodiscard]] Duration time_for_step() const { return wait::PollTime::estimate(ended_at_ - began_at_); }
     /// When to go on after a failure. If there was no reply, the timeout has served as the pause.
     [[nodiscard]] TimePoint end_of_rest(Duration retry_interval) {
         return is_late() ? ended_at_
@@ -306,7 +305,7 @@ class Caller {
     const RetryPolicy policy_;
     kunci::detail::Jitter jitter_;
     kunci::detail::NodeSet owed_on_;
-    State state_ = State::pausing;
+    State state_ = State::resting;
     Claim claim_ = Claim::alone;
     Place place_;
     TimePoint wake_at_ = (TimePoint::min)();

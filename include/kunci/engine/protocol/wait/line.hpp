@@ -10,6 +10,7 @@
 #include <kunci/engine/protocol/queue/recent_queues.hpp>
 #include <kunci/engine/protocol/quorum/quorum_wait.hpp>
 #include <kunci/engine/protocol/wait/caller.hpp>
+#include <kunci/engine/protocol/wait/cancellations.hpp>
 #include <kunci/engine/protocol/wait/times.hpp>
 #include <kunci/engine/protocol/wait/try_constraints.hpp>
 #include <kunci/engine/protocol/wait/wait_report.hpp>
@@ -66,7 +67,7 @@ class Line {
         join(caller, goes_first, now);
         stand(caller);
         if (results_ != 0 && concerns(caller)) caller.report_.hear(report_, 0);
-        // The lock may be free by now. But without the queue, a round would take the nodes that are not reserved.
+        // The lock may be free by now. A Redlock first gives its subscription a moment, or its try could pass the queue.
         const bool is_stale = saturating_add(result_at_, (std::max)(wait::moment, poll_time_.last())) <= now;
         if (goes_first || (is_stale && state_ == State::pausing))
             poll_by(results_ == 0 && !entry_.can_poll() ? soon(now) : now);
@@ -77,17 +78,16 @@ class Line {
     void attend(Caller& caller, TimePoint now) {
         pass_results_to(caller);
         if (caller.has_run_out(now)) return;
-        const bool is_first = !standing_.empty() && standing_.begin()->second == &caller;
-        const TimePoint due = is_first ? (std::max)(due_at(), caller.place_.not_before) : (TimePoint::max)();
-        // A caller must not end without a result of its own time, even if the step of another hangs.
+        const TimePoint due = first() == &caller ? due_at(caller) : (TimePoint::max)();
+        // A caller that has heard no result tries alone while there is still time. The step of another may hang.
+        const Duration for_try = (std::max)(RetryPolicy::shortest_first_try, poll_time_.least());
         const TimePoint end =
-            saturating_add(caller.policy_.ends_at(),
-                           caller.attempts_ == 0 ? -RetryPolicy::shortest_first_try : Duration::zero());
+            saturating_add(caller.policy_.ends_at(), caller.attempts_ == 0 ? -for_try : Duration::zero());
         caller.place_.sleeps_until = caller.wake_at_ = now < due ? (std::min)(due, end) : end;
         if (now >= due) offer_step(caller, now);
         if (caller.state_ != Caller::State::standing || now < end) return;
         caller.try_again(now);
-        step_out(caller);
+        make_way(caller);
     }
 
     /// Call when a step has ended. A caller that has tried first joins the line here.
@@ -97,7 +97,9 @@ class Line {
             join(caller, false, now);
             if (is_new) begin_step(caller, State::claiming);
         }
-        if (!caller.was_cut_off()) poll_time_.note(caller.time_for_step(), caller.began_at_, now);
+        if (caller.was_cut_off()) poll_time_.note_cut_off(now - caller.began_at_, now);
+        if (caller.found() != LeaseTry::failed)
+            poll_time_.note(caller.time_for_step(), caller.began_at_, now);
         caller.poll_ ? note_poll(caller, *caller.poll_, now) : note_try(caller, now);
         if (caller.state_ == Caller::State::standing) stand(caller);
         wake_first();
@@ -105,14 +107,17 @@ class Line {
 
     /// Call however the wait of a caller ends. The last one takes the entry out of the queue.
     void leave(Caller& caller, TimePoint now) noexcept {
+        if (caller.state_ == Caller::State::cancelled)
+            cancellations_.note(caller.place_.rank.first, caller.place_.owes_result);
         if (caller.place_.owes_result) {
             end_step(caller, true);
             poll_by(now);
         }
         by_interval_.erase(interval_rank_of(caller));
         if (empty()) remove_entry(caller);
-        step_out(caller);
-        caller.place_ = {};
+        ready_.erase(std::exchange(caller.place_, {}).rank);
+        if (const Caller* next = first(); next != nullptr && has_wrong_sign(*next)) poll_by(now);
+        wake_first();
     }
 
     // ---- news ------------------------------------------------------------------------------------------
@@ -143,7 +148,10 @@ class Line {
     void note_release(bool handed_over, TimePoint now) {
         if (handed_over && entry_.exists() && entry_.listens()) return;
         if (handed_over) entry_.pollers_place.note_queue();
-        if (!handed_over && room_ < limit_) ++room_;
+        // Other clients are out of the queue while they claim. The one with the most places must not keep them by that.
+        if (handed_over && limit_ > 1 && !entry_.exists())
+            has_rivals_until_ = saturating_add(now, wait::rivals_return_in);
+        if (!handed_over && room_ < limit_ && now >= has_rivals_until_) ++room_;
         poll_by(now);  // also after a refusal that is on its way
         wake_first();
     }
@@ -152,29 +160,40 @@ class Line {
     using Claim = Caller::Claim;
     using Rank = Caller::Rank;
 
+    /// The time in the rank of a caller that goes before all others. See `Engine::give_first_place`.
+    static constexpr Duration front = (Duration::min)();
+
     // ---- the next step ---------------------------------------------------------------------------------
 
-    [[nodiscard]] TimePoint due_at() const {
+    /// When the first caller takes the next step.
+    [[nodiscard]] TimePoint due_at(const Caller& caller) const {
         if (state_ == State::polling) return (TimePoint::max)();
-        if ((entry_.has_turn() || room_ > 0) && steps_ < limit_) return (TimePoint::min)();
-        return state_ == State::pausing ? poll_at_ : (TimePoint::max)();
+        if ((entry_.has_turn() || room_ > 0) && steps_ < limit_) return caller.place_.not_before;
+        if (state_ == State::claiming) return (TimePoint::max)();
+        // A wait must not end within a quiet pause, because the lock may have become free without a message.
+        const TimePoint last_poll = saturating_add(caller.policy_.ends_at(), -2 * poll_time_.ample());
+        const bool needs_it = will_be_told() && entry_.pace.rank == 0 &&
+                              saturating_add(result_at_, retry_interval()) < last_poll;
+        return (std::max)(needs_it ? (std::min)(poll_at_, last_poll) : poll_at_, caller.place_.not_before);
     }
 
+    /// A caller that is passed over here sleeps until its wait ends.
     void offer_step(Caller& caller, TimePoint now) {
-        if (!caller.has_time(now, poll_time_.least())) {
-            if (standing_.size() > 1) return step_out(caller);
-            // A turn that nobody else can use is worth the risk.
-            if (!entry_.has_turn() || !caller.has_time(now, wait::PollTime::margin)) return;
-        }
+        const bool has_choice =
+            std::cmp_less(room_, ready_.size()) && saturating_add(now, poll_time_.ample()) < ends_at_;
+        if (ready_.size() > 1 && !caller.has_time(now, has_choice ? poll_time_.ample() : poll_time_.least()))
+            return make_way(caller);
+        // A turn that nobody else can use is worth a risk.
+        if (!caller.has_time(now, entry_.has_turn() ? wait::PollTime::margin : poll_time_.least())) return;
         const bool is_routine = !entry_.has_turn() && (room_ == 0 || state_ == State::claiming);
         if (caller.attempts_ != 0 && !caller.owner_.may_send(is_routine)) return;
-        // The queue paces a crowd whose subscriptions are late. Its tries would make them later still.
+        // It joins the queue even before it has subscribed. A crowd that tried instead would keep the server busy.
         if (is_taken() && room_ == 0 && caller.terms().hand_off) entry_.pollers_place.note_queue();
         const bool polls = is_poll_next(caller, now);
         caller.begin_attempt(now);
         begin_step(caller, polls ? State::polling : State::claiming);
         polls ? poll(caller, now) : claim(caller, Claim::for_entry, now);
-        step_out(caller);
+        make_way(caller);
     }
 
     /// Otherwise a claim is next.
@@ -190,10 +209,15 @@ class Line {
         return entry_.can_poll() && (entry_.exists() || caller.may_queue());
     }
 
+    /// Whether the entry's token would mislead the waiters behind this caller.
+    [[nodiscard]] bool has_wrong_sign(const Caller& caller) const {
+        return entry_.exists() && entry_.tells() != caller.place_.tells;
+    }
+
     void poll(Caller& caller, TimePoint now) {
-        if (caller.place_.rank.first == (Duration::min)() &&
-            std::exchange(entry_.ticket, first_ticket) != first_ticket)
-            remove_entry(caller);
+        const bool moves_up =
+            caller.place_.rank.first == front && std::exchange(entry_.ticket, first_ticket) != first_ticket;
+        if (moves_up || has_wrong_sign(caller)) remove_entry(caller);
         if (!entry_.exists()) entry_.make(caller.owner_.new_token().view());
         room_ = 0;
         ttl_ = caller.terms().ttl;
@@ -238,7 +262,7 @@ class Line {
     void end_step(Caller& caller, bool is_spent) noexcept {
         caller.place_.owes_result = false;
         if (--steps_ == 0) state_ = State::pausing;
-        if (caller.claim_ < Claim::for_entry) return;
+        if (caller.claim_ < Claim::for_entry || !entry_.exists()) return;
         entry_.take_back();
         if (is_spent || !(entry_.can_poll() || entry_.has_place())) remove_entry(caller);
     }
@@ -262,7 +286,7 @@ class Line {
         if (entry_.has_waited()) caller.lease_.note_queue();
         if (next == Next::poll) return ended.repeat();
         if (next == Next::claim) return claim(caller, Claim::for_entry, now);
-        poll_by(expiry(ended.verdict, now));  // the refusal of a try may not say that
+        poll_by(expiry(ended.verdict, now));  // now, because a try that a group refuses gets no ttl
         if (ended.reply && quorum_.wants_try(*ended.reply, now)) return claim(caller, Claim::for_quorum, now);
         caller.end_attempt();
         take_result(caller, now);
@@ -279,16 +303,18 @@ class Line {
 
     /// The client has had its turn. Its other callers use the room that is left, and then go to the end of the queue.
     void note_grant(Caller& caller, TimePoint now) {
-        const bool has_used_entry = caller.claim_ == Claim::in_turn;
-        if (has_used_entry) caller.claim_ = Claim::for_room;
+        if (caller.claim_ == Claim::in_turn) entry_.forget();  // the claim has replaced the reservation
         end_step(caller, true);
-        if (has_used_entry || !entry_.exists()) {
+        cancellations_.note_grant();
+        if (!entry_.exists()) {
             quorum_ = QuorumWait{caller.terms()};
             entry_ = QueueEntry{news_, !quorum_.has_other_nodes()};
         }
-        // A lone holder may release in a moment, and the next caller then needs no queue.
-        poll_at_ =
-            limit_ > 1 ? now : (std::min)(next_poll(), can_poll(caller) ? soon(now) : (TimePoint::max)());
+        // A lone holder may release in a moment and a round trip. The next caller then needs no queue.
+        const TimePoint after_release = now + poll_time_.least() / 2;
+        poll_at_ = limit_ > 1         ? now
+                   : can_poll(caller) ? (std::min)(soon(after_release), expiry(report_.verdict(), now))
+                                      : next_poll();
         // A reader in company takes nobody along, or the readers of one client could keep a writer out for ever.
         if (caller.claim_ == Claim::in_company) return;
         room_ = std::max<std::int64_t>((std::min)(caller.verdict().room, limit_ - 1) - steps_, 0);
@@ -321,7 +347,7 @@ class Line {
         const bool goes_alone = report_is_for_ && caller.terms().ttl < longest_ttl_;
         if (caller.place_.owes_result) {
             room_ = 0;
-            if (caller.state_ == Caller::State::pausing && !goes_alone) return;
+            if (caller.state_ == Caller::State::resting && !goes_alone) return;
             end_step(caller, goes_alone || caller.is_spent());
             poll_by(goes_alone ? now : caller.end_of_rest(retry_interval()));
         }
@@ -371,6 +397,11 @@ class Line {
         return wait::after(now, (std::min)(retry_interval(), wait::moment), jitter_);
     }
 
+    [[nodiscard]] bool will_be_told() const {
+        return entry_.is_queued() && entry_.listens() && entry_.pace.holder_tells &&
+               (entry_.pace.rank > 0 || !quorum_.suspects_leftover());
+    }
+
     /// When to poll after the last result. The pause ends early when the holder's key expires.
     [[nodiscard]] TimePoint next_poll() {
         const QueuePace& pace = entry_.pace;
@@ -381,9 +412,7 @@ class Line {
                                                               : pace.pause_of_poller(pause, ttl_));
         }
         TimePoint at = wait::after(result_at_, pause, jitter_);
-        const bool will_be_told = entry_.is_queued() && entry_.listens() && pace.holder_tells &&
-                                  (pace.rank > 0 || !quorum_.suspects_leftover());
-        if (will_be_told) at = (std::max)(at, result_at_ + QueuePace::quiet_pause(jitter_));
+        if (will_be_told()) at = (std::max)(at, result_at_ + QueuePace::quiet_pause(jitter_));
         return (std::min)(at, expiry(report_.verdict(), result_at_));
     }
 
@@ -404,9 +433,9 @@ class Line {
 
     void join(Caller& caller, bool in_front, TimePoint now) {
         const bool is_more_urgent = !empty() && caller.policy_.retry_interval < retry_interval();
-        caller.place_.rank = {in_front ? (Duration::min)() : caller.policy_.started.time_since_epoch(),
-                              ++joins_};
+        caller.place_.rank = {in_front ? front : caller.policy_.started.time_since_epoch(), ++joins_};
         caller.place_.results_heard = results_;
+        caller.place_.tells = kunci::detail::tells_release(caller.lease_.token());
         by_interval_.emplace(interval_rank_of(caller), &caller);
         // The entry must be renewed before it ends with the earlier waits.
         if (entry_.exists() && caller.policy_.ends_at() > ends_at_)
@@ -418,22 +447,29 @@ class Line {
 
     /// A caller that comes back from a step has its old place.
     void stand(Caller& caller) {
-        standing_.emplace(caller.place_.rank, &caller);
+        ready_.emplace(caller.place_.rank, &caller);
         caller.state_ = Caller::State::standing;
         caller.place_.sleeps_until = (TimePoint::min)();
     }
 
-    void step_out(const Caller& caller) noexcept {
-        standing_.erase(caller.place_.rank);
+    void make_way(const Caller& caller) noexcept {
+        ready_.erase(caller.place_.rank);
         wake_first();
     }
 
+    /// The caller that gets the next step, or null.
+    [[nodiscard]] Caller* first() const {
+        if (ready_.empty()) return nullptr;
+        const auto found = ready_.lower_bound(
+            {cancellations_.earliest_to_last(ready_.begin()->first.first, poll_time_.ample()), 0});
+        return (found != ready_.end() ? found : ready_.begin())->second;
+    }
+
     void wake_first() noexcept {
-        if (standing_.empty()) return;
-        Caller& first = *standing_.begin()->second;
-        if (due_at() >= first.place_.sleeps_until) return;
-        first.place_.sleeps_until = (TimePoint::min)();
-        first.owner_.wake();
+        Caller* const caller = first();
+        if (caller == nullptr || due_at(*caller) >= caller->place_.sleeps_until) return;
+        caller->place_.sleeps_until = (TimePoint::min)();
+        caller->owner_.wake();
     }
 
     const QueueNews& news_;
@@ -446,10 +482,12 @@ class Line {
     std::int64_t steps_ = 0;  // in flight
     std::int64_t room_ = 0;   // so many more callers may claim now
     TimePoint poll_at_ = (TimePoint::max)();
+    TimePoint has_rivals_until_ = (TimePoint::min)();
     wait::PollTime poll_time_;
 
-    std::map<Rank, Caller*> standing_;     // those that can take a step
+    std::map<Rank, Caller*> ready_;        // those that stand, and were not passed over
     std::map<Rank, Caller*> by_interval_;  // all
+    Cancellations cancellations_;
     std::uint64_t joins_ = 0;
     std::uint64_t company_ = 0;               // the readers that had joined by then share the last turn
     TimePoint ends_at_ = (TimePoint::min)();  // no wait ends later

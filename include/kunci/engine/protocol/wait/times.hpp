@@ -20,6 +20,8 @@ namespace kunci::protocol::wait {
 inline constexpr Duration moment = std::chrono::milliseconds{50};
 /// The longest pause after a failure, which does not show when the lock becomes free.
 inline constexpr Duration longest_rest = std::chrono::seconds{1};
+/// For so long, a line expects another client to queue again after a turn.
+inline constexpr Duration rivals_return_in = std::chrono::seconds{1};
 
 /// A gap must not make a wait fail. So a wait needs the time in which a group lets nobody in, and a third more.
 inline constexpr Duration time_for_gap_of_readers =
@@ -74,9 +76,16 @@ class PollTime {
         last_ = estimate;
     }
 
+    /// A step that the end of a wait has cut off `after` so long shows only that the link may have become slower.
+    void note_cut_off(Duration after, TimePoint now) {
+        if (estimate(after) > last_) note((std::min)(estimate(after), 2 * last_), now, now);
+    }
+
     [[nodiscard]] Duration last() const { return last_; }
     /// The smaller of the last two estimates. One slow step must not end the polling long before the wait.
     [[nodiscard]] Duration least() const { return (std::min)(last_, before_); }
+    /// The same with room for jitter. A step that is cut off costs the turn, and the client's connection.
+    [[nodiscard]] Duration ample() const { return least() + (std::min)(least(), moment) + 10 * margin; }
 
   private:
     Duration last_ = margin;

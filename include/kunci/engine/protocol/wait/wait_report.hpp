@@ -16,7 +16,7 @@ namespace kunci::protocol {
 ///
 /// The report holds the result of the last try that learnt something. Two kinds of try learn nothing about
 /// the server: one that the end of the wait cut off, and one that could not be sent in time. They never
-/// replace an earlier result. Keys that such a try may have left on the server are not tracked here.
+/// replace a result of this wait. Keys that such a try may have left on the server are not tracked here.
 class WaitReport {
   public:
     /// Records how a try ended. Returns whether the try learnt something. `cut_off`: the wait ended before
