@@ -64,8 +64,11 @@ class HoldersTally {
     explicit HoldersTally(std::size_t quorum) : quorum_{quorum} {}
 
     void add(HoldersAnswer answer) {
-        for (std::size_t i = 0; i < answer.digests.size(); ++i)
-            copies_[answer.digests[i]].push_back(answer.holders.list[i]);
+        for (std::size_t i = 0; i < answer.digests.size(); ++i) {
+            ++votes_[answer.digests[i]];
+            digests_.push_back(answer.digests[i]);
+            copies_.push_back(answer.holders.list[i]);
+        }
         answers_.push_back(std::move(answer.holders));
     }
 
@@ -75,7 +78,7 @@ class HoldersTally {
     [[nodiscard]] bool depends_on(std::size_t open) const {
         const auto is_open = [&](std::size_t votes) { return votes < quorum_ && votes + open >= quorum_; };
         return is_open(answers_.size() - count(&LockHolders::locked)) ||
-               algo::any_of(copies_, [&](const auto& each) { return is_open(each.second.size()); });
+               algo::any_of(votes_, [&](const auto& each) { return is_open(each.second); });
     }
 
     /// REQUIRES: has_quorum().
@@ -119,11 +122,14 @@ class HoldersTally {
             return one.time_left < other.time_left;
         };
         std::vector<LockHolder> list;
-        for (const auto& [digest, copies] : copies_) {
-            if (copies.size() < quorum_) continue;
-            std::vector<LockHolder> sorted = copies;
+        for (const auto& [digest, votes] : votes_) {
+            if (votes < quorum_) continue;
+            std::vector<LockHolder> sorted;
+            for (std::size_t i = 0; i < copies_.size(); ++i) {
+                if (digests_[i] == digest) sorted.push_back(copies_[i]);
+            }
             algo::sort(sorted, ends_sooner);
-            list.push_back({copies.at(0).label, sorted.at(sorted.size() - quorum_).time_left});
+            list.push_back(sorted.at(sorted.size() - quorum_));
         }
         algo::sort(list, ends_sooner);
         while (list.size() > LockHolders::most_listed) list.pop_back();
@@ -132,7 +138,9 @@ class HoldersTally {
 
     std::size_t quorum_;
     std::vector<LockHolders> answers_;
-    std::map<std::string, std::vector<LockHolder>> copies_;  // by digest
+    std::map<std::string, std::uint16_t> votes_;  // by digest
+    std::vector<std::string> digests_;            // one for each of the copies
+    std::vector<LockHolder> copies_;
 };
 
 }  // namespace kunci::protocol
