@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/detail/random_bytes.hpp>
+#include <kunci/detail/token_kind.hpp>
 
 #include "support/caller_script.hpp"
 #include "support/lease_script.hpp"
@@ -30,6 +30,14 @@ inline std::string name_of(const Command& command) {
     return is(scripts::claim) || is(scripts::shared_claim) ? "claim" : "other";
 }
 
+/// It has the sign of a release with a message only if the terms have a `max_hold`, so that a test can choose.
+inline std::string first_token(const protocol::LeaseTerms& terms) {
+    std::string token = std::string(kunci::detail::token_digits - 1, 'f') + (terms.max_hold ? 'f' : '0');
+    if (terms.limit > 1) token += '*';
+    return terms.limit > 1 && terms.limit != kunci::detail::no_limit ? token + std::to_string(terms.limit)
+                                                                     : token;
+}
+
 /// A caller whose server is the test.
 struct Waiter final : private LeaseScript, CallerScript {
     static constexpr protocol::LeaseTerms one_node{.hand_off = true};
@@ -37,7 +45,7 @@ struct Waiter final : private LeaseScript, CallerScript {
 
     explicit Waiter(LineScript& of, const protocol::LeaseTerms& terms = one_node,
                     Duration wait_timeout = std::chrono::hours{1}, kunci::detail::NodeSet owed_on = {})
-        : LeaseScript{terms, kunci::detail::RandomToken{"", terms.limit}.view()},
+        : LeaseScript{terms, first_token(terms)},
           CallerScript{of, lease, {of.now, wait_timeout}, 2, owed_on},
           client{of} {}
 

@@ -86,6 +86,16 @@ TEST_F(LineTest, renews_its_entry_in_time_for_a_caller_that_waits_for_longer_tha
     EXPECT_EQ(all_[0].sent.at(0).command[11], "9849");
 }
 
+TEST_F(LineTest, replaces_its_entry_if_the_next_caller_needs_a_token_with_another_sign) {
+    line_up(1);
+    arrive({.max_hold = 1h, .hand_off = true});
+    all_[0].leave();
+    EXPECT_EQ(all_[1].pause(), 0s);
+    all_[1].poll({queued(5, 1234)});
+    EXPECT_EQ(client_.left, Words{all_[0].name_sent()});
+    EXPECT_EQ(all_[1].ticket_sent(), "1234");
+}
+
 TEST_F(LineTest, never_lends_a_token_again_whose_claim_may_still_succeed) {
     line_up(2);
     const std::string name = all_[0].name_sent();
@@ -149,6 +159,15 @@ TEST_F(LineTest, lets_as_many_claim_as_there_is_room_for) {
     EXPECT_EQ(states(), "--cccss");
 }
 
+TEST_F(LineTest, does_not_take_back_the_places_of_its_client_while_others_want_them) {
+    line_up(3, places);
+    client_.tell("turn");
+    all_[0].poll({claimed_with_room(1)});
+    client_.line->note_release(true, client_.now);
+    client_.line->note_release(false, client_.now);
+    EXPECT_EQ(states(), "-cs");
+}
+
 TEST_F(LineTest, puts_refused_callers_back_in_their_order_and_then_joins_the_queue) {
     line_up(4, places);
     client_.tell("turn");
@@ -209,6 +228,48 @@ TEST_F(LineTest, lets_a_caller_try_alone_shortly_before_its_end_if_it_has_no_res
     EXPECT_EQ(states(), "p-");
     EXPECT_EQ(late.caller.report().verdict().code, Errc::unreachable)
         << "the refusal is older than this wait";
+}
+
+TEST_F(LineTest, leaves_that_try_enough_time_on_a_slow_link) {
+    all_.emplace_back(client_).poll({LeaseScript::taken()}, 150ms);
+    all_[0].poll({queued(9)}, 150ms);
+    EXPECT_EQ(arrive(Waiter::one_node, 400ms).pause(), 99ms);
+}
+
+TEST_F(LineTest, does_not_take_a_quick_failure_for_a_quick_link) {
+    all_.emplace_back(client_, LeaseTerms{}, 1s).poll({LeaseScript::taken()}, 30ms);
+    for (int i = 0; i < 2; ++i) all_[0].poll({LeaseScript::unreachable()});
+    arrive({});
+    client_.now = all_[0].caller.retry_policy().ends_at() - 70ms;
+    EXPECT_EQ(states(), "sc");
+}
+
+TEST_F(LineTest, polls_once_more_before_a_wait_ends_in_a_quiet_pause) {
+    const Outcome quiet = queued(0, 77, 9000, true, QueueReply::holder_tells);
+    all_.emplace_back(client_, Waiter::one_node, 700ms).queue_up(quiet);
+    EXPECT_GT(all_[0].pause(), 650ms);
+    EXPECT_EQ(all_[0].poll({quiet}), Words{"queue_up"});
+    EXPECT_EQ(all_[0].poll({}), Words{});
+    EXPECT_TRUE(all_[0].caller.is_refused());
+}
+
+TEST_F(LineTest, passes_over_the_callers_that_timers_are_about_to_cancel_but_only_for_a_while) {
+    line_up(1);
+    for (int i = 0; i < 7; ++i) {
+        client_.now += 5ms;
+        arrive();
+    }
+    client_.tell("turn");
+    EXPECT_EQ(states(), "csssssss");
+    all_[0].caller.cancel();
+    EXPECT_EQ(states(), "-pssssss");
+    all_[1].caller.cancel();
+    EXPECT_EQ(states(), "--sspsss");
+    all_[4].poll({test::reserved(), LeaseScript::claimed()});
+    client_.line->note_release(false, client_.now);
+    all_[5].poll({LeaseScript::ok()});
+    client_.line->note_release(false, client_.now);
+    EXPECT_EQ(states(), "--cs--ss");
 }
 
 TEST_F(LineTest, tells_nobody_of_a_step_that_the_end_of_a_wait_has_cut_off) {
