@@ -249,10 +249,15 @@ struct History {
     return all;
 }
 
+/// An acquire that has certainly got nothing does not count. Its line may lend the token to another call.
 inline void read_lock_delays(const Log& log, History& history) {
     for (std::size_t i = 0; i < log.command_count(); ++i) {
         const CommandLog& each = log.commands[i];
-        if (each.complete && each.lock_delay != 0)
+        const std::string_view answer{each.answer.data(), each.answer.size()};
+        const bool is_grant = answer.starts_with("OK") || answer.starts_with("{1, ");
+        const bool got_nothing =
+            each.result == Result::not_sent || (each.result == Result::reply && !is_grant);
+        if (each.complete && each.lock_delay != 0 && !got_nothing)
             history.lock_delays.emplace(each.token_view(), each.lock_delay);
     }
 }
