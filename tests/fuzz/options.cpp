@@ -6,7 +6,6 @@
 #include <kunci/client_options.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/printable.hpp>
-#include <kunci/engine/protocol/acquisition.hpp>
 #include <kunci/engine/protocol/client_state.hpp>
 #include <kunci/engine/redis/net/target.hpp>
 #include <kunci/lock_key.hpp>
@@ -16,6 +15,7 @@
 
 #include "fuzz/checks.hpp"
 #include "fuzz/input.hpp"
+#include "support/caller_script.hpp"
 
 #include <algorithm>
 #include <chrono>
@@ -190,16 +190,19 @@ bool answer_all(Machine& machine, TimePoint now, const Reply& reply) {
 
 /// Takes valid options through a wait, a refresh and a release. The sanitizer reports any overflow.
 void live(const protocol::LeaseTerms& terms, const LockOptions& options) {
-    TimePoint now{24h * 365};
+    test::LineScript client;
+    TimePoint& now = client.now = TimePoint{24h * 365};
     protocol::Lease lease{LockKey{"lock:", "k"}, "token", terms, 42};
     const Duration wait = std::max(options.wait_timeout.value(), 0ns);
-    protocol::Acquisition acquisition{lease, {now, wait, options.retry_interval}, 1};
-    const auto first = acquisition.next_request(now);
-    acquisition.on_outcome(first->node, first->id, Reply::nil(), now);
-    require(acquisition.result() != protocol::LeaseTry::granted, "a refusal grants nothing");
-    if (acquisition.result() != protocol::LeaseTry::pending) return;
-    now = std::max(now, acquisition.wake_at());
-    answer_all(acquisition, now, Reply::array({Reply::integer(1), Reply::integer(-2)}));
+    test::CallerScript script{client, lease, {now, wait, options.retry_interval}, 1};
+    const auto first = script.caller.next_request(now);
+    script.caller.on_outcome(first->node, first->id, Reply::nil(), now);
+    script.advance();
+    require(script.caller.state() != protocol::Caller::State::granted, "a refusal grants nothing");
+    if (script.caller.is_over()) return;
+    now = std::max(now, script.caller.wake_at());
+    script.advance();
+    answer_all(script.caller, now, Reply::array({Reply::integer(1), Reply::integer(-2)}));
     if (lease.phase() != protocol::LeasePhase::held) return;
     now = std::max(now, lease.wake_at());
     const bool is_refreshed = lease.wake_at() < lease.valid_until() && now < lease.valid_until();
