@@ -191,6 +191,7 @@ bool answer_all(Machine& machine, TimePoint now, const Reply& reply) {
 /// Takes valid options through a wait, a refresh and a release. The sanitizer reports any overflow.
 void live(const protocol::LeaseTerms& terms, const LockOptions& options) {
     test::LineScript client;
+    client.subscribe(0);
     TimePoint& now = client.now = TimePoint{24h * 365};
     protocol::Lease lease{LockKey{"lock:", "k"}, "token", terms, 42};
     const Duration wait = std::max(options.wait_timeout.value(), 0ns);
