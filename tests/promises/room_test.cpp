@@ -22,13 +22,15 @@ TEST_P(Room, stays_for_release_refresh_and_try_among_many_waiters_on_a_link_that
     servers_.each_relay([&](Relay& relay) { relay.delay(Way::both, one_way, one_way); });
     let_pass(1s);  // the polls pile up
 
-    const std::vector<std::function<bool()>> calls{[&] { return guard.release(); },
-                                                   [&] { return locks->refresh(token, 5min); },
-                                                   [&] { return locks->try_acquire("free").has_value(); }};
+    const std::vector<std::function<bool(std::error_code&)>> calls{
+        [&](std::error_code& error) { return guard.release(error); },
+        [&](std::error_code& error) { return locks->refresh(token, 5min, error); },
+        [&](std::error_code& error) { return locks->try_acquire("free", {}, error).has_value(); }};
     std::atomic<std::size_t> ended = 0;
     std::jthread callers{[&] {
         share_out(calls.size(), 3, [&](std::size_t i) {
-            EXPECT_TRUE(calls[i]()) << i;
+            std::error_code error;
+            EXPECT_TRUE(calls[i](error)) << i << ": " << error.message();
             ++ended;
         });
     }};
@@ -36,6 +38,19 @@ TEST_P(Room, stays_for_release_refresh_and_try_among_many_waiters_on_a_link_that
     servers_.heal();
     callers.join();
     end_service(locks);
+}
+
+TEST_P(Room, is_not_taken_by_a_copy_of_a_script_for_each_caller_of_a_server_that_lacks_it) {
+    constexpr int callers = 100;
+    Client locks = relayed_client();
+    servers_.command({"SCRIPT", "FLUSH"});
+    servers_.command({"CONFIG", "RESETSTAT"});
+    servers_.each_relay([&](Relay& relay) { relay.delay(Way::both, 100ms, 100ms); });
+
+    share_out(callers, callers, [&](std::size_t i) {
+        EXPECT_TRUE(locks.try_acquire(numbered(i), {.ttl = 5min, .shared = true})) << i;
+    });
+    EXPECT_LT(servers_[0].server.executed("eval"), std::size_t{callers / 10});
 }
 
 }  // namespace kunci::test::promises::room

@@ -204,5 +204,30 @@ TEST_F(TranslationTest, never_replaces_a_refresh_that_could_shorten_the_key) {
     EXPECT_EQ(refresh(2s, 1s, 2s), "SET k T IFEQ T PX 2000");
 }
 
+TEST_F(TranslationTest, offers_the_digest_of_a_long_script_while_the_server_is_known_to_take_evalsha) {
+    const auto digest_of = [&](const Command& command) {
+        return protocol::Translation{command, facts_}.command().offered_digest();
+    };
+    EXPECT_EQ(digest_of(commands_.hand_over(text)), nullptr);
+    static_cast<void>(facts_.note(Reply::error("NOSCRIPT No matching script")));
+    EXPECT_EQ(digest_of(commands_.hand_over(text)), &scripts::hand_over.sha1);
+    EXPECT_EQ(digest_of(claim_), nullptr);
+    static_cast<void>(facts_.note(Reply::error("ERR unknown command 'EVALSHA'")));
+    EXPECT_EQ(digest_of(commands_.hand_over(text)), nullptr);
+}
+
+TEST_F(TranslationTest, insists_on_the_text_once_if_an_offered_digest_has_not_served) {
+    Outcome no_script = Reply::error("NOSCRIPT No matching script");
+    static_cast<void>(facts_.note(no_script));
+    protocol::Translation translation{commands_.hand_over(text), facts_};
+    ASSERT_FALSE(translation.is_over(no_script));
+    EXPECT_EQ(translation.command().name(), "EVAL");
+    EXPECT_EQ(translation.command().offered_digest(), nullptr);
+    EXPECT_TRUE(translation.is_over(no_script));
+
+    reply("EVAL", Reply::error("ERR user_script:1: it has failed halfway"));
+    EXPECT_EQ(run(commands_.hand_over(text)), "EVAL");
+}
+
 }  // namespace
 }  // namespace kunci::test

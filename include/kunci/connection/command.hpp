@@ -106,6 +106,12 @@ class Command {
     /// \private
     [[nodiscard]] bool needs_script() const noexcept { return needs_script_; }
 
+    /// \private
+    /// Lets a connection send this EVAL as EVALSHA, behind another EVAL of its script. `digest` is static, or null.
+    void offer_digest(const std::string_view* digest) noexcept { digest_ = digest; }
+    /// \private
+    [[nodiscard]] const std::string_view* offered_digest() const noexcept { return digest_; }
+
     /// Returns the number of arguments, including the name.
     [[nodiscard]] std::size_t size() const noexcept { return count_; }
 
@@ -227,6 +233,7 @@ class Command {
     std::size_t count_ = 0;
     std::size_t routing_ = no_routing;
     GrantTest grant_test_ = nullptr;
+    const std::string_view* digest_ = nullptr;
     bool urgent_ = false;
     bool needs_script_ = false;
 };

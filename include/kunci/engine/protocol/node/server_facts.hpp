@@ -19,6 +19,8 @@ class ServerFacts {
   public:
     /// Whether scripts must be sent as text, because the server has refused EVALSHA.
     [[nodiscard]] bool needs_text() const noexcept { return needs_text_.load(std::memory_order_relaxed); }
+    /// Whether the server has answered EVALSHA with NOSCRIPT, and has not refused it since.
+    [[nodiscard]] bool knows_evalsha() const noexcept { return knows_evalsha_; }
 
     [[nodiscard]] Dialect& dialect() noexcept { return dialect_; }
 
@@ -61,6 +63,9 @@ class ServerFacts {
     [[gnu::cold]] void note_error(const std::string& error) noexcept {
         if (refuses_evalsha(error)) {
             needs_text_ = true;
+            knows_evalsha_ = false;
+        } else if (wants_script_text(error)) {
+            knows_evalsha_ = true;
         } else if (error.starts_with("NOPERM ")) {
             needs_text_ = false;
         }
@@ -71,6 +76,7 @@ class ServerFacts {
     std::atomic<std::uint64_t> origin_{0};
     // Relaxed: an old value costs one refused EVALSHA, or one script sent as text.
     std::atomic<bool> needs_text_{false};
+    std::atomic<bool> knows_evalsha_{false};
     Dialect dialect_;
 };
 

@@ -28,25 +28,32 @@
 
 namespace kunci::protocol {
 
-/// If `command` calls a lock script with EVALSHA, returns the same call with EVAL. Returns any other command
-/// unchanged.
-[[nodiscard]] inline Command with_script_text(const Command& command) {
-    if (command.name() != "EVALSHA") return command;
-    const auto arguments = command.arguments();
+/// Returns the lock script that `command` calls, or null.
+[[nodiscard]] inline const scripts::Script* script_of(const Command& command) {
+    if (!ServerFacts::is_script(command)) return nullptr;
+    const std::string_view name = command[1];
     for (const scripts::Script* script :
          {&scripts::claim, &scripts::refresh, &scripts::release, &scripts::fenced_claim,
           &scripts::next_number, &scripts::queue_up, &scripts::hand_over, &scripts::shared_claim,
           &scripts::shared_refresh, &scripts::shared_release, &scripts::shared_queue_up, &scripts::holders}) {
-        if (arguments[1] != script->sha1) continue;
-        Command by_text{"EVAL"};
-        by_text.add(script->text).add(arguments[2]);
-        by_text.set_grant_test(command.grant_test()).add_key(arguments[3]);
-        for (std::size_t i = 4; i < command.size(); ++i) by_text.add(arguments[i]);
-        if (command.is_urgent()) by_text.make_urgent();
-        if (command.needs_script()) by_text.insist_on_script();
-        return by_text;
+        if (script->is_named_by(name)) return script;
     }
-    return command;
+    return nullptr;
+}
+
+/// If `command` calls a lock script with EVALSHA, returns the same call with EVAL. Returns any other command
+/// unchanged.
+[[nodiscard]] inline Command with_script_text(const Command& command) {
+    const scripts::Script* script = script_of(command);
+    if (script == nullptr) return command;
+    const auto arguments = command.arguments();
+    Command by_text{"EVAL"};
+    by_text.add(script->text).add(arguments[2]);
+    by_text.set_grant_test(command.grant_test()).add_key(arguments[3]);
+    for (std::size_t i = 4; i < command.size(); ++i) by_text.add(arguments[i]);
+    if (command.is_urgent()) by_text.make_urgent();
+    if (command.needs_script()) by_text.insist_on_script();
+    return by_text;
 }
 
 /// Builds the commands that some servers have of their own, in place of the lock scripts.
@@ -115,6 +122,7 @@ class Translation {
     /// A command that calls no script is sent as it is. `facts` must outlive this.
     Translation(const Command& original, ServerFacts& facts)
         : original_{original}, facts_{facts}, job_{job_of(original)} {
+        if (facts.knows_evalsha()) original_.offer_digest(digest_of_long_text(original));
         static_cast<void>(choose());
     }
 
@@ -138,6 +146,11 @@ class Translation {
             return means_ == Means::script || translate_reply(outcome);
         }
         const std::string& error = outcome.reply().text();
+        if (original_.offered_digest() != nullptr &&
+            (wants_script_text(error) || may_refuse_evalsha(error))) {
+            original_.offer_digest(nullptr);  // a proxy may have sent the text to another server
+            return false;
+        }
         if (means_ != Means::script && error.starts_with("ERR Key should be of string type")) {
             outcome = Outcome{Reply::integer(0), outcome.origin()};
             return true;
@@ -164,6 +177,16 @@ class Translation {
             return command.size() > ttl ? Job::release_later : Job::release;
         if (scripts::refresh.is_named_by(script) && !command.needs_script()) return Job::refresh;
         return scripts::claim.is_named_by(script) ? Job::claim : Job::other;
+    }
+
+    [[nodiscard]] static const std::string_view* digest_of_long_text(const Command& command) {
+        constexpr std::size_t longest_short_text = 4096;
+        // Nobody may be left to repeat these. See `LockCommands::recall` and `Lease::note_turn`.
+        static_assert(scripts::release.text.size() <= longest_short_text &&
+                      scripts::claim.text.size() <= longest_short_text &&
+                      scripts::fenced_claim.text.size() <= longest_short_text);
+        const scripts::Script* script = script_of(command);
+        return script != nullptr && command[lua].size() > longest_short_text ? &script->sha1 : nullptr;
     }
 
     [[nodiscard]] Dialect& dialect() const { return facts_.dialect(); }
@@ -283,7 +306,7 @@ class Translation {
         return Reply::array({Reply::integer(is_ours), Reply::integer(left)});
     }
 
-    const Command original_;
+    Command original_;
     ServerFacts& facts_;
     const Job job_;
     Means means_ = Means::script;

@@ -88,7 +88,7 @@ class Pipeline {
 
     /// Appends the call's command. Changes nothing if it throws.
     void add(PendingCall& call) {
-        append(call.command(), &call);
+        call.command().offered_digest() == nullptr ? append(call.command(), &call) : append_script(call);
         ++awaited_;
         ++last_batch_;
         call.enter(*this, first_number_ + pending_.size() - 1,
@@ -375,6 +375,23 @@ class Pipeline {
         replies_.clear();
         error_.reset();
         return error;
+    }
+
+    /// Leaves the text of a script out if that is in flight already. A new server answers all callers with NOSCRIPT at
+    /// once, and a copy from each would put megabytes before the next refresh.
+    [[gnu::cold]] void append_script(PendingCall& call) {
+        const Command& by_text = call.command();
+        for (std::size_t i = pending_.size(); i-- > answered_;) {
+            const PendingCall* earlier = pending_[i].call;
+            if (earlier == nullptr || earlier->command().offered_digest() != by_text.offered_digest())
+                continue;
+            const auto arguments = by_text.arguments();
+            Command by_digest{"EVALSHA"};
+            by_digest.add(*by_text.offered_digest());
+            for (std::size_t each = 2; each < by_text.size(); ++each) by_digest.add(arguments[each]);
+            return append(by_digest, &call);
+        }
+        append(by_text, &call);
     }
 
     void append(const Command& command, PendingCall* call) {
