@@ -150,7 +150,21 @@ TEST_F(AsyncShutdown, ends_each_tenure_once_although_it_gives_up_their_releases)
     EXPECT_FALSE(loop_.await(locks.shutdown()));
     server_.resume();
     EXPECT_EQ(observer.held(), 0);
-    EXPECT_GT(observer.count(Event::Kind::abandoned), 0U);
+    // A release times out at about the instant at which the shutdown gives up. Either may come first.
+    EXPECT_EQ(observer.count(Event::Kind::release_failed) + observer.count(Event::Kind::abandoned), 600U);
+}
+
+TEST_F(AsyncShutdown, abandons_a_release_that_has_more_time_than_itself) {
+    RecordingObserver observer;
+    AsyncDistributedLock locks =
+        loop_.client(server_.url(), {.operation_timeout = 1min, .observer = &observer});
+    AsyncLockGuard guard = loop_.await(locks.lock("k", lasting));
+    server_.pause();
+    guard.release([](std::error_code /*error*/, bool /*was_ours*/) {});
+    EXPECT_FALSE(loop_.await(locks.shutdown()));
+    server_.resume();
+    EXPECT_EQ(observer.held(), 0);
+    EXPECT_EQ(observer.count(Event::Kind::abandoned), 1U);
 }
 
 TEST_F(AsyncShutdown, keeps_a_token_and_hold_at_least) {
