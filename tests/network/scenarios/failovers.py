@@ -13,6 +13,9 @@ from rig import RECOVERY, Rig
 
 REPLICA_FOLLOWS = 1.0  # from the switch until the new master has a replica again
 CLUSTER_LEARNS = 0.5  # from the switch until the other nodes name the new master
+# The old master may confirm a release that no replica gets. With this ttl, that key expires within the time for
+# recovery. A key that a client leaves on the new master does not.
+TTL_OF_PROBES = 3
 
 
 def await_failover(deployment: Replicated) -> float:
@@ -24,7 +27,7 @@ def master_dies(rig: Rig, kind: type[Replicated], ttl: float) -> None:
     deployment = rig.deploy(kind)
     url, key = deployment.url(), deployment.key_on_first_master
     a, b = map(rig.network.add_host, "ab")
-    probes = rig.clients.probes(a, url, key("probe"))
+    probes = rig.clients.probes(a, url, key("probe"), ttl=TTL_OF_PROBES)
     holders = rig.clients.holders(a, url, key("held"), replace(HOLDER, ttl=ttl))
     await_each(probes + holders, Kind.GRANT)
     rig.clients.holders(b, url, key("held"), replace(HOLDER, ttl=ttl))
@@ -44,7 +47,7 @@ def split_brain(rig: Rig, kind: type[Replicated], acknowledged_by: int = 0) -> N
     holder = replace(HOLDER, acknowledged_by=acknowledged_by)
     # A release that reaches only the old master is lost. Such a key must expire before the network heals.
     minority = rig.clients.probes(a, url, key("minority"), acknowledged_by, ttl=9)
-    majority = rig.clients.probes(b, url, key("majority"), acknowledged_by)
+    majority = rig.clients.probes(b, url, key("majority"), acknowledged_by, ttl=TTL_OF_PROBES)
     holders = rig.clients.holders(a, url, key("held"), holder)
     await_each(minority + majority + holders, Kind.GRANT)
     heirs = rig.clients.holders(b, url, key("held"), holder)
