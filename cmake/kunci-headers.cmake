@@ -169,6 +169,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/engine/protocol/ttl_query.hpp
     include/kunci/engine/protocol/wait/caller.hpp
     include/kunci/engine/protocol/wait/cancellations.hpp
+    include/kunci/engine/protocol/wait/free_places.hpp
     include/kunci/engine/protocol/wait/line.hpp
     include/kunci/engine/protocol/wait/times.hpp
     include/kunci/engine/protocol/wait/try_constraints.hpp

@@ -168,6 +168,36 @@ TEST_F(LineTest, does_not_take_back_the_places_of_its_client_while_others_want_t
     EXPECT_EQ(states(), "-cs");
 }
 
+TEST_F(LineTest, believes_the_least_room_of_claims_that_overlap) {
+    line_up(6, places);
+    client_.tell("turn");
+    all_[0].poll({claimed_with_room(3)}, 30ms);
+    EXPECT_EQ(states(), "-cccss");
+    all_[3].poll({claimed_with_room(0)}, 30ms);
+    all_[2].poll({claimed_with_room(1)});
+    all_[1].poll({claimed_with_room(2)});
+    EXPECT_EQ(states(), "----ps");
+}
+
+TEST_F(LineTest,
+       begins_a_turn_with_its_share_if_its_releases_have_served_others_and_then_takes_what_is_left) {
+    line_up(9, places);
+    for (int i = 0; i < 3; ++i) client_.line->note_release(true, client_.now);
+    for (int i = 0; i < 4; ++i) client_.line->note_release(false, client_.now);
+    all_[0].poll({test::reserved(), claimed_with_room(6)}, 30ms);
+    EXPECT_EQ(states(), "-ccssssss");
+    all_[1].poll({claimed_with_room(5)}, 30ms);
+    EXPECT_EQ(states(), "--cccccss");
+}
+
+TEST_F(LineTest, does_not_take_its_own_entry_for_a_rival) {
+    line_up(8, places);
+    client_.line->note_release(true, client_.now);
+    client_.tell("turn");
+    all_[0].poll({claimed_with_room(6)});
+    EXPECT_EQ(states(), "-ccccccs");
+}
+
 TEST_F(LineTest, puts_refused_callers_back_in_their_order_and_then_joins_the_queue) {
     line_up(4, places);
     client_.tell("turn");

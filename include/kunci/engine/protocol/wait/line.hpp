@@ -11,6 +11,7 @@
 #include <kunci/engine/protocol/quorum/quorum_wait.hpp>
 #include <kunci/engine/protocol/wait/caller.hpp>
 #include <kunci/engine/protocol/wait/cancellations.hpp>
+#include <kunci/engine/protocol/wait/free_places.hpp>
 #include <kunci/engine/protocol/wait/times.hpp>
 #include <kunci/engine/protocol/wait/try_constraints.hpp>
 #include <kunci/engine/protocol/wait/wait_report.hpp>
@@ -60,7 +61,7 @@ class Line {
         if (!empty() && !goes_first && wait::tries_first(policy, limit_)) return;
         if (recent) {
             entry_.pollers_place.note_queue();
-            if (empty() && wait::needs_gap(policy, limit_, recent->away_for)) room_ = 1;
+            if (empty() && wait::needs_gap(policy, limit_, recent->away_for)) room_.set(1);
             caller.place_.not_before =
                 wait::after(policy.started, (std::min)(recent->pause, policy.wait_timeout / 4), jitter_);
         }
@@ -146,12 +147,9 @@ class Line {
 
     /// Call when the client may have freed a place. `handed_over`: that has gone to the queue.
     void note_release(bool handed_over, TimePoint now) {
+        if (handed_over && is_semaphore()) room_.note_hand_over(entry_.exists(), now);
         if (handed_over && entry_.exists() && entry_.listens()) return;
-        if (handed_over) entry_.pollers_place.note_queue();
-        // Other clients are out of the queue while they claim. The one with the most places must not keep them by that.
-        if (handed_over && limit_ > 1 && !entry_.exists())
-            has_rivals_until_ = saturating_add(now, wait::rivals_return_in);
-        if (!handed_over && room_ < limit_ && now >= has_rivals_until_) ++room_;
+        handed_over ? entry_.pollers_place.note_queue() : room_.note_release(limit_, now);
         poll_by(now);  // also after a refusal that is on its way
         wake_first();
     }
@@ -163,12 +161,15 @@ class Line {
     /// The time in the rank of a caller that goes before all others. See `Engine::give_first_place`.
     static constexpr Duration front = (Duration::min)();
 
+    [[nodiscard]] bool is_semaphore() const { return limit_ > 1 && limit_ != kunci::detail::no_limit; }
+    [[nodiscard]] bool has_room() const { return room_.count() > 0; }
+
     // ---- the next step ---------------------------------------------------------------------------------
 
     /// When the first caller takes the next step.
     [[nodiscard]] TimePoint due_at(const Caller& caller) const {
         if (state_ == State::polling) return (TimePoint::max)();
-        if ((entry_.has_turn() || room_ > 0) && steps_ < limit_) return caller.place_.not_before;
+        if ((entry_.has_turn() || has_room()) && steps_ < limit_) return caller.place_.not_before;
         if (state_ == State::claiming) return (TimePoint::max)();
         // A wait must not end within a quiet pause, because the lock may have become free without a message.
         const TimePoint last_poll = saturating_add(caller.policy_.ends_at(), -2 * poll_time_.ample());
@@ -180,15 +181,15 @@ class Line {
     /// A caller that is passed over here sleeps until its wait ends.
     void offer_step(Caller& caller, TimePoint now) {
         const bool has_choice =
-            std::cmp_less(room_, ready_.size()) && saturating_add(now, poll_time_.ample()) < ends_at_;
+            std::cmp_less(room_.count(), ready_.size()) && saturating_add(now, poll_time_.ample()) < ends_at_;
         if (ready_.size() > 1 && !caller.has_time(now, has_choice ? poll_time_.ample() : poll_time_.least()))
             return make_way(caller);
         // A turn that nobody else can use is worth a risk.
         if (!caller.has_time(now, entry_.has_turn() ? wait::PollTime::margin : poll_time_.least())) return;
-        const bool is_routine = !entry_.has_turn() && (room_ == 0 || state_ == State::claiming);
+        const bool is_routine = !entry_.has_turn() && (!has_room() || state_ == State::claiming);
         if (caller.attempts_ != 0 && !caller.owner_.may_send(is_routine)) return;
         // It joins the queue even before it has subscribed. A crowd that tried instead would keep the server busy.
-        if (is_taken() && room_ == 0 && caller.terms().hand_off) entry_.pollers_place.note_queue();
+        if (is_taken() && !has_room() && caller.terms().hand_off) entry_.pollers_place.note_queue();
         const bool polls = is_poll_next(caller, now);
         caller.begin_attempt(now);
         begin_step(caller, polls ? State::polling : State::claiming);
@@ -199,7 +200,7 @@ class Line {
     /// Otherwise a claim is next.
     [[nodiscard]] bool is_poll_next(const Caller& caller, TimePoint now) const {
         if (state_ == State::claiming || entry_.has_turn() || !is_taken() || !can_poll(caller)) return false;
-        if (!entry_.exists()) return room_ == 0;
+        if (!entry_.exists()) return !has_room();
         // A slow link may leave no time to ask for the turn and then to take it. A claim takes it, if it has come.
         return !entry_.has_place() || poll_time_.least() < RetryPolicy::shortest_first_try ||
                caller.has_time(now, poll_time_.last());
@@ -219,7 +220,7 @@ class Line {
             caller.place_.rank.first == front && std::exchange(entry_.ticket, first_ticket) != first_ticket;
         if (moves_up || has_wrong_sign(caller)) remove_entry(caller);
         if (!entry_.exists()) entry_.make(caller.owner_.new_token().view());
-        room_ = 0;
+        room_.set(0);
         ttl_ = caller.terms().ttl;
         interval_ = retry_interval();
         // The entry ends before the last wait does, so that the lock is not reserved for a line that has gone.
@@ -238,7 +239,7 @@ class Line {
     void claim(Caller& caller, Claim outside_turn, TimePoint now) {
         Lease& lease = caller.lease_;
         state_ = State::claiming;
-        if (room_ > 0 && !entry_.has_turn()) --room_;
+        if (!entry_.has_turn()) room_.take_one();
         caller.claim_ = caller.place_.rank.second <= company_ ? Claim::in_company : Claim::for_room;
         if (entry_.state() == QueueEntry::State::present) {
             caller.claim_ = entry_.has_turn() ? Claim::in_turn : outside_turn;
@@ -317,13 +318,14 @@ class Line {
                                       : next_poll();
         // A reader in company takes nobody along, or the readers of one client could keep a writer out for ever.
         if (caller.claim_ == Claim::in_company) return;
-        room_ = std::max<std::int64_t>((std::min)(caller.verdict().room, limit_ - 1) - steps_, 0);
+        const std::int64_t room = (std::min)(caller.verdict().room, limit_ - 1);
+        room_.note_grant({room, caller.began_at_, caller.claim_ == Claim::in_turn}, steps_, now);
         if (limit_ == kunci::detail::no_limit) company_ = joins_;
     }
 
     void note_refusal(Caller& caller, TimePoint now) {
         const Lease& lease = caller.lease_;
-        room_ = 0;
+        room_.set(0);
         company_ = 0;
         entry_.pollers_place.note_holder(lease.verdict().holder, now);
         bool joins_queue = true;
@@ -346,7 +348,7 @@ class Line {
         // A caller whose ttl is too short for the link goes on alone, and holds up no other.
         const bool goes_alone = report_is_for_ && caller.terms().ttl < longest_ttl_;
         if (caller.place_.owes_result) {
-            room_ = 0;
+            room_.set(0);
             if (caller.state_ == Caller::State::resting && !goes_alone) return;
             end_step(caller, goes_alone || caller.is_spent());
             poll_by(goes_alone ? now : caller.end_of_rest(retry_interval()));
@@ -480,9 +482,8 @@ class Line {
 
     State state_ = State::pausing;
     std::int64_t steps_ = 0;  // in flight
-    std::int64_t room_ = 0;   // so many more callers may claim now
+    FreePlaces room_;
     TimePoint poll_at_ = (TimePoint::max)();
-    TimePoint has_rivals_until_ = (TimePoint::min)();
     wait::PollTime poll_time_;
 
     std::map<Rank, Caller*> ready_;        // those that stand, and were not passed over

@@ -20,8 +20,6 @@ namespace kunci::protocol::wait {
 inline constexpr Duration moment = std::chrono::milliseconds{50};
 /// The longest pause after a failure, which does not show when the lock becomes free.
 inline constexpr Duration longest_rest = std::chrono::seconds{1};
-/// For so long, a line expects another client to queue again after a turn.
-inline constexpr Duration rivals_return_in = std::chrono::seconds{1};
 
 /// A gap must not make a wait fail. So a wait needs the time in which a group lets nobody in, and a third more.
 inline constexpr Duration time_for_gap_of_readers =
