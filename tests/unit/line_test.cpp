@@ -266,6 +266,30 @@ TEST_F(LineTest, leaves_that_try_enough_time_on_a_slow_link) {
     EXPECT_EQ(arrive(Waiter::one_node, 400ms).pause(), 99ms);
 }
 
+TEST_F(LineTest, serves_its_callers_in_order_again_when_two_slow_replies_prove_to_be_stalls) {
+    all_.emplace_back(client_, Waiter::one_node, 3500ms).queue_up(queued(0));
+    for (int i = 0; i < 2; ++i) arrive(Waiter::one_node, 3500ms);
+    for (int i = 0; i < 2; ++i) all_[0].poll({queued(0)}, 900ms);
+    client_.now += 50ms;
+    EXPECT_EQ(states(), "ssc") << "only the last one risks a step";
+    all_[2].poll({LeaseScript::claim_refused(9000)});
+    client_.tell("turn");
+    EXPECT_EQ(states(), "css");
+}
+
+TEST(PollTime, hopes_for_its_fastest_step_until_one_is_cut_off) {
+    wait::PollTime time;
+    TimePoint now{};
+    for (const Duration each : {5ms, 600ms, 600ms}) {
+        time.note(each, now, now + each);
+        now += each;
+    }
+    EXPECT_EQ(time.least(), 600ms);
+    EXPECT_EQ(time.fastest(), 5ms);
+    time.note_cut_off(200ms, now);
+    EXPECT_EQ(time.fastest(), 600ms);
+}
+
 TEST_F(LineTest, does_not_take_a_quick_failure_for_a_quick_link) {
     all_.emplace_back(client_, LeaseTerms{}, 1s).poll({LeaseScript::taken()}, 30ms);
     for (int i = 0; i < 2; ++i) all_[0].poll({LeaseScript::unreachable()});

@@ -142,8 +142,7 @@ class Caller {
         const bool was_in_own_way = is_refused && std::exchange(owed_on_, {}).meets(nodes);
         // A line hears of each release, so its callers need not follow the earlier ones.
         const bool follows = is_in_own_way || (was_in_own_way && policy_.once());
-        if (is_spent() || lease_.tries_in_rounds() || claim_ >= Claim::for_entry)
-            renew(owner_.new_token().view());
+        if (is_spent() || lease_.tries_in_rounds() || has_token_of_entry()) renew(owner_.new_token().view());
         claim_ = Claim::alone;
         if (is_refused) owner_.hurry_releases(nodes, follows);
         if (!follows) return end_following(false);
@@ -151,7 +150,7 @@ class Caller {
         wake_at_ = (std::min)(policy_.ends_at(), saturating_add(now, terms().operation_timeout));
     }
 
-    /// `are_released`: the keys that it has followed are gone.
+    /// `are_released`: it has followed keys, and they are gone. Only that or a split vote lets a single try ask again.
     void end_following(bool are_released) {
         state_ = State::standing;
         if (!policy_.once()) return;
@@ -199,7 +198,7 @@ class Caller {
   private:
     friend class Line;
 
-    /// Why it tries. From `for_entry` on, it has the token of the line's entry.
+    /// Why it tries.
     enum class Claim : std::uint8_t {
         alone,       // no line has told it to
         for_room,    // the lock may have room
@@ -221,6 +220,10 @@ class Caller {
         bool tells = false;        // see `tells_release`
         bool owes_result = false;  // the line awaits the end of its poll or claim
     };
+
+    [[nodiscard]] bool has_token_of_entry() const {
+        return claim_ == Claim::for_entry || claim_ == Claim::for_quorum || claim_ == Claim::in_turn;
+    }
 
     void begin_attempt(TimePoint now) {
         ends_by_ = attempts_++ == 0 ? policy_.end_of_first_try(now) : policy_.ends_at();

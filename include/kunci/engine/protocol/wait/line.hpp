@@ -103,6 +103,7 @@ class Line {
             poll_time_.note(caller.time_for_step(), caller.began_at_, now);
         caller.poll_ ? note_poll(caller, *caller.poll_, now) : note_try(caller, now);
         if (caller.state_ == Caller::State::standing) stand(caller);
+        take_back_passed_over(now);
         wake_first();
     }
 
@@ -115,6 +116,7 @@ class Line {
             poll_by(now);
         }
         by_interval_.erase(interval_rank_of(caller));
+        passed_over_.erase(deadline_rank_of(caller));
         if (empty()) remove_entry(caller);
         ready_.erase(std::exchange(caller.place_, {}).rank);
         if (const Caller* next = first(); next != nullptr && has_wrong_sign(*next)) poll_by(now);
@@ -178,16 +180,18 @@ class Line {
         return (std::max)(needs_it ? (std::min)(poll_at_, last_poll) : poll_at_, caller.place_.not_before);
     }
 
-    /// A caller that is passed over here sleeps until its wait ends.
+    /// How much of its wait the first caller must have left for a step. The fewer could take it, the more it may risk.
+    [[nodiscard]] Duration time_needed(TimePoint now) const {
+        if (ready_.size() == 1) return entry_.has_turn() ? wait::PollTime::margin : poll_time_.fastest();
+        const bool has_room_for_all = std::cmp_greater_equal(room_.count(), ready_.size());
+        const bool one_has_ample_time = saturating_add(now, poll_time_.ample()) < ends_at_;
+        return one_has_ample_time && !has_room_for_all ? poll_time_.ample() : poll_time_.least();
+    }
+
     void offer_step(Caller& caller, TimePoint now) {
-        const bool has_choice =
-            std::cmp_less(room_.count(), ready_.size()) && saturating_add(now, poll_time_.ample()) < ends_at_;
-        if (ready_.size() > 1 && !caller.has_time(now, has_choice ? poll_time_.ample() : poll_time_.least()))
-            return make_way(caller);
-        // A turn that nobody else can use is worth a risk.
-        if (!caller.has_time(now, entry_.has_turn() ? wait::PollTime::margin : poll_time_.least())) return;
+        if (!caller.has_time(now, time_needed(now))) return pass_over(caller);
         const bool is_routine = !entry_.has_turn() && (!has_room() || state_ == State::claiming);
-        if (caller.attempts_ != 0 && !caller.owner_.may_send(is_routine)) return;
+        if (caller.attempts_ != 0 && !caller.owner_.may_send(is_routine)) return;  // its pump wakes it
         // It joins the queue even before it has subscribed. A crowd that tried instead would keep the server busy.
         if (is_taken() && !has_room() && caller.terms().hand_off) entry_.pollers_place.note_queue();
         const bool polls = is_poll_next(caller, now);
@@ -263,7 +267,7 @@ class Line {
     void end_step(Caller& caller, bool is_spent) noexcept {
         caller.place_.owes_result = false;
         if (--steps_ == 0) state_ = State::pausing;
-        if (caller.claim_ < Claim::for_entry || !entry_.exists()) return;
+        if (!caller.has_token_of_entry() || !entry_.exists()) return;
         entry_.take_back();
         if (is_spent || !(entry_.can_poll() || entry_.has_place())) remove_entry(caller);
     }
@@ -433,6 +437,10 @@ class Line {
         return {caller.policy_.retry_interval, caller.place_.rank.second};
     }
 
+    [[nodiscard]] static Rank deadline_rank_of(const Caller& caller) {
+        return {caller.policy_.ends_at().time_since_epoch(), caller.place_.rank.second};
+    }
+
     void join(Caller& caller, bool in_front, TimePoint now) {
         const bool is_more_urgent = !empty() && caller.policy_.retry_interval < retry_interval();
         caller.place_.rank = {in_front ? front : caller.policy_.started.time_since_epoch(), ++joins_};
@@ -457,6 +465,23 @@ class Line {
     void make_way(const Caller& caller) noexcept {
         ready_.erase(caller.place_.rank);
         wake_first();
+    }
+
+    /// The last one stays, because a turn may still come.
+    void pass_over(Caller& caller) {
+        if (ready_.size() == 1) return;
+        passed_over_.emplace(deadline_rank_of(caller), &caller);
+        make_way(caller);
+    }
+
+    /// A step may show that the link is faster than it seemed. Those with enough time then have their old places.
+    void take_back_passed_over(TimePoint now) {
+        while (!passed_over_.empty()) {
+            Caller* const latest = passed_over_.rbegin()->second;
+            if (saturating_add(now, poll_time_.ample()) >= latest->policy_.ends_at()) return;
+            ready_.emplace(latest->place_.rank, latest);
+            passed_over_.erase(deadline_rank_of(*latest));
+        }
     }
 
     /// The caller that gets the next step, or null.
@@ -486,7 +511,8 @@ class Line {
     TimePoint poll_at_ = (TimePoint::max)();
     wait::PollTime poll_time_;
 
-    std::map<Rank, Caller*> ready_;        // those that stand, and were not passed over
+    std::map<Rank, Caller*> ready_;        // those that stand, unless they are in the next
+    std::map<Rank, Caller*> passed_over_;  // too near their deadlines for a step
     std::map<Rank, Caller*> by_interval_;  // all
     Cancellations cancellations_;
     std::uint64_t joins_ = 0;
