@@ -16,8 +16,10 @@ namespace kunci::test {
 
 /// Up to three clients with many callers each keep a lock or a semaphore busy. Some callers give up.
 /// In half of the worlds, one client is cut off for longer than its commands wait. The rules:
-/// - "one_place": a client has one entry in the queue. An entry that it has replaced leaves within a few round trips.
-/// - "idle": away from that fault and from gaps, no place is idle for more than three round trips.
+/// - "one_place": a client has one entry in the queue. An entry that it has replaced leaves within a few round trips,
+///   or after a timeout if the cut has lost that command. Nobody uses its turn meanwhile.
+/// - "idle": away from that fault and from gaps, no place is idle for more than three round trips. That leaves out the rare
+///   holder of a Redlock that lacks the node of the queue, because its release can send no message.
 class Service : Workload {
   public:
     Service(testing::World world, std::uint64_t seed, std::ostream* trace)
@@ -49,6 +51,7 @@ class Service : Workload {
     struct FreePlace {
         Duration since;
         std::string plan_of_gap;
+        bool is_announced;
     };
 
     [[nodiscard]] static testing::World calm(testing::World world) {
@@ -72,9 +75,14 @@ class Service : Workload {
                 const auto watch = simulation_.watch(client, *guard, options);
                 take_place();
                 client.sleep(dice_.between({}, longest_hold_));
-                free_places_.push_back({simulation_.now(), plan_of_gap()});
+                free_places_.push_back({simulation_.now(), plan_of_gap(), has_node_of_queue(*guard)});
             }
         });
+    }
+
+    [[nodiscard]] bool has_node_of_queue(const LockGuard& guard) {
+        if (world().servers == 1) return true;
+        return simulation_.server(0).command({"GET", "lock:job"}).text() == guard.token().token();
     }
 
     /// A Redlock may have its queue on another node for the rest of the time.
@@ -88,7 +96,7 @@ class Service : Workload {
         if (experience_.acquired++ < limit_ || free_places_.empty()) return;
         const FreePlace place = std::move(free_places_.front());
         free_places_.pop_front();
-        if (plan_of_gap() != place.plan_of_gap || is_in_gap()) return;
+        if (!place.is_announced || plan_of_gap() != place.plan_of_gap || is_in_gap()) return;
         const Duration idle = simulation_.now() - place.since - round_trip;
         require(idle <= 3 * round_trip || place.since < warm_up || simulation_.now() > end ||
                     is_near_cut(place.since),
@@ -96,11 +104,15 @@ class Service : Workload {
     }
 
     void count_entries() {
+        const Duration since_cut = simulation_.now() - cut_at_ - length_of_cut;
+        const bool awaits_repeat =
+            since_cut >= Duration::zero() && since_cut < 2 * world().client.operation_timeout.value();
+        const int most = awaits_repeat ? 2 : 1;
         std::map<std::string, int> of_client;
-        bool has_two = false;
+        bool has_more = false;
         const Reply names = simulation_.server(0).command({"ZRANGE", "waiters-order:{lock:job}", "0", "-1"});
-        for (const Reply& each : names.elements()) has_two |= ++of_client[each.text().substr(0, 16)] > 1;
-        if (!has_two) had_one_at_ = simulation_.now();
+        for (const Reply& each : names.elements()) has_more |= ++of_client[each.text().substr(0, 16)] > most;
+        if (!has_more) had_one_at_ = simulation_.now();
         require(simulation_.now() - had_one_at_ <= 3 * round_trip, "one_place",
                 "a client has several entries in the queue");
     }
