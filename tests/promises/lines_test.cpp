@@ -22,17 +22,20 @@ class Lines : public OnEachForm {
         return most;
     }
 
-    /// Returns how many requests a waiter sends in three seconds, once it has settled.
-    [[nodiscard]] std::size_t requests_of_standby() {
+    /// Counts the requests of a waiter for three seconds at a time. Returns whether one such count `is_expected`.
+    /// A waiter for a Redlock needs some seconds to settle, and a node that is late costs it a release.
+    [[nodiscard]] bool standby_sends(const auto& is_expected) {
         std::optional standby{relayed_client()};
         standby->start_waiter("k", {.wait_timeout = 5min, .limit = 1});
         EXPECT_TRUE(poll_until([&] { return entries() == 1; }, in_the_end));
-        let_pass(is_redlock() ? 5s : 1s);
-        const std::size_t before = requests();
-        const Duration took = time_of([] { let_pass(3s); });
-        const auto sent = static_cast<Duration::rep>(requests() - before);
+        const auto has_its_pace = [&] {
+            const std::size_t before = requests();
+            let_pass(3s);
+            return is_expected(requests() - before);
+        };
+        const bool has_sent = poll_until(has_its_pace, 30s);
         end_service(standby);
-        return static_cast<std::size_t>(sent * 3s / took);
+        return has_sent;
     }
 };
 INSTANTIATE_TEST_SUITE_P(On, Lines, ::testing::ValuesIn(joined(all_forms, both_kinds)), name_of_form);
@@ -57,13 +60,13 @@ TEST_P(Lines, are_quiet_behind_a_guard_that_has_never_queued) {
     Client leader = client();
     const Guard guard = leader.lock("k", {.ttl = 5min});
     ASSERT_TRUE(servers_.all_get());
-    EXPECT_LE(requests_of_standby(), 9U);
+    EXPECT_TRUE(standby_sends([](std::size_t sent) { return sent <= 9; }));
 }
 
 TEST_P(Lines, keep_their_retry_interval_behind_a_holder_that_sends_no_message) {
     Client leader = client();
     const Guard guard = leader.lock("k", {.ttl = 5min, .hold_at_least = 1min});
-    EXPECT_TRUE(requests_of_standby() > 20 || stood_still(1s));
+    EXPECT_TRUE(standby_sends([](std::size_t sent) { return sent > 40; }));
 }
 
 using OnOneServer = Lines;
