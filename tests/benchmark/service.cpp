@@ -52,6 +52,7 @@ measure when all is calm, and again 2 s after the server has stood still for 1.3
 The others are:
 
   scope      how long readers wait whose guards end by scope
+  places     a semaphore's turns with short tenures, and beside a client that is farther away
   refusal    how long a refused try takes, before and after a stall
   line       the processor time for 1000 and for 10 000 readers that wait for a writer
   standby    the requests of a client that waits for a lock whose holder stays
@@ -119,6 +120,7 @@ class FarServer {
 
     [[nodiscard]] std::string url() const { return relay_.url(); }
     [[nodiscard]] std::string direct_url() const { return server_.url(); }
+    [[nodiscard]] int direct_port() const { return server_.port(); }
     [[nodiscard]] std::size_t requests() const { return relay_.requests(); }
     [[nodiscard]] Milliseconds round_trip() const { return round_trip_; }
     /// A tenure, its release, and the claim of the next holder.
@@ -271,6 +273,29 @@ void print_scope(const Scale& scale, const Kind& kind) {
               calls.count(window, Calls::End::refused) + calls.count(window, Calls::End::failed));
 }
 
+void print_places(const Scale& scale, const Kind& kind) {
+    const auto turns_in = [&](std::size_t clients) {
+        const FarServer server{30ms};
+        const auto callers = kind.callers(server.url(), clients);
+        const Calls& calls = callers->add({.callers = scale.threads, .limit = 50, .tenure = 10ms});
+        return calls.turns_a_second(window_after(scale.warm_up, scale.window));
+    };
+    const double in_one = turns_in(1);
+    print_row(kind.name, "turns of 10 ms in one client, over those in 25", 1, in_one / turns_in(25));
+
+    const FarServer server{30ms};
+    test::Relay longer_way{server.direct_port()};
+    longer_way.delay(test::Relay::Way::to_client, 40ms, 40ms);
+    const auto near = kind.callers(server.url());
+    const auto far = kind.callers(longer_way.url());
+    const Role role{.callers = scale.threads, .limit = 50, .tenure = 300ms};
+    const Calls& of_near = near->add(role);
+    const Calls& of_far = far->add(role);
+    const Window window = window_after(scale.warm_up, 5 * scale.window);
+    print_row(kind.name, "turns of a client that is 40 ms away, over those of its rival", 1,
+              of_far.turns_a_second(window) / of_near.turns_a_second(window));
+}
+
 void print_refusal(const Scale& scale, const Kind& kind) {
     FarServer server{2ms};
     const Holder holder{server.direct_url()};
@@ -377,6 +402,8 @@ constexpr std::array sections{
     Section{"scope", "The try of a reader beside guards that end by scope, in round trips",
             "callers | round trip, ms | ideal | median | 99th percentile | tries without a lock",
             print_scope},
+    Section{"places", "The turns of a semaphore of 50, at a round trip of 30 ms",
+            "callers | figure | ideal | measured", print_places},
     Section{"refusal", "A refused try, in round trips",
             "callers | round trip, ms | ideal | calm | after a stall | tries that failed in the stall",
             print_refusal},
