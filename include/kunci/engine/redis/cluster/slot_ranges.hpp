@@ -52,17 +52,20 @@ namespace detail {
            reply.integer() < kunci::detail::hash_slots;
 }
 
-[[nodiscard]] inline std::optional<SlotRange> parse_range(const Reply& reply, std::string_view asked_host) {
+/// Returns false if `reply` is malformed.
+[[nodiscard]] inline bool append_range(std::vector<SlotRange>& ranges, const Reply& reply,
+                                       std::string_view asked_host) {
     const std::vector<Reply>& parts = reply.elements();
-    if (parts.size() < 3 || !is_slot(parts[0]) || !is_slot(parts[1])) return std::nullopt;
+    if (parts.size() < 3 || !is_slot(parts[0]) || !is_slot(parts[1])) return false;
     std::optional<Node> master = parse_node(parts[2], asked_host);
-    if (!master || parts[0].integer() > parts[1].integer()) return std::nullopt;
+    if (!master || parts[0].integer() > parts[1].integer()) return false;
     SlotRange range{static_cast<std::uint16_t>(parts[0].integer()),
                     static_cast<std::uint16_t>(parts[1].integer()), *std::move(master)};
     for (std::size_t i = 3; i < parts.size(); ++i) {
         if (auto replica = parse_node(parts[i], asked_host)) range.replicas.push_back(*std::move(replica));
     }
-    return range;
+    ranges.push_back(std::move(range));
+    return true;
 }
 
 }  // namespace detail
@@ -75,9 +78,7 @@ namespace detail {
         return std::nullopt;
     std::vector<SlotRange> ranges;
     for (const Reply& each : reply.elements()) {
-        std::optional<SlotRange> range = detail::parse_range(each, asked_host);
-        if (!range) return std::nullopt;
-        ranges.push_back(*std::move(range));
+        if (!detail::append_range(ranges, each, asked_host)) return std::nullopt;
     }
     algo::sort(ranges, [](const SlotRange& one, const SlotRange& other) { return one.first < other.first; });
     for (std::size_t i = 1; i < ranges.size(); ++i) {
