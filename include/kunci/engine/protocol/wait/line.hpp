@@ -511,8 +511,8 @@ class Line {
     TimePoint poll_at_ = (TimePoint::max)();
     wait::PollTime poll_time_;
 
-    std::map<Rank, Caller*> ready_;        // those that stand, unless they are in the next
-    std::map<Rank, Caller*> passed_over_;  // too near their deadlines for a step
+    std::map<Rank, Caller*> ready_;        // those that stand, and may take a step
+    std::map<Rank, Caller*> passed_over_;  // those that stand too near their deadlines for one
     std::map<Rank, Caller*> by_interval_;  // all
     Cancellations cancellations_;
     std::uint64_t joins_ = 0;
