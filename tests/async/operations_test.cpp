@@ -155,10 +155,10 @@ TEST_F(AsyncOperations, callbacks_get_a_token_and_release_it) {
 TEST_F(AsyncOperations, a_future_has_the_guard_or_throws_the_code) {
     std::future<AsyncLockGuard> first = locks_.lock("k", {}, use_future);
     ASSERT_TRUE(loop_.run_until([&] { return first.wait_for(0s) == std::future_status::ready; }));
-    std::future<AsyncLockGuard> second = locks_.lock("k", {}, use_future);
+    const std::shared_future<AsyncLockGuard> second = locks_.lock("k", {}, use_future);
     ASSERT_TRUE(loop_.run_until([&] { return second.wait_for(0s) == std::future_status::ready; }));
     EXPECT_TRUE(first.get().held());
-    EXPECT_EQ(thrown_by([&] { second.get(); }).code(), Errc::lock_held);
+    EXPECT_EQ(thrown_by([&] { static_cast<void>(second.get()); }).code(), Errc::lock_held);
 }
 
 TEST_F(AsyncOperations, a_deferred_or_unawaited_operation_has_not_begun) {

@@ -32,7 +32,9 @@ using OnBool = std::function<void(std::error_code, bool)>;
 [[nodiscard]] std::error_code failure_of(auto future) {
     if (future.wait_for(in_the_end.now()) != std::future_status::ready)
         return make_error_code(std::errc::timed_out);
-    return thrown_by([&] { static_cast<void>(future.get()); }).code();
+    // A shared future keeps the exception until it is read. ThreadSanitizer cannot see the exception's own count.
+    const auto shared = future.share();
+    return thrown_by([&] { static_cast<void>(shared.get()); }).code();
 }
 
 // ---- shutdown() ----
