@@ -9,6 +9,7 @@
 
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <exception>
@@ -199,10 +200,18 @@ class ManyCommands {
 
     [[nodiscard]] int failed() const { return failed_; }
 
+    /// Whether the other thread gets further replies from both servers.
+    [[nodiscard]] bool still_serve_other_thread() const {
+        const int before[] = {first_.echoes, second_.echoes};
+        return kunci::test::poll_until(
+            [&] { return first_.echoes > before[0] && second_.echoes > before[1]; }, 20s);
+    }
+
   private:
     struct Server {
         kunci::test::RedisServer redis;
         kunci::HiredisConnection connection{redis.url()};
+        std::atomic<int> echoes = 0;  // that the other thread has got
     };
 
     template <typename Action>
@@ -214,20 +223,23 @@ class ManyCommands {
         }
     }
 
+    /// Its calls may throw, too. The thread whose allocation fails sends the commands of both.
     void use_as_well(const std::stop_token& stop) {
         for (int i = 0; !stop.stop_requested(); ++i) {
             const std::string text = std::to_string(i);
-            const Outcome echo =
-                (i % 2 == 0 ? first_ : second_).connection.execute(Command{"ECHO"}.add(text), within(20s));
-            if (echo.has_reply()) {
+            Server& server = i % 2 == 0 ? first_ : second_;
+            guarded([&] {
+                const Outcome echo = server.connection.execute(Command{"ECHO"}.add(text), within(20s));
+                if (!echo.has_reply()) return;
                 EXPECT_EQ(echo.reply().text(), text);
-            }
+                ++server.echoes;
+            });
         }
     }
 
     Server first_;
     Server second_;
-    int failed_ = 0;
+    std::atomic<int> failed_ = 0;
     std::jthread other_;
 };
 
@@ -237,6 +249,7 @@ TEST(OutOfMemory, at_any_point_leaves_each_of_many_commands_its_outcome_and_othe
         for (int allocation = 1; allocation <= 50; ++allocation) commands.run(allocation, false);
         for (int allocation = 1; allocation <= 20; ++allocation) commands.run(allocation, true);
         EXPECT_GE(commands.failed(), 5);
+        EXPECT_TRUE(!shared || commands.still_serve_other_thread());
     }
 }
 
