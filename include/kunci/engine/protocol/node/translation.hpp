@@ -41,8 +41,8 @@ namespace kunci::protocol {
     return nullptr;
 }
 
-/// If `command` calls a lock script with EVALSHA, returns the same call with EVAL. Returns any other command
-/// unchanged.
+/// Returns the call of a lock script as an EVAL that offers no digest, for a server that refuses EVALSHA. Returns any
+/// other command unchanged.
 [[nodiscard]] inline Command with_script_text(const Command& command) {
     const scripts::Script* script = script_of(command);
     if (script == nullptr) return command;
