@@ -196,6 +196,18 @@ concept SubscribingConnection = Connection<C> && std::constructible_from<typenam
     noexcept;
 };
 
+namespace detail {
+
+/// Adds the time that a subscription or a poller asks for, if it does.
+template <typename Subscriber>
+[[nodiscard]] Deadline deadline_to_subscribe([[maybe_unused]] Subscriber& subscriber, Deadline deadline) {
+    if constexpr (requires { subscriber.extra_time_to_subscribe(); })
+        deadline = saturating_add(deadline, subscriber.extra_time_to_subscribe());
+    return deadline;
+}
+
+}  // namespace detail
+
 /// Is told when a `FailoverConnection` has switched to another server.
 class FailoverListener {
   public:

@@ -60,9 +60,7 @@ class PolledNodes final : public NodesOf<C> {
         unsubscribe();
         subscribed_ = &links_[node];
         subscribed_->descriptors.has_news = true;
-        if constexpr (requires { subscribed_->poller.extra_time_to_subscribe(); })
-            deadline = saturating_add(deadline, subscribed_->poller.extra_time_to_subscribe());
-        subscribed_->poller.subscribe(channel, deadline);
+        subscribed_->poller.subscribe(channel, detail::deadline_to_subscribe(subscribed_->poller, deadline));
     }
     void unsubscribe() noexcept override {
         if (subscribed_ == nullptr) return;

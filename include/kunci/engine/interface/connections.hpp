@@ -102,9 +102,7 @@ class Connections : public Transport {
         explicit OpenSubscription(S& connection) : subscription_{connection} {}
 
         [[nodiscard]] bool subscribe(std::string_view channel, Deadline deadline) override {
-            if constexpr (requires { subscription_.extra_time_to_subscribe(); })
-                deadline = saturating_add(deadline, subscription_.extra_time_to_subscribe());
-            return subscription_.subscribe(channel, deadline);
+            return subscription_.subscribe(channel, deadline_to_subscribe(subscription_, deadline));
         }
         [[nodiscard]] std::optional<Outcome> next(Deadline until) override {
             return subscription_.next(until);
