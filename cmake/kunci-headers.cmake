@@ -29,6 +29,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/fork_deferred.hpp
     include/kunci/detail/held_locks.hpp
     include/kunci/detail/immortal.hpp
+    include/kunci/detail/intrusive_list.hpp
     include/kunci/detail/jitter.hpp
     include/kunci/detail/lock_rounds.hpp
     include/kunci/detail/mode.hpp

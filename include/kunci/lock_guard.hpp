@@ -81,8 +81,8 @@ class LockGuard {
     ///
     /// Stop callbacks run on a background thread of the client, or on the thread that destroys this guard.
     /// They may be slow: they delay only the event `Event::Kind::lost` and the destructors of this guard and
-    /// its client. A callback may release or destroy this guard. The release then continues in the
-    /// background.
+    /// its client. But each one that blocks takes a thread. A callback may release or destroy this guard. The
+    /// release then continues in the background.
     [[nodiscard]] std::stop_token stop_token() const {
         return tenure_ ? tenure_->stop_token() : std::stop_token{};
     }

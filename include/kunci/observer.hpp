@@ -137,6 +137,8 @@ template <typename = void>
 /// already being refreshed during `Event::Kind::acquired`. If a lock is refreshed several times during one
 /// slow call, only the last refresh is reported.
 ///
+/// A blocking client reports its losses one after the other, on one thread. No stop token waits for that.
+///
 /// The observer may release a guard. It must not destroy one, because the call may come from that guard.
 class Observer {
   public:

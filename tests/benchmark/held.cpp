@@ -13,11 +13,16 @@
 #include <malloc.h>
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <cstddef>
+#include <functional>
 #include <iomanip>
 #include <iostream>
+#include <list>
+#include <mutex>
 #include <stdexcept>
+#include <stop_token>
 #include <string>
 #include <string_view>
 #include <thread>
@@ -37,6 +42,9 @@ What it costs to hold many locks at once, each by a guard that keeps it alive: 1
 On the direct link also: how many threads that takes (3); how much resident memory each lock (less than 400 bytes); and how much
 processor time of the process each refresh while nothing else is done (at most 10 us), counted by the server. The result is
 1 if a bound is missed. --quick only shows that everything runs.
+
+Last, the server hangs while 100 000 locks are held and the observer takes 1 ms for each loss: how many threads the client
+then has at most (50), and how long after the end of its lease the latest stop token stops (250 ms).
 
 It starts redis-servers of its own.
 )";
@@ -111,11 +119,56 @@ void measure_distant(const Scale& scale, Judge& judge) {
               << ".\n";
 }
 
+/// Takes its time for a loss, one at a time, as a logger does.
+struct SlowObserver final : Observer {
+    void on_event(const Event& event) override {
+        if (!event.is_loss() || !is_slow) return;
+        const std::lock_guard lock{mutex};
+        std::this_thread::sleep_for(1ms);
+    }
+
+    std::mutex mutex;
+    std::atomic<bool> is_slow{true};
+};
+
+void measure_losses(std::size_t count, TimeSpan ttl, Judge& judge) {
+    test::RedisServer server;
+    SlowObserver observer;
+    const std::size_t threads_before = test::threads_of_this_process();
+    RedisLock locks{server.url(), {.operation_timeout = patient.operation_timeout, .observer = &observer}};
+    std::vector<LockGuard> guards;
+    std::vector<Duration> delays(count);
+    std::atomic<std::size_t> stopped{0};
+    std::list<std::stop_callback<std::function<void()>>> callbacks;
+    guards.reserve(count);
+    for (std::size_t i = 0; i < count; ++i) {
+        guards.push_back(locks.lock("stock:" + std::to_string(i), {.ttl = ttl}));
+        callbacks.emplace_back(guards[i].stop_token(), [&, i] {
+            delays[i] = locks.now() - guards[i].valid_until();
+            ++stopped;
+        });
+    }
+    server.pause();
+    std::size_t threads = 0;
+    for (; stopped < count; std::this_thread::sleep_for(5ms))
+        threads = std::max(threads, test::threads_of_this_process() - threads_before);
+    observer.is_slow = false;
+    server.resume();
+    const std::chrono::duration<double, std::milli> latest = std::ranges::max(delays);
+    std::cout << "\n"
+              << count << " locks lost, with an observer that takes 1 ms for each.\n\n"
+              << "| | | bound | |\n|---|---|---|---|\n"
+              << "| threads, at most | " << threads << " | 50 | " << judge.judge(threads <= 50) << " |\n"
+              << "| the latest stop token, after its lease | " << latest.count() << " ms | 250 ms | "
+              << judge.judge(latest <= 250ms) << " |\n";
+}
+
 bool measure(bool quick) {
     Judge judge;
     std::cout << std::fixed << std::setprecision(0);
     measure_direct(quick ? Scale{50, 30s, 1s} : Scale{100'000, 30s, 120s}, judge);
     measure_distant(quick ? Scale{50, 30s, 1s} : Scale{10'000, 10s, 30s}, judge);
+    measure_losses(quick ? 50 : 100'000, quick ? 2s : 15s, judge);
     return judge.all_kept();
 }
 

@@ -148,6 +148,24 @@ TEST_P(Loss, is_told_past_an_observer_that_is_stuck) {
     stuck_.let_go();
 }
 
+TEST_P(Loss, of_many_locks_takes_no_thread_for_each_while_the_observer_is_stuck) {
+    constexpr std::size_t count = 200;
+    Client locks = client({.operation_timeout = 10s, .observer = &stuck_});
+    std::vector<Guard> guards;
+    std::vector<std::stop_token> tokens;
+    const std::size_t threads = threads_of_this_process();
+    for (std::size_t i = 0; i < count; ++i) {
+        guards.push_back(locks.lock(numbered(i), {.ttl = 500ms, .wait_timeout = 10s, .auto_refresh = false}));
+        tokens.push_back(guards.back().stop_token());
+        if (stuck_.is_stuck) break;  // a busy machine; on an event loop, no further handler would run
+    }
+    EXPECT_TRUE(poll_until([&] { return std::ranges::all_of(tokens, &std::stop_token::stop_requested); },
+                           in_the_end));
+    EXPECT_TRUE(poll_until([&] { return stuck_.is_stuck.load(); }, in_the_end));
+    EXPECT_LT(threads_of_this_process(), threads + count / 4);
+    stuck_.let_go();
+}
+
 TEST_P(Loss, on_hung_servers_delays_nothing_on_other_ones) {
     const Servers sound{servers_.size()};
     Client hung_locks = client({.operation_timeout = 100ms});

@@ -69,14 +69,14 @@ TEST_F(CallbackExecutorTest, runs_each_task_though_all_others_block) {
 }
 
 TEST_F(CallbackExecutorTest, does_not_run_a_task_that_was_never_submitted) {
-    const CountingTask never;
+    CountingTask never;
     executor_.finish(never);
     EXPECT_EQ(never.times, 0);
 }
 
 TEST_F(CallbackExecutorTest, drops_a_task_before_finish_returns) {
     auto task = std::make_shared<CountingTask>();
-    const CountingTask* address = task.get();
+    CountingTask* address = task.get();
     const std::weak_ptr<CountingTask> weak = task;
     executor_.submit(task);
     task.reset();

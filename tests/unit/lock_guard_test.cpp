@@ -384,6 +384,40 @@ TEST(LockGuard, has_told_its_observer_when_its_loss_callback_has_destroyed_it) {
     EXPECT_EQ(told, 1U);
 }
 
+/// Stays in the event `lost` of the lock "first" until it may go on.
+struct StuckAtFirstLoss final : kunci::Observer {
+    void on_event(const Event& event) override {
+        if (!event.is_loss()) return;
+        ++losses;
+        if (event.key == "lock:first") go_on.wait();
+    }
+    std::atomic<int> losses = 0;
+    std::latch go_on{1};
+};
+
+TEST(LockGuard, tells_its_loss_at_its_end_though_the_observer_is_stuck_in_an_earlier_one) {
+    kunci::testing::ManualClock clock;
+    kunci::testing::InMemoryServer server{clock};
+    StuckAtFirstLoss observer;
+    kunci::DistributedLock locks{server.connect(), clock, {.observer = &observer}};
+    const auto first = locks.lock("first", {.ttl = 1s, .auto_refresh = false});
+    std::optional by_owner{locks.lock("a", {.ttl = 3s, .auto_refresh = false})};
+    std::optional by_other{locks.lock("b", {.ttl = 3s, .auto_refresh = false})};
+    const auto last = locks.lock("last", {.ttl = 5s, .auto_refresh = false});
+    std::latch is_destroyed{1};
+    const std::stop_callback give_up{last.stop_token(), [&] { by_other.reset(), is_destroyed.count_down(); }};
+    clock.advance(1s);
+    while (observer.losses == 0) std::this_thread::yield();
+    clock.advance(2s);
+    EXPECT_TRUE(StopAwaiter{by_owner->stop_token()}.await() && StopAwaiter{by_other->stop_token()}.await());
+    by_owner.reset();
+    EXPECT_EQ(observer.losses, 2);
+    clock.advance(2s);
+    is_destroyed.wait();
+    EXPECT_EQ(observer.losses, 3);
+    observer.go_on.count_down();
+}
+
 // ---- its token ----
 
 TEST(LockGuard, cuts_back_no_time_that_a_copy_of_its_token_believes_in) {

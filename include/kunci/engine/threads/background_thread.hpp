@@ -16,6 +16,16 @@ namespace kunci::detail::threads {
 /// another kunci thread: that thread may be waiting for the callback.
 inline thread_local bool on_background_thread = false;
 
+/// Lets the callbacks that the calling thread runs follow the rules of kunci's threads.
+struct AsBackgroundThread {
+    AsBackgroundThread() = default;
+    AsBackgroundThread(const AsBackgroundThread&) = delete;
+    AsBackgroundThread& operator=(const AsBackgroundThread&) = delete;
+    ~AsBackgroundThread() { on_background_thread = was_one; }
+
+    const bool was_one = std::exchange(on_background_thread, true);
+};
+
 /// A thread made by `start_thread`, or by the scheduler in a simulation. Not thread-safe, except for
 /// `is_current()`.
 class BackgroundThread {

@@ -1,13 +1,13 @@
 #pragma once
 
 #include <kunci/detail/algo.hpp>
+#include <kunci/detail/intrusive_list.hpp>
 #include <kunci/detail/this_thread.hpp>
 #include <kunci/engine/tasks/condition.hpp>
 #include <kunci/engine/threads/background_thread.hpp>
 
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <list>
 #include <memory>
@@ -19,8 +19,8 @@ namespace kunci::detail::threads {
 /// Runs the application's callbacks on dedicated worker threads. Thread-safe.
 class CallbackExecutor {
   public:
-    /// A unit of work. It runs once for each time that it is submitted.
-    class Callback {
+    /// A unit of work, for one executor.
+    class Callback : public ListLink {
       public:
         Callback() = default;
         Callback(const Callback&) = delete;
@@ -28,6 +28,11 @@ class CallbackExecutor {
         virtual ~Callback() = default;
 
         virtual void run() noexcept = 0;
+
+      private:
+        friend CallbackExecutor;
+
+        std::shared_ptr<Callback> self_;  // while it is queued
     };
 
     enum class Mode {
@@ -54,13 +59,14 @@ class CallbackExecutor {
         for (Worker& worker : state_->workers) worker.thread.join_unless_self();
     }
 
-    /// Enqueues `callback` without waiting for it. If memory runs out, a concurrent executor runs the callback on the
-    /// calling thread. A serial executor then drops the callback and returns false.
-    bool submit(const std::shared_ptr<Callback>& callback) noexcept {
-        if (state_->enqueue(callback)) return true;
-        if (state_->mode == Mode::serial) return false;
-        callback->run();
-        return true;
+    /// Enqueues `callback`, unless it is queued already. It does not wait, and allocates nothing.
+    void submit(const std::shared_ptr<Callback>& callback) noexcept {
+        const std::lock_guard lock{state_->mutex};
+        if (callback->is_listed()) return;
+        callback->self_ = callback;
+        state_->queue.push_back(*callback);
+        state_->changed.notify_all();
+        if (state_->needs_thread()) state_->request_worker();
     }
 
     /// Starts a worker if one is needed. If no thread can be started, a concurrent executor runs the queued
@@ -73,15 +79,15 @@ class CallbackExecutor {
 
     /// Runs `callback` on the calling thread if it is still queued. Then waits until no other worker runs it.
     /// Returns at once if it was never submitted.
-    void finish(const Callback& callback) {
+    void finish(Callback& callback) {
         if (const std::shared_ptr<Callback> queued = state_->dequeue(callback)) queued->run();
         cancel_and_wait(callback);
     }
 
     /// Removes `callback` from the queue if it has not started. Does not wait.
-    void cancel(const Callback& callback) { static_cast<void>(state_->dequeue(callback)); }
+    void cancel(Callback& callback) { static_cast<void>(state_->dequeue(callback)); }
     /// Like `cancel`, but also waits until no other worker runs `callback`.
-    void cancel_and_wait(const Callback& callback) {
+    void cancel_and_wait(Callback& callback) {
         cancel(callback);
         state_->await_workers([&](const Worker& worker) { return worker.current == &callback; });
     }
@@ -121,35 +127,17 @@ class CallbackExecutor {
             });
         }
 
-        /// Returns false if memory runs out.
-        [[nodiscard]] bool enqueue(const std::shared_ptr<Callback>& callback) noexcept {
-            const std::lock_guard lock{mutex};
-            try {
-                queue.push_back(callback);
-            } catch (...) {
-                return false;
-            }
-            changed.notify_all();
-            if (needs_thread()) request_worker();
-            return true;
-        }
-
         /// Returns null if `callback` is not queued: it has started, or was never submitted.
-        [[nodiscard]] std::shared_ptr<Callback> dequeue(const Callback& callback) {
+        [[nodiscard]] std::shared_ptr<Callback> dequeue(Callback& callback) {
             const std::lock_guard lock{mutex};
-            const auto found =
-                algo::find_if(queue, [&](const auto& each) { return each.get() == &callback; });
-            if (found == queue.end()) return nullptr;
-            std::shared_ptr<Callback> taken = std::move(*found);
-            queue.erase(found);
-            return taken;
+            return take(callback);
         }
 
         void start_or_run_here() noexcept {
             std::unique_lock lock{mutex};
             while (needs_thread() && !start_one() && !queue.empty() && mode == Mode::concurrent) {
                 calling_thread = this_thread();
-                run_callback(calling_worker, pop(), lock);
+                run_callback(calling_worker, take(queue.front()), lock);
             }
         }
 
@@ -159,7 +147,7 @@ class CallbackExecutor {
                 changed.wait(lock, [this] { return stopping || !queue.empty() || idle > 1; });
                 --idle;
                 if (queue.empty()) break;  // the executor is stopping, or another worker stands by
-                std::shared_ptr<Callback> callback = pop();
+                std::shared_ptr<Callback> callback = take(queue.front());
                 if (needs_thread()) request_worker();
                 run_callback(self, std::move(callback), lock);
                 ++idle;
@@ -180,11 +168,10 @@ class CallbackExecutor {
             changed.notify_all();
         }
 
-        /// REQUIRES: `mutex` is held, and a callback is queued.
-        [[nodiscard]] std::shared_ptr<Callback> pop() noexcept {
-            std::shared_ptr<Callback> callback = std::move(queue.front());
-            queue.pop_front();
-            return callback;
+        /// REQUIRES: `mutex` is held.
+        [[nodiscard]] static std::shared_ptr<Callback> take(Callback& callback) noexcept {
+            callback.leave_list();
+            return std::move(callback.self_);
         }
 
         /// REQUIRES: `mutex` is held.
@@ -215,11 +202,11 @@ class CallbackExecutor {
         const std::function<void()> request_worker;
         std::mutex mutex;
         tasks::Condition changed;
-        std::deque<std::shared_ptr<Callback>> queue;  // guarded by mutex
-        std::list<Worker> workers;                    // guarded by mutex until the destructor
-        std::uint64_t started = 0;                    // callbacks started so far; guarded by mutex
-        std::size_t idle = 0;                         // workers without a callback; guarded by mutex
-        bool stopping = false;                        // guarded by mutex
+        IntrusiveList<Callback> queue;  // guarded by mutex
+        std::list<Worker> workers;      // guarded by mutex until the destructor
+        std::uint64_t started = 0;      // callbacks started so far; guarded by mutex
+        std::size_t idle = 0;           // workers without a callback; guarded by mutex
+        bool stopping = false;          // guarded by mutex
 
         // The record and the id of a caller that runs callbacks because no thread starts. Guarded by mutex.
         Worker calling_worker;

@@ -18,6 +18,7 @@
 #include <kunci/engine/threads/task_thread.hpp>
 
 #include <atomic>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -60,6 +61,7 @@ class ThreadClient final : public tasks::Client, tasks::WatchedNodes::Listener {
         Helpers* helpers = helpers_.find();
         if (helpers == nullptr) return;
         helpers->loss_timer->await_poll();
+        helpers->stop_executor.await_all();
         helpers->loss_executor.await_all();
         helpers->refresh_executor.await_all();
     }
@@ -80,6 +82,8 @@ class ThreadClient final : public tasks::Client, tasks::WatchedNodes::Listener {
     [[nodiscard]] std::unique_ptr<RefreshThread> make_refresher() const {
         return std::make_unique<RefreshThread>(nodes, clock_, nodes->nodes());
     }
+    // For stop callbacks, for the event `lost`, and for the events of refreshes. None of them waits for another.
+    [[nodiscard]] CallbackExecutor& stop_executor() { return helpers_.get().stop_executor; }
     [[nodiscard]] CallbackExecutor& loss_executor() { return helpers_.get().loss_executor; }
     [[nodiscard]] CallbackExecutor& refresh_executor() { return helpers_.get().refresh_executor; }
 
@@ -91,8 +95,9 @@ class ThreadClient final : public tasks::Client, tasks::WatchedNodes::Listener {
               loss_timer{client.clock_,
                          [this] {
                              refresh_executor.start_worker_if_needed();
-                             // Must be last: it may run a callback that destroys the client.
                              loss_executor.start_worker_if_needed();
+                             // Must be last: it may run a callback that destroys the client.
+                             stop_executor.start_worker_if_needed();
                          }},
               refresher{client.nodes, client.clock_, nodes.nodes()},
               releaser{client.nodes, client.clock_, client.room, nodes.nodes(), client.background_timeout()} {
@@ -116,8 +121,10 @@ class ThreadClient final : public tasks::Client, tasks::WatchedNodes::Listener {
 
         tasks::WatchedNodes& nodes;
         // Declared before the timer, which uses them.
-        CallbackExecutor loss_executor{CallbackExecutor::Mode::concurrent, [this] { loss_timer->wake(); }};
-        CallbackExecutor refresh_executor{CallbackExecutor::Mode::serial, [this] { loss_timer->wake(); }};
+        const std::function<void()> wake_timer = [this] { loss_timer->wake(); };
+        CallbackExecutor stop_executor{CallbackExecutor::Mode::concurrent, wake_timer};
+        CallbackExecutor loss_executor{CallbackExecutor::Mode::serial, wake_timer};
+        CallbackExecutor refresh_executor{CallbackExecutor::Mode::serial, wake_timer};
         LossThread loss_timer;
         RefreshThread refresher;
         TaskThread<tasks::BackgroundReleaser> releaser;

@@ -42,12 +42,11 @@
 
 namespace kunci::detail::threads {
 
-/// Implements a `LockGuard`: answers its questions, ends its tenure, and has a loss told by the callback executor.
+/// Implements a `LockGuard`: answers its questions, ends its tenure, and has a loss told by a `LossNotifier`.
 /// Thread-safe. Shared by the guard, the refresher, the loss timer and the executors.
 template <typename OnDemand>  // see factory.hpp
 class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDemand>>,
                            public HeldLock,
-                           public CallbackExecutor::Callback,
                            public tasks::TenureKeeper {
     using EndStep = protocol::EndStep;
     using Result = protocol::Result;
@@ -147,6 +146,8 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
   private:
     /// State that most tenures never need, allocated on demand.
     struct Extras {
+        Extras(ThreadClient& client, std::string_view key) : notifier{client, key} {}
+
         LossNotifier notifier;
         std::unique_ptr<RefreshThread> own_refresher;  // null: the shared refresher is used
         std::unique_ptr<RefreshEvents> events;         // exists from the first refresh that is reported
@@ -155,7 +156,7 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
     /// Creates the extras if needed. Once created, they stay.
     [[nodiscard]] Extras& extras(const Locked& locked) {
         if (!extras_) {
-            extras_ = std::make_unique<Extras>();
+            extras_ = std::make_unique<Extras>(*client_, key());
             if (locked->was_lost()) extras_->notifier.stop();  // no token exists yet, so no callback runs
         }
         return *extras_;
@@ -316,7 +317,7 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
                     give_back();
                     break;
                 case EndStep::finish_loss_report:
-                    finish_loss_report();
+                    if (Extras* extras = find_extras()) extras->notifier.finish();
                     break;
             }
         }
@@ -360,34 +361,17 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
         on_background_thread ? executor.cancel(*extras->events) : executor.cancel_and_wait(*extras->events);
     }
 
-    void finish_loss_report() {
-        if (!on_background_thread) return client_->loss_executor().finish(*this);
-        if (Extras* extras = find_extras()) extras->notifier.notify_observer_early(*client_, key());
-    }
-
     // ---- telling of the loss ---------------------------------------------------------------------------
 
-    // The executor runs the application's callbacks, so the thread that found the loss (often the timer) does
-    // not wait for them.
-    void queue_loss() noexcept override {
-        if (take_loss()) client_->loss_executor().submit(this->shared_from_this());
-    }
-
-    [[nodiscard]] bool take_loss() noexcept {
+    void queue_loss() noexcept override try {
         const Locked locked = tenure();
-        if (!locked->take_loss()) return false;
-        try {
-            extras(locked).notifier.note(client_->clock.now() - acquired_at(), locked->verdict(), *client_);
-        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the event lacks the cause
-        }
-        return true;
-    }
-
-    void run() noexcept override {
-        if (Extras* extras = find_extras()) return extras->notifier.notify(*client_, key());
-        LossNotifier notifier{std::nostopstate};
-        notifier.note(client_->clock.now() - acquired_at(), nullptr, *client_);
-        notifier.notify(*client_, key());
+        if (!locked->take_loss()) return;
+        LossNotifier& notifier = extras(locked).notifier;
+        notifier.note(client_->clock.now() - acquired_at(), locked->verdict());
+        notifier.start(this->shared_from_this());
+    } catch (...) {  // Out of memory. Without extras, nobody has a stop token.
+        const AsBackgroundThread as_on_a_worker;
+        client_->notify(protocol::event_of_loss(key(), {}, client_->clock.now() - acquired_at()));
     }
 
     // ---- refreshing -----------------------------------------------------------------------------------
@@ -405,9 +389,8 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
     void report_refresh(const Locked& locked, const protocol::Verdict& verdict, TimePoint now) override {
         std::unique_ptr<RefreshEvents>& events = extras(locked).events;
         if (!events) events = std::make_unique<RefreshEvents>(*client_, key());
-        if (!events->note({verdict, now - acquired_at(), saturating_until(now, locked->held_until())}))
-            return;
-        if (!client_->refresh_executor().submit({this->shared_from_this(), events.get()})) events->drop();
+        events->note({verdict, now - acquired_at(), saturating_until(now, locked->held_until())});
+        client_->refresh_executor().submit({this->shared_from_this(), events.get()});
     }
 
     // This order, with the bases, gives the smallest object. There is one object for each held lock.

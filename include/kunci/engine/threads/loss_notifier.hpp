@@ -1,15 +1,16 @@
 #pragma once
 
 #include <kunci/detail/stop_at_fork.hpp>
-#include <kunci/detail/this_thread.hpp>
 #include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
-#include <kunci/engine/tasks/client.hpp>
 #include <kunci/engine/threads/background_thread.hpp>
+#include <kunci/engine/threads/callback_executor.hpp>
+#include <kunci/engine/threads/client.hpp>
 #include <kunci/time.hpp>
 
 #include <atomic>
+#include <memory>
 #include <optional>
 #include <stop_token>
 #include <string>
@@ -20,13 +21,12 @@ namespace kunci::detail::threads {
 
 /// Notifies a holder that its tenure was lost: first through the stop token, then with the event `lost`.
 ///
-/// Call `note` and then `notify`, each once. `stop_token` and `notify_observer_early` may be called at any
-/// time.
+/// Each step has its own executor. So no stop token waits for the observer, and a slow observer needs only one thread.
+/// Call `note` and then `start`, each once.
 class LossNotifier {
   public:
-    LossNotifier() = default;
-    /// Makes a notifier without a stop state, which would need an allocation.
-    explicit LossNotifier(std::nostopstate_t none) : lost_{none} {}
+    /// Both arguments must outlive this object.
+    LossNotifier(ThreadClient& client, std::string_view key) : client_{client}, key_{key} {}
 
     /// The token is also stopped in a forked child. Calls must not overlap.
     [[nodiscard]] std::stop_token stop_token() {
@@ -34,7 +34,7 @@ class LossNotifier {
         return lost_.get_token();
     }
 
-    /// Uses `source` in place of its own. REQUIRES: neither `stop_token` nor `notify` was called.
+    /// Uses `source` in place of its own. REQUIRES: neither `stop_token` nor `start` was called.
     void share(const std::stop_source& source) noexcept { lost_ = source; }
 
     /// Stops the source, so that `stop_token` returns stopped tokens from now on.
@@ -42,42 +42,71 @@ class LossNotifier {
 
     /// Records the details for the event. `last` is the verdict of the last refresh, or null if there is none
     /// to report.
-    void note(Duration held_for, const protocol::Verdict* last, const tasks::Client& client) noexcept {
+    void note(Duration held_for, const protocol::Verdict* last) noexcept {
         held_for_ = held_for;
         try {
             if (last != nullptr)
-                cause_ = protocol::words_of(*last, client.address_of());  // empty after a success
+                cause_ = protocol::words_of(*last, client_.address_of());  // empty after a success
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the event lacks the cause
+        }
+        owes_event_ = client_.has_observer();
+    }
+    [[nodiscard]] const std::string& cause() const { return cause_; }
+
+    /// Runs no code of the application. `owner` keeps this object alive.
+    void start(const auto& owner) noexcept {
+        next_step_ = std::shared_ptr<Callback>{owner, &event_};
+        client_.stop_executor().submit({owner, &stop_});
+    }
+
+    /// Call when the guard goes, because the observer may be gone afterwards. A background thread waits for no other.
+    void finish() {
+        if (on_background_thread) {
+            send_event();
+            client_.loss_executor().cancel(event_);
+        } else {
+            client_.stop_executor().finish(stop_);
+            client_.loss_executor().finish(event_);
         }
     }
 
-    void notify(tasks::Client& client, std::string_view key) noexcept {
-        // Callbacks follow the same rules on every thread, so mark this one as a background thread.
-        const bool was_on_background_thread = std::exchange(on_background_thread, true);
-        worker_ = this_thread();
-        lost_.request_stop();
-        notify_observer(client, key);
-        on_background_thread = was_on_background_thread;
-    }
-
-    /// Notifies the observer now if called from a stop callback that `notify` is running. Otherwise does
-    /// nothing. Such a callback is destroying the guard, and the observer may be gone once it returns.
-    void notify_observer_early(tasks::Client& client, std::string_view key) noexcept {
-        if (worker_ == this_thread()) notify_observer(client, key);
-    }
-
   private:
-    void notify_observer(tasks::Client& client, std::string_view key) noexcept {
-        if (std::exchange(observer_notified_, true)) return;
-        client.notify(protocol::event_of_loss(key, cause_, held_for_));
+    using Callback = CallbackExecutor::Callback;
+
+    struct Step final : Callback {
+        Step(LossNotifier& n, void (LossNotifier::*f)()) : notifier{n}, function{f} {}
+        void run() noexcept override {
+            const AsBackgroundThread as_on_a_worker;
+            (notifier.*function)();
+        }
+
+        LossNotifier& notifier;
+        void (LossNotifier::*const function)();
+    };
+
+    void stop_and_go_on() {
+        const std::shared_ptr<Callback> event = std::move(next_step_);
+        lost_.request_stop();
+        if (!owes_event_) return;
+        client_.loss_executor().submit(event);
+        // `finish` may have sent it meanwhile. In the queue, it would keep the client alive after the guard.
+        if (!owes_event_) client_.loss_executor().cancel(event_);
     }
 
+    void send_event() {
+        if (owes_event_.exchange(false)) client_.notify(protocol::event_of_loss(key_, cause_, held_for_));
+    }
+
+    ThreadClient& client_;
+    const std::string_view key_;
     std::stop_source lost_;
     std::optional<StopAtFork> in_children_;
     Duration held_for_{0};
     std::string cause_ = {};
-    std::atomic<ThreadId> worker_{0};
-    bool observer_notified_ = false;  // used only by the thread that runs `notify`
+    std::atomic<bool> owes_event_{false};
+    Step stop_{*this, &LossNotifier::stop_and_go_on};
+    Step event_{*this, &LossNotifier::send_event};
+    std::shared_ptr<Callback> next_step_;  // `event_` with its owner, until `stop_` has run
 };
 
 }  // namespace kunci::detail::threads

@@ -16,7 +16,7 @@ namespace kunci::detail::threads {
 /// Owns a `tasks::LossTimer`, and runs it on a thread that the first lease starts. That thread also notices a
 /// suspension of the machine, on behalf of all others.
 ///
-/// It runs no code of the application, unless `CallbackExecutor` runs out of memory or threads.
+/// It runs no code of the application, unless the process runs out of memory or threads.
 class LossThread {
   public:
     /// `on_wake` is called on the thread once it has started, and after each `wake()` of the timer. It must not throw.

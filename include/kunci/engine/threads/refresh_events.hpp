@@ -28,16 +28,11 @@ class RefreshEvents final : public CallbackExecutor::Callback {
     /// Both arguments must outlive this object.
     RefreshEvents(tasks::Client& client, std::string_view key) : client_{client}, key_{key} {}
 
-    /// Stores `refresh`. Returns true if the caller must submit this callback, false if it is already pending.
-    [[nodiscard]] bool note(Refresh refresh) {
+    /// Stores `refresh`. The caller must then submit this callback.
+    void note(Refresh refresh) {
         const std::lock_guard lock{mutex_};
-        const bool was_empty = !last_;
         last_.emplace(std::move(refresh));
-        return was_empty;
     }
-
-    /// Discards the stored result. Call it if the callback could not be submitted.
-    void drop() { static_cast<void>(take()); }
 
     void run() noexcept override {
         try {
