@@ -122,8 +122,47 @@ TEST_F(AsyncShutdown, ends_with_the_lease_of_a_holder_that_never_lets_go) {
     EXPECT_TRUE(loop_.await(locks_.shutdown()));
     EXPECT_GE(SteadyClock::now(), lease_end);
     EXPECT_LE(SteadyClock::now(), lease_end + slack);
-    EXPECT_TRUE(gone(server_, "lock:k", slack));  // a key outlives its lease by the allowance for drift
+    EXPECT_FALSE(is_taken());
     EXPECT_TRUE(loop_.runs_dry());
+}
+
+TEST_F(AsyncShutdown, repeats_a_release_that_has_failed_before) {
+    AsyncLockGuard guard = loop_.await(locks_.lock("k", lasting));
+    {
+        const Demoted replica{server_};
+        EXPECT_THROW(loop_.await(guard.release()), ServerError);
+    }
+    EXPECT_TRUE(loop_.await(locks_.shutdown()));
+    EXPECT_FALSE(is_taken());
+    EXPECT_EQ(observer_.held(), 0);
+}
+
+TEST_F(AsyncShutdown, is_false_if_a_release_that_has_failed_before_fails_again) {
+    AsyncDistributedLock locks = loop_.client(server_.url(), {.operation_timeout = 300ms});
+    AsyncLockGuard guard = loop_.await(locks.lock("k", {.ttl = 5min, .wait_timeout = 10s}));
+    const Demoted replica{server_};
+    EXPECT_THROW(loop_.await(guard.release()), Error);
+    EXPECT_FALSE(loop_.await(locks.shutdown()));
+    EXPECT_TRUE(is_taken());
+}
+
+TEST_F(AsyncShutdown, is_false_and_keeps_the_key_until_a_holder_with_a_lock_delay_lets_go) {
+    AsyncLockGuard guard =
+        loop_.await(locks_.lock("k", {.ttl = 600ms, .wait_timeout = 10s, .lock_delay = 5min}));
+    EXPECT_FALSE(loop_.await(locks_.shutdown()));
+    EXPECT_TRUE(is_taken());
+    guard = {};
+    EXPECT_TRUE(loop_.await(locks_.shutdown()));
+    EXPECT_FALSE(is_taken());
+}
+
+TEST_F(AsyncShutdown, is_true_beside_a_guard_whose_key_another_has_taken) {
+    const AsyncLockGuard guard =
+        loop_.await(locks_.lock("k", {.ttl = 3s, .wait_timeout = 10s, .lock_delay = 5min}));
+    occupy();
+    ASSERT_TRUE(observes(Event::Kind::lost));
+    EXPECT_TRUE(loop_.await(locks_.shutdown()) || stood_still(1s));
+    EXPECT_TRUE(is_taken());
 }
 
 TEST_F(AsyncShutdown, ends_each_tenure_once_and_reports_no_error) {

@@ -2,6 +2,7 @@
 
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
+#include <kunci/detail/intrusive_list.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/engine/interface/transport.hpp>
 #include <kunci/engine/loop/earlier_releases.hpp>
@@ -28,6 +29,8 @@
 #include <utility>
 
 namespace kunci::detail::loop {
+
+class LoopKeeper;
 
 /// A client whose tasks all run on one event loop. What it has for the application waits in `deliveries` and `losses`.
 class LoopClient final : public tasks::Client, tasks::WatchedNodes::Listener {
@@ -99,6 +102,8 @@ class LoopClient final : public tasks::Client, tasks::WatchedNodes::Listener {
     RunQueue run_queue{clock};
     Commands commands{*nodes, clock, background_timeout()};
     EarlierReleases earlier_releases;
+    /// The tenures that are over, and whose release is left to a guard that still lives. No release of them runs.
+    IntrusiveList<LoopKeeper> unreleased;
     Deliveries deliveries;
     std::list<std::stop_source> losses;  ///< See `AsyncEngine::take_loss`.
     std::atomic<TimePoint> shut_down_at{(TimePoint::max)()};

@@ -87,9 +87,8 @@ class GuardReleaseOperation final : public ReleaseOperation {
         Runner*& link = link_to(this);
         link = next_;
         if (&link != &keeper_->release) return;  // it was cut short behind another, which has the tenure
-        // A shutdown must know of a failed release, though the guard may still be there.
         is_last_ || client_.is_shut_down() ? keeper_->leave_to_background() : keeper_->give_back();
-        if (next_ != nullptr) next_->signal();
+        next_ != nullptr ? next_->signal() : keeper_->leave_to_holder();
     }
 
     /// Returns the link to `release` among the releases of the tenure. Null stands for their end.

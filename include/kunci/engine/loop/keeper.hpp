@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/intrusive_list.hpp>
 #include <kunci/detail/stop_at_fork.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/engine/loop/client.hpp>
@@ -15,7 +16,6 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <exception>
 #include <memory>
 #include <optional>
 #include <stop_token>
@@ -25,7 +25,7 @@
 namespace kunci::detail::loop {
 
 /// Implements an asynchronous guard: answers its questions, and adds a loss to what the loop delivers.
-class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
+class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper, public ListLink {
   public:
     template <typename Source>
     LoopKeeper(LoopClient& client, Source&& source)
@@ -101,6 +101,8 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
         client_.note_stall(now);  // the holder may be the one that has blocked the event loop
         tenure()->end(now);
         queue_loss();
+        leave_list();
+        has_let_go_ = true;
         if (extras_) extras_->in_children.reset();
         stop_refreshing();
         client_.loss_timer().cancel(*this);
@@ -118,8 +120,18 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
         }
     }
 
-    /// Call when the holder will not release the lease any more. REQUIRES: `end` was called.
+    /// Call when the tenure is over and no release of it runs, but the guard may still start one.
+    void leave_to_holder() noexcept {
+        if (!is_listed() && !tenure()->is_finished()) client_.unreleased.push_back(*this);
+    }
+    /// Whether the key must stay, because the holder of a lost lock may still be stopping its work.
+    [[nodiscard]] bool is_in_lock_delay() const {
+        return !has_let_go_ && grant().name.lock_delay() > Duration::zero();
+    }
+
+    /// Call when the holder will not release the lease any more. REQUIRES: the tenure is over.
     void leave_to_background() noexcept {
+        leave_list();
         tenure()->abandon(client_.clock.now());
         give_back();
         notify_abandoned();
@@ -150,6 +162,7 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
 
     void queue_loss() noexcept override {
         if (!tenure()->take_loss()) return;
+        leave_to_holder();
         queue_stop();
         try {
             extras().cause = cause_of_loss();
@@ -190,6 +203,7 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
 
     LoopClient& client_;
     std::unique_ptr<Extras> extras_;
+    bool has_let_go_ = false;
 };
 
 }  // namespace kunci::detail::loop

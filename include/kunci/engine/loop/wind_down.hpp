@@ -54,6 +54,7 @@ class WindDown {
 
     /// Call after the operations have run. Returns when to be called again.
     [[nodiscard]] TimePoint go_on(TimePoint now) noexcept {
+        if (has_shutdowns()) release_for_holders(now);
         const bool is_last = is_closed_ || (has_shutdowns() && !client_.has_holders());
         if ((is_last || has_no_loop_) && owes_releases()) {
             // The background repeats a release for as long as it gets errors, so not every reply is progress there.
@@ -100,6 +101,18 @@ class WindDown {
         client_.loss_timer().for_each([&](tasks::Watched& each) { use(static_cast<LoopKeeper&>(each)); });
     }
 
+    /// Takes over the keys of the guards that have lost their lock, or have failed to release it.
+    void release_for_holders(TimePoint now) noexcept {
+        bool has_more = false;
+        client_.unreleased.for_each([&](LoopKeeper& each) {
+            if (!each.tenure()->may_have_key(now)) return each.leave_list();
+            if (each.is_in_lock_delay()) return;
+            each.leave_to_background();
+            has_more = true;
+        });
+        if (has_more) client_.run_queue.run_ready();
+    }
+
     [[nodiscard]] bool owes_releases() const {
         return !operations_.empty() || client_.releaser().is_urgent();
     }
@@ -133,7 +146,7 @@ class WindDown {
         client_.run_queue.run_ready();
         if (!operations_.empty() || releaser.has_unfinished()) return;
         wait_.end();
-        while (has_shutdowns()) shutdowns_.front().end({}, !has_given_up_);
+        while (has_shutdowns()) shutdowns_.front().end({}, !has_given_up_ && client_.unreleased.empty());
     }
 
     LoopClient& client_;

@@ -277,6 +277,13 @@ class Tenure {
     /// Whether the holder has nothing left to release.
     [[nodiscard]] bool is_finished() const noexcept { return abandoned_ || release_is_certain_; }
 
+    /// Whether the key may still stand, though the holder has yet to release it. REQUIRES: the tenure is over.
+    [[nodiscard]] bool may_have_key(TimePoint now) const {
+        // A refresh without a reply may have come at the very end.
+        if (is_finished() || now >= saturating_add(over_since_, grant_.key_ttl())) return false;
+        return lease_ ? lease_->owes_a_release(HolderIs::gone) : compact_.key.is_owed_a_release(false);
+    }
+
     /// Whether a request is in flight.
     [[nodiscard]] bool has_requests() const { return is_refreshing_ || (lease_ && lease_->has_requests()); }
 
