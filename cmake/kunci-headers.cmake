@@ -33,6 +33,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/jitter.hpp
     include/kunci/detail/lock_rounds.hpp
     include/kunci/detail/mode.hpp
+    include/kunci/detail/nested.hpp
     include/kunci/detail/os/cancellation.hpp
     include/kunci/detail/os/clock.hpp
     include/kunci/detail/os/descriptor.hpp

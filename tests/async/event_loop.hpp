@@ -10,6 +10,7 @@
 #include "support/thrown_by.hpp"
 
 #include <asio/experimental/awaitable_operators.hpp>
+#include <asio/experimental/channel.hpp>
 #include <asio/io_context.hpp>
 #include <asio/io_context_strand.hpp>
 #include <asio/this_coro.hpp>
@@ -80,6 +81,13 @@ inline const AsyncLockOptions sleepy{.ttl = 5min, .wait_timeout = 10min, .retry_
 inline Task<> sleep_for(Duration time) {
     asio::steady_timer timer{co_await asio::this_coro::executor, time};
     co_await timer.async_wait(asio::use_awaitable);
+}
+
+/// Waits for a message that never comes. A cancellation throws `channel_cancelled`, and not `operation_aborted`.
+inline Task<> wait_on_a_channel() {
+    const Executor executor = co_await asio::this_coro::executor;
+    asio::experimental::channel<void(asio::error_code, int)> channel{executor};
+    co_await channel.async_receive(asio::use_awaitable);
 }
 
 /// Lets the other handlers run.

@@ -279,14 +279,41 @@ TEST_F(WithLock, throws_a_loss_although_the_cancelled_work_returns) {
     EXPECT_EQ(seen, Cancellation::terminal);
 }
 
-TEST_F(WithLock, throws_the_exception_of_the_work_rather_than_the_loss) {
+TEST_F(WithLock, throws_the_loss_and_nests_the_exception_of_the_work) {
     const Work work = [&](AsyncLockGuard&) -> Task<> {
         ++runs_;
         occupy();
         co_await await_cancellation();
         throw std::domain_error("the work has failed");
     };
-    EXPECT_THROW(loop_.join(start(work, {.ttl = 1s, .wait_timeout = 1min})), std::domain_error);
+    try {
+        loop_.join(start(work, {.ttl = 1s, .wait_timeout = 1min}));
+        ADD_FAILURE() << "nothing was thrown";
+    } catch (const LeaseLost& lost) {
+        EXPECT_THROW(std::rethrow_if_nested(lost), std::domain_error);
+    }
+}
+
+TEST_F(WithLock, a_leader_that_waits_on_a_channel_stands_again_after_a_loss_and_returns_at_shutdown) {
+    const Work lead = [&](AsyncLockGuard&) {
+        ++runs_;
+        return wait_on_a_channel();
+    };
+    const Job job = loop_.spawn(locks_.run_as_leader("k", {.ttl = 1s}, lead));
+    ASSERT_TRUE(loop_.run_until([&] { return runs_ == 1; }));
+    server_.command({"DEL", "lock:k"});
+    ASSERT_TRUE(loop_.run_until([&] { return runs_ >= 2; }));
+    EXPECT_TRUE(loop_.await(locks_.shutdown()));
+    EXPECT_NO_THROW(loop_.join(job));
+}
+
+TEST_F(WithLock, work_that_waits_on_a_channel_counts_as_cancelled_at_shutdown) {
+    const Job job = start([&](AsyncLockGuard&) {
+        ++runs_;
+        return wait_on_a_channel();
+    });
+    EXPECT_TRUE(loop_.await(locks_.shutdown()));
+    EXPECT_TRUE(is_abort(thrown_by([&] { loop_.join(job); })));
 }
 
 TEST_F(WithLock, cancels_the_work_for_a_loss_after_it_has_survived_a_cancellation) {

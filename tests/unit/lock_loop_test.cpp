@@ -300,7 +300,7 @@ TEST(LockLoop, stops_the_token_at_the_very_end_of_the_lease_if_the_server_hangs)
     EXPECT_FALSE(lost.stop_requested());
     bench.pass(1ns);
     EXPECT_TRUE(lost.stop_requested());
-    const std::string words = words_in(tenure->explain_loss());
+    const std::string words = tenure->explain_loss().what();
     EXPECT_TRUE(words.starts_with(R"(kunci: lost "lock:k" before the work was done: no answer)")) << words;
     EXPECT_EQ(bench.observer.count(Event::Kind::trouble), 0U);
 }

@@ -73,11 +73,12 @@ class BasicAsyncLockOperations {
     /// `work` is an awaitable, or a function that returns one. The function may take an `AsyncLockGuard&`. It runs
     /// on a strand of the caller's executor. A cancellation is passed on to it.
     ///
-    /// If the lock is lost, the work is cancelled or not begun, and `LeaseLost` is thrown without awaiting the release. That is so even if
-    /// the work has returned, because a part of it may have run beside another holder. An exception of the work
-    /// goes first. A failed release is only reported to the observer, and is repeated in the background.
+    /// If the lock is lost, the work is cancelled or not begun, and `LeaseLost` is thrown without awaiting the release.
+    /// That is so however the work has ended, because a part of it may have run beside another holder. After
+    /// `shutdown()`, work that throws counts as cancelled. In both cases, `std::rethrow_if_nested` gives the work's
+    /// exception. A failed release is only reported to the observer, and is repeated in the background.
     ///
-    /// With a `std::error_code&`, the result is that of `try_with_lock()`, and the work's exceptions are still
+    /// With a `std::error_code&`, the result is that of `try_with_lock()`, and any other exception of the work is still
     /// thrown. With a completion token, the handler gets a `std::exception_ptr` first, as that of `co_spawn` does.
     template <typename Work, typename Token = Throwing>
     auto with_lock(std::string_view key, const AsyncLockOptions& options, Work&& work, Token&& token = {}) {
@@ -167,11 +168,13 @@ class BasicAsyncLockOperations {
     /// outage.
     ///
     /// It returns after `shutdown()`, or if `work` returns with the lock still held. Any other end throws as that of
-    /// `with_lock()` does: a cancellation, an exception of the work, or an `Error` that waiting cannot cure.
+    /// `with_lock()` does: a cancellation, an exception of the work, or an `Error` that waiting cannot cure. What the
+    /// work throws after a loss or after `shutdown()` is dropped, so catch inside it what you must know of.
     template <typename Work>
     [[nodiscard]] auto run_as_leader(std::string_view key, AsyncLockOptions options, Work&& work) {
         static_assert(
-            asio_detail::makes_awaitables<std::decay_t<Work>, Guard>,
+            !asio_detail::HasValueType<std::decay_t<Work>> ||
+                asio_detail::makes_awaitables<std::decay_t<Work>, Guard>,
             "kunci: a leader's work runs once for each term, so pass the function and do not call it");
         asio_detail::reject_work_destroyed_twice<Net, asio_detail::AcquireArguments, Work>();
         options.wait_timeout = (TimeSpan::max)();
@@ -242,8 +245,9 @@ class BasicAsyncLockOperations {
 
     // ---- the end of a service -------------------------------------------------------------------------
 
-    /// Ends all locks of this client in order. The result is a `bool`: false if a lock may have stayed taken, because
-    /// its server did not answer.
+    /// Ends all locks of this client in order. The result is a `bool`: true if the lock of each guard is released.
+    /// It is false if one may have stayed taken, because its server did not answer, or because a holder with a
+    /// `lock_delay` has not let go. A release that has failed before is repeated. `hold_at_least` still applies.
     ///
     /// All acquires end with `Errc::cancelled`, also later ones. The work of `with_lock()` is cancelled. Each guard's
     /// `held()` turns false, its stop token is stopped, and it is no longer refreshed. A `LockToken` is left alone.

@@ -2,6 +2,7 @@
 
 #include <kunci/adapters/asio/guard.hpp>
 #include <kunci/adapters/asio/multi_guard.hpp>
+#include <kunci/detail/nested.hpp>
 #include <kunci/engine/asio/call.hpp>
 #include <kunci/engine/asio/callers_executor.hpp>
 #include <kunci/engine/asio/client.hpp>
@@ -10,7 +11,6 @@
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/errc.hpp>
 
-#include <concepts>
 #include <coroutine>
 #include <exception>
 #include <functional>
@@ -25,15 +25,25 @@
 
 namespace kunci::asio_detail {
 
+template <typename T>
+concept HasValueType = requires {
+    typename T::value_type;
+};
+
 /// Returns the awaitable that `work` is, or makes.
-template <typename Work, typename Guard>
+template <typename Net, typename Work, typename Guard>
 [[nodiscard]] auto awaitable_of(Work& work, Guard& guard) {
-    if constexpr (std::invocable<Work&, Guard&>) {
+    if constexpr (requires { requires HasValueType<std::decay_t<decltype(work(guard))>>; }) {
         return work(guard);
-    } else if constexpr (std::invocable<Work&>) {
+    } else if constexpr (requires { requires HasValueType<std::decay_t<decltype(work())>>; }) {
         return work();
-    } else {
+    } else if constexpr (HasValueType<Work>) {
         return std::move(work);
+    } else {
+        static_assert(sizeof(Work*) == 0,
+                      "kunci: the work must be an awaitable, or a function that returns one and takes "
+                      "nothing or a reference to the guard");
+        return typename Net::template Awaitable<void>{};  // so that no further error follows
     }
 }
 
@@ -44,8 +54,8 @@ using GuardFor = std::conditional_t<std::is_same_v<Arguments, AcquireArguments>,
 
 /// What `Work` returns.
 template <typename Net, typename Arguments, typename Work>
-using ValueOf = typename decltype(awaitable_of(std::declval<Work&>(),
-                                               std::declval<GuardFor<Net, Arguments>&>()))::value_type;
+using ValueOf = typename decltype(awaitable_of<Net>(std::declval<Work&>(),
+                                                    std::declval<GuardFor<Net, Arguments>&>()))::value_type;
 
 /// Whether `thrown` only says that an operation was cancelled.
 template <typename Net>
@@ -155,7 +165,7 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Arguments, Wo
     [[nodiscard]] static typename Net::template Awaitable<void> run_work(Scope& self) {
         if (!self.guard_.held()) co_return;  // the event loop may have been blocked since the grant
         self.has_work_begun_ = true;
-        auto work = awaitable_of(*self.work_, self.guard_);
+        auto work = awaitable_of<Net>(*self.work_, self.guard_);
         if constexpr (std::is_void_v<Value>) {
             co_await std::move(work);
             self.result_.value.emplace();
@@ -164,16 +174,17 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Arguments, Wo
         }
     }
 
-    /// Work that has not begun counts as cancelled.
+    /// The tenure decides the result, since cancelled work may throw anything. Work that has not begun counts as
+    /// cancelled.
     void end_work(const std::exception_ptr& thrown) {
         on_loss_.reset();
         work_.reset();
         give_up_unused_hold();
-        result_.exception = has_work_begun_ || thrown
-                                ? thrown
-                                : std::make_exception_ptr(typename Net::SystemError{Net::aborted()});
-        if ((is_cancelled_ || client_->engine().is_shut_down()) && result_.exception &&
-            is_abort<Net>(result_.exception))
+        const bool is_shut_down = client_->engine().is_shut_down();
+        const bool was_cut_short = thrown ? is_shut_down : !has_work_begun_;
+        result_.exception =
+            was_cut_short ? detail::nest(typename Net::SystemError{Net::aborted()}, thrown) : thrown;
+        if ((is_cancelled_ || is_shut_down) && result_.exception && is_abort<Net>(result_.exception))
             result_.error = make_error_code(Errc::cancelled);
         if (!client_->read([this](auto&) { return tenure_->was_lost(); })) return release();
         note_loss();
@@ -190,13 +201,12 @@ class Scope final : public std::enable_shared_from_this<Scope<Net, Arguments, Wo
         }));
     }
 
-    /// Part of the work may have run beside another holder, so its value does not count. An exception of its own
-    /// goes first, unless that only reports the cancellation.
+    /// Part of the work may have run beside another holder, so its value does not count.
     void note_loss() {
         result_.value.reset();
-        if (result_.exception && !is_abort<Net>(result_.exception)) return;
         result_.error = make_error_code(Errc::lease_lost);
-        result_.exception = client_->read([this](auto&) { return tenure_->explain_loss(); });
+        result_.exception =
+            detail::nest(client_->read([this](auto&) { return tenure_->explain_loss(); }), result_.exception);
     }
 
     void end() {

@@ -4,6 +4,7 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/several_keys.hpp>
+#include <kunci/error.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_holders.hpp>
 #include <kunci/lock_options.hpp>
@@ -84,7 +85,7 @@ class AsyncTenure {
     /// Whether the lease ended before the holder ended it.
     [[nodiscard]] virtual bool was_lost() = 0;
     /// Returns a `LeaseLost` that says what is known of the cause.
-    [[nodiscard]] virtual std::exception_ptr explain_loss() = 0;
+    [[nodiscard]] virtual LeaseLost explain_loss() = 0;
 
     /// Empty, unless this is an `AsyncTenures`.
     [[nodiscard]] virtual std::span<const std::shared_ptr<AsyncTenure>> parts() const noexcept { return {}; }

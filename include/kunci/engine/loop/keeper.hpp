@@ -89,8 +89,8 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper, public 
         return !locked->held(client_.clock.now()) && locked->was_lost();
     }
 
-    std::exception_ptr explain_loss() override {
-        return std::make_exception_ptr(LeaseLost{protocol::words_of_loss(key(), find_cause_of_loss())});
+    LeaseLost explain_loss() override {
+        return LeaseLost{protocol::words_of_loss(key(), find_cause_of_loss())};
     }
 
     // ---- for the release and the shutdown --------------------------------------------------------------

@@ -4,13 +4,13 @@
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/engine/loop/client.hpp>
 #include <kunci/engine/loop/keeper.hpp>
+#include <kunci/error.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
 #include <cstddef>
-#include <exception>
 #include <memory>
 #include <span>
 #include <stop_token>
@@ -45,7 +45,7 @@ class LoopKeepers final : public AsyncTenures {
     }
 
     bool was_lost() override { return find_lost() != nullptr; }
-    std::exception_ptr explain_loss() override {
+    LeaseLost explain_loss() override {
         AsyncTenure* lost = find_lost();
         return (lost != nullptr ? *lost : *tenures[not_ours_]).explain_loss();
     }
