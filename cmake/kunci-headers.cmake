@@ -32,6 +32,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/intrusive_list.hpp
     include/kunci/detail/jitter.hpp
     include/kunci/detail/lock_rounds.hpp
+    include/kunci/detail/locked_work.hpp
     include/kunci/detail/mode.hpp
     include/kunci/detail/nested.hpp
     include/kunci/detail/os/cancellation.hpp

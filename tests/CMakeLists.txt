@@ -122,7 +122,8 @@ set(integration_tests
     sentinel_test.cpp
     subscription_test.cpp
     tls_fork_test.cpp
-    tls_test.cpp)
+    tls_test.cpp
+    with_lock_test.cpp)
 
 set(faults_tests
     burst_test.cpp

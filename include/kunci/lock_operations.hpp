@@ -1,8 +1,9 @@
 #pragma once
 
 #include <kunci/detail/held_locks.hpp>
+#include <kunci/detail/locked_work.hpp>
+#include <kunci/detail/nested.hpp>
 #include <kunci/detail/several_keys.hpp>
-#include <kunci/detail/stop_source.hpp>
 #include <kunci/engine/interface/engine.hpp>
 #include <kunci/error.hpp>
 #include <kunci/lock_guard.hpp>
@@ -12,6 +13,7 @@
 #include <kunci/multi_lock_guard.hpp>
 #include <kunci/time.hpp>
 
+#include <exception>
 #include <memory>
 #include <optional>
 #include <stop_token>
@@ -31,6 +33,7 @@ namespace kunci {
 /// |-----------------|---------------------------|------------------------------------------|
 /// | `lock()`        | a `LockGuard`             | throws `LockAcquisitionFailed`           |
 /// | `try_lock()`    | an optional `LockGuard`   | returns `std::nullopt`                   |
+/// | `with_lock()`   | the result of the work    | throws `LockAcquisitionFailed`           |
 /// | `lock_all()`    | a `MultiLockGuard`        | throws `LockAcquisitionFailed`           |
 /// | `acquire()`     | a `LockToken`             | throws `LockAcquisitionFailed`           |
 /// | `try_acquire()` | an optional `LockToken`   | returns `std::nullopt`                   |
@@ -62,12 +65,14 @@ class LockOperations {
     ///
     /// Throws `LockAcquisitionFailed` if the lock is still held after the wait, and `WaitCancelled` if the
     /// wait was cancelled. Throws another `Error` if the server or the network failed.
-    [[nodiscard]] LockGuard lock(std::string_view key, const LockOptions& options = {}) {
+    [[nodiscard]] LockGuard lock(std::string_view key, const LockOptions& options = LockOptions()) {
         return LockGuard{engine_->lock(key, options, IfHeld::fail, nullptr)};
     }
 
-    /// Like `lock()`, but returns `std::nullopt` if the lock is still held after the wait.
-    [[nodiscard]] std::optional<LockGuard> try_lock(std::string_view key, const LockOptions& options = {}) {
+    /// Like `lock()`, but returns `std::nullopt` if the lock is still held after the wait. Keep the result in a
+    /// variable: `if (locks.try_lock(key))` releases the lock at once.
+    [[nodiscard]] std::optional<LockGuard> try_lock(std::string_view key,
+                                                    const LockOptions& options = LockOptions()) {
         return guard_of(engine_->lock(key, options, IfHeld::return_empty, nullptr));
     }
 
@@ -83,6 +88,45 @@ class LockOperations {
     [[nodiscard]] std::optional<LockGuard> try_lock(std::string_view key, const LockOptions& options,
                                                     std::error_code& error) {
         return guard_of(engine_->lock(key, options, IfHeld::return_empty, &error));
+    }
+
+    // ---- around a piece of work -----------------------------------------------------------------------
+
+    /// Acquires the lock `key` as `lock()` does, calls `work` on this thread, and releases the lock. Returns what `work`
+    /// returns, by value, and throws what it throws.
+    ///
+    ///     locks.with_lock("report", {.ttl = 10s}, [&](std::stop_token stop) { write_report(db, stop); });
+    ///
+    /// `work` may take a `std::stop_token`, a `LockGuard&`, or both in this order. The token stops at a loss, when
+    /// `LockOptions::cancel` stops, and when `work` has ended.
+    ///
+    /// If the lock is lost, `LeaseLost` is thrown however the work has ended, because a part of it may have run beside
+    /// another holder. `std::rethrow_if_nested` then gives the work's exception. A failed release is only reported to
+    /// the observer, and is repeated in the background.
+    template <typename Work>
+    auto with_lock(std::string_view key, const LockOptions& options, Work&& work) {
+        return value_of<Work, LockGuard>(run_locked<LockGuard>(lock(key, options), options, work, nullptr));
+    }
+
+    /// Like `with_lock()`, but a lock that is still held after the wait is no failure. The result says whether the
+    /// work has run: it is a `bool`, or an optional of what the work returns.
+    template <typename Work>
+    auto try_with_lock(std::string_view key, const LockOptions& options, Work&& work) {
+        return run_locked(try_lock(key, options), options, work, nullptr);
+    }
+
+    /// Like `with_lock()`, but a failure or a loss sets `error`, and the result is that of `try_with_lock()`. Unless
+    /// the lock was lost, an exception of the work is still thrown.
+    template <typename Work>
+    auto with_lock(std::string_view key, const LockOptions& options, Work&& work, std::error_code& error) {
+        return run_locked(lock(key, options, error), options, work, &error);
+    }
+
+    /// Like `try_with_lock()`, but a failure or a loss sets `error`.
+    template <typename Work>
+    auto try_with_lock(std::string_view key, const LockOptions& options, Work&& work,
+                       std::error_code& error) {
+        return run_locked(try_lock(key, options, error), options, work, &error);
     }
 
     // ---- several keys under one guard -----------------------------------------------------------------
@@ -102,13 +146,13 @@ class LockOperations {
     /// If a key is lost before the last one is acquired, the call releases all and begins again. If the wait is over
     /// by then, it throws `LeaseLost`.
     [[nodiscard]] MultiLockGuard lock_all(const std::vector<std::string>& keys,
-                                          const LockOptions& options = {}) {
+                                          const LockOptions& options = LockOptions()) {
         return *guard_all(keys, options, IfHeld::fail, nullptr);
     }
 
     /// Like `lock_all()`, but returns `std::nullopt` if one of the locks is still held after the wait.
     [[nodiscard]] std::optional<MultiLockGuard> try_lock_all(const std::vector<std::string>& keys,
-                                                             const LockOptions& options = {}) {
+                                                             const LockOptions& options = LockOptions()) {
         return guard_all(keys, options, IfHeld::return_empty, nullptr);
     }
 
@@ -127,6 +171,34 @@ class LockOperations {
         return guard_all(keys, options, IfHeld::return_empty, &error);
     }
 
+    /// Like `with_lock()`, for all of `keys`. They are acquired as by `lock_all()`. The work may take a
+    /// `MultiLockGuard&`. The loss of any key counts.
+    template <typename Work>
+    auto with_lock_all(const std::vector<std::string>& keys, const LockOptions& options, Work&& work) {
+        return value_of<Work, MultiLockGuard>(
+            run_locked<MultiLockGuard>(lock_all(keys, options), options, work, nullptr));
+    }
+
+    /// Like `try_with_lock()`, for all of `keys`.
+    template <typename Work>
+    auto try_with_lock_all(const std::vector<std::string>& keys, const LockOptions& options, Work&& work) {
+        return run_locked(try_lock_all(keys, options), options, work, nullptr);
+    }
+
+    /// Like `with_lock()` with an error code, for all of `keys`.
+    template <typename Work>
+    auto with_lock_all(const std::vector<std::string>& keys, const LockOptions& options, Work&& work,
+                       std::error_code& error) {
+        return run_locked(lock_all(keys, options, error), options, work, &error);
+    }
+
+    /// Like `try_with_lock()` with an error code, for all of `keys`.
+    template <typename Work>
+    auto try_with_lock_all(const std::vector<std::string>& keys, const LockOptions& options, Work&& work,
+                           std::error_code& error) {
+        return run_locked(try_lock_all(keys, options, error), options, work, &error);
+    }
+
     // ---- leader election ------------------------------------------------------------------------------
 
     /// Calls `work` each time this process becomes the holder of the lock `key`, until `LockOptions::cancel` is stopped.
@@ -136,18 +208,23 @@ class LockOperations {
     ///     });
     ///
     /// `work` runs on this thread. It takes a `std::stop_token`, and may take a `const LockGuard&` after it. It must
-    /// return when the token stops, which is at a loss or at the cancellation. After a loss, the call waits for the lock
-    /// again. It waits without a limit, whatever `LockOptions::wait_timeout` says, and so outlasts an outage.
+    /// return when the token stops, which is at a loss, at the cancellation, and in a forked child. The token also stops
+    /// when `work` has ended. After a loss, the call waits for the lock again. It waits without a limit, whatever
+    /// `LockOptions::wait_timeout` says, and so outlasts an outage.
     ///
     /// It returns after the cancellation, or if `work` returns with the lock still held. It throws what `work` throws,
     /// and an `Error` that waiting cannot cure, such as a wrong password. It has released the lock by then. A
     /// `WaitCancelled` from `work` counts as a return once the token has stopped.
     template <typename Work>
     void run_as_leader(std::string_view key, LockOptions options, Work&& work) {
+        static_assert(
+            std::disjunction_v<std::is_invocable<Work&, std::stop_token, const LockGuard&>,
+                               std::is_invocable<Work&, std::stop_token>>,
+            "kunci: a leader's work must take a std::stop_token, and may take a const LockGuard& after it");
         options.wait_timeout = (TimeSpan::max)();
         while (std::optional<LockGuard> guard = lock_unless_cancelled(key, options)) {
             serve_term(*guard, options.cancel, work);
-            if (options.cancel.stop_requested() || resign(*guard)) return;
+            if (options.cancel.stop_requested() || release_and_find_lost(*guard) == nullptr) return;
         }
     }
 
@@ -155,13 +232,13 @@ class LockOperations {
 
     /// Acquires the lock `key`, and returns a token for it. Waits and throws like `lock()`. Nothing refreshes
     /// or releases the lock automatically: it lasts until `release()`, or until its TTL expires.
-    [[nodiscard]] LockToken acquire(std::string_view key, const LockOptions& options = {}) {
+    [[nodiscard]] LockToken acquire(std::string_view key, const LockOptions& options = LockOptions()) {
         return *engine_->acquire(key, options, IfHeld::fail, nullptr);
     }
 
     /// Like `acquire()`, but returns `std::nullopt` if the lock is still held after the wait.
     [[nodiscard]] std::optional<LockToken> try_acquire(std::string_view key,
-                                                       const LockOptions& options = {}) {
+                                                       const LockOptions& options = LockOptions()) {
         return engine_->acquire(key, options, IfHeld::return_empty, nullptr);
     }
 
@@ -251,7 +328,8 @@ class LockOperations {
         return engine_->holders(key, &error);
     }
 
-    /// Throws `std::invalid_argument` if `key` or an option is invalid. Sends nothing to the server.
+    /// Throws `std::invalid_argument` if `key` or an option is invalid for this client, as a `limit` is for a `Redlock`.
+    /// Sends nothing to the server, so a service can call it at its start.
     void validate(std::string_view key, const LockOptions& options) const { engine_->validate(key, options); }
 
     /// Returns the current time on the client's clock, for comparison with `valid_until()`.
@@ -297,26 +375,61 @@ class LockOperations {
 
     template <typename Work>
     static void serve_term(const LockGuard& guard, const std::stop_token& cancel, Work& work) {
-        std::stop_source step_down = detail::make_stop_source();
-        const auto stop = [&step_down] { step_down.request_stop(); };
-        const std::stop_callback on_loss{guard.stop_token(), stop};
-        const std::stop_callback on_cancel{cancel, stop};
-        if (step_down.stop_requested()) return;
+        const detail::WorkStop step_down{guard.stop_token(), cancel};
+        if (step_down.token().stop_requested()) return;
         try {
             if constexpr (std::is_invocable_v<Work&, std::stop_token, const LockGuard&>) {
-                work(step_down.get_token(), guard);
-            } else {
-                work(step_down.get_token());
+                work(step_down.token(), guard);
+            } else if constexpr (std::is_invocable_v<Work&, std::stop_token>) {
+                work(step_down.token());
             }
         } catch (const WaitCancelled&) {
-            if (!step_down.stop_requested()) throw;
+            if (!step_down.token().stop_requested()) throw;
         }
     }
 
-    /// Releases a lock that is held. Returns false if it was lost. The guard repeats a release that fails.
-    [[nodiscard]] static bool resign(LockGuard& guard) {
-        std::error_code error;
-        return guard.held() && (guard.release(error) || error);
+    /// Returns a `detail::WorkOutcome`. A loss is thrown if `error` is null.
+    template <typename Guard, typename Work>
+    static auto run_locked(std::optional<Guard> guard, const LockOptions& options, Work& work,
+                           std::error_code* error) {
+        using Value = detail::WorkValue<Work, Guard>;
+        static_assert(!detail::Awaitable<Value>,
+                      "kunci: this coroutine would run after the release; use an AsyncDistributedLock");
+        detail::WorkOutcome<Value> outcome{};
+        if (!guard) return outcome;
+        std::exception_ptr thrown;
+        try {
+            const detail::WorkStop stop{guard->stop_token(), options.cancel};
+            if (guard->held()) {  // a slow observer may have used up the lease
+                if constexpr (std::is_void_v<Value>) {
+                    detail::call_work(work, stop, *guard);
+                    outcome = true;
+                } else {
+                    outcome.emplace(detail::call_work(work, stop, *guard));
+                }
+            }
+        } catch (...) {
+            thrown = std::current_exception();  // null while the thread is being cancelled
+            if (!thrown || release_and_find_lost(*guard) == nullptr) throw;
+        }
+        if (detail::HeldLock* lost = release_and_find_lost(*guard)) {
+            if (error == nullptr) std::rethrow_exception(detail::nest(lost->explain_loss(), thrown));
+            *error = make_error_code(Errc::lease_lost);
+            return detail::WorkOutcome<Value>{};
+        }
+        return outcome;
+    }
+
+    template <typename Work, typename Guard>
+    static auto value_of([[maybe_unused]] auto&& outcome) {
+        if constexpr (!std::is_void_v<detail::WorkValue<Work, Guard>>) return std::move(*outcome);
+    }
+
+    /// Returns null if nothing was lost. The guard's destructor repeats a release that fails.
+    [[nodiscard]] static detail::HeldLock* release_and_find_lost(auto& guard) {
+        std::error_code ignored;
+        if (guard.held()) static_cast<void>(guard.release(ignored));
+        return guard.find_lost();
     }
 
     std::shared_ptr<detail::Engine> engine_;

@@ -81,6 +81,8 @@ class MultiLockGuard {
 
     explicit MultiLockGuard(std::unique_ptr<detail::HeldLocks> locks) : locks_{std::move(locks)} {}
 
+    [[nodiscard]] detail::HeldLock* find_lost() const { return locks_ ? locks_->find_lost() : nullptr; }
+
     std::unique_ptr<detail::HeldLocks> locks_;
 };
 

@@ -72,11 +72,12 @@ TEST_P(LossInTime, held_turns_false_at_valid_until_and_the_stop_token_fires_once
     EXPECT_LE(late.back(), 20ms + slack);
 }
 
-/// Blocks in the first failed refresh, as a remote log may in the same outage.
+/// Blocks in the first failed refresh and in each loss, as a remote log may in the same outage.
 class StuckObserver final : public Observer {
   public:
     void on_event(const Event& event) override {
-        if (event.kind == Kind::refresh_failed && !is_stuck.exchange(true)) may_go_on.wait(false);
+        if (event.kind != Kind::refresh_failed && event.kind != Kind::lost) return;
+        if (!is_stuck.exchange(true) || event.kind == Kind::lost) may_go_on.wait(false);
     }
     void let_go() {
         may_go_on = true;
@@ -154,11 +155,12 @@ TEST_P(Loss, of_many_locks_takes_no_thread_for_each_while_the_observer_is_stuck)
     std::vector<Guard> guards;
     std::vector<std::stop_token> tokens;
     const std::size_t threads = threads_of_this_process();
+    stuck_.let_go();  // not yet: on an event loop, it would hold up the handlers of the acquires
     for (std::size_t i = 0; i < count; ++i) {
-        guards.push_back(locks.lock(numbered(i), {.ttl = 500ms, .wait_timeout = 10s, .auto_refresh = false}));
+        guards.push_back(locks.lock(numbered(i), {.ttl = 1s, .wait_timeout = 10s, .auto_refresh = false}));
         tokens.push_back(guards.back().stop_token());
-        if (stuck_.is_stuck) break;  // a busy machine; on an event loop, no further handler would run
     }
+    stuck_.may_go_on = false;
     EXPECT_TRUE(poll_until([&] { return std::ranges::all_of(tokens, &std::stop_token::stop_requested); },
                            in_the_end));
     EXPECT_TRUE(poll_until([&] { return stuck_.is_stuck.load(); }, in_the_end));

@@ -76,6 +76,14 @@ class HeldLocks {
         return tenures_[keys_.index_of(key)]->fencing_token();
     }
 
+    /// Returns null if no lock was lost.
+    [[nodiscard]] HeldLock* find_lost() const {
+        for (const auto& each : tenures_) {
+            if (each->was_lost()) return each.get();
+        }
+        return nullptr;
+    }
+
     /// REQUIRES: `*error` is clear, unless `error` is null.
     [[nodiscard]] bool release(std::error_code* error) {
         const Releases releases = tenures_.front()->release_all(tenures_, nullptr);

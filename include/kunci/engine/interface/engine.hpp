@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/clock.hpp>
+#include <kunci/error.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_holders.hpp>
 #include <kunci/lock_options.hpp>
@@ -49,6 +50,10 @@ class HeldLock {
     [[nodiscard]] virtual std::stop_token stop_token() = 0;
     [[nodiscard]] virtual FencingToken fencing_token() const = 0;
     [[nodiscard]] virtual LockToken token() = 0;
+    /// Whether the lease ended before the holder ended it, or a release has found the key gone.
+    [[nodiscard]] virtual bool was_lost() = 0;
+    /// Says what is known of the cause. REQUIRES: `was_lost()`.
+    [[nodiscard]] virtual LeaseLost explain_loss() = 0;
 
     [[nodiscard]] virtual bool release(std::error_code* error) = 0;
     /// Releases `locks`, which are of the same guard as this one, from the last to the first. With an `end`, it may

@@ -22,6 +22,7 @@
 #include <kunci/engine/threads/pump.hpp>
 #include <kunci/engine/threads/refresh_events.hpp>
 #include <kunci/engine/threads/refresh_thread.hpp>
+#include <kunci/error.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
@@ -37,6 +38,7 @@
 #include <optional>
 #include <span>
 #include <stop_token>
+#include <string>
 #include <system_error>
 #include <utility>
 
@@ -88,6 +90,17 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
     [[nodiscard]] LockToken token() override {
         return home_.is_of_this_process() ? protocol::share_token_of(*tenure())
                                           : protocol::token_of(grant(), (TimePoint::min)());
+    }
+
+    [[nodiscard]] bool was_lost() override {
+        return notice_fork() || was_gone_ || (remaining() <= Duration::zero() && tenure()->was_lost());
+    }
+    [[nodiscard]] LeaseLost explain_loss() override {
+        if (notice_fork())
+            return LeaseLost{protocol::words_of_loss(key(), std::string{protocol::words_of_fork})};
+        queue_loss();
+        const Extras* extras = find_extras();
+        return LeaseLost{protocol::words_of_loss(key(), extras != nullptr ? extras->notifier.cause() : "")};
     }
 
     [[nodiscard]] bool release(std::error_code* error) override {
@@ -204,8 +217,13 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
     [[nodiscard]] Result release_within(Duration time) {
         auto result = release_silently(time);
         if (!result) return {};
-        notify_released(*client_, *result);
+        note_release(*result);
         return std::move(*result);
+    }
+
+    void note_release(const Result& result) noexcept {
+        if (!result.failure && !result.was_ours) was_gone_ = true;
+        notify_released(*client_, result);
     }
 
     /// Releases without the event `released`. Returns nothing if the tenure is already released, or if
@@ -265,7 +283,7 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
             each.one_at_a_time.unlock();
         }
         // Only now, because the observer may use the guard.
-        for (const Part& each : parts) each.keeper->notify_released(*client_, each.result);
+        for (const Part& each : parts) each.keeper->note_release(each.result);
         for (const Part& each : parts) {
             if (!each.result.failure) {
                 sum.ours += each.result.was_ours ? 1U : 0U;
@@ -399,6 +417,7 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
     std::shared_ptr<ThreadClient> client_;  // null in a forked child once the guard is gone
     std::unique_ptr<Extras> extras_;        // guarded by the tenure's mutex
     std::atomic<bool> is_done_{false};      // the tenure is released, and no thread works on it
+    std::atomic<bool> was_gone_{false};     // a release has not found the key
 };
 
 }  // namespace kunci::detail::threads
