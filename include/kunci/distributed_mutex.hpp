@@ -16,6 +16,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <stdexcept>
 #include <stop_token>
 #include <string>
 #include <string_view>
@@ -55,8 +56,9 @@ class DistributedMutex {
     /// Here its default of 0 means no limit, as with any mutex. Throws `std::invalid_argument` if the key or
     /// an option is invalid.
     ///
-    /// `lock()` is always exclusive. `options.limit` counts for `lock_shared()`, and `options.shared` is ignored.
-    DistributedMutex(LockOperations& locks, std::string_view key, LockOptions options = {})
+    /// `lock()`, and so `std::unique_lock`, is always exclusive. `options.limit` counts only for `lock_shared()`, and
+    /// `options.shared` is ignored. So a semaphore needs `std::shared_lock`. See also `validate_exclusive()`.
+    DistributedMutex(LockOperations& locks, std::string_view key, LockOptions options = LockOptions())
         : locks_{locks}, key_{key}, options_{std::move(options)} {
         locks_.validate(key_,
                         options_of(options_.limit ? Mode::shared : Mode::exclusive, options_.wait_timeout));
@@ -65,6 +67,14 @@ class DistributedMutex {
     DistributedMutex(const DistributedMutex&) = delete;
     DistributedMutex& operator=(const DistributedMutex&) = delete;
     ~DistributedMutex() = default;
+
+    /// Throws `std::invalid_argument` if the options have `shared` or a `limit` above 1, which `lock()` would ignore.
+    /// Call it at the start if the options come from elsewhere, and the mutex is only ever locked exclusively.
+    void validate_exclusive() const {
+        if (!options_.shared && options_.limit.value_or(1) == 1) return;
+        throw std::invalid_argument("kunci: lock() of the mutex " + detail::printable(key_) +
+                                    " is exclusive, and ignores shared and limit; use std::shared_lock");
+    }
 
     /// Blocks until the lock is acquired. Throws the same exceptions as `LockOperations::lock()`.
     void lock() { lock_as(Mode::exclusive); }

@@ -35,6 +35,15 @@ TEST(DistributedMutex, works_with_the_standard_lock_types) {
     EXPECT_TRUE(tried.owns_lock());
 }
 
+TEST(DistributedMutex, tells_at_the_start_of_options_that_an_exclusive_lock_would_ignore) {
+    ModelBench bench;
+    EXPECT_THROW((DistributedMutex{bench.locks, "m", {.limit = 2}}.validate_exclusive()),
+                 std::invalid_argument);
+    EXPECT_THROW((DistributedMutex{bench.locks, "m", {.shared = true}}.validate_exclusive()),
+                 std::invalid_argument);
+    EXPECT_NO_THROW((DistributedMutex{bench.locks, "m", {.ttl = 5s, .limit = 1}}.validate_exclusive()));
+}
+
 TEST(DistributedMutex, gives_back_the_first_when_the_second_is_taken) {
     ModelBench bench;
     const auto taken = bench.stranger.acquire("b");
