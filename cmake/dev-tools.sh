@@ -61,6 +61,7 @@ missing_measuring_tools() { # of the benchmarks, which also run without
 missing_clang() { has_command clang++ || echo clang; }
 missing_lint_tools() {
     has_command clang-tidy || echo clang-tidy
+    has_command clang-query || echo clang-tools
     has_command clang-format || echo clang-format
 }
 

@@ -9,6 +9,8 @@ file(GLOB_RECURSE formatted CONFIGURE_DEPENDS
     "${PROJECT_SOURCE_DIR}/examples/*.hpp" "${PROJECT_SOURCE_DIR}/examples/*.cpp")
 list(FILTER formatted EXCLUDE REGEX "/tests/usage/")  # given from outside, to be compiled unchanged
 kunci_add_test(lint.clang_format LABEL lint COMMAND "${KUNCI_CLANG_FORMAT}" --dry-run -Werror ${formatted})
+kunci_add_test(lint.finds_unnamed_guards LABEL lint
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/guards_test.sh" "${PROJECT_SOURCE_DIR}" -idirafter "${KUNCI_ASIO_INCLUDE_DIR}")
 
 # kunci_add_tidy(<unit> <kind> <option>...). tests/parts/lint-tests chooses among these tests by their kind:
 #   engine   all checks, on paths through the library that no other unit shows
@@ -59,7 +61,7 @@ endforeach()
 # These are compiled by scripts or by other builds. The target only gives clang-tidy their flags.
 file(GLOB built_elsewhere CONFIGURE_DEPENDS benchmark/lone_path.cpp campaign/released_worker.cpp compile_fail/*.cpp
     compilers/*.cpp consumer/*.cpp consumer/*/*.cpp fuzz/*.cpp static/weight/*.cpp systems/header_only.cpp
-    systems/stack_*.cpp static/unincluded_headers.cpp)
+    systems/stack_*.cpp static/unincluded_headers.cpp static/unnamed_guards.cpp)
 add_library(kunci_lint_only OBJECT EXCLUDE_FROM_ALL ${built_elsewhere})
 target_link_libraries(kunci_lint_only PRIVATE kunci::compiled kunci::hiredis kunci_asio kunci_dev_settings)
 set_source_files_properties(consumer/main.cpp PROPERTIES COMPILE_OPTIONS "-UKUNCI_TLS;-DCONSUMER_WITH_HIREDIS")

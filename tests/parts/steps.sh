@@ -175,7 +175,7 @@ run_script() {
 tidy_changes() {
     local tests
     tests=$("$plan" changes tidy_changes | xargs -d '\n' "$root/tests/parts/lint-tests" "$root/build/lint" | paste -sd '|')
-    ctest_in lint -j "$computing" -R "^(lint.clang_format|lint.sees_every_file${tests:+|$tests})\$"
+    ctest_in lint -j "$computing" -R "^(lint.clang_format|lint.finds_unnamed_guards|lint.sees_every_file${tests:+|$tests})\$"
 }
 
 # A seed means the same world everywhere: otherwise nobody could replay what another machine has found.

@@ -1,0 +1,37 @@
+#!/usr/bin/env bash
+# Finds guards that have no name, and so release their lock at the end of their own expression:
+#
+#     if (locks.try_lock("job")) work();    co_await locks.lock("job");
+#
+# Usage: check-guards.sh -p BUILD_FOLDER FILE...    with a compile_commands.json in that folder
+#        check-guards.sh FILE... -- COMPILER_FLAG...
+# Prints each as file:line:column. The result is 1 if there is one, and 2 if a file could not be checked.
+# It needs clang-query 14 or later (Debian and Ubuntu: clang-tools). CLANG_QUERY may name that program.
+set -euo pipefail
+
+guard='classTemplateSpecializationDecl(hasAnyName("::kunci::BasicAsyncLockGuard", "::kunci::BasicAsyncMultiLockGuard"))'
+guard="anyOf(cxxRecordDecl(hasAnyName(\"::kunci::LockGuard\", \"::kunci::MultiLockGuard\")), $guard)"
+guard="hasCanonicalType(hasDeclaration(decl($guard)))"
+optional="classTemplateSpecializationDecl(hasName(\"::std::optional\"), hasTemplateArgument(0, refersToType(qualType($guard))))"
+of_guard="hasType(qualType(anyOf($guard, hasCanonicalType(hasDeclaration($optional)))))"
+# Clang binds each new guard to a temporary. That is no mistake if the guard is moved on, or released by hand.
+new_guard="expr($of_guard, anyOf(cxxBindTemporaryExpr(), coawaitExpr()))"
+temporary="ignoringParenImpCasts($new_guard)"
+questions='"has_value", "held", "remaining", "valid_until", "stop_token", "fencing_token", "token"'
+asked="cxxMemberCallExpr(callee(decl(anyOf(cxxConversionDecl(), namedDecl(hasAnyName($questions))))), on($temporary))"
+compared="cxxOperatorCallExpr(hasAnyOverloadedOperatorName(\"==\", \"!=\", \"->\"), hasAnyArgument($temporary))"
+dropped="explicitCastExpr(hasDestinationType(voidType()), hasSourceExpression($temporary))"
+statement="exprWithCleanups(has($new_guard), hasParent(stmt(unless(anyOf(expr(), returnStmt(), declStmt())))))"
+mistake="expr(unless(isExpansionInSystemHeader()), unless(isExpansionInFileMatching(\"include/kunci/\")),"
+mistake+=" anyOf($asked, $compared, $dropped, $statement))"
+
+if ! said=$(LC_ALL=C "${CLANG_QUERY:-clang-query}" --extra-arg=-w -c 'set output diag' -c "match $mistake" "$@" 2>&1) ||
+    grep -qE '(^|: )(fatal )?error: ' <<<"$said" || ! grep -qE '^[0-9]+ match' <<<"$said"; then
+    printf '%s\n' "$said" >&2
+    exit 2
+fi
+advice='warning: this guard has no name, so its lock is released at once; name it, or use with_lock'
+found=$(sed -n "s/: note: \"root\" binds here\$/: $advice/p" <<<"$said" | sort -t: -u -k1,1 -k2,2n -k3,3n)
+[ -n "$found" ] || exit 0
+printf '%s\n' "$found"
+exit 1

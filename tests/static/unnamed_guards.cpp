@@ -1,0 +1,61 @@
+// Input for guards_test.sh. The check must report exactly the lines that end with "// mistake".
+#include <kunci/asio.hpp>
+#include <kunci/locks.hpp>
+
+#include <mutex>
+#include <optional>
+#include <stop_token>
+#include <utility>
+#include <vector>
+
+void work();
+
+void blocking_mistakes(kunci::LockOperations& locks) {
+    if (locks.try_lock("job")) work();                            // mistake
+    if (!locks.try_lock("job")) return;                           // mistake
+    if (locks.try_lock("job").has_value()) work();                // mistake
+    if (locks.try_lock("job") != std::nullopt) work();            // mistake
+    if (locks.try_lock("job")->held()) work();                    // mistake
+    if (locks.lock("job").held()) work();                         // mistake
+    while (!(locks.try_lock_all({"a", "b"}))) work();             // mistake
+    const std::stop_token lost = locks.lock("job").stop_token();  // mistake
+    static_cast<void>(locks.lock("job"));                         // mistake
+    if (!lost.stop_requested() && locks.try_lock("job")) work();  // mistake
+}
+
+template <typename Locks>
+void generic_mistake(Locks& locks) {
+    if (locks.try_lock("job")) work();  // mistake
+}
+template void generic_mistake(kunci::LockOperations&);
+
+asio::awaitable<void> asynchronous_mistakes(kunci::AsyncLockOperations& locks) {
+    if (co_await locks.try_lock("job")) work();  // mistake
+    co_await locks.lock("job");                  // mistake
+}
+
+std::optional<kunci::LockGuard> blocking_uses(kunci::LockOperations& locks,
+                                              std::vector<kunci::LockGuard>& kept) {
+    if (const auto guard = locks.try_lock("job")) work();
+    auto guard = locks.try_lock("job");
+    if (guard && guard->held()) work();
+    guard = locks.try_lock("job");
+    if ((guard = locks.try_lock("job"))) work();
+    const auto& extended = locks.lock("job");
+    if (extended.held()) kept.push_back(locks.lock("job"));
+    kept.push_back(locks.try_lock("job").value());
+    kept.back() = *locks.try_lock("job");
+    if (locks.lock("job").release()) work();
+    if (locks.try_with_lock("job", {}, work)) work();
+    kunci::DistributedMutex mutex{locks, "job"};
+    if (mutex.try_lock()) mutex.unlock();
+    return locks.try_lock("job");
+}
+
+asio::awaitable<kunci::AsyncLockGuard> asynchronous_uses(kunci::AsyncLockOperations& locks) {
+    if (const auto guard = co_await locks.try_lock("job")) work();
+    auto guard = co_await locks.lock("job");
+    co_await guard.release();
+    guard = co_await locks.lock("job");
+    co_return co_await locks.lock("job");
+}
