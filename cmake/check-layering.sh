@@ -45,6 +45,7 @@ asio_engine | engine/asio/*            | loop_factory transport connection clock
 asio        | adapters/asio/*          | asio_engine transport connection clock vocabulary
 boost_redis | adapters/boost_redis/*   | connection vocabulary
 loops       | asio.hpp boost_asio.hpp boost_redis.hpp | asio net boost_redis kunci vocabulary
+hiredis     | adapters/hiredis/clients.hpp | adapters settings lock connection vocabulary
 adapters    | adapters/*               | redis sockets settings connection clock vocabulary
 hiredis     | hiredis.hpp              | adapters settings kunci vocabulary
 src         | src.hpp                  | adapters factory loop_factory vocabulary

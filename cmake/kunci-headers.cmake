@@ -24,6 +24,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/connection/server_error.hpp
     include/kunci/connection/server_info.hpp
     include/kunci/detail/algo.hpp
+    include/kunci/detail/any_options.hpp
     include/kunci/detail/at_fork.hpp
     include/kunci/detail/companion_key.hpp
     include/kunci/detail/fork_deferred.hpp
@@ -306,6 +307,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/version.hpp)
 
 set(KUNCI_HIREDIS_HEADERS
+    include/kunci/adapters/hiredis/clients.hpp
     include/kunci/adapters/hiredis/connection.hpp
     include/kunci/adapters/hiredis/connections.hpp
     include/kunci/adapters/hiredis/definitions.hpp

@@ -226,7 +226,7 @@ foreach(folder conformance integration faults command memory simulation static)
     kunci_check_list("${CMAKE_CURRENT_SOURCE_DIR}/${folder}" "*_test.cpp" ${${folder}_tests})
     list(TRANSFORM ${folder}_tests PREPEND ${folder}/)
 endforeach()
-kunci_check_list("${CMAKE_CURRENT_SOURCE_DIR}/compile_fail" "*.cpp" ${compile_fail_tests})
+kunci_check_list("${CMAKE_CURRENT_SOURCE_DIR}/compile_fail" "*.cpp" ${compile_fail_tests} usual_mistakes.cpp)
 
 include(${PROJECT_SOURCE_DIR}/cmake/kunci-test-frameworks.cmake)
 target_include_directories(kunci_dev_settings INTERFACE "${CMAKE_CURRENT_SOURCE_DIR}")

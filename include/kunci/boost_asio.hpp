@@ -11,11 +11,13 @@
 #ifdef KUNCI_CAN_COMPILE
 #include <kunci/adapters/asio/clients.hpp>
 #include <kunci/adapters/boost_asio/net.hpp>
+#include <kunci/detail/any_options.hpp>
 #include <kunci/kunci.hpp>
 
 #include <concepts>
 #include <cstddef>
 #include <memory>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -39,10 +41,15 @@ template <typename Named = std::nullptr_t, typename Servers = std::vector<Named>
           std::convertible_to<ClientOptions> Options = ClientOptions,
           EventLoopConnection C = detail::ElementOf<Servers>>
 [[nodiscard]] std::unique_ptr<AsyncLockOperations> make_lock_client(
-    const AsyncLockOperations::executor_type& executor, Servers servers, Options options = {}) {
+    const AsyncLockOperations::executor_type& executor, Servers servers, Options options = Options()) {
     return asio_detail::make_lock_client<asio_detail::BoostAsio>(executor, std::move(servers),
                                                                  std::move(options));
 }
+/// \private
+template <typename = void>
+KUNCI_REFUSED("this client takes connections: write hiredis_connections(urls)")
+std::unique_ptr<AsyncLockOperations> make_lock_client(const AsyncLockOperations::executor_type&,
+                                                      std::string_view, detail::AnyOptions = {});
 
 }  // namespace boost_asio
 }  // namespace kunci

@@ -4,6 +4,7 @@
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/from_url.hpp>
+#include <kunci/detail/any_options.hpp>
 #include <kunci/engine/factory.hpp>
 #include <kunci/engine/interface/connections.hpp>
 #include <kunci/lock_operations.hpp>
@@ -38,24 +39,24 @@ class DistributedLock : public LockOperations {
   public:
     /// Creates a client that owns `connection`. Sends nothing to the server. Throws `std::invalid_argument`
     /// if an option is invalid.
-    explicit DistributedLock(C connection, ClientOptions options = {})
+    explicit DistributedLock(C connection, ClientOptions options = ClientOptions())
         : DistributedLock{std::move(connection), SystemClock::instance(), std::move(options)} {}
 
     /// Creates a client, and constructs its connection from the string `url`. Throws `std::invalid_argument`
     /// if an option is invalid, and anything that the connection's constructor throws.
     template <detail::UrlFor<C> Url>
-    explicit DistributedLock(const Url& url, ClientOptions options = {})
+    explicit DistributedLock(const Url& url, ClientOptions options = ClientOptions())
         : DistributedLock{C(url), std::move(options)} {}
 
     /// The same, with options for the connection. They have the type `C::Options`, such as `HiredisOptions`.
     ///
     ///     kunci::RedisLock locks{url, {.tls_ca_file = "ca.pem"}, {.key_prefix = "shop:"}};
     template <detail::UrlFor<C> Url, detail::OptionsFor<C> Options = typename detail::OptionsOf<C>::Type>
-    DistributedLock(const Url& url, const Options& connection, ClientOptions options = {})
+    DistributedLock(const Url& url, const Options& connection, ClientOptions options = ClientOptions())
         : DistributedLock{C(url, connection), std::move(options)} {}
 
     /// Creates a client that uses `clock`, for tests. The clock must outlive the client and its guards.
-    DistributedLock(C connection, Clock& clock, ClientOptions options = {})
+    DistributedLock(C connection, Clock& clock, ClientOptions options = ClientOptions())
         : LockOperations{
               detail::make_engine(detail::make_transport<detail::SingleNode<C>>(std::move(connection)), clock,
                                   std::move(options))} {}
@@ -64,6 +65,10 @@ class DistributedLock : public LockOperations {
     DistributedLock(DistributedLock&&) noexcept = default;
     /// Drops this client as the destructor would, and takes over another one.
     DistributedLock& operator=(DistributedLock&&) noexcept = default;
+
+    /// \private
+    template <typename = void>
+    KUNCI_REFUSED_OPTIONS DistributedLock(detail::Anything, detail::AnyOptions, detail::AnyOptions = {});
 };
 
 }  // namespace kunci

@@ -7,6 +7,7 @@
 #include <kunci/detail/standard.hpp>
 
 #ifdef KUNCI_CAN_COMPILE
+#include <kunci/adapters/hiredis/clients.hpp>
 #include <kunci/adapters/hiredis/connection.hpp>
 #include <kunci/adapters/hiredis/connections.hpp>
 #include <kunci/adapters/hiredis/options.hpp>

@@ -29,7 +29,7 @@ using ElementOf = std::enable_if_t<std::is_base_of_v<std::vector<C>, Vector>, C>
 template <typename Named = std::nullptr_t, typename Servers = std::vector<Named>,
           std::convertible_to<ClientOptions> Options = ClientOptions,
           Connection C = detail::ElementOf<Servers>>
-[[nodiscard]] std::unique_ptr<LockOperations> make_lock_client(Servers servers, Options options = {}) {
+[[nodiscard]] std::unique_ptr<LockOperations> make_lock_client(Servers servers, Options options = Options()) {
     if (servers.size() == 1)
         return std::make_unique<DistributedLock<C>>(std::move(servers.front()), std::move(options));
     return std::make_unique<Redlock<C>>(std::move(servers), std::move(options));

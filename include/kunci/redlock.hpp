@@ -4,6 +4,7 @@
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/from_url.hpp>
+#include <kunci/detail/any_options.hpp>
 #include <kunci/engine/factory.hpp>
 #include <kunci/engine/interface/connections.hpp>
 #include <kunci/lock_operations.hpp>
@@ -45,24 +46,25 @@ class Redlock : public LockOperations {
     /// Creates a client that owns one connection to each server. Sends nothing, so the servers need not be
     /// up. Throws `std::invalid_argument` unless the number of servers is odd and from 3 to 31. Also throws
     /// it if two servers have the same address, or if an option is invalid.
-    explicit Redlock(std::vector<C> servers, ClientOptions options = {})
+    explicit Redlock(std::vector<C> servers, ClientOptions options = ClientOptions())
         : Redlock{std::move(servers), SystemClock::instance(), std::move(options)} {}
 
     /// Creates a client, and constructs one connection from each URL. Throws like the first constructor, and
     /// also anything that the connection's constructor throws.
-    explicit Redlock(const std::vector<std::string>& urls,
-                     ClientOptions options = {}) requires std::constructible_from<C, const std::string&>
+    explicit Redlock(const std::vector<std::string>& urls, ClientOptions options = ClientOptions()) requires
+        std::constructible_from<C, const std::string&>
         : Redlock{std::vector<C>(urls.begin(), urls.end()), std::move(options)} {}
 
     /// The same, with options for each connection. They have the type `C::Options`, such as `HiredisOptions`.
     ///
     ///     kunci::Redlock<kunci::HiredisConnection> locks{urls, {.min_uptime = 30s}};
     template <detail::OptionsFor<C> Options = typename detail::OptionsOf<C>::Type>
-    Redlock(const std::vector<std::string>& urls, const Options& connection, ClientOptions options = {})
+    Redlock(const std::vector<std::string>& urls, const Options& connection,
+            ClientOptions options = ClientOptions())
         : Redlock{detail::connections_to<C>(urls, connection), std::move(options)} {}
 
     /// Creates a client that uses `clock`, for tests. The clock must outlive the client and its guards.
-    Redlock(std::vector<C> servers, Clock& clock, ClientOptions options = {})
+    Redlock(std::vector<C> servers, Clock& clock, ClientOptions options = ClientOptions())
         : LockOperations{detail::make_engine(
               detail::make_quorum(detail::make_transport<detail::Connections<C>>(std::move(servers)), clock),
               clock, std::move(options))} {}
@@ -71,6 +73,15 @@ class Redlock : public LockOperations {
     Redlock(Redlock&&) noexcept = default;
     /// Drops this client as the destructor would, and takes over another one.
     Redlock& operator=(Redlock&&) noexcept = default;
+
+    /// \private
+    template <typename = void>
+    KUNCI_REFUSED_OPTIONS Redlock(detail::Exactly<std::vector<std::string>>, detail::AnyOptions,
+                                  detail::AnyOptions = {});
+    /// \private
+    template <detail::UrlFor<C> Url, typename... More>
+    KUNCI_REFUSED("a Redlock takes a list: write Redlock{{a, b, c}}, or Redlock{hiredis_connections(text)}")
+    explicit Redlock(const Url&, const More&...);
 };
 
 }  // namespace kunci

@@ -3,6 +3,7 @@
 // g++ 12 destroys a `{...}` or a lambda twice if it stands in a co_await expression. g++ 15 may never destroy
 // what a structured binding holds if a later co_await throws. These are the forms that kunci offers instead.
 #include <kunci/hiredis.hpp>
+#include <kunci/testing/fault_plan.hpp>
 
 #ifdef KUNCI_TEST_BOOST_ASIO
 #include <kunci/boost_asio.hpp>
@@ -28,8 +29,10 @@ using asio::experimental::as_tuple;
 #include <cstdio>
 #include <exception>
 #include <memory>
+#include <stdexcept>
 #include <string>
 #include <system_error>
+#include <vector>
 
 #if defined(__clang__)
 #define GXX_VERSION 0
@@ -127,6 +130,79 @@ awaitable<void> a_binding_by_value(Locks& locks) {
 }
 #endif
 
+const char* url = nullptr;
+
+template <typename Value>
+awaitable<Value> awaited(Value value) {
+    co_return value;
+}
+
+/// A default argument is part of the caller's expression. So each call here has a `co_await` among its arguments.
+awaitable<void> default_arguments_of_clients(Locks& /*locks*/) {
+    using kunci::HiredisConnection;
+    const std::vector<std::string> urls{"redis://127.0.0.1:1", "redis://127.0.0.1:2", "redis://127.0.0.1:3"};
+    const kunci::HiredisOptions options;
+    kunci::Clock& clock = kunci::SystemClock::instance();
+    const Locks one{co_await asio::this_coro::executor, HiredisConnection{url}};
+    const kunci::AsyncRedlock three{co_await asio::this_coro::executor, kunci::hiredis_connections(urls)};
+    const auto any =
+        kunci::make_lock_client(co_await asio::this_coro::executor, kunci::hiredis_connections(url));
+
+    const kunci::RedisLock of_url{co_await awaited(url)};
+    const kunci::RedisLock with_options{co_await awaited(url), options};
+    const kunci::RedisLock of_connection{HiredisConnection{co_await awaited(url)}};
+    const kunci::RedisLock with_clock{HiredisConnection{co_await awaited(url)}, clock};
+    const kunci::Redlock<HiredisConnection> of_urls{co_await awaited(urls)};
+    const kunci::Redlock<HiredisConnection> of_urls_with_options{co_await awaited(urls), options};
+    const kunci::Redlock<HiredisConnection> of_connections{
+        kunci::hiredis_connections(co_await awaited(urls))};
+    const kunci::Redlock<HiredisConnection> on_clock{kunci::hiredis_connections(co_await awaited(urls)),
+                                                     clock};
+    auto made = kunci::make_lock_client(kunci::hiredis_connections(co_await awaited(url)));
+    made = kunci::make_lock_client(co_await awaited(url));
+    made = kunci::make_lock_client(co_await awaited(url), options);
+    const kunci::FencedStore store{HiredisConnection{co_await awaited(url)}};
+}
+
+awaitable<void> default_arguments_of_blocking_calls(Locks& /*locks*/) {
+    kunci::RedisLock locks{url, {.operation_timeout = 1min}};
+    const std::vector<std::string> keys{key()};
+    const kunci::DistributedMutex mutex{locks, co_await awaited(key())};
+    static_cast<void>(locks.lock(co_await awaited(key())));
+    static_cast<void>(locks.try_lock(co_await awaited(key())));
+    static_cast<void>(locks.lock_all(co_await awaited(keys)));
+    static_cast<void>(locks.try_lock_all(co_await awaited(keys)));
+    const auto first = locks.acquire(co_await awaited("first"));
+    const auto second = locks.try_acquire(co_await awaited("second"));
+    if (!locks.release(first) || !locks.release(second.value())) throw std::logic_error("a lock is lost");
+}
+
+awaitable<void> default_arguments_of_awaited_calls(Locks& locks) {
+    const std::vector<std::string> keys{key()};
+    co_await (co_await locks.try_lock(key())).value().release();
+    co_await (co_await locks.lock_all(keys)).release();
+    co_await (co_await locks.try_lock_all(keys)).value().release();
+    const kunci::LockToken token = co_await locks.acquire(key());
+    co_await locks.refresh(token, 1min);
+    co_await locks.holders(key());
+    co_await locks.release(token);
+    co_await locks.release((co_await locks.try_acquire(key())).value());
+    co_await locks.with_lock_all(keys, {}, job(Counted{}));
+    co_await locks.try_with_lock_all(keys, {}, job(Counted{}));
+    co_await locks.run_as_leader(key(), {}, []() -> awaitable<void> { co_return; });
+}
+
+awaitable<void> default_arguments_of_the_test_kit(Locks& /*locks*/) {
+    kunci::testing::FaultPlan faults;
+    (co_await awaited(&faults))->drop_request();
+    (co_await awaited(&faults))->drop_reply();
+    (co_await awaited(&faults))->hold_request();
+    (co_await awaited(&faults))->disconnect();
+    (co_await awaited(&faults))->delay(1s);
+    (co_await awaited(&faults))->reply(kunci::Reply::status("OK"));
+    const kunci::LeaseLost error{co_await awaited(key())};
+}
+
 int failures = 0;
 
 awaitable<void> check(Locks& locks, const char* name, awaitable<void> (*form)(Locks&)) {
@@ -153,6 +229,10 @@ awaitable<void> check_all(Locks& locks) {
 #if GXX_VERSION != 12
     co_await check(locks, "a lambda that owns", a_lambda_that_owns);
 #endif
+    co_await check(locks, "default arguments of clients", default_arguments_of_clients);
+    co_await check(locks, "default arguments of blocking calls", default_arguments_of_blocking_calls);
+    co_await check(locks, "default arguments of awaited calls", default_arguments_of_awaited_calls);
+    co_await check(locks, "default arguments of the test kit", default_arguments_of_the_test_kit);
     co_await check(locks, "an error code", an_error_code);
     co_await check(locks, "a binding by reference", a_binding_by_reference);
 #if GXX_VERSION < 15
@@ -164,6 +244,7 @@ awaitable<void> check_all(Locks& locks) {
 
 int main(int argc, char** argv) {
     if (argc != 2) return 2;
+    url = argv[1];
     asio::io_context context;
     Locks locks{context.get_executor(), kunci::HiredisConnection{argv[1]}};
     bool has_ended = false;

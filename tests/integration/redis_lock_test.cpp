@@ -30,6 +30,10 @@ static_assert(
 static_assert(std::is_constructible_v<RedisLock, const char*>);
 static_assert(std::is_constructible_v<RedisLock, std::string_view>);
 static_assert(!std::is_convertible_v<std::string, RedisLock>);
+static_assert(std::is_same_v<decltype(DistributedLock{""}), RedisLock>);
+static_assert(std::is_same_v<decltype(DistributedLock{"", {.min_uptime = 1s}, {.label = ""}}), RedisLock>);
+static_assert(
+    std::is_same_v<decltype(Redlock{{"a", "b", "c"}, {.min_uptime = 1s}}), Redlock<HiredisConnection>>);
 
 TEST(RedisLock, is_a_member_that_is_made_from_a_url) {
     struct Service {
@@ -90,6 +94,27 @@ TEST(ConfiguredClient, has_one_server_or_a_quorum_as_the_text_says) {
     const LockGuard second = quorum->lock("job");
     EXPECT_EQ(servers[1].cli({"EXISTS", "lock:job"}), "1");
     EXPECT_EQ(servers[2].cli({"EXISTS", "lock:job"}), "1");
+}
+
+TEST(ConfiguredClient, takes_urls_in_place_of_connections) {
+    const std::array<RedisServer, 3> servers;
+    const LockOptions patient{.wait_timeout = 10s};
+    const LockGuard first = make_lock_client(servers[0].url(), {.key_prefix = "app:"})->lock("job", patient);
+    EXPECT_EQ(servers[0].cli({"EXISTS", "app:job"}), "1");
+    const auto young = make_lock_client({servers[0].url(), servers[1].url(), servers[2].url()},
+                                        {.min_uptime = 1h}, unhurried);
+    const auto thrown = thrown_by<Error>([&] { static_cast<void>(young->lock("job")); });
+    EXPECT_EQ(thrown.code(), Errc::too_young);
+    EXPECT_EQ(thrown.nodes().size(), 3U);
+}
+
+TEST(ConfiguredClient, tells_at_the_start_that_several_urls_allow_no_semaphore) {
+    const auto refusal = [](std::string_view urls) {
+        return words_of_refusal([&] { make_lock_client(urls)->validate("exports", {.limit = 3}); });
+    };
+    EXPECT_EQ(refusal("redis://127.0.0.1:1"), "");
+    EXPECT_TRUE(mentions(refusal("redis://127.0.0.1:1 redis://127.0.0.1:2 redis://127.0.0.1:3"),
+                         "a Redlock cannot keep a limit"));
 }
 
 TEST(ConfiguredClient, says_what_is_wrong_with_no_url_or_two) {

@@ -64,6 +64,11 @@ Own make_lock_client(auto&& servers, const kunci::ClientOptions& options);
 static_assert(std::same_as<decltype(make_lock_client(Servers{}, kunci::ClientOptions{})), Own>);
 }  // namespace for_any_range
 
+namespace for_a_url {
+Own make_lock_client(const std::string& url, kunci::ClientOptions options);
+static_assert(std::same_as<decltype(make_lock_client("redis://a", kunci::ClientOptions{})), Own>);
+}  // namespace for_a_url
+
 namespace for_urls {
 Own hiredis_connections(const auto& urls, const kunci::HiredisOptions& options);
 static_assert(requires(std::vector<std::string> urls, kunci::HiredisOptions options) {

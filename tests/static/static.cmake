@@ -76,6 +76,8 @@ function(kunci_add_compile_check name)
     kunci_add_test(static.compilers.${name} LABEL static COMMAND ${arg_COMMAND})
     set_property(TEST static.compilers.${name} APPEND PROPERTY LABELS compile_fail)
 endfunction()
+kunci_add_compile_check(usual_mistakes
+    COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/compile_fail/usual_mistakes_test.sh" "${PROJECT_SOURCE_DIR}/include" ${compile})
 kunci_add_compile_check(old_boost_is_refused
     COMMAND bash "${compilers}/old_boost_test.sh" "${CMAKE_CXX_COMPILER}" "${PROJECT_SOURCE_DIR}/include")
 # With this option, g++ refuses some constant expressions.

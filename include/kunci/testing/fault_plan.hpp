@@ -56,12 +56,12 @@ class FaultPlan {
     explicit FaultPlan(ManualClock& clock) : FaultPlan{&clock} {}
 
     /// Drops the request. The command is not executed, and the caller cannot know that.
-    void drop_request(FaultScope scope = {}) { add({Kind::drop_request, std::move(scope)}); }
+    void drop_request(FaultScope scope = FaultScope()) { add({Kind::drop_request, std::move(scope)}); }
     /// Drops the reply. The command is executed, and the caller cannot know that.
-    void drop_reply(FaultScope scope = {}) { add({Kind::drop_reply, std::move(scope)}); }
+    void drop_reply(FaultScope scope = FaultScope()) { add({Kind::drop_reply, std::move(scope)}); }
     /// Holds the request back until `let_go()` is called. The caller gets no reply. `let_go()` executes the
     /// command, whatever has happened in between. A recall is held too, and is executed after the command.
-    void hold_request(FaultScope scope = {}) { add({Kind::hold_request, std::move(scope)}); }
+    void hold_request(FaultScope scope = FaultScope()) { add({Kind::hold_request, std::move(scope)}); }
     /// Executes all held commands, in order, on the calling thread. Returns their number.
     std::size_t let_go() {
         std::vector<std::function<void()>> held;
@@ -74,16 +74,16 @@ class FaultPlan {
     }
 
     /// Fails the command as if the connection had closed before any byte was sent.
-    void disconnect(FaultScope scope = {}) { add({Kind::disconnect, std::move(scope)}); }
+    void disconnect(FaultScope scope = FaultScope()) { add({Kind::disconnect, std::move(scope)}); }
     /// Delays the request: advances the plan's clock by `by`, then executes the command. If the command's
     /// deadline has passed by then, the reply is lost. Throws `std::logic_error` if the plan has no clock.
-    void delay(TimeSpan by, FaultScope scope = {}) {
+    void delay(TimeSpan by, FaultScope scope = FaultScope()) {
         if (clock() == nullptr) throw std::logic_error("kunci: a delay needs a FaultPlan with a ManualClock");
         add({Kind::delay, std::move(scope), by});
     }
     /// Replies with `answer` instead of executing the command. Example:
     /// `plan.reply(Reply::error("OOM ..."))`.
-    void reply(Reply answer, FaultScope scope = {}) {
+    void reply(Reply answer, FaultScope scope = FaultScope()) {
         add({Kind::reply, std::move(scope), Duration{0}, std::move(answer)});
     }
 

@@ -3,11 +3,14 @@
 #include <kunci/adapters/asio/lock_operations.hpp>
 #include <kunci/client_options.hpp>
 #include <kunci/connection/async_connection.hpp>
+#include <kunci/detail/any_options.hpp>
 #include <kunci/engine/asio/callback_nodes.hpp>
 #include <kunci/engine/asio/client.hpp>
 #include <kunci/engine/asio/polled_nodes.hpp>
 
+#include <concepts>
 #include <memory>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -58,9 +61,16 @@ class BasicAsyncDistributedLock : public BasicAsyncLockOperations<Net> {
     /// option is invalid.
     template <EventLoopConnection C>
     BasicAsyncDistributedLock(const typename Net::Executor& executor, C connection,
-                              ClientOptions options = {})
+                              ClientOptions options = ClientOptions())
         : BasicAsyncLockOperations<Net>{asio_detail::make_client<Net>(
               executor, asio_detail::only(std::move(connection)), false, std::move(options))} {}
+
+    /// \private
+    KUNCI_REFUSED("this client takes a connection: write HiredisConnection{url}")
+    BasicAsyncDistributedLock(detail::Anything, std::string_view, detail::AnyOptions = {});
+    /// \private
+    template <EventLoopConnection C, std::same_as<detail::AnyOptions> Options = detail::AnyOptions>
+    KUNCI_REFUSED_OPTIONS BasicAsyncDistributedLock(const typename Net::Executor&, C, Options);
 };
 
 /// A lock client for several independent Redis servers, on an Asio executor. Its name in a program is
@@ -72,7 +82,7 @@ class BasicAsyncRedlock : public BasicAsyncLockOperations<Net> {
     /// `Redlock`.
     template <EventLoopConnection C>
     BasicAsyncRedlock(const typename Net::Executor& executor, std::vector<C> servers,
-                      ClientOptions options = {})
+                      ClientOptions options = ClientOptions())
         : BasicAsyncLockOperations<Net>{
               asio_detail::make_client<Net>(executor, std::move(servers), true, std::move(options))} {}
 };

@@ -72,7 +72,8 @@ class HiredisConnection {
     /// Throws `std::invalid_argument` if the URL, an option, or a file named by an option is invalid. Also
     /// throws it if the URL requires TLS and the program was built without OpenSSL. The message never
     /// contains the password.
-    KUNCI_INLINE explicit HiredisConnection(std::string_view url, const HiredisOptions& options = {});
+    KUNCI_INLINE explicit HiredisConnection(std::string_view url,
+                                            const HiredisOptions& options = HiredisOptions());
     /// Takes over `other`, which can then only be destroyed or assigned to.
     KUNCI_INLINE HiredisConnection(HiredisConnection&& other) noexcept;
     /// Closes this connection, and takes over `other`.

@@ -22,7 +22,7 @@ template <typename Urls = std::vector<std::string>,
 requires std::convertible_to<const Urls&, std::string_view> ||
     std::convertible_to<const Urls&, std::vector<std::string>>
 [[nodiscard]] std::vector<HiredisConnection> hiredis_connections(const Urls& urls,
-                                                                 const Options& options = {}) {
+                                                                 const Options& options = Options()) {
     if constexpr (std::convertible_to<const Urls&, std::string_view>) {
         return kunci::hiredis_connections(split_redis_urls(urls), options);
     } else {

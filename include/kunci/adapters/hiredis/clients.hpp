@@ -1,0 +1,65 @@
+#pragma once
+
+#include <kunci/adapters/hiredis/connection.hpp>
+#include <kunci/adapters/hiredis/connections.hpp>
+#include <kunci/adapters/hiredis/options.hpp>
+#include <kunci/adapters/hiredis/url_list.hpp>
+#include <kunci/client_options.hpp>
+#include <kunci/connection/from_url.hpp>
+#include <kunci/detail/any_options.hpp>
+#include <kunci/distributed_lock.hpp>
+#include <kunci/lock_client.hpp>
+#include <kunci/redlock.hpp>
+
+#include <concepts>
+#include <initializer_list>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+// Lock clients use hiredis if they get URLs in place of connections.
+
+namespace kunci {
+
+/// Lets `DistributedLock locks{url}` be a `RedisLock`.
+template <detail::UrlFor<HiredisConnection> Url, typename First = detail::AnyOptions,
+          typename Second = detail::AnyOptions>
+DistributedLock(const Url&, const First& = {}, const Second& = {}) -> DistributedLock<HiredisConnection>;
+
+/// Lets `Redlock locks{urls}` use hiredis.
+template <typename First = detail::AnyOptions, typename Second = detail::AnyOptions>
+Redlock(const std::vector<std::string>&, const First& = {}, const Second& = {}) -> Redlock<HiredisConnection>;
+/// Leads a single URL to the constructor that says what to write.
+template <detail::UrlFor<HiredisConnection> Url, typename... More>
+Redlock(const Url&, const More&...) -> Redlock<HiredisConnection>;
+
+namespace detail {
+/// A parameter that needs a conversion. So a program's own `make_lock_client` is the better match.
+struct Urls {
+    Urls(const std::convertible_to<std::string_view> auto& text) : all{split_redis_urls(text)} {}
+    Urls(std::vector<std::string> urls) : all{std::move(urls)} {}
+    Urls(std::initializer_list<std::string> urls) : all{urls} {}
+    std::vector<std::string> all;
+};
+}  // namespace detail
+
+/// Short for `make_lock_client(hiredis_connections(urls), options)`.
+///
+///     std::unique_ptr<kunci::LockOperations> locks = kunci::make_lock_client("redis://127.0.0.1");
+template <std::same_as<HiredisOptions> Options = HiredisOptions>  // so that only a caller compiles a Redlock
+[[nodiscard]] std::unique_ptr<LockOperations> make_lock_client(const detail::Urls& urls,
+                                                               ClientOptions options = ClientOptions()) {
+    return kunci::make_lock_client(kunci::hiredis_connections(urls.all, Options()), std::move(options));
+}
+
+/// The same, with options for each connection.
+template <detail::OptionsFor<HiredisConnection> Options = HiredisOptions>
+[[nodiscard]] std::unique_ptr<LockOperations> make_lock_client(const detail::Urls& urls,
+                                                               const Options& connection,
+                                                               ClientOptions options = ClientOptions()) {
+    return kunci::make_lock_client(kunci::hiredis_connections(urls.all, connection), std::move(options));
+}
+
+}  // namespace kunci

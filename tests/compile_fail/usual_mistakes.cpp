@@ -1,0 +1,66 @@
+// What users type first. With MISTAKE defined as a number, usual_mistakes_test.sh expects one error, with the words
+// behind that number. Without it, the right forms must compile.
+#include <kunci/asio.hpp>
+#include <kunci/hiredis.hpp>
+
+#include <chrono>
+#include <initializer_list>
+#include <stop_token>
+#include <string>
+#include <vector>
+
+#ifndef MISTAKE
+#define MISTAKE 0
+#endif
+
+using namespace std::chrono_literals;
+
+asio::awaitable<void> job();
+
+void use(kunci::LockOperations& locks, kunci::AsyncLockOperations& async, const std::string& url,
+         const std::vector<std::string>& urls) {
+    const auto executor = async.get_executor();
+#if MISTAKE == 1  // an option is in the wrong list
+    const kunci::RedisLock mixed{url, {.label = "a", .tls_ca_file = "ca.pem"}};
+#elif MISTAKE == 2   // an option is in the wrong list
+    const kunci::DistributedLock of_a_lock{url, {.ttl = 30s}};
+#elif MISTAKE == 3   // an option is in the wrong list
+    const kunci::RedisLock swapped{url, {.label = "a"}, {.tls_ca_file = "ca.pem"}};
+#elif MISTAKE == 4   // an option is in the wrong list
+    const kunci::Redlock quorum{urls, {.ttl = 30s}};
+#elif MISTAKE == 5   // an option is in the wrong list
+    const kunci::AsyncDistributedLock other{executor, kunci::HiredisConnection{url}, {.min_uptime = 30s}};
+#elif MISTAKE == 6   // a Redlock takes a list
+    const kunci::Redlock quorum{url};
+#elif MISTAKE == 7   // a Redlock takes a list
+    const kunci::Redlock quorum{"redis://a", "redis://b", "redis://c"};
+#elif MISTAKE == 8   // write HiredisConnection{url}
+    const kunci::AsyncDistributedLock other{executor, url};
+#elif MISTAKE == 9   // write hiredis_connections(urls)
+    const auto other = kunci::make_lock_client(executor, url);
+#elif MISTAKE == 10  // a leader's work must take a std::stop_token
+    locks.run_as_leader("k", {}, [] {});
+#elif MISTAKE == 11  // the work must be a function that takes nothing
+    locks.with_lock("k", {}, [](int /*number*/) {});
+#elif MISTAKE == 12  // this coroutine would run after the release
+    locks.with_lock("k", {}, job).valid();
+#elif MISTAKE == 13  // the work must be an awaitable
+    static_cast<void>(async.with_lock("k", {}, [] {}));
+#elif MISTAKE == 14  // the work must be an awaitable
+    static_cast<void>(async.run_as_leader("k", {}, [](const std::stop_token& /*stop*/) { return job(); }));
+#elif MISTAKE == 15  // pass the function and do not call it
+    static_cast<void>(async.run_as_leader("k", {}, job()));
+#else
+    const kunci::DistributedLock one{url, {.tls_ca_file = "ca.pem"}, {.label = "a"}};
+    const kunci::Redlock quorum{urls};
+    // The overloads that refuse must lose, even if an argument needs a conversion.
+    const std::initializer_list<std::string> list{url, url, url};
+    const kunci::Redlock<kunci::HiredisConnection> of_list{list, {.min_uptime = 30s}};
+    const kunci::AsyncDistributedLock on_strand{
+        asio::make_strand(executor), kunci::HiredisConnection{url}, {}};
+    const kunci::AsyncDistributedLock other{executor, kunci::HiredisConnection{url}, {.label = "a"}};
+    locks.run_as_leader("k", {}, [](const std::stop_token& /*step_down*/) {});
+    locks.with_lock("k", {}, [] {});
+    static_cast<void>(async.run_as_leader("k", {}, job));
+#endif
+}
