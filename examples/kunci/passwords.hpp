@@ -18,6 +18,7 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <sstream>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -36,26 +37,36 @@ namespace kunci::command {
 /// A file with a password, which may be rotated while kunci runs. Thread-safe.
 class PasswordFile {
   public:
-    /// Reads the file. Throws `std::invalid_argument` unless it has one line. The message has `setting`, the option
+    /// Reads the file. Throws `std::invalid_argument` unless it has one password. The message has `setting`, the option
     /// or variable that names the file. It leaves out `path`, which may be a password in the wrong place.
     PasswordFile(std::string path, std::string setting)
-        : path_{std::move(path)}, setting_{std::move(setting)}, saved_{checked(read(O_RDONLY))} {}
+        : path_{std::move(path)}, setting_{std::move(setting)}, saved_{password_in(read(O_RDONLY))} {}
 
     /// Returns the password that the file has now, or else the last good one.
     [[nodiscard]] std::string password() {
         const std::lock_guard lock{mutex_};
         struct stat file {};
         // Only a regular file is read again. A pipe or a terminal would block, or lose input that is the job's.
-        if (::stat(path_.c_str(), &file) != 0 || !S_ISREG(file.st_mode)) return as_typed(saved_);
+        if (::stat(path_.c_str(), &file) != 0 || !S_ISREG(file.st_mode)) return saved_.password;
         try {
-            std::string saved = checked(read(O_RDONLY | O_NONBLOCK));
+            Saved saved = password_in(read(O_RDONLY | O_NONBLOCK));
             if (!is_half_written(saved)) saved_ = std::move(saved);
         } catch (const std::invalid_argument&) {  // NOLINT(bugprone-empty-catch): the next login tries
         }
-        return as_typed(saved_);
+        return saved_.password;
     }
 
   private:
+    struct Saved {
+        std::string password;
+        std::size_t size;   ///< Of the file, from the line of the password on.
+        bool has_line_end;  ///< Behind the password.
+    };
+
+    [[nodiscard]] static bool is_blank(std::string_view text) {
+        return as_typed(text).find_first_not_of(" \t\r\n") == std::string::npos;
+    }
+
     [[noreturn]] void refuse(const std::string& why) const {
         throw std::invalid_argument{"the file of " + setting_ + ' ' + why};
     }
@@ -78,20 +89,34 @@ class PasswordFile {
         return bytes.substr(0, size);
     }
 
-    [[nodiscard]] std::string checked(std::string saved) const {
-        const std::string password = as_typed(saved);
-        if (password.empty()) refuse("is empty");
-        if (password.find('\0') != std::string::npos) refuse("has a NUL byte; save it as UTF-8");
-        if (password.find('\n') != std::string::npos) refuse("has several lines; leave only the password");
-        if (has_redis_scheme(password)) refuse("has a URL; leave only the password");
+    /// The password is the one line that is not blank. Blanks alone are a password only if no other line could be.
+    [[nodiscard]] Saved password_in(const std::string& text) const {
+        if (text.find('\0') != std::string::npos) refuse("has a NUL byte; save it as UTF-8");
+        Saved saved{as_typed(text), text.size(), text.find('\n') != std::string::npos};
+        if (saved.password.empty()) refuse("is empty");
+        std::istringstream lines{text};
+        std::string line;
+        std::size_t skipped = 0;
+        while (std::getline(lines, line) && is_blank(line)) skipped += line.size() + 1;
+        if (!lines) {
+            if (saved.password.find('\n') != std::string::npos) refuse("has only blank lines");
+            return saved;
+        }
+        saved = {as_typed(line), text.size() - skipped, !lines.eof()};
+        while (std::getline(lines, line)) {
+            if (!is_blank(line)) refuse("has several lines; leave only the password");
+        }
+        if (has_redis_scheme(saved.password)) refuse("has a URL; leave only the password");
         return saved;
     }
 
-    /// True if the file has just become shorter and has lost its line end. Nothing else tells the beginning of a
-    /// password from a whole one. A file that stays so was saved that way.
-    [[nodiscard]] bool is_half_written(const std::string& saved) const {
+    /// True if the file has just been changed, and looks like the beginning of one. Nothing else tells the beginning of
+    /// a password from a whole one. A file that stays so was saved that way.
+    [[nodiscard]] bool is_half_written(const Saved& saved) const {
         constexpr double longest_write = 10;  // seconds
-        if (!saved_.ends_with('\n') || saved.ends_with('\n') || saved.size() >= saved_.size()) return false;
+        const bool ends_in_password = saved_.has_line_end && !saved.has_line_end && saved.size < saved_.size;
+        const bool ends_before_password = is_blank(saved.password) && !is_blank(saved_.password);
+        if (!ends_in_password && !ends_before_password) return false;
         struct stat file {};  // after the read, because the write may have begun only just before it
         return ::stat(path_.c_str(), &file) != 0 ||
                std::abs(std::difftime(std::time(nullptr), file.st_mtime)) < longest_write;
@@ -100,7 +125,7 @@ class PasswordFile {
     const std::string path_;  // not resolved, because a rotation may change a symbolic link
     const std::string setting_;
     std::mutex mutex_;
-    std::string saved_;  // the last good content; guarded by mutex_
+    Saved saved_;  // the last good content; guarded by mutex_
 };
 
 /// Where a password comes from. Copies share the file.

@@ -127,6 +127,18 @@ TEST_F(RotatedPassword, is_not_taken_from_a_file_that_is_empty_half_written_or_m
     }
 }
 
+TEST_F(RotatedPassword, is_not_taken_from_a_half_written_file_with_blank_lines) {
+    for (const std::string content : {" \n", " \n \n \n \n \n \nsecond-"}) {
+        SCOPED_TRACE(content);
+        save("first-token\n ");
+        Program program = start(file);
+        static_cast<void>(program.line("running"));
+        save(content);
+        demand(server, "first-token");
+        expect_release(program);
+    }
+}
+
 TEST_F(RotatedPassword, without_a_line_end_is_taken_once_its_file_has_stayed_so) {
     Program program = start(file);
     static_cast<void>(program.line("running"));

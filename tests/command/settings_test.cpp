@@ -43,6 +43,25 @@ TEST_F(Password, comes_from_a_variable_or_a_file_as_people_save_it) {
     }
 }
 
+TEST_F(Password, in_a_file_may_have_blank_lines_around_it) {
+    for (const std::string& saved : {password + "\n \n", password + "\r\n \t\r\n\r\n  ", '\n' + password,
+                                     "\xEF\xBB\xBF\r\n  \r\n" + password + "\r\n\t\r\n"}) {
+        const Result result = fire({}, {"--password-file", file_with(saved)});
+        EXPECT_EQ(result.out, "ran\n") << result.err;
+    }
+}
+
+TEST_F(Password, keeps_the_blanks_of_its_own_line) {
+    url = "redis://worker@" + address;
+    const std::vector<std::pair<std::string, std::string>> cases{
+        {"\t both ends ", " \n\t both ends \r\n \n"}, {"  ", "  \r\n\n"}, {"a\rb", "a\rb\n"}};
+    for (const auto& [meant, saved] : cases) {
+        server.command({"ACL", "SETUSER", "worker", "on", "resetpass", '>' + meant, "+@all", "~*"});
+        const Result result = fire({}, {"--password-file", file_with(saved)});
+        EXPECT_EQ(result.out, "ran\n") << result.err;
+    }
+}
+
 TEST_F(Password, serves_every_subcommand_and_the_user_of_the_url) {
     server.command({"ACL", "SETUSER", "worker", "on", ">another", "+@all", "~*"});
     for (const Arguments& arguments : {Arguments{"status"}, Arguments{"break", "k"}, Arguments{"doctor"}}) {
@@ -95,7 +114,9 @@ TEST_F(Password, in_a_file_that_cannot_be_one_is_refused_with_the_cause) {
         expect_refusal(file_with(text), "has a URL; leave only the password");
     expect_refusal(directory.path(), "cannot be read: Is a directory");
     expect_refusal(file_with("\r\n"), "is empty");
-    expect_refusal(file_with("worker\n" + password), "has several lines; leave only the password");
+    expect_refusal(file_with(" \n\t\n"), "has only blank lines");
+    for (const char* before : {"worker\n", "\nworker\n \n", "# a comment\n"})
+        expect_refusal(file_with(before + password), "has several lines; leave only the password");
     expect_refusal(file_with({"\xFF\xFEo\0p\0", 6}), "has a NUL byte; save it as UTF-8");
     expect_refusal(file_with(std::string(100'000, 'a')), "is too long for a password");
     EXPECT_EQ(fire({"KUNCI_REDIS_PASSWORD=sesame", "KUNCI_REDIS_PASSWORD_FILE=" + file_with(password)}).err,
