@@ -1,7 +1,6 @@
 // The program `kunci`: runs a command under a distributed lock, and inspects and manages locks. See kunci.1
 // or `kunci --help`.
 
-#include <kunci/adapters/hiredis/url_list.hpp>
 #include <kunci/detail/whole_number.hpp>
 #include <kunci/error.hpp>
 #include <kunci/parse_time.hpp>
@@ -14,6 +13,7 @@
 #include "messages.hpp"
 #include "options.hpp"
 #include "passwords.hpp"
+#include "urls.hpp"
 
 #include <CLI/CLI.hpp>
 #include <unistd.h>
@@ -61,6 +61,7 @@ void add_servers(CLI::App& app, ServerOptions& servers) {
     app.add_option("--redis", servers.urls, "Server; several for a quorum [$KUNCI_REDIS_URL]")
         ->type_name("URL")
         ->allow_extra_args(false);
+    app.add_option("--url-file", "Read the URLs from a file [$KUNCI_REDIS_URL_FILE]")->type_name("FILE");
     app.add_option("--password-file", "The password for a URL without one [$KUNCI_REDIS_PASSWORD]")
         ->type_name("FILE");
     app.add_option("--key-prefix", servers.client.key_prefix, "Stands before KEY in Redis [lock:]")
@@ -98,10 +99,16 @@ void add_servers(CLI::App& app, ServerOptions& servers) {
     app.option_defaults()->group("Options");
 }
 
+/// Returns the URLs that the user has named. An option wins over the environment, which is then not read.
+[[nodiscard]] Words named_urls(const Words& values_of_redis, const CLI::Option& file) {
+    if (file.empty()) return values_of_redis.empty() ? urls_of_environment() : urls_in(values_of_redis);
+    if (!values_of_redis.empty()) throw std::invalid_argument{"give --redis or --url-file, not both"};
+    return urls_in_file({file.as<std::string>(), "--url-file"});
+}
+
 /// Takes from the environment what the command line has left open.
 void complete_servers(const CLI::App& app, ServerOptions& servers) {
-    servers.urls =
-        servers.urls.empty() ? kunci::split_redis_urls(variable("KUNCI_REDIS_URL")) : urls_in(servers.urls);
+    servers.urls = named_urls(servers.urls, *app.get_option("--url-file"));
     servers.is_default = servers.urls.empty();
     if (servers.is_default) servers.urls = {"redis://127.0.0.1"};
     const CLI::Option& file = *app.get_option("--password-file");

@@ -5,12 +5,11 @@
 #include <kunci/adapters/hiredis/options.hpp>
 
 #include "environment.hpp"
+#include "setting_file.hpp"
 #include "url_text.hpp"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include <cmath>
 #include <cstddef>
@@ -22,7 +21,6 @@
 #include <stdexcept>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <utility>
 
 namespace kunci::command {
@@ -37,19 +35,17 @@ namespace kunci::command {
 /// A file with a password, which may be rotated while kunci runs. Thread-safe.
 class PasswordFile {
   public:
-    /// Reads the file. Throws `std::invalid_argument` unless it has one password. The message has `setting`, the option
-    /// or variable that names the file. It leaves out `path`, which may be a password in the wrong place.
-    PasswordFile(std::string path, std::string setting)
-        : path_{std::move(path)}, setting_{std::move(setting)}, saved_{password_in(read(O_RDONLY))} {}
+    /// Reads the file. Throws `std::invalid_argument` unless it has one password.
+    explicit PasswordFile(SettingFile file) : file_{std::move(file)}, saved_{read(0)} {}
 
     /// Returns the password that the file has now, or else the last good one.
     [[nodiscard]] std::string password() {
         const std::lock_guard lock{mutex_};
         struct stat file {};
         // Only a regular file is read again. A pipe or a terminal would block, or lose input that is the job's.
-        if (::stat(path_.c_str(), &file) != 0 || !S_ISREG(file.st_mode)) return saved_.password;
+        if (::stat(file_.path.c_str(), &file) != 0 || !S_ISREG(file.st_mode)) return saved_.password;
         try {
-            Saved saved = password_in(read(O_RDONLY | O_NONBLOCK));
+            Saved saved = read(O_NONBLOCK);
             if (!is_half_written(saved)) saved_ = std::move(saved);
         } catch (const std::invalid_argument&) {  // NOLINT(bugprone-empty-catch): the next login tries
         }
@@ -67,46 +63,24 @@ class PasswordFile {
         return as_typed(text).find_first_not_of(" \t\r\n") == std::string::npos;
     }
 
-    [[noreturn]] void refuse(const std::string& why) const {
-        throw std::invalid_argument{"the file of " + setting_ + ' ' + why};
-    }
-
-    [[nodiscard]] std::string read(int flags) const {
-        constexpr std::size_t too_long = 65536;  // an access token has a few thousand bytes
-        std::string bytes(too_long, '\0');
-        std::size_t size = 0;
-        const int file = ::open(path_.c_str(), flags | O_CLOEXEC | O_NOCTTY);
-        ssize_t got = file < 0 ? -1 : 0;
-        while (file >= 0 && size < too_long && (got = ::read(file, &bytes[size], too_long - size)) > 0)
-            size += static_cast<std::size_t>(got);
-        const int error = errno;
-        if (file >= 0) ::close(file);
-        if (got < 0) {
-            refuse("cannot be read: " + std::generic_category().message(error) +
-                   (path_.starts_with('~') ? "; write out the '~' of its path" : ""));
-        }
-        if (size == too_long) refuse("is too long for a password");
-        return bytes.substr(0, size);
-    }
-
     /// The password is the one line that is not blank. Blanks alone are a password only if no other line could be.
-    [[nodiscard]] Saved password_in(const std::string& text) const {
-        if (text.find('\0') != std::string::npos) refuse("has a NUL byte; save it as UTF-8");
+    [[nodiscard]] Saved read(int flags) const {
+        const std::string text = file_.read("a password", flags);
         Saved saved{as_typed(text), text.size(), text.find('\n') != std::string::npos};
-        if (saved.password.empty()) refuse("is empty");
+        if (saved.password.empty()) file_.refuse("is empty");
         std::istringstream lines{text};
         std::string line;
         std::size_t skipped = 0;
         while (std::getline(lines, line) && is_blank(line)) skipped += line.size() + 1;
         if (!lines) {
-            if (saved.password.find('\n') != std::string::npos) refuse("has only blank lines");
+            if (saved.password.find('\n') != std::string::npos) file_.refuse("has only blank lines");
             return saved;
         }
         saved = {as_typed(line), text.size() - skipped, !lines.eof()};
         while (std::getline(lines, line)) {
-            if (!is_blank(line)) refuse("has several lines; leave only the password");
+            if (!is_blank(line)) file_.refuse("has several lines; leave only the password");
         }
-        if (has_redis_scheme(saved.password)) refuse("has a URL; leave only the password");
+        if (has_redis_scheme(saved.password)) file_.refuse("has a URL; leave only the password");
         return saved;
     }
 
@@ -118,12 +92,11 @@ class PasswordFile {
         const bool ends_before_password = is_blank(saved.password) && !is_blank(saved_.password);
         if (!ends_in_password && !ends_before_password) return false;
         struct stat file {};  // after the read, because the write may have begun only just before it
-        return ::stat(path_.c_str(), &file) != 0 ||
+        return ::stat(file_.path.c_str(), &file) != 0 ||
                std::abs(std::difftime(std::time(nullptr), file.st_mtime)) < longest_write;
     }
 
-    const std::string path_;  // not resolved, because a rotation may change a symbolic link
-    const std::string setting_;
+    const SettingFile file_;  // its path is not resolved, because a rotation may change a symbolic link
     std::mutex mutex_;
     Saved saved_;  // the last good content; guarded by mutex_
 };
@@ -144,7 +117,7 @@ struct Password {
 
 /// Throws like the constructor of `PasswordFile`.
 [[nodiscard]] inline Password password_in_file(const std::string& path, const std::string& setting) {
-    return {.file = std::make_shared<PasswordFile>(path, setting)};
+    return {.file = std::make_shared<PasswordFile>(SettingFile{path, setting})};
 }
 
 /// Returns the password in the file that the variable `name`_FILE names, or else `value`, which is that of the

@@ -123,6 +123,117 @@ TEST_F(Password, in_a_file_that_cannot_be_one_is_refused_with_the_cause) {
               "kunci: set KUNCI_REDIS_PASSWORD or KUNCI_REDIS_PASSWORD_FILE, not both\n");
 }
 
+class UrlFile : public Password {
+  protected:
+    UrlFile() { url.clear(); }
+
+    void expect_refusal(const Arguments& environment, const Arguments& options,
+                        const std::string& why) const {
+        const Result result = fire(environment, options);
+        EXPECT_EQ(result.exit_code, 64);
+        EXPECT_EQ(result.out + result.err, "kunci: " + why + '\n');
+    }
+
+    const std::string secret_url = "redis://:%20open%2Fsesame%23100%25%40%3F@" + address;
+    const std::string dead_url = "unix://" + directory.file("no-socket");
+};
+
+TEST_F(UrlFile, is_read_as_people_save_it) {
+    for (const std::string& saved :
+         {secret_url, secret_url + '\n', "\xEF\xBB\xBF\"" + secret_url + "\"\r\n \r\n",
+          "# ask ops@example.com\n\n  '" + secret_url + "'  # production\n"}) {
+        EXPECT_EQ(fire({"KUNCI_REDIS_URL_FILE=" + file_with(saved)}).out, "ran\n");
+        const Result result = fire({}, {"--url-file", file_with(saved)});
+        EXPECT_EQ(result.out + result.err, "ran\n");
+    }
+}
+
+TEST_F(UrlFile, with_several_urls_makes_a_redlock) {
+    const RedisServer second;
+    const RedisServer third{{"--requirepass", "third"}};
+    const std::string file = file_with(secret_url + "\r\n" + second.url() + ",\r\n" + third.url() + "\r\n");
+    const Result result = fire({"KUNCI_REDIS_URL_FILE=" + file, "KUNCI_REDIS_PASSWORD=third"}, {},
+                               {command_path, "status", "job", "--json", "--operation-timeout", "10s"});
+    ASSERT_EQ(result.exit_code, 0) << result.err;
+    EXPECT_EQ(result.document()["locks"][0]["state"], "held");
+    EXPECT_EQ(result.document()["locks"][0]["servers"], 3);
+}
+
+TEST_F(UrlFile, serves_every_subcommand) {
+    const std::string token(32, 'a');
+    const std::string file = file_with(secret_url);
+    const std::vector<std::pair<Arguments, std::string>> cases{
+        {{"status", "k"}, "k: held"},
+        {{"release", "k", "--token", token}, "released"},
+        {{"break", "k", "--yes"}, "k: held"},
+        {{"doctor"}, address}};
+    for (const auto& [arguments, expected] : cases) {
+        for (const bool by_option : {true, false}) {
+            server.command({"SET", "lock:k", token});
+            Arguments line = with_limits(arguments);
+            if (by_option) line.insert(line.begin(), {"--url-file", file});
+            const Result result = result_of(
+                Program{line, {.environment = {"KUNCI_REDIS_URL_FILE=" + (by_option ? "" : file)}}});
+            EXPECT_EQ(result.exit_code, 0) << result.err;
+            EXPECT_PRED2(contains, result.out + result.err, expected);
+            EXPECT_FALSE(contains(result.out + result.err, "sesame"));
+        }
+    }
+}
+
+TEST_F(UrlFile, may_be_a_pipe) {
+    const Result result =
+        result_of(Program{{"-c", R"(echo "$1" | "$0" status k --operation-timeout 10s --url-file /dev/stdin)",
+                           command_path, secret_url},
+                          {.program = "sh"}});
+    EXPECT_EQ(result.out + result.err, "k: free\n");
+}
+
+TEST_F(UrlFile, keeps_its_password_out_of_the_environment_and_the_command_lines) {
+    const Result result = fire({"KUNCI_REDIS_URL_FILE=" + file_with(secret_url)}, {},
+                               {command_path, "run", "inner", "--operation-timeout", "10s", "-c",
+                                "env; cat /proc/$PPID/cmdline /proc/$PPID/environ"});
+    EXPECT_EQ(result.exit_code, 0) << result.err;
+    EXPECT_PRED2(contains, result.out, "KUNCI_KEY=inner");
+    EXPECT_FALSE(contains(result.out, "sesame"));
+}
+
+TEST_F(UrlFile, and_the_other_sources_follow_one_rule) {
+    const std::string file = file_with(secret_url + '\n');
+    const Arguments broken{"KUNCI_REDIS_URL=" + dead_url, "KUNCI_REDIS_URL_FILE=" + directory.file("none")};
+    EXPECT_EQ(fire(broken, {"--url-file", file}).out, "ran\n");
+    EXPECT_EQ(fire(broken, {"--redis", secret_url}).out, "ran\n");
+    EXPECT_EQ(fire({"KUNCI_REDIS_URL=", "KUNCI_REDIS_URL_FILE=" + file}).out, "ran\n");
+    EXPECT_EQ(fire({"KUNCI_REDIS_URL=" + secret_url, "KUNCI_REDIS_URL_FILE="}).out, "ran\n");
+    EXPECT_EQ(fire({"KUNCI_REDIS_URL=" + secret_url, "KUNCI_REDIS_URL_FILE=" + file}).out, "ran\n");
+    expect_refusal({"KUNCI_REDIS_URL=" + dead_url, "KUNCI_REDIS_URL_FILE=" + file}, {},
+                   "the file of KUNCI_REDIS_URL_FILE differs from KUNCI_REDIS_URL; set only one of the two");
+    expect_refusal({}, {"--redis", secret_url, "--url-file", file}, "give --redis or --url-file, not both");
+    EXPECT_EQ(fire({}, {"--url-file", file, "--url-file", file}).exit_code, 64);
+}
+
+TEST_F(UrlFile, that_cannot_be_one_is_refused_with_the_cause) {
+    const auto expect_why = [this](const std::string& file, const std::string& why) {
+        expect_refusal({}, {"--url-file", file}, "the file of --url-file " + why);
+        expect_refusal({"KUNCI_REDIS_URL_FILE=" + file}, {}, "the file of KUNCI_REDIS_URL_FILE " + why);
+    };
+    expect_why(directory.file("none"), "cannot be read: No such file or directory");
+    expect_why(secret_url, "cannot be read: No such file or directory; give the path of a file, not a URL");
+    expect_why(directory.path(), "cannot be read: Is a directory");
+    for (const char* text : {"", " \r\n", "# redis://:sesame@old\n"})
+        expect_why(file_with(text), "has no URL");
+    expect_why(file_with({"\xFF\xFEr\0e\0", 6}), "has a NUL byte; save it as UTF-8");
+    expect_why(file_with(secret_url + std::string(100'000, '\n')), "is too long for a list of URLs");
+    expect_refusal(
+        {}, {"--url-file", file_with("sesame\n")},
+        "in the file of --url-file, the Redis URL has no scheme; expected redis://host[:port][/db], "
+        "or host:port");
+    expect_refusal(
+        {}, {"--url-file", file_with(dead_url + '\n' + secret_url + "x\n" + dead_url)},
+        "in the file of --url-file, the Redis URL has a bad port; expected a number from 1 to 65535 "
+        "(URL 2 of 3)");
+}
+
 // In a network of its own, the default port is free and nobody else's.
 TEST(DefaultServer, is_used_with_a_warning_if_the_url_is_unset_or_empty) {
     Program trial{{"--user", "--map-root-user", "--net", "ip", "link", "set", "lo", "up"},

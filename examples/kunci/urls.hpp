@@ -1,0 +1,44 @@
+#pragma once
+
+// Reads the URLs of the servers from a file or from the environment.
+
+#include <kunci/adapters/hiredis/url_list.hpp>
+
+#include "environment.hpp"
+#include "messages.hpp"
+#include "setting_file.hpp"
+
+#include <stdexcept>
+#include <string>
+#include <vector>
+
+namespace kunci::command {
+
+/// Throws `std::invalid_argument` unless the file has valid URLs. An empty one must not lead to the default server,
+/// where each machine would have a lock of its own.
+[[nodiscard]] inline std::vector<std::string> urls_in_file(const SettingFile& file) {
+    const std::string text = file.read("a list of URLs");
+    std::vector<std::string> urls;
+    try {
+        urls = split_redis_urls(text);
+    } catch (const std::invalid_argument& error) {
+        throw std::invalid_argument{"in " + file.name() + ", " + std::string{without_name(error.what())}};
+    }
+    if (urls.empty()) file.refuse("has no URL");
+    return urls;
+}
+
+/// Returns the URLs of KUNCI_REDIS_URL, or of the file that KUNCI_REDIS_URL_FILE names. Empty if neither is set.
+///
+/// Throws `std::invalid_argument` if they differ, because machines that lock on different servers all run the job.
+/// Both may be set, because a script may fill the variable from the file.
+[[nodiscard]] inline std::vector<std::string> urls_of_environment() {
+    std::vector<std::string> urls = split_redis_urls(variable("KUNCI_REDIS_URL"));
+    const SettingFile file{variable("KUNCI_REDIS_URL_FILE"), "KUNCI_REDIS_URL_FILE"};
+    if (file.path.empty()) return urls;
+    std::vector<std::string> saved = urls_in_file(file);
+    if (!urls.empty() && urls != saved) file.refuse("differs from KUNCI_REDIS_URL; set only one of the two");
+    return saved;
+}
+
+}  // namespace kunci::command
