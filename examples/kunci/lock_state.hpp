@@ -59,6 +59,10 @@ struct LockState {
     std::optional<LockHolders> holders = {};
 
     [[nodiscard]] bool is_shared() const { return holders && holders->shared; }
+    /// True if nobody holds the lock, but a waiter whose turn has come is about to.
+    [[nodiscard]] bool is_reserved() const {
+        return state == State::held && holders && holders->count == 0 && holders->reserved > 0;
+    }
     /// True if the key is no string, as that of a shared lock.
     [[nodiscard]] bool has_other_type() const { return on_servers > 0 && !value; }
     /// True if the key counts as foreign only because its holders could not be read. A shared lock always expires.

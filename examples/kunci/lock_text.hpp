@@ -32,7 +32,10 @@ struct Age {
     milliseconds time;
     std::string bound;  ///< "at least", "at most", or empty if the time is exact.
 
-    [[nodiscard]] std::string since() const { return time_of_day(wall_clock() - time); }
+    [[nodiscard]] std::string since() const {
+        const char* side = bound == "at least" ? " or earlier" : " or later";
+        return time_of_day(wall_clock() - time) + (bound.empty() ? "" : side);
+    }
     [[nodiscard]] std::string text() const { return (bound.empty() ? "" : bound + ' ') + readable(time); }
 };
 
@@ -67,13 +70,22 @@ struct Age {
     return label.empty() ? "no label" : label;
 }
 
-/// Returns, for example, "2 holders (web-1, web-2), with a limit of 3".
-[[nodiscard]] inline std::string sharers_in_words(const LockHolders& holders) {
+/// Returns, for example, "web-1, web-2".
+[[nodiscard]] inline std::string labels_in_words(const LockHolders& holders) {
     std::vector<std::string> labels;
     for (const LockHolder& each : holders.list) labels.push_back(label_in_words(each.label));
     std::ranges::sort(labels);
+    return first_few(labels);
+}
+
+[[nodiscard]] inline std::string limit_in_words(const LockHolders& holders) {
+    return holders.limit ? std::to_string(*holders.limit) : "none";
+}
+
+/// Returns, for example, "2 holders (web-1, web-2), with a limit of 3".
+[[nodiscard]] inline std::string sharers_in_words(const LockHolders& holders) {
     std::string text = counted(holders.count, "holder");
-    if (!labels.empty()) text += " (" + first_few(labels) + ')';
+    if (!holders.list.empty()) text += " (" + labels_in_words(holders) + ')';
     if (holders.reserved > 0) text += ", " + counted(holders.reserved, "place") + " reserved";
     if (holders.kept > 0) text += ", " + counted(holders.kept, "place") + " kept taken";
     return holders.limit ? text + ", with a limit of " + std::to_string(*holders.limit) : text;
@@ -94,7 +106,7 @@ struct Age {
 /// Calls `line` with the name and the text of each fact about a shared lock.
 void describe_sharers(const LockHolders& holders, const auto& line) {
     line("holders", std::to_string(holders.count));
-    line("limit", holders.limit ? std::to_string(*holders.limit) : "none");
+    line("limit", limit_in_words(holders));
     for (const LockHolder& each : holders.list)
         line("holder",
              printable(label_in_words(each.label)) + ", with " + readable(each.time_left) + " left");
@@ -114,6 +126,8 @@ void describe_sharers(const LockHolders& holders, const auto& line) {
     const LockHolders holders = lock.holders.value_or(LockHolders{});
     if (holders.shared) {
         describe_sharers(holders, line);
+    } else if (lock.is_reserved()) {
+        line("reserved", "for the next waiter");
     } else if (lock.state == State::held) {
         line("holder", printable(label_in_words(lock.holder())));
     }
@@ -121,7 +135,8 @@ void describe_sharers(const LockHolders& holders, const auto& line) {
         line("kept by", printable(leftover->text()) + ", which the command has left behind");
     if (const std::size_t waiters = holders.waiters.value_or(0); waiters > 0)
         line("waiters", std::to_string(waiters));
-    if (const auto age = age_of(lock)) line("held for", age->text() + ", since " + age->since());
+    if (const auto age = age_of(lock); age && !lock.is_reserved())
+        line("held for", age->text() + ", since " + age->since());
     if (const auto usual = lock.history.usual_duration()) line("usually takes", readable(*usual));
     const std::string endless = "unlimited: nobody else will ever get it; see kunci break";
     if (lock.on_servers > 0) line("time left", lock.never_ends() ? endless : readable(lock.left));
@@ -131,26 +146,6 @@ void describe_sharers(const LockHolders& holders, const auto& line) {
     if (lock.fencing_token > 0) line("last fencing token", std::to_string(lock.fencing_token));
     for (const LastRun& run : lock.last_runs) line("once per " + readable(run.period), describe(run));
     return text.str();
-}
-
-/// Returns who or what has the key, in a few words.
-[[nodiscard]] inline std::string holder_cell(const LockState& lock) {
-    if (lock.is_of_other_library()) return "another library" + note_on_waiters(lock);
-    if (lock.state != State::held) return '(' + Json(lock.shown_state()).get<std::string>() + ')';
-    return printable(lock.is_shared() ? sharers_in_words(*lock.holders)
-                                      : label_in_words(lock.holder()) + note_on_leftover(lock)) +
-           note_on_waiters(lock);
-}
-
-/// Returns a table with one line for each lock.
-[[nodiscard]] inline std::string tabulate(const std::vector<LockState>& locks) {
-    std::vector<Row> rows{{"KEY", "HOLDER", "SINCE", "FOR", "TIME LEFT"}};
-    for (const LockState& lock : locks) {
-        const auto age = age_of(lock);
-        rows.push_back({printable(lock.key), holder_cell(lock), age ? age->since() : "-",
-                        age ? age->text() : "-", lock.never_ends() ? "unlimited" : readable(lock.left)});
-    }
-    return table_of(rows);
 }
 
 [[nodiscard]] inline std::string result_cell(const LastRun& run) {

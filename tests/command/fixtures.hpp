@@ -19,6 +19,8 @@
 #include <array>
 #include <chrono>
 #include <cstddef>
+#include <map>
+#include <sstream>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -50,6 +52,35 @@ inline Result kunci_on(const RedisServer& server, const std::vector<std::string>
 
 inline bool contains(const std::string& text, std::string_view part) {
     return text.find(part) != std::string::npos;
+}
+
+/// The cells of one row of a table, by their headings.
+using Cells = std::map<std::string, std::string>;
+
+/// Returns the row of `key` in the table of `kunci status`. REQUIRES: the table is ASCII.
+inline Cells row_of(const std::string& table, const std::string& key) {
+    std::istringstream lines{table};
+    std::string headings;
+    std::string row;
+    std::getline(lines, headings);
+    while (!row.starts_with(key + "  ")) {
+        if (!std::getline(lines, row)) throw std::runtime_error("no row for " + key + " in:\n" + table);
+    }
+    const auto cell = [](const std::string& line, std::size_t at) {
+        return line.substr(at, line.find("  ", at) - at);
+    };
+    Cells cells;
+    for (std::size_t at = 0; at < headings.size();
+         at = headings.find_first_not_of(' ', headings.find("  ", at)))
+        cells[cell(headings, at)] = cell(row, at);
+    return cells;
+}
+
+/// Expects some cells in the row of `key`.
+inline void expect_cells(const std::string& table, const std::string& key, const Cells& expected) {
+    Cells row = row_of(table, key);
+    for (const auto& [heading, cell] : expected)
+        EXPECT_EQ(row[heading], cell) << heading << " of " << key << " in:\n" << table;
 }
 
 /// Prints "running", and then runs until it is told to end.

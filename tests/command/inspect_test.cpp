@@ -128,7 +128,8 @@ TEST(Status, shows_a_foreign_key_that_expires_as_the_lock_of_another_library) {
         EXPECT_EQ(lock["state"], "held");
         EXPECT_EQ(lock["other_library"], true);
     }
-    EXPECT_PRED2(contains, kunci_on(server, {"status"}).out, "\nhash    another library  -");
+    expect_cells(kunci_on(server, {"status"}).out, "hash",
+                 {{"HOLDER", "another library"}, {"SINCE", "unknown"}, {"STATE", "held"}});
     EXPECT_EQ(kunci_on(server, {"break", "hash", "--yes"}).err,
               "kunci: not broken, since only that library can release it\n");
 }

@@ -10,6 +10,7 @@
 
 #include <atomic>
 #include <chrono>
+#include <cstddef>
 #include <optional>
 #include <string>
 #include <vector>
@@ -38,10 +39,10 @@ TEST(Listing, tells_who_holds_which_lock) {
     const Result result = kunci_on(server, {"status"});
     EXPECT_EQ(result.exit_code, 0);
     EXPECT_EQ(result.out,
-              "KEY   HOLDER     SINCE  FOR  TIME LEFT\n"
-              "list  (foreign)  -      -    unlimited\n"
-              "ключ  web-3      -      -    unlimited\n"
-              "鍵    no label   -      -    unlimited\n");
+              "KEY   HOLDER    SINCE    FOR      TIME LEFT  STATE    WAITERS\n"
+              "list  -         -        -        unlimited  foreign  0\n"
+              "ключ  web-3     unknown  unknown  unlimited  held     0\n"
+              "鍵    no label  unknown  unknown  unlimited  held     0\n");
 }
 
 TEST(Listing, tells_since_when_as_exactly_as_that_is_known) {
@@ -59,6 +60,66 @@ TEST(Listing, tells_since_when_as_exactly_as_that_is_known) {
     EXPECT_EQ(found[2]["held_ms_is"], "exact");
     EXPECT_LT(found[2]["held_ms"], 120'000);
     EXPECT_TRUE(contains(kunci_on(server, {"status", "c"}).out, ", since "));
+
+    const std::string table = kunci_on(server, {"status"}).out;
+    EXPECT_TRUE(row_of(table, "a")["SINCE"].ends_with(" or later")) << table;
+    EXPECT_TRUE(row_of(table, "a")["FOR"].starts_with("at most ")) << table;
+    expect_cells(table, "b", {{"SINCE", "unknown"}, {"FOR", "unknown"}});
+    EXPECT_EQ(row_of(table, "c")["SINCE"].find_first_not_of("0123456789:- "), std::string::npos) << table;
+    EXPECT_LT(parse_time(row_of(table, "c")["FOR"]), 2min);
+
+    ASSERT_EQ(kunci_on(server, {"run", "b", "true"}).exit_code, 75);
+    Cells seen = row_of(kunci_on(server, {"status"}).out, "b");
+    EXPECT_TRUE(seen["SINCE"].ends_with(" or earlier")) << seen["SINCE"];
+    EXPECT_TRUE(seen["FOR"].starts_with("at least ")) << seen["FOR"];
+}
+
+TEST(Listing, keeps_each_fact_in_its_own_column) {
+    const RedisServer server;
+    auto locks = client(server, {.operation_timeout = 10s, .label = "web"});
+    const LockToken plain = locks.acquire("plain", {.ttl = 1h});
+    const LockToken reader = locks.acquire("readers", {.ttl = 1h, .shared = true});
+    const LockToken one_of_three = locks.acquire("semaphore", {.ttl = 1h, .limit = 3});
+    ASSERT_TRUE(locks.release(locks.acquire("kept", {.ttl = 1h, .hold_at_least = 1h})));
+    const Program writer{server, run_arguments("readers", {"--wait-timeout", "1h"}, {"true"})};
+    ASSERT_TRUE(poll_until([&] { return locks.holders("readers").waiters == 1U; }, 60s));
+    // A real reservation ends too soon to be listed.
+    ASSERT_TRUE(locks.release(locks.acquire("reserved", {.ttl = 1h, .fencing = true})));
+    server.command({"SET", "lock:reserved", some_token + "/next waiter", "EX", "3600"});
+    const std::string never = "9000000000000";
+    server.command({"ZADD", "lock:semaphore", never, some_token.substr(16) + "*3/next waiter"});
+
+    const std::string table = kunci_on(server, {"status"}).out;
+    const Arguments headings{"KEY",     "HOLDER",  "SINCE", "FOR",     "STATE",
+                             "WAITERS", "HOLDERS", "LIMIT", "RESERVED"};
+    for (const Arguments& row :
+         {Arguments{"plain", "web", "unknown", "unknown", "held", "0", "-", "-", "-"},
+          Arguments{"readers", "web", "unknown", "unknown", "shared", "1", "1", "none", "-"},
+          Arguments{"semaphore", "web", "unknown", "unknown", "shared", "0", "1", "3", "1"},
+          Arguments{"kept", "-", "-", "-", "released", "0", "-", "-", "-"},
+          Arguments{"reserved", "-", "-", "-", "reserved", "0", "-", "-", "-"}}) {
+        for (std::size_t i = 0; i < row.size(); ++i) expect_cells(table, row[0], {{headings[i], row[i]}});
+        EXPECT_GT(parse_time(row_of(table, row[0])["TIME LEFT"]), 50min);
+    }
+    EXPECT_EQ(row_of(table, "plain").size(), headings.size() + 1) << table;
+    const std::string reserved = kunci_on(server, {"status", "reserved"}).out;
+    EXPECT_PRED2(contains, reserved, "for the next waiter");
+    EXPECT_FALSE(contains(reserved, "held for")) << reserved;
+}
+
+TEST(Listing, tells_how_many_servers_have_a_lock) {
+    ThreeServers servers;
+    for (const std::size_t each : {1U, 2U}) {
+        servers[each].command({"SET", "lock:held", some_token + "/web", "EX", "3600"});
+        servers[each].command({"SET", "lock:stuck", some_token + '/' + std::to_string(each)});
+    }
+    const std::string table = kunci_on(servers.urls(), {"status"}).out;
+    expect_cells(table, "held", {{"HOLDER", "web"}, {"STATE", "held"}, {"SERVERS", "2 of 3"}});
+    expect_cells(table, "stuck", {{"HOLDER", "-"}, {"STATE", "stuck"}, {"TIME LEFT", "unlimited"}});
+    servers[2].kill();
+    expect_cells(
+        kunci_on(servers.urls(), {"status"}).out, "held",
+        {{"HOLDER", "unknown"}, {"STATE", "unknown"}, {"TIME LEFT", "unknown"}, {"SERVERS", "1 of 3"}});
 }
 
 TEST(Listing, leaves_out_what_kunci_keeps_beside_the_locks) {
@@ -111,7 +172,7 @@ TEST(Listing, names_the_process_that_keeps_a_lock_after_the_command_has_ended) {
             return contains(server.cli({"GET", "history:{lock:job}"}), "sleep");
         },
         60s));
-    EXPECT_PRED2(contains, kunci_on(server, {"status"}).out, "; kept by " + words);
+    expect_cells(kunci_on(server, {"status"}).out, "job", {{"KEPT BY", words}});
     EXPECT_PRED2(contains, kunci_on(server, {"status", "job"}).out,
                  words + ", which the command has left behind");
     EXPECT_EQ(kunci_on(server, {"status", "--json"}).document()["locks"][0]["kept_by"]["pid"], std::stoi(id));

@@ -132,6 +132,9 @@ TEST_F(Sharing, a_user_who_may_not_read_the_holders_makes_no_false_claim) {
     const Result result = kunci_on(url, {"status", "k"});
     EXPECT_TRUE(result.out.starts_with("k: shared, or held by")) << result.out;
     EXPECT_PRED2(contains, result.err, "cannot read the holders");
+    send("ACL SETUSER worker +scan");
+    expect_cells(kunci_on(url, {"status"}).out, "k",
+                 {{"HOLDER", "unknown"}, {"STATE", "held"}, {"WAITERS", "unknown"}});
     EXPECT_TRUE(kunci_on(url, {"status", "k", "--json"}).document()["locks"][0].at("holders").is_null());
     EXPECT_EQ(kunci_on(url, {"break", "k", "--yes"}).exit_code, 69);
     EXPECT_TRUE(locks_.refresh(reader, 1h));
@@ -168,7 +171,13 @@ TEST_F(Sharing, status_lists_the_holders_and_the_limit_but_no_secret) {
     for (const char* part : {" a, with ", " no label, with ", "1 place, after a release"})
         EXPECT_PRED2(contains, text, part);
     const std::string table = kunci_on(server_, {"status"}).out;
-    EXPECT_PRED2(contains, table, "2 holders (a, no label), 1 place kept taken, with a limit of 3");
+    expect_cells(table, "k",
+                 {{"HOLDER", "a, no label"},
+                  {"SINCE", "unknown"},
+                  {"STATE", "shared"},
+                  {"HOLDERS", "2"},
+                  {"LIMIT", "3"},
+                  {"RELEASED", "1"}});
 
     const json lock = status();
     const json expected{{"state", "held"}, {"holder", nullptr}, {"held_ms", nullptr},
@@ -181,6 +190,9 @@ TEST_F(Sharing, status_lists_the_holders_and_the_limit_but_no_secret) {
 
     ASSERT_TRUE(locks_.release(first) && locks_.release(second));
     EXPECT_EQ(status()["state"], "released");
+    expect_cells(
+        kunci_on(server_, {"status"}).out, "k",
+        {{"HOLDER", "-"}, {"SINCE", "-"}, {"STATE", "released"}, {"HOLDERS", "0"}, {"RELEASED", "1"}});
 }
 
 TEST_F(Sharing, status_counts_the_waiters_of_an_ordinary_lock) {
@@ -188,6 +200,8 @@ TEST_F(Sharing, status_counts_the_waiters_of_an_ordinary_lock) {
     const auto waiter = start("w", {"--wait-timeout", "1h"});
     ASSERT_TRUE(poll_until([&] { return status()["waiters"] == 1; }, 60s));
     EXPECT_EQ(status()["holders"][0]["label"], "a");
+    expect_cells(kunci_on(server_, {"status"}).out, "k",
+                 {{"HOLDER", "a"}, {"STATE", "held"}, {"WAITERS", "1"}});
     EXPECT_PRED2(contains, kunci_on(server_, {"status", "k"}).out, "\n  waiters             1\n");
     EXPECT_FALSE(contains(kunci_on(server_, {"status", "--key-prefix", ""}).out, "waiters"));
 }

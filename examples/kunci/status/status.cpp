@@ -9,6 +9,7 @@
 #include "../patience.hpp"
 #include "../server_set.hpp"
 #include "key_scan.hpp"
+#include "lock_table.hpp"
 
 #include <unistd.h>
 
