@@ -1,4 +1,4 @@
-# Completion of kunci for bash. The subcommands and options are those that the program itself tells.
+# Completion of kunci for bash. The subcommands and options come from the program's --help.
 # shellcheck shell=bash
 
 _kunci() {
@@ -6,7 +6,7 @@ _kunci() {
     COMPREPLY=()
     subcommands=$("${COMP_WORDS[0]}" --help 2>/dev/null | sed -n '/^Subcommands:/,$s/^  \([a-z]*\) .*/\1/p')
     for ((at = 1; at < COMP_CWORD; at++)); do
-        if [ -z "$subcommand" ]; then # options may stand before it
+        if [ -z "$subcommand" ]; then # options can come before it
             if grep -qxF -- "${COMP_WORDS[at]}" <<<"$subcommands"; then subcommand=${COMP_WORDS[at]}; fi
         elif [ "$subcommand" = run ] && [ "${COMP_WORDS[at]}" = -- ]; then # the rest is another command
             if declare -F _command_offset >/dev/null; then

@@ -10,6 +10,7 @@
 #include "command_line.hpp"
 #include "environment.hpp"
 #include "error_text.hpp"
+#include "help.hpp"
 #include "messages.hpp"
 #include "options.hpp"
 #include "passwords.hpp"
@@ -51,49 +52,64 @@ void add_time(CLI::App& app, const std::string& name, const std::string& help, k
 }
 
 void add_exit_code(CLI::App& app, const std::string& name, const std::string& help, int& value) {
-    app.add_option(name, value, help + " [" + std::to_string(value) + "]")
+    app.add_option(name, value, help + " [default: " + std::to_string(value) + "]")
         ->check(CLI::Range(0, 255).description(""))
         ->type_name("N");
 }
 
 void add_servers(CLI::App& app, ServerOptions& servers) {
     app.option_defaults()->group("Servers");
-    app.add_option("--redis", servers.urls, "Server; several for a quorum [$KUNCI_REDIS_URL]")
+    app.add_option("--redis", servers.urls,
+                   "Redis server; repeat it for a Redlock on several servers [default: $KUNCI_REDIS_URL]")
         ->type_name("URL")
         ->allow_extra_args(false);
-    app.add_option("--url-file", "Read the URLs from a file [$KUNCI_REDIS_URL_FILE]")->type_name("FILE");
-    app.add_option("--password-file", "The password for a URL without one [$KUNCI_REDIS_PASSWORD]")
+    app.add_option("--url-file",
+                   "Read the server URLs from this file, instead of --redis [default: $KUNCI_REDIS_URL_FILE]")
         ->type_name("FILE");
-    app.add_option("--key-prefix", servers.client.key_prefix, "Stands before KEY in Redis [lock:]")
+    app.add_option(
+           "--password-file",
+           "Read the password from this file, for URLs that have none [default: $KUNCI_REDIS_PASSWORD_FILE]")
+        ->type_name("FILE");
+    app.add_option("--key-prefix", servers.client.key_prefix,
+                   "Prefix of the lock keys in Redis [default: lock:]")
         ->type_name("TEXT");
-    add_time(app, "--operation-timeout", "The limit of a command to Redis [1s, repeated for 10s]",
+    add_time(app, "--operation-timeout", "Timeout of each Redis command [default: 1s, with retries for 10s]",
              [&servers](kunci::TimeSpan time) {
                  servers.client.operation_timeout = time;
                  if (time <= kunci::ClientOptions{}.operation_timeout)
                      servers.patience = {};  // the user is in a hurry
              });
     kunci::HiredisOptions& connection = servers.connection;
-    add_time(app, "--min-uptime", "So long a server must be up to have a vote [0]", connection.min_uptime);
-    app.add_option("--acknowledged-by", connection.acknowledged_by, "So many replicas must have a lock [0]")
+    add_time(
+        app, "--min-uptime",
+        "Use a server only after it has been up this long, in case a restart lost its locks [default: 0]",
+        connection.min_uptime);
+    app.add_option(
+           "--acknowledged-by", connection.acknowledged_by,
+           "Number of replicas that must acknowledge a lock before it counts as acquired [default: 0]")
         ->check(CLI::Range(0, 1000).description(""))
         ->type_name("N");
     const auto add_file = [&app](const char* name, const char* help, std::string& value) {
         app.add_option(name, value, help)->type_name("FILE");
     };
-    add_file("--tls-ca-file", "Authorities to trust [the system's]", connection.tls_ca_file);
-    add_file("--tls-cert-file", "Certificate to show to the server", connection.tls_cert_file);
-    add_file("--tls-key-file", "The key to that", connection.tls_key_file);
-    app.add_option("--tls-server-name", connection.tls_server_name, "Name in the server's certificate [host]")
+    add_file("--tls-ca-file",
+             "CA certificates to verify the server with, in PEM format [default: the system's]",
+             connection.tls_ca_file);
+    add_file("--tls-cert-file", "Client certificate, in PEM format", connection.tls_cert_file);
+    add_file("--tls-key-file", "Private key of the client certificate", connection.tls_key_file);
+    app.add_option("--tls-server-name", connection.tls_server_name,
+                   "Name to expect in the server's certificate [default: the host in the URL]")
         ->type_name("TEXT");
     app.add_flag("--sentinel-without-tls", connection.sentinel_without_tls,
-                 "TLS only to the master, not to its sentinels");
+                 "Use TLS for the master, but not for the sentinels");
     const auto set_map = [&connection](const Words& rules) {
         AddressMap map;
         for (const std::string& each : rules) map.add(each);
         connection.map_address = map;
     };
-    app.add_option_function<Words>("--map-address", set_map,
-                                   "Dial TO where a server announces FROM; repeatable")
+    app.add_option_function<Words>(
+           "--map-address", set_map,
+           "Connect to TO when a sentinel or a cluster announces the address FROM; may be repeated")
         ->type_name("FROM=TO")
         ->allow_extra_args(false);
     app.option_defaults()->group("Options");
@@ -123,60 +139,73 @@ void complete_servers(const CLI::App& app, ServerOptions& servers) {
 }
 
 CLI::Option& add_key(CLI::App& app, std::string& key) {
-    return *app.add_option("KEY", key, "The name of the lock")->type_name("")->required();
+    return *app.add_option("KEY", key, "Name of the lock")->type_name("")->required();
 }
 void add_json(CLI::App& app, bool& json) {
-    app.add_flag("--json", json, "Print JSON");
+    app.add_flag("--json", json, "Print the result as JSON");
 }
-
-/// Overrides the usage line, because CLI11 does not know about the command after the options.
-class RunHelp : public CLI::Formatter {
-  public:
-    std::string make_usage(const CLI::App* /*app*/, std::string /*name*/) const override {
-        return "Usage: kunci run KEY [OPTIONS] -- COMMAND [ARGUMENT...]\n"
-               "       kunci run KEY [OPTIONS] -c LINE\n";
-    }
-};
 
 void add_run(CLI::App& app, RunOptions& options) {
     app.formatter(std::make_shared<RunHelp>());
     add_key(app, options.key).required(false);  // `complete_run` reports a missing key
-    app.add_option("-c,--command", "A line for the shell, in place of COMMAND")->type_name("LINE");
-    add_time(app, "--ttl", "How long the lock outlives this machine [30s]", options.lock.ttl);
-    add_time(app, "--wait-timeout", "How long to wait for the lock [0; with --restart, unlimited]",
+    app.add_option("-c,--command", "Run LINE with the shell, instead of COMMAND")->type_name("LINE");
+    add_time(app, "--ttl",
+             "Time until the lock expires if this machine dies; it is refreshed while the command runs "
+             "[default: 30s]",
+             options.lock.ttl);
+    add_time(app, "--wait-timeout",
+             "How long to wait if the lock is taken [default: 0; unlimited with --restart]",
              options.lock.wait_timeout);
-    add_time(app, "--retry-interval", "The longest time between two polls [50ms]",
+    add_time(app, "--retry-interval",
+             "Longest pause between attempts to acquire the lock, when first in the queue [default: 50ms]",
              options.lock.retry_interval);
-    add_time(app, "--hold-at-least", "Keep it so long, however soon the command ends [0]",
+    add_time(app, "--hold-at-least",
+             "Keep the lock at least this long, even if the command ends sooner [default: 0]",
              options.lock.hold_at_least);
-    add_time(app, "--lock-delay", "Keep it so much longer than the ttl if this machine dies [0]",
+    add_time(app, "--lock-delay",
+             "Extra time, after the TTL, for which the lock stays taken if this machine dies [default: 0]",
              options.lock.lock_delay);
-    app.add_flag("--shared", options.lock.shared, "Run beside other commands that have this option");
+    app.add_flag("--shared", options.lock.shared,
+                 "Take a shared (read) lock, which other commands with --shared can hold at the same time");
     const auto set_limit = [&options](const std::string& text) {  // CLI11 would read 010 as 8
         options.lock.limit = kunci::detail::whole_number<std::int64_t>(text).value_or(0);
         if (*options.lock.limit < 1 || *options.lock.limit > 1'000'000'000)
             throw CLI::ValidationError{"--limit", "it must be a number from 1 to 1000000000"};
     };
-    app.add_option_function<std::string>("--limit", set_limit,
-                                         "At most so many run at once [1; with --shared, unlimited]")
+    app.add_option_function<std::string>(
+           "--limit", set_limit,
+           "Let up to N commands hold the lock at once, as a semaphore [default: 1; unlimited with --shared]")
         ->type_name("N");
-    add_time(app, "--max-hold", "End the command after so long [unlimited]",
+    add_time(app, "--max-hold", "Terminate the command if it runs longer than this [default: unlimited]",
              [&options](kunci::TimeSpan time) { options.lock.max_hold = time; });
-    add_time(app, "--once-per", "Run once per period on all machines: 1m, 1h, 1d", options.once_per);
+    add_time(app, "--once-per", "Run only once per period, such as 1h or 1d, across all machines",
+             options.once_per);
     app.add_flag("--retry-failed", options.retry_failed,
-                 "With --once-per: a run that failed or died does not count");
-    app.add_flag("--restart", options.restart, "Wait again when the command or the lock ends");
-    add_time(app, "--warn-after", "Report a holder that takes longer [1d, or 10 times the usual]",
+                 "With --once-per: allow another run in the same period if the last one failed or crashed");
+    app.add_flag(
+        "--restart", options.restart,
+        "When the command exits or the lock is lost, wait for the lock and run it again (leader election)");
+    add_time(app, "--warn-after",
+             "Warn if another process has held the lock longer than this [default: 1d, or 10 times the usual "
+             "run time]",
              [&options](kunci::TimeSpan time) { options.warn_after = time; });
-    add_time(app, "--grace", "SIGTERM comes so long before the lock ends [ttl / 4]",
+    add_time(app, "--grace",
+             "If the lock cannot be refreshed, send SIGTERM to the command this long before the lock expires "
+             "[default: a quarter of the TTL]",
              [&options](kunci::TimeSpan time) { options.grace = time; });
     app.add_flag_callback(
-        "--no-fencing", [&options] { options.lock.fencing = false; }, "Do without KUNCI_FENCING_TOKEN");
-    app.add_option("--label", options.servers.client.label, "The holder's name [host:process]")
+        "--no-fencing", [&options] { options.lock.fencing = false; },
+        "Do not request a fencing token; the command gets no $KUNCI_FENCING_TOKEN");
+    app.add_option("--label", options.servers.client.label,
+                   "Name of this holder, as shown by kunci status [default: HOST:PID]")
         ->type_name("TEXT");
-    add_exit_code(app, "--busy-exit-code", "When somebody else has the lock", options.busy_exit_code);
-    add_exit_code(app, "--trouble-exit-code", "When Redis cannot be used", options.trouble_exit_code);
-    add_exit_code(app, "--lost-exit-code", "When the lock was lost meanwhile", options.lost_exit_code);
+    add_exit_code(app, "--busy-exit-code",
+                  "Exit code if the lock is taken, or the command has already run in this period",
+                  options.busy_exit_code);
+    add_exit_code(app, "--trouble-exit-code", "Exit code if Redis is unreachable or returns an error",
+                  options.trouble_exit_code);
+    add_exit_code(app, "--lost-exit-code", "Exit code if the lock is lost while the command runs",
+                  options.lost_exit_code);
 }
 
 /// Returns the names of all subcommands and their options.
@@ -202,32 +231,34 @@ class Subcommands {
         : app_{app}, run_app_{add(app, "run", "Run a command while holding a lock", run_, run)} {
         add_run(run_app_, run_);
 
-        CLI::App& status_app = add(
-            app, "status", "List the held locks and the last runs, or tell of some locks", status_, status);
-        status_app.add_option("KEY", status_.keys, "The names of the locks [all that are held]")
+        CLI::App& status_app =
+            add(app, "status", "Show who holds locks, and when jobs last ran", status_, status);
+        status_app.add_option("KEY", status_.keys, "Locks to show in detail [default: list all held locks]")
             ->type_name("");
         status_app
             .add_option("--limit", status_.limit,
-                        "Without KEY: the most locks, and the most jobs, to list [100]")
+                        "Without KEY: list at most N locks and N jobs [default: 100]")
             ->check(CLI::Range(1, 1'000'000).description(""))
             ->type_name("N");
-        status_app.add_flag("--watch", status_.watch, "Show it again each second, until interrupted");
+        status_app.add_flag("--watch", status_.watch, "Update the output every second until interrupted");
         add_json(status_app, status_.json);
 
-        CLI::App& release_app = add(app, "release", "Release a lock whose token you have", release_, release);
+        CLI::App& release_app =
+            add(app, "release", "Release a lock, given its holder's token", release_, release);
         add_key(release_app, release_.key);
-        release_app.add_option("--token", release_.token, "The token that it was acquired with")
+        release_app.add_option("--token", release_.token, "Token that the holder got with the lock")
             ->type_name("TOKEN")
             ->required();
         add_json(release_app, release_.json);
 
-        CLI::App& break_app = add(app, "break", "Take a lock away from all its holders", break_, break_lock);
+        CLI::App& break_app =
+            add(app, "break", "Release a lock by force, whoever holds it", break_, break_lock);
         add_key(break_app, break_.key);
-        break_app.add_flag("-y,--yes", break_.yes, "Do not ask");
+        break_app.add_flag("-y,--yes", break_.yes, "Do not ask for confirmation");
         add_json(break_app, break_.json);
 
         CLI::App& doctor_app =
-            add(app, "doctor", "Check whether the servers are fit for locks", doctor_, doctor);
+            add(app, "doctor", "Check that the servers are set up well for locks", doctor_, doctor);
         add_json(doctor_app, doctor_.json);
     }
 
@@ -288,9 +319,15 @@ class Subcommands {
         CLI::App& added = *app.add_subcommand(name, help);
         add_servers(added, options.servers);
         added.footer(
-            "With Redis Cluster: --redis redis+cluster://HOST,HOST,HOST\n"
-            "With Redis Sentinel: --redis redis+sentinel://HOST,HOST,HOST/MASTER-NAME\n"
-            "The sentinels' own login: $KUNCI_SENTINEL_USER, $KUNCI_SENTINEL_PASSWORD");
+            "A TIME is a number with a unit, such as 500ms, 30s or 1h30m.\n"
+            "\n"
+            "URLs:\n"
+            "  One server   redis://[USER:PASSWORD@]HOST[:PORT][/DB], or rediss:// for TLS\n"
+            "  Cluster      redis+cluster://HOST,HOST,HOST\n"
+            "  Sentinel     redis+sentinel://HOST,HOST,HOST/MASTER-NAME\n"
+            "\n"
+            "The password can also be given in $KUNCI_REDIS_PASSWORD. To log in to sentinels,\n"
+            "set $KUNCI_SENTINEL_USER and $KUNCI_SENTINEL_PASSWORD. See man kunci for more.");
         added.callback([this, &added, &options, act] {
             complete_servers(added, options.servers);
             work_ = [&options, act] { return act(options); };
@@ -312,12 +349,14 @@ class Subcommands {
 
 int main(int argc, char** argv) {
     detach({STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}, true);
-    CLI::App app{"Distributed locks on Redis, for shells and crontabs", "kunci"};
+    CLI::App app{"Distributed locks on Redis, for shell scripts and cron jobs", "kunci"};
+    app.formatter(std::make_shared<Help>());
     app.set_version_flag("--version", std::string{"kunci "} + KUNCI_VERSION_STRING);
     app.require_subcommand(1);
     Subcommands subcommands{app};
     app.footer(
-        "Options may stand before or behind the subcommand. See kunci SUBCOMMAND --help, and man kunci.");
+        "Options can go before or after the subcommand.\n"
+        "See kunci SUBCOMMAND --help for its options, and man kunci for the manual.");
     try {
         subcommands.parse(std::span{argv, static_cast<std::size_t>(argc)}.subspan(argc > 0 ? 1 : 0));
         const int code = subcommands.work();

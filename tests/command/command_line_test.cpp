@@ -7,6 +7,7 @@
 
 #include <chrono>
 #include <random>
+#include <sstream>
 #include <string>
 #include <utility>
 #include <vector>
@@ -157,6 +158,28 @@ TEST(CommandLine, gives_help_however_it_is_asked_for) {
     EXPECT_TRUE(contains(help({"run", "--help"}), "--once-per"));
     EXPECT_EQ(help({"help", "run"}), help({"run", "--help"}));
     EXPECT_TRUE(help({"--version"}).starts_with("kunci "));
+}
+
+TEST(CommandLine, has_help_that_fits_a_terminal) {
+    for (const Arguments& arguments :
+         {Arguments{"help"}, Arguments{"help", "run"}, Arguments{"help", "status"},
+          Arguments{"help", "release"}, Arguments{"help", "break"}, Arguments{"help", "doctor"}}) {
+        const std::string help = result_of(Program{arguments, {}}).out;
+        EXPECT_PRED2(contains, help, "man kunci");
+        std::istringstream lines{help};
+        for (std::string line; std::getline(lines, line);) EXPECT_LE(line.size(), 80U) << line;
+    }
+}
+
+TEST(CommandLine, has_help_that_explains_options_in_the_usual_words) {
+    std::istringstream words{result_of(Program{{"help", "run"}, {}}).out};
+    std::string help;
+    for (std::string word; words >> word;) help += word + ' ';
+    for (const char* part : {"--tls-key-file FILE Private key of the client certificate ",
+                             "--min-uptime TIME Use a server only after it has been up this long,",
+                             "--shared Take a shared (read) lock", "[default: $KUNCI_REDIS_URL_FILE]",
+                             "[default: 75]", "A TIME is a number with a unit"})
+        EXPECT_PRED2(contains, help, part);
 }
 
 TEST(CommandLine, takes_times_as_people_write_them) {
