@@ -135,5 +135,5 @@ function(kunci_add_test name)
     add_test(NAME ${name} COMMAND ${with_redis} ${arg_COMMAND})
     # Whatever server that names, it is not there for tests.
     set_tests_properties(${name} PROPERTIES LABELS ${arg_LABEL} TIMEOUT ${KUNCI_HANG_LIMIT}
-        ENVIRONMENT_MODIFICATION "KUNCI_REDIS_URL=unset:")
+        ENVIRONMENT_MODIFICATION "KUNCI_REDIS_URL=unset:;KUNCI_REDIS_URL_FILE=unset:")
 endfunction()

@@ -23,12 +23,12 @@ void send_notifications(const std::stop_token& lost) {
 }
 
 // [daily_job]
-bool daily_job(const char* url) {
-    kunci::DistributedLock locks{kunci::HiredisConnection{url}};
-    auto guard = locks.try_lock("daily-notif", {.ttl = 30s, .hold_at_least = 10s});
-    if (!guard) return false;                 // another server runs it, or did so just now
-    send_notifications(guard->stop_token());  // the token stops if the lock is lost
-    return guard->held();
+/// Returns false if another server runs the job, or did so just now. Throws kunci::LeaseLost after a loss.
+bool daily_job(kunci::LockOperations& locks) {
+    return locks.try_with_lock("daily-notif", {.ttl = 30s, .hold_at_least = 10s},
+                               [](const std::stop_token& lost) {
+                                   send_notifications(lost);  // the token stops if the lock is lost
+                               });
 }
 // [/daily_job]
 
@@ -42,7 +42,8 @@ int main(int argc, char** argv) {
         std::vector<std::jthread> servers;
         for (int i = 0; i < 3; ++i) {
             servers.emplace_back([&] {
-                if (daily_job(url)) {
+                kunci::RedisLock locks{url};
+                if (daily_job(locks)) {
                     ++ran;
                 } else {
                     ++skipped;

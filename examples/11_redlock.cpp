@@ -27,8 +27,10 @@ void work(kunci::Duration length, const std::stop_token& lost) {
 
 int main(int argc, char** argv) {
     const std::vector<std::string> urls(argv + 1, argv + argc);
+    const kunci::TimeSpan longest_ttl = 0s;  // only because these servers have just been started
     // [redlock]
-    kunci::Redlock<kunci::HiredisConnection> locks{urls};  // an odd number; more than half must be there
+    // An odd number of servers. One that has restarted may have lost its locks, so it must not vote at once.
+    kunci::Redlock locks{urls, {.min_uptime = longest_ttl}};
     auto guard = locks.lock("payment:42", {.ttl = 5s, .wait_timeout = 2s});
     // [/redlock]
     std::printf("payment:42 is locked; stop two servers, and press Enter\n");
@@ -38,7 +40,7 @@ int main(int argc, char** argv) {
     work(guard.remaining(), guard.stop_token());  // without the others' refreshes the lock would end with it
     const bool held = guard.held();
     const bool released = guard.release();
-    const bool again = locks.try_lock("payment:42").has_value();
+    const bool again = locks.try_with_lock("payment:42", {}, [] {});
     std::printf("with two servers less: still held: %d, released: %d, locked again: %d\n", held, released,
                 again);
     return held && released && again ? 0 : 1;

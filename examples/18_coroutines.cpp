@@ -30,15 +30,14 @@ asio::awaitable<void> daily_job(kunci::AsyncDistributedLock& locks) {
 }
 // [/job]
 
-void rethrow(const std::exception_ptr& thrown) {
-    if (thrown) std::rethrow_exception(thrown);
-}
-
 }  // namespace
 
 int main(int argc, char** argv) {
     const char* url = argc > 1 ? argv[1] : "redis://127.0.0.1:6379/0";
     // [client]
+    const auto rethrow = [](const std::exception_ptr& thrown) {  // asio::detached would hide a failure
+        if (thrown) std::rethrow_exception(thrown);
+    };
     asio::io_context context;
     kunci::AsyncDistributedLock locks{context.get_executor(), kunci::HiredisConnection{url}};
     asio::co_spawn(context, daily_job(locks), rethrow);

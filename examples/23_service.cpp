@@ -29,20 +29,20 @@ asio::awaitable<void> consume(std::string queue) {
     while (true) co_await sleep_for(100ms);  // stands for the wait for a message
 }
 
-void rethrow(const std::exception_ptr& thrown) {
-    if (thrown) std::rethrow_exception(thrown);
-}
-
 }  // namespace
 
 // [service]
+void rethrow(const std::exception_ptr& thrown) {  // asio::detached would hide a failure
+    if (thrown) std::rethrow_exception(thrown);
+}
+
 asio::awaitable<void> serve(kunci::AsyncDistributedLock& locks, std::string queue) {
     while (true) {
         try {
             co_await locks.with_lock(queue, {.ttl = 30s, .wait_timeout = 1h}, consume(queue));
         } catch (const std::system_error& error) {
             if (error.code() == kunci::Errc::cancelled) co_return;  // by shutdown()
-            std::printf("%s: %s\n", queue.c_str(), error.what());
+            std::fprintf(stderr, "%s: %s\n", queue.c_str(), error.what());
         }
         co_await sleep_for(1s);
     }

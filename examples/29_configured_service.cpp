@@ -18,7 +18,6 @@
 #include <stop_token>
 #include <string>
 #include <thread>
-#include <utility>
 
 using namespace std::chrono_literals;
 
@@ -31,23 +30,25 @@ std::unique_ptr<kunci::LockOperations> connect(const std::string& secret_file,
     if (!file) throw std::runtime_error("cannot read " + secret_file);
     std::ostringstream urls;  // one URL for one server, or three or five for a Redlock
     urls << file.rdbuf();
-    auto servers = kunci::hiredis_connections(urls.str(), {.min_uptime = kunci::parse_time(min_uptime)});
-    return kunci::make_lock_client(std::move(servers), {.label = "mailer"});
+    return kunci::make_lock_client(urls.str(), {.min_uptime = kunci::parse_time(min_uptime)},
+                                   {.label = "mailer"});
 }
 // [/configured]
 
-void consume(kunci::LockOperations& locks, const std::string& queue, const std::stop_token& shutdown) try {
-    const kunci::LockOptions options{.ttl = 30s, .cancel = shutdown};
-    locks.run_as_leader(queue, options, [&](const std::stop_token& step_down) {
-        std::printf("consuming %s\n", queue.c_str());
-        while (!step_down.stop_requested()) std::this_thread::sleep_for(100ms);  // stands for one message
-    });
-} catch (...) {
-    ::kill(::getpid(), SIGTERM);  // ends the service, which then reports the error
-    throw;
+void consume(const std::string& queue, const std::stop_token& step_down) {
+    std::printf("consuming %s\n", queue.c_str());
+    while (!step_down.stop_requested()) std::this_thread::sleep_for(100ms);  // stands for one message
 }
 
 // [signals]
+void lead(kunci::LockOperations& locks, const std::string& queue, const std::stop_token& shutdown) try {
+    locks.run_as_leader(queue, {.ttl = 30s, .cancel = shutdown},
+                        [&](const std::stop_token& step_down) { consume(queue, step_down); });
+} catch (...) {
+    ::kill(::getpid(), SIGTERM);  // or the service would live on in silence, and never lead
+    throw;
+}
+
 void serve(const std::string& secret_file, const std::string& min_uptime) {
     sigset_t signals;
     sigemptyset(&signals);
@@ -57,14 +58,13 @@ void serve(const std::string& secret_file, const std::string& min_uptime) {
 
     const auto locks = connect(secret_file, min_uptime);
     std::stop_source shutdown;
-    auto mail = std::async(std::launch::async, [&] { consume(*locks, "mail", shutdown.get_token()); });
-    auto invoices =
-        std::async(std::launch::async, [&] { consume(*locks, "invoices", shutdown.get_token()); });
+    auto mail = std::async(std::launch::async, [&] { lead(*locks, "mail", shutdown.get_token()); });
+    auto invoices = std::async(std::launch::async, [&] { lead(*locks, "invoices", shutdown.get_token()); });
 
     int received = 0;
     ::sigwait(&signals, &received);
     shutdown.request_stop();  // cancels the waits, and tells the leaders to step down
-    mail.get();
+    mail.get();               // throws what has ended a leader
     invoices.get();
 }
 // [/signals]
