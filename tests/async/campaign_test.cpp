@@ -37,7 +37,8 @@ class AsyncCampaign : public ::testing::Test {
         ASSERT_TRUE(loop_.run_until([&] { return std::ranges::all_of(lanes, &Job::has_ended); }, 9min));
         const TimePoint end = SteadyClock::now();
         const Job other_work = loop_.spawn(sleep_for(1h));  // keys on a minority are not worth running for
-        ASSERT_TRUE(loop_.run_until([&] { return keys_left().empty(); })) << keys_left();
+        // If the last waiter leaves while the lock is held, the hash of its queue stays until it expires, in 15 s.
+        ASSERT_TRUE(loop_.run_until([&] { return keys_left().empty(); }, 20s + slack)) << keys_left();
         report("no key after the last operation", SteadyClock::now() - end);
 
         // A lock that is still refreshed would keep the loop busy.
