@@ -193,7 +193,8 @@ awaitable<void> default_arguments_of_awaited_calls(Locks& locks) {
 }
 
 awaitable<void> default_arguments_of_the_test_kit(Locks& /*locks*/) {
-    kunci::testing::FaultPlan faults;
+    kunci::testing::ManualClock clock;
+    kunci::testing::FaultPlan faults{clock};
     (co_await awaited(&faults))->drop_request();
     (co_await awaited(&faults))->drop_reply();
     (co_await awaited(&faults))->hold_request();
