@@ -129,11 +129,15 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
         std::stop_token stop_token() override { return tenure_->stop_token(); }
         FencingToken fencing_token() const override { return tenure_->fencing_token(); }
         LockToken token() override { return tenure_->token(); }
+        bool was_lost() override { return was_gone_ || tenure_->was_lost(); }
+        LeaseLost explain_loss() override { return tenure_->explain_loss(); }
 
         bool release(std::error_code* error) override {
             const auto call = std::make_shared<Call>(error);
+            const bool was_held = remaining() > Duration::zero();
             loop_->engine_->release(call, tenure_);
             loop_->await(*call);
+            was_gone_ |= was_held && !call->error && !call->was_ours;
             return call->report(error);
         }
         kunci::detail::Releases release_all(std::span<const std::shared_ptr<HeldLock>> locks,
@@ -161,6 +165,7 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
         const std::shared_ptr<SimulatedLoop> loop_;
         const std::shared_ptr<AsyncTenure> tenure_;
         std::optional<std::stop_callback<std::function<void()>>> link_;
+        bool was_gone_ = false;
     };
 
     [[nodiscard]] std::shared_ptr<Call> acquire(std::string_view key, const LockOptions& options,
