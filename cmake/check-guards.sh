@@ -15,18 +15,27 @@ guard="hasCanonicalType(hasDeclaration(decl($guard)))"
 optional="classTemplateSpecializationDecl(hasName(\"::std::optional\"), hasTemplateArgument(0, refersToType(qualType($guard))))"
 of_guard="hasType(qualType(anyOf($guard, hasCanonicalType(hasDeclaration($optional)))))"
 # Clang binds each new guard to a temporary. That is no mistake if the guard is moved on, or released by hand.
-new_guard="expr($of_guard, anyOf(cxxBindTemporaryExpr(), coawaitExpr()))"
-temporary="ignoringParenImpCasts($new_guard)"
+made='cxxBindTemporaryExpr(has(callExpr(unless(callee(functionDecl(isInStdNamespace()))))))'
+new="expr($of_guard, anyOf($made, coawaitExpr()))"
+content="expr(anyOf(cxxOperatorCallExpr(hasOverloadedOperatorName(\"*\"), hasArgument(0, ignoringParenImpCasts($new))),"
+content+=" cxxMemberCallExpr(callee(namedDecl(hasName(\"value\"))), on($new))))"
+unnamed="expr(anyOf($new, $content))"
+temporary="ignoringParenImpCasts($unnamed)"
 questions='"has_value", "held", "remaining", "valid_until", "stop_token", "fencing_token", "token"'
 asked="cxxMemberCallExpr(callee(decl(anyOf(cxxConversionDecl(), namedDecl(hasAnyName($questions))))), on($temporary))"
 compared="cxxOperatorCallExpr(hasAnyOverloadedOperatorName(\"==\", \"!=\", \"->\"), hasAnyArgument($temporary))"
+ignored="cxxOperatorCallExpr(hasArgument(0, declRefExpr(to(varDecl(hasName(\"::std::ignore\"))))), hasArgument(1, $temporary))"
 dropped="explicitCastExpr(hasDestinationType(voidType()), hasSourceExpression($temporary))"
-statement="exprWithCleanups(has($new_guard), hasParent(stmt(unless(anyOf(expr(), returnStmt(), declStmt())))))"
+statement="exprWithCleanups(has($unnamed), hasParent(stmt(unless(anyOf(expr(), returnStmt(), declStmt())))))"
+dangling="exprWithCleanups(has(expr(ignoringParenImpCasts($content))), hasParent(varDecl(hasType(referenceType()))))"
 mistake="expr(unless(isExpansionInSystemHeader()), unless(isExpansionInFileMatching(\"include/kunci/\")),"
-mistake+=" anyOf($asked, $compared, $dropped, $statement))"
+mistake+=" anyOf($asked, $compared, $ignored, $dropped, $statement, $dangling))"
 
-if ! said=$(LC_ALL=C "${CLANG_QUERY:-clang-query}" --extra-arg=-w -c 'set output diag' -c "match $mistake" "$@" 2>&1) ||
-    grep -qE '(^|: )(fatal )?error: ' <<<"$said" || ! grep -qE '^[0-9]+ match' <<<"$said"; then
+# Asio turns its coroutines off for some clangs, though the project's own compiler has them.
+options=(--extra-arg={-w,-D{,BOOST_}ASIO_HAS_{CO_AWAIT,STD_COROUTINE}=1} -c 'set output diag' -c "match $mistake")
+said=$(LC_ALL=C "${CLANG_QUERY:-clang-query}" "${options[@]}" "$@" 2>&1) || said+=$'\nerror: clang-query has failed'
+said=$(grep -v '^error: unknown argument' <<<"$said" || true) # a flag of g++, such as -fcoroutines
+if grep -qE '(^|: )(fatal )?error: ' <<<"$said" || ! grep -qE '^[0-9]+ match' <<<"$said"; then
     printf '%s\n' "$said" >&2
     exit 2
 fi

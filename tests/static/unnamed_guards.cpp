@@ -5,22 +5,27 @@
 #include <mutex>
 #include <optional>
 #include <stop_token>
+#include <tuple>
 #include <utility>
 #include <vector>
 
 void work();
 
 void blocking_mistakes(kunci::LockOperations& locks) {
-    if (locks.try_lock("job")) work();                            // mistake
-    if (!locks.try_lock("job")) return;                           // mistake
-    if (locks.try_lock("job").has_value()) work();                // mistake
-    if (locks.try_lock("job") != std::nullopt) work();            // mistake
-    if (locks.try_lock("job")->held()) work();                    // mistake
-    if (locks.lock("job").held()) work();                         // mistake
-    while (!(locks.try_lock_all({"a", "b"}))) work();             // mistake
-    const std::stop_token lost = locks.lock("job").stop_token();  // mistake
-    static_cast<void>(locks.lock("job"));                         // mistake
-    if (!lost.stop_requested() && locks.try_lock("job")) work();  // mistake
+    if (locks.try_lock("job")) work();                               // mistake
+    if (!locks.try_lock("job")) return;                              // mistake
+    if (locks.try_lock("job").has_value()) work();                   // mistake
+    if (locks.try_lock("job") != std::nullopt) work();               // mistake
+    if (locks.try_lock("job")->held()) work();                       // mistake
+    if (locks.lock("job").held()) work();                            // mistake
+    while (!(locks.try_lock_all({"a", "b"}))) work();                // mistake
+    const std::stop_token lost = locks.lock("job").stop_token();     // mistake
+    static_cast<void>(locks.lock("job"));                            // mistake
+    std::ignore = locks.lock("job");                                 // mistake
+    locks.try_lock("job").value();                                   // mistake
+    const auto& dangling = *locks.try_lock("job");                   // mistake
+    if ((*locks.try_lock("job")).held() && dangling.held()) work();  // mistake
+    if (!lost.stop_requested() && locks.try_lock("job")) work();     // mistake
 }
 
 template <typename Locks>
@@ -41,6 +46,8 @@ std::optional<kunci::LockGuard> blocking_uses(kunci::LockOperations& locks,
     if (guard && guard->held()) work();
     guard = locks.try_lock("job");
     if ((guard = locks.try_lock("job"))) work();
+    std::exchange(guard, std::nullopt);
+    const auto taken = locks.try_lock("job").value();
     const auto& extended = locks.lock("job");
     if (extended.held()) kept.push_back(locks.lock("job"));
     kept.push_back(locks.try_lock("job").value());
