@@ -1,4 +1,4 @@
-// A whole service: it works under locks until SIGTERM or SIGINT comes, and then leaves no lock behind.
+// A whole service: it leads until SIGTERM or SIGINT comes, and then leaves no lock behind.
 // Usage: 23_service <url>. examples/with_sigterm starts a server, and sends the signal.
 #include <kunci/asio.hpp>
 #include <kunci/hiredis.hpp>
@@ -32,35 +32,32 @@ asio::awaitable<void> consume(std::string queue) {
 }  // namespace
 
 // [service]
-void rethrow(const std::exception_ptr& thrown) {  // asio::detached would hide a failure
-    if (thrown) std::rethrow_exception(thrown);
-}
-
-asio::awaitable<void> serve(kunci::AsyncDistributedLock& locks, std::string queue) {
-    while (true) {
-        try {
-            co_await locks.with_lock(queue, {.ttl = 30s, .wait_timeout = 1h}, consume(queue));
-        } catch (const std::system_error& error) {
-            if (error.code() == kunci::Errc::cancelled) co_return;  // by shutdown()
-            std::fprintf(stderr, "%s: %s\n", queue.c_str(), error.what());
-        }
-        co_await sleep_for(1s);
-    }
-}
-
-asio::awaitable<void> end_on_signal(asio::signal_set& signals, kunci::AsyncDistributedLock& locks) {
-    co_await signals.async_wait(asio::use_awaitable);
-    const bool is_clean = co_await locks.shutdown();
-    std::puts(is_clean ? "all locks are released" : "some locks stay until their ttl ends");
-}
-
 int main(int argc, char** argv) {
     const char* url = argc > 1 ? argv[1] : "redis://127.0.0.1:6379/0";
     asio::io_context context;
-    asio::signal_set signals{context, SIGTERM, SIGINT};
     kunci::AsyncDistributedLock locks{context.get_executor(), kunci::HiredisConnection{url}};
-    for (const char* queue : {"mail", "invoices"}) asio::co_spawn(context, serve(locks, queue), rethrow);
-    asio::co_spawn(context, end_on_signal(signals, locks), rethrow);
+    asio::signal_set signals{context, SIGTERM, SIGINT};
+    signals.async_wait([&](asio::error_code /*cancelled*/, int /*signal*/) {
+        locks.shutdown([](std::error_code /*error*/, bool is_clean) {
+            std::puts(is_clean ? "all locks are released" : "some locks stay until their ttl ends");
+        });
+    });
+
+    int exit_code = 0;
+    const auto on_end = [&](const std::exception_ptr& thrown) {
+        signals.cancel();  // whatever ends a leader ends the service, or that would live on in silence
+        try {
+            if (thrown) std::rethrow_exception(thrown);
+        } catch (const std::exception& error) {
+            std::fprintf(stderr, "%s\n", error.what());
+            exit_code = 1;
+        }
+    };
+    for (const char* queue : {"mail", "invoices"}) {
+        const auto work = [queue] { return consume(queue); };
+        asio::co_spawn(context, locks.run_as_leader(queue, {.ttl = 30s}, work), on_end);
+    }
     context.run();
+    return exit_code;
 }
 // [/service]

@@ -41,12 +41,13 @@ void consume(const std::string& queue, const std::stop_token& step_down) {
 }
 
 // [signals]
-void lead(kunci::LockOperations& locks, const std::string& queue, const std::stop_token& shutdown) try {
+void lead(kunci::LockOperations& locks, const std::string& queue, const std::stop_token& shutdown) {
+    struct EndsService {  // whatever ends a leader ends the service, or that would live on in silence
+        ~EndsService() { ::kill(::getpid(), SIGTERM); }
+    };
+    const EndsService at_the_end;
     locks.run_as_leader(queue, {.ttl = 30s, .cancel = shutdown},
                         [&](const std::stop_token& step_down) { consume(queue, step_down); });
-} catch (...) {
-    ::kill(::getpid(), SIGTERM);  // or the service would live on in silence, and never lead
-    throw;
 }
 
 void serve(const std::string& secret_file, const std::string& min_uptime) {
