@@ -56,7 +56,8 @@ class LockGuard {
     ///
     /// If the lock was lost, the loss is reported before the destructor returns. The destructor therefore
     /// waits for the stop callbacks. It also waits for the observer, if that is handling a refresh of this
-    /// lock. These callbacks must not wait for the destructor.
+    /// lock. These callbacks must not wait for the destructor. If several stop callbacks destroy their guards at once,
+    /// the observer may hear of a loss later, at the latest in the destructor of the lock client.
     ~LockGuard() {
         if (tenure_) abandon({});
     }

@@ -8,7 +8,9 @@
 #include <atomic>
 #include <barrier>
 #include <chrono>
+#include <functional>
 #include <latch>
+#include <list>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -416,6 +418,28 @@ TEST(LockGuard, tells_its_loss_at_its_end_though_the_observer_is_stuck_in_an_ear
     is_destroyed.wait();
     EXPECT_EQ(observer.losses, 3);
     observer.go_on.count_down();
+}
+
+TEST(LockGuard, keeps_only_one_of_the_callbacks_that_destroy_their_guards_in_a_stuck_observer) {
+    constexpr int count = 50;
+    kunci::testing::ManualClock clock;
+    kunci::testing::InMemoryServer server{clock};
+    StuckAtFirstLoss observer;
+    std::vector<std::optional<LockGuard>> guards(count);
+    std::list<std::stop_callback<std::function<void()>>> callbacks;
+    std::atomic<int> destroyed = 0;
+    {
+        kunci::DistributedLock locks{server.connect(), clock, {.observer = &observer}};
+        for (std::optional<LockGuard>& each : guards) {
+            each.emplace(locks.lock("first", {.ttl = 1s, .auto_refresh = false, .shared = true}));
+            callbacks.emplace_back(each->stop_token(), [&] { each.reset(), ++destroyed; });
+        }
+        clock.advance(1s);
+        while (destroyed < count - 1) std::this_thread::yield();
+        EXPECT_LE(observer.losses, 2) << "one callback, and the thread for events";
+        observer.go_on.count_down();
+    }
+    EXPECT_EQ(observer.losses, count);
 }
 
 // ---- its token ----

@@ -84,6 +84,12 @@ class CallbackExecutor {
         cancel_and_wait(callback);
     }
 
+    /// Like `finish`, for all callbacks.
+    void finish_all() {
+        while (const std::shared_ptr<Callback> queued = state_->dequeue_first()) queued->run();
+        await_all();
+    }
+
     /// Removes `callback` from the queue if it has not started. Does not wait.
     void cancel(Callback& callback) { static_cast<void>(state_->dequeue(callback)); }
     /// Like `cancel`, but also waits until no other worker runs `callback`.
@@ -131,6 +137,10 @@ class CallbackExecutor {
         [[nodiscard]] std::shared_ptr<Callback> dequeue(Callback& callback) {
             const std::lock_guard lock{mutex};
             return take(callback);
+        }
+        [[nodiscard]] std::shared_ptr<Callback> dequeue_first() {
+            const std::lock_guard lock{mutex};
+            return queue.empty() ? nullptr : take(queue.front());
         }
 
         void start_or_run_here() noexcept {

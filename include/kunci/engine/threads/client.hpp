@@ -56,18 +56,18 @@ class ThreadClient final : public tasks::Client, tasks::WatchedNodes::Listener {
     /// Does not wait if called from a callback: another callback may be waiting for this one, for example in
     /// `std::call_once`.
     void await_callbacks() {
+        is_kept_only_by_guards_ = true;
         if (on_background_thread) return;
         const os::CancellationDeferred deferred;
         Helpers* helpers = helpers_.find();
         if (helpers == nullptr) return;
         helpers->loss_timer->await_poll();
         helpers->stop_executor.await_all();
-        helpers->loss_executor.await_all();
+        helpers->loss_executor.finish_all();
         helpers->refresh_executor.await_all();
     }
 
-    /// Call when the lock object is gone.
-    void leave_to_guards() noexcept { is_kept_only_by_guards_ = true; }
+    /// Whether the lock object is gone, or is about to go.
     [[nodiscard]] bool is_kept_only_by_guards() const noexcept { return is_kept_only_by_guards_; }
 
     [[nodiscard]] tasks::LossTimer& loss_timer() override { return *helpers_.get().loss_timer; }
@@ -86,6 +86,9 @@ class ThreadClient final : public tasks::Client, tasks::WatchedNodes::Listener {
     [[nodiscard]] CallbackExecutor& stop_executor() { return helpers_.get().stop_executor; }
     [[nodiscard]] CallbackExecutor& loss_executor() { return helpers_.get().loss_executor; }
     [[nodiscard]] CallbackExecutor& refresh_executor() { return helpers_.get().refresh_executor; }
+
+    /// A stop callback that has destroyed a guard is reporting its loss. See `LossNotifier::finish`.
+    std::atomic<bool> has_callback_in_observer{false};
 
   private:
     // The parts that own threads. A forked child inherits no thread and no failover listener, so it makes its own.

@@ -335,7 +335,7 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
                     give_back();
                     break;
                 case EndStep::finish_loss_report:
-                    if (Extras* extras = find_extras()) extras->notifier.finish();
+                    if (Extras* extras = find_extras()) extras->notifier.finish(this->shared_from_this());
                     break;
             }
         }

@@ -36,7 +36,6 @@ class LockEngine final : public Engine {
   public:
     LockEngine(std::shared_ptr<Transport> transport, Clock& clock, ClientOptions options)
         : client_{std::make_shared<ThreadClient>(std::move(transport), clock, std::move(options))} {}
-    ~LockEngine() { client_->leave_to_guards(); }
 
     std::shared_ptr<HeldLock> lock(std::string_view key, const LockOptions& options, IfHeld if_held,
                                    std::error_code* error) override {

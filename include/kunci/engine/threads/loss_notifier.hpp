@@ -59,15 +59,23 @@ class LossNotifier {
         client_.stop_executor().submit({owner, &stop_});
     }
 
-    /// Call when the guard goes, because the observer may be gone afterwards. A background thread waits for no other.
-    void finish() {
-        if (on_background_thread) {
-            send_event();
-            client_.loss_executor().cancel(event_);
-        } else {
+    /// Call when the guard goes, because the observer may be gone afterwards.
+    void finish(const auto& owner) {
+        if (!on_background_thread) {
             client_.stop_executor().finish(stop_);
-            client_.loss_executor().finish(event_);
+            return client_.loss_executor().finish(event_);
         }
+        if (!owes_event_) return;
+        // Callbacks that destroy their guards must not pile up in a slow observer, because each takes a thread. So only
+        // one at a time calls it. The lock object's destructor waits for the events of the others.
+        const bool is_only_one = !client_.has_callback_in_observer.exchange(true);
+        if (!is_only_one) {
+            client_.loss_executor().submit({owner, &event_});
+            if (!client_.is_kept_only_by_guards()) return;
+        }
+        send_event();
+        client_.loss_executor().cancel(event_);
+        if (is_only_one) client_.has_callback_in_observer = false;
     }
 
   private:
