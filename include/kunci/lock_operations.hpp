@@ -213,8 +213,9 @@ class LockOperations {
     /// `LockOptions::wait_timeout` says, and so outlasts an outage.
     ///
     /// It returns after the cancellation, or if `work` returns with the lock still held. It throws what `work` throws,
-    /// and an `Error` that waiting cannot cure, such as a wrong password. It has released the lock by then. A
-    /// `WaitCancelled` from `work` counts as a return once the token has stopped.
+    /// and an `Error` that waiting cannot cure, such as a wrong password. It has released the lock by then. But an
+    /// `Error` from `work`, as of another lock in the same outage, counts as a return if the leader's lock was lost. So
+    /// does a `WaitCancelled` after the cancellation. A forked child that returns from `work` stands for leader itself.
     template <typename Work>
     void run_as_leader(std::string_view key, LockOptions options, Work&& work) {
         static_assert(
@@ -374,18 +375,17 @@ class LockOperations {
     }
 
     template <typename Work>
-    static void serve_term(const LockGuard& guard, const std::stop_token& cancel, Work& work) {
+    static void serve_term(LockGuard& guard, const std::stop_token& cancel, Work& work) try {
         const detail::WorkStop step_down{guard.stop_token(), cancel};
         if (step_down.token().stop_requested()) return;
-        try {
-            if constexpr (std::is_invocable_v<Work&, std::stop_token, const LockGuard&>) {
-                work(step_down.token(), guard);
-            } else if constexpr (std::is_invocable_v<Work&, std::stop_token>) {
-                work(step_down.token());
-            }
-        } catch (const WaitCancelled&) {
-            if (!step_down.token().stop_requested()) throw;
+        if constexpr (std::is_invocable_v<Work&, std::stop_token, const LockGuard&>) {
+            work(step_down.token(), std::as_const(guard));
+        } else if constexpr (std::is_invocable_v<Work&, std::stop_token>) {
+            work(step_down.token());
         }
+    } catch (const Error& error) {
+        if (error.code() == Errc::cancelled && cancel.stop_requested()) return;
+        if (release_and_find_lost(guard) == nullptr) throw;
     }
 
     /// Returns a `detail::WorkOutcome`. A loss is thrown if `error` is null.
@@ -425,10 +425,10 @@ class LockOperations {
         if constexpr (!std::is_void_v<detail::WorkValue<Work, Guard>>) return std::move(*outcome);
     }
 
-    /// Returns null if nothing was lost. The guard's destructor repeats a release that fails.
+    /// Returns null if nothing was lost. A release that fails is left to the background.
     [[nodiscard]] static detail::HeldLock* release_and_find_lost(auto& guard) {
-        std::error_code ignored;
-        if (guard.held()) static_cast<void>(guard.release(ignored));
+        std::error_code error;
+        if (guard.held() && !guard.release(error) && error) guard.abandon({.has_failed = true});
         return guard.find_lost();
     }
 

@@ -82,6 +82,7 @@ class MultiLockGuard {
     explicit MultiLockGuard(std::unique_ptr<detail::HeldLocks> locks) : locks_{std::move(locks)} {}
 
     [[nodiscard]] detail::HeldLock* find_lost() const { return locks_ ? locks_->find_lost() : nullptr; }
+    void abandon(detail::GuardEnd end) noexcept { locks_->abandon_each(end, 0); }
 
     std::unique_ptr<detail::HeldLocks> locks_;
 };

@@ -142,8 +142,14 @@ TEST_F(BlockingWithLock, lets_the_work_release_early_or_take_the_guard_away) {
 TEST_F(BlockingWithLock, reports_a_failed_release_to_the_observer_and_repeats_it) {
     std::optional<Demoted> replica;
     EXPECT_TRUE(locks_.try_with_lock("k", {.ttl = 5min}, [&] { replica.emplace(server_); }));
-    EXPECT_GE(observer_.count(Event::Kind::release_failed), 1U);
+    EXPECT_EQ(observer_.count(Event::Kind::release_failed), 1U) << "the caller waits for one try";
     replica.reset();
+    EXPECT_TRUE(gone(server_, "lock:k", 10s + slack));
+    EXPECT_TRUE(locks_.try_with_lock_all({"k", "l"}, {.ttl = 5min, .wait_timeout = 1min},
+                                         [&] { replica.emplace(server_); }));
+    EXPECT_EQ(observer_.count(Event::Kind::release_failed), 3U);
+    replica.reset();
+    EXPECT_TRUE(gone(server_, "lock:l", 10s + slack));
     EXPECT_TRUE(gone(server_, "lock:k", 10s + slack));
 }
 

@@ -106,6 +106,17 @@ TEST_P(Leader, stands_again_if_the_lock_was_gone_when_its_work_returned) {
     EXPECT_EQ(candidate.terms(), 2);
 }
 
+TEST_P(Leader, stands_again_if_its_work_has_lost_another_lock_together_with_its_own) {
+    const auto lose_once = [this](int term) {
+        if (term > 1 || !servers_.all_get()) return false;
+        servers_.command({"FLUSHALL"});
+        throw LeaseLost{"another lock"};
+    };
+    Candidate candidate{client(), {.ttl = 5min}, lose_once};
+    candidate.join();
+    EXPECT_EQ(candidate.terms(), 2);
+}
+
 TEST_P(Leader, passes_on_the_loss_of_another_lock_and_releases_its_own) {
     Candidate candidate{client(), {.ttl = 5min}, [](int) -> bool { throw LeaseLost{"another lock"}; }};
     EXPECT_THROW(candidate.join(), LeaseLost);

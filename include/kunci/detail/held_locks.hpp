@@ -103,7 +103,10 @@ class HeldLocks {
             end.has_failed = locks.size() > 1 && locks.front()->release_all(locks, &end).error;
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; they are released one by one
         }
-        for (std::size_t i = locks.size(); i-- > 0;) locks[i]->abandon(end);
+        abandon_each(end, first);
+    }
+    void abandon_each(GuardEnd end, std::size_t first) const noexcept {
+        for (std::size_t i = tenures_.size(); i-- > first;) tenures_[i]->abandon(end);
     }
 
   private:
