@@ -17,7 +17,6 @@
 #include <concepts>
 #include <cstddef>
 #include <memory>
-#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -46,10 +45,9 @@ template <typename Named = std::nullptr_t, typename Servers = std::vector<Named>
                                                                  std::move(options));
 }
 /// \private
-template <typename = void>
-KUNCI_REFUSED("this client takes connections: write hiredis_connections(urls)")
-std::unique_ptr<AsyncLockOperations> make_lock_client(const AsyncLockOperations::executor_type&,
-                                                      std::string_view, detail::AnyOptions = {});
+template <int = 0>
+KUNCI_REFUSED_URLS std::unique_ptr<AsyncLockOperations> make_lock_client(
+    const AsyncLockOperations::executor_type&, detail::AnyUrls, detail::AnyOptions = {});
 
 }  // namespace boost_asio
 }  // namespace kunci

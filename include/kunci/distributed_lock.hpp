@@ -67,8 +67,11 @@ class DistributedLock : public LockOperations {
     DistributedLock& operator=(DistributedLock&&) noexcept = default;
 
     /// \private
+    template <typename Same = C, typename = typename Same::Options>
+    KUNCI_REFUSED_OPTIONS DistributedLock(detail::AnyUrls, detail::AnyOptions, detail::AnyOptions = {});
+    /// \private
     template <typename = void>
-    KUNCI_REFUSED_OPTIONS DistributedLock(detail::Anything, detail::AnyOptions, detail::AnyOptions = {});
+    KUNCI_REFUSED_OPTIONS DistributedLock(detail::Exactly<C>, detail::AnyOptions);
 };
 
 }  // namespace kunci

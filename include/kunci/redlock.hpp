@@ -78,10 +78,6 @@ class Redlock : public LockOperations {
     template <typename = void>
     KUNCI_REFUSED_OPTIONS Redlock(detail::Exactly<std::vector<std::string>>, detail::AnyOptions,
                                   detail::AnyOptions = {});
-    /// \private
-    template <detail::UrlFor<C> Url, typename... More>
-    KUNCI_REFUSED("a Redlock takes a list: write Redlock{{a, b, c}}, or Redlock{hiredis_connections(text)}")
-    explicit Redlock(const Url&, const More&...);
 };
 
 }  // namespace kunci

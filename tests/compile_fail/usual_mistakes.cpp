@@ -34,9 +34,9 @@ void use(kunci::LockOperations& locks, kunci::AsyncLockOperations& async, const 
     const kunci::Redlock quorum{url};
 #elif MISTAKE == 7   // a Redlock takes a list
     const kunci::Redlock quorum{"redis://a", "redis://b", "redis://c"};
-#elif MISTAKE == 8   // write HiredisConnection{url}
+#elif MISTAKE == 8   // this client takes connections
     const kunci::AsyncDistributedLock other{executor, url};
-#elif MISTAKE == 9   // write hiredis_connections(urls)
+#elif MISTAKE == 9   // this client takes connections
     const auto other = kunci::make_lock_client(executor, url);
 #elif MISTAKE == 10  // a leader's work must take a std::stop_token
     locks.run_as_leader("k", {}, [] {});
@@ -45,11 +45,15 @@ void use(kunci::LockOperations& locks, kunci::AsyncLockOperations& async, const 
 #elif MISTAKE == 12  // this coroutine would run after the release
     locks.with_lock("k", {}, job).valid();
 #elif MISTAKE == 13  // the work must be an awaitable
-    static_cast<void>(async.with_lock("k", {}, [] {}));
+    static_cast<void>(async.with_lock("k", {}, [&] { return url; }));
 #elif MISTAKE == 14  // the work must be an awaitable
     static_cast<void>(async.run_as_leader("k", {}, [](const std::stop_token& /*stop*/) { return job(); }));
 #elif MISTAKE == 15  // pass the function and do not call it
     static_cast<void>(async.run_as_leader("k", {}, job()));
+#elif MISTAKE == 16  // an option is in the wrong list
+    const auto other = kunci::make_lock_client(url, {.label = "a", .tls_ca_file = "ca.pem"});
+#elif MISTAKE == 17  // this client takes connections
+    const kunci::AsyncRedlock other{executor, urls};
 #else
     const kunci::DistributedLock one{url, {.tls_ca_file = "ca.pem"}, {.label = "a"}};
     const kunci::Redlock quorum{urls};
@@ -59,6 +63,11 @@ void use(kunci::LockOperations& locks, kunci::AsyncLockOperations& async, const 
     const kunci::AsyncDistributedLock on_strand{
         asio::make_strand(executor), kunci::HiredisConnection{url}, {}};
     const kunci::AsyncDistributedLock other{executor, kunci::HiredisConnection{url}, {.label = "a"}};
+    const kunci::Redlock<kunci::HiredisConnection> in_parentheses({url, url, url});
+    const kunci::Redlock deduced({"redis://a", "redis://b", "redis://c"});
+    auto made = kunci::make_lock_client({url, url, url}, {.label = "a"});
+    made = kunci::make_lock_client({url}, {.min_uptime = 30s});
+    made = kunci::make_lock_client(url, {});
     locks.run_as_leader("k", {}, [](const std::stop_token& /*step_down*/) {});
     locks.with_lock("k", {}, [] {});
     static_cast<void>(async.run_as_leader("k", {}, job));

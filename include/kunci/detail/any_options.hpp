@@ -1,28 +1,42 @@
 #pragma once
 
 #include <concepts>
+#include <string>
+#include <string_view>
+#include <vector>
 
 // For the overloads that only turn a usual mistake into one line from the compiler. They have no definition.
+//
+// Such an overload must lose against each real one. A constructor must also accept no braced list that meant something
+// else, or `Client({a, b})` would find it through the move constructor.
 
 #define KUNCI_REFUSED(message) __attribute__((unavailable("kunci: " message)))
-#define KUNCI_REFUSED_OPTIONS                                                                           \
-    KUNCI_REFUSED(                                                                                      \
-        "an option is in the wrong list: write {HiredisOptions}, {ClientOptions} as two lists in this " \
-        "order, and pass ttl and other LockOptions to lock()")
+#define KUNCI_REFUSED_OPTIONS                                                                                \
+    KUNCI_REFUSED(                                                                                           \
+        "an option is in the wrong list, or has the wrong type: write {HiredisOptions}, {ClientOptions} as " \
+        "two lists in this order, and pass ttl and other LockOptions to lock()")
+#define KUNCI_REFUSED_URLS                                                                                 \
+    KUNCI_REFUSED(                                                                                         \
+        "this client takes connections: write HiredisConnection{url}, or hiredis_connections(urls) for a " \
+        "vector")
 
 namespace kunci::detail {
 
-/// A parameter that takes any value, but by a conversion. So an exact match is better, and so is a function that is no
-/// template.
-struct Anything {
-    Anything() = default;
-    Anything(const auto& /*value*/) {}  // NOLINT: implicit, to be chosen
-};
-
-/// The same for one type. For the rival of a template, with which two conversions would be ambiguous.
+/// A parameter that takes a `T` by a conversion, so that the real overload is the better match.
 template <typename T>
 struct Exactly {
-    Exactly(const std::same_as<T> auto& /*value*/) {}  // NOLINT: implicit, to be chosen
+    Exactly(const std::same_as<T> auto& /*value*/) {}
+};
+
+/// The same for a URL, or a vector of them.
+struct AnyUrls {
+    AnyUrls(const std::convertible_to<std::string_view> auto& /*url*/) {}
+    AnyUrls(const std::same_as<std::vector<std::string>> auto& /*urls*/) {}
+};
+
+struct Anything {
+    Anything() = default;
+    Anything(const auto& /*value*/) {}
 };
 
 /// Takes a braced list with the name of any option. The names have the order of their structs.

@@ -10,7 +10,6 @@
 
 #include <concepts>
 #include <memory>
-#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -66,8 +65,8 @@ class BasicAsyncDistributedLock : public BasicAsyncLockOperations<Net> {
               executor, asio_detail::only(std::move(connection)), false, std::move(options))} {}
 
     /// \private
-    KUNCI_REFUSED("this client takes a connection: write HiredisConnection{url}")
-    BasicAsyncDistributedLock(detail::Anything, std::string_view, detail::AnyOptions = {});
+    KUNCI_REFUSED_URLS BasicAsyncDistributedLock(const typename Net::Executor&, detail::AnyUrls,
+                                                 detail::AnyOptions = {});
     /// \private
     template <EventLoopConnection C, std::same_as<detail::AnyOptions> Options = detail::AnyOptions>
     KUNCI_REFUSED_OPTIONS BasicAsyncDistributedLock(const typename Net::Executor&, C, Options);
@@ -85,6 +84,10 @@ class BasicAsyncRedlock : public BasicAsyncLockOperations<Net> {
                       ClientOptions options = ClientOptions())
         : BasicAsyncLockOperations<Net>{
               asio_detail::make_client<Net>(executor, std::move(servers), true, std::move(options))} {}
+
+    /// \private
+    KUNCI_REFUSED_URLS BasicAsyncRedlock(const typename Net::Executor&, detail::AnyUrls,
+                                         detail::AnyOptions = {});
 };
 
 namespace asio_detail {

@@ -172,13 +172,18 @@ class BasicAsyncLockOperations {
     /// work throws after a loss or after `shutdown()` is dropped, so catch inside it what you must know of.
     template <typename Work>
     [[nodiscard]] auto run_as_leader(std::string_view key, AsyncLockOptions options, Work&& work) {
+        constexpr bool is_called = asio_detail::LooksAwaitable<std::decay_t<Work>> &&
+                                   !asio_detail::makes_awaitables<std::decay_t<Work>, Guard>;
         static_assert(
-            !asio_detail::HasValueType<std::decay_t<Work>> ||
-                asio_detail::makes_awaitables<std::decay_t<Work>, Guard>,
+            !is_called,
             "kunci: a leader's work runs once for each term, so pass the function and do not call it");
         asio_detail::reject_work_destroyed_twice<Net, asio_detail::AcquireArguments, Work>();
         options.wait_timeout = (TimeSpan::max)();
-        return asio_detail::run_terms<Net>(client_, checked(key, options, {}), std::forward<Work>(work));
+        if constexpr (is_called) {
+            return std::forward<Work>(work);  // so that no further error follows
+        } else {
+            return asio_detail::run_terms<Net>(client_, checked(key, options, {}), std::forward<Work>(work));
+        }
     }
 
     // ---- manually: with a token that may be stored and passed on --------------------------------------

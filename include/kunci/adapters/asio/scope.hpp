@@ -25,19 +25,20 @@
 
 namespace kunci::asio_detail {
 
+/// Tells an awaitable from what a plain function returns, such as a string.
 template <typename T>
-concept HasValueType = requires {
+concept LooksAwaitable = !std::is_copy_constructible_v<T> && requires {
     typename T::value_type;
 };
 
 /// Returns the awaitable that `work` is, or makes.
 template <typename Net, typename Work, typename Guard>
 [[nodiscard]] auto awaitable_of(Work& work, Guard& guard) {
-    if constexpr (requires { requires HasValueType<std::decay_t<decltype(work(guard))>>; }) {
+    if constexpr (requires { requires LooksAwaitable<std::decay_t<decltype(work(guard))>>; }) {
         return work(guard);
-    } else if constexpr (requires { requires HasValueType<std::decay_t<decltype(work())>>; }) {
+    } else if constexpr (requires { requires LooksAwaitable<std::decay_t<decltype(work())>>; }) {
         return work();
-    } else if constexpr (HasValueType<Work>) {
+    } else if constexpr (LooksAwaitable<Work>) {
         return std::move(work);
     } else {
         static_assert(sizeof(Work*) == 0,

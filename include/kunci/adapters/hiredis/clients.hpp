@@ -31,11 +31,11 @@ DistributedLock(const Url&, const First& = {}, const Second& = {}) -> Distribute
 /// Lets `Redlock locks{urls}` use hiredis.
 template <typename First = detail::AnyOptions, typename Second = detail::AnyOptions>
 Redlock(const std::vector<std::string>&, const First& = {}, const Second& = {}) -> Redlock<HiredisConnection>;
-/// Leads a single URL to the constructor that says what to write.
-template <detail::UrlFor<HiredisConnection> Url, typename... More>
-Redlock(const Url&, const More&...) -> Redlock<HiredisConnection>;
 
 namespace detail {
+/// Stands for the connection of a Redlock whose URLs are in no list.
+struct WithoutList : HiredisConnection {};
+
 /// A parameter that needs a conversion. So a program's own `make_lock_client` is the better match.
 struct Urls {
     Urls(const std::convertible_to<std::string_view> auto& text) : all{split_redis_urls(text)} {}
@@ -45,21 +45,38 @@ struct Urls {
 };
 }  // namespace detail
 
+/// \private
+template <detail::UrlFor<HiredisConnection> Url, typename... More>
+Redlock(const Url&, const More&...) -> Redlock<detail::WithoutList>;
+/// \private
+template <>
+class Redlock<detail::WithoutList> {
+  public:
+    KUNCI_REFUSED("a Redlock takes a list: write Redlock{{a, b, c}}, or Redlock{hiredis_connections(text)}")
+    explicit Redlock(const auto&...);
+};
+
 /// Short for `make_lock_client(hiredis_connections(urls), options)`.
 ///
 ///     std::unique_ptr<kunci::LockOperations> locks = kunci::make_lock_client("redis://127.0.0.1");
-template <std::same_as<HiredisOptions> Options = HiredisOptions>  // so that only a caller compiles a Redlock
-[[nodiscard]] std::unique_ptr<LockOperations> make_lock_client(const detail::Urls& urls,
+// The `int` keeps these overloads out of `&make_lock_client<C>`. `Options` lets only a caller compile a Redlock.
+template <int = 0, typename Options = HiredisOptions>
+[[nodiscard]] std::unique_ptr<LockOperations> make_lock_client(detail::Urls&& urls,
                                                                ClientOptions options = ClientOptions()) {
     return kunci::make_lock_client(kunci::hiredis_connections(urls.all, Options()), std::move(options));
 }
 
 /// The same, with options for each connection.
-template <detail::OptionsFor<HiredisConnection> Options = HiredisOptions>
-[[nodiscard]] std::unique_ptr<LockOperations> make_lock_client(const detail::Urls& urls,
-                                                               const Options& connection,
+template <int = 0, detail::OptionsFor<HiredisConnection> Options = HiredisOptions>
+[[nodiscard]] std::unique_ptr<LockOperations> make_lock_client(detail::Urls&& urls, const Options& connection,
                                                                ClientOptions options = ClientOptions()) {
     return kunci::make_lock_client(kunci::hiredis_connections(urls.all, connection), std::move(options));
 }
+
+/// \private
+template <int = 0>
+KUNCI_REFUSED_OPTIONS std::unique_ptr<LockOperations> make_lock_client(const detail::Urls&,
+                                                                       detail::AnyOptions,
+                                                                       detail::AnyOptions = {});
 
 }  // namespace kunci
