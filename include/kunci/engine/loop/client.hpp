@@ -32,6 +32,12 @@ namespace kunci::detail::loop {
 
 class LoopKeeper;
 
+/// A tenure that is over, and whose release is left to a guard that still lives. No release of it runs.
+struct Unreleased : ListLink {
+    LoopKeeper* keeper = nullptr;
+    bool must_stay = false;  ///< The lock was lost, and the holder has its `lock_delay` to stop.
+};
+
 /// A client whose tasks all run on one event loop. What it has for the application waits in `deliveries` and `losses`.
 class LoopClient final : public tasks::Client, tasks::WatchedNodes::Listener {
   public:
@@ -102,8 +108,7 @@ class LoopClient final : public tasks::Client, tasks::WatchedNodes::Listener {
     RunQueue run_queue{clock};
     Commands commands{*nodes, clock, background_timeout()};
     EarlierReleases earlier_releases;
-    /// The tenures that are over, and whose release is left to a guard that still lives. No release of them runs.
-    IntrusiveList<LoopKeeper> unreleased;
+    IntrusiveList<Unreleased> unreleased;
     Deliveries deliveries;
     std::list<std::stop_source> losses;  ///< See `AsyncEngine::take_loss`.
     std::atomic<TimePoint> shut_down_at{(TimePoint::max)()};

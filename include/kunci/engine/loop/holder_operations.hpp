@@ -88,7 +88,7 @@ class GuardReleaseOperation final : public ReleaseOperation {
         link = next_;
         if (&link != &keeper_->release) return;  // it was cut short behind another, which has the tenure
         is_last_ || client_.is_shut_down() ? keeper_->leave_to_background() : keeper_->give_back();
-        next_ != nullptr ? next_->signal() : keeper_->leave_to_holder();
+        next_ != nullptr ? next_->signal() : keeper_->leave_to_holder(true);
     }
 
     /// Returns the link to `release` among the releases of the tenure. Null stands for their end.

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <kunci/connection/outcome.hpp>
-#include <kunci/detail/intrusive_list.hpp>
 #include <kunci/detail/stop_at_fork.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/engine/loop/client.hpp>
@@ -25,7 +24,7 @@
 namespace kunci::detail::loop {
 
 /// Implements an asynchronous guard: answers its questions, and adds a loss to what the loop delivers.
-class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper, public ListLink {
+class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
   public:
     template <typename Source>
     LoopKeeper(LoopClient& client, Source&& source)
@@ -101,8 +100,7 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper, public 
         client_.note_stall(now);  // the holder may be the one that has blocked the event loop
         tenure()->end(now);
         queue_loss();
-        leave_list();
-        has_let_go_ = true;
+        if (extras_) extras_->unreleased.leave_list();
         if (extras_) extras_->in_children.reset();
         stop_refreshing();
         client_.loss_timer().cancel(*this);
@@ -121,17 +119,20 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper, public 
     }
 
     /// Call when the tenure is over and no release of it runs, but the guard may still start one.
-    void leave_to_holder() noexcept {
-        if (!is_listed() && !tenure()->is_finished()) client_.unreleased.push_back(*this);
-    }
-    /// Whether the key must stay, because the holder of a lost lock may still be stopping its work.
-    [[nodiscard]] bool is_in_lock_delay() const {
-        return !has_let_go_ && grant().name.lock_delay() > Duration::zero();
+    void leave_to_holder(bool has_let_go) noexcept {
+        if (tenure()->is_finished()) return;
+        try {
+            Unreleased& entry = extras().unreleased;
+            entry.keeper = this;
+            entry.must_stay = !has_let_go && grant().name.lock_delay() > Duration::zero();
+            if (!entry.is_listed()) client_.unreleased.push_back(entry);
+        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; a shutdown misses this key
+        }
     }
 
     /// Call when the holder will not release the lease any more. REQUIRES: the tenure is over.
     void leave_to_background() noexcept {
-        leave_list();
+        if (extras_) extras_->unreleased.leave_list();
         tenure()->abandon(client_.clock.now());
         give_back();
         notify_abandoned();
@@ -147,6 +148,7 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper, public 
         std::optional<StopAtFork> in_children;  // of `holder`
         std::optional<std::stop_source> work;
         std::string cause;
+        Unreleased unreleased;
     };
 
     [[nodiscard]] Extras& extras() {
@@ -162,7 +164,7 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper, public 
 
     void queue_loss() noexcept override {
         if (!tenure()->take_loss()) return;
-        leave_to_holder();
+        leave_to_holder(false);
         queue_stop();
         try {
             extras().cause = cause_of_loss();
@@ -203,7 +205,6 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper, public 
 
     LoopClient& client_;
     std::unique_ptr<Extras> extras_;
-    bool has_let_go_ = false;
 };
 
 }  // namespace kunci::detail::loop

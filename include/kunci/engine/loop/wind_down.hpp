@@ -104,10 +104,10 @@ class WindDown {
     /// Takes over the keys of the guards that have lost their lock, or have failed to release it.
     void release_for_holders(TimePoint now) noexcept {
         bool has_more = false;
-        client_.unreleased.for_each([&](LoopKeeper& each) {
-            if (!each.tenure()->may_have_key(now)) return each.leave_list();
-            if (each.is_in_lock_delay()) return;
-            each.leave_to_background();
+        client_.unreleased.for_each([&](Unreleased& each) {
+            if (!each.keeper->tenure()->may_have_key(now)) return each.leave_list();
+            if (each.must_stay) return;
+            each.keeper->leave_to_background();
             has_more = true;
         });
         if (has_more) client_.run_queue.run_ready();
