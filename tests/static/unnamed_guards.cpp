@@ -9,6 +9,8 @@
 #include <utility>
 #include <vector>
 
+#pragma clang diagnostic ignored "-Wdangling-gsl"  // one of the mistakes
+
 void work();
 
 void blocking_mistakes(kunci::LockOperations& locks) {
