@@ -23,7 +23,7 @@ else()
 endif()
 
 install(FILES "${PROJECT_SOURCE_DIR}/LICENSE" DESTINATION "${kunci_doc_dir}")
-install(PROGRAMS "${CMAKE_CURRENT_LIST_DIR}/check-guards.sh" DESTINATION "${kunci_package_dir}")
+install(FILES "${CMAKE_CURRENT_LIST_DIR}/check-guards.sh" DESTINATION "${kunci_package_dir}")
 install(TARGETS kunci EXPORT kunci-targets FILE_SET HEADERS FILE_SET inner_headers)
 install(EXPORT kunci-targets NAMESPACE kunci:: DESTINATION "${kunci_package_dir}")
 
