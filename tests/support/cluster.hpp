@@ -44,7 +44,7 @@ class Cluster {
 
     explicit Cluster(ClusterSettings settings) : settings_{std::move(settings)} {
         for (std::size_t i = 0; i < settings_.masters * (1 + settings_.replicas); ++i) start_node(i);
-        let_all_meet();
+        for (const auto& each : nodes_) let_meet_all(*each);
         for (std::size_t i = settings_.masters; i < size(); ++i) follow(node(i), node(i % settings_.masters));
         await_healthy();
     }
@@ -159,7 +159,9 @@ class Cluster {
             if (poll_until([&] { return all_agree(); }, std::chrono::milliseconds{200},
                            support_detail::unhurried))
                 return true;
-            let_all_meet();
+            for (const auto& each : nodes_) {
+                if (!each->is_master()) let_meet_all(*each);  // masters carry the clients' messages
+            }
             return false;
         });
         support_detail::require_soon(
@@ -268,12 +270,11 @@ class Cluster {
                        std::to_string(start_of(index + 1) - 1)});
     }
 
-    /// Gossip alone would take up to half the node timeout.
-    void let_all_meet() const {
-        for (std::size_t i = 0; i < size(); ++i) {
-            for (std::size_t other = 0; other < size(); ++other) {
-                if (other != i) node(i).meet(node(other));
-            }
+    /// Makes `one` swap news with all others now. Gossip alone would take up to half the node timeout.
+    /// It cuts the bus from `one` for 0.1 s, so what is published there meanwhile reaches no other node.
+    void let_meet_all(const ClusterNode& one) const {
+        for (const auto& other : nodes_) {
+            if (other.get() != &one) one.meet(*other);
         }
     }
 
