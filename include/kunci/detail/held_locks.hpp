@@ -77,12 +77,7 @@ class HeldLocks {
     }
 
     /// Returns null if no lock was lost.
-    [[nodiscard]] HeldLock* find_lost() const {
-        for (const auto& each : tenures_) {
-            if (each->was_lost()) return each.get();
-        }
-        return nullptr;
-    }
+    [[nodiscard]] HeldLock* find_lost() const { return first_lost(tenures_); }
 
     /// REQUIRES: `*error` is clear, unless `error` is null.
     [[nodiscard]] bool release(std::error_code* error) {

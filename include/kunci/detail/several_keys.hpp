@@ -151,6 +151,15 @@ template <typename Tenures>
     return earliest;
 }
 
+/// The first of `tenures` that was lost, or null.
+template <typename Tenures>
+[[nodiscard]] auto first_lost(const Tenures& tenures) -> decltype(tenures.front().get()) {
+    for (const auto& each : tenures) {
+        if (each->was_lost()) return each.get();
+    }
+    return nullptr;
+}
+
 /// The time for which all of `tenures` are held. It calls `now()` last, because asking many of them takes time.
 template <typename Tenures, typename Now>
 [[nodiscard]] Duration remaining_of_all(const Tenures& tenures, Now now) {

@@ -9,7 +9,6 @@
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>
 
-#include <algorithm>
 #include <cstddef>
 #include <memory>
 #include <span>
@@ -44,9 +43,9 @@ class LoopKeepers final : public AsyncTenures {
         for (const auto& each : tenures) each->give_up_least_hold();
     }
 
-    bool was_lost() override { return find_lost() != nullptr; }
+    bool was_lost() override { return first_lost(tenures) != nullptr; }
     LeaseLost explain_loss() override {
-        AsyncTenure* lost = find_lost();
+        AsyncTenure* lost = first_lost(tenures);
         return (lost != nullptr ? *lost : *tenures[not_ours_]).explain_loss();
     }
 
@@ -63,15 +62,10 @@ class LoopKeepers final : public AsyncTenures {
     std::vector<std::shared_ptr<AsyncTenure>> tenures;
 
   private:
-    [[nodiscard]] AsyncTenure* find_lost() const {
-        const auto found = std::ranges::find_if(tenures, [](const auto& each) { return each->was_lost(); });
-        return found != tenures.end() ? found->get() : nullptr;
-    }
-
     /// Returns a token of the first key, and lets each other key stop it. Stop callbacks could pass a loss on, too. But
     /// the guard's destructor would have to wait for them.
     [[nodiscard]] std::stop_token shared_token(std::stop_token (AsyncTenure::*token_of)()) {
-        if (AsyncTenure* lost = find_lost()) return (lost->*token_of)();
+        if (AsyncTenure* lost = first_lost(tenures)) return (lost->*token_of)();
         auto& first = static_cast<LoopKeeper&>(*tenures.front());
         std::stop_token token = (first.*token_of)();
         for (const auto& each : parts().subspan(1))

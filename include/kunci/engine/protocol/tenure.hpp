@@ -244,8 +244,7 @@ class Tenure {
         const bool is_left_to_holder = state_ == State::ended || grant_.name.lock_delay() > Duration::zero();
         const bool was_released = lease_ && lease_->phase() == LeasePhase::over;
         if (is_left_to_holder && !abandoned_ && !was_released) return false;
-        if (!lease_) return compact_.key.is_owed_a_release(!abandoned_);
-        return lease_->owes_a_release(abandoned_ ? HolderIs::gone : HolderIs::there);
+        return owes_a_release(abandoned_ ? HolderIs::gone : HolderIs::there);
     }
 
     /// Returns the lease to release in the background, if `has_remains()`. That is false afterwards.
@@ -281,7 +280,7 @@ class Tenure {
     [[nodiscard]] bool may_have_key(TimePoint now) const {
         // A refresh without a reply may have come at the very end.
         if (is_finished() || now >= saturating_add(over_since_, grant_.key_ttl())) return false;
-        return lease_ ? lease_->owes_a_release(HolderIs::gone) : compact_.key.is_owed_a_release(false);
+        return owes_a_release(HolderIs::gone);
     }
 
     /// Whether a request is in flight.
@@ -313,6 +312,11 @@ class Tenure {
     struct Refreshed : Verdict {
         Refreshed() : Verdict{.answer = Answer::yes, .in_reply = true} {}
     };
+
+    [[nodiscard]] bool owes_a_release(HolderIs holder) const {
+        return lease_ ? lease_->owes_a_release(holder)
+                      : compact_.key.is_owed_a_release(holder == HolderIs::there);
+    }
 
     /// The refresh counts as unanswered until its outcome comes. So whatever happens meanwhile allows for it.
     [[nodiscard]] std::optional<Request> begin_plain_refresh(TimePoint now, std::uint64_t id,
