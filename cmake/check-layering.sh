@@ -148,7 +148,7 @@ for name in $third_party_layers $pure_layers $untuned_layers; do
 done
 
 set -f # patterns stay patterns
-headers=$(find kunci -type f ! -name README.md | LC_ALL=C sort)
+headers=$(find kunci -type f ! -name '*.md' | LC_ALL=C sort)
 [ -n "$headers" ] || offend "$1/kunci: no headers there"
 for header in $headers; do
     layer_of "$header"

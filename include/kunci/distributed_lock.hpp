@@ -17,10 +17,10 @@ namespace kunci {
 /// A lock client for one Redis server, over any `Connection`. This is the main type of the library. Its
 /// functions are those of `LockOperations`.
 ///
-///     kunci::DistributedLock locks{kunci::HiredisConnection{"redis://127.0.0.1:6379/0"}};
+///     kunci::RedisLock locks{"redis://127.0.0.1:6379/0"};
 ///     if (auto guard = locks.try_lock("daily-notif", {.ttl = 30s})) { ... }
 ///
-/// A class member needs the full type. With hiredis, that type is `RedisLock`.
+/// `RedisLock` is this class with the connection that comes with kunci.
 ///
 /// Create one client and share it by reference. It is thread-safe and serves any number of keys. Threads that
 /// wait for the same key share one place in its queue. The client keeps no state for a key that is not in use.
@@ -33,7 +33,7 @@ namespace kunci {
 /// takes at most two `ClientOptions::operation_timeout`s, and never more than 10 s. If an unanswered acquire
 /// reaches the server after that, its key lives for one TTL.
 ///
-/// include/kunci/README.md describes what a lock promises.
+/// The page include/kunci/reference/promises.md describes what a lock promises.
 template <Connection C>
 class DistributedLock : public LockOperations {
   public:

@@ -115,7 +115,7 @@ class ServerError : public Error {
     std::string code_word_;
 };
 
-/// Thrown when the lock was granted so late that its lease had already expired.
+/// Thrown when `with_lock()` has lost its lock, or when a lock was granted so late that its lease had expired.
 class LeaseLost : public Error {
   public:
     /// Creates an error with the code `Errc::lease_lost`.

@@ -2,11 +2,14 @@
 
 /// \mainpage Distributed locks on Redis
 ///
-/// Start with kunci::DistributedLock, which connects to one server, and kunci::LockOperations, which takes
+/// Start with kunci::RedisLock, which connects to one server, and kunci::LockOperations, which takes
 /// and releases locks. kunci::Redlock uses several servers.
 ///
-///     kunci::DistributedLock locks{kunci::HiredisConnection{"redis://127.0.0.1:6379/0"}};
+///     kunci::RedisLock locks{"redis://127.0.0.1:6379/0"};
 ///     if (auto guard = locks.try_lock("daily-job", {.ttl = 30s})) run_job(guard->stop_token());
+///
+/// The guide begins at examples/README.md. The reference begins at include/kunci/README.md, which defines the
+/// terms. An installed kunci has its pages under `share/doc/kunci`.
 ///
 /// ### Which header to include
 ///
@@ -18,16 +21,6 @@
 /// | asio.hpp    | lock without blocking, on Asio; boost_asio.hpp and boost_redis.hpp are for Boost   |
 /// | testing.hpp | test code that takes locks, with a model Redis and a manual clock (kunci::testing) |
 /// | src.hpp     | compile the engine once for a whole program                                        |
-///
-/// ### Terms
-///
-/// | Term          | Meaning                                                                        |
-/// |---------------|--------------------------------------------------------------------------------|
-/// | lock client   | A kunci::DistributedLock or a kunci::Redlock. It serves all threads and keys.  |
-/// | tenure        | One holding of a lock, from the acquire to the release or loss.                |
-/// | lease         | The time for which a lock is certainly held: the TTL minus a margin for drift. |
-/// | token         | The secret value of the lock key. It proves a tenure (kunci::LockToken).       |
-/// | fencing token | A number that grows with each tenure of a lock (kunci::FencingToken).          |
 ///
 /// ### Macros
 ///
@@ -54,7 +47,7 @@
 /// |------------|-------------------------------------------------------------------------------|
 /// | `detail/`  | small helpers, and what differs between systems                               |
 /// | `scripts/` | the Lua scripts, which the engine sends and the model Redis recognises        |
-/// | `engine/`  | the state machines, what runs them, and the Redis client; see its `README.md` |
+/// | `engine/`  | the state machines, what runs them, and the Redis client                      |
 
 /// \file
 /// Provides `kunci::DistributedLock`, `kunci::Redlock`, `kunci::make_lock_client()`, `kunci::FencedStore`,

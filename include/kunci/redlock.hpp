@@ -20,7 +20,7 @@ namespace kunci {
 /// A lock client for several independent Redis servers, which keeps working while a minority is down. Its
 /// functions are those of `LockOperations`.
 ///
-///     kunci::Redlock<kunci::HiredisConnection> locks{{"redis://a", "redis://b", "redis://c"}};
+///     kunci::Redlock locks{{"redis://a", "redis://b", "redis://c"}};
 ///     auto guard = locks.lock("payment:42", {.ttl = 10s, .wait_timeout = 2s});
 ///
 /// A lock is held while a quorum certainly has it. A quorum is more than half of the configured servers.
@@ -36,8 +36,8 @@ namespace kunci {
 /// server, acquires fail with `Errc::misconfigured`. They recover by themselves once the addresses lead to
 /// different servers.
 ///
-/// All programs must use the same servers. examples/README.md explains how to replace one, and when several
-/// servers are worth their cost.
+/// All programs must use the same servers. The page examples/guide/redlock.md explains how to replace one, and
+/// when several servers are worth their cost.
 ///
 /// Thread-safe. Forking and destruction work as with `DistributedLock`.
 template <Connection C>
@@ -57,7 +57,7 @@ class Redlock : public LockOperations {
 
     /// The same, with options for each connection. They have the type `C::Options`, such as `HiredisOptions`.
     ///
-    ///     kunci::Redlock<kunci::HiredisConnection> locks{urls, {.min_uptime = 30s}};
+    ///     kunci::Redlock locks{urls, {.min_uptime = 30s}};
     template <detail::OptionsFor<C> Options = typename detail::OptionsOf<C>::Type>
     Redlock(const std::vector<std::string>& urls, const Options& connection,
             ClientOptions options = ClientOptions())

@@ -113,7 +113,7 @@ class ManualClock final : public Clock {
     /// `patience`, in real time. It is for a test's own threads. For those of locks, `await_waiters()` and
     /// `await_idle()` need no count.
     ///
-    /// A lock object that has guards runs these sleeping threads:
+    /// A lock client that has guards runs these sleeping threads:
     /// - One timer thread, which reports lost locks.
     /// - One refresher thread, shared by all guards with `auto_refresh`. So with an `InMemoryConnection`,
     ///   `count` is 2 for any number of guards.

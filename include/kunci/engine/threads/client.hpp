@@ -67,7 +67,7 @@ class ThreadClient final : public tasks::Client, tasks::WatchedNodes::Listener {
         helpers->refresh_executor.await_all();
     }
 
-    /// Whether the lock object is gone, or is about to go.
+    /// Whether the user's lock client is gone, or is about to go.
     [[nodiscard]] bool is_kept_only_by_guards() const noexcept { return is_kept_only_by_guards_; }
 
     [[nodiscard]] tasks::LossTimer& loss_timer() override { return *helpers_.get().loss_timer; }

@@ -67,7 +67,7 @@ class LossNotifier {
         }
         if (!owes_event_) return;
         // Callbacks that destroy their guards must not pile up in a slow observer, because each takes a thread. So only
-        // one at a time calls it. The lock object's destructor waits for the events of the others.
+        // one at a time calls it. The lock client's destructor waits for the events of the others.
         const bool is_only_one = !client_.has_callback_in_observer.exchange(true);
         if (!is_only_one) {
             client_.loss_executor().submit({owner, &event_});

@@ -29,7 +29,7 @@ class SimulatedClient {
           threads_{threads},
           clock_{timeline, threads, rate, ahead} {}
 
-    /// Returns the client's lock object, which uses all servers. Call this only from a simulated thread,
+    /// Returns the lock client, which uses all servers. Call this only from a simulated thread,
     /// while the simulation runs. Throws `std::logic_error` on any other thread.
     [[nodiscard]] LockOperations& locks() {
         static_cast<void>(threads_.calling_task());

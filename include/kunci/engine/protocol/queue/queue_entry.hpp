@@ -138,7 +138,7 @@ class QueueEntry {
         if (std::exchange(session_, news_->session) == 0 && waited_at_) waited_at_ = (TimePoint::min)();
         ++pace.polls;
         node_ = news_->node;
-        // Older releases read no sign in a token, and are quiet only behind an entry that tells.
+        // Older releases read no sign in a token. They poll less often only if the entry announces a message.
         const bool is_teller = sees_whole_lock_ && tells() && !kunci::detail::is_shared(token_.view());
         terms.kind = !listens() ? "polls" : is_teller ? "tells" : "listens";
         terms.ticket = ticket;

@@ -42,7 +42,8 @@ struct QueuePace {
         if (own_move != reply.holder) own_move.reset();
     }
 
-    /// The least pause behind a holder that tells. It is shorter than a reservation, so a lost message costs no turn.
+    /// The least pause behind a holder whose release sends a message. It is shorter than a reservation, so a lost
+    /// message costs no turn.
     [[nodiscard]] static Duration quiet_pause(kunci::detail::Jitter& jitter) {
         return longest_pause_near_front * 9 / 10 - jitter.up_to(longest_pause_near_front / 10);
     }
@@ -127,7 +128,7 @@ class Barging {
     // Polling through a longer one would cost the server too much.
     static constexpr Duration longest_tenure = std::chrono::seconds{5};
     static constexpr Duration shortest_pause = std::chrono::microseconds{50};
-    // It rests only after both.
+    // The fast polls go on for at least this time, and for this number of new holders.
     static constexpr Duration shortest_hunt = std::chrono::seconds{3};
     static constexpr int fewest_changes = 8;
 

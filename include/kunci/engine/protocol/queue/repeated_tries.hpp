@@ -15,7 +15,7 @@ namespace kunci::protocol {
 /// Finds the locks that a client asks for again and again. Such an acquire knocks now and then, because readers
 /// leave their gaps only for a writer that has shown itself. See `AcquireVerbs::knock`. Thread-safe.
 ///
-/// The memory is fixed. A knock frees its note, so the locks that share one take turns.
+/// The memory is fixed, so several locks may hash to one note. A knock frees that note for the next of them.
 class RepeatedTries {
   public:
     /// Call after a refused acquire that has not knocked.

@@ -127,7 +127,7 @@ class Caller {
         return state_ != State::cancelled && (is_in_line() || (!is_over() && !policy_.once()));
     }
 
-    /// Gives back what a failed try has left, and sees to the client's own keys that may have refused it.
+    /// Gives back what a failed try has left. If the client's own keys may have refused it, it asks for their release.
     void go_on(TimePoint now) {
         if (state_ != State::standing) return;
         const bool is_refused = found() == LeaseTry::refused;
@@ -140,7 +140,7 @@ class Caller {
         const kunci::detail::NodeSet nodes =
             lease_.refusing_nodes() | (is_in_own_way ? lease_.granting_nodes() : kunci::detail::NodeSet{});
         const bool was_in_own_way = is_refused && std::exchange(owed_on_, {}).meets(nodes);
-        // A line hears of each release, so its callers need not follow the earlier ones.
+        // A line hears of each release, so its callers need not await the earlier ones.
         const bool follows = is_in_own_way || (was_in_own_way && policy_.once());
         if (is_spent() || lease_.tries_in_rounds() || has_token_of_entry()) renew(owner_.new_token().view());
         claim_ = Claim::alone;
@@ -150,7 +150,7 @@ class Caller {
         wake_at_ = (std::min)(policy_.ends_at(), saturating_add(now, terms().operation_timeout));
     }
 
-    /// `are_released`: it has followed keys, and they are gone. Only that or a split vote lets a single try ask again.
+    /// `are_released`: the client's own keys that it has awaited are gone. Only that or a split vote repeats a single try.
     void end_following(bool are_released) {
         state_ = State::standing;
         if (!policy_.once()) return;

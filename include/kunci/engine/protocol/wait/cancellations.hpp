@@ -25,7 +25,8 @@ class Cancellations {
         if (std::exchange(since_grant_, 0U) == 0) lost_steps_ = 0;
     }
 
-    /// Returns the earliest call that is likely to last for `time`. One that has outlasted a later call has no such timer.
+    /// Returns the earliest call that is likely to last for `time`. A call that is older than a cancelled one has no
+    /// such timer, or that would have fired.
     [[nodiscard]] Duration earliest_to_last(Duration oldest_call, Duration time) const {
         return lost_steps_ < 2 || oldest_call < last_called_at_ ? oldest_call : last_called_at_ + time;
     }

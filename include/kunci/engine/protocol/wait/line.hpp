@@ -173,14 +173,15 @@ class Line {
         if (state_ == State::polling) return (TimePoint::max)();
         if ((entry_.has_turn() || has_room()) && steps_ < limit_) return caller.place_.not_before;
         if (state_ == State::claiming) return (TimePoint::max)();
-        // A wait must not end within a quiet pause, because the lock may have become free without a message.
+        // A caller polls once more before its wait ends, because the lock may have become free without a message.
         const TimePoint last_poll = saturating_add(caller.policy_.ends_at(), -2 * poll_time_.ample());
         const bool needs_it = will_be_told() && entry_.pace.rank == 0 &&
                               saturating_add(result_at_, retry_interval()) < last_poll;
         return (std::max)(needs_it ? (std::min)(poll_at_, last_poll) : poll_at_, caller.place_.not_before);
     }
 
-    /// How much of its wait the first caller must have left for a step. The fewer could take it, the more it may risk.
+    /// How much of its wait the first caller must have left for a step. The margin is smaller if few others could
+    /// take that step.
     [[nodiscard]] Duration time_needed(TimePoint now) const {
         if (ready_.size() == 1) return entry_.has_turn() ? wait::PollTime::margin : poll_time_.fastest();
         const bool has_room_for_all = std::cmp_greater_equal(room_.count(), ready_.size());
@@ -214,7 +215,8 @@ class Line {
         return entry_.can_poll() && (entry_.exists() || caller.may_queue());
     }
 
-    /// Whether the entry's token would mislead the waiters behind this caller.
+    /// Whether the sign in the entry's token differs from what this caller does. The sign tells other waiters that
+    /// the release will send a message.
     [[nodiscard]] bool has_wrong_sign(const Caller& caller) const {
         return entry_.exists() && entry_.tells() != caller.place_.tells;
     }
@@ -315,12 +317,13 @@ class Line {
             quorum_ = QuorumWait{caller.terms()};
             entry_ = QueueEntry{news_, !quorum_.has_other_nodes()};
         }
-        // A lone holder may release in a moment and a round trip. The next caller then needs no queue.
+        // The next poll waits a little, because this caller may release soon. The next one then needs no queue.
         const TimePoint after_release = now + poll_time_.least() / 2;
         poll_at_ = limit_ > 1         ? now
                    : can_poll(caller) ? (std::min)(soon(after_release), expiry(report_.verdict(), now))
                                       : next_poll();
-        // A reader in company takes nobody along, or the readers of one client could keep a writer out for ever.
+        // Only the reader that had the turn lets the other readers of its line pass the queue. If those could do
+        // the same for later ones, the readers of one client could keep a writer out for ever.
         if (caller.claim_ == Claim::in_company) return;
         const std::int64_t room = (std::min)(caller.verdict().room, limit_ - 1);
         room_.note_grant({room, caller.began_at_, caller.claim_ == Claim::in_turn}, steps_, now);
