@@ -1,6 +1,5 @@
 // One checkout per user at a time; a second click waits for two seconds at the most.
 #include <kunci/hiredis.hpp>
-#include <kunci/kunci.hpp>
 
 #include <chrono>
 #include <cstdio>

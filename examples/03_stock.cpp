@@ -1,6 +1,5 @@
 // Read, compute, write: a stock that many processes change, and none of their changes may get lost.
 #include <kunci/hiredis.hpp>
-#include <kunci/kunci.hpp>
 
 #include <atomic>
 #include <chrono>
@@ -40,7 +39,7 @@ int main(int argc, char** argv) {
         std::vector<std::jthread> shops;
         for (int i = 0; i < 4; ++i) {
             shops.emplace_back([&] {
-                kunci::DistributedLock locks{kunci::HiredisConnection{url}};
+                kunci::RedisLock locks{url};
                 while (take_one(locks, warehouse)) ++sold;
             });
         }

@@ -1,7 +1,6 @@
 // A notification that must go out once: the lock keeps two senders apart, the record keeps the second from
 // sending again when its turn comes.
 #include <kunci/hiredis.hpp>
-#include <kunci/kunci.hpp>
 
 #include <atomic>
 #include <chrono>
@@ -52,7 +51,7 @@ int main(int argc, char** argv) {
         std::vector<std::jthread> workers;
         for (int i = 0; i < 5; ++i) {
             workers.emplace_back([&] {
-                kunci::DistributedLock locks{kunci::HiredisConnection{url}};
+                kunci::RedisLock locks{url};
                 if (send_once(locks, outbox, "order-1001")) ++sent;
             });
         }

@@ -1,6 +1,5 @@
 // Every instance of a service wants to migrate the database when it starts. One does, the others wait for it.
 #include <kunci/hiredis.hpp>
-#include <kunci/kunci.hpp>
 
 #include <atomic>
 #include <chrono>
@@ -42,7 +41,7 @@ int main(int argc, char** argv) {
         std::vector<std::jthread> instances;
         for (int i = 0; i < 4; ++i) {
             instances.emplace_back([&] {
-                kunci::DistributedLock locks{kunci::HiredisConnection{url}};
+                kunci::RedisLock locks{url};
                 ++(migrate(locks, database, 3) == 3 ? migrated : found_done);
             });
         }

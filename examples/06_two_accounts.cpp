@@ -1,6 +1,5 @@
 // A transfer needs two accounts. std::scoped_lock takes both, in whatever order, without a deadlock.
 #include <kunci/hiredis.hpp>
-#include <kunci/kunci.hpp>
 
 #include <atomic>
 #include <chrono>
@@ -28,7 +27,7 @@ int main(int argc, char** argv) {
     std::atomic<int> alice = 1000;
     std::atomic<int> bob = 1000;
     const auto move_money = [&](bool to_bob) {
-        kunci::DistributedLock locks{kunci::HiredisConnection{url}};
+        kunci::RedisLock locks{url};
         kunci::DistributedMutex a{locks, "account:alice", {.ttl = 5s}};
         kunci::DistributedMutex b{locks, "account:bob", {.ttl = 5s}};
         for (int i = 0; i < 20; ++i) {

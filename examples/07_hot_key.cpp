@@ -1,6 +1,5 @@
 // A key that everybody wants, split over 16 locks: only those that share a stripe wait for each other.
 #include <kunci/hiredis.hpp>
-#include <kunci/kunci.hpp>
 
 #include <chrono>
 #include <cstdio>
@@ -9,7 +8,7 @@
 using namespace std::chrono_literals;
 
 int main(int argc, char** argv) {
-    kunci::DistributedLock locks{kunci::HiredisConnection{argc > 1 ? argv[1] : "redis://127.0.0.1:6379/0"}};
+    kunci::RedisLock locks{argc > 1 ? argv[1] : "redis://127.0.0.1:6379/0"};
     // [striped]
     auto guard =
         locks.lock(kunci::striped_key("seat", 37, 16), {.ttl = 10s});  // "seat:5", since 37 % 16 == 5

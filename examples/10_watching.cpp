@@ -1,6 +1,5 @@
 // What happens to the locks, for logs and metrics: an observer sees all of it, but never the secret token.
 #include <kunci/hiredis.hpp>
-#include <kunci/kunci.hpp>
 
 #include <chrono>
 #include <iostream>
@@ -36,7 +35,7 @@ class Counter final : public kunci::Observer {
 int main(int argc, char** argv) {
     const char* url = argc > 1 ? argv[1] : "redis://127.0.0.1:6379/0";
     Counter counter;
-    kunci::DistributedLock locks{kunci::HiredisConnection{url}, {.observer = &counter}};
+    kunci::RedisLock locks{url, {.observer = &counter}};
     {
         auto guard = locks.lock("watched", {.ttl = 5s});
         static_cast<void>(locks.try_lock("watched"));

@@ -1,7 +1,6 @@
 // One lock on five independent servers. Two of them fail in the middle, and the work goes on.
 // Usage: 11_redlock <url>... examples/with_five_servers starts the servers, and stops two.
 #include <kunci/hiredis.hpp>
-#include <kunci/kunci.hpp>
 
 #include <chrono>
 #include <condition_variable>

@@ -5,7 +5,6 @@
 // This process is the database. Each shop is a child process, and the first one is stopped in the middle of
 // its sale. The story runs twice. Without the check, an update is lost.
 #include <kunci/hiredis.hpp>
-#include <kunci/kunci.hpp>
 
 #include <signal.h>
 #include <sys/socket.h>
@@ -147,7 +146,7 @@ class Shop {
         ::prctl(PR_SET_PDEATHSIG, SIGKILL);  // in case the database is killed
 #endif
         try {
-            kunci::DistributedLock locks{kunci::HiredisConnection{url}};
+            kunci::RedisLock locks{url};
             sell_one(locks, database);
             return 0;
         } catch (const std::exception& e) {

@@ -2,7 +2,6 @@
 //
 // usage: 13_managed_redis URL [AUTHORITY.pem]
 #include <kunci/hiredis.hpp>
-#include <kunci/kunci.hpp>
 
 #include <cstdlib>
 #include <exception>

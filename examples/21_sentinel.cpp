@@ -1,7 +1,6 @@
 // A lock on the master that Redis Sentinel names. The master dies in the middle, and the lock is kept.
 // Usage: 21_sentinel <url>. examples/with_sentinel starts the servers, and kills the master.
 #include <kunci/hiredis.hpp>
-#include <kunci/kunci.hpp>
 
 #include <chrono>
 #include <cstdio>

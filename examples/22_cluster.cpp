@@ -1,7 +1,6 @@
 // Two locks on different masters of a Redis Cluster. The masters change in the middle, and the locks are kept.
 // Usage: 22_cluster <url>. examples/with_cluster starts the servers, and makes them fail over.
 #include <kunci/hiredis.hpp>
-#include <kunci/kunci.hpp>
 
 #include <chrono>
 #include <cstdio>
@@ -12,7 +11,7 @@ using namespace std::chrono_literals;
 int main(int argc, char** argv) {
     const std::string url = argc > 1 ? argv[1] : "redis+cluster://127.0.0.1";
     // [cluster]
-    kunci::DistributedLock locks{kunci::HiredisConnection{url}};  // "redis+cluster://app:secret@n1,n2,n3"
+    kunci::RedisLock locks{url};  // "redis+cluster://app:secret@n1,n2,n3"
     const kunci::LockOptions options{.ttl = 90s, .wait_timeout = 30s};  // both outlast a failover
     auto payment = locks.lock("payment:42", options);
     auto stock = locks.lock("stock:8", options);  // may be on another master

@@ -1,6 +1,5 @@
 // A transfer needs two accounts. lock_all takes both or none, and opposite transfers cannot deadlock.
 #include <kunci/hiredis.hpp>
-#include <kunci/kunci.hpp>
 
 #include <atomic>
 #include <chrono>

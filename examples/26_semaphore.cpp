@@ -1,9 +1,12 @@
-// A semaphore: at most three exports run at once, on however many machines.
+// A semaphore: at most three exports run at once, on however many machines. And a rate limit.
 #include <kunci/hiredis.hpp>
+
+#include <unistd.h>
 
 #include <chrono>
 #include <cstdio>
 #include <functional>
+#include <string>
 
 using namespace std::chrono_literals;
 
@@ -16,6 +19,13 @@ bool try_export(kunci::LockOperations& locks, const std::function<void()>& work)
 }
 // [/place]
 
+// [rate]
+/// Returns false if `user` has had five mails in the last minute.
+bool try_mail(kunci::LockOperations& locks, const std::string& user, const std::function<void()>& send) {
+    return locks.try_with_lock("mail:" + user, {.hold_at_least = 1min, .limit = 5}, send);
+}
+// [/rate]
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -26,5 +36,12 @@ int main(int argc, char** argv) {
         std::printf("export %d runs\n", ++running);
         if (running < 5 && !try_export(locks, work)) std::puts("the next one must try again later");
     };
-    return try_export(locks, work) && running == 3 ? 0 : 1;
+    if (!try_export(locks, work) || running != 3) return 1;
+
+    const std::string user = std::to_string(::getpid());  // another one in each run
+    int sent = 0;
+    for (int i = 0; i < 8; ++i) {
+        if (!try_mail(locks, user, [&] { ++sent; })) std::puts("too many mails");
+    }
+    return sent == 5 ? 0 : 1;
 }

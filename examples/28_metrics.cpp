@@ -1,7 +1,6 @@
 // Metrics for Prometheus, by prometheus-cpp: a service that works under locks until SIGTERM or SIGINT comes.
 // Usage: 28_metrics <url> <host:port to listen on> <ttl in seconds>. examples/with_scrapes causes faults, and scrapes it.
 #include <kunci/hiredis.hpp>
-#include <kunci/kunci.hpp>
 
 #include <prometheus/counter.h>
 #include <prometheus/exposer.h>
@@ -120,7 +119,7 @@ int main(int argc, char** argv) {
     exposer.RegisterCollectable(registry);
     std::cout << "/metrics is on port " << exposer.GetListeningPorts().front() << std::endl;
 
-    kunci::DistributedLock locks{kunci::HiredisConnection{url}, {.observer = &metrics}};
+    kunci::RedisLock locks{url, {.observer = &metrics}};
     std::vector<std::jthread> consumers;
     for (const char* queue : {"mail", "invoices", "reports"}) {
         consumers.emplace_back([&locks, queue, ttl](const std::stop_token& stop) {

@@ -2,7 +2,6 @@
 // Usage: cron_worker <url> <name> <seconds of work>. See examples/run, which starts three of them.
 
 #include <kunci/hiredis.hpp>
-#include <kunci/kunci.hpp>
 
 #include <chrono>
 #include <condition_variable>
@@ -26,7 +25,7 @@ void work(Seconds length, const std::stop_token& lost) {
 }
 
 int run(const char* url, const char* name, Seconds length) {
-    kunci::DistributedLock locks{kunci::HiredisConnection{url}};
+    kunci::RedisLock locks{url};
 
     auto guard = locks.try_lock("daily-notif", {.ttl = 2s, .hold_at_least = 10s});
     if (!guard) {
