@@ -1,21 +1,23 @@
 #!/usr/bin/env bash
 # check-pages.sh FOLDER: checks every page of the project in FOLDER. Prints each offence as file:line.
 #
-# - The top README is short, and its first code comes early. No line of any page is wide.
+# - The top README is short, and its first code comes early. No page is long, and no line is wide.
 # - Every page can be reached from the top README. Every link leads to a file, and to a heading if it names one.
 # - The line before a code block says how the code is tested:
 #       <!-- examples/00_hello.cpp [hello] -->   C++: it equals the lines between `// [hello]` and `// [/hello]`
-#       <!-- tests/pages/hello.sh -->            this script takes it from the page and runs it
+#       <!-- tests/pages/hello.sh -->            this script takes it from the page and runs it, or compiles it
 #       <!-- not in the tests: REASON -->        for commands that need tools which the tests do not install
 #   A block that only calls the project's own scripts needs no such line.
-# - The reference names each class and struct that a public header defines in namespace kunci.
+# - The top README and the reference have the same promises, under the same names.
 set -euo pipefail
 export LC_ALL=C.UTF-8 # widths count characters
 cd "$1"
 
 most_lines=130
 first_code_within=20
+most_lines_of_others=200
 most_columns=120
+promises=include/kunci/reference/promises.md
 
 offences=0
 offend() {
@@ -33,8 +35,10 @@ check_top_page() {
         offend "README.md:$first_code: the first code must come within $first_code_within lines"
 }
 
-check_width() { # PAGE
+check_size() { # PAGE
     local line
+    line=$(wc -l <"$1")
+    [ "$line" -le "$most_lines_of_others" ] || offend "$1:$line: too long; give each topic a page"
     while IFS=: read -r line _; do
         offend "$1:$line: wider than $most_columns characters"
     done < <(grep -nE "^.{$most_columns}." "$1")
@@ -97,10 +101,11 @@ check_code() { # PAGE
     [ $(($(grep -c '^ *```' "$1") % 2)) -eq 0 ] || offend "$1:$(wc -l <"$1"): a code block is not closed"
     while read -r first last language marker; do
         code=$(sed -n "$first,${last}p" "$1")
-        case $language in
-        cpp | c++) check_cpp "$1:$first" "$code" "$marker" ;;
-        *) check_other_code "$1:$first" "$code" "$marker" ;;
-        esac
+        if [[ $language =~ ^(cpp|c\+\+)$ && $marker != '<!-- tests/pages/synopsis.py -->' ]]; then
+            check_cpp "$1:$first" "$code" "$marker"
+        else
+            check_other_code "$1:$first" "$code" "$marker"
+        fi
     done < <(blocks "$1")
 }
 
@@ -139,25 +144,12 @@ follow_links() {
     done < <(links "$1")
 }
 
-# ---- the reference ----
+# ---- the promises ----
 
-# public_classes: prints "name header" for each. clang-format puts namespaces and their classes at the start of a line.
-public_classes() {
-    # shellcheck disable=SC2016 # the dollars are awk's
-    find include -name '*.hpp' | grep -vE '/(detail|driver|engine|scripts)/' | sort | xargs -r awk '
-        FNR == 1 { depth = 0 }
-        /^inline namespace .*[{]/ { depth++; scope[depth] = scope[depth - 1] }
-        /^namespace .*[{]/ { depth++; scope[depth] = scope[depth - 1] "::" $2 }
-        /^[}] +\/\/ namespace/ { depth-- }
-        { sub(/^template <.*> class /, "class "); sub(/^template <.*> struct /, "struct "); sub(/\[\[.*\]\] /, "") }
-        scope[depth] == "::kunci" && /^(class|struct) [A-Za-z0-9_]+( |$)/ { print $2, FILENAME }'
-}
-
-check_reference() { # PAGE
-    local name header
-    while read -r name header; do
-        grep -qE "\`$name\b" "$1" || offend "$1:1: does not name $name, of $header"
-    done < <(public_classes)
+check_promises() { # PAGE
+    local numbered='[0-9]+\. [^.*]+'
+    [ "$(sed -nE 's/^([0-9]+\. )\*\*/\1/p' README.md | grep -oE "^$numbered")" = \
+        "$(sed -n 's/^## //p' "$1" | grep -E "^$numbered\$")" ] || offend "$1:1: has other promises than README.md"
 }
 
 if [ ! -f README.md ]; then
@@ -169,9 +161,9 @@ follow_links README.md
 pages=$(find README.md cmake examples include tests -name '*.md' | sort)
 while read -r page; do
     [ -n "${reached[$page]:-}" ] || offend "$page:1: no link leads here from README.md"
-    check_width "$page"
+    check_size "$page"
     check_code "$page"
 done <<<"$pages"
-check_reference include/kunci/README.md
+[ ! -f "$promises" ] || check_promises "$promises"
 
 [ "$offences" -eq 0 ] || exit 1

@@ -4,7 +4,7 @@ set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/page.sh"
 failures=0
 
-block examples/README.md sql >statements.sql
+block examples/guide/fencing.md sql >statements.sql
 mapfile -t statements <statements.sql
 [ ${#statements[@]} -eq 3 ] || fail 'the guide must have three statements, each in a line of its own'
 

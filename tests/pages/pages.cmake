@@ -1,4 +1,4 @@
-# The code on the pages that is not C++. Each script takes its blocks from a page, and runs them.
+# The code on the pages that is not part of an example. Each script takes its blocks from a page, and runs them.
 
 # kunci_add_page_test(<name> [<argument>...] [REDIS]). kunci_add_test reads the word REDIS.
 function(kunci_add_page_test name)
@@ -6,7 +6,7 @@ function(kunci_add_page_test name)
 endfunction()
 
 kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" crontab.sh exempt_engine.sh fencing_sql.sh fetch_content.sh
-    first_command.sh hello.sh installed.sh packages.sh page.sh)
+    first_command.sh hello.sh installed.sh packages.sh page.sh reference.sh)
 kunci_add_page_test(exempt_engine)
 kunci_add_page_test(fencing_sql)
 kunci_add_page_test(packages)
@@ -15,6 +15,10 @@ if(TARGET kunci::hiredis)
     kunci_add_page_test(hello REDIS)
     kunci_add_page_test(fetch_content REDIS)
     kunci_add_page_test(installed REDIS)
+endif()
+if(TARGET kunci::hiredis AND TARGET kunci_asio)
+    kunci_add_page_test(reference "${PROJECT_BINARY_DIR}/Doxyfile.kunci_reference" "${CMAKE_CXX_COMPILER}"
+        "${KUNCI_ASIO_INCLUDE_DIR}")
 endif()
 if(TARGET kunci_command)
     kunci_add_page_test(crontab $<TARGET_FILE:kunci_command> REDIS)

@@ -257,7 +257,7 @@ TEST_CASE("a written test keeps the kinds of lock") {
     CHECK(test.str().find(".kinds = {{}, {.shared = true, .limit = 2}}};") != std::string::npos);
 }
 
-// ---- beyond what locks on Redis can promise: examples/README.md, "What Redlock assumes" ----
+// ---- beyond what locks on Redis can promise: "What Redlock assumes" in the guide ----
 
 TEST_CASE("clocks that are further apart than their allowance break the rule that exclusion follows from") {
     const World world{.servers = 3, .clock_error = 0.05};

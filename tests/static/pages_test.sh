@@ -135,38 +135,22 @@ refuses 'a link to nothing on that page' "$good
 [other](examples/OTHER.md)" '1: there is no examples/gone.cpp'
 rm "$work/examples/OTHER.md"
 
-mkdir -p "$work"/include/kunci/{adapters,engine}
-printf '%s\n' 'namespace kunci {' 'class Machine {' '};' '}  // namespace kunci' >"$work/include/kunci/engine/machine.hpp"
-cat >"$work/include/kunci/adapters/lock.hpp" <<'CODE'
-namespace kunci {
-class Elsewhere;
-namespace detail {
-struct Hidden {
-};
-}  // namespace detail
-template <typename Net>
-class Lock final : public Base {
-    struct Inner {};
-};
-struct Lock::State {
-};
-inline namespace v1 {
-template <class Net> struct [[nodiscard]] LockOptions {};
-}  // namespace v1
-}  // namespace kunci
-namespace kunci::testing {
-class Fake {
-};
-}  // namespace kunci::testing
-CODE
-with_reference="$good
-[reference](include/kunci/README.md)"
-name_in_reference() { printf "\`%s\`\n" "$@" >"$work/include/kunci/README.md"; }
-name_in_reference 'Lock<Net>' LockOptions
-accepts 'a reference with every public class' "$with_reference"
-name_in_reference LockOptions
-refuses 'a class whose name only begins another' "$with_reference" 'does not name Lock, of include/kunci/adapters/lock.hpp'
-name_in_reference Lock
-refuses 'a struct that the reference lacks' "$with_reference" 'does not name LockOptions,'
+lines 200 >"$work/examples/OTHER.md"
+accepts 'a page of 200 lines' "$good
+[other](examples/OTHER.md)"
+lines 201 >"$work/examples/OTHER.md"
+refuses 'a longer page' "$good
+[other](examples/OTHER.md)" '201: too long'
+rm "$work/examples/OTHER.md"
+
+mkdir -p "$work/include/kunci/reference"
+printf '## %s\n' '1. Mutual exclusion' '2. Fairness' Limits >"$work/include/kunci/reference/promises.md"
+first_promise="$good
+1. **Mutual exclusion.** [In full](include/kunci/reference/promises.md)."
+accepts 'the same promises' "$first_promise
+2. **Fairness.** In order."
+refuses 'a promise of another name' "$first_promise
+2. **Order.** In order." 'has other promises'
+refuses 'a promise that is missing' "$first_promise" 'has other promises'
 
 [ "$failures" -eq 0 ] || exit 1

@@ -11,7 +11,7 @@
 
 namespace kunci::test {
 
-/// The rights that include/kunci/README.md lists: for locks, for all their options, for the hand-off, and for sharing.
+/// The rights that the reference lists: for locks, for all their options, for the hand-off, and for sharing.
 inline const std::string rights_for_locks = "+set +get +del +pttl +pexpire +evalsha +eval ~lock:*";
 inline const std::string rights_for_everything = rights_for_locks + " +select +info +time ~fence*";
 inline const std::string rights_for_queue =
