@@ -1,4 +1,4 @@
-# Install rules: headers, licence, CMake package and pkg-config files. Nothing here depends on the architecture,
+# Install rules: headers, licence, pages, CMake package and pkg-config files. Nothing here depends on the architecture,
 # so all but the headers goes under share/, and the whole prefix may be moved afterwards.
 
 include(GNUInstallDirs)
@@ -23,6 +23,14 @@ else()
 endif()
 
 install(FILES "${PROJECT_SOURCE_DIR}/LICENSE" DESTINATION "${kunci_doc_dir}")
+# The pages keep their paths, because the headers and the pages refer to them by those.
+set(kunci_page_patterns cmake/*.md examples/*.md examples/*.svg examples/[0-9]*.cpp include/*.md tests/*.md)
+list(TRANSFORM kunci_page_patterns PREPEND "${PROJECT_SOURCE_DIR}/")
+file(GLOB_RECURSE kunci_pages CONFIGURE_DEPENDS RELATIVE "${PROJECT_SOURCE_DIR}" ${kunci_page_patterns})
+foreach(page README.md ${kunci_pages})
+    cmake_path(GET page PARENT_PATH folder)
+    install(FILES "${PROJECT_SOURCE_DIR}/${page}" DESTINATION "${kunci_doc_dir}/${folder}" OPTIONAL)
+endforeach()
 install(FILES "${CMAKE_CURRENT_LIST_DIR}/check-guards.sh" DESTINATION "${kunci_package_dir}")
 install(TARGETS kunci EXPORT kunci-targets FILE_SET HEADERS FILE_SET inner_headers)
 install(EXPORT kunci-targets NAMESPACE kunci:: DESTINATION "${kunci_package_dir}")

@@ -20,6 +20,18 @@ check_modes() {
         $1 != mode')" ''
 }
 
+# The headers refer to pages and examples by their paths. The guide and the reference link to others.
+check_pages() { # PREFIX
+    local docs=$1/share/doc/kunci named page target
+    named=$(grep -rhoE '(examples|include)/[[:alnum:]_/-]+\.(md|cpp)' "$1/include")
+    for page in $named; do [ -s "$docs/$page" ] || fail "$1 lacks $page, to which a header refers"; done
+    for page in "$docs"/{examples,examples/guide,include/kunci,include/kunci/reference}/*.md; do
+        while read -r target; do
+            [ -e "${page%/*}/$target" ] || fail "$page links to $target, which is not installed"
+        done < <(grep -oP '(\]\(|^\[.*\]: )\K[^)#]+' "$page")
+    done
+}
+
 check_deb() { # PACKAGE ARCHITECTURE
     local file=$1_${version}_$2.deb
     expect "the name in $file" "$(dpkg-deb --field "$file" Package)" "$1"
@@ -52,6 +64,7 @@ tar -tvf "$name.tar.gz" | check_modes
 expect "the top of the archive" "$(tar -tf "$name.tar.gz" | cut -d/ -f1 | sort -u)" "$name"
 tar -xf "$name.tar.gz" -C tgz --strip-components=1
 cmp "$licence" tgz/share/doc/kunci/LICENSE
+check_pages tgz
 expect "the version for pkg-config" "$(pkg-config --modversion tgz/share/pkgconfig/kunci.pc)" "$version"
 if has command; then
     expect "what the command says" "$(tgz/bin/kunci --version)" "kunci $version"
@@ -64,6 +77,7 @@ if ! command -v dpkg >/dev/null; then
 fi
 
 check_deb libkunci-dev all
+check_pages deb/usr
 depends=''
 if has hiredis; then depends='libhiredis-dev (>= 0.14)'; fi
 if has tls; then depends+=', libssl-dev (>= 1.1.1)'; fi
