@@ -29,14 +29,15 @@ void expect(const std::string& what, const std::string& actual, const std::strin
 bool a_wait_times_out() {
     kunci::testing::ManualClock clock;
     kunci::testing::InMemoryServer server{clock};
-    kunci::DistributedLock locks{server.connect(), clock};
     // [waiting]
-    const auto holder = locks.acquire("cart", {.ttl = 30s});
+    kunci::DistributedLock locks{server.connect(), clock};
+    const auto holder = locks.acquire("cart", {.ttl = 30s});  // a lock without a guard
     auto waiter =
         std::async(std::launch::async, [&] { return locks.try_lock("cart", {.wait_timeout = 2s}); });
     const bool is_waiting = clock.await_waiters("cart");
-    clock.advance(2s);
-    return is_waiting && !waiter.get().has_value();  // the wait has ended without the lock
+    const bool still_waits = clock.advance_in_steps(1900ms) && clock.await_waiters("cart");
+    clock.advance(100ms);
+    return is_waiting && still_waits && !waiter.get().has_value();  // the wait has ended without the lock
     // [/waiting]
 }
 

@@ -22,7 +22,7 @@ bool try_export(kunci::LockOperations& locks, const std::function<void()>& work)
 // [rate]
 /// Returns false if `user` has had five mails in the last minute.
 bool try_mail(kunci::LockOperations& locks, const std::string& user, const std::function<void()>& send) {
-    return locks.try_with_lock("mail:" + user, {.hold_at_least = 1min, .limit = 5}, send);
+    return locks.try_with_lock("mail:" + user, {.ttl = 1min, .hold_at_least = 1min, .limit = 5}, send);
 }
 // [/rate]
 

@@ -24,8 +24,8 @@ using namespace std::chrono_literals;
 namespace {
 
 // [configured]
-std::unique_ptr<kunci::LockOperations> connect(const std::string& secret_file,
-                                               const std::string& min_uptime) {
+std::unique_ptr<kunci::LockOperations> make_client(const std::string& secret_file,
+                                                   const std::string& min_uptime) {
     const std::ifstream file{secret_file};
     if (!file) throw std::runtime_error("cannot read " + secret_file);
     std::ostringstream urls;  // one URL for one server, or three or five for a Redlock
@@ -57,7 +57,7 @@ void serve(const std::string& secret_file, const std::string& min_uptime) {
     sigaddset(&signals, SIGINT);
     ::pthread_sigmask(SIG_BLOCK, &signals, nullptr);  // before any thread starts, so that all inherit it
 
-    const auto locks = connect(secret_file, min_uptime);
+    const auto locks = make_client(secret_file, min_uptime);
     std::stop_source shutdown;
     auto mail = std::async(std::launch::async, [&] { lead(*locks, "mail", shutdown.get_token()); });
     auto invoices = std::async(std::launch::async, [&] { lead(*locks, "invoices", shutdown.get_token()); });

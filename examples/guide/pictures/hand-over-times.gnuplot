@@ -18,8 +18,8 @@ unset mytics
 set grid ytics lc '#d0d7de' lt 1
 set border 3
 set xlabel 'processes that wait'
-set ylabel 'ms from a release to the next holder'
-set key at screen 0.5, 0.02 center bottom vertical maxrows 1 samplen 2 width -3
+set ylabel 'ms until the next holder (log scale)'
+set key at screen 0.5, 0.02 center bottom vertical maxrows 1 reverse Left samplen 2 width -3
 set bmargin 5.5
 set multiplot layout 1,2
 do for [panel = 1:2] {
