@@ -16,7 +16,8 @@ if(TARGET kunci::hiredis)
     kunci_add_page_test(fetch_content REDIS)
     kunci_add_page_test(installed REDIS)
 endif()
-if(TARGET kunci::hiredis AND TARGET kunci_asio)
+# Asio 1.22 has no coroutines with clang++.
+if(TARGET kunci::hiredis AND TARGET kunci_asio AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     kunci_add_page_test(reference "${PROJECT_BINARY_DIR}/Doxyfile.kunci_reference" "${CMAKE_CXX_COMPILER}"
         "${KUNCI_ASIO_INCLUDE_DIR}")
 endif()
