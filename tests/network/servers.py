@@ -89,13 +89,18 @@ class Server:
 
     @contextmanager
     def slowed_down(self, runs: float, stands: float) -> Iterator[None]:
-        """The server runs and stands still in turn, for so many seconds. Its kernel still acknowledges packets."""
+        """The server runs and stands still in turn, for so many seconds. Its kernel still acknowledges packets.
+
+        What a busy machine takes from one run is added to the next. So the server is no slower there."""
         over = threading.Event()
 
         def interrupt() -> None:
-            while not over.wait(runs):
+            owed, lost = 0.0, self._time_without_processor()
+            while not over.wait(runs + owed):
                 self._process.send_signal(signal.SIGSTOP)
-                time.sleep(stands)
+                time.sleep(stands - owed)
+                before, lost = lost, self._time_without_processor()
+                owed = min(lost - before, stands)
                 self._process.send_signal(signal.SIGCONT)
 
         thread = threading.Thread(target=interrupt)
@@ -105,6 +110,11 @@ class Server:
         finally:
             over.set()
             thread.join()
+
+    def _time_without_processor(self) -> float:
+        """For how many seconds so far the server could have run, but other processes did."""
+        statistics = Path(f"/proc/{self._process.pid}/schedstat")
+        return int(statistics.read_text().split()[1]) / 1e9 if statistics.exists() else 0
 
     def _port_settings(self, tls: bool) -> list[str]:
         if not tls:
