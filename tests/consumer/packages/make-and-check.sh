@@ -28,7 +28,7 @@ check_pages() { # PREFIX
     for page in "$docs"/{examples,examples/guide,include/kunci,include/kunci/reference}/*.md; do
         while read -r target; do
             [ -e "${page%/*}/$target" ] || fail "$page links to $target, which is not installed"
-        done < <(grep -oP '(\]\(|^\[.*\]: )\K[^)#]+' "$page")
+        done < <(awk '/^```/ { is_code = !is_code } !is_code' "$page" | grep -oP '(\]\(|^\[.*\]: )\K[^)#]+')
     done
 }
 
