@@ -96,8 +96,9 @@ class Servers {
     [[nodiscard]] bool all_lose(const std::string& key, const Patience& time) const {
         return poll_until([&] { return copies(key) == 0; }, time);
     }
+    /// A group's note of when it leaves gaps does not count. That lives for a minute if a writer has used one.
     [[nodiscard]] bool become_empty(const Patience& time) const {
-        return poll_until([&] { return keys() == 0; }, time);
+        return poll_until([&] { return sum(keys_but_notes) == 0; }, time);
     }
 
     [[nodiscard]] static std::string owner_on(const RedisServer& server, const std::string& key) {
@@ -108,6 +109,14 @@ class Servers {
     }
 
   private:
+    [[nodiscard]] static std::int64_t keys_but_notes(const Bench& bench) {
+        const Reply all = bench.server.command({"KEYS", "*"});
+        return std::ranges::count_if(all.elements(), [&](const Reply& key) {
+            return !key.text().starts_with("waiters-alive:") ||
+                   bench.server.command({"HEXISTS", key.text(), "quiet"}).integer() == 0;
+        });
+    }
+
     template <typename Question>
     [[nodiscard]] std::vector<std::invoke_result_t<Question, const Bench&>> ask(Question question) const {
         std::vector<std::invoke_result_t<Question, const Bench&>> answers;
