@@ -98,7 +98,7 @@ class Servers {
     }
     /// A group's note of when it leaves gaps does not count. That lives for a minute if a writer has used one.
     [[nodiscard]] bool become_empty(const Patience& time) const {
-        return poll_until([&] { return sum(keys_but_notes) == 0; }, time);
+        return poll_until([&] { return keys() == sum(notes_of_groups); }, time);
     }
 
     [[nodiscard]] static std::string owner_on(const RedisServer& server, const std::string& key) {
@@ -109,11 +109,10 @@ class Servers {
     }
 
   private:
-    [[nodiscard]] static std::int64_t keys_but_notes(const Bench& bench) {
-        const Reply all = bench.server.command({"KEYS", "*"});
-        return std::ranges::count_if(all.elements(), [&](const Reply& key) {
-            return !key.text().starts_with("waiters-alive:") ||
-                   bench.server.command({"HEXISTS", key.text(), "quiet"}).integer() == 0;
+    [[nodiscard]] static std::int64_t notes_of_groups(const Bench& bench) {
+        const Reply hashes = bench.server.command({"KEYS", "waiters-alive:*"});
+        return std::ranges::count_if(hashes.elements(), [&](const Reply& key) {
+            return bench.server.command({"HEXISTS", key.text(), "quiet"}).integer() == 1;
         });
     }
 
