@@ -44,15 +44,8 @@ class HandOffRedlock : public ::testing::Test {
     }
 
     [[nodiscard]] LockToken hold_everywhere(Quorum& holder) {
-        LockToken held = holder.acquire("k", sleepy);
-        // An acquire ends with its quorum, and may never reach the third node.
-        for (int tries = 0; tries < 20 && !poll_until([&] { return is_everywhere("lock:k"); }, 500ms);
-             ++tries) {
-            EXPECT_TRUE(holder.release(held));
-            held = holder.acquire("k", sleepy);
-        }
-        EXPECT_TRUE(is_everywhere("lock:k"));
-        return held;
+        return acquire_everywhere(holder, "k", sleepy,
+                                  [this](std::string_view key) { return is_everywhere(key); });
     }
 
   private:

@@ -39,11 +39,16 @@ constexpr auto cleaned_up = 20s;
 template <std::size_t N>
 class Servers {
   public:
+    /// A predicate on a key.
+    [[nodiscard]] auto all_have() const {
+        return [this](std::string_view key) { return count(key) == N; };
+    }
+
     [[nodiscard]] Quorum client(ClientOptions options = {}) const {
         std::vector<std::string> urls;
         for (const Bench& each : benches_) urls.push_back(each.relay.url());
         Quorum locks{urls, std::move(options)};
-        warm_up(locks, [this](std::string_view key) { return count(key) == N; });
+        warm_up(locks, all_have());
         return locks;
     }
 
@@ -170,6 +175,8 @@ TEST_P(RedlockOnFive, does_not_acquire_without_a_quorum_and_leaves_nothing) {
 TEST_P(RedlockOnFive, keeps_a_lock_while_a_minority_is_in_trouble_and_loses_it_in_time_with_a_majority) {
     for (const std::size_t how_many : {2U, 3U}) {
         auto guard = locks_.lock("k", {.ttl = 3s, .wait_timeout = 10s});
+        // A server that the acquire has missed gets the key with a refresh.
+        ASSERT_TRUE(poll_until([&] { return servers_.count("lock:k") == 5; }, 10s));
         auto lasting = trouble(how_many);
         const TimePoint first_validity = guard.valid_until();
         if (how_many < 3 || GetParam().lets_refresh) {
@@ -194,7 +201,7 @@ TEST_P(RedlockOnFive, keeps_a_lock_while_a_minority_is_in_trouble_and_loses_it_i
 
 TEST_P(RedlockOnFive, releases_what_it_can_reach_at_once_and_the_rest_later) {
     for (const std::size_t how_many : {1U, 2U, 3U}) {
-        auto token = locks_.acquire("k", {.ttl = 60s, .wait_timeout = 10s});
+        auto token = acquire_everywhere(locks_, "k", {.ttl = 60s}, servers_.all_have());
         auto lasting = trouble(how_many);
         std::error_code error;
         bool released = false;

@@ -130,13 +130,20 @@ class ThreeNodes {
     [[nodiscard]] RedisServer& operator[](std::size_t index) const { return *nodes_.at(index); }
     [[nodiscard]] Names urls() const { return {nodes_[0]->url(), nodes_[1]->url(), nodes_[2]->url()}; }
 
+    /// A predicate on a key.
+    [[nodiscard]] auto all_have() const {
+        return [this](std::string_view key) {
+            return std::ranges::all_of(servers_, [&](const RedisServer& each) {
+                return each.command({"EXISTS", key}).integer() == 1;
+            });
+        };
+    }
+
     /// A client that is connected to all nodes.
     [[nodiscard]] Redlock<HiredisConnection> client() const { return client(urls()); }
     [[nodiscard]] Redlock<HiredisConnection> client(const Names& urls) const {
         Redlock<HiredisConnection> locks{urls, unhurried};
-        warm_up(locks, [this](std::string_view key) {
-            return all([&](const RedisServer& each) { return each.command({"EXISTS", key}).integer() == 1; });
-        });
+        warm_up(locks, all_have());
         return locks;
     }
 

@@ -12,6 +12,7 @@
 
 #include <atomic>
 #include <chrono>
+#include <optional>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -48,18 +49,28 @@ inline void warm_up(Locks& locks) {
         std::chrono::seconds{10});
 }
 
-/// The same for a lock on several servers, none of which is waited for before it is connected. `is_everywhere(key)`: whether all
-/// have it.
-inline void warm_up(Redlock<HiredisConnection>& locks, const auto& is_everywhere) {
+/// A lock that all servers have. `is_everywhere(key)`: whether they do.
+///
+/// An acquire ends with its quorum, and drops the commands that it has not sent by then. So it may miss a server that is
+/// not connected yet, or to which another thread is writing. A minority in trouble can end such a lock.
+inline LockToken acquire_everywhere(Redlock<HiredisConnection>& locks, std::string_view name,
+                                    LockOptions options, const auto& is_everywhere) {
+    options.wait_timeout = std::chrono::seconds{10};
+    std::optional<LockToken> token;
     const auto reaches_all = [&] {
-        const LockToken token = locks.acquire("warm-up", {.wait_timeout = std::chrono::seconds{10}});
-        const bool reached = is_everywhere(token.key());
-        static_cast<void>(locks.release(token));
-        return reached;
+        if (token) static_cast<void>(locks.release(*token));
+        token = locks.acquire(name, options);
+        return poll_until([&] { return is_everywhere(token->key()); }, std::chrono::milliseconds{200});
     };
     if (!poll_until(reaches_all, std::chrono::seconds{10})) {
         throw std::runtime_error("no connection to some server");
     }
+    return *token;
+}
+
+/// `warm_up` for a lock on several servers.
+inline void warm_up(Redlock<HiredisConnection>& locks, const auto& is_everywhere) {
+    static_cast<void>(locks.release(acquire_everywhere(locks, "warm-up", {}, is_everywhere)));
 }
 
 /// The deadline of a call that has so much time.
