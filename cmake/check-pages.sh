@@ -11,6 +11,7 @@
 # - The top README and the reference have the same promises, under the same names.
 set -euo pipefail
 export LC_ALL=C.UTF-8 # widths count characters
+source "$(dirname "${BASH_SOURCE[0]}")/markdown.sh"
 cd "$1"
 
 most_lines=130
@@ -110,16 +111,6 @@ check_code() { # PAGE
 }
 
 # ---- links ----
-
-# prose PAGE: the page with its code blocks blanked, so that line numbers stay.
-prose() { awk '/^ *```/ { inside = !inside } { print inside ? "" : $0 }' "$1"; }
-
-# links PAGE: prints "line target" for each [text](target) and each [name]: target.
-links() {
-    # shellcheck disable=SC2016 # the backquotes are Markdown's
-    prose "$1" | sed 's/`[^`]*`//g' | grep -noE '\]\([^)]+\)|^\[[^]]*\]: .+' |
-        sed -E 's/:\]\((.*)\)$/ \1/; s/:\[[^]]*\]: / /'
-}
 
 # anchors PAGE: its headings, as GitHub names them in a link.
 anchors() { prose "$1" | sed -nE 's/^#+ //p' | tr '[:upper:] ' '[:lower:]-' | tr -cd '[:alnum:]_\n-'; }

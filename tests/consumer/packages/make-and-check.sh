@@ -4,7 +4,9 @@
 set -euo pipefail
 cpack=$1 build=$2 folder=$3 version=$4
 features=" ${*:5} "
-licence=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)/LICENSE
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
+licence=$root/LICENSE
+source "$root/cmake/markdown.sh"
 
 has() { [[ $features == *" $1 "* ]]; }
 fail() {
@@ -26,9 +28,9 @@ check_pages() { # PREFIX
     named=$(grep -rhoE '(examples|include)/[[:alnum:]_/-]+\.(md|cpp)' "$1/include")
     for page in $named; do [ -s "$docs/$page" ] || fail "$1 lacks $page, to which a header refers"; done
     for page in "$docs"/{examples,examples/guide,include/kunci,include/kunci/reference}/*.md; do
-        while read -r target; do
-            [ -e "${page%/*}/$target" ] || fail "$page links to $target, which is not installed"
-        done < <(awk '/^```/ { is_code = !is_code } !is_code' "$page" | grep -oP '(\]\(|^\[.*\]: )\K[^)#]+')
+        while read -r _ target; do
+            [ -e "${page%/*}/${target%%#*}" ] || fail "$page links to $target, which is not installed"
+        done < <(links "$page")
     done
 }
 
