@@ -191,7 +191,7 @@ TEST_F(FiveLinks, leave_no_thread_when_all_are_connected_nor_when_they_cannot_be
     calls.reset();
     const Duration took = time_of([&] { connections_.clear(); });
     EXPECT_LT(took, 5 * 50ms + slack);
-    EXPECT_EQ(threads_of_this_process(), before);
+    EXPECT_TRUE(poll_until([&] { return threads_of_this_process() == before; }, slack));
     server_.resume();
 }
 

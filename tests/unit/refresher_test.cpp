@@ -3,6 +3,7 @@
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/testing.hpp>
 
+#include "support/child_process.hpp"
 #include "support/process_facts.hpp"
 #include "support/recording_observer.hpp"
 #include "support/rounds.hpp"
@@ -416,7 +417,9 @@ TEST_F(RefresherTest, belongs_to_a_guard_that_wants_its_own) {
         }
         EXPECT_TRUE(guard.held());
     }
-    EXPECT_EQ(kunci::test::threads_of_this_process(), threads);
+    // The kernel lists a thread for a moment after it was joined.
+    EXPECT_TRUE(
+        kunci::test::poll_until([&] { return kunci::test::threads_of_this_process() == threads; }, 10s));
 }
 
 // Its commands go one after the other, so each lock would wait for all others.
