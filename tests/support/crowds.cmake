@@ -13,5 +13,6 @@ endfunction()
 
 # Two crowds of threads at once leave no processor to anybody else.
 set_on_tests(faults Crowds RESOURCE_LOCK crowd)
+set_on_tests(promises a_thousand_tries RESOURCE_LOCK crowd)
 # Their polls keep a processor busy. Beside other tests, a call would wait for the processor, and not for room.
 set_on_tests(promises among_many_waiters RUN_SERIAL ON)
