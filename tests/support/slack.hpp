@@ -4,23 +4,17 @@
 
 #include <stdlib.h>
 
-#include <algorithm>
 #include <chrono>
 #include <optional>
 #include <ostream>
 
 namespace kunci::test {
 
-/// A stall that is assumed from the start. That is for an emulator, which is slow without standing still.
-inline const std::chrono::seconds assumed_stall = []() noexcept {
-    const char* const given = ::getenv("KUNCI_TEST_STALL_SECONDS");
+/// For an emulator, which is slow without standing still.
+inline const std::chrono::seconds extra_slack = []() noexcept {
+    const char* const given = ::getenv("KUNCI_TEST_EXTRA_SLACK_SECONDS");
     return std::chrono::seconds{given != nullptr ? ::strtol(given, nullptr, 10) : 0};
 }();
-
-/// The longest time that this process has stood still.
-[[nodiscard]] inline Duration longest_stall() {
-    return std::max<Duration>(assumed_stall, StallMeter::instance().longest());
-}
 
 /// How much later than in theory something may happen: a fixed part, and the longest time that this process has stood
 /// still, as far as is known at the moment of the comparison. A machine that stands still for a second so fails no
@@ -31,7 +25,8 @@ class Slack {
 
     [[nodiscard]] constexpr std::chrono::milliseconds fixed() const { return fixed_; }
     [[nodiscard]] std::chrono::milliseconds now() const {
-        return fixed_ + std::chrono::ceil<std::chrono::milliseconds>(longest_stall());
+        return fixed_ + extra_slack +
+               std::chrono::ceil<std::chrono::milliseconds>(StallMeter::instance().longest());
     }
 
   private:
@@ -48,7 +43,7 @@ inline const StallMeter& stall_meter = StallMeter::instance();
 
 /// Whether this process has stood still for so long that what it wanted to see may not have been there to be seen.
 [[nodiscard]] inline bool stood_still(std::chrono::nanoseconds least) {
-    return longest_stall() >= least;
+    return StallMeter::instance().longest() >= least;
 }
 
 /// An upper bound on a time: `300ms + slack`. How much slack there is, is known when it is compared.
