@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <future>
+#include <utility>
 
 namespace kunci::test::promises::several_keys {
 
@@ -241,10 +242,14 @@ class KeysInBatches : public OnEachForm {
     template <typename Call>
     auto with_replies_until(Kind kind, Call call) {
         hold(Way::to_client);
-        const std::size_t before = taken();
+        // The call begins at one end. A look at all keys would lengthen its round trip.
+        const auto ends = [&] {
+            return std::pair{servers_.is_taken(keys_.front()), servers_.is_taken(keys_.back())};
+        };
+        const auto before = ends();
         const std::size_t events = observer_.count(kind);
         auto result = std::async(std::launch::async, call);
-        EXPECT_TRUE(poll_until([&] { return taken() != before; }, in_the_end));
+        EXPECT_TRUE(poll_until([&] { return ends() != before; }, in_the_end));
         hold(Way::to_server);
         let_go(Way::to_client);
         EXPECT_TRUE(observer_.await(kind, events + 1));
