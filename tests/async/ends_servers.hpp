@@ -7,7 +7,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <memory>
+#include <deque>
 #include <optional>
 #include <string>
 #include <utility>
@@ -23,25 +23,21 @@ enum class Trouble { none, no_script, killed_connections };
 /// One server or three, and a blocking client that holds the lock for which others wait.
 class Servers {
   public:
-    explicit Servers(std::size_t count) {
-        for (std::size_t i = 0; i < count; ++i) {
-            servers_.push_back(std::make_unique<RedisServer>());
-            controls_.push_back(servers_.back()->control());
-        }
+    explicit Servers(std::size_t count) : servers_(count) {
+        for (const RedisServer& server : servers_) controls_.push_back(server.control());
         if (count == 1) {
             rival_ = &one_.emplace(std::move(connections().front()), unhurried);
             warm_up(*one_);
         } else {
             rival_ = &several_.emplace(connections(), unhurried);
-            const auto is_everywhere = [&](const auto&) { return having("warm-up") == count; };
-            warm_up(*several_, is_everywhere);
+            warm_up(*several_, servers_);
         }
     }
 
     [[nodiscard]] std::size_t size() const { return servers_.size(); }
     [[nodiscard]] std::vector<HiredisConnection> connections() const {
         std::vector<HiredisConnection> all;
-        for (const auto& server : servers_) all.emplace_back(server->url());
+        for (const auto& server : servers_) all.emplace_back(server.url());
         return all;
     }
 
@@ -56,15 +52,10 @@ class Servers {
         });
     }
 
-    /// Lets the blocking client take `key` on all servers. One acquire of a Redlock may leave a slow server out.
+    /// Lets the blocking client take `key` on all servers.
     void occupy(const std::string& key) {
         occupied_ = key;
-        const auto reaches_all = [&] {
-            if (token_) static_cast<void>(rival_->release(*token_));
-            token_ = rival_->acquire(key, {.ttl = 5min, .wait_timeout = 10s});
-            return poll_until([&] { return having(key) == size(); }, 100ms);
-        };
-        EXPECT_TRUE(poll_until(reaches_all, in_the_end));
+        token_ = acquire_everywhere(*rival_, key, {.ttl = 5min}, servers_);
         value_ = controls_.front().command({"GET", "lock:" + key}).text();
     }
     /// Lets it release that key, if it has not yet. A Redlock's release may return before the last server has it.
@@ -83,13 +74,13 @@ class Servers {
     /// The connections that are open now are safe from `cause()`.
     void spare_open_connections() {
         spared_.clear();
-        for (const auto& server : servers_) spared_.push_back(next_id(*server));
+        for (const auto& server : servers_) spared_.push_back(next_id(server));
     }
     void cause(Trouble trouble) {
         for (std::size_t i = 0; i < size(); ++i) {
             if (trouble == Trouble::no_script) controls_[i].command({"SCRIPT", "FLUSH"});
             if (trouble != Trouble::killed_connections) continue;
-            for (std::int64_t id = next_id(*servers_[i]); id > spared_[i]; --id) {
+            for (std::int64_t id = next_id(servers_[i]); id > spared_[i]; --id) {
                 controls_[i].command({"CLIENT", "KILL", "ID", std::to_string(id)});
             }
         }
@@ -105,7 +96,7 @@ class Servers {
         return static_cast<std::size_t>(total);
     }
 
-    std::vector<std::unique_ptr<RedisServer>> servers_;
+    std::deque<RedisServer> servers_;
     std::vector<RawClient> controls_;
     std::vector<std::int64_t> spared_;
     std::optional<Locks> one_;

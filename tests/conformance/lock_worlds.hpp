@@ -148,11 +148,7 @@ class RedisQuorumWorld final : public World {
         std::vector<std::string> urls;
         for (const RedisServer& each : servers_) urls.push_back(each.url());
         Redlock<HiredisConnection> locks{urls, {.operation_timeout = std::chrono::seconds{10}}};
-        warm_up(locks, [this](std::string_view key) {
-            return std::ranges::all_of(servers_, [key](const RedisServer& each) {
-                return each.command({"EXISTS", key}).integer() == 1;
-            });
-        });
+        warm_up(locks, servers_);
         return shared(std::move(locks));
     }
     Reply command(std::initializer_list<std::string_view> arguments) override {

@@ -9,7 +9,6 @@
 #include <cstddef>
 #include <deque>
 #include <string>
-#include <string_view>
 #include <utility>
 
 namespace kunci::test::hand_off::on_three {
@@ -33,19 +32,12 @@ class HandOffRedlock : public ::testing::Test {
     }
     [[nodiscard]] Quorum quorum(const Names& urls) {
         Quorum locks{urls, unhurried};
-        warm_up(locks, [this](std::string_view key) { return is_everywhere(key); });
+        warm_up(locks, servers_);
         return locks;
     }
 
-    [[nodiscard]] bool is_everywhere(std::string_view key) const {
-        return std::ranges::all_of(servers_, [&](const RedisServer& each) {
-            return each.command({"EXISTS", key}).integer() == 1;
-        });
-    }
-
     [[nodiscard]] LockToken hold_everywhere(Quorum& holder) {
-        return acquire_everywhere(holder, "k", sleepy,
-                                  [this](std::string_view key) { return is_everywhere(key); });
+        return acquire_everywhere(holder, "k", sleepy, servers_);
     }
 
   private:

@@ -39,17 +39,16 @@ constexpr auto cleaned_up = 20s;
 template <std::size_t N>
 class Servers {
   public:
-    /// A predicate on a key.
-    [[nodiscard]] auto all_have() const {
-        return [this](std::string_view key) { return count(key) == N; };
-    }
-
     [[nodiscard]] Quorum client(ClientOptions options = {}) const {
         std::vector<std::string> urls;
         for (const Bench& each : benches_) urls.push_back(each.relay.url());
         Quorum locks{urls, std::move(options)};
-        warm_up(locks, all_have());
+        warm_up(locks, benches_, &Bench::server);
         return locks;
+    }
+
+    [[nodiscard]] LockToken hold_everywhere(Quorum& locks, const LockOptions& options) const {
+        return acquire_everywhere(locks, "k", options, benches_, &Bench::server);
     }
 
     /// On how many servers the key is.
@@ -201,7 +200,7 @@ TEST_P(RedlockOnFive, keeps_a_lock_while_a_minority_is_in_trouble_and_loses_it_i
 
 TEST_P(RedlockOnFive, releases_what_it_can_reach_at_once_and_the_rest_later) {
     for (const std::size_t how_many : {1U, 2U, 3U}) {
-        auto token = acquire_everywhere(locks_, "k", {.ttl = 60s}, servers_.all_have());
+        auto token = servers_.hold_everywhere(locks_, {.ttl = 60s});
         auto lasting = trouble(how_many);
         std::error_code error;
         bool released = false;

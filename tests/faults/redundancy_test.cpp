@@ -5,7 +5,6 @@
 
 #include <gtest/gtest.h>
 
-#include <algorithm>
 #include <array>
 #include <chrono>
 #include <optional>
@@ -19,13 +18,7 @@ using Kind = Event::Kind;
 
 class Redundancy : public ::testing::Test {
   protected:
-    Redundancy() {
-        warm_up(locks_, [this](std::string_view key) {
-            return std::ranges::all_of(servers_, [&](const auto& each) {
-                return each.command({"EXISTS", key}).integer() == 1;
-            });
-        });
-    }
+    Redundancy() { warm_up(locks_, servers_); }
 
     /// Takes short locks until the last server has been told so. Returns what was told.
     RecordingObserver::Seen lock_until_told(Kind kind) {

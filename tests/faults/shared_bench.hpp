@@ -11,7 +11,6 @@
 #include <memory>
 #include <stop_token>
 #include <string>
-#include <string_view>
 #include <system_error>
 #include <thread>
 #include <utility>
@@ -129,21 +128,13 @@ class ThreeNodes {
 
     [[nodiscard]] RedisServer& operator[](std::size_t index) const { return *nodes_.at(index); }
     [[nodiscard]] Names urls() const { return {nodes_[0]->url(), nodes_[1]->url(), nodes_[2]->url()}; }
-
-    /// A predicate on a key.
-    [[nodiscard]] auto all_have() const {
-        return [this](std::string_view key) {
-            return std::ranges::all_of(servers_, [&](const RedisServer& each) {
-                return each.command({"EXISTS", key}).integer() == 1;
-            });
-        };
-    }
+    [[nodiscard]] const std::array<RedisServer, 3>& servers() const { return servers_; }
 
     /// A client that is connected to all nodes.
     [[nodiscard]] Redlock<HiredisConnection> client() const { return client(urls()); }
     [[nodiscard]] Redlock<HiredisConnection> client(const Names& urls) const {
         Redlock<HiredisConnection> locks{urls, unhurried};
-        warm_up(locks, all_have());
+        warm_up(locks, servers_);
         return locks;
     }
 

@@ -120,7 +120,7 @@ TEST_F(SharedRedlock, lets_in_a_writer_though_the_node_of_the_queue_answers_last
 
 TEST_F(SharedRedlock, lets_in_a_reader_that_overtakes_the_release_of_its_own_client) {
     Quorum locks = nodes_.client(relayed_urls());
-    const LockToken writer = acquire_everywhere(locks, "k", {.ttl = 5min}, nodes_.all_have());
+    const LockToken writer = acquire_everywhere(locks, "k", {.ttl = 5min}, nodes_.servers());
     let_claims_overtake_releases();
     ASSERT_TRUE(locks.release(writer));
     EXPECT_TRUE(locks.try_lock("k", reading()));

@@ -19,7 +19,6 @@
 #include <memory>
 #include <stop_token>
 #include <string>
-#include <string_view>
 #include <system_error>
 #include <thread>
 #include <utility>
@@ -73,9 +72,7 @@ class Peers : public ::testing::TestWithParam<Form> {
         std::vector<std::string> urls;
         for (const RedisServer& server : servers) urls.push_back(server.url());
         auto redlock = std::make_shared<Redlock<HiredisConnection>>(urls, options);
-        warm_up(*redlock, [&](std::string_view key) {
-            return everywhere_is(1, {"EXISTS", std::string{key}});
-        });
+        warm_up(*redlock, servers);
         return redlock;
     }
 
@@ -84,11 +81,8 @@ class Peers : public ::testing::TestWithParam<Form> {
             servers, [&](const RedisServer& server) { return server.command(command).integer() == number; });
     }
 
-    /// A Redlock's acquire ends at a quorum, so this waits for the other servers.
-    [[nodiscard]] LockToken acquire_everywhere() const {
-        LockToken token = locks->acquire("job", {.ttl = long_ttl, .wait_timeout = patience});
-        EXPECT_TRUE(poll_until([&] { return everywhere_is(1, {"EXISTS", "lock:job"}); }, patience));
-        return token;
+    [[nodiscard]] LockToken hold_everywhere() const {
+        return acquire_everywhere(*locks, "job", {.ttl = long_ttl}, servers);
     }
 
     /// The holder does not know of it, so its refresh and its release still reach the servers.
@@ -155,7 +149,7 @@ TEST_P(Peers, the_peer_gets_the_lock_when_that_of_kunci_has_expired) {
 TEST_P(Peers, a_late_refresh_and_release_of_the_peer_leave_the_lock_of_kunci_alone) {
     ASSERT_TRUE(peer.can("try"));
     lose_the_key();
-    const LockToken token = acquire_everywhere();
+    const LockToken token = hold_everywhere();
     EXPECT_FALSE(peer.can("refresh", 2 * long_ttl));
     EXPECT_FALSE(peer.can("release"));
     EXPECT_TRUE(has_its_ttl());
@@ -163,7 +157,7 @@ TEST_P(Peers, a_late_refresh_and_release_of_the_peer_leave_the_lock_of_kunci_alo
 }
 
 TEST_P(Peers, a_late_refresh_and_release_of_kunci_leave_the_lock_of_the_peer_alone) {
-    const LockToken token = acquire_everywhere();
+    const LockToken token = hold_everywhere();
     lose_the_key();
     ASSERT_TRUE(peer.can("try"));
     EXPECT_FALSE(locks->refresh(token, 2 * long_ttl));
@@ -227,7 +221,7 @@ TEST_P(Peers, everybody_gets_turns_beside_a_busy_queue_and_one_at_a_time) {
 using PeersOnThree = Peers;
 
 TEST_P(PeersOnThree, each_keeps_the_other_out_though_one_server_has_lost_the_key) {
-    const LockToken token = acquire_everywhere();
+    const LockToken token = hold_everywhere();
     ASSERT_EQ(servers[0].command({"DEL", "lock:job"}).integer(), 1);
     EXPECT_FALSE(peer.can("try"));
     ASSERT_TRUE(locks->release(token));

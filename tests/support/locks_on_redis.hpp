@@ -10,8 +10,10 @@
 
 #include <poll.h>
 
+#include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <functional>
 #include <optional>
 #include <stdexcept>
 #include <string>
@@ -49,18 +51,23 @@ inline void warm_up(Locks& locks) {
         std::chrono::seconds{10});
 }
 
-/// A lock that all servers have. `is_everywhere(key)`: whether they do.
+/// A lock that all servers have. `server_of` gives the `RedisServer` of an element of `servers`.
 ///
 /// An acquire ends with its quorum, and drops the commands that it has not sent by then. So it may miss a server that is
 /// not connected yet, or to which another thread is writing. A minority in trouble can end such a lock.
-inline LockToken acquire_everywhere(Redlock<HiredisConnection>& locks, std::string_view name,
-                                    LockOptions options, const auto& is_everywhere) {
+template <typename Servers, typename Projection = std::identity>
+LockToken acquire_everywhere(LockOperations& locks, std::string_view name, LockOptions options,
+                             const Servers& servers, Projection server_of = {}) {
     options.wait_timeout = std::chrono::seconds{10};
     std::optional<LockToken> token;
+    const auto has_it = [&](const RedisServer& each) {
+        return each.command({"EXISTS", token->key()}).integer() == 1;
+    };
     const auto reaches_all = [&] {
         if (token) static_cast<void>(locks.release(*token));
         token = locks.acquire(name, options);
-        return poll_until([&] { return is_everywhere(token->key()); }, std::chrono::milliseconds{200});
+        return poll_until([&] { return std::ranges::all_of(servers, has_it, server_of); },
+                          std::chrono::milliseconds{200});
     };
     if (!poll_until(reaches_all, std::chrono::seconds{10})) {
         throw std::runtime_error("no connection to some server");
@@ -69,8 +76,9 @@ inline LockToken acquire_everywhere(Redlock<HiredisConnection>& locks, std::stri
 }
 
 /// `warm_up` for a lock on several servers.
-inline void warm_up(Redlock<HiredisConnection>& locks, const auto& is_everywhere) {
-    static_cast<void>(locks.release(acquire_everywhere(locks, "warm-up", {}, is_everywhere)));
+template <typename Servers, typename Projection = std::identity>
+void warm_up(Redlock<HiredisConnection>& locks, const Servers& servers, Projection server_of = {}) {
+    static_cast<void>(locks.release(acquire_everywhere(locks, "warm-up", {}, servers, server_of)));
 }
 
 /// The deadline of a call that has so much time.
