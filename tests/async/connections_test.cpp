@@ -102,7 +102,11 @@ TEST_F(AsyncConnections, ten_thousand_locks_at_once_pass_a_full_socket) {
         locks_.lock(padding + std::to_string(i), {.ttl = 10min, .wait_timeout = 5min}, answers[i].handler());
     loop_.run_for(50ms);
     server_.resume();
-    for (const auto& each : answers) ASSERT_TRUE(loop_.ends(each) && each.value->held()) << each.error;
+    for (const auto& each : answers) {
+        // An answer may have to wait for the work on all others.
+        ASSERT_TRUE(loop_.run_until([&] { return each.has_ended(); }, 2min));
+        ASSERT_TRUE(each.value->held()) << each.error;
+    }
     answers.clear();
     EXPECT_TRUE(loop_.runs_dry(2min));
     EXPECT_EQ(keys_on(server_), 0);
