@@ -161,9 +161,18 @@ TEST_F(SharedTurns, writer_with_a_new_client_knocks_at_its_first_try) {
 
 TEST_F(SharedTurns, writer_that_only_sends_set_nx_gets_in_beside_readers_that_overlap) {
     start(reading(polling));
-    server_.command(
-        {"HSET", "waiters-alive:{lock:k}", "quiet", "1"});  // so long ago that the rare gap is due
-    expect_turns([&] { return server_.cli({"SET", "lock:k", "foreign", "NX", "PX", "10"}) == "OK"; });
+    // The writer stays for long enough that a slow waiter sees it.
+    const auto ask = [&] { return server_.cli({"SET", "lock:k", "foreign", "NX", "PX", "500"}) == "OK"; };
+    // It may miss a rare gap, or get in by luck without one. So that gap stays due until the group has seen it used.
+    ASSERT_TRUE(succeeds_by_polling([&] {
+        const Reply quiet_from = server_.command({"HGET", "waiters-alive:{lock:k}", "quiet"});
+        const auto far_ahead = (std::chrono::system_clock::now() + 30s).time_since_epoch() / 1us;
+        if (!quiet_from.is(Reply::Kind::nil) && std::stoll(quiet_from.text()) > far_ahead) return true;
+        server_.command({"HSET", "waiters-alive:{lock:k}", "quiet", "1"});
+        static_cast<void>(ask());
+        return false;
+    }));
+    expect_turns(ask);
 }
 
 TEST_F(SharedTurns, reader_that_only_tries_gets_in_beside_writers) {
