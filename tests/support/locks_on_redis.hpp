@@ -69,7 +69,7 @@ LockToken acquire_everywhere(LockOperations& locks, std::string_view name, LockO
         return poll_until([&] { return std::ranges::all_of(servers, has_it, server_of); },
                           std::chrono::milliseconds{200});
     };
-    if (!poll_until(reaches_all, std::chrono::seconds{10})) {
+    if (!poll_until(reaches_all, std::chrono::seconds{10} + slack)) {
         throw std::runtime_error("no connection to some server");
     }
     return *token;
