@@ -2,11 +2,8 @@
 
 #include "hand_off_bench.hpp"
 
-#include <algorithm>
-#include <array>
 #include <atomic>
 #include <chrono>
-#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <stop_token>
@@ -117,33 +114,6 @@ class Regulars {
     std::atomic<int> most_inside_{0};
     std::stop_source stop_;
     std::vector<std::jthread> threads_;  // last: they use the others
-};
-
-/// Three servers for a Redlock. They are counted by address, so the queue belongs on node 0.
-class ThreeNodes {
-  public:
-    ThreeNodes() {
-        std::ranges::sort(nodes_, {}, [](const RedisServer* each) { return each->url(); });
-    }
-
-    [[nodiscard]] RedisServer& operator[](std::size_t index) const { return *nodes_.at(index); }
-    [[nodiscard]] Names urls() const { return {nodes_[0]->url(), nodes_[1]->url(), nodes_[2]->url()}; }
-    [[nodiscard]] const std::array<RedisServer, 3>& servers() const { return servers_; }
-
-    /// A client that is connected to all nodes.
-    [[nodiscard]] Redlock<HiredisConnection> client() const { return client(urls()); }
-    [[nodiscard]] Redlock<HiredisConnection> client(const Names& urls) const {
-        Redlock<HiredisConnection> locks{urls, unhurried};
-        warm_up(locks, servers_);
-        return locks;
-    }
-
-    [[nodiscard]] bool all(const auto& holds) const { return std::ranges::all_of(servers_, holds); }
-    [[nodiscard]] bool quorum(const auto& holds) const { return std::ranges::count_if(servers_, holds) >= 2; }
-
-  private:
-    std::array<RedisServer, 3> servers_;
-    std::array<RedisServer*, 3> nodes_{&servers_[0], &servers_[1], &servers_[2]};
 };
 
 }  // namespace kunci::test::hand_off

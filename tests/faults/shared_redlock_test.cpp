@@ -6,6 +6,7 @@
 #include "support/mentions.hpp"
 #include "support/server_faults.hpp"
 #include "support/thrown_by.hpp"
+#include "three_nodes.hpp"
 
 #include <gtest/gtest.h>
 
@@ -19,8 +20,6 @@
 #include <system_error>
 
 namespace kunci::test::hand_off::readers_on_three {
-
-using Quorum = Redlock<HiredisConnection>;
 
 class SharedRedlock : public ::testing::Test {
   protected:
