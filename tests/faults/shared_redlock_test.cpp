@@ -4,6 +4,7 @@
 
 #include "shared_bench.hpp"
 #include "support/mentions.hpp"
+#include "support/recording_observer.hpp"
 #include "support/server_faults.hpp"
 #include "support/thrown_by.hpp"
 #include "three_nodes.hpp"
@@ -118,11 +119,18 @@ TEST_F(SharedRedlock, lets_in_a_writer_though_the_node_of_the_queue_answers_last
 }
 
 TEST_F(SharedRedlock, lets_in_a_reader_that_overtakes_the_release_of_its_own_client) {
-    Quorum locks = nodes_.client(relayed_urls());
+    RecordingObserver observer;
+    Quorum locks = nodes_.client(relayed_urls(), {.operation_timeout = 10s, .observer = &observer});
     const LockToken writer = acquire_everywhere(locks, "k", {.ttl = 5min}, nodes_.servers());
     let_claims_overtake_releases();
     ASSERT_TRUE(locks.release(writer));
-    EXPECT_TRUE(locks.try_lock("k", reading()));
+    ASSERT_TRUE(locks.try_lock("k", reading()));
+    // A refused reader would get in too: it awaits the release, and tries again.
+    std::size_t attempts = 0;
+    for (const auto& each : observer.seen()) {
+        if (each.event.kind == Event::Kind::acquired) attempts = each.event.attempts;
+    }
+    EXPECT_EQ(attempts, 1U);
 }
 
 TEST_F(SharedRedlock, lets_in_a_reader_right_after_a_writer_of_its_own_client_has_given_up) {

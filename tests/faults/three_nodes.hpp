@@ -23,8 +23,8 @@ class ThreeNodes {
 
     /// A client that is connected to all nodes.
     [[nodiscard]] Quorum client() const { return client(urls()); }
-    [[nodiscard]] Quorum client(const Names& urls) const {
-        Quorum locks{urls, unhurried};
+    [[nodiscard]] Quorum client(const Names& urls, const ClientOptions& options = unhurried) const {
+        Quorum locks{urls, options};
         warm_up(locks, servers_);
         return locks;
     }
