@@ -221,6 +221,15 @@ TEST(DoctorWithSentinel, passes_a_good_group_and_counts_its_replicas) {
     EXPECT_EQ(diagnose(group.url(), {"--acknowledged-by", "3"}).grade("acknowledged"), "bad");
 }
 
+TEST(DoctorWithSentinel, warns_of_a_master_that_needs_its_only_replica) {
+    SmallGroup group{1};
+    group.servers[0].command({"CONFIG", "SET", "min-replicas-to-write", "1"});
+    const Diagnosis diagnosis = diagnose(group.url());
+    EXPECT_EQ(diagnosis.exit_code, 0) << diagnosis.text;
+    EXPECT_EQ(diagnosis.grade("min-replicas"), "warn");
+    EXPECT_PRED2(contains, diagnosis.advice("min-replicas"), "min-replicas-to-write 0");
+}
+
 TEST(DoctorWithSentinel, names_each_sentinel_that_is_of_no_use) {
     const RedisServer master;
     const RedisServer other;

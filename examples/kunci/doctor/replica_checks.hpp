@@ -20,8 +20,12 @@ namespace kunci::command {
 }
 
 /// A failover uses up one replica. With a single one, a setting that needs a replica would then stop all locks.
+[[nodiscard]] inline bool has_spare_replica(const Info& info) {
+    return replicas_online(info) >= 2;
+}
+
 [[nodiscard]] inline std::string with_spare_replica(const Info& info, const std::string& advice) {
-    return replicas_online(info) >= 2 ? advice : "with two replicas or more, " + advice;
+    return has_spare_replica(info) ? advice : "with two replicas or more, " + advice;
 }
 
 /// `wanted`: the value of --acknowledged-by.
@@ -45,9 +49,16 @@ namespace kunci::command {
 }
 
 [[nodiscard]] inline Finding check_lone_master(const Info& info) {
-    if (info.has_min_replicas()) return {Grade::ok, "min-replicas", "min-replicas-to-write is set"};
-    return {Grade::warn, "min-replicas", "not set: a master that its replicas have left still accepts writes",
-            with_spare_replica(info, "set min-replicas-to-write 1 on the master and on each replica")};
+    const char* const check = "min-replicas";
+    if (!info.has_min_replicas()) {
+        return {Grade::warn, check, "not set: a master that its replicas have left still accepts writes",
+                with_spare_replica(info, "set min-replicas-to-write 1 on the master and on each replica")};
+    }
+    if (has_spare_replica(info)) return {Grade::ok, check, "min-replicas-to-write is set"};
+    return {Grade::warn, check,
+            "set, with " + counted(replicas_online(info), "replica") +
+                " online: after a failover, no lock is granted",
+            "keep two replicas online, or set min-replicas-to-write 0 on the master and on each replica"};
 }
 
 }  // namespace kunci::command
