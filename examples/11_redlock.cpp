@@ -26,10 +26,10 @@ void work(kunci::Duration length, const std::stop_token& lost) {
 
 int main(int argc, char** argv) {
     const std::vector<std::string> urls(argv + 1, argv + argc);
-    const kunci::TimeSpan longest_ttl = 0s;  // only because these servers have just been started
+    const kunci::TimeSpan longest_key_life = 0s;  // only because these servers have just been started
     // [redlock]
     // An odd number of servers. One that has restarted may have lost its locks, so it must not vote at once.
-    kunci::Redlock locks{urls, {.min_uptime = longest_ttl}};
+    kunci::Redlock locks{urls, {.min_uptime = longest_key_life}};
     auto guard = locks.lock("payment:42", {.ttl = 5s, .wait_timeout = 2s});
     // [/redlock]
     std::printf("payment:42 is locked; stop two servers, and press Enter\n");

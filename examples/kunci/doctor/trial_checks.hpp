@@ -50,10 +50,12 @@ namespace kunci::command {
     }
     const bool alone = patient.options().urls.size() == 1;
     const auto may_forget = [alone](Grade grade, const std::string& why) {
-        return Finding{grade, "persistence",
-                       why + ": a restart may lose locks that are held, and the last runs of --once-per",
-                       std::string{"use --min-uptime with the longest ttl, or set appendonly yes"} +
-                           (alone ? "" : " and appendfsync always")};
+        return Finding{
+            grade, "persistence",
+            why + ": a restart may lose locks that are held, and the last runs of --once-per",
+            std::string{"use --min-uptime with the longest life of a key (--ttl plus --lock-delay, "
+                        "or --hold-at-least), or set appendonly yes"} +
+                (alone ? "" : " and appendfsync always")};
     };
     if (info["aof_enabled"].empty()) return may_forget(Grade::warn, "not known");
     if (info["aof_enabled"] != "1")
