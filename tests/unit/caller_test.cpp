@@ -13,6 +13,7 @@
 #include <functional>
 #include <limits>
 #include <set>
+#include <stdexcept>
 #include <string>
 #include <vector>
 
@@ -45,6 +46,8 @@ class Attempt : public kunci::test::LineScript {
     Result run(const Server& server, Duration latency = 0ms) {
         for (script.advance(); !caller.is_over(); script.advance()) {
             if (const auto request = caller.next_request(now)) {
+                // A caller that never pauses would stop this clock, and so hang the test.
+                if (asked.size() > 100'000) throw std::runtime_error("the caller asks without end");
                 asked.push_back(now);
                 const Outcome outcome = server(*request, now);
                 now += latency;
