@@ -525,6 +525,9 @@ class HandOffRights : public ::testing::TestWithParam<Rights> {
                 return !server_.command({"ACL", "LOG"}).elements().empty();
             },
             in_the_end));
+        // The release comes some polls later. The try that follows the refusal would find an earlier one.
+        const std::size_t before = server_.executed("evalsha");
+        ASSERT_TRUE(poll_until([&] { return server_.executed("evalsha") >= before + 6; }, in_the_end));
         EXPECT_TRUE(holder.release(held));
         EXPECT_LT(time_of([&] { ASSERT_TRUE(waiter.gets_it()); }), 50ms + slack);
         waiter.give_up();
