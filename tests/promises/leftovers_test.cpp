@@ -79,17 +79,14 @@ TEST_P(Leftovers, none_of_a_thousand_tries_while_the_server_stands_still) {
     // On Asio, a try also waits for room.
     const auto longest = is_asio() ? 6 * 200ms : 200ms;
     const TimePoint end = within(1500ms);
-    std::atomic<int> attempts = 0;
     share_out(1000, 100, [&](std::size_t i) {
-        if (SteadyClock::now() >= end) return;
+        if (i > 100 && SteadyClock::now() >= end) return;  // a slow machine still makes over a hundred
         std::error_code error;
         const Duration took =
             time_of([&] { EXPECT_FALSE(locks->try_lock(numbered(i), {.ttl = 30s}, error)); });
         EXPECT_TRUE(error == Errc::maybe_executed || error == Errc::unreachable) << error.message();
         EXPECT_LT(took, longest + slack);
-        ++attempts;
     });
-    EXPECT_GT(attempts, 100);
     servers_.resume();
     EXPECT_TRUE(servers_.become_empty(in_the_end)) << "ghosts are left that live for 30 s";
     end_service(locks);  // it looks out for late ghosts for 30 s otherwise
