@@ -50,7 +50,7 @@ Diagnosis diagnose_by_time(const Reply& time) {
 }
 
 TEST(Doctor, finds_nothing_wrong_with_a_good_server_and_leaves_nothing_there) {
-    const RedisServer server{{"--appendonly", "yes"}};
+    const RedisServer server{{"--appendonly", "yes", "--appendfsync", "always"}};
     Program program{with_limits({"doctor"}), {.url = server.url()}};
     EXPECT_EQ(program.exit_code(), 0);
     std::istringstream lines{program.out()};
@@ -79,6 +79,15 @@ TEST(Doctor, warns_of_one_server_that_forgets_its_locks) {
     EXPECT_EQ(careful.grade("persistence"), "ok");
     EXPECT_PRED2(contains, careful.found("persistence"), "--once-per: a job then runs again");
     EXPECT_EQ(server.cli({"DBSIZE"}), "0");
+}
+
+TEST(Doctor, warns_of_one_server_that_syncs_its_file_late) {
+    const RedisServer server{{"--appendonly", "yes"}};
+    const Diagnosis diagnosis = diagnose(server);
+    EXPECT_EQ(diagnosis.exit_code, 0);
+    EXPECT_EQ(diagnosis.grade("persistence"), "warn");
+    EXPECT_PRED2(contains, diagnosis.found("persistence"), "appendfsync is everysec");
+    EXPECT_EQ(diagnose(server, {"--min-uptime", "1h"}).grade("persistence"), "ok");
 }
 
 TEST(Doctor, finds_out_whether_locks_can_be_evicted) {

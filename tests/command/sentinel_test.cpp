@@ -230,6 +230,26 @@ TEST(DoctorWithSentinel, warns_of_a_master_that_needs_its_only_replica) {
     EXPECT_PRED2(contains, diagnosis.advice("min-replicas"), "min-replicas-to-write 0");
 }
 
+TEST(DoctorWithSentinel, compares_the_replicas_with_those_that_the_master_needs) {
+    SmallGroup group{2};
+    const RedisServer& master = group.servers[0];
+    master.command({"CONFIG", "SET", "min-replicas-to-write", "3"});
+    EXPECT_EQ(diagnose(group.url()).found("min-replicas"),
+              "set to 3, with 2 replicas online: no lock is granted");
+
+    master.command({"CONFIG", "SET", "min-replicas-to-write", "2"});
+    const Diagnosis all = diagnose(group.url());
+    EXPECT_EQ(all.exit_code, 0) << all.text;
+    EXPECT_EQ(all.grade("min-replicas"), "warn");
+    EXPECT_PRED2(contains, all.found("min-replicas"), "after a failover");
+    EXPECT_PRED2(contains, all.advice("min-replicas"), "min-replicas-to-write 1");
+
+    master.command({"ACL", "SETUSER", "default", "-config"});
+    const Diagnosis unknown = diagnose(group.url());
+    EXPECT_EQ(unknown.exit_code, 0) << unknown.text;
+    EXPECT_EQ(unknown.advice("min-replicas"), "see that it is below 2");
+}
+
 TEST(DoctorWithSentinel, names_each_sentinel_that_is_of_no_use) {
     const RedisServer master;
     const RedisServer other;

@@ -103,7 +103,7 @@ class Examination {
         add(role);
         if (patient_.is_cluster_master() && !info.is_replica()) add(check_successors(info));
         if (expects_failover) add(check_acknowledgement(info, wanted));
-        if (has_sentinels_) add(check_lone_master(info));
+        if (has_sentinels_) add(check_lone_master(patient_, info));
         add(check_min_replicas(info));
     }
 

@@ -60,6 +60,12 @@ class Patient {
         check(connection_, ask(words), tolerated);
     }
 
+    /// Returns the value of one of the server's settings. Empty if CONFIG is forbidden, as on managed services.
+    [[nodiscard]] std::string setting(std::string_view name) {
+        const std::vector<Reply> pair = ask({"CONFIG", "GET", name}).elements();
+        return pair.size() == 2 ? pair[1].text() : "";
+    }
+
     [[nodiscard]] const ServerOptions& options() const { return options_; }
     [[nodiscard]] RedisUrl url() const { return parse_redis_url(url_); }
     [[nodiscard]] std::string address() const { return std::string{connection_.address()}; }

@@ -2,11 +2,15 @@
 
 // The checks of `kunci doctor` on how well the replicas protect locks in a failover.
 
+#include <kunci/detail/whole_number.hpp>
+
 #include "findings.hpp"
 #include "info_checks.hpp"
+#include "patient.hpp"
 
 #include <algorithm>
 #include <cstddef>
+#include <optional>
 #include <string>
 
 namespace kunci::command {
@@ -20,12 +24,8 @@ namespace kunci::command {
 }
 
 /// A failover uses up one replica. With a single one, a setting that needs a replica would then stop all locks.
-[[nodiscard]] inline bool has_spare_replica(const Info& info) {
-    return replicas_online(info) >= 2;
-}
-
 [[nodiscard]] inline std::string with_spare_replica(const Info& info, const std::string& advice) {
-    return has_spare_replica(info) ? advice : "with two replicas or more, " + advice;
+    return replicas_online(info) >= 2 ? advice : "with two replicas or more, " + advice;
 }
 
 /// `wanted`: the value of --acknowledged-by.
@@ -48,17 +48,23 @@ namespace kunci::command {
             "bring the replicas back, or use --acknowledged-by " + std::to_string(online) + " until then"};
 }
 
-[[nodiscard]] inline Finding check_lone_master(const Info& info) {
+[[nodiscard]] inline Finding check_lone_master(Patient& patient, const Info& info) {
     const char* const check = "min-replicas";
     if (!info.has_min_replicas()) {
         return {Grade::warn, check, "not set: a master that its replicas have left still accepts writes",
                 with_spare_replica(info, "set min-replicas-to-write 1 on the master and on each replica")};
     }
-    if (has_spare_replica(info)) return {Grade::ok, check, "min-replicas-to-write is set"};
-    return {Grade::warn, check,
-            "set, with " + counted(replicas_online(info), "replica") +
-                " online: after a failover, no lock is granted",
-            "keep two replicas online, or set min-replicas-to-write 0 on the master and on each replica"};
+    const std::optional<std::size_t> wanted =
+        detail::whole_number<std::size_t>(patient.setting("min-replicas-to-write"));
+    const std::size_t online = replicas_online(info);
+    const std::string found = "set to " + (wanted ? std::to_string(*wanted) : "an unknown number") +
+                              ", with " + counted(online, "replica") + " online";
+    if (online > wanted.value_or(1))
+        return {Grade::ok, check, found, wanted ? "" : "see that it is below " + std::to_string(online)};
+    const std::string when = online == wanted.value_or(1) ? "after a failover, or with one down, " : "";
+    return {Grade::warn, check, found + ": " + when + "no lock is granted",
+            "keep more replicas online than that, or set min-replicas-to-write " +
+                std::to_string(online == 0 ? 0 : online - 1) + " on the master and on each replica"};
 }
 
 }  // namespace kunci::command

@@ -48,22 +48,18 @@ namespace kunci::command {
                 "a job then runs again in its period",
                 "for such jobs, set appendonly yes"};
     }
-    const bool alone = patient.options().urls.size() == 1;
-    const auto may_forget = [alone](Grade grade, const std::string& why) {
-        return Finding{
-            grade, "persistence",
-            why + ": a restart may lose locks that are held, and the last runs of --once-per",
-            std::string{"use --min-uptime with the longest life of a key (--ttl plus --lock-delay, "
-                        "or --hold-at-least), or set appendonly yes"} +
-                (alone ? "" : " and appendfsync always")};
+    const auto may_forget = [](Grade grade, const std::string& why) {
+        return Finding{grade, "persistence",
+                       why + ": a restart may lose locks that are held, and the last runs of --once-per",
+                       "use --min-uptime with the longest life of a key (--ttl plus --lock-delay, "
+                       "or --hold-at-least), or set appendonly yes and appendfsync always"};
     };
+    const Grade forgets = patient.options().urls.size() == 1 ? Grade::warn : Grade::bad;
     if (info["aof_enabled"].empty()) return may_forget(Grade::warn, "not known");
-    if (info["aof_enabled"] != "1")
-        return may_forget(alone ? Grade::warn : Grade::bad, "no append-only file");
-    if (alone) return {Grade::ok, "persistence", "append-only file"};
-    const std::vector<Reply> setting = patient.ask({"CONFIG", "GET", "appendfsync"}).elements();
-    if (setting.size() != 2) return may_forget(Grade::warn, "appendfsync is not known");
-    if (setting[1].text() != "always") return may_forget(Grade::bad, "appendfsync is " + setting[1].text());
+    if (info["aof_enabled"] != "1") return may_forget(forgets, "no append-only file");
+    const std::string policy = patient.setting("appendfsync");
+    if (policy.empty()) return may_forget(Grade::warn, "appendfsync is not known");
+    if (policy != "always") return may_forget(forgets, "appendfsync is " + policy);
     return {Grade::ok, "persistence", "append-only file, appendfsync always"};
 }
 
