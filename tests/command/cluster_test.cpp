@@ -92,6 +92,7 @@ TEST(DoctorWithCluster, examines_each_master) {
         EXPECT_EQ(node.cli({"DBSIZE"}), "0");
     }
     EXPECT_TRUE(diagnose(cluster.node(2)).advice("role").starts_with("write redis+cluster://"));
+    EXPECT_EQ(diagnose(url, {"--min-uptime", "1h"}).grade("uptime", first_master), "warn");
 
     const Diagnosis tagged = diagnose(url, {"--key-prefix", "{lock:" + cluster.key_of_second() + '}'});
     EXPECT_EQ(tagged.grade("locks", first_master), "");

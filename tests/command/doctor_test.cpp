@@ -321,6 +321,36 @@ TEST(Doctor, only_warns_of_what_the_server_does_not_tell) {
     EXPECT_EQ(diagnose_by_info("maxmemory_policy:volatile-lru").grade("eviction"), "warn");
 }
 
+TEST(Doctor, says_when_min_uptime_keeps_a_server_from_being_used) {
+    const StandIn server{StandIn::Answers{{"INFO", Reply::string("uptime_in_seconds:61\r\n")}}};
+    EXPECT_EQ(diagnose(server.url(), {"--min-uptime", "60s"}).grade("uptime"), "");
+    const Diagnosis young = diagnose(server.url(), {"--min-uptime", "61s"});
+    EXPECT_EQ(young.grade("uptime"), "warn");
+    EXPECT_EQ(young.exit_code, 0);
+
+    const StandIn silent{StandIn::Answers{{"INFO", Reply::error("ERR unknown command")}}};
+    EXPECT_EQ(diagnose(silent.url()).grade("uptime"), "");
+    EXPECT_EQ(diagnose(silent.url(), {"--min-uptime", "60s"}).grade("uptime"), "bad");
+}
+
+TEST(Doctor, goes_on_behind_a_proxy_that_hangs_up_on_commands_that_it_lacks) {
+    const StandIn twemproxy{[](const std::string& request) -> std::optional<Reply> {
+        for (const char* name : {"INFO", "TIME", "SCAN"}) {
+            if (RespFramer::name_of(request) == name) throw StandIn::HangUp{};
+        }
+        if (request.ends_with("return 1\r\n$1\r\n0\r\n")) throw StandIn::HangUp{};  // a script without keys
+        return std::nullopt;
+    }};
+    const Diagnosis diagnosis = diagnose(twemproxy.url());
+    EXPECT_EQ(diagnosis.exit_code, 0) << diagnosis.text;
+    for (const char* check : {"info", "clock", "listing"}) EXPECT_EQ(diagnosis.grade(check), "warn") << check;
+    for (const char* check : {"rights", "locks"}) EXPECT_EQ(diagnosis.grade(check), "ok") << check;
+    EXPECT_EQ(twemproxy.real_server().cli({"DBSIZE"}), "0");
+
+    const StandIn broken{[](const std::string&) -> std::optional<Reply> { throw StandIn::HangUp{}; }};
+    EXPECT_EQ(diagnose(broken.url()).exit_code, 69);
+}
+
 TEST(Doctor, names_the_versions_whose_scripts_ignore_min_replicas) {
     const auto with_setting = [](const std::string& version) {
         return diagnose_by_info("redis_version:" + version + " min_slaves_good_slaves:1");

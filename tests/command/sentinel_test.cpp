@@ -219,6 +219,7 @@ TEST(DoctorWithSentinel, passes_a_good_group_and_counts_its_replicas) {
     for (const char* check : {"acknowledged", "min-replicas"}) EXPECT_EQ(cured.grade(check), "ok") << check;
     EXPECT_EQ(diagnose(group.url(), {"--acknowledged-by", "2"}).grade("acknowledged"), "warn");
     EXPECT_EQ(diagnose(group.url(), {"--acknowledged-by", "3"}).grade("acknowledged"), "bad");
+    EXPECT_EQ(diagnose(group.url(), {"--min-uptime", "1h"}).grade("uptime"), "warn");
 }
 
 TEST(DoctorWithSentinel, warns_of_a_master_that_needs_its_only_replica) {
@@ -235,7 +236,7 @@ TEST(DoctorWithSentinel, compares_the_replicas_with_those_that_the_master_needs)
     const RedisServer& master = group.servers[0];
     master.command({"CONFIG", "SET", "min-replicas-to-write", "3"});
     EXPECT_EQ(diagnose(group.url()).found("min-replicas"),
-              "set to 3, with 2 replicas online: no lock is granted");
+              "set to 3, with 2 replicas in sync: no lock is granted");
 
     master.command({"CONFIG", "SET", "min-replicas-to-write", "2"});
     const Diagnosis all = diagnose(group.url());
@@ -247,7 +248,21 @@ TEST(DoctorWithSentinel, compares_the_replicas_with_those_that_the_master_needs)
     master.command({"ACL", "SETUSER", "default", "-config"});
     const Diagnosis unknown = diagnose(group.url());
     EXPECT_EQ(unknown.exit_code, 0) << unknown.text;
-    EXPECT_EQ(unknown.advice("min-replicas"), "see that it is below 2");
+    EXPECT_EQ(unknown.grade("min-replicas"), "warn");
+    EXPECT_PRED2(contains, unknown.advice("min-replicas"), "see that it is below 2");
+}
+
+TEST(DoctorWithSentinel, does_not_count_replicas_that_have_stalled) {
+    SmallGroup group{2};
+    const RedisServer& master = group.servers[0];
+    master.command({"CONFIG", "SET", "min-replicas-to-write", "1"});
+    master.command({"CONFIG", "SET", "min-replicas-max-lag", "1"});
+    for (const std::size_t replica : {1U, 2U}) group.servers[replica].pause();
+    const auto info = [&] { return master.cli({"INFO", "replication"}); };
+    ASSERT_TRUE(poll_until([&] { return contains(info(), "min_slaves_good_slaves:0"); }, 40s));
+    const Diagnosis diagnosis = diagnose(group.url());
+    EXPECT_EQ(diagnosis.found("min-replicas"), "set to 1, with 0 replicas in sync: no lock is granted");
+    EXPECT_PRED2(contains, diagnosis.advice("locks"), "bring the replicas back");
 }
 
 TEST(DoctorWithSentinel, names_each_sentinel_that_is_of_no_use) {

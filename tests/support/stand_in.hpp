@@ -13,6 +13,7 @@
 
 #include <array>
 #include <cstddef>
+#include <exception>
 #include <functional>
 #include <map>
 #include <optional>
@@ -31,6 +32,9 @@ class StandIn {
     using Rule = std::function<std::optional<Reply>(const std::string&)>;
     /// By the name of the command.
     using Answers = std::map<std::string, Reply>;
+
+    /// A rule throws this to close the connection without an answer.
+    struct HangUp : std::exception {};
 
     /// `arguments`: for the real server.
     explicit StandIn(Rule rule, const std::vector<std::string>& arguments = {})
@@ -51,7 +55,13 @@ class StandIn {
     void accept_clients(const TcpListener& listener) const {
         std::vector<std::jthread> clients;
         for (int client = 0; (client = listener.accept()) >= 0;) {
-            clients.emplace_back([this, client] { serve(client); });
+            clients.emplace_back([this, client] {
+                try {
+                    serve(client);
+                } catch (const HangUp&) {  // NOLINT(bugprone-empty-catch): the close is the answer
+                }
+                ::close(client);
+            });
         }
     }
 
@@ -68,7 +78,6 @@ class StandIn {
                 ::send(client, answer.data(), answer.size(), MSG_NOSIGNAL);
             }
         }
-        ::close(client);
     }
 
     const Rule rule_;

@@ -99,7 +99,8 @@ namespace kunci::command {
     if (slots.empty()) return std::nullopt;
     return Finding{Grade::warn, "moving",
                    counted(slots.size(), "slot") + " half moved (" + first_few(slots) +
-                       "): locks work there, but waiters poll and FencedStore fails",
+                       "): locks work there, but waiters poll, "
+                       "and FencedStore and shared locks with fencing fail",
                    "if no reshard is running, use redis-cli --cluster fix"};
 }
 

@@ -69,6 +69,7 @@ class Examination {
             add(check_eviction(*info));
             add(check_persistence(patient_, *info));
         }
+        add(check_uptime(patient_));
         add(check_clock(patient_));
         const bool is_replica = info && info->is_replica();
         if (patient_.is_cluster_master()) {

@@ -48,7 +48,15 @@ class Patient {
     /// Sends a command and returns the reply, which may be an error reply. Throws an `Error` if no reply
     /// arrives in time.
     Reply ask(const std::vector<std::string_view>& words) {
-        return command::ask(connection_, options_.client.operation_timeout, words);
+        const TimeSpan timeout = options_.client.operation_timeout;
+        try {
+            return command::ask(connection_, timeout, words);
+        } catch (const Error& error) {
+            if (error.code() != Errc::connection_lost) throw;
+            // It is a refusal if the server still answers. twemproxy hangs up on each command that it lacks.
+            check(connection_, command::ask(connection_, timeout, {"PING"}), "NOPERM");
+            return Reply::error("ERR the connection was closed on " + std::string{words.front()});
+        }
     }
     /// Like `ask`, on a connection of its own, for a command that may spoil it.
     [[nodiscard]] Reply ask_apart(const std::vector<std::string_view>& words) const {
@@ -58,6 +66,12 @@ class Patient {
     /// Like `ask`, but also throws an `Error` for an error reply, unless its first word is `tolerated`.
     void require(const std::vector<std::string_view>& words, std::string_view tolerated = {}) {
         check(connection_, ask(words), tolerated);
+    }
+
+    /// Throws an `Error` if a connection with the user's `min_uptime` fails.
+    void require_min_uptime() const {
+        HiredisConnection connection = connect_with(url_, 0, options_.connection.min_uptime);
+        check(connection, command::ask(connection, options_.client.operation_timeout, {"PING"}), "NOPERM");
     }
 
     /// Returns the value of one of the server's settings. Empty if CONFIG is forbidden, as on managed services.
@@ -78,12 +92,13 @@ class Patient {
     [[nodiscard]] std::string_view counter_key() const { return counter_; }
 
   private:
-    /// Ignores `min_uptime`, so that a server that has just started is examined too.
-    [[nodiscard]] HiredisConnection connect_with(const std::string& url, int acknowledged_by) const {
-        ServerOptions at_any_age = options_;
-        at_any_age.connection.min_uptime = {};
-        at_any_age.connection.acknowledged_by = acknowledged_by;
-        return connect(url, at_any_age);
+    /// Has no `min_uptime` by default, so that a server that has just started is examined too.
+    [[nodiscard]] HiredisConnection connect_with(const std::string& url, int acknowledged_by,
+                                                 TimeSpan min_uptime = {}) const {
+        ServerOptions changed = options_;
+        changed.connection.min_uptime = min_uptime;
+        changed.connection.acknowledged_by = acknowledged_by;
+        return connect(url, changed);
     }
 
     /// In a cluster, returns a name that this master serves, if there is one.
@@ -107,6 +122,11 @@ class Patient {
     const std::string counter_ = fencing_counter_key(key_.view());
 };
 
+/// Returns advice on a setting that could not be read. `wanted`: what it should be.
+[[nodiscard]] inline std::string advice_on_unknown_setting(const std::string& wanted) {
+    return "see that it is " + wanted + ", or allow CONFIG GET (+config|get) for this check";
+}
+
 /// Returns advice on how to fix `error`.
 [[nodiscard]] inline std::string remedy(const Error& error) {
     if (error.code() == Errc::unreachable) return "see whether the server is up, and the URL right";
@@ -114,6 +134,8 @@ class Patient {
     if (error.code() == Errc::tls_failed) return "give the right --tls options, or another URL";
     if (error.code() == Errc::misconfigured) return "give the URL the right server, port and db";
     if (error.code() == Errc::unacknowledged) return "see whether the replicas are up and in sync";
+    if (error.code() == Errc::too_few_replicas)
+        return "bring the replicas back, or lower min-replicas-to-write";
     if (error.code() == Errc::cluster_down) return "see redis-cli --cluster check";
     return "look at the server's log, its memory and its disk";
 }

@@ -4,6 +4,7 @@
 
 #include <kunci/detail/whole_number.hpp>
 
+#include "../answers.hpp"
 #include "findings.hpp"
 #include "info_checks.hpp"
 #include "patient.hpp"
@@ -25,7 +26,8 @@ namespace kunci::command {
 
 /// A failover uses up one replica. With a single one, a setting that needs a replica would then stop all locks.
 [[nodiscard]] inline std::string with_spare_replica(const Info& info, const std::string& advice) {
-    return replicas_online(info) >= 2 ? advice : "with two replicas or more, " + advice;
+    return replicas_online(info) >= 2 ? advice
+                                      : "leave it so until there are two replicas, and then " + advice;
 }
 
 /// `wanted`: the value of --acknowledged-by.
@@ -52,19 +54,25 @@ namespace kunci::command {
     const char* const check = "min-replicas";
     if (!info.has_min_replicas()) {
         return {Grade::warn, check, "not set: a master that its replicas have left still accepts writes",
-                with_spare_replica(info, "set min-replicas-to-write 1 on the master and on each replica")};
+                with_spare_replica(info,
+                                   "set min-replicas-to-write 1 and min-replicas-max-lag 1 "
+                                   "on the master and on each replica")};
     }
     const std::optional<std::size_t> wanted =
         detail::whole_number<std::size_t>(patient.setting("min-replicas-to-write"));
-    const std::size_t online = replicas_online(info);
+    // The server counts only the replicas within min-replicas-max-lag. One that has stalled is still online.
+    const auto in_sync = number_or_zero<std::size_t>(info["min_slaves_good_slaves"]);
     const std::string found = "set to " + (wanted ? std::to_string(*wanted) : "an unknown number") +
-                              ", with " + counted(online, "replica") + " online";
-    if (online > wanted.value_or(1))
-        return {Grade::ok, check, found, wanted ? "" : "see that it is below " + std::to_string(online)};
-    const std::string when = online == wanted.value_or(1) ? "after a failover, or with one down, " : "";
+                              ", with " + counted(in_sync, "replica") + " in sync";
+    const std::size_t at_least = wanted.value_or(1);
+    if (in_sync > at_least) {
+        if (wanted) return {Grade::ok, check, found};
+        return {Grade::warn, check, found, advice_on_unknown_setting("below " + std::to_string(in_sync))};
+    }
+    const std::string when = in_sync == at_least ? "after a failover, or with one down, " : "";
     return {Grade::warn, check, found + ": " + when + "no lock is granted",
-            "keep more replicas online than that, or set min-replicas-to-write " +
-                std::to_string(online == 0 ? 0 : online - 1) + " on the master and on each replica"};
+            "keep more replicas in sync than it asks for, or set min-replicas-to-write " +
+                std::to_string(in_sync == 0 ? 0 : in_sync - 1) + " on the master and on each replica"};
 }
 
 }  // namespace kunci::command

@@ -34,7 +34,8 @@ class RightsCheck {
         probe("+pexpire", locks_, {"PEXPIRE", lock, "10000"});
         probe("+del", locks_, {"DEL", lock});
         note("+eval", "", "EVAL", run_empty_script(patient_));
-        probe("+time", "", {"TIME"});
+        // Only scripts need TIME, so a proxy may lack it.
+        if (is_error(patient_.ask({"TIME"}), "NOPERM")) refused_.insert("+time");
         probe("+get", fences_, {"GET", counter});
         probe("+set", fences_, {"SET", counter, "0", "PX", "10000"});
         probe("+del", fences_, {"DEL", counter});

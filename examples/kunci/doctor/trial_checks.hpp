@@ -20,7 +20,6 @@
 #include <string>
 #include <string_view>
 #include <system_error>
-#include <utility>
 #include <vector>
 
 namespace kunci::command {
@@ -51,16 +50,33 @@ namespace kunci::command {
     const auto may_forget = [](Grade grade, const std::string& why) {
         return Finding{grade, "persistence",
                        why + ": a restart may lose locks that are held, and the last runs of --once-per",
-                       "use --min-uptime with the longest life of a key (--ttl plus --lock-delay, "
-                       "or --hold-at-least), or set appendonly yes and appendfsync always"};
+                       "set appendonly yes and appendfsync always, or use --min-uptime with the longest life "
+                       "of a key (--ttl plus --lock-delay, or --hold-at-least)"};
     };
     const Grade forgets = patient.options().urls.size() == 1 ? Grade::warn : Grade::bad;
     if (info["aof_enabled"].empty()) return may_forget(Grade::warn, "not known");
     if (info["aof_enabled"] != "1") return may_forget(forgets, "no append-only file");
     const std::string policy = patient.setting("appendfsync");
-    if (policy.empty()) return may_forget(Grade::warn, "appendfsync is not known");
+    if (policy.empty()) {
+        return {Grade::warn, "persistence", "append-only file, but appendfsync is not known",
+                advice_on_unknown_setting("always")};
+    }
     if (policy != "always") return may_forget(forgets, "appendfsync is " + policy);
     return {Grade::ok, "persistence", "append-only file, appendfsync always"};
+}
+
+/// Returns a finding if --min-uptime keeps the server from being used. The other checks ignore that option.
+[[nodiscard]] inline std::optional<Finding> check_uptime(const Patient& patient) {
+    if (patient.options().connection.min_uptime <= TimeSpan{}) return std::nullopt;
+    try {
+        patient.require_min_uptime();
+        return std::nullopt;
+    } catch (const Error& error) {
+        if (error.code() == Errc::too_young)
+            return Finding{Grade::warn, "uptime", text_of(error),
+                           "wait: until then it grants and refreshes no lock"};
+        return Finding{Grade::bad, "uptime", text_of(error), "allow INFO, or do without --min-uptime"};
+    }
 }
 
 /// Returns the number in `reply`, which may be an integer or a string.
@@ -143,20 +159,21 @@ inline void run_trial(LockOperations& locks, const std::string& name, bool fenci
     return finding;
 }
 
-/// Warns of missing rights that locks work without.
+/// Warns of missing rights and commands that locks work without.
 [[nodiscard]] inline Findings check_optional_rights(Patient& patient) {
     Findings findings;
-    const auto probe = [&](const std::vector<std::string_view>& command, Finding finding,
-                           const std::string& right) {
-        if (!is_error(patient.ask(command), "NOPERM")) return;
-        finding.advice = grant(patient.url().user, right);
-        findings.push_back(std::move(finding));
-    };
-    probe({"GET", history_key(patient.lock_key())},
-          {Grade::warn, "history", "forbidden: kunci run cannot report a holder that takes too long"},
-          " ~" + std::string{history_prefix} + '*');
-    probe({"SCAN", "0", "COUNT", "1"}, {Grade::warn, "listing", "forbidden: kunci status needs a KEY"},
-          " +scan");
+    const std::string user = patient.url().user;
+    if (is_error(patient.ask({"GET", history_key(patient.lock_key())}), "NOPERM")) {
+        findings.push_back({Grade::warn, "history",
+                            "forbidden: kunci run cannot report a holder that takes too long",
+                            grant(user, " ~" + std::string{history_prefix} + '*')});
+    }
+    const Reply scan = patient.ask({"SCAN", "0", "COUNT", "1"});
+    if (is_error(scan, "NOPERM"))
+        findings.push_back(
+            {Grade::warn, "listing", "forbidden: kunci status needs a KEY", grant(user, " +scan")});
+    if (is_error(scan, "ERR"))
+        findings.push_back({Grade::warn, "listing", "no SCAN: kunci status needs a KEY"});
     return findings;
 }
 
