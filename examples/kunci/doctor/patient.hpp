@@ -48,13 +48,12 @@ class Patient {
     /// Sends a command and returns the reply, which may be an error reply. Throws an `Error` if no reply
     /// arrives in time.
     Reply ask(const std::vector<std::string_view>& words) {
-        const TimeSpan timeout = options_.client.operation_timeout;
         try {
-            return command::ask(connection_, timeout, words);
+            return command::ask(connection_, options_.client.operation_timeout, words);
         } catch (const Error& error) {
             if (error.code() != Errc::connection_lost) throw;
             // It is a refusal if the server still answers. twemproxy hangs up on each command that it lacks.
-            check(connection_, command::ask(connection_, timeout, {"PING"}), "NOPERM");
+            ping(connection_);
             return Reply::error("ERR the connection was closed on " + std::string{words.front()});
         }
     }
@@ -71,7 +70,7 @@ class Patient {
     /// Throws an `Error` if a connection with the user's `min_uptime` fails.
     void require_min_uptime() const {
         HiredisConnection connection = connect_with(url_, 0, options_.connection.min_uptime);
-        check(connection, command::ask(connection, options_.client.operation_timeout, {"PING"}), "NOPERM");
+        ping(connection);
     }
 
     /// Returns the value of one of the server's settings. Empty if CONFIG is forbidden, as on managed services.
@@ -92,6 +91,11 @@ class Patient {
     [[nodiscard]] std::string_view counter_key() const { return counter_; }
 
   private:
+    /// Throws an `Error` unless the server answers. The user need not have the right to PING.
+    void ping(HiredisConnection& connection) const {
+        check(connection, command::ask(connection, options_.client.operation_timeout, {"PING"}), "NOPERM");
+    }
+
     /// Has no `min_uptime` by default, so that a server that has just started is examined too.
     [[nodiscard]] HiredisConnection connect_with(const std::string& url, int acknowledged_by,
                                                  TimeSpan min_uptime = {}) const {
