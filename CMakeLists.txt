@@ -40,7 +40,7 @@ find_package(Threads REQUIRED)
 
 # kunci_add_headers(<target> <header>...). Those that users include must compile alone, which the tests verify.
 function(kunci_add_headers target)
-    set(inner_pattern "/(detail/|engine/|scripts/|simulation/|src\\.hpp)")
+    set(inner_pattern "/(detail/|impl/|engine/|scripts/|simulation/|src\\.hpp)")
     set(outer ${ARGN})
     set(inner ${ARGN})
     list(FILTER outer EXCLUDE REGEX "${inner_pattern}")

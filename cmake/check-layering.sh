@@ -8,8 +8,8 @@ cd "$1"
 # Each layer, the headers in it, and the layers that it may include besides itself. The first match counts.
 layers='
 vocabulary  | detail/os/system.hpp detail/os/clock.hpp detail/os/random.hpp detail/os/wiped_page.hpp |
-clock       | clock.hpp detail/os/* detail/at_fork.hpp detail/fork_deferred.hpp detail/lock_rounds.hpp detail/locked_work.hpp detail/start_thread.hpp detail/stop_at_fork.hpp | vocabulary
-seam        | detail/held_locks.hpp    | clock vocabulary
+clock       | clock.hpp detail/os/* detail/at_fork.hpp detail/fork_deferred.hpp impl/lock_rounds.hpp impl/locked_work.hpp detail/start_thread.hpp detail/stop_at_fork.hpp | vocabulary
+seam        | impl/held_locks.hpp    | clock vocabulary
 vocabulary  | version.hpp time.hpp parse_time.hpp errc.hpp error.hpp detail/* lock_holders.hpp lock_key.hpp lock_token.hpp fencing_token.hpp fencing_gate.hpp observer.hpp lock_options.hpp async_lock_options.hpp client_options.hpp |
 connection  | connection/*             | vocabulary
 scripts     | scripts/*                | connection vocabulary

@@ -24,16 +24,17 @@ set(KUNCI_CORE_HEADERS
     include/kunci/connection/server_error.hpp
     include/kunci/connection/server_info.hpp
     include/kunci/detail/algo.hpp
-    include/kunci/detail/any_options.hpp
+    include/kunci/impl/any_options.hpp
+    include/kunci/detail/assert.hpp
     include/kunci/detail/at_fork.hpp
     include/kunci/detail/companion_key.hpp
     include/kunci/detail/fork_deferred.hpp
-    include/kunci/detail/held_locks.hpp
+    include/kunci/impl/held_locks.hpp
     include/kunci/detail/immortal.hpp
     include/kunci/detail/intrusive_list.hpp
     include/kunci/detail/jitter.hpp
-    include/kunci/detail/lock_rounds.hpp
-    include/kunci/detail/locked_work.hpp
+    include/kunci/impl/lock_rounds.hpp
+    include/kunci/impl/locked_work.hpp
     include/kunci/detail/mode.hpp
     include/kunci/detail/nested.hpp
     include/kunci/detail/os/cancellation.hpp
@@ -59,7 +60,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/rare_text.hpp
     include/kunci/detail/saved_text.hpp
     include/kunci/detail/scheduler.hpp
-    include/kunci/detail/several_keys.hpp
+    include/kunci/engine/interface/several_keys.hpp
     include/kunci/detail/small_bytes.hpp
     include/kunci/detail/small_mutex.hpp
     include/kunci/detail/split_mix.hpp
@@ -69,7 +70,7 @@ set(KUNCI_CORE_HEADERS
     include/kunci/detail/stop_source.hpp
     include/kunci/detail/this_thread.hpp
     include/kunci/detail/token_kind.hpp
-    include/kunci/detail/traces.hpp
+    include/kunci/impl/traces.hpp
     include/kunci/detail/whole_number.hpp
     include/kunci/distributed_lock.hpp
     include/kunci/distributed_mutex.hpp

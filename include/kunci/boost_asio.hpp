@@ -11,7 +11,7 @@
 #ifdef KUNCI_CAN_COMPILE
 #include <kunci/adapters/asio/clients.hpp>
 #include <kunci/adapters/boost_asio/net.hpp>
-#include <kunci/detail/any_options.hpp>
+#include <kunci/impl/any_options.hpp>
 #include <kunci/kunci.hpp>
 
 #include <concepts>

@@ -1,9 +1,9 @@
 #pragma once
 
-#include <kunci/detail/lock_rounds.hpp>
 #include <kunci/detail/printable.hpp>
 #include <kunci/detail/this_thread.hpp>
 #include <kunci/fencing_token.hpp>
+#include <kunci/impl/lock_rounds.hpp>
 #include <kunci/lock_guard.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_operations.hpp>

@@ -1,11 +1,11 @@
 #pragma once
 
-#include <kunci/detail/held_locks.hpp>
-#include <kunci/detail/locked_work.hpp>
 #include <kunci/detail/nested.hpp>
-#include <kunci/detail/several_keys.hpp>
 #include <kunci/engine/interface/engine.hpp>
+#include <kunci/engine/interface/several_keys.hpp>
 #include <kunci/error.hpp>
+#include <kunci/impl/held_locks.hpp>
+#include <kunci/impl/locked_work.hpp>
 #include <kunci/lock_guard.hpp>
 #include <kunci/lock_holders.hpp>
 #include <kunci/lock_options.hpp>

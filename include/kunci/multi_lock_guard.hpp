@@ -1,7 +1,7 @@
 #pragma once
 
-#include <kunci/detail/held_locks.hpp>
 #include <kunci/fencing_token.hpp>
+#include <kunci/impl/held_locks.hpp>
 #include <kunci/time.hpp>
 
 #include <memory>

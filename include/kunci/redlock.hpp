@@ -4,9 +4,9 @@
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/from_url.hpp>
-#include <kunci/detail/any_options.hpp>
 #include <kunci/engine/factory.hpp>
 #include <kunci/engine/interface/connections.hpp>
+#include <kunci/impl/any_options.hpp>
 #include <kunci/lock_operations.hpp>
 
 #include <concepts>

@@ -22,7 +22,7 @@ for each in "${mistakes[@]}"; do
 done
 
 # An option that AnyOptions lacks could not be given to `DistributedLock locks{url, {...}}`.
-known=$(sed -n '/^struct AnyOptions/,/^};/p' "$include/detail/any_options.hpp" | grep -oE '\w+\{\}' | tr -d '{}')
+known=$(sed -n '/^struct AnyOptions/,/^};/p' "$include/impl/any_options.hpp" | grep -oE '\w+\{\}' | tr -d '{}')
 options=$(sed -nE '/^struct (Client|Hiredis|Lock)Options/,/^};/s/^    [^/ ].* (\w+) = .*/\1/p' \
     "$include"/{client_options,adapters/hiredis/options,lock_options}.hpp)
 diff <(echo "$known") <(echo "$options") || fail 'AnyOptions must have all options, in their order'

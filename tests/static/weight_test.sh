@@ -37,7 +37,7 @@ sees_none_of() { # NAME PATTERN EXCEPTIONS
 
 compile uses uses.cpp
 is_light uses
-sees_none_of uses 'kunci/(engine/|scripts/|connection/|adapters/|detail/mode)' engine/interface/engine.hpp
+sees_none_of uses 'kunci/(engine/|scripts/|connection/|adapters/|detail/mode)' 'engine/interface/(engine|several_keys).hpp'
 
 compile uses_with_everything uses.cpp -include engine_stays_shut.hpp
 is_light uses_with_everything

@@ -1,5 +1,5 @@
 // The decisions of lock_all: which keys, in which order, for how long, and what follows a loss.
-#include <kunci/detail/several_keys.hpp>
+#include <kunci/engine/interface/several_keys.hpp>
 
 #include "support/mentions.hpp"
 #include "support/thrown_by.hpp"

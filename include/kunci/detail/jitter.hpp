@@ -1,8 +1,8 @@
 #pragma once
 
 #include <kunci/detail/split_mix.hpp>
-#include <kunci/time.hpp>
 
+#include <chrono>
 #include <cstdint>
 
 namespace kunci::detail {
@@ -13,9 +13,9 @@ class Jitter {
     explicit Jitter(std::uint64_t seed) : state_{seed} {}
 
     /// Returns a random duration in [0, `most`].
-    [[nodiscard]] Duration up_to(Duration most) {
-        const std::uint64_t number = split_mix(state_);
-        return Duration{static_cast<Duration::rep>(number % (static_cast<std::uint64_t>(most.count()) + 1))};
+    [[nodiscard]] std::chrono::nanoseconds up_to(std::chrono::nanoseconds most) {
+        const std::uint64_t count = split_mix(state_) % (static_cast<std::uint64_t>(most.count()) + 1);
+        return std::chrono::nanoseconds{static_cast<std::chrono::nanoseconds::rep>(count)};
     }
 
   private:

@@ -3,10 +3,10 @@
 #include <kunci/adapters/asio/lock_operations.hpp>
 #include <kunci/client_options.hpp>
 #include <kunci/connection/async_connection.hpp>
-#include <kunci/detail/any_options.hpp>
 #include <kunci/engine/asio/callback_nodes.hpp>
 #include <kunci/engine/asio/client.hpp>
 #include <kunci/engine/asio/polled_nodes.hpp>
+#include <kunci/impl/any_options.hpp>
 
 #include <concepts>
 #include <memory>

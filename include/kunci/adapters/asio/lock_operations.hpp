@@ -5,10 +5,10 @@
 #include <kunci/adapters/asio/multi_guard.hpp>
 #include <kunci/adapters/asio/with_lock.hpp>
 #include <kunci/async_lock_options.hpp>
-#include <kunci/detail/several_keys.hpp>
 #include <kunci/engine/asio/call.hpp>
 #include <kunci/engine/asio/client.hpp>
 #include <kunci/engine/asio/operations.hpp>
+#include <kunci/engine/interface/several_keys.hpp>
 #include <kunci/error.hpp>
 #include <kunci/lock_holders.hpp>
 #include <kunci/lock_token.hpp>

@@ -6,8 +6,8 @@
 #include <kunci/adapters/hiredis/url_list.hpp>
 #include <kunci/client_options.hpp>
 #include <kunci/connection/from_url.hpp>
-#include <kunci/detail/any_options.hpp>
 #include <kunci/distributed_lock.hpp>
+#include <kunci/impl/any_options.hpp>
 #include <kunci/lock_client.hpp>
 #include <kunci/redlock.hpp>
 

@@ -1,8 +1,8 @@
 #pragma once
 
 #include <kunci/async_lock_options.hpp>
-#include <kunci/detail/several_keys.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
+#include <kunci/engine/interface/several_keys.hpp>
 #include <kunci/lock_holders.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>

@@ -3,7 +3,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
-#include <kunci/detail/several_keys.hpp>
+#include <kunci/engine/interface/several_keys.hpp>
 #include <kunci/error.hpp>
 #include <kunci/fencing_token.hpp>
 #include <kunci/lock_holders.hpp>

@@ -1,7 +1,7 @@
 #pragma once
 
-#include <kunci/detail/several_keys.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
+#include <kunci/engine/interface/several_keys.hpp>
 #include <kunci/engine/loop/client.hpp>
 #include <kunci/engine/loop/keeper.hpp>
 #include <kunci/error.hpp>

@@ -2,8 +2,8 @@
 
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
-#include <kunci/detail/several_keys.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
+#include <kunci/engine/interface/several_keys.hpp>
 #include <kunci/engine/interface/transport.hpp>
 #include <kunci/engine/loop/acquire_operation.hpp>
 #include <kunci/engine/loop/client.hpp>

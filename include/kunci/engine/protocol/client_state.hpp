@@ -2,12 +2,12 @@
 
 #include <kunci/client_options.hpp>
 #include <kunci/detail/token_kind.hpp>
-#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/quorum/queue_node.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>
+#include <kunci/impl/traces.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>

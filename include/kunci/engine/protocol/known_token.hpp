@@ -1,10 +1,10 @@
 #pragma once
 
-#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/tenure.hpp>
 #include <kunci/errc.hpp>
+#include <kunci/impl/traces.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/time.hpp>

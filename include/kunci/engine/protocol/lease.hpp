@@ -5,7 +5,6 @@
 #include <kunci/detail/algo.hpp>
 #include <kunci/detail/small_bytes.hpp>
 #include <kunci/detail/token_kind.hpp>
-#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/node/acquire_verbs.hpp>
 #include <kunci/engine/protocol/node/fencing_claim.hpp>
@@ -23,6 +22,7 @@
 #include <kunci/engine/protocol/quorum/votes.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/fencing_token.hpp>
+#include <kunci/impl/traces.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/scripts/queue_functions.hpp>

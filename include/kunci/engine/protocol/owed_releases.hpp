@@ -1,10 +1,10 @@
 #pragma once
 
 #include <kunci/detail/token_kind.hpp>
-#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/impl/traces.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/time.hpp>
 

@@ -1,9 +1,9 @@
 #pragma once
 
 #include <kunci/connection/outcome.hpp>
-#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/timers.hpp>
+#include <kunci/impl/traces.hpp>
 #include <kunci/time.hpp>
 
 #include <cstddef>

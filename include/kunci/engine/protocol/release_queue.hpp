@@ -2,13 +2,13 @@
 
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/algo.hpp>
-#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/echo_pace.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/quorum/silent_nodes.hpp>
 #include <kunci/engine/protocol/send_window.hpp>
+#include <kunci/impl/traces.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/time.hpp>
 

@@ -3,13 +3,13 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
-#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/refresh_plan.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/impl/traces.hpp>
 #include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
 

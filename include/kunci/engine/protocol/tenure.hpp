@@ -2,13 +2,13 @@
 
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/immortal.hpp>
-#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/refresh_plan.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/shortcuts.hpp>
+#include <kunci/impl/traces.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

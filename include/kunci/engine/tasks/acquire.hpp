@@ -3,7 +3,6 @@
 #include <kunci/connection/recall.hpp>
 #include <kunci/detail/random_bytes.hpp>
 #include <kunci/detail/small_bytes.hpp>
-#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
@@ -16,6 +15,7 @@
 #include <kunci/engine/tasks/pump.hpp>
 #include <kunci/engine/tasks/subscriber.hpp>
 #include <kunci/engine/tasks/waiting_room.hpp>
+#include <kunci/impl/traces.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>

@@ -3,13 +3,13 @@
 #include <kunci/clock.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/algo.hpp>
-#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/owed_releases.hpp>
 #include <kunci/engine/protocol/release_queue.hpp>
 #include <kunci/engine/tasks/pump.hpp>
 #include <kunci/engine/tasks/waiting_room.hpp>
+#include <kunci/impl/traces.hpp>
 #include <kunci/time.hpp>
 
 #include <atomic>

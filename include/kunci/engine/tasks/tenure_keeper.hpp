@@ -2,7 +2,6 @@
 
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/small_mutex.hpp>
-#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
@@ -14,6 +13,7 @@
 #include <kunci/engine/tasks/client.hpp>
 #include <kunci/engine/tasks/loss_timer.hpp>
 #include <kunci/engine/tasks/refresher.hpp>
+#include <kunci/impl/traces.hpp>
 #include <kunci/time.hpp>
 
 #include <atomic>

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/detail/several_keys.hpp>
+#include <kunci/engine/interface/several_keys.hpp>
 #include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/tasks/acquire.hpp>
 #include <kunci/engine/tasks/client.hpp>

@@ -3,10 +3,10 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/process_mark.hpp>
-#include <kunci/detail/several_keys.hpp>
 #include <kunci/detail/small_mutex.hpp>
 #include <kunci/detail/stop_at_fork.hpp>
 #include <kunci/engine/interface/engine.hpp>
+#include <kunci/engine/interface/several_keys.hpp>
 #include <kunci/engine/protocol/ending.hpp>
 #include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>

@@ -1,9 +1,9 @@
 #pragma once
 
-#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/node/exchange.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/impl/traces.hpp>
 
 #include <cstddef>
 

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kunci/detail/traces.hpp>
+#include <kunci/impl/traces.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

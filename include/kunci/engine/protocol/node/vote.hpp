@@ -1,6 +1,5 @@
 #pragma once
 
-#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/node/fencing_claim.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
@@ -8,6 +7,7 @@
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/refresh_plan.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/impl/traces.hpp>
 #include <kunci/time.hpp>
 
 #include <cstdint>

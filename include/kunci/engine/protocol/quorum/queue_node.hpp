@@ -1,9 +1,9 @@
 #pragma once
 
 #include <kunci/detail/algo.hpp>
-#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
+#include <kunci/impl/traces.hpp>
 #include <kunci/time.hpp>
 
 #include <atomic>

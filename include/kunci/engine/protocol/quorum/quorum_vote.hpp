@@ -1,7 +1,6 @@
 #pragma once
 
 #include <kunci/detail/algo.hpp>
-#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/node/exchange.hpp>
 #include <kunci/engine/protocol/node/fencing_claim.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
@@ -14,6 +13,7 @@
 #include <kunci/engine/protocol/quorum/fencing_vote.hpp>
 #include <kunci/engine/protocol/quorum/stragglers.hpp>
 #include <kunci/engine/protocol/quorum/votes.hpp>
+#include <kunci/impl/traces.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/time.hpp>
 

@@ -1,12 +1,12 @@
 #pragma once
 
 #include <kunci/detail/algo.hpp>
-#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/errc.hpp>
+#include <kunci/impl/traces.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

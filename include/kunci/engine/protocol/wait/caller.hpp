@@ -5,7 +5,6 @@
 #include <kunci/detail/jitter.hpp>
 #include <kunci/detail/small_bytes.hpp>
 #include <kunci/detail/token_kind.hpp>
-#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/queue/queue_news.hpp>
@@ -14,6 +13,7 @@
 #include <kunci/engine/protocol/wait/times.hpp>
 #include <kunci/engine/protocol/wait/wait_report.hpp>
 #include <kunci/errc.hpp>
+#include <kunci/impl/traces.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>

@@ -5,11 +5,11 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/algo.hpp>
-#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/quorum/server_identities.hpp>
 #include <kunci/engine/tasks/transport/addresses.hpp>
 #include <kunci/errc.hpp>
+#include <kunci/impl/traces.hpp>
 #include <kunci/time.hpp>
 
 #include <array>

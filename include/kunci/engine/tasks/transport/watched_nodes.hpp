@@ -3,7 +3,6 @@
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/detail/per_process.hpp>
-#include <kunci/detail/traces.hpp>
 #include <kunci/engine/protocol/node/dialect.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/server_facts.hpp>
@@ -11,6 +10,7 @@
 #include <kunci/engine/tasks/transport/addresses.hpp>
 #include <kunci/engine/tasks/transport/server_events.hpp>
 #include <kunci/engine/tasks/transport/translated_calls.hpp>
+#include <kunci/impl/traces.hpp>
 #include <kunci/observer.hpp>
 #include <kunci/time.hpp>
 

@@ -2,8 +2,8 @@
 
 #include <kunci/clock.hpp>
 #include <kunci/detail/os/cancellation.hpp>
-#include <kunci/detail/several_keys.hpp>
 #include <kunci/engine/interface/engine.hpp>
+#include <kunci/engine/interface/several_keys.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/error.hpp>
 #include <kunci/fencing_token.hpp>
