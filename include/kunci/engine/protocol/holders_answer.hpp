@@ -8,6 +8,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -64,11 +65,8 @@ class HoldersTally {
     explicit HoldersTally(std::size_t quorum) : quorum_{quorum} {}
 
     void add(HoldersAnswer answer) {
-        for (std::size_t i = 0; i < answer.digests.size(); ++i) {
-            ++votes_[answer.digests[i]];
-            digests_.push_back(answer.digests[i]);
-            copies_.push_back(answer.holders.list[i]);
-        }
+        for (std::size_t i = 0; i < answer.digests.size(); ++i)
+            copies_[answer.digests[i]].push_back(answer.holders.list[i]);
         answers_.push_back(std::move(answer.holders));
     }
 
@@ -78,7 +76,7 @@ class HoldersTally {
     [[nodiscard]] bool depends_on(std::size_t open) const {
         const auto is_open = [&](std::size_t votes) { return votes < quorum_ && votes + open >= quorum_; };
         return is_open(answers_.size() - count(&LockHolders::locked)) ||
-               algo::any_of(votes_, [&](const auto& each) { return is_open(each.second); });
+               algo::any_of(copies_, [&](const auto& each) { return is_open(each.second.size()); });
     }
 
     /// REQUIRES: has_quorum().
@@ -96,9 +94,10 @@ class HoldersTally {
         sum.list = with_a_quorum();
         // Lists that are cut off may name different holders.
         const auto is_cut_off = [](const LockHolders& each) { return each.count > each.list.size(); };
-        sum.count = algo::any_of(answers_, is_cut_off) ? of_quorum(&LockHolders::count) : sum.list.size();
-        sum.reserved = of_quorum(&LockHolders::reserved);
-        sum.kept = of_quorum(&LockHolders::kept);
+        sum.count =
+            algo::any_of(answers_, is_cut_off) ? of_quorum(answers_, &LockHolders::count) : sum.list.size();
+        sum.reserved = of_quorum(answers_, &LockHolders::reserved);
+        sum.kept = of_quorum(answers_, &LockHolders::kept);
         return sum;
     }
 
@@ -107,40 +106,29 @@ class HoldersTally {
         return algo::count_if(answers_, [flag](const LockHolders& each) { return each.*flag; });
     }
 
-    /// Returns the largest value that a quorum of the answers reaches.
-    [[nodiscard]] std::size_t of_quorum(std::size_t LockHolders::*member) const {
-        std::size_t largest = 0;
-        for (const LockHolders& each : answers_) {
-            const auto reaches_it = [&](const LockHolders& other) { return other.*member >= each.*member; };
-            if (algo::count_if(answers_, reaches_it) >= quorum_) largest = (std::max)(largest, each.*member);
-        }
-        return largest;
+    /// Returns the largest value that a quorum of `items` reaches.
+    template <typename Item, typename Value>
+    [[nodiscard]] Value of_quorum(const std::vector<Item>& items, Value Item::*member) const {
+        std::vector<Value> values;
+        for (const Item& each : items) values.push_back(each.*member);
+        algo::sort(values, std::greater{});
+        return values.at(quorum_ - 1);
     }
 
     [[nodiscard]] std::vector<LockHolder> with_a_quorum() const {
-        const auto ends_sooner = [](const auto& one, const auto& other) {
-            return one.time_left < other.time_left;
-        };
         std::vector<LockHolder> list;
-        for (const auto& [digest, votes] : votes_) {
-            if (votes < quorum_) continue;
-            std::vector<LockHolder> sorted;
-            for (std::size_t i = 0; i < copies_.size(); ++i) {
-                if (digests_[i] == digest) sorted.push_back(copies_[i]);
-            }
-            algo::sort(sorted, ends_sooner);
-            list.push_back(sorted.at(sorted.size() - quorum_));
+        for (const auto& [digest, copies] : copies_) {
+            if (copies.size() >= quorum_)
+                list.push_back({copies.at(0).label, of_quorum(copies, &LockHolder::time_left)});
         }
-        algo::sort(list, ends_sooner);
-        while (list.size() > LockHolders::most_listed) list.pop_back();
+        algo::sort(list, [](const auto& one, const auto& other) { return one.time_left < other.time_left; });
+        if (list.size() > LockHolders::most_listed) list.resize(LockHolders::most_listed);
         return list;
     }
 
     std::size_t quorum_;
     std::vector<LockHolders> answers_;
-    std::map<std::string, std::uint16_t> votes_;  // by digest
-    std::vector<std::string> digests_;            // one for each of the copies
-    std::vector<LockHolder> copies_;
+    std::map<std::string, std::vector<LockHolder>> copies_;  // by digest
 };
 
 }  // namespace kunci::protocol

@@ -30,12 +30,9 @@ class NodeHealth {
 
     /// Records the outcome of any command. May throw `std::bad_alloc`.
     void note(const Outcome& outcome, TimePoint now) {
-        if (!outcome.has_reply()) return note_cause(detail::interpret_fault(outcome.fault()), now);
-        if (!detail::is_error(outcome)) return note_answer(shows_a_write(outcome.reply()));
-        Verdict verdict = detail::interpret_error(std::string{without_arguments(outcome.reply().text())});
-        if (verdict.is_definite() || verdict.answer == Verdict::Answer::no_script) return note_answer(false);
-        verdict.in_reply = true;
-        note_cause(std::move(verdict), now);
+        std::optional<Verdict> failure = failure_in(outcome);
+        if (!failure) return note_answer(shows_a_write(outcome.reply()));
+        if (note_failure(failure->code, failure->is_from_server(), now)) cause_ = *std::move(failure);
     }
     /// The outcome that made the server count as missed.
     [[nodiscard]] const Verdict& cause() const { return cause_; }
@@ -70,8 +67,13 @@ class NodeHealth {
     }
 
   private:
-    void note_cause(Verdict&& failure, TimePoint now) {
-        if (note_failure(failure.code, failure.is_from_server(), now)) cause_ = std::move(failure);
+    [[nodiscard]] static std::optional<Verdict> failure_in(const Outcome& outcome) {
+        if (!outcome.has_reply()) return detail::interpret_fault(outcome.fault());
+        if (!detail::is_error(outcome)) return std::nullopt;
+        Verdict verdict = detail::interpret_error(std::string{without_arguments(outcome.reply().text())});
+        if (verdict.is_definite() || verdict.answer == Verdict::Answer::no_script) return std::nullopt;
+        verdict.in_reply = true;
+        return verdict;
     }
 
     /// Whether `reply` confirms a SET, a claim, a refresh or a release.

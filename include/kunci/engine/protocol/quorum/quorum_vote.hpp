@@ -261,7 +261,7 @@ class QuorumVote final : public Vote {
         const auto may_grant = [](const LeaseNode& node) {
             return !node.answered() && node.exchange.is_acquire();
         };
-        if (looks_past_queue_ && state == LeaseTry::refused && algo::count_if(nodes, may_grant) > 0)
+        if (looks_past_queue_ && state == LeaseTry::refused && algo::any_of(nodes, may_grant))
             return Stragglers::Worth::refusals;
         if (first_contact_) return Stragglers::Worth::identities;
         // A node that has granted the lock may have a second claim in flight, for the fencing token. Without
@@ -269,7 +269,7 @@ class QuorumVote final : public Vote {
         const auto is_asked_again = [](const LeaseNode& node) {
             return !node.answered() && node.key.is(KeyRecord::KeyState::ours);
         };
-        if (algo::count_if(nodes, is_asked_again) > 0) return Stragglers::Worth::cleaning_up;
+        if (algo::any_of(nodes, is_asked_again)) return Stragglers::Worth::cleaning_up;
         // Under contention, each refusal that is not awaited costs extra commands to clean up.
         const bool others_ask = state == LeaseTry::refused || !earlier_rounds_.is_empty();
         return others_ask ? Stragglers::Worth::cleaning_up : Stragglers::Worth::nothing;
