@@ -1,7 +1,6 @@
 #pragma once
 
 #include <kunci/connection/connection.hpp>
-#include <kunci/detail/algo.hpp>
 
 #include <mutex>
 #include <vector>
@@ -33,7 +32,7 @@ class FailoverListeners {
     }
     void remove(FailoverListener& listener) noexcept {
         const std::lock_guard lock{mutex_};
-        algo::erase_if(listeners_, [&](const FailoverListener* each) { return each == &listener; });
+        std::erase(listeners_, &listener);
     }
     void tell() noexcept {
         const std::lock_guard lock{mutex_};

@@ -4,7 +4,6 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
@@ -59,9 +58,7 @@ class ReplicaWait {
 
     /// Keeps a call that has its reply until the next WAIT is answered.
     void hold(PendingCall& call) { held_.push_back(&call); }
-    void abandon(PendingCall& call) noexcept {
-        algo::erase_if(held_, [&](const PendingCall* each) { return each == &call; });
-    }
+    void abandon(PendingCall& call) noexcept { std::erase(held_, &call); }
     [[nodiscard]] const std::vector<PendingCall*>& held() const noexcept { return held_; }
 
     /// Call it when the WAIT in flight has ended, and the held calls are settled.

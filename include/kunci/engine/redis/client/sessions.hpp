@@ -298,7 +298,7 @@ class Sessions {
             pipeline->next_dead = std::move(dead);
             dead = std::move(pipeline);
         }
-        if (dead) algo::erase_if(pipelines_, [](const auto& each) { return !each; });
+        if (dead) std::erase(pipelines_, nullptr);
         return dead;
     }
 

@@ -20,13 +20,13 @@
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
-#include <array>
 #include <chrono>
 #include <condition_variable>
 #include <cstddef>
 #include <cstdint>
 #include <exception>
 #include <functional>
+#include <map>
 #include <mutex>
 #include <optional>
 #include <stop_token>
@@ -110,8 +110,7 @@ class ClusterMap {
         const HostAndPort* address = table_.master_at(place);
         if (address == nullptr)
             return target_.unsent(Errc::cluster_down, "the table of slots has just changed");
-        if (!replaced_[place]) replaced_[place].emplace();
-        master = {*address, replaced_[place]->get_token()};
+        master = {*address, replaced_[place].get_token()};
         // A node that announces no host has the name that it was asked by. That name may stand for other nodes, too.
         const Contact* way = search_.order().way_to(address->host);
         if (way != nullptr && !target_.options.map_address)
@@ -236,8 +235,7 @@ class ClusterMap {
         installed_ = std::move(layout);
         const bool is_first = !std::exchange(table_, std::move(table)).is_known();
         for (const Place each : left) {
-            if (replaced_[each]) replaced_[each]->request_stop();
-            replaced_[each].reset();
+            if (auto entry = replaced_.extract(each)) entry.mapped().request_stop();
         }
         if (!left.empty() || masters != announced_)
             std::exchange(masters_changed_, for_new_masters).request_stop();
@@ -265,7 +263,7 @@ class ClusterMap {
     cluster::TableSearch search_{
         static_cast<std::size_t>(SteadyClock::now().time_since_epoch().count() / 1000)};
     cluster::Layout installed_;  // the source of table_
-    std::array<std::optional<std::stop_source>, cluster::most_places> replaced_;
+    std::map<Place, std::stop_source> replaced_;
     std::vector<Place> announced_;  // the masters when `masters_changed_` was made
     std::stop_source masters_changed_;
     HostNames names_{target_, [this] { on_addresses(); }};

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -26,8 +27,6 @@ struct Layout {
         [[nodiscard]] bool is_master() const noexcept { return follows.empty(); }
         friend bool operator==(const Member&, const Member&) = default;
     };
-
-    using Members = std::map<Key, Member, std::less<>>;
 
     struct Span {
         std::uint16_t first = 0;
@@ -87,14 +86,14 @@ struct Layout {
 
     friend bool operator==(const Layout&, const Layout&) = default;
 
-    Members members;
+    std::map<Key, Member, std::less<>> members;
     std::vector<Span> spans;  ///< Ascending. Each master of one is in `members`.
     /// From CLUSTER NODES, if that was asked. CLUSTER SLOTS leaves out dead nodes, and replicas without any data.
-    std::vector<Key> further_ids;  ///< Ascending.
+    std::set<Key> further_ids;
 
   private:
     [[nodiscard]] bool knows(const Key& key) const {
-        return members.contains(key) || std::binary_search(further_ids.begin(), further_ids.end(), key);
+        return members.contains(key) || further_ids.contains(key);
     }
 
     [[nodiscard]] static Key key_of(const Node& node) {

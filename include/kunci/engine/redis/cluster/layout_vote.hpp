@@ -63,16 +63,24 @@ class LayoutVote {
   private:
     using Key = Layout::Key;
 
-    /// Returns the master of `slot`, which is empty if it has none. Lowers `last` to where that changes.
-    /// `next` is the first span that may have the slot. It moves on, so ask for the slots in ascending order.
-    [[nodiscard]] static Key master_of(const Layout& layout, std::size_t& next, int slot, int& last) {
-        while (next != layout.spans.size() && layout.spans[next].last < slot) ++next;
-        if (next == layout.spans.size()) return {};
-        const Layout::Span& span = layout.spans[next];
-        const bool is_inside = span.first <= slot;
-        last = (std::min)(last, is_inside ? int{span.last} : span.first - 1);
-        return is_inside ? span.master : Key{};
-    }
+    /// Walks through the slots of a layout, in ascending order.
+    class Cursor {
+      public:
+        explicit Cursor(const Layout& layout) : next_{layout.spans.begin()}, end_{layout.spans.end()} {}
+
+        /// Returns the master of `slot`, which is empty if it has none. Lowers `last` to where that changes.
+        [[nodiscard]] Key master_of(int slot, int& last) {
+            while (next_ != end_ && next_->last < slot) ++next_;
+            if (next_ == end_) return {};
+            const bool is_inside = next_->first <= slot;
+            last = (std::min)(last, is_inside ? int{next_->last} : next_->first - 1);
+            return is_inside ? next_->master : Key{};
+        }
+
+      private:
+        std::vector<Layout::Span>::const_iterator next_;
+        std::vector<Layout::Span>::const_iterator end_;
+    };
 
     template <typename Value>
     [[nodiscard]] static const Value* said_twice(const std::vector<Value>& said) {
@@ -83,14 +91,15 @@ class LayoutVote {
     }
 
     void vote_on_slots() {
-        std::size_t next_of_current = 0;
-        std::vector<std::size_t> next(opinions_.size());
+        Cursor now{current_};
+        std::vector<Cursor> cursors;
+        cursors.reserve(opinions_.size());
+        for (const Opinion* each : opinions_) cursors.emplace_back(each->layout);
         std::vector<Key> said(opinions_.size());
         for (int first = 0, last = 0; first < kunci::detail::hash_slots; first = last + 1) {
             last = kunci::detail::hash_slots - 1;
-            const Key before = master_of(current_, next_of_current, first, last);
-            for (std::size_t i = 0; i < said.size(); ++i)
-                said[i] = master_of(opinions_[i]->layout, next[i], first, last);
+            const Key before = now.master_of(first, last);
+            for (std::size_t i = 0; i < cursors.size(); ++i) said[i] = cursors[i].master_of(first, last);
             const Key& master = master_after(before, said);
             if (!master.empty())
                 result.append(static_cast<std::uint16_t>(first), static_cast<std::uint16_t>(last), master);

@@ -9,7 +9,6 @@
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
-#include <cstdint>
 #include <map>
 #include <string>
 #include <utility>
@@ -40,27 +39,22 @@ class NodeOrder {
     /// The hosts of the URL stay: they may lead to the cluster after all its nodes were replaced. Nodes that were
     /// known keep their order.
     void update(const Layout& layout, const UrlHosts& hosts) {
-        std::vector<Contact> contacts;                // `most_nodes` keeps them below 65 536
-        std::map<std::string, std::uint16_t> wanted;  // by address, the index in `contacts`
-        const auto want = [&](const Contact& contact) {
-            wanted[contact.address.text()] = static_cast<std::uint16_t>(contacts.size());
-            contacts.push_back(contact);
-        };
+        std::map<std::string, Contact> wanted;
         for (const auto& [key, each] : layout.members) {
-            if (each.node.has_address()) want({each.node.address});
+            if (each.node.has_address())
+                wanted.try_emplace(each.node.address.text(), Contact{each.node.address});
         }
-        for (const Contact& each : hosts.contacts) want(each);
+        for (const Contact& each : hosts.contacts) wanted.insert_or_assign(each.address.text(), each);
         std::vector<Entry> entries;
         const auto keep = [&](Entry entry) {
-            const auto found = wanted.find(entry.contact.address.text());
-            if (found == wanted.end()) return;
-            entry.contact = contacts[found->second];
+            const auto found = wanted.extract(entry.contact.address.text());
+            if (!found) return;
+            entry.contact = found.mapped();
             entries.push_back(std::move(entry));
-            wanted.erase(found);
         };
         for (const Entry& each : entries_) keep(each);
         for (const Contact& each : hosts.contacts) keep({each});
-        for (const auto& [text, index] : wanted) entries.push_back({contacts[index]});
+        for (const auto& [text, each] : wanted) entries.push_back({each});
         entries_.swap(entries);
     }
 

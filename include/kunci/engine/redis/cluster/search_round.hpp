@@ -72,11 +72,9 @@ class SearchRound {
             return std::tuple{witnesses_of(each), layout.is_complete(),
                               (std::min)(each.size(), layout.members.size())};
         };
-        for (Group& each : others_) {
-            const auto is_as_strong = [&](const Group& other) { return rank(other) >= rank(each); };
-            if (algo::count_if(others_, is_as_strong) == 1) return &each;
-        }
-        return nullptr;
+        const auto best = std::ranges::max_element(others_, {}, rank);
+        if (best == others_.end()) return nullptr;
+        return std::ranges::count(others_, rank(*best), rank) == 1 ? &*best : nullptr;
     }
 
     /// Makes the result of `strongest_other()` ours.

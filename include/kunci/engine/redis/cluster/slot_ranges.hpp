@@ -52,20 +52,17 @@ namespace detail {
            reply.integer() < kunci::detail::hash_slots;
 }
 
-/// Returns false if `reply` is malformed.
-[[nodiscard]] inline bool append_range(std::vector<SlotRange>& ranges, const Reply& reply,
-                                       std::string_view asked_host) {
+[[nodiscard]] inline std::optional<SlotRange> parse_range(const Reply& reply, std::string_view asked_host) {
     const std::vector<Reply>& parts = reply.elements();
-    if (parts.size() < 3 || !is_slot(parts[0]) || !is_slot(parts[1])) return false;
+    if (parts.size() < 3 || !is_slot(parts[0]) || !is_slot(parts[1])) return std::nullopt;
     std::optional<Node> master = parse_node(parts[2], asked_host);
-    if (!master || parts[0].integer() > parts[1].integer()) return false;
+    if (!master || parts[0].integer() > parts[1].integer()) return std::nullopt;
     SlotRange range{static_cast<std::uint16_t>(parts[0].integer()),
                     static_cast<std::uint16_t>(parts[1].integer()), *std::move(master)};
     for (std::size_t i = 3; i < parts.size(); ++i) {
         if (auto replica = parse_node(parts[i], asked_host)) range.replicas.push_back(*std::move(replica));
     }
-    ranges.push_back(std::move(range));
-    return true;
+    return range;
 }
 
 }  // namespace detail
@@ -78,7 +75,9 @@ namespace detail {
         return std::nullopt;
     std::vector<SlotRange> ranges;
     for (const Reply& each : reply.elements()) {
-        if (!detail::append_range(ranges, each, asked_host)) return std::nullopt;
+        std::optional<SlotRange> range = detail::parse_range(each, asked_host);
+        if (!range) return std::nullopt;
+        ranges.push_back(*std::move(range));
     }
     algo::sort(ranges, [](const SlotRange& one, const SlotRange& other) { return one.first < other.first; });
     for (std::size_t i = 1; i < ranges.size(); ++i) {

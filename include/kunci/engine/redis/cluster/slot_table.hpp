@@ -4,6 +4,7 @@
 #include <kunci/detail/algo.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/engine/redis/cluster/layout.hpp>
+#include <kunci/engine/redis/cluster/slot_ranges.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -11,6 +12,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -36,25 +38,25 @@ class SlotTable {
 
     /// Null if the place is free.
     [[nodiscard]] const HostAndPort* master_at(Place place) const noexcept {
-        return place < places_.size() && places_[place].is_taken ? &places_[place].address : nullptr;
+        return place < places_.size() && places_[place] ? &places_[place]->address : nullptr;
     }
 
     /// The places of the masters that have slots, in ascending order.
     [[nodiscard]] std::vector<Place> masters() const {
         std::vector<Place> found;
         for (std::size_t i = 0; i < places_.size(); ++i) {
-            if (places_[i].had_slots) found.push_back(static_cast<Place>(i));
+            if (places_[i] && places_[i]->had_slots) found.push_back(static_cast<Place>(i));
         }
         return found;
     }
 
     /// Returns the place of `master`, and gives it one if it has none. Returns `nowhere` if all are taken.
     [[nodiscard]] Place place_for(const HostAndPort& master) {
-        const auto found = algo::find_if(
-            places_, [&](const Master& each) { return each.is_taken && each.address == master; });
+        const auto found =
+            algo::find_if(places_, [&](const auto& each) { return each && each->address == master; });
         if (found != places_.end()) return static_cast<Place>(found - places_.begin());
         const Place place = free_place_after(nowhere);
-        if (place != nowhere) places_[place] = Master{true, master};
+        if (place != nowhere) places_[place] = Master{master};
         return place;
     }
 
@@ -62,7 +64,7 @@ class SlotTable {
     void note_moved(std::uint16_t slot, Place place, TimePoint now) {
         moved_at_.insert_or_assign(slot, now);
         owners_[slot] = place;
-        places_[place].had_slots = true;
+        places_[place]->had_slots = true;
     }
 
     /// Whether a MOVED has changed the table, and no layout has said the same yet.
@@ -91,8 +93,7 @@ class SlotTable {
     static constexpr Duration moves_last = std::chrono::seconds{1};
 
     struct Master {
-        bool is_taken = false;  // false if the place is free
-        HostAndPort address = {};
+        HostAndPort address;
         std::string id = {};  // empty if only a redirect has named it
         bool had_slots = false;
         friend bool operator==(const Master&, const Master&) = default;
@@ -100,22 +101,22 @@ class SlotTable {
 
     /// Frees the places of the masters that have left, and returns them.
     [[nodiscard]] std::vector<Place> clear_places(const Layout& layout, TimePoint now) {
-        Layout::Members by_address;
+        std::map<std::string, const Node*> by_address;
         for (const auto& [key, each] : layout.members) {
-            if (each.is_master()) by_address.try_emplace(each.node.address.text(), each);
+            if (each.is_master()) by_address.try_emplace(each.node.address.text(), &each.node);
         }
         std::erase_if(moved_at_, [now](const auto& each) { return now - each.second >= moves_last; });
-        std::vector<std::uint16_t> moves_to(places_.size());
-        for (const auto& [slot, at] : moved_at_) ++moves_to[owners_[slot]];
+        std::vector<bool> is_moved_to(places_.size());
+        for (const auto& [slot, at] : moved_at_) is_moved_to[owners_[slot]] = true;
         std::vector<Place> left = masters();
         algo::erase_if(left, [&](Place each) {
-            const Master& master = places_[each];
+            const Master& master = *places_[each];
             const auto found = by_address.find(master.address.text());
-            if (found == by_address.end()) return moves_to[each] != 0;
-            return master.id.empty() || master.id == found->second.node.id;
+            if (found == by_address.end()) return static_cast<bool>(is_moved_to[each]);
+            return master.id.empty() || master.id == found->second->id;
         });
-        for (const Place each : left) places_[each] = {};
-        std::erase_if(moved_at_, [this](const auto& each) { return !places_[owners_[each.first]].is_taken; });
+        for (const Place each : left) places_[each].reset();
+        std::erase_if(moved_at_, [this](const auto& each) { return !places_[owners_[each.first]]; });
         return left;
     }
 
@@ -123,7 +124,7 @@ class SlotTable {
     [[nodiscard]] std::map<Layout::Key, Place> give_places(const Layout& layout) {
         std::map<std::string, Place> known;
         for (std::size_t i = 0; i < places_.size(); ++i) {
-            if (places_[i].is_taken) known.try_emplace(places_[i].address.text(), static_cast<Place>(i));
+            if (places_[i]) known.try_emplace(places_[i]->address.text(), static_cast<Place>(i));
         }
         std::map<Layout::Key, Place> given;
         Place free = nowhere;
@@ -132,7 +133,7 @@ class SlotTable {
             const auto [entry, is_new] = known.try_emplace(each.node.address.text());
             if (is_new) entry->second = free = free_place_after(free);
             if (entry->second == nowhere) continue;
-            places_[entry->second] = Master{true, each.node.address, each.node.id, true};
+            places_[entry->second] = Master{each.node.address, each.node.id, true};
             given.try_emplace(key, entry->second);
         }
         return given;
@@ -140,15 +141,16 @@ class SlotTable {
 
     /// Returns `nowhere` if all are taken.
     [[nodiscard]] Place free_place_after(Place place) {
-        std::size_t index = place + 1U;
-        while (index < places_.size() && places_[index].is_taken) ++index;
+        const auto found =
+            std::find_if(places_.begin() + place + 1, places_.end(), [](const auto& each) { return !each; });
+        const auto index = static_cast<std::size_t>(found - places_.begin());
         if (index == most_places) return nowhere;
         if (index == places_.size()) places_.emplace_back();
         return static_cast<Place>(index);
     }
 
     std::vector<Place> owners_ = std::vector<Place>(kunci::detail::hash_slots, nowhere);  // by slot
-    std::vector<Master> places_ = std::vector<Master>(1);
+    std::vector<std::optional<Master>> places_ = std::vector<std::optional<Master>>(1);
     std::map<std::uint16_t, TimePoint> moved_at_;  // by slot
     Place first_ = nowhere;                        // the owner of the lowest slot that has one
 };

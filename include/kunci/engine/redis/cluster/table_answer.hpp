@@ -3,7 +3,6 @@
 #include <kunci/connection/error_phrases.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
-#include <kunci/detail/algo.hpp>
 #include <kunci/engine/redis/cluster/layout.hpp>
 #include <kunci/engine/redis/cluster/slot_ranges.hpp>
 #include <kunci/engine/redis/net/reply_parts.hpp>
@@ -12,8 +11,8 @@
 
 #include <algorithm>
 #include <cstddef>
-#include <functional>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <variant>
@@ -41,16 +40,15 @@ using Answer = std::variant<Layout, Trouble>;
     return {Errc::misconfigured, text + " (if this is no cluster, leave +cluster out of the URL)"};
 }
 
-/// Reads the IDs in the reply to CLUSTER NODES, where each line begins with one, and sorts them. Empty for an error.
-[[nodiscard]] inline std::vector<Layout::Key> node_ids_in(const Reply& reply) {
-    std::vector<Layout::Key> ids;
+/// Reads the IDs in the reply to CLUSTER NODES, where each line begins with one. Empty for an error.
+[[nodiscard]] inline std::set<Layout::Key> node_ids_in(const Reply& reply) {
+    std::set<Layout::Key> ids;
     if (!reply.is(Reply::Kind::string)) return ids;
     for (std::string_view rest = reply.text(); !rest.empty() && ids.size() < most_nodes;) {
         const std::string_view line = rest.substr(0, rest.find('\n'));
-        ids.emplace_back(line.substr(0, line.find(' ')));
+        ids.emplace(line.substr(0, line.find(' ')));
         rest.remove_prefix((std::min)(rest.size(), line.size() + 1));
     }
-    algo::sort(ids, std::less{});
     return ids;
 }
 

@@ -126,8 +126,7 @@ class HostNames {
         {
             const std::lock_guard lock{mutex_};
             // The order of a name's addresses may rotate. That must not change which ones are used.
-            if (!addresses.empty() && !std::is_permutation(addresses.begin(), addresses.end(),
-                                                           host.addresses.begin(), host.addresses.end()))
+            if (!addresses.empty() && !std::ranges::is_permutation(addresses, host.addresses))
                 host.addresses.swap(addresses);
             host.error.swap(error);
         }

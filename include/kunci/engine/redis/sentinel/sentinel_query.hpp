@@ -15,6 +15,7 @@
 #include <string_view>
 #include <utility>
 #include <variant>
+#include <vector>
 
 namespace kunci::sentinel {
 
@@ -32,7 +33,7 @@ class SentinelQuery {
     /// Returns the bytes to send. REQUIRES: the last question has its `answer()`, if there was one.
     [[nodiscard]] std::string_view ask() {
         wire_.clear();
-        asked_ = 0;
+        expected_.clear();
         received_ = 0;
         answer_.reset();
         has_news_ = false;
@@ -53,14 +54,14 @@ class SentinelQuery {
             has_news_ |= (' ' + parts[2].text() + ' ').find(' ' + name_ + ' ') != std::string::npos;
             return;
         }
-        if (received_ == asked_) return fail(Errc::bad_reply, "it sent a reply without a question");
+        if (received_ == expected_.size()) return fail(Errc::bad_reply, "it sent a reply without a question");
         const Part part = expected_[received_++];
         if (reply.is(Reply::Kind::error)) {
             take_error(part, reply.text());
         } else {
             take_reply(part, reply);
         }
-        if (received_ == asked_ && !answer_) answer_ = Report{report_};
+        if (received_ == expected_.size() && !answer_) answer_ = report_;
     }
 
     /// Returns the answer to the last question, or null while replies are missing. After `Trouble`, the
@@ -81,7 +82,7 @@ class SentinelQuery {
 
     void add(Part part, const Command& command) {
         wire_ += command.wire();
-        expected_.at(asked_++) = part;
+        expected_.push_back(part);
     }
     void add_sentinel(Part part, std::string_view word) {
         add(part, Command{"SENTINEL"}.add(word).add(name_));
@@ -150,9 +151,7 @@ class SentinelQuery {
 
     std::string name_;
     std::string wire_;
-    // The replies to the last question: two for each event, and one for each part before `other`.
-    std::array<Part, 2 * events.size() + static_cast<std::size_t>(Part::other)> expected_{};
-    std::size_t asked_ = 0;
+    std::vector<Part> expected_;  // the replies to the last question
     std::size_t received_ = 0;
     Report report_;                       // keeps the lists between questions
     std::optional<std::string> summary_;  // changes when the lists do

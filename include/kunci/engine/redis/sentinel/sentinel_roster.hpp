@@ -8,6 +8,7 @@
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <optional>
@@ -162,19 +163,20 @@ class SentinelRoster {
     /// from `since` on count. An error of the setup needs half of them: a single one may just have been restarted.
     [[nodiscard]] std::optional<Errc> failure(TimePoint since) const {
         if (hosts_.is_pending) return std::nullopt;
-        std::vector<Trouble> troubles = hosts_.failures;
+        std::vector<Errc> codes;
+        for (const Trouble& each : hosts_.failures) codes.push_back(each.code);
         for (const Member& each : members_) {
             if (each.contact.is_listed() && each.answered_at >= since && each.trouble() != nullptr)
-                troubles.push_back(*each.trouble());
+                codes.push_back(each.trouble()->code);
         }
         const std::size_t all = hosts_.contacts.size() + hosts_.failures.size();
-        for (const Trouble& each : troubles) {
+        for (const Errc code : codes) {
             const bool is_of_setup =
-                group_of(each.code) == Errc::misconfigured || group_of(each.code) == Errc::not_permitted;
-            const auto is_same = [&](const Trouble& other) { return other.code == each.code; };
-            if (is_of_setup && 2 * algo::count_if(troubles, is_same) >= all) return each.code;
+                group_of(code) == Errc::misconfigured || group_of(code) == Errc::not_permitted;
+            if (is_of_setup && 2 * static_cast<std::size_t>(std::ranges::count(codes, code)) >= all)
+                return code;
         }
-        return troubles.size() == all ? std::optional{Errc::unreachable} : std::nullopt;
+        return codes.size() == all ? std::optional{Errc::unreachable} : std::nullopt;
     }
 
     /// Returns what each sentinel has said last, for messages.
