@@ -71,8 +71,8 @@ struct LockOptions {
     bool fencing = false;
 
     /// How long after the acquire a guard stops refreshing. A stuck holder then keeps the lock for at most
-    /// this time plus one TTL. Must be positive if set. By default, a guard refreshes for as long as it
-    /// lives.
+    /// this time plus `ttl` and `lock_delay`. Must be positive if set. By default, a guard refreshes for as long
+    /// as it lives.
     std::optional<TimeSpan> max_hold = std::nullopt;
 
     /// The minimum time for which the lock stays taken after it was granted. An earlier release leaves the

@@ -29,7 +29,8 @@ namespace kunci {
 /// separately for each server.
 ///
 /// The servers must be independent: no replicas, and no cluster. A server that restarts without its data must
-/// not vote until the longest TTL has passed, with its `lock_delay`. Set `HiredisOptions::min_uptime` for that.
+/// not vote until each key that it had would have expired: after the longest `ttl` plus `lock_delay`, or
+/// `hold_at_least` if that is longer. Set `HiredisOptions::min_uptime` for that.
 ///
 /// Each server has one vote, even if several addresses lead to it. The client identifies a server with INFO
 /// on each new connection, if the user may send that command. While two addresses are known to lead to one

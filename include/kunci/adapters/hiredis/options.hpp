@@ -70,8 +70,8 @@ struct HiredisOptions {
     /// How long a server must have been up before it is used. 0 switches the check off.
     ///
     /// A server that restarts without its data has forgotten locks that are still valid, and would grant them
-    /// again. To prevent that, set this to the longest `LockOptions::ttl` or `LockOptions::hold_at_least` of
-    /// any client of that server.
+    /// again. To prevent that, set this to the longest life of a key of any client of that server:
+    /// `LockOptions::ttl` plus `LockOptions::lock_delay`, or `LockOptions::hold_at_least` if that is longer.
     ///
     /// Until then, commands fail with `Errc::too_young`, which is retried like any temporary error. Refreshes
     /// fail too, so do not set this for a server that keeps its data across restarts.
