@@ -100,7 +100,8 @@ require_version() {
 use_ccache() {
     has_command ccache || return 0
     export CMAKE_CXX_COMPILER_LAUNCHER=ccache CCACHE_BASEDIR=$1 CCACHE_NOHASHDIR=1
-    export CCACHE_DEPEND=1 CCACHE_SLOPPINESS=include_file_mtime,include_file_ctime
+    # Not ccache's depend mode: a unity source names its files by absolute paths, so only its preprocessed text can hit.
+    export CCACHE_SLOPPINESS=include_file_mtime,include_file_ctime
 }
 
 # skipped_tests LOG: prints their names, by the log of ctest. Its summary counts them as passed.

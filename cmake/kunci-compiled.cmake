@@ -8,15 +8,18 @@ if(TARGET kunci::compiled)
     return()
 endif()
 
-add_library(kunci_compiled STATIC EXCLUDE_FROM_ALL "${CMAKE_CURRENT_LIST_DIR}/kunci.cpp")
-set_target_properties(kunci_compiled PROPERTIES POSITION_INDEPENDENT_CODE ON)  # a shared library may link it
-target_compile_definitions(kunci_compiled PUBLIC KUNCI_COMPILED)
-target_link_libraries(kunci_compiled PUBLIC kunci::kunci)
-if(TARGET kunci::hiredis)
-    target_link_libraries(kunci_compiled PRIVATE kunci::hiredis)
-else()
-    target_compile_definitions(kunci_compiled PRIVATE KUNCI_NO_HIREDIS)
-endif()
+function(kunci_add_engine target)
+    add_library(${target} STATIC EXCLUDE_FROM_ALL "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/kunci.cpp")
+    set_target_properties(${target} PROPERTIES POSITION_INDEPENDENT_CODE ON)  # a shared library may link it
+    target_compile_definitions(${target} PUBLIC KUNCI_COMPILED)
+    target_link_libraries(${target} PUBLIC kunci::kunci)
+    if(TARGET kunci::hiredis)
+        target_link_libraries(${target} PRIVATE kunci::hiredis)
+    else()
+        target_compile_definitions(${target} PRIVATE KUNCI_NO_HIREDIS)
+    endif()
+endfunction()
+kunci_add_engine(kunci_compiled)
 
 # With an alias, users could not export a library of their own that links it.
 add_library(kunci::compiled INTERFACE IMPORTED GLOBAL)

@@ -32,14 +32,13 @@ function(kunci_check_list folder pattern)
     endif()
 endfunction()
 
-kunci_check_list("${PROJECT_SOURCE_DIR}" "include/*.hpp"
-    ${KUNCI_CORE_HEADERS} ${KUNCI_EVENT_LOOP_HEADERS} ${KUNCI_HIREDIS_HEADERS} ${KUNCI_HIREDIS_TLS_HEADERS})
-
 include("${CMAKE_CURRENT_LIST_DIR}/kunci-find-asio.cmake")
 
 # The flags of everything that is compiled here, as a target to link privately.
 add_library(kunci_dev_settings INTERFACE)
 target_compile_options(kunci_dev_settings INTERFACE -UNDEBUG)  # a test's assert() is there to be evaluated
+# Failures name files from the project's root. That also lets ccache share the objects of unity builds between clones.
+target_compile_options(kunci_dev_settings INTERFACE "-fmacro-prefix-map=${PROJECT_SOURCE_DIR}/=")
 # g++ then collects no garbage below 1 GB, which saves a tenth of its time.
 target_compile_options(kunci_dev_settings INTERFACE $<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=1048576>)
 if(KUNCI_SANITIZE STREQUAL "address")
@@ -64,6 +63,16 @@ endif()
 target_compile_options(kunci_dev_settings INTERFACE ${kunci_sanitizers})
 target_link_options(kunci_dev_settings INTERFACE ${kunci_sanitizers})
 
+# A sanitizer's shadow memory has no room where the kernel spreads addresses more than it expects. So its programs start
+# through setarch, unless a container forbids that. Before CMake 3.29, only an "emulator" can stand before each test.
+if(KUNCI_SANITIZE AND NOT CMAKE_CROSSCOMPILING)
+    set(kunci_setarch setarch ${CMAKE_HOST_SYSTEM_PROCESSOR} --addr-no-randomize)
+    execute_process(COMMAND ${kunci_setarch} true RESULT_VARIABLE kunci_setarch_fails OUTPUT_QUIET ERROR_QUIET)
+    if(NOT kunci_setarch_fails)
+        set(CMAKE_CROSSCOMPILING_EMULATOR ${kunci_setarch})
+    endif()
+endif()
+
 # kunci_optimise(<target>): for code that runs for longer than it compiles. A test runs once, so the others are left unoptimised.
 function(kunci_optimise target)
     target_compile_options(${target} PRIVATE $<$<CONFIG:>:$<IF:$<BOOL:${KUNCI_SANITIZE}>,-O1,-O2>>)
@@ -79,10 +88,16 @@ if(KUNCI_BUILD_TESTS)
     if(NOT KUNCI_SANITIZE)
         target_compile_options(kunci_compiled PRIVATE "${KUNCI_FURTHER_WARNINGS}")
     endif()
+
+    # The tests have an engine of their own, so that no assertion gets into the command or into a benchmark.
+    kunci_add_engine(kunci_compiled_with_assertions)
+    target_compile_definitions(kunci_compiled_with_assertions PRIVATE KUNCI_ASSERTIONS)
+    target_link_libraries(kunci_compiled_with_assertions PRIVATE kunci_dev_settings)
+    kunci_optimise(kunci_compiled_with_assertions)
 endif()
 
-# kunci_add_program(<target> <standard> [HEADER_ONLY] <source>...): one program in the house's settings, over all of kunci
-# that there is. It links kunci::compiled unless HEADER_ONLY.
+# kunci_add_program(<target> <standard> [HEADER_ONLY] <source>...): a program that has kunci as a user has it, so without
+# assertions: an example or a benchmark, say. It links kunci::compiled unless HEADER_ONLY.
 function(kunci_add_program target standard)
     cmake_parse_arguments(PARSE_ARGV 2 arg "HEADER_ONLY" "" "")
     add_executable(${target} ${arg_UNPARSED_ARGUMENTS})
@@ -97,10 +112,20 @@ function(kunci_add_program target standard)
         CXX_STANDARD ${standard} CXX_STANDARD_REQUIRED ON CXX_EXTENSIONS OFF)
 endfunction()
 
+# kunci_add_test_program(<target> [HEADER_ONLY] <source>...): the same in C++20, but with assertions.
+function(kunci_add_test_program target)
+    cmake_parse_arguments(PARSE_ARGV 1 arg "HEADER_ONLY" "" "")
+    kunci_add_program(${target} 20 HEADER_ONLY ${arg_UNPARSED_ARGUMENTS})
+    target_compile_definitions(${target} PRIVATE KUNCI_ASSERTIONS)
+    if(NOT arg_HEADER_ONLY)
+        target_link_libraries(${target} PRIVATE kunci_compiled_with_assertions)
+    endif()
+endfunction()
+
 # kunci_launcher_of(<target> <variable>): the file that starts a program. In a cross build, that is a script for the emulator.
 function(kunci_launcher_of target variable)
     set(launcher "$<TARGET_FILE:${target}>")
-    if(CMAKE_CROSSCOMPILING_EMULATOR)
+    if(CMAKE_CROSSCOMPILING AND CMAKE_CROSSCOMPILING_EMULATOR)
         list(JOIN CMAKE_CROSSCOMPILING_EMULATOR " " emulator)
         file(GENERATE OUTPUT "${launcher}.sh" CONTENT "#!/bin/sh\nexec ${emulator} '${launcher}' \"$@\"\n"
             FILE_PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXECUTE)

@@ -9,34 +9,39 @@ if(NOT Catch2_FOUND)
 endif()
 include(Catch)
 
-include("${CMAKE_CURRENT_LIST_DIR}/kunci-unity.cmake")
+# kunci_add_suite_program(<target> <folder> [HEADER_ONLY] [<source>...]): a program of every *_test.cpp in that folder of
+# tests/, and of the further sources. It is a unity build, because most of the time goes into what the files have in common.
+function(kunci_add_suite_program target folder)
+    file(GLOB sources CONFIGURE_DEPENDS "${CMAKE_CURRENT_SOURCE_DIR}/${folder}/*_test.cpp")
+    kunci_add_test_program(${target} ${sources} ${ARGN})
+    set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 0)
+endfunction()
 
-# kunci_discover(<folder> <prefix> [<property> <value>]... <option of gtest_discover_tests>...)
-function(kunci_discover folder prefix)
+# kunci_discover(<target> <label> <prefix> [<property> <value>]... <option of gtest_discover_tests>...)
+function(kunci_discover target label prefix)
     set(brief unset:)
     if(KUNCI_BRIEF_TESTS)
         set(brief set:1)
     endif()
-    gtest_discover_tests(kunci_${folder}_tests TEST_PREFIX ${prefix}. NO_PRETTY_VALUES DISCOVERY_TIMEOUT ${KUNCI_HANG_LIMIT}
-        PROPERTIES LABELS ${folder} TIMEOUT ${KUNCI_HANG_LIMIT} ENVIRONMENT_MODIFICATION KUNCI_TEST_BRIEF=${brief} ${ARGN})
+    gtest_discover_tests(${target} TEST_PREFIX ${prefix}. NO_PRETTY_VALUES DISCOVERY_TIMEOUT ${KUNCI_HANG_LIMIT}
+        PROPERTIES LABELS ${label} TIMEOUT ${KUNCI_HANG_LIMIT} ENVIRONMENT_MODIFICATION KUNCI_TEST_BRIEF=${brief} ${ARGN})
 endfunction()
 
-# kunci_add_gtest(<folder> SOURCES <file>... [APART <file>...]). APART: those of the sources that are compiled alone.
+# kunci_add_gtest(<folder> [HEADER_ONLY] [<source>...]): for the folder a/b, the program kunci_a_b_tests. Its tests have
+# the label a, and their names begin with it.
 function(kunci_add_gtest folder)
-    cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;APART")
-    kunci_check_arguments(SOURCES)
-    set(target kunci_${folder}_tests)
-    kunci_add_program(${target} 20 ${arg_SOURCES})
+    string(REPLACE / _ target kunci_${folder}_tests)
+    string(REGEX REPLACE "/.*" "" label ${folder})
+    kunci_add_suite_program(${target} ${folder} ${ARGN})
     target_link_libraries(${target} PRIVATE GTest::gtest GTest::gtest_main)
-    kunci_compile_together(${target} EXCEPT ${arg_APART})
-    kunci_discover(${folder} ${folder})
+    kunci_discover(${target} ${label} ${label})
 endfunction()
 
 # kunci_repeat_over_tls(<folder> <filter>): tests of a folder once more, with servers that speak TLS.
 function(kunci_repeat_over_tls folder filter)
     if(KUNCI_HAS_TLS)
         # A list of their own, because they would replace that of the suite.
-        kunci_discover(${folder} ${folder}-over-tls ENVIRONMENT KUNCI_TEST_TLS=1
+        kunci_discover(kunci_${folder}_tests ${folder} ${folder}-over-tls ENVIRONMENT KUNCI_TEST_TLS=1
             TEST_FILTER "${filter}" TEST_LIST ${folder}_over_tls)
         if(NOT CMAKE_CROSSCOMPILING)
             add_custom_command(TARGET kunci_${folder}_tests POST_BUILD VERBATIM
@@ -45,19 +50,16 @@ function(kunci_repeat_over_tls folder filter)
     endif()
 endfunction()
 
-# kunci_add_catch2(<folder> SOURCES <file>...)
+# kunci_add_catch2(<folder>)
 function(kunci_add_catch2 folder)
-    cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES")
-    kunci_check_arguments(SOURCES)
     set(target kunci_${folder}_tests)
-    kunci_add_program(${target} 20 ${arg_SOURCES})
-    kunci_compile_together(${target})
+    kunci_add_suite_program(${target} ${folder})
     if(Catch2_VERSION VERSION_GREATER_EQUAL 3)
         target_link_libraries(${target} PRIVATE Catch2::Catch2WithMain)
     else()
         target_link_libraries(${target} PRIVATE Catch2::Catch2)
         target_sources(${target} PRIVATE support/catch_main.cpp)
-        set_source_files_properties(support/catch_main.cpp PROPERTIES
+        set_source_files_properties(support/catch_main.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
             COMPILE_OPTIONS "-O0;-fno-sanitize=all")  # only Catch2 itself is in it
     endif()
     catch_discover_tests(${target} TEST_PREFIX ${folder}. PROPERTIES LABELS ${folder} TIMEOUT ${KUNCI_HANG_LIMIT})

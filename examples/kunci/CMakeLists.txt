@@ -13,8 +13,7 @@ add_executable(kunci_command
 set_target_properties(kunci_command PROPERTIES
     OUTPUT_NAME kunci CXX_STANDARD 20 CXX_STANDARD_REQUIRED ON CXX_EXTENSIONS OFF)
 if(NOT CMAKE_EXPORT_COMPILE_COMMANDS)  # linters and editors need a command for each file
-    include("${PROJECT_SOURCE_DIR}/cmake/kunci-unity.cmake")
-    kunci_compile_together(kunci_command)
+    set_target_properties(kunci_command PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 0)
 endif()
 target_compile_definitions(kunci_command PRIVATE KUNCI_VERSION_STRING="${PROJECT_VERSION}")
 target_link_libraries(kunci_command PRIVATE kunci::compiled CLI11::CLI11 nlohmann_json::nlohmann_json)

@@ -9,5 +9,5 @@ if(text_of_other STREQUAL text)
 endif()
 file(CONFIGURE OUTPUT "${other_default}/kunci/lock_options.hpp" CONTENT "${text_of_other}" @ONLY)
 
-kunci_add_gtest(own_refresher SOURCES unit/lock_guard_test.cpp faults/refreshing_test.cpp)
+kunci_add_gtest(own_refresher unit/api/lock_guard_test.cpp faults/refreshing_test.cpp)
 target_include_directories(kunci_own_refresher_tests BEFORE PRIVATE "${other_default}")

@@ -5,7 +5,7 @@ add_custom_target(kunci_fuzzers)
 # kunci_add_fuzzer(<name> <runs>): the program kunci_fuzz_<name>, and its repeatable test.
 function(kunci_add_fuzzer name runs)
     set(target kunci_fuzz_${name})
-    kunci_add_program(${target} 20 HEADER_ONLY fuzz/${name}.cpp)  # so that the library is instrumented
+    kunci_add_test_program(${target} HEADER_ONLY fuzz/${name}.cpp)  # so that the library is instrumented
     kunci_optimise(${target})
     add_dependencies(kunci_fuzzers ${target})
     # The depth of the stack depends on where the stack begins, so a run would not be repeatable.

@@ -1,5 +1,5 @@
 // The errors that proxies have of their own, and errors that kunci does not know. A stand-in says them in front of
-// a real server. real_proxies_test.cpp has the real programs.
+// a real server. real_proxies.cpp has the real programs.
 
 #include <kunci/asio.hpp>
 #include <kunci/hiredis.hpp>

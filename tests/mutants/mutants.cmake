@@ -74,6 +74,7 @@ foreach(header IN LISTS mutated_headers)
 endforeach()
 file(CONFIGURE OUTPUT "${mutated}/mutants.txt" CONTENT "@mutant_rows@" @ONLY)
 
+# Without assertions, which would catch some faults before the rule that is to be tested.
 kunci_add_program(kunci_mutants 20 HEADER_ONLY simulation/simulate.cpp)
 target_include_directories(kunci_mutants BEFORE PRIVATE "${mutated}")
 target_compile_options(kunci_mutants PRIVATE -Og -w -include "${CMAKE_CURRENT_LIST_DIR}/mutant.hpp")

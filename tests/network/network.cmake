@@ -1,5 +1,5 @@
 # Scenarios on a network that drops packets in silence: one test for each line of `list`.
-kunci_add_program(kunci_network_worker 20 network/worker.cpp)
+kunci_add_test_program(kunci_network_worker network/worker.cpp)
 target_link_libraries(kunci_network_worker PRIVATE kunci_asio)
 
 if(TARGET kunci_command AND KUNCI_HAS_TLS AND CMAKE_SYSTEM_NAME STREQUAL "Linux" AND NOT CMAKE_CROSSCOMPILING)

@@ -1,5 +1,5 @@
 # The exhaustive search for fencing tokens that do not rise; and for those of schemes that look right, which it must find.
-kunci_add_program(kunci_fencing_search 20 simulation/fencing_search.cpp)
+kunci_add_test_program(kunci_fencing_search simulation/fencing_search.cpp)
 kunci_optimise(kunci_fencing_search)
 
 function(add_fencing_search name)

@@ -1,5 +1,5 @@
 # The library in many worlds in which much goes wrong, with seeds that are always the same.
-kunci_add_program(kunci_simulate 20 simulation/simulate.cpp)
+kunci_add_test_program(kunci_simulate simulation/simulate.cpp)
 kunci_optimise(kunci_simulate)
 
 function(add_simulation name schedules)

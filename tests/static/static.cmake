@@ -1,14 +1,14 @@
 # What is checked with next to nothing of kunci being run.
 
 # Mostly static_asserts: compiling is the test.
-kunci_add_gtest(static SOURCES ${static_tests})
+kunci_add_gtest(static)
 
 # Every header for users compiles alone. Usually built before (tests/run does), so that this has nothing left to do.
 add_test(NAME static.headers_compile_alone
     COMMAND "${CMAKE_COMMAND}" --build "${PROJECT_BINARY_DIR}" --target all_verify_interface_header_sets)
 set_tests_properties(static.headers_compile_alone PROPERTIES LABELS static TIMEOUT ${KUNCI_HANG_LIMIT} COST 2000)
 
-# The whole library in two units, one as C++20 after hostile macros and the other as C++23.
+# The whole library in two units, one as C++20 with assertions and after hostile macros, the other as C++23.
 set(outside "")
 foreach(header IN LISTS KUNCI_CORE_HEADERS KUNCI_HIREDIS_HEADERS)
     file(STRINGS "${PROJECT_SOURCE_DIR}/${header}" includes REGEX "^#include <")
@@ -26,6 +26,7 @@ file(CONFIGURE OUTPUT "${CMAKE_CURRENT_BINARY_DIR}/odr/outside_headers.hpp" CONT
 add_library(kunci_odr_first OBJECT odr/first.cpp)
 add_executable(kunci_odr odr/second.cpp $<TARGET_OBJECTS:kunci_odr_first>)
 set_target_properties(kunci_odr_first PROPERTIES CXX_STANDARD 20 CXX_EXTENSIONS ON)  # defines unix and linux
+target_compile_definitions(kunci_odr_first PRIVATE KUNCI_ASSERTIONS)
 set_target_properties(kunci_odr PROPERTIES CXX_STANDARD 23 CXX_EXTENSIONS OFF)
 add_executable(kunci_core_alone odr/core_alone.cpp)
 foreach(target kunci_odr_first kunci_odr kunci_core_alone)
@@ -52,6 +53,8 @@ kunci_add_test(static.a_plugin_understands_errors LABEL static COMMAND kunci_plu
 kunci_add_test(static.weight LABEL static
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/weight_test.sh" "${CMAKE_CXX_COMPILER}" "${PROJECT_SOURCE_DIR}/include")
 
+file(GLOB compile_fail_tests CONFIGURE_DEPENDS RELATIVE "${CMAKE_CURRENT_SOURCE_DIR}/compile_fail" compile_fail/*.cpp)
+list(REMOVE_ITEM compile_fail_tests usual_mistakes.cpp)  # it has a script of its own, below
 foreach(file IN LISTS compile_fail_tests)
     cmake_path(GET file STEM name)
     set(compile "${CMAKE_CXX_COMPILER};-std=c++20;-I${PROJECT_SOURCE_DIR}/include;-Wall;-Wextra;-Werror=unused-result")
@@ -85,7 +88,7 @@ kunci_add_compile_check(ubsan_is_accepted COMMAND ${compile} -fsanitize=undefine
     -include kunci/testing.hpp -include kunci/engine/protocol/wait/line.hpp -x c++ /dev/null)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     if(TARGET kunci::hiredis)
-        kunci_add_program(kunci_destructors 20 compilers/destructors.cpp)
+        kunci_add_test_program(kunci_destructors compilers/destructors.cpp)
         target_link_libraries(kunci_destructors PRIVATE kunci_asio)
         target_compile_options(kunci_destructors PRIVATE -fsanitize=address)
         target_link_options(kunci_destructors PRIVATE -fsanitize=address)
@@ -124,7 +127,7 @@ kunci_add_test(static.reference_builds LABEL static
 set_tests_properties(static.headers_compile_alone static.reference_builds PROPERTIES RESOURCE_LOCK build_folder)
 kunci_add_test(static.every_report_is_answered LABEL sources
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/reports_test.sh" "${CMAKE_CURRENT_SOURCE_DIR}")
-foreach(name output plan run)
+foreach(name output run)
     kunci_add_test(static.parts.${name} LABEL sources COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/parts/${name}_test.sh")
 endforeach()
 kunci_add_test(static.only_our_checks_have_werror LABEL sources

@@ -1,12 +1,13 @@
 # The calls that macOS uses, run on Linux. `tests/run --systems` runs the other tests with them too.
-kunci_add_program(kunci_portable_tests 20 HEADER_ONLY unit/fiber_test.cpp unit/os_test.cpp unit/process_mark_test.cpp)
+kunci_add_test_program(kunci_portable_tests HEADER_ONLY
+    unit/detail/os_test.cpp unit/detail/process_mark_test.cpp unit/testing/fiber_test.cpp)
+set_target_properties(kunci_portable_tests PROPERTIES UNITY_BUILD ON)
 target_compile_definitions(kunci_portable_tests PRIVATE KUNCI_OS_PORTABLE)
 target_link_libraries(kunci_portable_tests PRIVATE GTest::gtest GTest::gtest_main)
-kunci_compile_together(kunci_portable_tests)
 kunci_add_test(systems.portable_calls LABEL systems COMMAND kunci_portable_tests)
 
 if(NOT KUNCI_SANITIZE)  # which calls madvise itself
-    kunci_add_program(kunci_ignored_advice 20 HEADER_ONLY systems/ignored_advice.cpp)
+    kunci_add_test_program(kunci_ignored_advice HEADER_ONLY systems/ignored_advice.cpp)
     kunci_add_test(systems.ignored_advice LABEL systems COMMAND kunci_ignored_advice)
 endif()
 

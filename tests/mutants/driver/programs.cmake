@@ -1,12 +1,13 @@
 # Adds a program for each test file that a mutant names, because a whole suite compiles for minutes.
 # `run` has CMake include this file after project(). The flags are those of the suites.
 
-# kunci_add_program_for(<folder>/<name>.cpp): the target and program mutated_<folder>_<name>.
+# kunci_add_program_for(<folder>/<name>.cpp): the target and program mutated_<folder>_<name>, with _ for each slash.
 function(kunci_add_program_for file)
-    string(REGEX REPLACE "^(.*)/(.*)\\.cpp$" "mutated_\\1_\\2" target "${file}")
+    string(REGEX REPLACE "\\.cpp$" "" target "mutated_${file}")
     cmake_path(GET file PARENT_PATH folder)
-    set(suite kunci_${folder}_tests)
-    kunci_add_program(${target} 20 "tests/${file}")
+    string(REPLACE / _ target ${target})
+    string(REPLACE / _ suite kunci_${folder}_tests)
+    kunci_add_test_program(${target} "tests/${file}")
     target_link_libraries(${target} PRIVATE GTest::gtest GTest::gtest_main)
     target_compile_definitions(${target} PRIVATE "$<TARGET_PROPERTY:${suite},COMPILE_DEFINITIONS>")
     # Those macros are paths from the folder of the suites.
@@ -21,8 +22,8 @@ endfunction()
 function(kunci_split_library)
     set(client "${PROJECT_BINARY_DIR}/redis_client.cpp")
     file(CONFIGURE OUTPUT "${client}" CONTENT "#include <kunci/adapters/hiredis/definitions.hpp>\n")
-    target_sources(kunci_compiled PRIVATE "${client}")
-    target_compile_definitions(kunci_compiled PRIVATE KUNCI_NO_HIREDIS)
+    target_sources(kunci_compiled_with_assertions PRIVATE "${client}")
+    target_compile_definitions(kunci_compiled_with_assertions PRIVATE KUNCI_NO_HIREDIS)
 endfunction()
 
 function(kunci_add_mutated_programs)

@@ -1,0 +1,4 @@
+# Everything, with g++: the tests, the examples and the command.
+include("${CMAKE_CURRENT_LIST_DIR}/common.cmake")
+set(CMAKE_CXX_COMPILER g++ CACHE STRING "")
+set(KUNCI_BUILD_COMMAND ON CACHE STRING "")

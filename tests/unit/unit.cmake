@@ -1,0 +1,30 @@
+# The unit tests: a program for each folder, such as kunci_unit_protocol_wait_tests for protocol/wait/. So a change to
+# one class is tested without building the rest. The target kunci_unit_tests builds them all.
+
+# Only these make clients. The others do not wait for the engine, which takes longest to compile.
+set(folders_with_engine api loop tasks testing)
+# Only these start threads, and one thread alone races with nobody.
+set(folders_with_threads api detail support tasks testing threads)
+
+file(GLOB_RECURSE folders CONFIGURE_DEPENDS RELATIVE "${CMAKE_CURRENT_LIST_DIR}" "${CMAKE_CURRENT_LIST_DIR}/*_test.cpp")
+foreach(file IN LISTS folders)
+    if(NOT file MATCHES "/")
+        message(SEND_ERROR "kunci: move tests/unit/${file} into the folder for what it tests")
+    endif()
+endforeach()
+list(TRANSFORM folders REPLACE "/[^/]*$" "")
+list(REMOVE_DUPLICATES folders)
+if(KUNCI_SANITIZE STREQUAL "thread")
+    set(folders ${folders_with_threads})
+endif()
+
+add_custom_target(kunci_unit_tests)
+foreach(folder IN LISTS folders)
+    if(folder IN_LIST folders_with_engine)
+        kunci_add_gtest(unit/${folder})
+    else()
+        kunci_add_gtest(unit/${folder} HEADER_ONLY)
+    endif()
+    string(REPLACE / _ target kunci_unit_${folder}_tests)
+    add_dependencies(kunci_unit_tests ${target})
+endforeach()
