@@ -44,9 +44,9 @@ prints a table.
 A run that has seen too little to prove anything is followed by one that is twice as long. Every run must keep the
 rules. If none has proved anything after four minutes, the campaign fails.
 
-With --release 27c95ef, c5b4313 or ab1d898, every second process runs that release of kunci instead of this tree. That
-needs the target kunci_released_workers, built with g++ and without a sanitizer, in a clone that has the history.
---last-release means --release ab1d898.
+With --release 27c95ef, c5b4313, ab1d898 or 9e9e210, every second process runs that release of kunci instead of this
+tree. That needs the target kunci_released_workers, built with g++ and without a sanitizer, in a clone that has the
+history. --last-release means --release 9e9e210.
 
 The class failover has a master, two replicas and three sentinels. With --acknowledged-by 1, its locks count only
 once a replica has them. The class cluster has three masters with a replica each. It runs until each kind of
@@ -114,7 +114,7 @@ Settings parse(const std::vector<std::string>& arguments) {
         } else if (arguments[i] == "--release") {
             settings.release = value();
         } else if (arguments[i] == "--last-release") {
-            settings.release = "ab1d898";
+            settings.release = "9e9e210";
         } else if (arguments[i] == "--markdown") {
             settings.markdown = true;
         } else {

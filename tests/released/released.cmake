@@ -8,6 +8,7 @@ set(released_without_redis
     27c95ef_options.cpp
     27c95ef_own_connection.cpp
     27c95ef_testing.cpp
+    9e9e210_options.cpp
     aa1be34_own_clock.cpp
     aa1be34_own_connection.cpp
     aa1be34_recall.cpp
@@ -21,6 +22,9 @@ set(released_without_redis
 # These need hiredis, but no server.
 set(released_with_hiredis
     27c95ef_addresses.cpp
+    9e9e210_addresses.cpp
+    9e9e210_headers.cpp
+    9e9e210_work.cpp
     aa1be34_addresses.cpp
     ab1d898_addresses.cpp
     ab1d898_calls.cpp
@@ -28,6 +32,11 @@ set(released_with_hiredis
     c5b4313_own_names.cpp)
 set(released_with_redis
     27c95ef_storage.cpp
+    9e9e210_event_loop.cpp
+    9e9e210_own_connection.cpp
+    9e9e210_sentinel.cpp
+    9e9e210_storage.cpp
+    9e9e210_urls.cpp
     aa1be34_locking.cpp
     ab1d898_event_loop.cpp
     ab1d898_several_keys.cpp
@@ -81,7 +90,7 @@ foreach(file IN LISTS released_header_only)
     kunci_add_test(released.${name} LABEL released COMMAND $<TARGET_FILE:kunci_released_${name}>)
 endforeach()
 
-set(released_scripts ab1d898_command.sh c5b4313_command.sh)
+set(released_scripts 9e9e210_command.sh ab1d898_command.sh c5b4313_command.sh)
 kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" ${released_scripts})
 if(TARGET kunci_command)
     add_dependencies(kunci_released kunci_command)
