@@ -5,66 +5,40 @@
 set -euo pipefail
 cd "$1"
 
-# Each layer, the headers in it, and the layers that it may include besides itself. The first match counts.
+# From the bottom: each layer, the headers in it, and the layers that it may include besides itself. All but the first
+# may also include `detail` and `types`. The first match counts, and * also matches a slash.
 layers='
-vocabulary  | detail/os/system.hpp detail/os/clock.hpp detail/os/random.hpp detail/os/wiped_page.hpp |
-clock       | clock.hpp detail/os/* detail/at_fork.hpp detail/fork_deferred.hpp impl/lock_rounds.hpp impl/locked_work.hpp detail/start_thread.hpp detail/stop_at_fork.hpp | vocabulary
-seam        | impl/held_locks.hpp    | clock vocabulary
-vocabulary  | version.hpp time.hpp parse_time.hpp errc.hpp error.hpp detail/* lock_holders.hpp lock_key.hpp lock_token.hpp fencing_token.hpp fencing_gate.hpp observer.hpp lock_options.hpp async_lock_options.hpp client_options.hpp |
-connection  | connection/*             | vocabulary
-scripts     | scripts/*                | connection vocabulary
-seam        | engine/interface/engine.hpp engine/interface/store.hpp | clock vocabulary
-transport   | engine/interface/*       | connection clock vocabulary
-node        | engine/protocol/node/*   | scripts connection vocabulary
-quorum      | engine/protocol/quorum/* | node scripts connection vocabulary
-queue       | engine/protocol/queue/*  | quorum node scripts connection vocabulary
-protocol    | engine/protocol/*        | queue quorum node scripts connection vocabulary
-wrappers    | engine/tasks/transport/* engine/tasks/notify.hpp | protocol quorum node transport connection clock vocabulary
-tasks       | engine/tasks/*           | wrappers protocol queue quorum node scripts transport connection clock vocabulary
-threads     | engine/threads/* driver/submitting.hpp | tasks wrappers protocol queue quorum node scripts transport seam connection clock vocabulary
-loop        | engine/loop/*            | tasks wrappers protocol queue quorum node transport connection clock vocabulary
-factory     | engine/factory.hpp engine/definitions.hpp | threads wrappers transport seam clock vocabulary
-loop_factory | engine/async_factory.hpp engine/async_definitions.hpp | loop wrappers transport clock vocabulary
-face        | locks.hpp lock_guard.hpp multi_lock_guard.hpp lock_operations.hpp distributed_mutex.hpp | seam clock vocabulary
-lock        | distributed_lock.hpp redlock.hpp lock_client.hpp fenced_store.hpp | face factory transport connection clock vocabulary
-kunci       | kunci.hpp                | lock face connection clock vocabulary
-
-settings    | adapters/hiredis/options.hpp adapters/hiredis/redis_url.hpp adapters/hiredis/url_*.hpp | connection clock vocabulary
-contacts    | engine/redis/net/reply_parts.hpp engine/redis/net/url_hosts.hpp | connection vocabulary
-sockets     | engine/redis/net/*       | settings contacts connection clock vocabulary
-tls         | engine/redis/tls/*       | sockets settings connection clock vocabulary
-connect     | engine/redis/connect/*   | tls sockets settings contacts connection clock vocabulary
-client      | engine/redis/client/*    | connect sockets settings contacts connection clock vocabulary
-finders     | engine/redis/sentinel/sentinels.hpp engine/redis/sentinel/sentinel_link.hpp engine/redis/cluster/cluster*.hpp engine/redis/cluster/table_link.hpp | sentinel cluster client connect sockets settings contacts connection clock vocabulary
-sentinel    | engine/redis/sentinel/*  | contacts connection vocabulary
-cluster     | engine/redis/cluster/*   | contacts connection vocabulary
-redis       | engine/redis/*           | finders cluster client connect sockets settings connection clock vocabulary
-
-net         | adapters/asio/net.hpp adapters/boost_asio/net.hpp |
-asio_engine | engine/asio/*            | loop_factory transport connection clock vocabulary
-asio        | adapters/asio/*          | asio_engine transport connection clock vocabulary
-boost_redis | adapters/boost_redis/*   | connection vocabulary
-loops       | asio.hpp boost_asio.hpp boost_redis.hpp | asio net boost_redis kunci vocabulary
-hiredis     | adapters/hiredis/clients.hpp | adapters settings lock connection vocabulary
-adapters    | adapters/*               | redis sockets settings connection clock vocabulary
-hiredis     | hiredis.hpp              | adapters settings kunci vocabulary
-src         | src.hpp                  | adapters factory loop_factory vocabulary
-simulation  | testing/simulation.hpp testing/simulation/* | models lock face loop_factory transport seam threads protocol node scripts connection clock vocabulary
-models      | testing/*                | scripts connection clock vocabulary
-testing     | testing.hpp              | models scripts connection clock vocabulary
+detail     | detail/*                                 |
+types      | version.hpp time.hpp parse_time.hpp errc.hpp error.hpp observer.hpp fencing_*.hpp lock_holders.hpp lock_key.hpp lock_token.hpp impl/traces.hpp client_options.hpp lock_options.hpp async_lock_options.hpp |
+connection | connection/* scripts/*                   |
+protocol   | engine/protocol/*                        | connection
+interface  | engine/interface/* clock.hpp             | connection
+tasks      | engine/tasks/*                           | connection protocol interface
+threads    | engine/threads/* driver/*                | connection protocol interface tasks
+loop       | engine/loop/*                            | connection protocol interface tasks
+factory    | engine/*factory.hpp engine/*definitions.hpp | interface tasks threads loop
+redis      | engine/redis/* adapters/hiredis/options.hpp adapters/hiredis/*url*.hpp | connection interface
+adapters   | adapters/* engine/asio/* asio.hpp boost_*.hpp hiredis.hpp src.hpp | connection interface factory redis api
+testing    | testing/* testing.hpp                    | connection protocol interface threads factory api
+api        | impl/* +([a-z_]).hpp                     | connection interface factory
 '
 
 # Only these include headers of third parties.
-third_party_layers=' adapters tls connect net boost_redis '
+third_party_headers='^kunci/(adapters|engine/redis/(tls|connect))/'
 
-# These decide, and others do: no threads, no sockets, no look at a clock.
-pure_layers=' vocabulary connection scripts node quorum queue protocol contacts sentinel cluster loop '
+# These decide, and others do: no threads, no sockets, no look at a clock. So do those that find a master, apart from
+# the five that talk to sentinels and nodes.
+pure_layers=' types connection protocol loop '
+pure_headers='^kunci/engine/redis/(sentinel|cluster)/'
+impure_headers='/(sentinels|sentinel_link|cluster|cluster_map|table_link)\.hpp$'
 impure_includes='^(thread|mutex|shared_mutex|condition_variable|semaphore|latch|barrier|future|poll\.h|netdb\.h|pthread\.h|netinet/.*|arpa/.*|sys/(socket|epoll|select|poll|un)\.h)$'
+# kunci's own headers of that kind. `loop` is given a clock, and it stops its tokens at a fork.
+own_impure_includes='^kunci/(clock|detail/(os/.*|at_fork|fork_deferred|is_locked|start_thread|stop_at_fork)|engine/redis/(client|connect)/.*|engine/redis/net/socket)\.hpp$'
 # time.hpp defines the clock that others may look at.
 clock_definition=kunci/time.hpp
 
 # These decide nothing, so they have no time and no count of their own.
-untuned_layers=' wrappers tasks threads loop '
+untuned_layers=' tasks threads loop '
 tuning='std::chrono::|constexpr +(Duration|std::size_t|int|double|auto) '
 
 # Only this folder asks which system it is compiled for, and uses what some system lacks.
@@ -97,25 +71,30 @@ layer_of() {
     layer=''
 }
 
-check_include() { # WHERE TARGET LAYER ALLOWED
-    local where=$1 target=$2 from=$3 may=$4 layer allowed
+is_pure() { [[ $pure_layers == *" $2 "* || ($1 =~ $pure_headers && ! $1 =~ $impure_headers) ]]; } # HEADER LAYER
+
+check_include() { # HEADER LINE TARGET LAYER ALLOWED
+    local header=$1 where=$1:$2 target=$3 from=$4 may=$5 layer allowed
     if [[ $target != kunci/* ]]; then
-        if [[ ! $target =~ $standard_or_system && $third_party_layers != *" $from "* ]]; then
+        if [[ ! $target =~ $standard_or_system && ! $header =~ $third_party_headers ]]; then
             offend "$where: <$target> is neither a standard nor a system header; only adapters may include it"
         fi
-        if [[ $where != "$system_folder"* && $target =~ $system_includes ]]; then
+        if [[ $header != "$system_folder"* && $target =~ $system_includes ]]; then
             offend "$where: <$target> differs between systems; only $system_folder may include it"
         fi
-        if [[ $pure_layers == *" $from "* && $target =~ $impure_includes ]]; then
-            offend "$where: <$target> does not belong into the layer '$from', which is free of threads and I/O"
+        if is_pure "$header" "$from" && [[ $target =~ $impure_includes ]]; then
+            offend "$where: <$target> does not belong into a header that is free of threads and I/O"
         fi
         return
     fi
     layer_of "$target"
+    [ "$from" = detail ] || may+=' detail types'
     if [[ ! -f $target ]]; then
         offend "$where: there is no $target"
     elif [[ $layer != "$from" && " $may " != *" $layer "* ]]; then
         offend "$where: the layer '$from' must not include $target of the layer '$layer'"
+    elif is_pure "$header" "$from" && [[ $target =~ $own_impure_includes && $from != loop && $header != "$clock_definition" ]]; then
+        offend "$where: <$target> does not belong into a header that is free of threads and I/O"
     fi
 }
 
@@ -143,7 +122,7 @@ check_conditions() { # HEADER
 }
 
 # A rule for a layer that does not exist would apply to no header.
-for name in $third_party_layers $pure_layers $untuned_layers; do
+for name in $pure_layers $untuned_layers; do
     [[ $layers == *$'\n'"$name "* ]] || offend "check-layering.sh: there is no layer '$name'"
 done
 
@@ -159,7 +138,7 @@ for header in $headers; do
     fi
     while IFS=: read -r line text; do
         if [[ $text =~ ^[[:space:]]*#[[:space:]]*include[[:space:]]*\<([^\>]+)\> ]]; then
-            check_include "$header:$line" "${BASH_REMATCH[1]}" "$own_layer" "$may_include"
+            check_include "$header" "$line" "${BASH_REMATCH[1]}" "$own_layer" "$may_include"
         else
             offend "$header:$line: include headers as <...>"
         fi
@@ -174,9 +153,9 @@ for header in $headers; do
             offend "$header:$line: a constant that tunes behaviour belongs into engine/protocol/"
         done < <(grep -nE "$tuning" "$header" || true)
     fi
-    if [[ $pure_layers == *" $own_layer "* && $header != "$clock_definition" ]]; then
+    if is_pure "$header" "$own_layer" && [ "$header" != "$clock_definition" ]; then
         while IFS=: read -r line text; do
-            offend "$header:$line: looks at a clock, which the layer '$own_layer' must not"
+            offend "$header:$line: looks at a clock; it must be given the time"
         done < <(grep -nE '::now\(' "$header" || true)
     fi
 done

@@ -10,7 +10,7 @@ failures=0
 # tree HEADER LINE: a small sound tree, with LINE added to HEADER.
 tree() {
     rm -rf "$work/kunci"
-    mkdir -p "$work"/kunci/{adapters,connection,detail/os,engine/{threads,protocol/{node,quorum}},testing}
+    mkdir -p "$work"/kunci/{adapters,connection,detail/os,engine/{redis/cluster,stray,threads,protocol/{node,quorum}},testing}
     echo '// steady_clock::now()' >"$work/kunci/time.hpp"
     echo '#include <mutex>' >"$work/kunci/clock.hpp"
     echo '#include <kunci/time.hpp>' >"$work/kunci/connection/reply.hpp"
@@ -52,8 +52,6 @@ refuses engine/protocol/lease.hpp '#include <kunci/clock.hpp>' 'must not include
 refuses engine/protocol/lease.hpp '#include <thread>' '<thread> does not belong'
 refuses engine/protocol/lease.hpp '#  include <sys/socket.h>' '<sys/socket.h> does not belong'
 refuses engine/protocol/lease.hpp 'auto t = SteadyClock::now();' 'looks at a clock'
-refuses engine/protocol/node/vote.hpp '#include <kunci/engine/protocol/quorum/votes.hpp>' 'must not include'
-refuses engine/protocol/quorum/votes.hpp '#include <kunci/engine/protocol/lease.hpp>' 'must not include'
 refuses engine/protocol/quorum/votes.hpp '#include <mutex>' '<mutex> does not belong'
 refuses engine/threads/pump.hpp 'static constexpr std::size_t most = 512;' 'tunes behaviour'
 refuses engine/threads/pump.hpp 'sleep(std::chrono::seconds{1});' 'tunes behaviour'
@@ -65,12 +63,14 @@ refuses distributed_lock.hpp '#include <kunci/adapters/client.hpp>' 'must not in
 refuses distributed_lock.hpp '#include <openssl/sha.h>' 'only adapters may include it'
 refuses kunci.hpp '#include <kunci/testing/manual_clock.hpp>' 'must not include kunci/testing/manual_clock.hpp'
 refuses adapters/client.hpp '#include <kunci/engine/protocol/lease.hpp>' 'must not include kunci/engine/protocol/lease.hpp'
-refuses testing/manual_clock.hpp '#include <kunci/distributed_lock.hpp>' 'must not include kunci/distributed_lock.hpp'
 refuses kunci.hpp '#include "time.hpp"' 'include headers as <...>'
 refuses kunci.hpp '#include <kunci/nowhere.hpp>' 'there is no kunci/nowhere.hpp'
 refuses distributed_lock.hpp '#include <kunci/engine/protocol/lease.hpp>' 'must not include kunci/engine/protocol/lease.hpp'
 refuses locks.hpp '#include <kunci/engine/protocol/lease.hpp>' 'must not include kunci/engine/protocol/lease.hpp'
-refuses locks.hpp '#include <kunci/distributed_lock.hpp>' 'must not include kunci/distributed_lock.hpp'
+refuses detail/mode.hpp '#include <kunci/time.hpp>' 'must not include kunci/time.hpp'
+refuses engine/protocol/lease.hpp '#include <kunci/detail/os/wake.hpp>' 'does not belong'
+refuses engine/redis/cluster/layout.hpp '#include <kunci/clock.hpp>' 'does not belong'
+refuses engine/redis/cluster/layout.hpp '#include <thread>' '<thread> does not belong'
 refuses time.hpp '#ifdef __APPLE__' 'asks for __APPLE__'
 refuses time.hpp '#ifndef CLOCK_BOOTTIME' 'asks for CLOCK_BOOTTIME'
 refuses time.hpp '#  elif defined(KUNCI_TLS) && !defined(__GLIBC__)' 'asks for __GLIBC__'
@@ -81,6 +81,6 @@ refuses adapters/client.hpp '#include <sys/eventfd.h>' 'differs between systems'
 refuses adapters/client.hpp '#include <linux/futex.h>' 'differs between systems'
 refuses detail/os/wake.hpp '#include <linux/futex.h>' 'neither a standard nor a system header'
 refuses clock.hpp 'flag.load(std::memory_order_relaxed);' 'give the reason'
-refuses stray.hpp '#include <vector>' 'belongs to no layer'
+refuses engine/stray/stray.hpp '#include <vector>' 'belongs to no layer'
 
 [ "$failures" -eq 0 ] || exit 1
