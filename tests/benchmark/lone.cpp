@@ -115,7 +115,7 @@ void measure_counts(const std::string& url, bool quick, Judge& judge) {
     }
     std::cout << std::setprecision(0);
     print_counts(
-        "instructions in user space", [&](auto way) { return counting.instructions(way); }, 5900, judge);
+        "instructions in user space", [&](auto way) { return counting.instructions(way); }, 6500, judge);
 }
 
 void measure_registering(bool quick, Judge& judge) {

@@ -50,6 +50,8 @@ sees_none_of makes 'kunci/(engine|scripts)/|hiredis/hiredis\.h|openssl/' 'engine
 printf '#include <kunci/src.hpp>\nint main() {}\n' >engine.cpp
 compile engine engine.cpp -DKUNCI_COMPILED -DKUNCI_NO_HIREDIS
 "$compiler" -pthread engine.o uses.o || fail 'src.hpp does not link without hiredis'
+nm -C engine.o >symbols
+if grep -E 'fail_assertion|check_invariants|is_locked' symbols; then fail 'assertions make code that nobody has asked for'; fi
 if said=$("$compiler" -pthread engine.o uses_with_everything.o 2>&1); then fail 'a mixture of both modes links'; fi
 [[ $said == *kunci_compiled_and_header_only_files_are_mixed* ]] || fail "of a mixture the linker says: $said"
 
@@ -57,8 +59,9 @@ if said=$(compile forgotten engine.cpp -Wfatal-errors 2>&1); then fail 'src.hpp 
 [[ $said == *'needs -DKUNCI_COMPILED'* ]] || fail "of src.hpp without KUNCI_COMPILED the compiler says: $said"
 
 # The time that a header-only program takes to compile follows the number of its functions.
-# Each compiler and standard library has its own number, so the bound holds for one pair.
-most_functions=15500
+# Each compiler and standard library has its own number, so the bound holds for one pair. It is an alarm, a tenth above
+# the count: look for an accident when it goes off, and otherwise raise it. Do not make code less clear for it.
+most_functions=17500
 if "$compiler" -std=c++20 -E -x c++ - >/dev/null 2>&1 <<'PROBE'; then
 #include <hiredis/hiredis.h>
 #include <version>
