@@ -149,7 +149,7 @@ if [ ! -f README.md ]; then
 fi
 check_top_page
 follow_links README.md
-pages=$(find README.md cmake examples include tests -name '*.md' | sort)
+pages=$(find .github README.md cmake examples include tests -name '*.md' | sort)
 while read -r page; do
     [ -n "${reached[$page]:-}" ] || offend "$page:1: no link leads here from README.md"
     check_size "$page"

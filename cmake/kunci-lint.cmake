@@ -1,5 +1,6 @@
-# clang-format and clang-tidy over all sources. clang-tidy sees the library in the programs that instantiate it.
+# clang-format, clang-tidy and actionlint. clang-tidy sees the library in the programs that instantiate it.
 
+find_program(KUNCI_ACTIONLINT actionlint)
 find_program(KUNCI_CLANG_FORMAT clang-format REQUIRED)
 find_program(KUNCI_CLANG_TIDY clang-tidy REQUIRED)
 
@@ -9,20 +10,23 @@ file(GLOB_RECURSE formatted CONFIGURE_DEPENDS
     "${PROJECT_SOURCE_DIR}/examples/*.hpp" "${PROJECT_SOURCE_DIR}/examples/*.cpp")
 list(FILTER formatted EXCLUDE REGEX "/tests/usage/")  # given from outside, to be compiled unchanged
 kunci_add_test(lint.clang_format LABEL lint COMMAND "${KUNCI_CLANG_FORMAT}" --dry-run -Werror ${formatted})
+file(GLOB workflows CONFIGURE_DEPENDS "${PROJECT_SOURCE_DIR}/.github/workflows/*.yml")
+kunci_add_test(lint.actionlint LABEL lint COMMAND "${KUNCI_ACTIONLINT}" ${workflows})  # fails if there is no actionlint
 kunci_add_test(lint.finds_unnamed_guards LABEL lint
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/guards_test.sh" "${PROJECT_SOURCE_DIR}" -idirafter "${KUNCI_ASIO_INCLUDE_DIR}")
 
-# kunci_add_tidy(<unit> <kind> <option>...). tests/parts/lint-tests chooses among these tests by their kind:
-#   engine   all checks, on paths through the library that no other unit shows
-#   program  all checks
-#   test     fewer checks, and only for the files in tests/
+# kunci_add_tidy(<unit> <kind> <option>...). The kind says which files the unit answers for:
+#   library  all checks, for all that it includes; together these units see the whole library
+#   program  all checks, for the files outside include/
+#   test     fewer checks, for the files in tests/
 set(tidy_list "${PROJECT_BINARY_DIR}/tidied.txt")
 file(WRITE "${tidy_list}" "")
 function(kunci_add_tidy unit kind)
     cmake_path(RELATIVE_PATH unit BASE_DIRECTORY "${PROJECT_SOURCE_DIR}" OUTPUT_VARIABLE name)
-    kunci_add_test(lint.clang_tidy.${name} LABEL lint
-        COMMAND bash "${PROJECT_SOURCE_DIR}/cmake/cached-tidy.sh" "${KUNCI_CLANG_TIDY}" "${PROJECT_BINARY_DIR}" "${unit}" ${ARGN})
-    file(APPEND "${tidy_list}" "${unit}\t${kind}\tlint.clang_tidy.${name}\n")
+    string(REGEX REPLACE ".*/CMakeFiles/(.*)\\.dir/Unity/.*" "\\1" name "${name}")  # a unity build goes by its program
+    kunci_add_test(lint.clang_tidy.${name} LABEL lint COMMAND bash "${PROJECT_SOURCE_DIR}/cmake/cached-tidy.sh"
+        "${KUNCI_CLANG_TIDY}" "${PROJECT_BINARY_DIR}" "${unit}" ${kind} ${ARGN})
+    file(APPEND "${tidy_list}" "${unit}\t${kind}\n")
 endfunction()
 
 # ---- the library, the examples and the command ----
@@ -34,12 +38,14 @@ endif()
 list(APPEND tidied cmake/kunci.cpp tests/odr/second.cpp tests/odr/plugin.cpp tests/odr/plugin_host.cpp
     tests/static/unincluded_headers.cpp)
 foreach(file IN LISTS tidied)
+    set(kind program)
+    if(file MATCHES "examples/(02|09|11|14|18|20)_|cmake/kunci|odr/second|unincluded_headers")
+        set(kind library)
+    endif()
     # The analyzer follows calls only into code that it sees, so some programs are checked header-only.
     set(mode "")
-    set(kind program)
     if(file MATCHES "examples/(02|11|18)_")
         set(mode --extra-arg=-UKUNCI_COMPILED)
-        set(kind engine)
     endif()
     if(file MATCHES "examples/18_")
         # The analyzer of clang 14 takes the promise of a coroutine for uninitialised.
@@ -51,7 +57,6 @@ foreach(file IN LISTS tidied)
         list(APPEND mode --checks=-misc-definitions-in-headers)  # those definitions are its purpose
     elseif(file MATCHES "odr/second")
         list(APPEND mode --extra-arg=-DKUNCI_OS_PORTABLE)  # the others show the calls for Linux
-        set(kind engine)
     endif()
     kunci_add_tidy("${PROJECT_SOURCE_DIR}/${file}" ${kind} ${mode})
 endforeach()
@@ -74,6 +79,16 @@ list(TRANSFORM tidied PREPEND "${PROJECT_SOURCE_DIR}/")
 foreach(target IN LISTS targets)
     get_target_property(units ${target} SOURCES)
     list(FILTER units INCLUDE REGEX "\\.cpp$")
+    get_target_property(is_unity_build ${target} UNITY_BUILD)
+    if(is_unity_build)
+        foreach(unit IN LISTS units)
+            get_source_file_property(is_apart "${unit}" SKIP_UNITY_BUILD_INCLUSION)
+            if(NOT is_apart)
+                list(REMOVE_ITEM units "${unit}")
+            endif()
+        endforeach()
+        list(APPEND units "${CMAKE_CURRENT_BINARY_DIR}/CMakeFiles/${target}.dir/Unity/unity_0_cxx.cxx")
+    endif()
     foreach(unit IN LISTS units)
         cmake_path(ABSOLUTE_PATH unit)
         if(NOT unit IN_LIST tidied)
@@ -83,5 +98,6 @@ foreach(target IN LISTS targets)
     endforeach()
 endforeach()
 
+list(FILTER formatted EXCLUDE REGEX "/tests/benchmark/peers/")  # they need a library that Debian does not have
 kunci_add_test(lint.sees_every_file LABEL lint
-    COMMAND "${CMAKE_CURRENT_SOURCE_DIR}/parts/lint-tests" "${PROJECT_BINARY_DIR}" ${formatted})
+    COMMAND bash "${PROJECT_SOURCE_DIR}/cmake/check-tidy-coverage.sh" "${PROJECT_BINARY_DIR}" ${formatted})

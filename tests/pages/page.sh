@@ -20,7 +20,7 @@ finish() {
     rm -rf "$work"
     [ "$status" -eq 0 ] || exit "$status"
     marked=$(grep -rxF --include='*.md' "<!-- tests/pages/${0##*/} -->" \
-        "$root"/{README.md,cmake,examples,include,tests} | wc -l) || true # grep fails if there is none
+        "$root"/{.github,README.md,cmake,examples,include,tests} | wc -l) || true # grep fails if there is none
     [ "$taken" -eq "$marked" ] || fail "$marked blocks name ${0##*/}, but it takes $taken"
 }
 

@@ -5,8 +5,8 @@ function(kunci_add_page_test name)
     kunci_add_test(pages.${name} LABEL pages COMMAND bash "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/${name}.sh" ${ARGN})
 endfunction()
 
-kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" crontab.sh exempt_engine.sh fencing_sql.sh fetch_content.sh
-    first_command.sh hello.sh installed.sh packages.sh page.sh reference.sh)
+kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" contributing.sh crontab.sh exempt_engine.sh fencing_sql.sh
+    fetch_content.sh first_command.sh hello.sh installed.sh packages.sh page.sh reference.sh)
 kunci_add_page_test(exempt_engine)
 kunci_add_page_test(fencing_sql)
 kunci_add_page_test(packages)
@@ -22,5 +22,6 @@ if(TARGET kunci::hiredis AND TARGET kunci_asio AND CMAKE_CXX_COMPILER_ID STREQUA
         "${KUNCI_ASIO_INCLUDE_DIR}")
 endif()
 if(TARGET kunci_command)
+    kunci_add_page_test(contributing)
     kunci_add_page_test(crontab $<TARGET_FILE:kunci_command> REDIS)
 endif()

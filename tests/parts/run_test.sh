@@ -1,23 +1,29 @@
 #!/usr/bin/env bash
 # Tests tests/run on parts that only pretend to build and to test.
 set -euo pipefail
-source "$(dirname "${BASH_SOURCE[0]}")/repository.sh"
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+source "$root/cmake/dev-tools.sh"
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+cd "$work"
 
-cp "$root/cmake/downloads.sh" cmake
+mkdir -p bin build cmake examples include tests/parts
+touch .clang-format .clang-tidy CMakeLists.txt README.md
+cp "$root"/cmake/{dev-tools,downloads}.sh cmake
 cp "$root/tests/run" tests
 cp "$root/tests/parts/output.sh" tests/parts
-mkdir bin build
 for name in apt-get sudo; do ln -s "$(type -P true)" "bin/$name"; done # a test installs nothing
 export PATH=$work/bin:$PATH
 
 cat >tests/parts/list <<'LIST'
-here    1 all,brief ^include/
-broken  9 all       ^include/
-failing 9 all       ^include/
-skips   9 all       ^include/
-empty   9 all       ^include/
-last    2 all       ^include/
-far     1 elsewhere ^include/
+here    1 all,brief
+broken  9 all
+failing 9 all
+skips   9 all
+empty   9 all
+last    1 all,ci
+only_ci 1 ci
+far     1 elsewhere
 LIST
 cat >tests/parts/steps.sh <<'STEPS'
 build_part() {
@@ -30,12 +36,10 @@ test_part() {
     failing) echo '1 3 0' >>"$work/counts" && false ;;
     skips) echo '0 2 1' >>"$work/counts" ;;
     empty) ;;
-    *) echo '0 5 0' >>"$work/counts" && cp "$root/tests/parts/passed" "$root/build/record-before-$part" ;;
+    *) echo '0 5 0' >>"$work/counts" && [ ! -e "$root/build/breaks-$part" ] ;;
     esac
 }
 STEPS
-git init -q
-commit
 
 run() { # EXIT-CODE FLAG...
     local status=0
@@ -43,35 +47,57 @@ run() { # EXIT-CODE FLAG...
     tests/run "${@:2}" >build/output 2>&1 || status=$?
     [ "$status" -eq "$1" ] || die "tests/run ${*:2} has ended with $status: $(cat build/output)"
 }
-recorded() { cut -d ' ' -f 1 "${1:-$record}"; }
+expect() { # WORDS COMMAND...: the lines that the command prints
+    local found
+    found=$("${@:2}" | paste -sd ' ') || die "line ${BASH_LINENO[0]}: ${*:2} has failed"
+    [ "$found" = "$1" ] || die "line ${BASH_LINENO[0]}: expected '$1', found '$found'"
+}
+built() { cut -d ' ' -f 1 build/built; }
 
-# A newcomer's run is brief, and so it is not recorded.
+# A newcomer's run is brief, and so it does not count for the full check.
 run 0
 expect 'here brief=ON strict=OFF' cat build/built
 expect '5 passed, 0 failed, 0 skipped' tail -n 1 build/output
 expect '' sed -n /chatter/p build/output
 expect chatter grep chatter build/tests.log
-expect '' recorded
+expect '' ls build/passed
 
-# A failure stops only its part. A pass is recorded before the next part begins.
+# A failure stops only its part.
 run 1 --all
 expect 'broken failing skips empty' grep -oP '^\w+(?= .* tests  FAILED)' build/output
-expect 'here failing skips empty last' cut -d ' ' -f 1 build/built
+expect 'here failing skips empty last' built
 expect 'no space left' grep space build/output
 expect '13 passed, 3 failed, 1 skipped' tail -n 1 build/output
-expect 'here last' recorded
-expect here recorded build/record-before-last
 
-run 0 --stale=3
+# --stale goes on with what has not passed, and fits. After a change, what has passed longest ago comes first.
+run 0 --stale=8
 expect 'far brief=OFF strict=ON' cat build/built
-run 0 --stale=3
-expect '' cat build/built
+run 0 --stale=8
+expect '' built
+run 0 --here
+expect here built
+touch include/changed
+run 0 --stale=8
+expect 'last far here' built
 
-echo changed >include/a
-run 0 --landing
-expect 'here brief=ON strict=ON last brief=OFF strict=ON' cat build/built
-expect 1 grep -c '^warning: the tree is not one commit' build/output
-expect last grep -oP '^\w+(?= .*not recorded)' build/output
+# A failure takes a pass back.
+touch build/breaks-far
+run 1 --far
+rm build/breaks-far
+run 0 --stale=8
+expect far built
+
+# CI is the same whatever has passed.
+for flag in --ci --landing; do
+    run 0 "$flag"
+    expect 'here brief=ON strict=ON last brief=OFF strict=ON only_ci brief=OFF strict=ON' cat build/built
+done
+
+run 0 --share=far
+expect far built
+run 0 --setup
+expect '' built
 
 for flag in --stale --stale=0 --stale=soon --her --share= here; do run 2 "$flag"; done
 run 2 --stale=5 --all
+run 2 --setup --all

@@ -1,6 +1,6 @@
 # How each part of `list` is built and tested. To be sourced by tests/run, which runs each part in a subshell.
 # shellcheck shell=bash
-# shellcheck disable=SC2154 # tests/run sets root, work, log, plan, part, gxx, linker, strict, brief and long
+# shellcheck disable=SC2154 # tests/run sets root, work, log, part, gxx, strict, brief and long
 
 # How many tests run at once: of those that compile or compute, and of those that mostly wait for clocks and servers.
 computing=$(nproc) waiting=$(($(nproc) * 3))
@@ -49,9 +49,11 @@ by_labels clang clang "$computing" 'usage compile_fail' kunci_usage kunci_static
 
 # ---- the build folders ----
 
-configure() { # FOLDER OPTION...
-    local options=(-G Ninja -DKUNCI_WITH_HIREDIS=ON -DKUNCI_WITH_TLS=ON "-DKUNCI_BRIEF_TESTS=$brief"
-        "-DCMAKE_COMPILE_WARNING_AS_ERROR=$strict" "-DCMAKE_EXE_LINKER_FLAGS=${LDFLAGS:-$linker}" "${@:2}")
+further_options=()
+configure() { # FOLDER: by its file in cmake/configs
+    local options=(-C "$root/cmake/configs/$1.cmake" -G Ninja "-DKUNCI_BRIEF_TESTS=$brief"
+        "-DCMAKE_COMPILE_WARNING_AS_ERROR=$strict" "${further_options[@]}")
+    [ "$1" != gcc ] || options+=("-DCMAKE_CXX_COMPILER=$gxx")
     [ "$(cat "$work/options-$1" 2>/dev/null)" != "${options[*]}" ] || return 0
     # Afresh: CMake forgets the other options when the compiler of a folder changes.
     rm -f "$root/build/$1/CMakeCache.txt" "$work/options-$1"
@@ -60,35 +62,18 @@ configure() { # FOLDER OPTION...
     echo "${options[*]}" >"$work/options-$1"
 }
 
-launcher=() further_options=()
-configure_gcc() {
-    configure gcc -DCMAKE_CXX_COMPILER="$gxx" -DCMAKE_CXX_FLAGS= -DKUNCI_BUILD_COMMAND=ON "${further_options[@]}"
-}
-configure_clang() { configure clang -DCMAKE_CXX_COMPILER="$(command -v clang++)" -DCMAKE_CXX_FLAGS=; }
-
-# A build runs the sanitized programs too, to list their tests.
-configure_sanitized() { # FOLDER SANITIZER
-    export TSAN_OPTIONS=atexit_sleep_ms=100 # a second, if not told, for each of hundreds of programs
-    choose_sanitizer_launcher
-    configure "$1" -DCMAKE_CXX_COMPILER="$(command -v clang++)" -DCMAKE_CXX_FLAGS=-g1 -DKUNCI_SANITIZE="$2" \
-        -DKUNCI_BUILD_EXAMPLES=OFF -DKUNCI_BUILD_COMMAND=OFF
-}
-configure_asan() { configure_sanitized asan address; }
-configure_tsan() { configure_sanitized tsan thread; }
-
-configure_lint() {
-    KUNCI_TIDY_CACHE=$(ccache --get-config cache_dir)-kunci-tidy
-    export KUNCI_TIDY_CACHE
-    find_boost
-    configure lint -DCMAKE_CXX_COMPILER="$(command -v clang++)" -DCMAKE_EXPORT_COMPILE_COMMANDS=ON -DKUNCI_LINT=ON \
-        -DKUNCI_BUILD_COMMAND=ON "${further_options[@]}"
-}
-
 find_boost() {
     if has_boost; then return; fi
     get_boost "$root/build/boost" ||
         die 'this part needs Boost 1.90 or newer. Install it, or install micromamba to download it.'
-    further_options=(-DKUNCI_BOOST_INCLUDE_DIR="$root/build/boost/include")
+    further_options+=(-DKUNCI_BOOST_INCLUDE_DIR="$root/build/boost/include")
+}
+
+find_actionlint() {
+    if has_command actionlint; then return; fi
+    get_files "$root/build/actionlint" bin/actionlint conda-forge:actionlint ||
+        die 'this part needs actionlint. Install it, or install micromamba to download it.'
+    further_options+=(-DKUNCI_ACTIONLINT="$root/build/actionlint/bin/actionlint")
 }
 
 # A program or a label that is in no part would look tested.
@@ -112,14 +97,18 @@ objects_of() { xargs ninja -C "$root/build/$1" -t commands | grep -oP '(?<= -o )
 build_by_labels() { # PART
     local folder=${folder_of[$1]} targets
     read -ra targets <<<"${targets_of[$1]}"
-    "configure_$folder"
-    "${launcher[@]}" cmake --build "$root/build/$folder" --target "${targets[@]}"
+    configure "$folder"
+    cmake --build "$root/build/$folder" --target "${targets[@]}"
     [[ $strict = OFF || $folder = clang ]] || check_that_parts_cover "$folder"
 }
 
 build_part() {
     case $part in
-    tidy_*) configure_lint ;;
+    lint | tidy_*)
+        find_boost
+        find_actionlint
+        configure lint
+        ;;
     compilers | systems_*) ;; # their scripts build
     boost)                    # in build/gcc, so that the engine is built only once
         find_boost
@@ -144,7 +133,7 @@ build_part() {
 ctest_in() {
     local report=$work/ctest.log status=0
     : >"$report" # a ctest that is killed writes none
-    "${launcher[@]}" ctest --test-dir "$root/build/$1" --output-on-failure --no-tests=error \
+    ctest --test-dir "$root/build/$1" --output-on-failure --no-tests=error \
         --output-log "$report" "${@:2}" 3>&- || status=1
     echo "$(count_tests "$report") $(skipped_tests "$report" | tee -a "$work/skipped" | wc -l)" >>"$work/counts"
     describe_failures "$report" >>"$work/failures"
@@ -172,12 +161,6 @@ run_script() {
     return "$status"
 }
 
-tidy_changes() {
-    local tests
-    tests=$("$plan" changes tidy_changes | xargs -d '\n' "$root/tests/parts/lint-tests" "$root/build/lint" | paste -sd '|')
-    ctest_in lint -j "$computing" -R "^(lint.clang_format|lint.finds_unnamed_guards|lint.sees_every_file${tests:+|$tests})\$"
-}
-
 # A seed means the same world everywhere: otherwise nobody could replay what another machine has found.
 compare_worlds() {
     local servers one other
@@ -190,10 +173,12 @@ compare_worlds() {
 
 test_part() {
     case $part in
+    lint) # the next three, but clang-tidy skips what has passed before
+        KUNCI_TIDY_CACHE=$(ccache --get-config cache_dir)-kunci-tidy ctest_in lint -j "$computing" -L '^lint$'
+        ;;
     tidy_examples) ctest_in lint -j "$computing" -R '^lint.clang_tidy.examples/' -E /kunci/ ;;
     tidy_command) ctest_in lint -j "$computing" -R '^lint.clang_tidy.examples/kunci/' ;;
     tidy_tests) ctest_in lint -j "$computing" -L '^lint$' -E '^lint.clang_tidy.examples/' ;;
-    tidy_changes) tidy_changes ;;
     matrix) KUNCI_MATRIX_BUILD=$root/build/gcc run_script matrix "${KUNCI_MATRIX_FOLDER:-}" ;;
     compilers) run_script compilers "${KUNCI_COMPILERS_FOLDER:-}" ;;
     systems_*) run_script systems "${KUNCI_SYSTEMS_FOLDER:-}" "${part#systems_}" ;;

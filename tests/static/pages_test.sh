@@ -4,7 +4,7 @@ set -euo pipefail
 check=$1
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-mkdir -p "$work"/{cmake,examples,include,tests/pages}
+mkdir -p "$work"/{.github,cmake,examples,include,tests/pages}
 install /dev/null "$work/tests/run"
 touch "$work/tests/pages/make.sh"
 failures=0

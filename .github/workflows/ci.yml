@@ -1,0 +1,54 @@
+# .ci/run for each change, and the full check each night. The scripts install what they need.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  schedule:
+    - cron: '17 2 * * *'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  check:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    strategy:
+      fail-fast: false
+      matrix:
+        command: >-
+          ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request')
+              && '[".ci/run"]' || '["tests/run --all", "tests/run --elsewhere"]') }}
+    container:
+      # The format and the lints are those of Debian 12's clang 14.
+      image: debian:12
+      # The network's scenarios make namespaces, and the tests of the command need somebody to reap orphans.
+      options: --init --privileged
+    env:
+      CCACHE_DIR: /var/cache/kunci/ccache
+    steps:
+      - name: Install what the next steps need
+        run: |
+          apt-get update -qq
+          apt-get install -y -qq --no-install-recommends bzip2 ca-certificates git zstd
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the campaign builds earlier releases from the history
+      - uses: mamba-org/setup-micromamba@v2 # for actionlint, Boost, and other servers and compilers
+        with:
+          init-shell: none
+      - uses: actions/cache@v4 # compiled objects, and the passes of clang-tidy
+        with:
+          path: /var/cache/kunci
+          key: ${{ matrix.command }}-${{ github.run_id }}
+          restore-keys: ${{ matrix.command }}-
+      - run: ${{ matrix.command }}
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: tests-log-${{ strategy.job-index }}
+          path: build/tests.log
