@@ -11,8 +11,12 @@
 #include "simulation/upkeep.hpp"
 #include "support/number_of.hpp"
 
+#include <unistd.h>
+
 #include <algorithm>
+#include <atomic>
 #include <chrono>
+#include <csignal>
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
@@ -24,6 +28,7 @@
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace kunci::test {
@@ -38,7 +43,7 @@ constexpr std::string_view usage =
 
 Simulates clients that contend for a lock while much goes wrong, one schedule for each seed from N on (1), and looks after
 each event whether the rules of locks hold. If one does not, prints the seed, the command that replays it, and the simplest
-test that shows the same; and exits with 1.
+test that shows the same; and exits with 1. If an assertion fails, prints that command too, and aborts.
 
 --servers    1 is a DistributedLock, more a Redlock (1)
 --clients    machines, each with a clock of its own (3)
@@ -202,6 +207,44 @@ Settings parse(std::string_view program, std::span<const std::string_view> argum
     return settings;
 }
 
+std::string how_to_replay(const Settings& settings, std::uint64_t seed) {
+    return "\nReplay it with\n    " + settings.command + " --seed " + std::to_string(seed) + " --trace\n\n";
+}
+
+/// Prints a text if the program aborts while this exists, as it does after a failed assertion. The text is made
+/// beforehand, because a signal handler must not allocate.
+class AbortMessage {
+  public:
+    explicit AbortMessage(std::string text) : text_{std::move(text)} {
+        current = &text_;
+        previous_ = std::signal(SIGABRT, print);
+    }
+    AbortMessage(const AbortMessage&) = delete;
+    AbortMessage& operator=(const AbortMessage&) = delete;
+    ~AbortMessage() {
+        std::signal(SIGABRT, previous_);
+        current = nullptr;
+    }
+
+  private:
+    /// `abort` ends the program when this returns.
+    static void print(int /*signal*/) {
+        const std::string& text = *current;
+        [[maybe_unused]] const auto written = ::write(STDERR_FILENO, text.data(), text.size());
+    }
+
+    static inline std::atomic<const std::string*> current{nullptr};
+
+    const std::string text_;
+    void (*previous_)(int);
+};
+
+testing::Schedule run_schedule(const Settings& settings, std::uint64_t seed, std::ostream* trace) {
+    const AbortMessage message{"seed " + std::to_string(seed) + ": aborted\n" +
+                               how_to_replay(settings, seed)};
+    return settings.simulate(settings.world, seed, trace);
+}
+
 /// What everybody can compute: FNV-1a (Fowler, Noll, Vo).
 std::uint64_t digest(std::string_view text, std::uint64_t before) {
     for (const char c : text) before = (before ^ static_cast<unsigned char>(c)) * 0x100000001B3U;
@@ -212,7 +255,7 @@ void print_digest(const Settings& settings) {
     std::uint64_t sum = 0xCBF29CE484222325U;
     for (std::uint64_t i = 0; i < settings.schedules; ++i) {
         std::ostringstream trace;
-        static_cast<void>(settings.simulate(settings.world, settings.seed + i, &trace));
+        static_cast<void>(run_schedule(settings, settings.seed + i, &trace));
         sum = digest(trace.str(), sum);
     }
     std::cout << std::hex << sum << '\n';
@@ -221,7 +264,7 @@ void print_digest(const Settings& settings) {
 void tell(const Settings& settings, std::uint64_t seed, const testing::BrokenRule& broken) {
     std::cout << "seed " << seed << ": " << broken.name << ": " << broken.what << '\n';
     if (settings.mode == Mode::brief) return;
-    std::cout << "\nReplay it with\n    " << settings.command << " --seed " << seed << " --trace\n\n";
+    std::cout << how_to_replay(settings, seed) << std::flush;  // an assertion may end the shrinking
     if (settings.simulate != testing::simulate) return;
     if (const auto simplest = testing::shrink(settings.world, seed)) write_as_test(std::cout, *simplest);
 }
@@ -237,7 +280,7 @@ bool search(const Settings& settings) {
     std::size_t mishaps = 0;
     std::uint64_t done = 0;
     for (; has_time(done); ++done) {
-        const testing::Schedule schedule = settings.simulate(settings.world, settings.seed + done, nullptr);
+        const testing::Schedule schedule = run_schedule(settings, settings.seed + done, nullptr);
         if (schedule.broken) {
             tell(settings, settings.seed + done, *schedule.broken);
             return false;
@@ -261,7 +304,8 @@ int main_of(std::string_view program, const std::vector<std::string_view>& argum
     const Settings settings = parse(program, arguments);
     switch (settings.mode) {
         case Mode::trace:
-            static_cast<void>(settings.simulate(settings.world, settings.seed, &std::cout));
+            std::cout << std::unitbuf;  // an abort flushes nothing, and the last events matter most
+            static_cast<void>(run_schedule(settings, settings.seed, &std::cout));
             return EXIT_SUCCESS;
         case Mode::digest:
             print_digest(settings);
