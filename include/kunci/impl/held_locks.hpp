@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/clock.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/engine/interface/engine.hpp>
 #include <kunci/engine/interface/several_keys.hpp>
@@ -79,8 +80,8 @@ class HeldLocks {
     /// Returns null if no lock was lost.
     [[nodiscard]] HeldLock* find_lost() const { return first_lost(tenures_); }
 
-    /// REQUIRES: `*error` is clear, unless `error` is null.
     [[nodiscard]] bool release(std::error_code* error) {
+        KUNCI_ASSERT(error == nullptr || !*error);
         const Releases releases = tenures_.front()->release_all(tenures_, nullptr);
         const bool were_ours = releases.ours != 0 && (released_ += releases.ours) == tenures_.size();
         if (!releases.error) return were_ours;

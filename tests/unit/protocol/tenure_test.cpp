@@ -230,4 +230,23 @@ TEST_F(TenureTest, with_a_lock_delay_is_released_after_a_loss_only_when_its_hold
     EXPECT_TRUE(tenure_.has_remains());
 }
 
+TEST_F(TenureTest, asks_the_nodes_at_each_repeated_release_though_the_background_has_a_copy) {
+    tenure_ = granted(now_, {.nodes = 3, .ttl = 10s});
+    const auto release_everywhere = [&](const kunci::Outcome& outcome) {
+        auto lease = tenure_.begin_release();
+        lease.release(now_, now_, false);
+        while (const auto request = lease.next_request(now_))
+            lease.on_outcome(request->node, request->id, outcome, now_);
+        const LeaseRelease result = lease.release_state();
+        tenure_.end_release(std::move(lease));
+        return result;
+    };
+    refresh_under_way();  // it may revive a key, so the background must watch
+    ASSERT_TRUE(tenure_.end(now_));
+    EXPECT_EQ(release_everywhere(LeaseScript::unreachable()), LeaseRelease::unknown);
+    ASSERT_TRUE(tenure_.take_remains());
+    EXPECT_EQ(release_everywhere(LeaseScript::unreachable()), LeaseRelease::unknown);
+    EXPECT_EQ(release_everywhere(LeaseScript::integer(1)), LeaseRelease::released);
+}
+
 }  // namespace

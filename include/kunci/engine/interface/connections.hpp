@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/connection.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/interface/transport.hpp>
 
 #include <array>
@@ -38,6 +39,7 @@ class Connections : public Transport {
     [[nodiscard]] bool can_submit() const noexcept final { return SubmittingConnection<C>; }
 
     [[nodiscard]] std::unique_ptr<Calls> open_calls() final {
+        KUNCI_ASSERT(can_submit());
         if constexpr (SubmittingConnection<C>) {
             // make_unique would instantiate a second unique_ptr type in the user's file.
             return std::unique_ptr<Calls>{new OpenCalls<C>{connections_.data()}};

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/printable.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/error.hpp>
@@ -125,6 +126,7 @@ class KeyWalk {
 
     /// REQUIRES: the last step was `Step::fail`.
     [[nodiscard]] LeaseLost loss() const {
+        KUNCI_ASSERT(lost_ < keys_.size());
         return LeaseLost{"kunci: lost " + printable(keys_[lost_]) + " before all keys were acquired"};
     }
 

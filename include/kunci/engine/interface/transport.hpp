@@ -73,7 +73,7 @@ class Transport {
     [[nodiscard]] virtual std::unique_ptr<Calls> open_calls() = 0;
 
     [[nodiscard]] virtual bool can_subscribe() const noexcept { return false; }
-    /// The transport must outlive the result. REQUIRES: can_subscribe().
+    /// The transport must outlive the result. Returns null unless `can_subscribe()`.
     [[nodiscard]] virtual std::unique_ptr<Subscription> open_subscription(NodeIndex /*node*/) {
         return nullptr;
     }

@@ -2,6 +2,7 @@
 
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/algo.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/lock_holders.hpp>
 
 #include <algorithm>
@@ -79,8 +80,8 @@ class HoldersTally {
                algo::any_of(copies_, [&](const auto& each) { return is_open(each.second.size()); });
     }
 
-    /// REQUIRES: has_quorum().
     [[nodiscard]] LockHolders result() const {
+        KUNCI_ASSERT(has_quorum());
         const std::size_t taken = count(&LockHolders::locked);
         LockHolders sum{.locked = answers_.size() - taken < quorum_};
         // The queue is on one node.

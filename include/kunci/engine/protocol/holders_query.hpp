@@ -3,6 +3,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/algo.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/holders_answer.hpp>
@@ -73,8 +74,8 @@ class HoldersQuery {
         return tally_.has_quorum() ? std::optional{tally_.result()} : std::nullopt;
     }
 
-    /// REQUIRES: there is no `answer()`.
     [[nodiscard]] Failure failure(const AddressOf& address_of) const {
+        KUNCI_ASSERT(!tally_.has_quorum());
         std::vector<Verdict> all;
         std::vector<Verdict> ended;
         for (const Node& node : nodes_) {

@@ -3,6 +3,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/algo.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/small_bytes.hpp>
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
@@ -63,9 +64,10 @@ class Lease {
     Lease(LockKey&& key, std::string_view token, const LeaseTerms& terms, std::uint64_t seed)
         : key_{std::move(key)}, token_{token}, terms_{terms}, refreshes_{seed}, nodes_(terms.nodes) {
         if (terms.nodes > 1) quorum_.emplace(terms);
+        KUNCI_ASSERT(check_invariants());
     }
 
-    /// Rebuilds a held lease from its compact form.
+    /// Rebuilds a held lease from its compact form. If that is empty, the lease is lost, and has nothing to release.
     Lease(const Grant& grant, const CompactLease& compact)
         : Lease{LockKey::from_complete(grant.name.key()), grant.name.token(), grant.terms(),
                 compact.seed(grant)} {
@@ -75,8 +77,9 @@ class Lease {
         node.key = compact.key;
         node.exchange.overrule({.answer = Verdict::Answer::yes});
         if (compact.refresh_at != (TimePoint::max)()) node.due = compact.refresh_at;
-        phase_ = Phase::held;
+        phase_ = compact.key.touched() ? Phase::held : Phase::lost;
         try_state_ = Try::granted;
+        KUNCI_ASSERT(check_invariants());
     }
 
     // ---- operations of the owner ---------------------------------------------------------------------
@@ -85,8 +88,11 @@ class Lease {
     /// `last`: the lock is given up if the deadline passes without a reply. Then no other try may follow: the
     /// connection may have sent the release (`Request::recall`), and a released token must never be used
     /// again.
-    /// REQUIRES: the lease is idle, or it is acquiring and the previous try has ended.
-    void begin(TimePoint deadline, bool last) { start_try(Phase::acquiring, deadline, last); }
+    void begin(TimePoint deadline, bool last) {
+        KUNCI_ASSERT(phase_ == Phase::idle || (phase_ == Phase::acquiring && try_state_ != Try::pending));
+        start_try(Phase::acquiring, deadline, last);
+        KUNCI_ASSERT(check_invariants());
+    }
 
     /// Call before a try if the lock may be reserved for this lease. See `QueueEntry`.
     void note_reservation() { verbs_.note_reservation(); }
@@ -94,6 +100,7 @@ class Lease {
     /// Call before a try that has a reservation on `node`. In a Redlock, the other nodes may end the try before a
     /// NOSCRIPT comes, and the reservation would then outlast the tenure. A reader awaits that node anyway.
     void note_turn(NodeIndex node) {
+        KUNCI_ASSERT(node < nodes_.size());
         if (quorum_ && !is_shared()) nodes_[node].exchange.send_text();
     }
 
@@ -109,24 +116,31 @@ class Lease {
     /// Call before a try of a shared lock.
     void set_manner(Manner manner) { manner_ = manner; }
 
-    /// For the exceptions to the veto on a reader. REQUIRES: tries_in_rounds().
-    [[nodiscard]] QuorumVote& quorum_vote() { return *quorum_; }
+    /// For the exceptions to the veto on a reader.
+    [[nodiscard]] QuorumVote& quorum_vote() {
+        KUNCI_ASSERT(tries_in_rounds());
+        return *quorum_;
+    }
 
     /// Makes the next try use `token`. A Redlock then prefers a claim to SET, because the reply to a claim identifies
-    /// the holder. REQUIRES: no try was granted, and a copy of the lease releases what the old token may have left.
+    /// the holder. REQUIRES: a copy of the lease releases what the old token may have left.
     void renew(std::string_view token) {
+        KUNCI_ASSERT(phase_ == Phase::idle || phase_ == Phase::acquiring);
         if (quorum_) quorum_->end_round(may_hold_a_key() ? token_.view() : "");
         token_ = kunci::detail::SmallBytes<40>{token};
         for (LeaseNode& node : nodes_) node.renew();
         phase_ = Phase::idle;
+        KUNCI_ASSERT(check_invariants());
     }
 
     /// Starts to refresh a token that was acquired elsewhere. If the token's `valid_until` is known, the
-    /// lease expires then, as if it had been held here. REQUIRES: idle.
+    /// lease expires then, as if it had been held here.
     void resume(TimePoint deadline, const KnownToken& token) {
+        KUNCI_ASSERT(phase_ == Phase::idle);
         remember(token, (TimePoint::max)());
         resume_until_ = token.knows_validity() ? token.valid_until : (TimePoint::max)();
         start_try(Phase::resuming, (std::min)(deadline, resume_until_), false);
+        KUNCI_ASSERT(check_invariants());
     }
 
     /// Ends the tenure now. Asks every node that a command may have reached to delete the key if it is ours.
@@ -135,12 +149,13 @@ class Lease {
     /// release is also repeated after its reply while an acquire is unanswered: that acquire may be executed
     /// late and create the key again.
     void release(TimePoint now, TimePoint deadline, bool persistent) {
-        const bool again = phase_ == Phase::releasing || phase_ == Phase::over;
+        const bool again = release_has_begun();
         if (!again) {
             release_.begin(now, valid_until());
             for (LeaseNode& node : nodes_) node.had_it_last = node.key.certain_until() > now;
         }
         start_release(now, deadline, persistent, again);
+        KUNCI_ASSERT(check_invariants());
     }
 
     /// Like a `release` that is not persistent, but it waits for slow nodes too. A node may need a second
@@ -150,8 +165,9 @@ class Lease {
         release(now, deadline, false);
     }
 
-    /// Like `release`, for a token that was acquired elsewhere. REQUIRES: idle.
+    /// Like `release`, for a token that was acquired elsewhere.
     void release_known(TimePoint now, TimePoint deadline, const KnownToken& token) {
+        KUNCI_ASSERT(phase_ == Phase::idle);
         remember(token, now);
         if (token.knows_validity()) {
             release_.begin(now, token.valid_until);
@@ -160,11 +176,14 @@ class Lease {
         }
         release_.keep_taken_until(token.taken_until);
         start_release(now, deadline, false, false);
+        KUNCI_ASSERT(check_invariants());
     }
 
-    /// See `ReleasePlan::retry_now`. REQUIRES: the release has begun.
+    /// See `ReleasePlan::retry_now`.
     void retry_release(TimePoint now) {
+        KUNCI_ASSERT(release_has_begun());
         for (LeaseNode& node : nodes_) ReleasePlan::retry_now(node, now);
+        KUNCI_ASSERT(check_invariants());
     }
 
     /// Makes a release free the lock at once, regardless of `hold_at_least`. For a lock that was lost, or
@@ -176,6 +195,7 @@ class Lease {
     bool refresh_if_older(TimePoint since, TimePoint now) {
         bool any = false;
         for (LeaseNode& node : nodes_) any |= node.ask_now_if_older(since, now);
+        KUNCI_ASSERT(check_invariants());
         return any;
     }
 
@@ -186,6 +206,7 @@ class Lease {
     /// Call when the outcomes of the requests in flight will never be delivered.
     void forget_requests() {
         for (auto& node : nodes_) node.forget_request();
+        KUNCI_ASSERT(check_invariants());
     }
 
     // ---- interface for the driver --------------------------------------------------------------------
@@ -218,17 +239,13 @@ class Lease {
         on_time(now);  // first, so that a late reply cannot revive an expired lease
         LeaseNode& node = nodes_[index];
         if (!node.exchange.awaits(id)) return nullptr;
-        if (!node.exchange.settle(outcome, token_.view(), claims_are_fenced())) {
-            node.due = now;
-            return nullptr;
-        }
-        node.exchange.came_from(index);
-        node.note_doubt();
-        if (has_named_queue(node) && ReleasePlan::falls_back(node, now)) return nullptr;
-        const bool is_probe = node.exchange.verb() == Verb::probe;
-        if (is_probe || !node.exchange.said(Verdict::Answer::yes)) verbs_.note(index, node.exchange);
-        if (is_probe && go_on_after_probe(node, now)) return nullptr;
-        return apply(node, outcome.origin(), now) ? &node.exchange.verdict() : nullptr;
+        [[maybe_unused]] const TimePoint certain_before = node.key.certain_until();
+        const Verdict* verdict = take_outcome(index, outcome, now);
+        // Lease containment: a reply proves no more than the validity from when its request was sent.
+        KUNCI_ASSERT(node.key.certain_until() <=
+                     (std::max)(certain_before, saturating_add(node.exchange.sent_at(), terms_.validity())));
+        KUNCI_ASSERT(check_invariants());
+        return verdict;
     }
 
     /// Applies what follows from time alone. An expired lease becomes lost. A persistent release past its
@@ -249,6 +266,7 @@ class Lease {
             const bool asked = last_id_ != 0;
             end_try(asked ? Try::failed : Try::refused);
         }
+        KUNCI_ASSERT(check_invariants());
     }
 
     // ---- queries --------------------------------------------------------------------------------------
@@ -259,6 +277,10 @@ class Lease {
 
     /// Until this time the lock is certainly ours.
     [[nodiscard]] TimePoint valid_until() const { return vote().valid_until(nodes_); }
+
+    [[nodiscard]] bool release_has_begun() const {
+        return phase_ == Phase::releasing || phase_ == Phase::over;
+    }
 
     /// Whether the release has a definite result.
     [[nodiscard]] bool release_is_certain() const {
@@ -376,8 +398,9 @@ class Lease {
     [[nodiscard]] bool may_hold_a_key() const {
         return algo::any_of(nodes_, [](const LeaseNode& node) { return node.key.may_exist(); });
     }
-    /// REQUIRES: a persistent release has begun.
+    /// For a release in the background: a persistent one, or `release_at_last`.
     [[nodiscard]] kunci::detail::NodeSet unreleased_nodes() const {
+        KUNCI_ASSERT(release_.awaits_every_node());
         return nodes_that(&LeaseNode::is_unreleased);
     }
     [[nodiscard]] bool may_lock_others_out() const { return vote().may_lock_others_out(nodes_); }
@@ -423,8 +446,9 @@ class Lease {
 
     // ---- compact form --------------------------------------------------------------------------------
 
-    /// REQUIRES: the lease is held.
+    /// The lease may have been lost since its grant, because a late outcome also tells it the time.
     [[nodiscard]] Grant grant() const {
+        KUNCI_ASSERT(try_state_ == Try::granted && !release_has_begun());
         Grant grant =
             Grant::of(key_.view(), token_.view(), terms_, refreshes_, taken_until(), fencing_token());
         grant.hand_off = terms_.hand_off && nodes_.front().hand_over != LeaseNode::HandOver::refused;
@@ -502,7 +526,24 @@ class Lease {
         last_id_ = id;
         node.exchange.begin(id, verb, now, request->deadline);
         vote().note_request(phase_, now);
+        KUNCI_ASSERT(check_invariants());
         return request;
+    }
+
+    /// `on_outcome` for the request that the node awaits.
+    [[nodiscard]] const Verdict* take_outcome(NodeIndex index, const Outcome& outcome, TimePoint now) {
+        LeaseNode& node = nodes_[index];
+        if (!node.exchange.settle(outcome, token_.view(), claims_are_fenced())) {
+            node.due = now;
+            return nullptr;
+        }
+        node.exchange.came_from(index);
+        node.note_doubt();
+        if (has_named_queue(node) && ReleasePlan::falls_back(node, now)) return nullptr;
+        const bool is_probe = node.exchange.verb() == Verb::probe;
+        if (is_probe || !node.exchange.said(Verdict::Answer::yes)) verbs_.note(index, node.exchange);
+        if (is_probe && go_on_after_probe(node, now)) return nullptr;
+        return apply(node, outcome.origin(), now) ? &node.exchange.verdict() : nullptr;
     }
 
     /// Returns true if the node gets the acquire next. The reply to a probe is not a vote, except in a gap.
@@ -715,6 +756,28 @@ class Lease {
             phase_ == Phase::releasing ? release_.ends_at(terms_.operation_timeout) : try_deadline_);
     }
 
+    [[nodiscard]] bool check_invariants() const {
+        const bool is_trying = phase_ == Phase::acquiring || phase_ == Phase::resuming;
+        std::size_t certain_nodes = 0;
+        for (const LeaseNode& node : nodes_) {
+            const bool is_certain = node.key.certain_until() != (TimePoint::min)();
+            KUNCI_ASSERT(!is_certain || node.key.is(KeyRecord::KeyState::ours));
+            KUNCI_ASSERT(!is_certain || !release_has_begun());
+            KUNCI_ASSERT(node.exchange.verb() != Verb::release || release_has_begun());
+            KUNCI_ASSERT(phase_ != Phase::idle ||
+                         !(node.key.touched() || node.due || node.exchange.in_flight()));
+            KUNCI_ASSERT(!node.exchange.in_flight() || node.key.touched() ||
+                         node.exchange.verb() == Verb::probe);
+            if (is_certain) ++certain_nodes;
+        }
+        KUNCI_ASSERT(quorum_.has_value() == (nodes_.size() > 1));
+        KUNCI_ASSERT(phase_ != Phase::held || certain_nodes >= terms_.quorum());
+        KUNCI_ASSERT(phase_ != Phase::held || try_state_ == Try::granted);
+        KUNCI_ASSERT(try_state_ != Try::granted || !(phase_ == Phase::idle || is_trying));
+        KUNCI_ASSERT((release_state_ != Release::pending) == (phase_ == Phase::over));
+        return true;
+    }
+
     LockKey key_;
     kunci::detail::SmallBytes<40> token_;
     LeaseTerms terms_;
@@ -723,12 +786,20 @@ class Lease {
     AcquireVerbs verbs_{terms_.unprobed};
     RefreshPlan refreshes_;
     ReleasePlan release_;
+    // Invariant: a node is certain only if its last definite reply said that the key is ours.
+    // Invariant: no node is certain once the release has begun, and no node gets a release before that.
+    // Invariant: while idle, no node has been asked, and no request is due.
+    // Invariant: a node with a request in flight counts as touched, unless that is a probe. So it gets a release.
     LeaseNodes nodes_;
     Vote one_server_;
-    std::optional<QuorumVote> quorum_;  // replaces one_server_ if there are several nodes
+    // Replaces one_server_. Invariant: set exactly if there are several nodes.
+    std::optional<QuorumVote> quorum_;
 
+    // Invariant: held only while a quorum of the nodes is certain.
     Phase phase_ = Phase::idle;
+    // Invariant: granted while the lease is held, and never while it is idle, acquiring or resuming.
     Try try_state_ = Try::pending;
+    // Invariant: has a result exactly if the phase is `over`.
     Release release_state_ = Release::pending;
     TimePoint try_deadline_ = (TimePoint::max)();
     Manner manner_ = Manner::tries;              // of the current try

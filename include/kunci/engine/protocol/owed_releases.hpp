@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
@@ -35,8 +36,8 @@ class OwedReleases {
     explicit OwedReleases(Duration operation_timeout) : operation_timeout_{operation_timeout} {}
 
     /// Takes over a lease. Returns whether `take_new` has one more. May throw `std::bad_alloc`.
-    /// REQUIRES: `lease.owes_a_release(holder)`.
     bool add(Lease&& lease, HolderIs holder, TimePoint now) {
+        KUNCI_ASSERT(lease.owes_a_release(holder));
         lease.forget_requests();
         if (holder == HolderIs::unaware) lease.give_up_least_hold();
         lease.release(now, saturating_add(now, lease.terms().key_ttl()), true);

@@ -2,6 +2,7 @@
 
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/algo.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/protocol/echo_pace.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
@@ -40,22 +41,25 @@ class ReleaseQueue {
     /// The least time of the last round. It gets no more after a reply if no lease can lock other clients out.
     static constexpr Duration shortest_last_round = std::chrono::milliseconds{50};
 
-    /// REQUIRES: `operation_timeout` is limited, as by `background_timeout`.
     ReleaseQueue(std::size_t nodes, Duration operation_timeout)
         : is_one_server_{nodes == 1},
           operation_timeout_{operation_timeout},
-          silent_{(std::min)(short_time(), max_pause_of_silent_node)} {}
+          silent_{(std::min)(short_time(), max_pause_of_silent_node)} {
+        KUNCI_ASSERT(operation_timeout == background_timeout(operation_timeout));
+    }
     ReleaseQueue(const ReleaseQueue&) = delete;
     ReleaseQueue& operator=(const ReleaseQueue&) = delete;
 
     /// Takes in the leases of `OwedReleases::take_new`, and allows another `max_batch` requests. Returns
     /// false if there is no work left.
     [[nodiscard]] bool begin_batch(std::list<Lease> added, TimePoint now) noexcept {
+        KUNCI_ASSERT(algo::all_of(added, is_releasing));
         if (added.empty() && (leases_.empty() || last_round_ == Round::done)) return false;
         if (is_stopping() && last_round_ == Round::not_yet) begin_last_round(now);
         // With several servers new leases go first, because the requests of the older ones were all sent at once.
         insert(added, is_one_server_ ? leases_.end() : next_);
         batch_size_ = 0;
+        KUNCI_ASSERT(check_invariants());
         return true;
     }
 
@@ -65,6 +69,7 @@ class ReleaseQueue {
         heard_at_ = (std::max)(heard_at_, at);
         stop_by_ = (std::min)(saturating_add(at, operation_timeout_),
                               (std::max)(latest, saturating_add(at, shortest_last_round)));
+        KUNCI_ASSERT(check_invariants());
     }
 
     /// Drops all leases, and takes new ones as if it had never stopped.
@@ -72,6 +77,7 @@ class ReleaseQueue {
         clear();
         stop_by_ = (TimePoint::max)();
         last_round_ = Round::not_yet;
+        KUNCI_ASSERT(check_invariants());
     }
 
     /// Stops sparing the servers and the callers. For a client that is ending.
@@ -83,6 +89,7 @@ class ReleaseQueue {
     /// of a pause.
     void note_failover(TimePoint now) {
         for (Lease& lease : leases_) lease.retry_release(now);
+        KUNCI_ASSERT(check_invariants());
     }
 
     /// Sends the unanswered releases of some keys next. `nodes` have just replied to the callers that want them.
@@ -99,12 +106,14 @@ class ReleaseQueue {
         for (NodeIndex node = 0; node < kunci::detail::NodeSet::capacity; ++node) {
             if (nodes.has(node)) silent_.note_answer(node, now);
         }
+        KUNCI_ASSERT(check_invariants());
     }
 
     /// Call when there is nothing to send and no request in flight. Returns when to begin the next batch;
     /// empty: at once.
     [[nodiscard]] std::optional<TimePoint> rest(TimePoint now) {
         if (is_stopping()) last_round_ = Round::done;
+        KUNCI_ASSERT(check_invariants());
         if (is_stopping() || leases_.empty()) return std::nullopt;
         return wake_at(now);
     }
@@ -120,6 +129,7 @@ class ReleaseQueue {
         in_flight_.clear();
         leases_.clear();
         next_ = leases_.begin();
+        KUNCI_ASSERT(check_invariants());
     }
 
     // ---- requests and outcomes -------------------------------------------------------------------------
@@ -137,10 +147,12 @@ class ReleaseQueue {
             in_flight_.emplace(++last_id_, Release{&*next_, now, is_echo});
             silent_.note_request(request->node, now);
             ++batch_size_;
+            KUNCI_ASSERT(check_invariants());
             return request;
         }
         drop_finished();
         next_ = leases_.begin();
+        KUNCI_ASSERT(check_invariants());
         return std::nullopt;
     }
 
@@ -172,6 +184,7 @@ class ReleaseQueue {
         const bool released = verdict != nullptr && verdict->answer == Verdict::Answer::yes;
         const bool has_answer = !had_answer && lease.only_echoes();
         const bool may_be_free = (released || has_answer) && lease.may_free_the_lock() && !is_stopping();
+        KUNCI_ASSERT(check_invariants());
         return {&lease, may_be_free, verdict != nullptr && !verdict->is_definite()};
     }
 
@@ -194,6 +207,7 @@ class ReleaseQueue {
     void forget_requests() {
         for (Lease& lease : leases_) lease.forget_requests();
         in_flight_.clear();
+        KUNCI_ASSERT(check_invariants());
     }
 
   private:
@@ -212,6 +226,8 @@ class ReleaseQueue {
     [[nodiscard]] Duration short_time() const { return operation_timeout_ / 16; }
 
     [[nodiscard]] bool is_stopping() const { return stop_by_ != (TimePoint::max)(); }
+
+    [[nodiscard]] static bool is_releasing(const Lease& lease) { return lease.release_has_begun(); }
 
     [[nodiscard]] static bool blocks_others(const Lease& lease) {
         return !lease.only_echoes() && lease.may_lock_others_out();
@@ -248,6 +264,7 @@ class ReleaseQueue {
 
     /// REQUIRES: `sent` is still in `in_flight_`.
     void note_pace(NodeIndex node, const Release& sent, bool has_reply, TimePoint now) {
+        KUNCI_ASSERT(!in_flight_.empty());
         if (has_reply) {
             window_.note_answer(now - sent.sent_at, in_flight_.size());
         } else {
@@ -280,13 +297,34 @@ class ReleaseQueue {
         return (std::min)(stop_by_, saturating_add(heard_at_, shortest_last_round));
     }
 
+    /// The queue may be long, so this looks only at the next lease and at the newest request. Each gets its turn.
+    [[nodiscard]] bool check_invariants() const {
+        if (next_ != leases_.end()) {
+            KUNCI_ASSERT(next_->release_has_begun());
+            KUNCI_ASSERT((next_->terms().nodes == 1) == is_one_server_);
+        }
+        if (!in_flight_.empty()) {
+            KUNCI_ASSERT(!leases_.empty());
+            KUNCI_ASSERT(in_flight_.size() <= leases_.size() * leases_.front().terms().nodes);
+            KUNCI_ASSERT(in_flight_.rbegin()->second.lease->has_requests());
+            KUNCI_ASSERT(in_flight_.rbegin()->first <= last_id_);
+        }
+        KUNCI_ASSERT(batch_size_ <= max_batch);
+        KUNCI_ASSERT(last_round_ == Round::not_yet || is_stopping());
+        return true;
+    }
+
     const bool is_one_server_;
     const Duration operation_timeout_;
+    // Invariant: each has begun its release, and has one node exactly if is_one_server_.
     std::list<Lease> leases_;
     std::list<Lease>::iterator next_ = leases_.begin();  // the next lease of this pass
     std::list<Lease> finished_;
-    std::map<std::uint64_t, Release> in_flight_;  // by request id
+    // By request id. Invariant: each is awaited by one of leases_, which has at most one for each node.
+    std::map<std::uint64_t, Release> in_flight_;
+    // Invariant: no request in flight has a greater id, so the next one is new.
     std::uint64_t last_id_ = 0;
+    // Invariant: at most max_batch.
     std::size_t batch_size_ = 0;
     SilentNodes silent_;
     SendWindow window_{short_time()};
@@ -294,6 +332,7 @@ class ReleaseQueue {
     bool echoes_are_due_ = false;  // in this pass
     TimePoint stop_by_ = (TimePoint::max)();
     TimePoint heard_at_ = (TimePoint::min)();  // the last reply, or the stop if that is later
+    // Invariant: begins only after `stop`.
     Round last_round_ = Round::not_yet;
     TimePoint freed_at_ = (TimePoint::min)();
     bool is_hurried_ = false;

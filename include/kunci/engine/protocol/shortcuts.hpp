@@ -3,6 +3,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
@@ -25,7 +26,7 @@
 //
 // A shortcut sends the command that the lease would send first, and recognises only the plain reply. After
 // any other outcome the lease is built and catches up (`catch_up`). So every other decision is the lease's.
-// tests/unit/shortcuts_test.cpp checks that both ways agree.
+// tests/unit/protocol/shortcuts_test.cpp checks that both ways agree.
 
 namespace kunci::protocol {
 
@@ -37,7 +38,7 @@ class PlainAcquire {
         return terms.nodes == 1 && !terms.fencing && terms.limit == 1 && terms.unprobed.empty();
     }
 
-    /// The command must be sent after `sent_at`. All arguments must outlive this. REQUIRES: fits(terms).
+    /// The command must be sent after `sent_at`. All arguments must outlive this.
     PlainAcquire(std::string_view key, std::string_view token, const LeaseTerms& terms,
                  const RetryPolicy& policy, TimePoint sent_at)
         : key_{key},
@@ -45,7 +46,9 @@ class PlainAcquire {
           terms_{terms},
           sent_at_{sent_at},
           limit_{policy.limit_of_try(sent_at_, terms.try_timeout(), policy.end_of_first_try(sent_at_))},
-          valid_until_{saturating_add(sent_at_, terms.validity())} {}
+          valid_until_{saturating_add(sent_at_, terms.validity())} {
+        KUNCI_ASSERT(fits(terms));
+    }
 
     [[nodiscard]] Command command() const { return LockCommands{key_, token_}.set(terms_.key_ttl()); }
     [[nodiscard]] TimePoint sent_at() const { return sent_at_; }
@@ -63,6 +66,7 @@ class PlainAcquire {
 
     /// What a `LockToken` knows. REQUIRES: the lock is granted.
     [[nodiscard]] kunci::detail::KnownToken known_token() const {
+        KUNCI_ASSERT(granted_at_ < valid_until_);
         return {.valid_until = valid_until_,
                 .taken_until = terms_.taken_until(granted_at_),
                 .traces = {.ttl = terms_.key_ttl()},
@@ -72,6 +76,7 @@ class PlainAcquire {
 
     /// What a `Tenure` starts from. `seed`: as for a `Lease`. REQUIRES: the lock is granted.
     [[nodiscard]] std::pair<Grant, CompactLease> compact_lease(std::uint64_t seed) const {
+        KUNCI_ASSERT(granted_at_ < valid_until_);
         RefreshPlan refreshes{seed};
         refreshes.begin(terms_, granted_at_);
         const std::optional<TimePoint> refresh_at = refreshes.after_success(terms_, sent_at_);
@@ -121,6 +126,7 @@ struct PlainRefresh {
 
     /// REQUIRES: the refresh was granted before `valid_until`.
     [[nodiscard]] CompactLease lease_after() const {
+        KUNCI_ASSERT(sent_at < valid_until);
         const LeaseTerms terms = grant.terms();
         CompactLease lease = lease_before();
         RefreshPlan refreshes{lease.seed(grant)};

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/immortal.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/lease.hpp>
@@ -35,18 +36,21 @@ namespace kunci::protocol {
 /// can be retried.
 class Tenure {
   public:
-    /// REQUIRES: `lease` is held. If this throws, `lease` is unchanged.
+    /// REQUIRES: `lease` was granted, and its release has not begun. If this throws, `lease` is unchanged.
     explicit Tenure(Lease&& lease) : grant_{lease.grant()} {
         if (const auto compact = lease.compact()) {
             compact_ = *compact;
         } else {
             lease_ = std::make_unique<Lease>(std::move(lease));
         }
+        KUNCI_ASSERT(check_invariants());
     }
 
     /// See `PlainAcquire::compact_lease`.
     explicit Tenure(std::pair<Grant, CompactLease>&& lease) noexcept
-        : grant_{std::move(lease.first)}, compact_{lease.second} {}
+        : grant_{std::move(lease.first)}, compact_{lease.second} {
+        KUNCI_ASSERT(check_invariants());
+    }
 
     // ---- interface for the driver --------------------------------------------------------------------
 
@@ -64,6 +68,7 @@ class Tenure {
             return begin_plain_refresh(now, id.value_or(1), time_of_day);
         Lease& lease = expanded();
         lease.mend_clock_steps(time_of_day);
+        KUNCI_ASSERT(check_invariants());
         return lease.next_request(now, busy, id);
     }
 
@@ -78,6 +83,7 @@ class Tenure {
         if (!lease_) return nullptr;
         const Verdict* verdict = lease_->on_outcome(node, id, outcome, now);
         on_time(now);
+        KUNCI_ASSERT(check_invariants());
         const bool in_vain = !is_held() && verdict != nullptr && verdict->answer == Verdict::Answer::yes;
         return in_vain ? nullptr : verdict;
     }
@@ -144,6 +150,7 @@ class Tenure {
             compact_ = *compact;
             lease_ = nullptr;
         }
+        KUNCI_ASSERT(check_invariants());
     }
 
     // ---- operations of the holder --------------------------------------------------------------------
@@ -169,40 +176,50 @@ class Tenure {
     /// Hands the lease to the holder, which releases it with `Lease::release`. Returning it by value lets a
     /// release work without heap memory, unless the key or token is long. Requests in flight are not awaited.
     /// The holder must pass the lease to `end_release`, whatever the result.
-    /// REQUIRES: `end` was called.
     [[nodiscard]] Lease begin_release() {
+        KUNCI_ASSERT(!is_held());
         Lease lease = lease_ ? std::move(*lease_) : Lease{grant_, compact_};
         lease.forget_requests();
         if (was_lost()) lease.give_up_least_hold();
         lease_ = nullptr;
         is_refreshing_ = false;
         is_releasing_ = true;
+        KUNCI_ASSERT(check_invariants());
         return lease;
     }
 
     /// Returns true if the holder may send a `PlainRelease` now. It must then call `end_plain_release`, unless
-    /// it goes on with `begin_release`. REQUIRES: `end` was called.
+    /// it goes on with `begin_release`.
     [[nodiscard]] bool begin_plain_release(TimePoint now) {
+        KUNCI_ASSERT(!is_held());
+        KUNCI_ASSERT(!is_releasing_);
         is_releasing_ =
             !lease_ && !grant_.was_queued && PlainRelease::fits(traces(), grant_.taken_until, now);
+        KUNCI_ASSERT(check_invariants());
         return is_releasing_;
     }
 
     void end_plain_release(bool released) noexcept {
         is_releasing_ = false;
         if (released) release_is_certain_ = cleaned_up_ = true;
+        KUNCI_ASSERT(check_invariants());
     }
 
     void end_release(Lease&& lease) noexcept {
+        KUNCI_ASSERT(is_releasing_);
+        KUNCI_ASSERT(lease.release_has_begun());
         is_releasing_ = false;
         release_is_certain_ = lease.release_is_certain();
         cleaned_up_ |= release_is_certain_ && !lease.owes_a_release(HolderIs::there);
-        if (cleaned_up_) return;
+        // The holder may repeat a failed release even if the background has a copy. Only the lease can then tell
+        // whether the lock was still ours.
+        const bool keeps_lease = !cleaned_up_ || (!release_is_certain_ && !was_lost());
         try {
-            lease_ = std::make_unique<Lease>(std::move(lease));
+            if (keeps_lease) lease_ = std::make_unique<Lease>(std::move(lease));
         } catch (const std::bad_alloc&) {
             cleaned_up_ = true;  // the key expires by its TTL
         }
+        KUNCI_ASSERT(check_invariants());
     }
 
     /// See `Lease::give_up_least_hold`.
@@ -215,6 +232,7 @@ class Tenure {
     void abandon(TimePoint now) noexcept {
         end(now);
         abandoned_ = true;
+        KUNCI_ASSERT(check_invariants());
     }
 
     // ---- jobs for the driver -------------------------------------------------------------------------
@@ -223,6 +241,7 @@ class Tenure {
     [[nodiscard]] bool take_loss() noexcept {
         if (state_ != State::lost) return false;
         state_ = State::reported;
+        KUNCI_ASSERT(check_invariants());
         return true;
     }
 
@@ -253,6 +272,7 @@ class Tenure {
         std::optional<Lease> remains{expanded()};
         if (was_lost()) remains->give_up_least_hold();
         cleaned_up_ = true;
+        KUNCI_ASSERT(check_invariants());
         return remains;
     }
 
@@ -276,8 +296,9 @@ class Tenure {
     /// Whether the holder has nothing left to release.
     [[nodiscard]] bool is_finished() const noexcept { return abandoned_ || release_is_certain_; }
 
-    /// Whether the key may still stand, though the holder has yet to release it. REQUIRES: the tenure is over.
+    /// Whether the key may still stand, though the holder has yet to release it.
     [[nodiscard]] bool may_have_key(TimePoint now) const {
+        KUNCI_ASSERT(!is_held());
         // A refresh without a reply may have come at the very end.
         if (is_finished() || now >= saturating_add(over_since_, grant_.key_ttl())) return false;
         return owes_a_release(HolderIs::gone);
@@ -325,6 +346,7 @@ class Tenure {
         compact_.key.note_unanswered(Verb::refresh);
         compact_.refresh_at = now;
         is_refreshing_ = true;
+        KUNCI_ASSERT(check_invariants());
         return request;
     }
 
@@ -333,6 +355,7 @@ class Tenure {
         const PlainRefresh plain{grant_, certain_until(), compact_.refresh_at};
         if (is_held() && PlainRefresh::is_granted_by(outcome)) {
             compact_ = plain.lease_after();
+            KUNCI_ASSERT(check_invariants());
             return true;
         }
         try {
@@ -342,6 +365,7 @@ class Tenure {
         } catch (const std::bad_alloc&) {
             compact_.refresh_at = saturating_add(now, grant_.terms().refresh_retry_interval());
         }
+        KUNCI_ASSERT(check_invariants());
         return false;
     }
 
@@ -366,15 +390,36 @@ class Tenure {
     void become(State state, TimePoint since) noexcept {
         state_ = state;
         over_since_ = since;
+        KUNCI_ASSERT(check_invariants());
+    }
+
+    [[nodiscard]] bool check_invariants() const {
+        KUNCI_ASSERT(lease_ || compact_.key.is(KeyRecord::KeyState::ours) || !is_held());
+        KUNCI_ASSERT(!lease_ || lease_->try_state() == LeaseTry::granted);
+        KUNCI_ASSERT(!lease_ || !lease_->release_has_begun() || !is_held());
+        KUNCI_ASSERT(!is_held() || over_since_ == (TimePoint::max)());
+        KUNCI_ASSERT(!is_held() || !(abandoned_ || is_releasing_ || release_is_certain_ || cleaned_up_));
+        KUNCI_ASSERT(!is_refreshing_ || compact_.key.may_revive());
+        KUNCI_ASSERT(!is_refreshing_ || !lease_ || !is_held());
+        KUNCI_ASSERT(!is_releasing_ || !(lease_ || is_refreshing_));
+        return true;
     }
 
     Grant grant_;
-    CompactLease compact_{};        // used while lease_ is null
-    std::unique_ptr<Lease> lease_;  // the full state, while it is needed
+    // Used while lease_ is null. Invariant: its key is ours then, if the tenure is held.
+    // It is empty if the lease has never been compact, as on a Redlock.
+    CompactLease compact_{};
+    // The full state, while it is needed. Invariant: it was granted, and is not released while the tenure is held.
+    std::unique_ptr<Lease> lease_;
+    // Invariant: max while the tenure is held.
     TimePoint over_since_ = (TimePoint::max)();
+    // Invariant: while it is `held`, the tenure is not abandoned, being released, released or cleaned up.
     State state_ = State::held;
     bool abandoned_ = false;
-    bool is_refreshing_ = false;  // a `PlainRefresh` is in flight, since `compact_.refresh_at`
+    // A `PlainRefresh` is in flight, since `compact_.refresh_at`.
+    // Invariant: `compact_` counts it as unanswered, and a held tenure has no lease_ meanwhile.
+    bool is_refreshing_ = false;
+    // Invariant: the holder has the only lease meanwhile, so lease_ is null, and no refresh is awaited.
     bool is_releasing_ = false;
     bool release_is_certain_ = false;
     bool cleaned_up_ = false;

@@ -3,6 +3,8 @@
 #include <kunci/clock.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/algo.hpp>
+#include <kunci/detail/assert.hpp>
+#include <kunci/detail/is_locked.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/owed_releases.hpp>
@@ -189,8 +191,9 @@ class BackgroundReleaser final {
         return true;
     }
 
-    /// `failed_on`: where the release of `lease` has just failed. REQUIRES: `mutex_` is held.
+    /// `failed_on`: where the release of `lease` has just failed.
     void tell_followers(const protocol::Lease& lease, NodeSet failed_on) {
+        KUNCI_ASSERT(is_locked(mutex_));
         for (Follower* each = followers_; each != nullptr; each = each->next_) {
             if (each->key_ != lease.key().view()) continue;
             each->has_failed_ |= each->batches_ < batches_ && each->nodes_.meets(failed_on);
@@ -198,8 +201,9 @@ class BackgroundReleaser final {
         }
     }
 
-    /// After a last round, the keys are left to expire. REQUIRES: `mutex_` is held.
+    /// After a last round, the keys are left to expire.
     void become_idle() noexcept {
+        KUNCI_ASSERT(is_locked(mutex_));
         owed_.finish_all();
         queue_.start_anew();
         stopped_at_.reset();

@@ -4,6 +4,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/this_thread.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/time.hpp>
@@ -148,7 +149,10 @@ class Pump : public Waker {
         deliver_(machine_, node, id, outcome, now);
     }
     /// REQUIRES: a request of the machine asks for a recall.
-    [[nodiscard]] Command recall_command() const { return recall_(machine_); }
+    [[nodiscard]] Command recall_command() const {
+        KUNCI_ASSERT(recall_ != nullptr);
+        return recall_(machine_);
+    }
 
     std::uint32_t in_flight_ = 0;
 

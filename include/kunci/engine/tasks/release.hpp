@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
@@ -38,7 +39,10 @@ class Release {
     }
 
     /// REQUIRES: the task has ended.
-    [[nodiscard]] protocol::Result& result() { return result_; }
+    [[nodiscard]] protocol::Result& result() {
+        KUNCI_ASSERT(!pump_.has_requests());
+        return result_;
+    }
 
   protected:
     /// `is_plain`: whether `plain` may be sent. Its strings and the references must outlive the task.

@@ -69,7 +69,7 @@ class Subscriber {
     /// REQUIRES: no listener is left.
     ~Subscriber() = default;
 
-    /// REQUIRES: `mutex_` is held.
+    /// REQUIRES: `mutex_` is held, if a thread runs the plan. The loop needs none: its listeners run on it, too.
     [[nodiscard]] Step next_step() {
         note_new_server();
         const Step step = plan_.next(now());

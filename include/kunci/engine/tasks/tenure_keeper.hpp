@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/small_mutex.hpp>
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/events.hpp>
@@ -87,8 +88,9 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
     TenureKeeper(Source&& source, TimePoint now) : acquired_at_{now}, tenure_{std::forward<Source>(source)} {}
 
     /// Has the lease watched and refreshed. Throws if memory or threads run out.
-    /// REQUIRES: `self` points to this keeper, and the caller keeps another reference.
     void keep(std::shared_ptr<TenureKeeper> self) {
+        KUNCI_ASSERT(self.get() == this);
+        KUNCI_ASSERT(self.use_count() > 1);  // the caller keeps another reference
         Client& client = this->client();
         const auto [refresh_at, watch_at] = first_polls(*tenure());
         client.loss_timer().add(self, watch_at);

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/known_token.hpp>
 #include <kunci/engine/protocol/lease.hpp>
@@ -31,6 +32,7 @@ class TokenRefresh {
 
     /// REQUIRES: the task has ended.
     [[nodiscard]] protocol::Result result() const {
+        KUNCI_ASSERT(!lease_ || !lease_->has_requests());
         return lease_ ? protocol::result_of_refresh(*lease_, client_.address_of()) : protocol::Result{};
     }
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/interface/several_keys.hpp>
 #include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/tasks/acquire.hpp>
@@ -55,6 +56,7 @@ class TryBatch {
 
     /// For a caller that has left without waiting. REQUIRES: `advance` has not ended.
     void notify_cancelled(Client& client) const noexcept {
+        KUNCI_ASSERT(!tries_.empty());
         client.notify(protocol::event_of_failed_acquire(tries_.front().key.view(), {.code = Errc::cancelled},
                                                         client.clock.now() - policy_.started));
     }

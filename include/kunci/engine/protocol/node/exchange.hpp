@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/error.hpp>
 #include <kunci/scripts/script.hpp>
@@ -17,8 +18,8 @@ namespace kunci::protocol {
 /// One request to one node and its outcome: the request in flight, or else the last one.
 class Exchange {
   public:
-    /// REQUIRES: `id` is at least 1.
     void begin(std::uint64_t id, Verb verb, TimePoint now, Deadline deadline) {
+        KUNCI_ASSERT(id >= 1);
         awaited_ = id;
         verb_ = verb;
         sent_at_ = now;

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/command.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/fencing_token.hpp>
@@ -31,9 +32,10 @@ class FencingClaim {
         if (!proposal_) proposal_ = (now.time_since_epoch() + time_of_day_) / std::chrono::microseconds{1};
     }
 
-    /// The claim to send. `tolerance`: see `Vote::fencing_tolerance`. REQUIRES: `propose` was called.
+    /// The claim to send. `tolerance`: see `Vote::fencing_tolerance`.
     [[nodiscard]] Command command(const LockCommands& commands, scripts::Form form, Duration ttl,
                                   Duration tolerance) const {
+        KUNCI_ASSERT(proposal_.has_value());
         // Once a number is chosen, every node gets it, even a node that has lost the key meanwhile.
         if (number_ != 0) return commands.fenced_claim(form, ttl, number_, std::nullopt);
         return commands.fenced_claim(form, ttl, *proposal_, tolerance);

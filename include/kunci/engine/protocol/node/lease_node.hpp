@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/protocol/node/exchange.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
@@ -124,8 +125,11 @@ struct LeaseNode {
         return !exchange.in_flight() && exchange.said(Verdict::Answer::yes);
     }
 
-    /// Whether a release found no key of ours here, or was not needed. REQUIRES: answered().
-    [[nodiscard]] bool lacked_the_key() const { return !key.touched() || exchange.said(Verdict::Answer::no); }
+    /// Whether a release found no key of ours here, or was not needed.
+    [[nodiscard]] bool lacked_the_key() const {
+        KUNCI_ASSERT(answered());
+        return !key.touched() || exchange.said(Verdict::Answer::no);
+    }
 
     /// Whether the key may be there, and the node has yet to answer the release.
     [[nodiscard]] bool is_unreleased() const { return key.may_exist() && !answered() && !pace.echoing(); }
@@ -137,8 +141,10 @@ struct LeaseNode {
 
     /// Raises the time until which the key is certainly ours. The server starts the TTL after we sent the
     /// request, so counting from before we sent it is safe.
-    /// REQUIRES: the last acquire or refresh succeeded.
-    void extend(Duration validity) { key.make_certain_until(saturating_add(exchange.sent_at(), validity)); }
+    void extend(Duration validity) {
+        KUNCI_ASSERT(exchange.said(Verdict::Answer::yes) && exchange.verb() != Verb::release);
+        key.make_certain_until(saturating_add(exchange.sent_at(), validity));
+    }
 
     /// Records that a command with an unknown outcome may still be executed. If a retry of such a command
     /// cannot reach the server, its error becomes `maybe_executed`: the earlier attempt is still in doubt.

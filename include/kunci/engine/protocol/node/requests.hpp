@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/command.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
@@ -69,7 +70,7 @@ struct SharedTerms {
 };
 
 /// Builds the commands that acquire, refresh and release a lock. The token says whether the lock is shared.
-/// REQUIRES: every duration is whole milliseconds, at least one.
+/// A `ttl` or a `keep_for` is whole milliseconds, at least one. Other times are rounded down.
 class LockCommands {
   public:
     /// REQUIRES: the strings behind `key` and `token` outlive this.
@@ -78,6 +79,7 @@ class LockCommands {
     /// `SET key token NX EX seconds`, with `PX milliseconds` where the TTL is not whole seconds.
     /// It is flattened, because a lone lock runs it, and g++ stops inlining in a unit as large as the engine.
     [[nodiscard, gnu::flatten]] Command set(Duration ttl) const {
+        KUNCI_ASSERT(is_whole_ms(ttl));
         Command command = Command::formatted("$3\r\nSET\r\n", 1);
         command.set_grant_test(&grants_set).add_key(key_).add(token_);
         if (ttl % std::chrono::seconds{1} == Duration::zero()) {
@@ -89,6 +91,7 @@ class LockCommands {
     }
 
     [[nodiscard]] Command claim(scripts::Form form, Duration ttl) const {
+        KUNCI_ASSERT(is_whole_ms(ttl));
         Command command = call(scripts::claim, form);
         command.set_grant_test(&grants_claim).add(in_ms(ttl));
         return command;
@@ -98,6 +101,7 @@ class LockCommands {
     /// server first clamps `least` to within `most_off` of its own time since 1970.
     [[nodiscard]] Command fenced_claim(scripts::Form form, Duration ttl, std::integral auto least,
                                        std::optional<Duration> most_off) const {
+        KUNCI_ASSERT(is_whole_ms(ttl));
         Command command = scripts::call(scripts::fenced_claim, form);
         command.add_key(key_).add_key(kunci::detail::fencing_counter(key_).view());
         command.set_grant_test(&grants_claim).add(token_).add(in_ms(ttl)).add(least);
@@ -106,6 +110,7 @@ class LockCommands {
     }
 
     [[nodiscard]] Command shared_claim(scripts::Form form, Duration ttl, const SharedTerms& terms) const {
+        KUNCI_ASSERT(is_whole_ms(ttl));
         const bool with_queue = terms.manner != Manner::ignores_queue;
         Command command =
             scripts::call(scripts::shared_claim, form, (with_queue ? 4 : 1) + (terms.is_fenced ? 1 : 0));
@@ -121,6 +126,7 @@ class LockCommands {
     }
 
     [[nodiscard]] Command next_number(scripts::Form form, Duration ttl) const {
+        KUNCI_ASSERT(is_whole_ms(ttl));
         Command command = scripts::call(scripts::next_number, form);
         command.set_grant_test(&is_sound_number)
             .add_key(kunci::detail::fencing_counter(key_).view())
@@ -132,6 +138,7 @@ class LockCommands {
     /// a server clock that was set back. `has_one_ttl`: see `LeaseTerms`.
     [[nodiscard]] Command refresh(scripts::Form form, Duration ttl, std::optional<Duration> expected_end,
                                   bool has_one_ttl = true) const {
+        KUNCI_ASSERT(is_whole_ms(ttl));
         Command command = call(is_shared() ? scripts::shared_refresh : scripts::refresh, form);
         command.set_grant_test(&grants_refresh).add(in_ms(ttl));
         if (expected_end && !is_shared()) command.add(in_ms(*expected_end));
@@ -142,6 +149,7 @@ class LockCommands {
 
     /// `keep_for`: leaves the key taken for that long, instead of deleting it.
     [[nodiscard]] Command release(scripts::Form form, std::optional<Duration> keep_for) const {
+        KUNCI_ASSERT(!keep_for || is_whole_ms(*keep_for));
         Command command = call(is_shared() ? scripts::shared_release : scripts::release, form);
         if (keep_for) command.add(in_ms(*keep_for));
         command.make_urgent();
@@ -189,6 +197,11 @@ class LockCommands {
     static constexpr std::size_t longest_key_with_queue = 4096;
 
     [[nodiscard]] static std::int64_t in_ms(Duration time) { return time / std::chrono::milliseconds{1}; }
+
+    /// A fraction would be cut off, and the key would then expire before the lease.
+    [[nodiscard]] static bool is_whole_ms(Duration time) {
+        return time > Duration::zero() && time % std::chrono::milliseconds{1} == Duration::zero();
+    }
 
     [[nodiscard]] bool is_shared() const { return kunci::detail::is_shared(token_); }
 

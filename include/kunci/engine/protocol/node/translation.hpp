@@ -5,6 +5,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/protocol/node/dialect.hpp>
 #include <kunci/engine/protocol/node/script_errors.hpp>
 #include <kunci/engine/protocol/node/server_facts.hpp>
@@ -67,8 +68,9 @@ class OwnCommands {
         return reply.integer() == 1 || grants_set(reply);
     }
 
-    /// Deletes the key if it holds the token. REQUIRES: `means` is neither `script` nor `cas`.
+    /// Deletes the key if it holds the token.
     [[nodiscard]] Command remove(Means means) const {
+        KUNCI_ASSERT(means != Means::script && means != Means::cas);
         if (means == Means::set_ifeq) return set_if_equal("released").add("PXAT").add(1);  // in 1970
         Command command{means == Means::delex ? "DELEX" : means == Means::delifeq ? "DELIFEQ" : "CAD"};
         command.add_key(key_);
@@ -78,8 +80,8 @@ class OwnCommands {
     }
 
     /// Sets value and TTL if the key holds the token. Unlike the scripts, it may shorten the TTL.
-    /// REQUIRES: `means` is `set_ifeq` or `cas`.
     [[nodiscard]] Command replace(Means means, std::string_view value, std::string_view ttl_in_ms) const {
+        KUNCI_ASSERT(means == Means::set_ifeq || means == Means::cas);
         Command command =
             means == Means::cas ? Command{"CAS"}.add_key(key_).add(token_).add(value) : set_if_equal(value);
         command.add("PX").add(ttl_in_ms);

@@ -2,6 +2,7 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/small_bytes.hpp>
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/scripts/queue_functions.hpp>
@@ -29,7 +30,9 @@ struct QueueMessage {
 class Channel {
   public:
     /// REQUIRES: `random_digits` begins with 16 random hexadecimal digits.
-    explicit Channel(std::string_view random_digits) : id_{random_digits.substr(0, digits)} {}
+    explicit Channel(std::string_view random_digits) : id_{random_digits.substr(0, digits)} {
+        KUNCI_ASSERT(id_.view().size() == digits);
+    }
     Channel() = default;
 
     [[nodiscard]] bool empty() const { return id_.view().empty(); }

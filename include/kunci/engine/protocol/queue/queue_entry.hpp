@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/small_bytes.hpp>
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/node/queue_reply.hpp>
@@ -99,8 +100,10 @@ class QueueEntry {
     [[nodiscard]] bool has_turn() const { return has_turn_ && state_ == State::present; }
     /// Whether the subscription is another than at the last poll.
     [[nodiscard]] bool has_other_session() const { return news_->session != session_; }
-    /// REQUIRES: exists().
-    [[nodiscard]] NodeIndex node() const { return node_; }
+    [[nodiscard]] NodeIndex node() const {
+        KUNCI_ASSERT(exists());
+        return node_;
+    }
     [[nodiscard]] std::string_view name() const { return name_.view(); }
     [[nodiscard]] bool tells() const { return kunci::detail::tells_release(token_.view()); }
 
@@ -121,8 +124,8 @@ class QueueEntry {
     void note_turn() { has_turn_ = true; }
 
     /// Returns the token. It has one user at a time, because a claim succeeds for each that has it.
-    /// REQUIRES: the entry is present.
     [[nodiscard]] std::string_view lend() {
+        KUNCI_ASSERT(state_ == State::present);
         if (std::exchange(has_turn_, false)) session_ = 0;
         state_ = State::lent;
         pace.rank = 0;
@@ -131,8 +134,9 @@ class QueueEntry {
     /// REQUIRES: no key has the token, and no command can still give it one.
     void take_back() noexcept { state_ = State::present; }
 
-    /// `terms` has the times. REQUIRES: is_queued().
+    /// `terms` has the times.
     [[nodiscard]] QueuePoll begin_poll(QueueTerms terms) {
+        KUNCI_ASSERT(is_queued());
         master_may_be_new_ |= sees_whole_lock_ && session_ != 0 && has_other_session();
         // Only an entry that has listened since its last poll can miss a message.
         if (std::exchange(session_, news_->session) == 0 && waited_at_) waited_at_ = (TimePoint::min)();

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/detail/algo.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
 #include <kunci/engine/protocol/node/lease_states.hpp>
@@ -11,7 +12,6 @@
 
 #include <algorithm>
 #include <array>
-#include <cassert>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -39,7 +39,7 @@ inline constexpr std::size_t most_nodes = kunci::detail::NodeSet::capacity - 1;
 
 /// Until when a quorum of nodes certainly holds our token: the quorum-th largest of the nodes' times.
 [[nodiscard]] inline TimePoint certain_until(const LeaseNodes& nodes, std::size_t quorum) {
-    assert(nodes.size() <= most_nodes);
+    KUNCI_ASSERT(nodes.size() <= most_nodes);
     std::array<TimePoint, most_nodes> instants;
     auto end = instants.begin();
     for (const LeaseNode& node : nodes) *end++ = node.key.certain_until();

@@ -2,6 +2,7 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/jitter.hpp>
 #include <kunci/detail/small_bytes.hpp>
 #include <kunci/detail/token_kind.hpp>
@@ -61,10 +62,11 @@ class Caller {
     };
 
     /// `owed_on`: the nodes where the client's own keys may be in the way of the first try.
-    /// REQUIRES: `lease` is idle. It and `owner` outlive this.
+    /// REQUIRES: `lease` and `owner` outlive this.
     Caller(Owner& owner, Lease& lease, RetryPolicy policy, std::uint64_t seed,
            kunci::detail::NodeSet owed_on = {})
         : owner_{owner}, lease_{lease}, policy_{policy}, jitter_{seed}, owed_on_{owed_on} {
+        KUNCI_ASSERT(lease.phase() == LeasePhase::idle);
         if (terms().hand_off && !lease.tries_in_rounds() &&
             policy.wait_timeout >= 2 * RetryPolicy::shortest_first_try)
             lease.leave_gaps_to_others();

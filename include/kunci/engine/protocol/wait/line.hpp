@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/jitter.hpp>
 #include <kunci/detail/token_kind.hpp>
 #include <kunci/engine/protocol/lease.hpp>
@@ -53,8 +54,9 @@ class Line {
 
     // ---- for the callers -------------------------------------------------------------------------------
 
-    /// Takes in a caller that has sent nothing, unless it must try first. REQUIRES: `recent`, or the line has callers.
+    /// Takes in a caller that has sent nothing, unless it must try first.
     void enter(Caller& caller, const std::optional<RecentQueue>& recent, TimePoint now) {
+        KUNCI_ASSERT(recent || !empty());
         const RetryPolicy& policy = caller.policy_;
         const bool goes_first = recent && recent->ticket == first_ticket;
         if (recent && entry_.ticket == 0) entry_.ticket = recent->ticket;

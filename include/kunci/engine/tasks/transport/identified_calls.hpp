@@ -5,6 +5,7 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/algo.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/quorum/server_identities.hpp>
 #include <kunci/engine/tasks/transport/addresses.hpp>
@@ -40,9 +41,11 @@ struct SharedIdentities {
 /// For use by one thread, except for `wake()`.
 class IdentifiedCalls final : public Transport::Calls {
   public:
-    /// All arguments must outlive this object. REQUIRES: `nodes.can_submit()`.
+    /// All arguments must outlive this object.
     IdentifiedCalls(Transport& nodes, SharedIdentities& shared, const Clock& clock)
-        : nodes_{nodes}, shared_{shared}, clock_{clock} {}
+        : nodes_{nodes}, shared_{shared}, clock_{clock} {
+        KUNCI_ASSERT(nodes.can_submit());
+    }
 
     void submit(protocol::NodeIndex node, const Command& command, Deadline deadline,
                 std::uint64_t tag) override {

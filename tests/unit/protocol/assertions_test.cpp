@@ -1,0 +1,114 @@
+// A deliberate misuse must stop the program, and the message must name the file and the condition.
+#include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/release_queue.hpp>
+#include <kunci/engine/protocol/tenure.hpp>
+
+#include "support/lease_script.hpp"
+
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <list>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#ifdef KUNCI_ASSERTIONS
+
+namespace kunci::protocol::assertions_test {
+
+using namespace std::chrono_literals;
+using test::LeaseScript;
+
+/// A regular expression for the message of an assertion whose condition begins with `condition`.
+std::string failure_in(const std::string& file, std::string_view condition) {
+    std::string pattern = file + ":[0-9]+: kunci: assertion failed in [A-Za-z_]+: ";
+    for (const char c : condition) {
+        if (std::string_view{"()|.*+"}.find(c) != std::string_view::npos) pattern += '\\';
+        pattern += c;
+    }
+    return pattern;
+}
+
+class AssertionsDeathTest : public ::testing::Test {
+  protected:
+    // Other tests of the same program may have left threads, which a plain fork would not survive.
+    AssertionsDeathTest() { GTEST_FLAG_SET(death_test_style, "threadsafe"); }
+
+    Tenure held_tenure() {
+        script_.acquire();
+        return Tenure{std::move(script_.lease)};
+    }
+
+    LeaseScript script_;
+};
+
+TEST_F(AssertionsDeathTest, a_lease_begins_no_try_while_one_is_pending) {
+    script_.lease.begin(TimePoint::max(), false);
+    EXPECT_DEATH(
+        script_.lease.begin(TimePoint::max(), false),
+        failure_in("lease.hpp",
+                   "phase_ == Phase::idle || (phase_ == Phase::acquiring && try_state_ != Try::pending)"));
+}
+
+TEST_F(AssertionsDeathTest, a_held_lease_gets_no_new_token) {
+    script_.acquire();
+    EXPECT_DEATH(script_.lease.renew("other"),
+                 failure_in("lease.hpp", "phase_ == Phase::idle || phase_ == Phase::acquiring"));
+}
+
+TEST_F(AssertionsDeathTest, a_lease_is_not_held_without_a_certain_key) {
+    script_.acquire();
+    CompactLease compact = script_.lease.compact().value();
+    compact.key.give_up_certainty();
+    EXPECT_DEATH(static_cast<void>(Lease(script_.lease.grant(), compact)),
+                 failure_in("lease.hpp", "phase_ != Phase::held || certain_nodes >= terms_.quorum()"));
+}
+
+TEST_F(AssertionsDeathTest, a_tenure_needs_a_granted_lease) {
+    EXPECT_DEATH(static_cast<void>(Tenure{std::move(script_.lease)}),
+                 failure_in("lease.hpp", "try_state_ == Try::granted"));
+}
+
+TEST_F(AssertionsDeathTest, a_tenure_is_not_released_before_its_end) {
+    Tenure tenure = held_tenure();
+    EXPECT_DEATH(static_cast<void>(tenure.begin_release()), failure_in("tenure.hpp", "!is_held()"));
+}
+
+TEST_F(AssertionsDeathTest, a_tenure_has_one_release_at_a_time) {
+    Tenure tenure = held_tenure();
+    tenure.end(script_.now);
+    ASSERT_TRUE(tenure.begin_plain_release(script_.now));
+    EXPECT_DEATH(static_cast<void>(tenure.begin_plain_release(script_.now)),
+                 failure_in("tenure.hpp", "!is_releasing_"));
+}
+
+TEST_F(AssertionsDeathTest, a_held_tenure_does_not_count_as_released) {
+    Tenure tenure = held_tenure();
+    EXPECT_DEATH(tenure.end_plain_release(true), failure_in("tenure.hpp", "!is_held() || !(abandoned_"));
+}
+
+TEST_F(AssertionsDeathTest, a_release_queue_needs_a_limited_timeout) {
+    EXPECT_DEATH(
+        static_cast<void>(ReleaseQueue(1, 1h)),
+        failure_in("release_queue.hpp", "operation_timeout == background_timeout(operation_timeout)"));
+}
+
+TEST_F(AssertionsDeathTest, a_release_queue_takes_no_held_lease) {
+    script_.acquire();
+    ReleaseQueue queue{1, 1s};
+    EXPECT_DEATH(static_cast<void>(queue.begin_batch({script_.lease}, script_.now)),
+                 failure_in("release_queue.hpp", "algo::all_of(added, is_releasing)"));
+}
+
+TEST_F(AssertionsDeathTest, a_release_queue_of_a_redlock_takes_no_lease_of_one_server) {
+    script_.acquire();
+    script_.lease.release(script_.now, script_.now + 1s, true);
+    ReleaseQueue queue{3, 1s};
+    EXPECT_DEATH(static_cast<void>(queue.begin_batch({script_.lease}, script_.now)),
+                 failure_in("release_queue.hpp", "(next_->terms().nodes == 1) == is_one_server_"));
+}
+
+}  // namespace kunci::protocol::assertions_test
+
+#endif
