@@ -2,6 +2,8 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/algo.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/os/tcp.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
@@ -84,28 +86,37 @@ class Pipeline {
         }
         used_at_ = now;
         last_batch_ = 0;
+        KUNCI_ASSERT(check_invariants());
     }
 
     /// Appends the call's command. Changes nothing if it throws.
     void add(PendingCall& call) {
+        KUNCI_ASSERT(!retired);
+        KUNCI_ASSERT(call.pipeline() == nullptr);
         call.command().offered_digest() == nullptr ? append(call.command(), &call) : append_script(call);
         ++awaited_;
         ++last_batch_;
         call.enter(*this, first_number_ + pending_.size() - 1,
                    maybe_dead_ ? wait_on_idle_link(used_at_, call.limit().deadline()) : (Deadline::max)());
+        KUNCI_ASSERT(check_invariants());
     }
 
     /// Appends a command whose reply is discarded.
-    void add(const Command& command) { append(command, nullptr); }
+    void add(const Command& command) {
+        append(command, nullptr);
+        KUNCI_ASSERT(check_invariants());
+    }
 
     /// Stops waiting for the call's reply. The reply is discarded when it arrives.
     void abandon(PendingCall& call) noexcept {
+        KUNCI_ASSERT(call.pipeline() == this && is_awaited(call));
         if (call.is_held()) {
             replica_wait_.abandon(call);
         } else {
             pending_[call.number() - first_number_].call = nullptr;
         }
         --awaited_;
+        KUNCI_ASSERT(check_invariants());
     }
 
     /// The number of commands without a reply, and the number of callers that wait on this pipeline.
@@ -129,6 +140,7 @@ class Pipeline {
 
     /// Removes the oldest command in flight. Returns its call, or null if no caller waits for the reply.
     [[nodiscard]] PendingCall* take_first() noexcept {
+        KUNCI_ASSERT(in_flight() != 0);
         PendingCall* call = pending_[answered_].call;
         if (call != nullptr) --awaited_;
         if (++answered_ == pending_.size()) {
@@ -137,17 +149,22 @@ class Pipeline {
         } else {
             compact();
         }
+        KUNCI_ASSERT(check_invariants());
         return call;
     }
 
     /// Whether any byte of the oldest command in flight may have been sent.
-    [[nodiscard]] bool has_sent_first() const noexcept { return pending_[answered_].begins_at < sent_; }
+    [[nodiscard]] bool has_sent_first() const noexcept {
+        KUNCI_ASSERT(in_flight() != 0);
+        return pending_[answered_].begins_at < sent_;
+    }
 
     // ---- waiting for replicas; see `ReplicaWait` -------------------------------------------------------
 
     /// Call it before `add()`, for a command that may grant a lock.
     void note_grant(const PendingCall& call) {
         replica_wait_.note_grant(call.limit().deadline(), in_flight());
+        KUNCI_ASSERT(check_invariants());
     }
 
     /// Appends a WAIT if one is due. Without memory the pipeline breaks, because no grant may count.
@@ -161,6 +178,7 @@ class Pipeline {
         } catch (const std::bad_alloc&) {
             broken_ = true;
         }
+        KUNCI_ASSERT(check_invariants());
     }
 
     /// Whether the oldest command in flight is the WAIT.
@@ -170,9 +188,11 @@ class Pipeline {
 
     /// Holds a call from `take_first()` until `settle_held()`.
     void hold(PendingCall& call, Reply&& reply) {
+        KUNCI_ASSERT(call.pipeline() == this && !is_awaited(call));
         replica_wait_.hold(call);
         call.hold(std::move(reply), number);
         ++awaited_;
+        KUNCI_ASSERT(check_invariants());
     }
 
     /// Ends the WAIT. Settles the held calls with `fault`, or with their replies if it is null.
@@ -181,6 +201,7 @@ class Pipeline {
         for (PendingCall* each : replica_wait_.held())
             fault != nullptr ? each->settle(*fault, lock) : each->confirm(lock);
         replica_wait_.end();
+        KUNCI_ASSERT(check_invariants());
     }
 
     // ---- health ---------------------------------------------------------------------------------------
@@ -196,6 +217,7 @@ class Pipeline {
     void note_poll(TimePoint now) noexcept {
         suspect = false;
         polled_at_ = now;
+        KUNCI_ASSERT(check_invariants());
     }
 
     /// Whether the network may have dropped the link: it has been idle, and the server has not replied since.
@@ -226,14 +248,20 @@ class Pipeline {
     void drop_abandoned() const noexcept {
         if (has_abandoned()) os::limit_retransmitting(session_->fd(), std::chrono::milliseconds{1});
     }
-    void note_missed_deadline(TimePoint now) noexcept { missed_deadline_at_ = now; }
+    void note_missed_deadline(TimePoint now) noexcept {
+        missed_deadline_at_ = now;
+        KUNCI_ASSERT(check_invariants());
+    }
 
     // ---- sending --------------------------------------------------------------------------------------
 
     [[nodiscard]] bool has_unsent() const noexcept { return unsent_ || !fresh_.empty(); }
     /// Whether the last write filled the socket's buffer, and no thread has seen room since.
     [[nodiscard]] bool is_blocked() const noexcept { return blocked_; }
-    void note_room() noexcept { blocked_ = false; }
+    void note_room() noexcept {
+        blocked_ = false;
+        KUNCI_ASSERT(check_invariants());
+    }
     /// Whether the stream is unusable. Either nothing more can be sent, or the position in the stream is
     /// unknown: an exception or a cancellation interrupted a thread in `send()` or `receive()`.
     [[nodiscard]] bool is_broken() const noexcept {
@@ -250,13 +278,17 @@ class Pipeline {
     /// Whether `can_send()` holds and there are unsent bytes.
     [[nodiscard]] bool should_send() const noexcept { return has_unsent() && can_send(); }
     /// Stops all sending, even of commands that were already added.
-    void mark_broken() noexcept { broken_ = true; }
+    void mark_broken() noexcept {
+        broken_ = true;
+        KUNCI_ASSERT(check_invariants());
+    }
 
     /// Ends the session because its server is no longer the master. Wakes the reader. No further reply counts,
     /// even if it has arrived.
     void cut() noexcept {
         broken_ = is_cut_ = true;
         session_->shut_down();
+        KUNCI_ASSERT(check_invariants());
     }
 
     /// Prepares the bytes for `send()`.
@@ -267,6 +299,7 @@ class Pipeline {
             at_ = 0;
         }
         sent_ = accepted_ - fresh_.size();  // an upper bound, until note_sent()
+        KUNCI_ASSERT(check_invariants());
     }
     [[nodiscard]] IoResult send() {
         sending_ = true;
@@ -289,6 +322,7 @@ class Pipeline {
             std::string{}.swap(out_);  // an assignment would keep the capacity
             at_ = 0;
         }
+        KUNCI_ASSERT(check_invariants());
     }
 
     // ---- receiving ------------------------------------------------------------------------------------
@@ -329,6 +363,7 @@ class Pipeline {
         for (std::size_t i = answered_; i < pending_.size(); ++i) {
             if (pending_[i].call != nullptr) pending_[i].call->clear_reply_deadline();
         }
+        KUNCI_ASSERT(check_invariants());
     }
 
   private:
@@ -340,6 +375,38 @@ class Pipeline {
     /// A send buffer with a larger capacity is freed once it has been sent.
     static constexpr std::size_t most_kept = 1U << 16U;
     static constexpr const char* cut_short = "a thread was stopped while it used the connection";
+
+    /// Takes constant time, so it looks only at the oldest and the newest command in flight. It reads nothing that
+    /// the writer or the reader owns, because they work without the mutex.
+    [[nodiscard]] bool check_invariants() const noexcept {
+        KUNCI_ASSERT(pending_.empty() ? answered_ == 0 : answered_ < pending_.size());
+        KUNCI_ASSERT(pending_.empty() || (is_consistent(answered_) && is_consistent(pending_.size() - 1)));
+        KUNCI_ASSERT(awaited_ >= replica_wait_.held().size());
+        KUNCI_ASSERT(awaited_ - replica_wait_.held().size() <= in_flight());
+        if (const std::optional<std::uint64_t> wait = replica_wait_.number()) {
+            KUNCI_ASSERT(*wait < first_number_ + pending_.size());
+            KUNCI_ASSERT(*wait < first_number_ + answered_ ||
+                         pending_[*wait - first_number_].call == nullptr);
+        }
+        KUNCI_ASSERT(sent_ + fresh_.size() <= accepted_);
+        KUNCI_ASSERT(!blocked_ || unsent_);
+        KUNCI_ASSERT(!is_cut_ || broken_);
+        return true;
+    }
+
+    [[nodiscard]] bool is_consistent(std::size_t index) const noexcept {
+        const PendingReply& entry = pending_[index];
+        if (entry.begins_at >= accepted_) return false;
+        return entry.call == nullptr ||
+               (entry.call->pipeline() == this && entry.call->number() == first_number_ + index);
+    }
+
+    /// Whether `awaited_` counts the call.
+    [[nodiscard]] bool is_awaited(const PendingCall& call) const noexcept {
+        if (call.is_held()) return algo::contains(replica_wait_.held(), &call);
+        const std::uint64_t index = call.number() - first_number_;
+        return index >= answered_ && index < pending_.size() && pending_[index].call == &call;
+    }
 
     /// Whether a command is in flight for whose reply no caller waits. A WAIT does not count.
     [[nodiscard]] bool has_abandoned() const noexcept {
@@ -415,22 +482,28 @@ class Pipeline {
     TimePoint quiet_since_;    // start of the server's silence; may be too early if nothing is in flight
     bool maybe_dead_ = false;  // the link was idle, and the server has not replied since
 
-    std::vector<PendingReply> pending_;  // in command order; the first answered_ entries have their reply
+    // In command order. The first answered_ entries have their reply, and the others are in flight.
+    // Invariant: an entry in flight begins before accepted_. Its call, if any, names this pipeline and that entry.
+    std::vector<PendingReply> pending_;
+    // Invariant: less than pending_.size(), or both are 0. The last reply clears the list.
     std::size_t answered_ = 0;
     std::uint64_t first_number_ = 0;  // the sequence number of pending_[0]
+    // Invariant: the number of held calls, plus the number of entries in flight that have a call.
     std::size_t awaited_ = 0;
     std::size_t last_batch_ = 0;  // the number of calls added since the last open()
+    // Invariant: its WAIT, if any, has been added, and has no call.
     ReplicaWait replica_wait_;
 
     std::string fresh_;           // added, but not yet loaded for send()
     std::uint64_t accepted_ = 0;  // total bytes added
-    std::uint64_t sent_ = 0;      // total bytes that may have been sent
-    std::string out_;             // owned by the writer, as is at_
+    // Total bytes that may have been sent. Invariant: at most accepted_ - fresh_.size().
+    std::uint64_t sent_ = 0;
+    std::string out_;  // owned by the writer, as is at_
     std::size_t at_ = 0;
-    bool unsent_ = false;
-    bool blocked_ = false;
+    bool unsent_ = false;   // the last send() has left a part of out_
+    bool blocked_ = false;  // Invariant: implies unsent_.
     bool broken_ = false;
-    bool is_cut_ = false;
+    bool is_cut_ = false;   // Invariant: implies broken_.
     bool sending_ = false;  // owned by the writer
     std::string write_error_;
 
