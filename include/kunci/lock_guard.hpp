@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/interface/engine.hpp>
 #include <kunci/error.hpp>
 #include <kunci/fencing_token.hpp>
@@ -100,7 +101,10 @@ class LockGuard {
     /// Returns this tenure as a `LockToken`. The token contains the secret, but does not keep the lock alive.
     ///
     /// REQUIRES: the guard was not moved from.
-    [[nodiscard]] LockToken token() const { return tenure_->token(); }
+    [[nodiscard]] LockToken token() const {
+        KUNCI_ASSERT(tenure_ != nullptr);
+        return tenure_->token();
+    }
 
     /// Releases the lock now. Returns true if it was held until now. Returns false if it had expired, had
     /// been taken over, or was already released. Throws an `Error` if the result is unknown or the server
@@ -122,8 +126,9 @@ class LockGuard {
 
     explicit LockGuard(std::shared_ptr<detail::HeldLock> tenure) : tenure_{std::move(tenure)} {}
 
-    /// Releases a lock that was never used, ignoring `hold_at_least`. REQUIRES: the guard was not moved from.
+    /// Releases a lock that was never used, ignoring `hold_at_least`.
     void withdraw() noexcept {
+        KUNCI_ASSERT(tenure_ != nullptr);
         abandon({.is_used = false});
         tenure_.reset();
     }

@@ -1,15 +1,16 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/small_bytes.hpp>
 
 #include <array>
-#include <cassert>
 #include <charconv>
 #include <concepts>
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
 #include <string_view>
+#include <system_error>
 #include <utility>
 
 namespace kunci {
@@ -69,6 +70,7 @@ class Command {
     /// Appends `count` arguments that are already in wire format, such as the constant `"$2\r\nNX\r\n"`.
     /// REQUIRES: `arguments` is well-formed, and the total does not exceed `capacity`.
     Command& add_formatted(std::string_view arguments, std::size_t count) {
+        KUNCI_ASSERT(is_well_formed(arguments, count));
         wire_.append(arguments);
         count_up(count);
         return *this;
@@ -118,7 +120,7 @@ class Command {
     /// Returns the argument at `index`, in linear time. The view is valid until the command is changed, moved
     /// or destroyed. REQUIRES: `index` is less than `size()`.
     [[nodiscard]] std::string_view operator[](std::size_t index) const noexcept {
-        assert(index < count_);
+        KUNCI_ASSERT(index < count_);
         std::string_view rest = body();
         for (; index > 0; --index) static_cast<void>(take_argument(rest));
         return take_argument(rest);
@@ -168,6 +170,22 @@ class Command {
         return argument;
     }
 
+    /// Whether `bytes` are exactly `count` arguments in wire format.
+    [[nodiscard]] static bool is_well_formed(std::string_view bytes, std::size_t count) noexcept {
+        for (; count > 0; --count) {
+            if (!bytes.starts_with('$')) return false;
+            std::size_t size = 0;
+            const auto number = std::from_chars(bytes.data() + 1, bytes.data() + bytes.size(), size);
+            if (number.ec != std::errc{} || size > bytes.size()) return false;
+            bytes.remove_prefix(static_cast<std::size_t>(number.ptr - bytes.data()));
+            if (bytes.size() < size + 4 || !bytes.starts_with("\r\n")) return false;
+            bytes.remove_prefix(size + 2);
+            if (!bytes.starts_with("\r\n")) return false;
+            bytes.remove_prefix(2);
+        }
+        return bytes.empty();
+    }
+
     // The size of "*24\r\n". A header with one digit starts after one unused byte.
     static constexpr std::size_t header_size = 5;
     static constexpr std::size_t no_routing = capacity;
@@ -192,7 +210,7 @@ class Command {
 
     void count_up(std::size_t by) {
         count_ += by;
-        assert(count_ <= capacity);
+        KUNCI_ASSERT(count_ <= capacity);
         char* header = wire_.data();
         if (count_ < 10) {
             header[2] = static_cast<char>('0' + count_);

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/error.hpp>
 
 #include <cstdint>
@@ -56,9 +57,15 @@ class Outcome {
     /// Returns true for a reply, including an error reply, and false for a fault.
     [[nodiscard]] bool has_reply() const noexcept { return std::holds_alternative<Reply>(value_); }
     /// Returns the reply. REQUIRES: `has_reply()` is true.
-    [[nodiscard]] const Reply& reply() const { return std::get<Reply>(value_); }
+    [[nodiscard]] const Reply& reply() const {
+        KUNCI_ASSERT(has_reply());
+        return std::get<Reply>(value_);
+    }
     /// Returns the fault. REQUIRES: `has_reply()` is false.
-    [[nodiscard]] const Fault& fault() const { return std::get<Fault>(value_); }
+    [[nodiscard]] const Fault& fault() const {
+        KUNCI_ASSERT(!has_reply());
+        return std::get<Fault>(value_);
+    }
 
     /// Returns a number that identifies the source of the reply, or 0 if that is unknown. Replies of one
     /// `Connection` with the same origin come from the same server, or for one key of a cluster from

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/small_bytes.hpp>
 
 #include <array>
@@ -60,7 +61,6 @@ using CompanionKey = SmallBytes<96>;
 
 /// Returns the name of a key for data that accompanies `key`. Both keys are in the same cluster slot, so one
 /// script can use both. Different keys have different companions.
-/// REQUIRES: `prefix` contains no brace.
 ///
 ///     key          companion
 ///     a, {a, a{    PREFIX{a}, PREFIX{{a}, PREFIX{a{}    The whole key becomes the hash tag.
@@ -68,6 +68,7 @@ using CompanionKey = SmallBytes<96>;
 ///     {}a, a}b     PREFIX{26}{}a                        A tag cannot contain "}", so a number with the
 ///                                                       same slot becomes the tag.
 [[nodiscard]] inline CompanionKey companion_key(std::string_view prefix, std::string_view key) {
+    KUNCI_ASSERT(prefix.find_first_of("{}") == std::string_view::npos);
     CompanionKey companion{prefix};
     if (!hash_tag_of(key).empty()) {
         companion.append(":");

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
+
 namespace kunci::detail {
 
 /// The base of an object that can be in one `IntrusiveList`. It must leave the list before it is destroyed.
@@ -30,11 +32,13 @@ template <typename T>
 class IntrusiveList {
   public:
     [[nodiscard]] bool empty() const noexcept { return !end_.is_listed(); }
-    /// REQUIRES: the list is not empty.
-    [[nodiscard]] T& front() const noexcept { return static_cast<T&>(*end_.next_); }
+    [[nodiscard]] T& front() const noexcept {
+        KUNCI_ASSERT(!empty());
+        return static_cast<T&>(*end_.next_);
+    }
 
-    /// REQUIRES: `item` is in no list.
     void push_back(ListLink& item) noexcept {
+        KUNCI_ASSERT(!item.is_listed());
         item.before_ = end_.before_;
         item.next_ = &end_;
         end_.before_ = item.before_->next_ = &item;

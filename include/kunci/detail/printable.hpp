@@ -1,5 +1,7 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
+
 #include <cstddef>
 #include <string>
 #include <string_view>
@@ -14,8 +16,9 @@ namespace kunci::detail {
 }
 
 /// Returns the size in bytes of the character at the start of `text`. Returns 0 if that is a control
-/// character, or is not valid UTF-8. REQUIRES: `text` is not empty.
+/// character, or is not valid UTF-8.
 [[nodiscard]] constexpr std::size_t printable_size(std::string_view text) {
+    KUNCI_ASSERT(!text.empty());
     const auto byte = [text](std::size_t at) -> char32_t { return static_cast<unsigned char>(text[at]); };
     if (byte(0) < 0x80) return is_control(byte(0)) ? 0 : 1;
     const std::size_t size = byte(0) < 0xE0 ? 2 : byte(0) < 0xF0 ? 3 : 4;

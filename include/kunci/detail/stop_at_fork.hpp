@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/at_fork.hpp>
 #include <kunci/detail/os/stop_flag.hpp>
 #include <kunci/detail/stop_source.hpp>
@@ -16,9 +17,11 @@ namespace kunci::detail {
 /// held. Second, a callback may live on the stack of a thread that does not exist in the child.
 class StopAtFork {
   public:
-    /// REQUIRES: `source` has a stop state and outlives this object.
+    /// REQUIRES: `source` outlives this object.
     explicit StopAtFork(const std::stop_source& source)
-        : at_fork_{[&source] { os::stop_without_callbacks(source); }} {}
+        : at_fork_{[&source] { os::stop_without_callbacks(source); }} {
+        KUNCI_ASSERT(source.stop_possible());
+    }
 
   private:
     AtFork at_fork_;

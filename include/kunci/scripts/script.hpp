@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/command.hpp>
+#include <kunci/detail/assert.hpp>
 
 #include <algorithm>
 #include <array>
@@ -20,9 +21,9 @@ namespace kunci::scripts {
 
 /// A Lua script and the SHA-1 digest under which the server caches it.
 struct Script {
-    /// REQUIRES: `key_count` is from 1 to 9.
     constexpr Script(std::string_view lua, std::string_view digest, int key_count)
         : text{lua}, sha1{digest}, keys{static_cast<char>('0' + key_count)} {
+        KUNCI_ASSERT(key_count >= 1 && key_count <= 9);
         char* at = by_digest.data();
         for (const std::string_view part :
              {std::string_view{"$7\r\nEVALSHA\r\n$40\r\n"}, sha1, std::string_view{"\r\n$1\r\n"},

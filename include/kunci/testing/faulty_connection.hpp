@@ -4,6 +4,7 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/error.hpp>
 #include <kunci/testing/fault_plan.hpp>
 #include <kunci/time.hpp>
@@ -133,8 +134,8 @@ class FaultyConnection {
     }
 
     // Returns a later deadline, for a command that reaches the server after the caller has timed out.
-    // REQUIRES: the plan has a clock.
     [[nodiscard]] Deadline late(Deadline deadline) const {
+        KUNCI_ASSERT(plan_.clock() != nullptr);
         return saturating_add(std::max<Deadline>(plan_.clock()->now(), deadline), grace);
     }
 

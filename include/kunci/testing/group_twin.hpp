@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/scripts/group_functions.hpp>
 #include <kunci/scripts/queue_functions.hpp>
 #include <kunci/scripts/sha1.hpp>
@@ -87,8 +88,8 @@ class GroupTwin {
 
     [[nodiscard]] bool take_knock() const { return !owner && call("zrem", {lock_, knock}).integer() > 0; }
 
-    /// REQUIRES: there is an `owner`.
     void make_group() {
+        KUNCI_ASSERT(owner.has_value());
         if (limit_of(*owner) == 1 || !owner->ends_with(scripts::waiter_suffix)) return;
         const double left = lua_.call_number("pttl", {lock_});
         call("del", {lock_});

@@ -1,6 +1,8 @@
 #pragma once
 
 #include <kunci/clock.hpp>
+#include <kunci/detail/assert.hpp>
+#include <kunci/detail/is_locked.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -177,6 +179,7 @@ class ManualClock final : public Clock {
     // A thread that wakes or starts another does so before it sleeps or ends. So no work is overlooked.
     // REQUIRES: the mutex is held. No thread can then fall asleep or end.
     [[nodiscard]] bool is_idle() const {
+        KUNCI_ASSERT(kunci::detail::is_locked(shared_->mutex));
         return std::ranges::all_of(shared_->threads, [&](const Tracked* thread) {
             const auto sleeper = std::ranges::find(sleepers_, thread->wakeup, &Sleeper::wakeup);
             return sleeper != sleepers_.end() && !sleeper->wakeup->pending();
@@ -185,6 +188,7 @@ class ManualClock final : public Clock {
 
     // REQUIRES: the mutex is held. That keeps the sleepers' Wakeup objects alive.
     [[nodiscard]] std::size_t asleep() const {
+        KUNCI_ASSERT(kunci::detail::is_locked(shared_->mutex));
         return static_cast<std::size_t>(std::ranges::count_if(
             sleepers_, [](const Sleeper& sleeper) { return !sleeper.wakeup->pending(); }));
     }
@@ -193,6 +197,7 @@ class ManualClock final : public Clock {
     // REQUIRES: the mutex is held. That keeps the sleepers' Wakeup objects alive.
     // Lock order: the clock's mutex, then a Wakeup's.
     void move_to(TimePoint instant) {
+        KUNCI_ASSERT(kunci::detail::is_locked(shared_->mutex));
         now_.store(instant.time_since_epoch().count());
         std::erase_if(sleepers_, [&](const Sleeper& sleeper) {
             const bool due = sleeper.until <= instant;

@@ -2,6 +2,7 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/testing/command_table.hpp>
 #include <kunci/testing/data_commands.hpp>
 #include <kunci/testing/keyspace.hpp>
@@ -48,6 +49,7 @@ class ModelRedis {
     /// Executes a command that is given as a list of arguments. REQUIRES: `arguments` is not empty. Its first
     /// element is the command's name.
     Reply execute(std::span<const std::string_view> arguments, WallTime now) {
+        KUNCI_ASSERT(!arguments.empty());
         return invoke({state_, arguments, now});
     }
 

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/testing/command_table.hpp>
 #include <kunci/testing/script_twins.hpp>
 
@@ -43,8 +44,8 @@ namespace kunci::testing::detail {
     return std::nullopt;
 }
 
-/// REQUIRES: `check_key_count(call)` found no error.
 [[nodiscard]] inline Reply run_script(const ScriptTwin& twin, const Invocation& call) {
+    KUNCI_ASSERT(!check_key_count(call));
     const auto key_count = static_cast<std::size_t>(*to_integer(call[2]));
     const Arguments values = call.arguments.subspan(3);
     try {

@@ -93,7 +93,7 @@ inline constexpr std::array<ScriptTwin, 14> script_twins{{
     return found == script_twins.end() ? nullptr : &*found;
 }
 
-/// REQUIRES: `sha1` is in lower case.
+/// Finds a digest only if it is in lower case.
 [[nodiscard]] inline const ScriptTwin* find_twin_by_digest(std::string_view sha1) {
     const auto found = std::ranges::find(script_twins, sha1, [](const auto& t) { return t.script.sha1; });
     return found == script_twins.end() ? nullptr : &*found;

@@ -78,4 +78,10 @@ TEST(Command, holds_as_many_arguments_as_it_says) {
     EXPECT_TRUE(command.wire().starts_with("*24\r\n$1\r\n0\r\n"));
 }
 
+TEST(CommandDeathTest, stops_at_formatted_arguments_that_are_malformed) {
+    EXPECT_EQ(Command::formatted("$3\r\nGET\r\n$0\r\n\r\n", 2).name(), "GET");
+    for (const auto bytes : {""sv, "GET"sv, "$\r\n\r\n"sv, "$4\r\nGET\r\n"sv, "$3\r\nGET\r\n$1\r\nk\r\n"sv})
+        EXPECT_DEATH(static_cast<void>(Command::formatted(bytes, 1)), "is_well_formed") << bytes;
+}
+
 }  // namespace

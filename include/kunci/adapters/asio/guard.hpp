@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/asio/call.hpp>
 #include <kunci/engine/asio/client.hpp>
 #include <kunci/engine/asio/operations.hpp>
@@ -67,7 +68,10 @@ class BasicAsyncLockGuard {
         return tenure_ ? tenure_->fencing_token() : FencingToken{};
     }
     /// See `LockGuard::token()`. REQUIRES: the guard was given a lock, and was not moved from.
-    [[nodiscard]] LockToken token() const { return ask(&Tenure::token); }
+    [[nodiscard]] LockToken token() const {
+        KUNCI_ASSERT(tenure_ != nullptr);
+        return ask(&Tenure::token);
+    }
 
     /// Releases the lock, as `LockGuard::release()` does. The result is a `bool`: whether the lock was held until
     /// now. `BasicAsyncLockOperations` describes `token`. A cancellation ends the wait for the result, but not the

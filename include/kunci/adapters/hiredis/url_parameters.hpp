@@ -1,5 +1,7 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
+
 #include <array>
 #include <cctype>
 #include <string>
@@ -45,6 +47,8 @@ struct UrlParameter {
 /// Returns what to do about `parameter`, or an empty string if the URL means the same without it.
 /// REQUIRES: the parameter has no space, which would match several names.
 [[nodiscard]] inline std::string_view advice_on_parameter(UrlParameter parameter, bool has_tls) {
+    KUNCI_ASSERT(parameter.name.find(' ') == std::string_view::npos);
+    KUNCI_ASSERT(parameter.value.find(' ') == std::string_view::npos);
     const auto plain = [](std::string_view text) {
         std::string word;
         for (const char c : text) {

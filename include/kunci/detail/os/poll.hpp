@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/os/system.hpp>
 #include <kunci/detail/os/timespec.hpp>
 
@@ -11,8 +12,8 @@
 namespace kunci::detail::os {
 
 /// Like poll(2), with a timeout as exact as the system allows. Many servers reply within a millisecond.
-/// REQUIRES: `longest` is between zero and a day.
 [[nodiscard]] inline int poll_for(pollfd* polls, std::size_t count, std::chrono::nanoseconds longest) {
+    KUNCI_ASSERT(longest.count() >= 0 && longest <= std::chrono::hours{24});
 #ifdef KUNCI_OS_LINUX_CALLS
     const timespec time = to_timespec(longest);
     return ::ppoll(polls, count, &time, nullptr);

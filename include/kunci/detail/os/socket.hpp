@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/os/descriptor.hpp>
 #include <kunci/detail/os/system.hpp>
@@ -36,11 +37,12 @@ namespace kunci::detail::os {
 #endif
 }
 
-/// Lets `receive_bytes` wait for up to `longest`, which saves a poll(2). REQUIRES: that is under a second.
+/// Lets `receive_bytes` wait for up to `longest`, which saves a poll(2).
 ///
 /// It takes a blocking socket, so it is done on Linux only. On macOS, a send to a full blocking socket waits
 /// in spite of MSG_DONTWAIT, and would keep no deadline.
 inline void let_receive_wait([[maybe_unused]] int fd, [[maybe_unused]] std::chrono::microseconds longest) {
+    KUNCI_ASSERT(longest < std::chrono::seconds{1});
 #ifdef KUNCI_OS_LINUX_CALLS
     const timeval time{0, static_cast<suseconds_t>(longest.count())};
     if (::setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &time, sizeof time) != 0) return;

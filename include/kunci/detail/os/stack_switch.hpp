@@ -2,11 +2,13 @@
 
 // What the fibers of the simulation need. Locks do not use this.
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/os/system.hpp>
 
 #include <setjmp.h>
 
 #include <cstddef>
+#include <cstdint>
 #include <cstdlib>
 
 // glibc starts a stack by makecontext(3), on any processor. musl lacks that function, and macOS has deprecated
@@ -33,10 +35,10 @@ namespace kunci::detail::os {
 
 /// Leaves the current stack, and calls `entry` on another one. `entry` must never return.
 /// AddressSanitizer must not mark this frame, because it would never remove the marks.
-/// REQUIRES: `bottom` and `size` are multiples of 16.
 [[noreturn, gnu::noinline, gnu::no_sanitize_address]] inline void start_on_stack(void* bottom,
                                                                                  std::size_t size,
                                                                                  void (*entry)()) {
+    KUNCI_ASSERT(reinterpret_cast<std::uintptr_t>(bottom) % 16 == 0 && size % 16 == 0);
 #ifdef KUNCI_OS_UCONTEXT
     ucontext_t context{};
     ::getcontext(&context);

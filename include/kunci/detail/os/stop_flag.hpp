@@ -1,5 +1,7 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
+
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
@@ -10,8 +12,8 @@ namespace kunci::detail::os {
 
 /// Marks `source` as stopped without running its callbacks. The standard offers no way to do that, so this
 /// sets the flag directly. It relies on the ABI of the standard library.
-/// REQUIRES: `source` has a stop state.
 inline void stop_without_callbacks(const std::stop_source& source) noexcept {
+    KUNCI_ASSERT(source.stop_possible());
     // The state begins with two words: the flags, and the number of owners. Their order differs.
 #ifdef _LIBCPP_VERSION
     constexpr std::size_t flags = 0;

@@ -2,6 +2,7 @@
 
 #include <kunci/client_options.hpp>
 #include <kunci/clock.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/asio/context_service.hpp>
 #include <kunci/engine/asio/idle_timer.hpp>
 #include <kunci/engine/asio/nodes.hpp>
@@ -86,7 +87,10 @@ class AsioClient final : public Host,
         return visit.has_loop() ? executor_ : Executor{};
     }
     /// REQUIRES: a `Visit` has found the event loop, or the caller is a handler of that loop.
-    [[nodiscard]] const Executor& executor() const { return executor_; }
+    [[nodiscard]] const Executor& executor() const {
+        KUNCI_ASSERT(static_cast<bool>(executor_));
+        return executor_;
+    }
     /// For the engine's thread-safe functions.
     [[nodiscard]] const detail::AsyncEngine& engine() const { return *engine_; }
 

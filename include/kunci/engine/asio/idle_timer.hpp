@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/time.hpp>
 
 #include <optional>
@@ -33,6 +34,7 @@ class IdleTimer {
     template <typename OnTime>
     void set(Duration time, OnTime on_time) {
         const Native executor = timer_.get_executor();
+        KUNCI_ASSERT(executor.running_in_this_thread());
         timer_.expires_after(time);
         timer_.async_wait([executor, call = std::move(on_time)](typename Net::ErrorCode error) {
             executor.on_work_started();

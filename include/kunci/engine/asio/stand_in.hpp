@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/asio/nodes.hpp>
@@ -57,8 +58,8 @@ class StandIn {
     }
 
   private:
-    /// REQUIRES: the thread has left `run`, if there is one.
     void join() {
+        KUNCI_ASSERT(!is_running_);
         const detail::os::CancellationDeferred deferred;
         if (thread_.joinable()) thread_.join();
     }

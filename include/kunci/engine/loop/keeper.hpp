@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/stop_at_fork.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/engine/loop/client.hpp>
@@ -130,8 +131,9 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
         }
     }
 
-    /// Call when the holder will not release the lease any more. REQUIRES: the tenure is over.
+    /// Call when the holder will not release the lease any more.
     void leave_to_background() noexcept {
+        KUNCI_ASSERT(!tenure()->is_held());
         if (extras_) extras_->unreleased.leave_list();
         tenure()->abandon(client_.clock.now());
         give_back();

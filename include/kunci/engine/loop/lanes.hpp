@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/loop/runner.hpp>
 #include <kunci/engine/protocol/admission.hpp>
 #include <kunci/time.hpp>
@@ -53,8 +54,11 @@ class Lanes {
 
         [[nodiscard]] std::uint64_t arrival() const { return arrival_; }
         [[nodiscard]] protocol::Lane lane() const { return lane_; }
-        /// REQUIRES: the runner awaits no outcome, and waits for no room in another lane.
-        void change_to(protocol::Lane lane) { lane_ = lane; }
+        /// REQUIRES: the runner awaits no outcome.
+        void change_to(protocol::Lane lane) {
+            KUNCI_ASSERT(!is_queued_ || lane == lane_);
+            lane_ = lane;
+        }
 
       private:
         friend Lanes;

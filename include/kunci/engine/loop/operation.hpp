@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/engine/loop/client.hpp>
 #include <kunci/engine/loop/earlier_releases.hpp>
@@ -40,11 +41,14 @@ class Called : public AsyncCall::Running {
     }
 
     [[nodiscard]] bool has_caller() const { return !call_.empty(); }
-    /// REQUIRES: has_caller().
-    [[nodiscard]] AsyncCall& call() const { return *call_.front(); }
+    [[nodiscard]] AsyncCall& call() const {
+        KUNCI_ASSERT(has_caller());
+        return *call_.front();
+    }
 
-    /// Adds the call to the deliveries, unless the engine has made it. REQUIRES: has_caller().
+    /// Adds the call to the deliveries, unless the engine has made it.
     void end_call(std::error_code error) noexcept {
+        KUNCI_ASSERT(has_caller());
         call().error = error;
         call().running = nullptr;
         if (call().is_part) [[unlikely]] {

@@ -3,6 +3,7 @@
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/interface/transport.hpp>
 #include <kunci/engine/loop/lanes.hpp>
 #include <kunci/engine/loop/runner.hpp>
@@ -89,6 +90,7 @@ class LoopPump final : public tasks::Pump {
     }
 
     [[nodiscard]] bool may_poll(bool is_routine) override {
+        KUNCI_ASSERT(!has_requests());
         place.change_to(protocol::Lane::polls);
         return !is_routine || place.may_send();
     }

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/clock.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/protocol/timers.hpp>
 #include <kunci/time.hpp>
 
@@ -18,7 +19,7 @@ class Runner : public protocol::Timers<Runner>::Entry {
     explicit Runner(RunQueue& queue);
     Runner(const Runner&) = delete;
     Runner& operator=(const Runner&) = delete;
-    /// REQUIRES: the runner is not ready, or `RunQueue` never runs again.
+    /// REQUIRES: the runner is not ready, or `RunQueue::stop` was called.
     virtual ~Runner();
 
     /// Makes the runner ready: it takes a step in the current or the next `RunQueue::run_ready`.
@@ -90,6 +91,7 @@ inline Runner::Runner(RunQueue& queue) : queue_{queue} {
 }
 
 inline Runner::~Runner() {
+    KUNCI_ASSERT(!is_ready_ || queue_.is_stopped_);
     static_cast<void>(queue_.timers_.remove(*this));
 }
 

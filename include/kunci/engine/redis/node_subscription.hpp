@@ -3,6 +3,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/redis/connect/master_finder.hpp>
 #include <kunci/engine/redis/connect/reply_parser.hpp>
 #include <kunci/engine/redis/connect/route.hpp>
@@ -90,7 +91,10 @@ class NodeSubscription {
     }
 
     /// REQUIRES: `subscribe` has succeeded.
-    [[nodiscard]] int fd() const noexcept { return session_->fd(); }
+    [[nodiscard]] int fd() const noexcept {
+        KUNCI_ASSERT(session_ != nullptr);
+        return session_->fd();
+    }
 
     /// Shuts the socket down, which wakes a thread in `next()`.
     void close() noexcept {

@@ -1,7 +1,9 @@
 #pragma once
 
 #include <kunci/detail/algo.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/intrusive_list.hpp>
+#include <kunci/detail/is_locked.hpp>
 #include <kunci/detail/this_thread.hpp>
 #include <kunci/engine/tasks/condition.hpp>
 #include <kunci/engine/threads/background_thread.hpp>
@@ -53,6 +55,7 @@ class CallbackExecutor {
     ~CallbackExecutor() {
         {
             const std::lock_guard lock{state_->mutex};
+            KUNCI_ASSERT(state_->queue.empty());
             state_->stopping = true;
         }
         state_->changed.notify_all();
@@ -178,20 +181,21 @@ class CallbackExecutor {
             changed.notify_all();
         }
 
-        /// REQUIRES: `mutex` is held.
-        [[nodiscard]] static std::shared_ptr<Callback> take(Callback& callback) noexcept {
+        [[nodiscard]] std::shared_ptr<Callback> take(Callback& callback) const noexcept {
+            KUNCI_ASSERT(is_locked(mutex));
             callback.leave_list();
             return std::move(callback.self_);
         }
 
-        /// REQUIRES: `mutex` is held.
         [[nodiscard]] bool needs_thread() const noexcept {
+            KUNCI_ASSERT(is_locked(mutex));
             if (mode == Mode::serial) return workers.empty() && !queue.empty();
             return idle == 0 && (workers.empty() || !queue.empty());
         }
 
-        /// Returns false if no thread can be started. REQUIRES: `mutex` is held.
+        /// Returns false if no thread can be started.
         [[nodiscard]] bool start_one() noexcept {
+            KUNCI_ASSERT(is_locked(mutex));
             workers.remove_if([](Worker& worker) {
                 if (worker.done) worker.thread.join_unless_self();
                 return worker.done;
@@ -210,7 +214,7 @@ class CallbackExecutor {
 
         const Mode mode;
         const std::function<void()> request_worker;
-        std::mutex mutex;
+        mutable std::mutex mutex;
         tasks::Condition changed;
         IntrusiveList<Callback> queue;  // guarded by mutex
         std::list<Worker> workers;      // guarded by mutex until the destructor

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/stop_at_fork.hpp>
 #include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
@@ -35,7 +36,10 @@ class LossNotifier {
     }
 
     /// Uses `source` in place of its own. REQUIRES: neither `stop_token` nor `start` was called.
-    void share(const std::stop_source& source) noexcept { lost_ = source; }
+    void share(const std::stop_source& source) noexcept {
+        KUNCI_ASSERT(!in_children_ && !next_step_);
+        lost_ = source;
+    }
 
     /// Stops the source, so that `stop_token` returns stopped tokens from now on.
     void stop() noexcept { lost_.request_stop(); }

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/testing/simulation/chance.hpp>
 #include <kunci/testing/simulation/failover.hpp>
@@ -108,6 +109,7 @@ class Simulation {
     }
     /// Gives one client other options than `World::client`. REQUIRES: the simulation has not run yet.
     void set_options(std::size_t number, const ClientOptions& options) {
+        KUNCI_ASSERT(!has_run_);
         std::vector<detail::Network::Link*> links;
         for (std::size_t i = 0; i < world_.servers; ++i) links.push_back(&link(number, i));
         client(number).connect(network_, links, options, world_.event_loop);

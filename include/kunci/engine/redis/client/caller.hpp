@@ -3,6 +3,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/os/futex.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
@@ -72,8 +73,8 @@ class Caller final : public PendingCall {
         return state_.load(std::memory_order_acquire) == settled;
     }
     /// Returns the outcome. Throws `std::bad_alloc` if there was no memory to store it.
-    /// REQUIRES: the call is settled.
     [[nodiscard]] Outcome take() {
+        KUNCI_ASSERT(is_settled());
         if (!outcome()) throw std::bad_alloc{};
         return *std::move(outcome());
     }

@@ -4,6 +4,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/os/tcp.hpp>
 #include <kunci/detail/small_mutex.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
@@ -112,17 +113,17 @@ class Dispatcher {
     }
 
     /// Sends the pipeline's unsent bytes and, unless it is retired, all queued commands.
-    /// REQUIRES: no thread is writing.
     void send(Pipeline& pipeline, TimePoint now, ClientLock& lock) {
+        KUNCI_ASSERT(!pipeline.writing);
         if (!pipeline.retired) load_queue(pipeline, now, lock);
         flush(pipeline, lock);
     }
 
     /// Reads and delivers the input that arrived while no thread was reading: late replies, or the end of the
     /// session. Runs before anything else is sent.
-    /// REQUIRES: no thread is reading.
     [[gnu::noinline]] void poll_input(Pipeline& pipeline, TimePoint now, const Limit& limit,
                                       ClientLock& lock) {
+        KUNCI_ASSERT(!pipeline.reading);
         pipeline.note_poll(now);
         const ScopedFlag polling{pipeline.polling};
         bool came = false;

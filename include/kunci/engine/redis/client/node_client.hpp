@@ -4,6 +4,8 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
+#include <kunci/detail/assert.hpp>
+#include <kunci/detail/is_locked.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/redis/client/caller.hpp>
@@ -95,8 +97,8 @@ class NodeClient final : public FailoverListener {
     /// Starts the helper thread unless it is running. The helper connects until `deadline`, or longer if
     /// `ConnectTime` allows. It also waits for the first reply, because only that shows whether the server is
     /// a usable Redis. Returns a fault if the thread cannot be started.
-    /// REQUIRES: the mutex is held.
     [[nodiscard]] std::optional<Fault> connect_for_others(Deadline deadline) {
+        KUNCI_ASSERT(is_locked(dispatcher_.mutex));
         if (helping_) return std::nullopt;
         try {
             if (helper_.joinable()) helper_.join();  // the old helper no longer needs the mutex

@@ -2,6 +2,7 @@
 
 #include <kunci/connection/outcome.hpp>
 #include <kunci/detail/algo.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
 
 #include <cstddef>
@@ -45,11 +46,13 @@ class Queue {
     /// REQUIRES: `wanted` does not throw and adds no call.
     template <typename Wanted>
     void take_out(Wanted wanted) {
+        [[maybe_unused]] const std::size_t count = calls_.size();
         std::ptrdiff_t urgent = 0;
         algo::erase_if(calls_, [&](PendingCall* each) {
             // Read first: `wanted` may settle the call, and its thread may then destroy it.
             const bool is_urgent = each->command().is_urgent();
             const bool out = wanted(*each);
+            KUNCI_ASSERT(calls_.size() == count);
             if (is_urgent && !out) ++urgent;
             return out;
         });
@@ -75,7 +78,11 @@ class Queue {
     /// REQUIRES: `take` does not throw and adds no call.
     template <typename Take>
     void empty_into(Take take) {
-        for (PendingCall* each : calls_) take(*each);
+        [[maybe_unused]] const std::size_t count = calls_.size();
+        for (PendingCall* each : calls_) {
+            take(*each);
+            KUNCI_ASSERT(calls_.size() == count);
+        }
         calls_.clear();
         urgent_ = 0;
     }

@@ -2,6 +2,8 @@
 
 #include <kunci/clock.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/assert.hpp>
+#include <kunci/detail/is_locked.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/engine/redis/client/dispatcher.hpp>
@@ -39,8 +41,8 @@ class Renewal {
     }
 
     /// Starts the thread if it is needed and not running yet. Returns a fault if it cannot be started.
-    /// REQUIRES: the mutex is held.
     [[nodiscard]] std::optional<Fault> start() {
+        KUNCI_ASSERT(is_locked(dispatcher_.mutex));
         if (max_age_ == Duration::zero() || thread_.joinable()) return std::nullopt;
         try {
             thread_ = start_thread([this] { run(); });

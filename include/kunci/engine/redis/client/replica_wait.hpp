@@ -4,6 +4,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
 #include <kunci/errc.hpp>
 #include <kunci/time.hpp>
@@ -39,8 +40,9 @@ class ReplicaWait {
     /// Whether a WAIT must be added now.
     [[nodiscard]] bool is_due() const noexcept { return latest_deadline_ && !number_; }
 
-    /// The limit leaves time for a retry, and for the commands behind the WAIT. REQUIRES: `is_due()`.
+    /// The limit leaves time for a retry, and for the commands behind the WAIT.
     [[nodiscard]] Command command(int replicas, TimePoint now) const {
+        KUNCI_ASSERT(is_due());
         constexpr Duration shortest = std::chrono::milliseconds{1};  // 0 would wait for ever
         constexpr Duration longest = std::chrono::milliseconds{500};
         const Duration limit =

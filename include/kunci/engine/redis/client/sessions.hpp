@@ -3,6 +3,7 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/detail/algo.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/redis/client/caller.hpp>
 #include <kunci/engine/redis/client/pending_call.hpp>
 #include <kunci/engine/redis/client/pipeline.hpp>
@@ -162,8 +163,8 @@ class Sessions {
 
     /// Establishes the current session, or returns a fault. Unlocks the mutex meanwhile. After a failover
     /// during the attempt it does neither, and the caller must try again.
-    /// REQUIRES: no thread is connecting.
     [[nodiscard]] std::optional<Fault> connect(Caller& caller, const Limit& limit, ClientLock& lock) {
+        KUNCI_ASSERT(!connecting_);
         const TimePoint begun = caller.now();
         std::unique_ptr<Session> session;
         std::optional<Fault> fault;
@@ -187,8 +188,9 @@ class Sessions {
 
     /// Establishes a new session and retires the current one. Unlocks the mutex meanwhile. Returns false on
     /// failure. A failure is not an outage, because the current session still works.
-    /// REQUIRES: no thread is connecting, and the login is not empty.
+    /// REQUIRES: the login is not empty.
     [[nodiscard]] bool replace_current(const Limit& limit, ClientLock& lock) {
+        KUNCI_ASSERT(!connecting_);
         std::unique_ptr<Session> session;
         {
             const ScopedRole role{connecting_, lock};

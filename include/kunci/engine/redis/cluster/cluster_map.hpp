@@ -2,6 +2,8 @@
 
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/assert.hpp>
+#include <kunci/detail/is_locked.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/start_thread.hpp>
 #include <kunci/detail/stop_source.hpp>
@@ -148,8 +150,8 @@ class ClusterMap {
   private:
     using Lock = std::unique_lock<std::mutex>;
 
-    /// REQUIRES: `mutex_` is held.
     [[nodiscard]] Fault without_table(Errc code) const {
+        KUNCI_ASSERT(is_locked(mutex_));
         const char* what = code == Errc::witnesses_disagree
                                ? "the hosts of the URL are in different clusters ("
                                : "no node has told where the slots are (";

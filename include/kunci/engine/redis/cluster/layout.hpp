@@ -2,6 +2,7 @@
 
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/detail/algo.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/engine/redis/cluster/slot_ranges.hpp>
 
@@ -47,8 +48,8 @@ struct Layout {
         }
     }
 
-    /// REQUIRES: `first` is greater than all slots so far.
     void append(std::uint16_t first, std::uint16_t last, const Key& master) {
+        KUNCI_ASSERT(spans.empty() || first > spans.back().last);
         if (!spans.empty() && spans.back().last + 1 == first && spans.back().master == master) {
             spans.back().last = last;
         } else {

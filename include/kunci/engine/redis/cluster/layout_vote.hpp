@@ -2,6 +2,7 @@
 
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/detail/algo.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/engine/redis/cluster/layout.hpp>
 
@@ -48,10 +49,10 @@ class LayoutVote {
 
     static constexpr std::size_t most_opinions = 3;
 
-    /// REQUIRES: `opinions` is not empty.
     LayoutVote(const Layout& current, const std::vector<Opinion>& opinions, Lone lone,
                const IsFailing& is_failing)
         : current_{current}, opinions_{independent(opinions)}, lone_{lone}, is_failing_{is_failing} {
+        KUNCI_ASSERT(!opinions.empty());
         vote_on_slots();
         for (const Layout::Span& each : result.spans) add(each.master, {});
         for (const Opinion* opinion : opinions_) add_replicas(opinion->layout);

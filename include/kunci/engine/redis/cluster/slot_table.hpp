@@ -2,6 +2,7 @@
 
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/detail/algo.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/engine/redis/cluster/layout.hpp>
 #include <kunci/engine/redis/cluster/slot_ranges.hpp>
@@ -60,8 +61,9 @@ class SlotTable {
         return place;
     }
 
-    /// Records that the master at `place` has `slot`. REQUIRES: there is a master at `place`.
+    /// Records that the master at `place` has `slot`.
     void note_moved(std::uint16_t slot, Place place, TimePoint now) {
+        KUNCI_ASSERT(master_at(place) != nullptr);
         moved_at_.insert_or_assign(slot, now);
         owners_[slot] = place;
         places_[place]->had_slots = true;

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/whole_number.hpp>
 
 #include <hiredis/hiredis.h>
@@ -65,6 +66,7 @@ class ReplyBuilder {
     }
 
     [[nodiscard]] Reply take() {
+        KUNCI_ASSERT(complete_.has_value());
         Reply reply = std::move(complete_).value();
         complete_.reset();
         size_ = 0;

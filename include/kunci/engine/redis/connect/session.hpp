@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/reply.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/os/tcp.hpp>
 #include <kunci/engine/redis/connect/reply_parser.hpp>
 #include <kunci/engine/redis/connect/stream.hpp>
@@ -44,8 +45,11 @@ class Session {
     // ---- non-blocking, or blocking briefly ------------------------------------------------------------
 
     /// Sends as many bytes as the socket has room for.
-    /// REQUIRES: `bytes` is not empty. After the status `again`, it starts with the same bytes as before.
-    [[nodiscard]] IoResult send(std::string_view bytes) { return stream_.send(bytes); }
+    /// REQUIRES: after the status `again`, `bytes` starts with the same bytes as before.
+    [[nodiscard]] IoResult send(std::string_view bytes) {
+        KUNCI_ASSERT(!bytes.empty());
+        return stream_.send(bytes);
+    }
 
     /// Reads the available input and appends the completed replies. Returns why the session has ended, or
     /// nothing if it continues. In that case no input stays hidden from poll().

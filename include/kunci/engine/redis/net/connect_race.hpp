@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/detail/algo.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/os/socket.hpp>
 #include <kunci/detail/os/tcp.hpp>
 #include <kunci/engine/redis/net/endpoint.hpp>
@@ -43,8 +44,9 @@ class ConnectRace {
     static constexpr Duration longest_pause = std::chrono::milliseconds{500};
 
     /// Removes from `endpoints` the one that has connected, and those that have failed. Begins with each before
-    /// `wanted_by`. After `connect_timeout`, another call resumes the race. REQUIRES: `endpoints` is not empty.
+    /// `wanted_by`. After `connect_timeout`, another call resumes the race.
     [[nodiscard]] Connected run(std::vector<Endpoint>& endpoints, const Limit& limit, Deadline wanted_by) {
+        KUNCI_ASSERT(!endpoints.empty());
         for (Entry& each : entries_) {
             if (!algo::contains(endpoints, each.endpoint)) each = {};
         }

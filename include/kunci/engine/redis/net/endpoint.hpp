@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/time.hpp>
 
 #include <netdb.h>
@@ -50,15 +51,16 @@ class Endpoint {
         return size_ == other.size_ && std::memcmp(&storage_, &other.storage_, size_) == 0;
     }
 
-    /// Returns the IP address as text. REQUIRES: it is no Unix socket.
+    /// Returns the IP address as text.
     [[nodiscard]] std::string numeric_host() const {
+        KUNCI_ASSERT(family() != AF_UNIX);
         std::array<char, 128> text{};  // enough for IPv6 with a zone
         ::getnameinfo(address(), size_, text.data(), text.size(), nullptr, 0, NI_NUMERICHOST);
         return text.data();
     }
 
-    /// REQUIRES: it is no Unix socket.
     void set_port(std::uint16_t port) noexcept {
+        KUNCI_ASSERT(family() != AF_UNIX);
         const in_port_t on_wire = htons(port);
         constexpr std::size_t offset = offsetof(sockaddr_in, sin_port);
         static_assert(offset == offsetof(sockaddr_in6, sin6_port));

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/at_fork.hpp>
 #include <kunci/detail/os/descriptor.hpp>
 #include <kunci/detail/os/socket.hpp>
@@ -99,8 +100,9 @@ class Socket {
     /// Enables `Blocking::briefly`. Without this call, or if the system cannot do it, `receive()` never waits.
     void allow_brief_waits() const { os::let_receive_wait(fd(), brief_wait); }
 
-    /// Sends as many bytes as possible without waiting. REQUIRES: `bytes` is not empty.
+    /// Sends as many bytes as possible without waiting.
     [[nodiscard]] IoResult send(std::string_view bytes) {
+        KUNCI_ASSERT(!bytes.empty());
         while (true) {
             const long sent = os::send_bytes(fd(), bytes.data(), bytes.size());
             if (sent > 0) return IoResult::done(static_cast<std::size_t>(sent));
@@ -111,8 +113,9 @@ class Socket {
         }
     }
 
-    /// Receives the available bytes. A signal ends a wait early. REQUIRES: `size` is not 0.
+    /// Receives the available bytes. A signal ends a wait early.
     [[nodiscard]] IoResult receive(char* buffer, std::size_t size, Blocking blocking = Blocking::no) {
+        KUNCI_ASSERT(size != 0);
         const int flags = blocking == Blocking::no ? MSG_DONTWAIT : 0;
         while (true) {
             const long got = os::receive_bytes(fd(), buffer, size, flags);

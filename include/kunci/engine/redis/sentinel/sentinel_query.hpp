@@ -3,6 +3,7 @@
 #include <kunci/connection/command.hpp>
 #include <kunci/connection/reply.hpp>
 #include <kunci/connection/server_error.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/engine/redis/net/reply_parts.hpp>
 #include <kunci/engine/redis/sentinel/answer.hpp>
 #include <kunci/engine/redis/sentinel/sentinel_replies.hpp>
@@ -32,6 +33,7 @@ class SentinelQuery {
 
     /// Returns the bytes to send. REQUIRES: the last question has its `answer()`, if there was one.
     [[nodiscard]] std::string_view ask() {
+        KUNCI_ASSERT(expected_.empty() || answer_.has_value());
         wire_.clear();
         expected_.clear();
         received_ = 0;

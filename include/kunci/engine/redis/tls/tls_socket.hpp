@@ -2,6 +2,7 @@
 
 // Included only if the build has OpenSSL.
 
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/rare_text.hpp>
 #include <kunci/engine/redis/net/foreign_protocol.hpp>
 #include <kunci/engine/redis/net/limit.hpp>
@@ -102,8 +103,9 @@ class TlsSocket {
         return result == 1 ? IoResult::done(sent) : failure(::SSL_get_error(session_.get(), result));
     }
 
-    /// Like `Socket::receive()`. REQUIRES: `size` is not 0.
+    /// Like `Socket::receive()`.
     [[nodiscard]] IoResult receive(char* buffer, std::size_t size, Blocking blocking) {
+        KUNCI_ASSERT(size != 0);
         if (last_result_) return *last_result_;
         std::size_t came = 0;
         if (!has_more_) {

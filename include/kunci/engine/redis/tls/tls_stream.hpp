@@ -2,6 +2,8 @@
 
 // Included by stream.hpp if the build has OpenSSL.
 
+#include <kunci/detail/assert.hpp>
+#include <kunci/detail/is_locked.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/engine/redis/net/backoff.hpp>
 #include <kunci/engine/redis/net/foreign_protocol.hpp>
@@ -63,7 +65,7 @@ class StreamFactory {
     }
 
     /// Sets `stream`, or returns why the handshake failed. `has_others`: the name has further addresses to try.
-    /// `find_addresses(limit)` returns those that it has now. REQUIRES: the target is no placeholder.
+    /// `find_addresses(limit)` returns those that it has now.
     ///
     /// While the handshake gets no answer, probes on new connections ask why. They cost the server next to nothing.
     /// A slow server answers them later than the handshake, which then goes on. One that is answered sooner shows a
@@ -72,6 +74,7 @@ class StreamFactory {
     [[nodiscard]] std::optional<SessionError> open(Socket socket, const Limit& limit, bool has_others,
                                                    const auto& find_addresses,
                                                    std::optional<Stream>& stream) {
+        KUNCI_ASSERT(!target_.is_placeholder);
         if (!target_.url.tls) {
             stream.emplace(std::move(socket));
             return std::nullopt;
@@ -117,8 +120,8 @@ class StreamFactory {
         return std::make_shared<const TlsContext>(target_, *loaded.context);
     }
 
-    /// REQUIRES: the mutex of `loaded` is held.
     static void load(Target source, LoadedTls& loaded) {
+        KUNCI_ASSERT(is_locked(loaded.mutex));
         loaded.context = std::make_shared<const TlsContext>(source);
         loaded.files = std::move(source.tls_files);
     }
