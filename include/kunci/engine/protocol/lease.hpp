@@ -556,7 +556,7 @@ class Lease {
         node.exchange.overrule({.answer = Verdict::Answer::failed,
                                 .code = Errc::not_sent_in_time,
                                 .node = node.exchange.verdict().node});
-        const bool is_trying = phase_ == Phase::acquiring && try_state_ == Try::pending;
+        [[maybe_unused]] const bool is_trying = phase_ == Phase::acquiring && try_state_ == Try::pending;
         if (is_trying) node.reopen(now);
         return is_trying;
     }
@@ -757,7 +757,7 @@ class Lease {
     }
 
     [[nodiscard]] bool check_invariants() const {
-        const bool is_trying = phase_ == Phase::acquiring || phase_ == Phase::resuming;
+        [[maybe_unused]] const bool is_trying = phase_ == Phase::acquiring || phase_ == Phase::resuming;
         std::size_t certain_nodes = 0;
         for (const LeaseNode& node : nodes_) {
             const bool is_certain = node.key.certain_until() != (TimePoint::min)();

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/command.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/process_mark.hpp>
 #include <kunci/detail/random_bytes.hpp>
 #include <kunci/engine/protocol/queue/channel.hpp>
@@ -66,8 +67,8 @@ class Subscriber {
     /// `client` must outlive this.
     explicit Subscriber(Client& client)
         : client_{client}, channel_{client.room.channel()}, plan_{client.addresses, RandomToken{}.seed(1)} {}
-    /// REQUIRES: no listener is left.
-    ~Subscriber() = default;
+    /// REQUIRES: no listener is left. In a forked child, listeners do not sign off.
+    ~Subscriber() { KUNCI_ASSERT(!plan_.has_waiters() || !home_.is_of_this_process()); }
 
     /// REQUIRES: `mutex_` is held, if a thread runs the plan. The loop needs none: its listeners run on it, too.
     [[nodiscard]] Step next_step() {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/connection/outcome.hpp>
+#include <kunci/detail/assert.hpp>
 #include <kunci/detail/os/cancellation.hpp>
 #include <kunci/detail/process_mark.hpp>
 #include <kunci/detail/small_mutex.hpp>
@@ -98,6 +99,7 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
     [[nodiscard]] LeaseLost explain_loss() override {
         if (notice_fork())
             return LeaseLost{protocol::words_of_loss(key(), std::string{protocol::words_of_fork})};
+        KUNCI_ASSERT(was_gone_ || tenure()->was_lost());
         queue_loss();
         const Extras* extras = find_extras();
         return LeaseLost{protocol::words_of_loss(key(), extras != nullptr ? extras->notifier.cause() : "")};

@@ -45,6 +45,7 @@ class SubscriptionPlan {
 
     /// Call before `add_waiter`, with the key of its lock.
     void note_key(std::string_view key) { last_key_ = key; }
+    [[nodiscard]] bool has_waiters() const { return waiters_ != 0; }
     void add_waiter() { ++waiters_; }
     void remove_waiter(TimePoint now) {
         --waiters_;
