@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include <chrono>
+#include <cstddef>
 #include <functional>
 #include <utility>
 
@@ -230,8 +231,7 @@ TEST_F(TenureTest, with_a_lock_delay_is_released_after_a_loss_only_when_its_hold
     EXPECT_TRUE(tenure_.has_remains());
 }
 
-TEST_F(TenureTest, asks_the_nodes_at_each_repeated_release_though_the_background_has_a_copy) {
-    tenure_ = granted(now_, {.nodes = 3, .ttl = 10s});
+TEST_F(TenureTest, remembers_its_failed_releases_though_the_background_has_a_copy) {
     const auto release_everywhere = [&](const kunci::Outcome& outcome) {
         auto lease = tenure_.begin_release();
         lease.release(now_, now_, false);
@@ -241,12 +241,17 @@ TEST_F(TenureTest, asks_the_nodes_at_each_repeated_release_though_the_background
         tenure_.end_release(std::move(lease));
         return result;
     };
-    refresh_under_way();  // it may revive a key, so the background must watch
-    ASSERT_TRUE(tenure_.end(now_));
-    EXPECT_EQ(release_everywhere(LeaseScript::unreachable()), LeaseRelease::unknown);
-    ASSERT_TRUE(tenure_.take_remains());
-    EXPECT_EQ(release_everywhere(LeaseScript::unreachable()), LeaseRelease::unknown);
-    EXPECT_EQ(release_everywhere(LeaseScript::integer(1)), LeaseRelease::released);
+    for (const std::size_t nodes : {1U, 3U}) {
+        SCOPED_TRACE(nodes);
+        tenure_ = granted(now_, {.nodes = nodes, .ttl = 10s});
+        refresh_under_way();  // it may revive a key, so the background must watch
+        ASSERT_TRUE(tenure_.end(now_));
+        EXPECT_EQ(release_everywhere(LeaseScript::unreachable()), LeaseRelease::unknown);
+        ASSERT_TRUE(tenure_.take_remains());
+        EXPECT_EQ(release_everywhere(LeaseScript::maybe_executed()), LeaseRelease::unknown);
+        // The key is gone, but a release of ours may have deleted it.
+        EXPECT_EQ(release_everywhere(LeaseScript::integer(0)), LeaseRelease::released);
+    }
 }
 
 }  // namespace
