@@ -25,7 +25,7 @@ endif()
 install(FILES "${PROJECT_SOURCE_DIR}/LICENSE" DESTINATION "${kunci_doc_dir}")
 # The pages keep their paths, because the headers and the pages refer to them by those.
 set(kunci_page_patterns cmake/*.md examples/*.md examples/*.svg examples/[0-9]*.cpp include/*.md tests/*.md)
-list(TRANSFORM kunci_page_patterns PREPEND "${PROJECT_SOURCE_DIR}/")
+list(TRANSFORM kunci_page_patterns PREPEND "${kunci_literal_root}/")
 file(GLOB_RECURSE kunci_pages CONFIGURE_DEPENDS RELATIVE "${PROJECT_SOURCE_DIR}" ${kunci_page_patterns})
 foreach(page README.md ${kunci_pages})
     cmake_path(GET page PARENT_PATH folder)
