@@ -4,7 +4,7 @@
 # them.
 #
 # kunci's headers count only for a unit of the KIND `library`. Each unit includes them, so otherwise each change to the
-# library would have the whole project checked again.
+# library would have all tests checked again.
 set -euo pipefail
 build=$2 unit=$3 kind=$4
 tidy=("$1" -p "$build" --quiet "${@:5}" "$unit")

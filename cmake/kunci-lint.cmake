@@ -16,14 +16,14 @@ kunci_add_test(lint.finds_unnamed_guards LABEL lint
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/guards_test.sh" "${PROJECT_SOURCE_DIR}" -idirafter "${KUNCI_ASIO_INCLUDE_DIR}")
 
 # kunci_add_tidy(<unit> <kind> <option>...). The kind says which files the unit answers for:
-#   library  all checks, for all that it includes; together these units see the whole library
+#   library  all checks, for all that it includes; together these units instantiate the library
 #   program  all checks, for the files outside include/
 #   test     fewer checks, for the files in tests/
 set(tidy_list "${PROJECT_BINARY_DIR}/tidied.txt")
 file(WRITE "${tidy_list}" "")
 function(kunci_add_tidy unit kind)
     cmake_path(RELATIVE_PATH unit BASE_DIRECTORY "${PROJECT_SOURCE_DIR}" OUTPUT_VARIABLE name)
-    string(REGEX REPLACE ".*/CMakeFiles/(.*)\\.dir/Unity/.*" "\\1" name "${name}")  # a unity build goes by its program
+    string(REGEX REPLACE ".*/CMakeFiles/(.*)\\.dir/Unity/unity(_[0-9]+)_.*" "\\1\\2" name "${name}")  # a unity source
     kunci_add_test(lint.clang_tidy.${name} LABEL lint COMMAND bash "${PROJECT_SOURCE_DIR}/cmake/cached-tidy.sh"
         "${KUNCI_CLANG_TIDY}" "${PROJECT_BINARY_DIR}" "${unit}" ${kind} ${ARGN})
     file(APPEND "${tidy_list}" "${unit}\t${kind}\n")
@@ -39,7 +39,7 @@ list(APPEND tidied cmake/kunci.cpp tests/odr/second.cpp tests/odr/plugin.cpp tes
     tests/static/unincluded_headers.cpp)
 foreach(file IN LISTS tidied)
     set(kind program)
-    if(file MATCHES "examples/(02|09|11|14|18|20)_|cmake/kunci|odr/second|unincluded_headers")
+    if(file MATCHES "^examples/[0-9]|^cmake/|odr/second|unincluded_headers")
         set(kind library)
     endif()
     # The analyzer follows calls only into code that it sees, so some programs are checked header-only.
@@ -73,22 +73,35 @@ set_source_files_properties(consumer/main.cpp PROPERTIES COMPILE_OPTIONS "-UKUNC
 set_source_files_properties(static/weight/uses.cpp PROPERTIES
     COMPILE_OPTIONS "-UKUNCI_COMPILED;-include;${CMAKE_CURRENT_SOURCE_DIR}/static/weight/engine_stays_shut.hpp")
 
+# kunci_units_of(<target> <variable>): the files that the compiler is given for the target.
+function(kunci_units_of target variable)
+    get_target_property(sources ${target} SOURCES)
+    get_target_property(is_unity_build ${target} UNITY_BUILD)
+    get_target_property(batch_size ${target} UNITY_BUILD_BATCH_SIZE)  # 0: all in one
+    list(FILTER sources INCLUDE REGEX "\\.cpp$")
+    set(units "")
+    set(count 0)
+    set(batch 0)
+    foreach(source IN LISTS sources)
+        get_source_file_property(is_apart "${source}" SKIP_UNITY_BUILD_INCLUSION)
+        if(is_apart OR NOT is_unity_build)
+            list(APPEND units "${source}")
+            continue()
+        endif()
+        if(batch_size)
+            math(EXPR batch "${count} / ${batch_size}")
+        endif()
+        math(EXPR count "${count} + 1")
+        list(APPEND units "${CMAKE_CURRENT_BINARY_DIR}/CMakeFiles/${target}.dir/Unity/unity_${batch}_cxx.cxx")
+    endforeach()
+    set(${variable} ${units} PARENT_SCOPE)
+endfunction()
+
 get_directory_property(targets BUILDSYSTEM_TARGETS)
 list(REMOVE_ITEM targets kunci_boost_redis kunci_own_refresher_tests kunci_portable_tests)  # no files of their own
 list(TRANSFORM tidied PREPEND "${PROJECT_SOURCE_DIR}/")
 foreach(target IN LISTS targets)
-    get_target_property(units ${target} SOURCES)
-    list(FILTER units INCLUDE REGEX "\\.cpp$")
-    get_target_property(is_unity_build ${target} UNITY_BUILD)
-    if(is_unity_build)
-        foreach(unit IN LISTS units)
-            get_source_file_property(is_apart "${unit}" SKIP_UNITY_BUILD_INCLUSION)
-            if(NOT is_apart)
-                list(REMOVE_ITEM units "${unit}")
-            endif()
-        endforeach()
-        list(APPEND units "${CMAKE_CURRENT_BINARY_DIR}/CMakeFiles/${target}.dir/Unity/unity_0_cxx.cxx")
-    endif()
+    kunci_units_of(${target} units)
     foreach(unit IN LISTS units)
         cmake_path(ABSOLUTE_PATH unit)
         if(NOT unit IN_LIST tidied)

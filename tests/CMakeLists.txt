@@ -1,6 +1,15 @@
 # A program for each folder, of all its files named *_test.cpp. GoogleTest where a suite checks one header or is repeated
 # per implementation, Catch2 where it tells a story over the simulator or draws its input at random.
 
+# A file that nobody builds looks tested.
+set(suites async boost command conformance faults integration matrix memory peers promises simulation static unit/.+)
+list(JOIN suites | suites)
+file(GLOB_RECURSE strays CONFIGURE_DEPENDS RELATIVE "${CMAKE_CURRENT_SOURCE_DIR}" *_test.cpp)
+list(FILTER strays EXCLUDE REGEX "^(${suites})/[^/]+$")
+if(strays)
+    message(SEND_ERROR "kunci: no program is built from the folder of these tests: ${strays}")
+endif()
+
 include(${PROJECT_SOURCE_DIR}/cmake/kunci-test-frameworks.cmake)
 target_include_directories(kunci_dev_settings INTERFACE "${CMAKE_CURRENT_SOURCE_DIR}")
 

@@ -1,5 +1,5 @@
 # What the configurations of this folder share. Each is an initial cache for work on kunci, which tests/run uses too:
-#     cmake -C cmake/configs/gcc.cmake -B build/gcc -G Ninja
+#     cmake -C cmake/configs/gcc.cmake -B build/dev -G Ninja
 # It sets only what a build folder has not set yet. Add --fresh to start again.
 
 set(CMAKE_COMPILE_WARNING_AS_ERROR ON CACHE BOOL "Make the compiler's warnings errors")

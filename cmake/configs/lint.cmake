@@ -1,4 +1,5 @@
-# clang-format and clang-tidy, as the tests with the label lint. They need no build.
+# clang-format, clang-tidy and actionlint, as the tests with the label lint. They need no build, but actionlint and
+# Boost 1.90. `tests/run --lint` downloads both, and names them in KUNCI_ACTIONLINT and KUNCI_BOOST_INCLUDE_DIR.
 include("${CMAKE_CURRENT_LIST_DIR}/clang.cmake")
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON CACHE BOOL "")
 set(KUNCI_BUILD_COMMAND ON CACHE STRING "")

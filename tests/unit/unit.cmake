@@ -3,20 +3,13 @@
 
 # Only these make clients. The others do not wait for the engine, which takes longest to compile.
 set(folders_with_engine api loop tasks testing)
-# Only these start threads, and one thread alone races with nobody.
+# Only these are worth a run under ThreadSanitizer. The others are built there only by their own names.
 set(folders_with_threads api detail support tasks testing threads)
 
 file(GLOB_RECURSE folders CONFIGURE_DEPENDS RELATIVE "${CMAKE_CURRENT_LIST_DIR}" "${CMAKE_CURRENT_LIST_DIR}/*_test.cpp")
-foreach(file IN LISTS folders)
-    if(NOT file MATCHES "/")
-        message(SEND_ERROR "kunci: move tests/unit/${file} into the folder for what it tests")
-    endif()
-endforeach()
+list(FILTER folders INCLUDE REGEX /)
 list(TRANSFORM folders REPLACE "/[^/]*$" "")
 list(REMOVE_DUPLICATES folders)
-if(KUNCI_SANITIZE STREQUAL "thread")
-    set(folders ${folders_with_threads})
-endif()
 
 add_custom_target(kunci_unit_tests)
 foreach(folder IN LISTS folders)
@@ -26,5 +19,12 @@ foreach(folder IN LISTS folders)
         kunci_add_gtest(unit/${folder} HEADER_ONLY)
     endif()
     string(REPLACE / _ target kunci_unit_${folder}_tests)
-    add_dependencies(kunci_unit_tests ${target})
+    if(KUNCI_SANITIZE STREQUAL "thread" AND NOT folder IN_LIST folders_with_threads)
+        set_target_properties(${target} PROPERTIES EXCLUDE_FROM_ALL ON)
+    else()
+        add_dependencies(kunci_unit_tests ${target})
+    endif()
 endforeach()
+
+# The folder that is edited most, and the largest: several units compile in parallel.
+set_target_properties(kunci_unit_protocol_tests PROPERTIES UNITY_BUILD_BATCH_SIZE 9)
