@@ -50,7 +50,7 @@ kunci_needs(kunci_plugin_host KUNCI_PLUGIN kunci_plugin)
 target_link_libraries(kunci_plugin_host PRIVATE ${CMAKE_DL_LIBS})
 kunci_add_test(static.a_plugin_understands_errors LABEL static COMMAND kunci_plugin_host)
 
-kunci_add_test(static.weight LABEL static
+kunci_add_test(static.weight LABEL sources
     COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/static/weight_test.sh" "${CMAKE_CXX_COMPILER}" "${PROJECT_SOURCE_DIR}/include")
 
 file(GLOB compile_fail_tests CONFIGURE_DEPENDS RELATIVE "${CMAKE_CURRENT_SOURCE_DIR}/compile_fail" compile_fail/*.cpp)
