@@ -13,8 +13,6 @@
 #include <string_view>
 #include <utility>
 
-#ifdef KUNCI_ASSERTIONS
-
 namespace kunci::protocol::assertions_test {
 
 using namespace std::chrono_literals;
@@ -32,9 +30,6 @@ std::string failure_in(const std::string& file, std::string_view condition) {
 
 class AssertionsDeathTest : public ::testing::Test {
   protected:
-    // Other tests of the same program may have left threads, which a plain fork would not survive.
-    AssertionsDeathTest() { GTEST_FLAG_SET(death_test_style, "threadsafe"); }
-
     Tenure held_tenure() {
         script_.acquire();
         return Tenure{std::move(script_.lease)};
@@ -110,5 +105,3 @@ TEST_F(AssertionsDeathTest, a_release_queue_of_a_redlock_takes_no_lease_of_one_s
 }
 
 }  // namespace kunci::protocol::assertions_test
-
-#endif
