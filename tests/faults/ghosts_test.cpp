@@ -130,9 +130,12 @@ TEST_F(GhostsOnRedis, that_have_come_are_laid_by_a_client_that_is_destroyed_righ
     relay_.hold_open_connections();
     auto token = locks_->acquire("k", {.ttl = ttl, .wait_timeout = 10s});
     EXPECT_TRUE(locks_->release(token));
+    // An echo that is in flight when the client ends is its last one, though the ghost may have come behind it. The
+    // first echoes follow the release closely, so the ghost comes when they have become rare.
+    let_pass(1s);
     let_the_ghost_come();
     locks_.reset();
-    EXPECT_TRUE(gone(server_, "lock:k", 0ms));
+    EXPECT_TRUE(gone(server_, "lock:k", slack)) << "without a client, only the TTL would remove it";
 }
 
 // The server executes every refresh, and nobody hears of it: the key would outlive the lease by up to one TTL.
