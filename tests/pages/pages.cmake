@@ -15,6 +15,7 @@ if(TARGET kunci::hiredis)
     kunci_add_page_test(hello REDIS)
     kunci_add_page_test(fetch_content REDIS)
     kunci_add_page_test(installed REDIS)
+    set_tests_properties(pages.hello pages.installed PROPERTIES COST 100)  # they compile without ccache, so start first
 endif()
 # Asio 1.22 has no coroutines with clang++.
 if(TARGET kunci::hiredis AND TARGET kunci_asio AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
