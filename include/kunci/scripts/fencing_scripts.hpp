@@ -55,17 +55,14 @@ local token, ttl, proposed, reach = ARGV[1], ARGV[2], tonumber(ARGV[3] or ''), A
 )lua",
     check_ttl, clock_function, name_constants, digest_function, knock_constants, owner_function,
     counter_functions, R"lua(
-local owner = owner_for(token)
-if owner and owner ~= token then return {0, redis.call('pttl', KEYS[1]), digest_of(owner)} end
+local owner, is_reserved = owner_for(token)
+if owner and owner ~= token then return refusal(owner) end
 local now = microseconds()
 if reach then proposed = math.max(now - reach, math.min(now + reach, proposed)) end
 local number, failure = draw_number(redis.pcall('get', KEYS[2]), owner and 0 or 1, proposed)
 if failure then return redis.error_reply(failure) end
 redis.call('set', KEYS[2], string.format('%.0f', number), 'px', life_of_counter(ttl, number, now))
-if not owner then
-  redis.call('set', KEYS[1], token, 'px', ttl)
-  return {1, -2, number, now}
-end
+if not owner then return take(token, ttl, is_reserved) and {1, -2, number, now} or refusal() end
 local left = redis.call('pttl', KEYS[1])
 if left < tonumber(ttl) then redis.call('pexpire', KEYS[1], ttl) end
 return {1, left, number, now}
@@ -79,7 +76,7 @@ return {1, left, number, now}
 ///
 /// A repeated claim passes the token that the tenure already has, without the limit `reach`. So does a
 /// claim that restores the key on a node that lost it. The counter is then raised to at least that token.
-inline constexpr Script fenced_claim{fenced_claim_text, "bd02cbf2724f30ceea3ba1d7029b1809c36b568e", 2};
+inline constexpr Script fenced_claim{fenced_claim_text, "3808443701ebb95071cdc6458431569ba24c7982", 2};
 
 inline constexpr auto next_number_text = joined(R"lua(-- KEYS: the fencing counter of a lock
 -- ARGV: the lock's ttl in ms

@@ -46,7 +46,8 @@ local KNOCK_SCORE = '-4294967296'
 )lua";
 
 inline constexpr char owner_function[] = R"lua(
--- Returns the value of the lock, or false if it is free or reserved for this token.
+-- Returns the value of the lock, or false if it is free or reserved for this token;
+--   then whether it is reserved.
 local function owner_for(claimant)
   local owner = redis.pcall('get', KEYS[1])
   if type(owner) == 'table' then
@@ -55,7 +56,17 @@ local function owner_for(claimant)
     return redis.call('get', KEYS[1]) -- raises the error
   end
   if not owner or owner:sub(2 * DIGITS + 1) ~= NEXT_WAITER then return owner end
-  return owner:sub(DIGITS + 1, 2 * DIGITS) ~= redis.sha1hex(claimant):sub(1, DIGITS) and owner
+  local is_mine = owner:sub(DIGITS + 1, 2 * DIGITS) == redis.sha1hex(claimant):sub(1, DIGITS)
+  return not is_mine and owner, is_mine
+end
+
+-- Fails only on a server whose scripts are not atomic, if a rival has come since owner_for.
+local function take(claimant, span, is_reserved)
+  return redis.call('set', KEYS[1], claimant, 'px', span, is_reserved and 'xx' or 'nx')
+end
+
+local function refusal(owner)
+  return {0, redis.call('pttl', KEYS[1]), digest_of(owner or redis.call('get', KEYS[1]) or '')}
 end
 )lua";
 
@@ -69,13 +80,10 @@ inline constexpr auto claim_text =
 local token, ttl = ARGV[1], ARGV[2]
 )lua",
            check_ttl, name_constants, digest_function, knock_constants, owner_function, R"lua(
-local owner = owner_for(token)
-if not owner then
-  redis.call('set', KEYS[1], token, 'px', ttl)
-  return {1, -2}
-end
+local owner, is_reserved = owner_for(token)
+if not owner and take(token, ttl, is_reserved) then return {1, -2} end
+if owner ~= token then return refusal(owner) end
 local left = redis.call('pttl', KEYS[1])
-if owner ~= token then return {0, left, digest_of(owner)} end
 redis.call('pexpire', KEYS[1], left < tonumber(ttl) and ttl or string.format('%.0f', left))
 return {1, left}
 )lua");
@@ -86,7 +94,7 @@ return {1, left}
 ///
 /// A lock that is reserved for the waiter with this token counts as free: see queue_functions.hpp. A shared lock
 /// gives WRONGTYPE, and keeps the knock: see group_functions.hpp.
-inline constexpr Script claim{claim_text, "02492743503201eda91830616e0b76e72ad4bd4f", 1};
+inline constexpr Script claim{claim_text, "7b33c8c8b774dea91e8e46c5292543004e019228", 1};
 
 /// Returns the digest that `claim` reports for a holder with this token. The digest distinguishes holders
 /// without revealing their tokens.

@@ -129,7 +129,7 @@ return {1, time_left or -2, number, now, room}
 /// - All members get the fencing token of their group. The first that asks for one draws it.
 /// - SET NX changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks. The counter
 ///   is written after it, so that this refusal leaves no key.
-inline constexpr Script shared_claim{shared_claim_text, "3fefd93491767824587b43d8ea18bccd5a6edaeb", 1};
+inline constexpr Script shared_claim{shared_claim_text, "8ec2a46ba207a297034572b53d51c7e7d529275b", 1};
 
 inline constexpr auto shared_refresh_text = joined(R"lua(-- KEYS: the lock
 -- ARGV: the token, and the ttl in ms
@@ -210,7 +210,7 @@ return not has_held and 0 or has_moved and 2 or 1
 )lua");
 
 /// Removes a holder, a waiter or its reservation, and lets the next waiters in.
-inline constexpr Script shared_release{shared_release_text, "2e5a7a7572752953f079990c2c108a6afda3a6b7", 1};
+inline constexpr Script shared_release{shared_release_text, "2bfe9320e9bd37dbdf544098590ef6b75df562ef", 1};
 
 inline constexpr auto shared_queue_up_text =
     joined(queue_up_arguments, clock_function, name_constants, digest_function, knock_constants,
@@ -238,6 +238,6 @@ return reply_to(waiters, me, holders.owner or '', look_in)
 )lua");
 
 /// `queue_up` for a waiter that will share the lock. Both kinds wait in one queue.
-inline constexpr Script shared_queue_up{shared_queue_up_text, "bc69d0b4b4e073c075731a267a9bb38d183b61bd", 4};
+inline constexpr Script shared_queue_up{shared_queue_up_text, "575cf25b1ca04a42070215d74b9533a7af76c42e", 4};
 
 }  // namespace kunci::scripts

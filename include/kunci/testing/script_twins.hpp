@@ -21,7 +21,8 @@
 #include <string_view>
 
 // kunci's Lua scripts, translated line by line into C++ ("twins"), so that the model server needs no Lua.
-// A test compares their replies with a real server's.
+// A test compares their replies with a real server's. The model runs a script atomically, so the twins leave out the
+// NX and XX that guard against other servers.
 
 namespace kunci::testing::detail {
 
