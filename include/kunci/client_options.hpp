@@ -50,6 +50,22 @@ struct ClientOptions {
     /// If false, waiters poll in no particular order. Beside a queue, they get the lock in the gaps that it leaves.
     /// On one server, a lock with several holders has a queue all the same. These waiters poll for their turn there.
     bool hand_off = true;
+
+    /// Whether the client checks between refreshes that its servers still have its locks. A guard then learns within
+    /// about `ttl / 30`, or a second if that is longer, that its server has lost all keys: by a restart, FLUSHALL or
+    /// eviction. Otherwise it learns that at its next refresh, up to `ttl / 3` later.
+    ///
+    /// A heartbeat is an extra refresh of one guard. It costs each server at most one command a second, and only while a
+    /// guard is older than that. It is no event for the observer. It needs a `HeartbeatConnection`, such as
+    /// `HiredisConnection`. Turn it off if you pay for each command.
+    bool heartbeat = true;
+
+    /// How much longer than a lock the server keeps its last fencing token. That takes about 130 bytes for each name. It
+    /// may be from 0 to 100 years.
+    ///
+    /// After this time, the next token comes from the server's clock alone. It is too small if that clock was set back by
+    /// more than this time, or if a failover or a `Redlock` leads to a server whose clock lags by more.
+    TimeSpan fencing_retention = std::chrono::hours{24};
 };
 
 /// Throws `std::invalid_argument` if an option is invalid. The message names the option.
@@ -61,6 +77,10 @@ inline void validate(const ClientOptions& options) {
     }
     if (options.operation_timeout <= TimeSpan{}) {
         throw std::invalid_argument("kunci: operation_timeout must be positive");
+    }
+    constexpr TimeSpan longest_retention = std::chrono::hours{24 * 365 * 100};
+    if (options.fencing_retention < TimeSpan{} || options.fencing_retention > longest_retention) {
+        throw std::invalid_argument("kunci: fencing_retention must be from 0 to 100 years");
     }
     constexpr std::size_t longest_label = 200;
     const auto is_control = [](unsigned char c) { return c < ' ' || c == 0x7F; };

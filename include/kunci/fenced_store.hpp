@@ -35,8 +35,8 @@ namespace kunci {
 ///
 /// A key may also be a lock key, for example with an empty `ClientOptions::key_prefix`. The store then leaves
 /// the lock untouched, and keeps the value under `spare_key_of()` from then on. It recognises a lock key by
-/// its fencing counter, which lives for at least a day after each acquire. This check needs ACL access to
-/// `~fence*`. Without that access, every key is used unchanged, and each call costs a second round trip.
+/// its fencing counter, which outlives each acquire by `ClientOptions::fencing_retention`. This check needs ACL
+/// access to `~fence*`. Without that access, every key is used unchanged, and each call costs a second round trip.
 ///
 /// Each call takes at most `operation_timeout`, including the time to connect. Failures throw an `Error`, as
 /// they do for locks. A call does not wait for a server that is loading or down. Thread-safe.

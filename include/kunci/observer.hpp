@@ -50,6 +50,10 @@ struct Event {
         /// This happens to the unsent keys of a `MultiLockGuard` after one release has failed, and when the
         /// `shutdown()` of an asynchronous client gives up.
         abandoned,
+        /// A setting of the server in `server` can cost locks, and `detail` names it. It is a memory limit with an
+        /// evicting policy, or a `down-after-milliseconds` of Sentinel that a guard's `ttl` may not outlast. Each is
+        /// reported once per client, just before another event. It is found when a guard is first refreshed.
+        unsafe_setting,
     };
 
     Kind kind = Kind::acquired;    ///< What happened.
@@ -60,7 +64,8 @@ struct Event {
     Duration validity_left{0};     ///< The time left of the lease.
     std::error_code error = {};    ///< An `Errc`, or no error.
     std::string_view detail = {};  ///< The message of the server or the operating system, if any.
-    /// The server's address, for `Kind::server_missed` and `Kind::server_back`. These events have no `key`.
+    /// The server's address, for `Kind::server_missed`, `Kind::server_back` and `Kind::unsafe_setting`. These events
+    /// have no `key`.
     std::string_view server = {};
     /// Marks the last event of a tenure. Each `Kind::acquired` has exactly one. So the number of `Kind::acquired`
     /// less the number of these is the number of locks that guards hold. Each key of a `MultiLockGuard` counts.
@@ -123,6 +128,8 @@ template <typename = void>
             return "server_back";
         case Event::Kind::abandoned:
             return "abandoned";
+        case Event::Kind::unsafe_setting:
+            return "unsafe_setting";
     }
     return "unknown";
 }

@@ -13,7 +13,7 @@ change(${fencing_twins} "lua.call(\"set\", {lua.key(key), lua_whole(number), \"p
     "MUTANT ? lua.call(\"set\", {lua.key(key), lua_whole(number)}) : ORIGINAL")
 
 mutant(hint_unclamped "a client's clock moves a token only a little" ORACLE fencing WITHIN 100 WORLD --ledger)
-change(${fencing_twins} "if (!lua.argument(4)) return number;" "if (MUTANT) return number; ORIGINAL")
+change(${fencing_twins} "if (lua.argument(4).value_or(\"\").empty()) return number;" "if (MUTANT) return number; ORIGINAL")
 
 mutant(fence_without_raise "a quorum accepts the token" ORACLE fencing WITHIN 200 WORLD --servers 3 --ledger)
 change(engine/protocol/quorum/fencing_vote.hpp "if (node.voted_yes() && !has_it(node)) node.reopen(now);"

@@ -31,7 +31,8 @@ namespace kunci {
 /// - It need not be thread-safe. It is called on the lock client's executor, and calls do not overlap.
 ///
 /// It may have `address()` and `reconnect()`, as `AddressedConnection` and `ReconnectingConnection` describe
-/// them. Neither may block. Waiters poll over such a connection: see `ClientOptions::hand_off`.
+/// them. Neither may block. It may be a `HeartbeatConnection`. Waiters poll over such a connection: see
+/// `ClientOptions::hand_off`.
 template <typename C>
 concept AsyncConnection = std::movable<C> &&
     requires(C& c, const Command& command, Deadline deadline, std::function<void(Outcome)> done) {

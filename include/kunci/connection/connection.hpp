@@ -6,6 +6,7 @@
 #include <kunci/time.hpp>
 
 #include <concepts>
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <stop_token>
@@ -50,6 +51,7 @@ namespace kunci {
 /// | `ReconnectingConnection` | switching to a new connection on request      |
 /// | `SubscribingConnection`  | a message for each turn, instead of polling   |
 /// | `FailoverConnection`     | telling holders of a failover at once         |
+/// | `HeartbeatConnection`    | telling holders of lost keys within a second  |
 template <typename C>
 concept Connection = std::movable<C> && requires(C& c, const Command& command, Deadline deadline) {
     { c.execute(command, deadline) } -> std::same_as<Outcome>;
@@ -237,5 +239,49 @@ concept FailoverConnection = Connection<C> && requires(C& c, FailoverListener& l
     { c.remove_failover_listener(listener) }
     noexcept;
 };
+
+/// A `Connection` or an `AsyncConnection` over which a lock client may send commands that no call has asked for:
+///
+///     static constexpr bool allows_heartbeat = true;
+///
+/// These are the heartbeat of `ClientOptions::heartbeat`, and one script for `Event::Kind::unsafe_setting`. Other
+/// connections get neither, since they may lead to a test that counts commands.
+///
+/// If the connection leads to several masters, it should tell them apart. Each then gets its own heartbeat:
+///
+///     std::size_t shard_of(std::string_view key);  // a number below 65536 for the master that has the key
+///     std::size_t shards();                        // how many masters there are
+///
+/// It may have `Duration failover_delay()`: for how long a dead master is awaited before sentinels replace it, or zero.
+///
+/// These three functions must be thread-safe, and must not wait for the network.
+template <typename C>
+concept HeartbeatConnection = requires {
+    requires C::allows_heartbeat;
+};
+
+namespace detail {
+
+// The optional functions of a `HeartbeatConnection`, with their defaults.
+
+template <typename C>
+[[nodiscard]] std::size_t shard_of([[maybe_unused]] C& connection, [[maybe_unused]] std::string_view key) {
+    if constexpr (HeartbeatConnection<C> && requires { connection.shard_of(key); })
+        return connection.shard_of(key);
+    return 0;
+}
+template <typename C>
+[[nodiscard]] std::size_t shards_of([[maybe_unused]] C& connection) {
+    if constexpr (HeartbeatConnection<C> && requires { connection.shards(); }) return connection.shards();
+    return 1;
+}
+template <typename C>
+[[nodiscard]] Duration failover_delay_of([[maybe_unused]] C& connection) {
+    if constexpr (HeartbeatConnection<C> && requires { connection.failover_delay(); })
+        return connection.failover_delay();
+    return Duration::zero();
+}
+
+}  // namespace detail
 
 }  // namespace kunci

@@ -41,7 +41,8 @@ struct Anything {
 
 /// Takes a braced list with the name of any option. The names have the order of their structs.
 struct AnyOptions {
-    Anything key_prefix{}, drift_factor{}, operation_timeout{}, label{}, observer{}, hand_off{};
+    Anything key_prefix{}, drift_factor{}, operation_timeout{}, label{}, observer{}, hand_off{}, heartbeat{},
+        fencing_retention{};
     Anything tls_ca_file{}, tls_ca_directory{}, tls_cert_file{}, tls_key_file{}, tls_server_name{},
         unnamed_sixth{}, unnamed_seventh{}, tls_verify{}, tls_dangerously_accept_anybody{}, min_uptime{},
         credentials{}, max_connection_age{}, sentinel_user{}, sentinel_password{}, acknowledged_by{},

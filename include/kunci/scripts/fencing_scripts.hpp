@@ -12,7 +12,7 @@ namespace kunci::scripts {
 
 inline constexpr char counter_functions[] = R"lua(
 local LARGEST_NUMBER = 9007199254740991 -- 2^53 - 1
-local COUNTER_LIFE_MS = 86400000 -- a day
+local RETENTION_MS = 86400000 -- a day, unless the caller gives another time
 
 -- Returns the counter's value plus `step`, or `least` if that is more; or nil and an error.
 local function draw_number(value, step, least)
@@ -25,10 +25,10 @@ local function draw_number(value, step, least)
   return nil, 'ERR kunci: the next fencing token of this lock would be beyond 2^53 - 1'
 end
 
--- The counter outlives the lock by a day, and by as much as its number is ahead of the clock.
-local function life_of_counter(ttl_of_lock, number, now)
+-- The counter outlives the lock by its retention, and by as much as its number is ahead of the clock.
+local function life_of_counter(ttl_of_lock, given_retention, number, now)
   local ahead = math.floor(math.max(0, number - now) / 1000)
-  return string.format('%.0f', ttl_of_lock + COUNTER_LIFE_MS + ahead)
+  return string.format('%.0f', ttl_of_lock + (given_retention or RETENTION_MS) + ahead)
 end
 )lua";
 
@@ -48,10 +48,12 @@ end
 inline constexpr auto fenced_claim_text = joined(
     R"lua(-- KEYS: the lock, and its fencing counter
 -- ARGV: the token, the ttl in ms, and the least number;
---   then how far that may be from the server's clock in us, or missing: it is taken as it is
+--   then how far that may be from the server's clock in us; missing or empty: it is taken as it is;
+--   then, or missing, the counter's retention in ms
 -- returns {1, the ttl before or -2, the number, the server's clock in us}
 --   if the token holds the lock now, else the same as claim
-local token, ttl, proposed, reach = ARGV[1], ARGV[2], tonumber(ARGV[3] or ''), ARGV[4]
+local token, ttl, proposed = ARGV[1], ARGV[2], tonumber(ARGV[3] or '')
+local reach, retention = ARGV[4] ~= '' and ARGV[4], ARGV[5]
 )lua",
     check_ttl, clock_function, name_constants, digest_function, knock_constants, owner_function,
     counter_functions, R"lua(
@@ -61,7 +63,7 @@ local now = microseconds()
 if reach then proposed = math.max(now - reach, math.min(now + reach, proposed)) end
 local number, failure = draw_number(redis.pcall('get', KEYS[2]), owner and 0 or 1, proposed)
 if failure then return redis.error_reply(failure) end
-redis.call('set', KEYS[2], string.format('%.0f', number), 'px', life_of_counter(ttl, number, now))
+redis.call('set', KEYS[2], string.format('%.0f', number), 'px', life_of_counter(ttl, retention, number, now))
 if not owner then return take(token, ttl, is_reserved) and {1, -2, number, now} or refusal() end
 local left = redis.call('pttl', KEYS[1])
 if left < tonumber(ttl) then redis.call('pexpire', KEYS[1], ttl) end
@@ -70,30 +72,30 @@ return {1, left, number, now}
 
 /// Like `claim`, but also gives the tenure a fencing token that is larger than all earlier ones.
 ///
-/// Tokens follow the server's clock in microseconds. The counter lives for the claim's ttl, plus one day,
+/// Tokens follow the server's clock in microseconds. The counter lives for the claim's ttl, plus its retention,
 /// plus the time by which it is ahead of that clock. So when the counter expires, the clock has passed it,
 /// and the next token is still larger.
 ///
 /// A repeated claim passes the token that the tenure already has, without the limit `reach`. So does a
 /// claim that restores the key on a node that lost it. The counter is then raised to at least that token.
-inline constexpr Script fenced_claim{fenced_claim_text, "3808443701ebb95071cdc6458431569ba24c7982", 2};
+inline constexpr Script fenced_claim{fenced_claim_text, "adb4719804a83407c43464f037670ed06cb3d725", 2};
 
 inline constexpr auto next_number_text = joined(R"lua(-- KEYS: the fencing counter of a lock
--- ARGV: the lock's ttl in ms
+-- ARGV: the lock's ttl in ms; then, or missing, the counter's retention in ms
 -- returns the next number
-local ttl = ARGV[1]
+local ttl, retention = ARGV[1], ARGV[2]
 )lua",
                                                 clock_function, counter_functions, R"lua(
 local now = microseconds()
 local number, failure = draw_number(redis.pcall('get', KEYS[1]), 1, now)
 if failure then return redis.error_reply(failure) end
-redis.call('set', KEYS[1], string.format('%.0f', number), 'px', life_of_counter(ttl, number, now))
+redis.call('set', KEYS[1], string.format('%.0f', number), 'px', life_of_counter(ttl, retention, number, now))
 return number
 )lua");
 
 /// The half of `fenced_claim` that advances the counter. It does not look at the lock. A cluster runs no script
 /// with two keys while their slot is being moved; engine/protocol/node/fencing_steps.hpp then uses this one.
-inline constexpr Script next_number{next_number_text, "5e4fed30815a24eb96917991a47aa89349c254e3", 1};
+inline constexpr Script next_number{next_number_text, "b0e680c1dad5ab412f598c3995666da418924ff8", 1};
 
 inline constexpr auto fenced_get_text = joined(store_keys, R"lua(-- ARGV: the fencing token
 -- returns {1, the value or nil}, or {0, the newer token}

@@ -16,7 +16,7 @@ namespace kunci::scripts {
 
 inline constexpr auto shared_claim_text = joined(
     R"lua(-- KEYS: the lock; then, or missing, the three keys of its queue; then, or missing, its fencing counter
--- ARGV: as named below; the last two are 0 or 1, and 1 if they are missing
+-- ARGV: as named below; the fourth and the fifth are 0 or 1, and 1 if they are missing
 -- returns the same as claim or fenced_claim; a refusal ends with 1 if only the queue is its cause,
 --   and a grant with the number of places that are still free, if there is a limit
 local lock, mark, alive = KEYS[1], KEYS[4] and KEYS[2], KEYS[4]
@@ -25,6 +25,7 @@ local token, ttl = ARGV[1], tonumber(ARGV[2])
 local manner = ARGV[3] -- the caller 'tries' once, 'hurries', or 'waits' long enough for a gap
 local has_queued = ARGV[4] ~= '0' -- so a place may be reserved for it
 local tests_server = ARGV[5] ~= '0' -- until the client has shared a lock there
+local retention = ARGV[6] -- of the counter, in ms; it may be missing
 )lua",
     check_ttl, clock_function, name_constants, knock_constants, gap_constants, limit_function,
     member_functions, stand_in_function, room_functions, open_queue_function, R"lua(
@@ -115,7 +116,7 @@ end
 if not counter then return {1, time_left or -2, room} end
 if not old_number then
   local digits = string.format('%.0f', number)
-  redis.call('set', counter, digits, 'px', life_of_counter(ttl, number, now))
+  redis.call('set', counter, digits, 'px', life_of_counter(ttl, retention, number, now))
   redis.call('zadd', lock, '0', digits)
   set_expiry(holders)
 end
@@ -129,7 +130,7 @@ return {1, time_left or -2, number, now, room}
 /// - All members get the fencing token of their group. The first that asks for one draws it.
 /// - SET NX changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks. The counter
 ///   is written after it, so that this refusal leaves no key.
-inline constexpr Script shared_claim{shared_claim_text, "8ec2a46ba207a297034572b53d51c7e7d529275b", 1};
+inline constexpr Script shared_claim{shared_claim_text, "201b6253b61d5aeb803dea8125a878c18b877a7d", 1};
 
 inline constexpr auto shared_refresh_text = joined(R"lua(-- KEYS: the lock
 -- ARGV: the token, and the ttl in ms

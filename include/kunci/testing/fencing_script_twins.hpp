@@ -47,7 +47,7 @@ namespace kunci::testing::detail {
 /// Returns the number that the caller proposes, clamped to within `reach` of `now` if given.
 [[nodiscard]] inline std::optional<double> proposed_number(const ScriptWorld& lua, double now) {
     const std::optional<double> number = ScriptWorld::to_number(lua.argument(3));
-    if (!lua.argument(4)) return number;
+    if (lua.argument(4).value_or("").empty()) return number;
     const double reach = lua.number(4);
     return (std::max)(now - reach, (std::min)(now + reach, ScriptWorld::checked(number)));
 }
@@ -64,9 +64,16 @@ namespace kunci::testing::detail {
     throw ScriptError{"ERR kunci: the next fencing token of this lock would be beyond 2^53 - 1"};
 }
 
-inline void set_counter(const ScriptWorld& lua, std::size_t key, double ttl, double number, double now) {
+/// The counter's retention: ARGV[`index`], or the default.
+[[nodiscard]] inline double retention_in(const ScriptWorld& lua, std::size_t index) {
+    return lua.argument(index) ? lua.number(index) : constant(scripts::counter_functions, "RETENTION_MS");
+}
+
+/// `least_life`: the lock's ttl plus the retention.
+inline void set_counter(const ScriptWorld& lua, std::size_t key, double least_life, double number,
+                        double now) {
     const double ahead = std::floor((std::max)(0.0, number - now) / 1000);
-    const std::string life = lua_whole(ttl + constant(scripts::counter_functions, "COUNTER_LIFE_MS") + ahead);
+    const std::string life = lua_whole(least_life + ahead);
     lua.call("set", {lua.key(key), lua_whole(number), "px", life});
 }
 
@@ -77,7 +84,7 @@ inline Reply fenced_claim_twin(const ScriptWorld& lua) {
     if (owned && !holds(owner, lua.argument(1))) return held_by(lua, owner);
     const double now = time_of_server(lua);
     const double number = draw_number(lua, 2, owned ? 0 : 1, proposed_number(lua, now));
-    set_counter(lua, 2, lua.number(2), number, now);
+    set_counter(lua, 2, lua.number(2) + retention_in(lua, 5), number, now);
     double left = -2;
     if (!owned) {
         lua.call("set", {lua.key(1), lua.argument(1), "px", lua.argument(2)});
@@ -91,7 +98,7 @@ inline Reply fenced_claim_twin(const ScriptWorld& lua) {
 inline Reply next_number_twin(const ScriptWorld& lua) {
     const double now = time_of_server(lua);
     const double number = draw_number(lua, 1, 1, now);
-    set_counter(lua, 1, lua.number(1), number, now);
+    set_counter(lua, 1, lua.number(1) + retention_in(lua, 2), number, now);
     return lua_integer(number);
 }
 

@@ -56,7 +56,7 @@ class SharedClaimTwin {
             lua_.call("pexpire",
                       {lua_.key(4), lua_argument(constant(scripts::gap_constants, "PLAN_LIFE_MS"))});
         if (counter == 0) return grant({1, left.value_or(-2), room});
-        if (draws) set_counter(lua_, counter, ttl_, number, now);
+        if (draws) set_counter(lua_, counter, ttl_ + retention_in(lua_, 6), number, now);
         lua_.call("zadd", {lua_.key(1), "0", lua_whole(number)});
         return grant({1, left.value_or(-2), number, now, room});
     }

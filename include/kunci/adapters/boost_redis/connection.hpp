@@ -42,6 +42,9 @@ namespace kunci {
 /// - Waiters get no messages, and poll for their turn.
 class BoostRedisConnection {
   public:
+    /// See `HeartbeatConnection`.
+    static constexpr bool allows_heartbeat = true;
+
     /// Shares the ownership of `connection`, which need not run yet. Throws `std::invalid_argument` if it is null.
     explicit BoostRedisConnection(std::shared_ptr<boost::redis::connection> connection)
         : connection_{std::move(connection)} {

@@ -10,6 +10,7 @@
 #include <kunci/detail/mode.hpp>
 #include <kunci/time.hpp>
 
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -22,8 +23,8 @@ namespace kunci {
 
 /// A connection to one Redis server or one cluster, which uses hiredis to parse replies. It meets the requirements of
 /// `Connection`, `RecallingConnection`, `CancellableConnection`, `SubmittingConnection`,
-/// `AddressedConnection`, `ReconnectingConnection`, `SubscribingConnection`, `FailoverConnection` and
-/// `PollableConnection`.
+/// `AddressedConnection`, `ReconnectingConnection`, `SubscribingConnection`, `FailoverConnection`,
+/// `HeartbeatConnection` and `PollableConnection`.
 ///
 /// Every `execute()` keeps its deadline, whatever the name server, the network and the server do.
 ///
@@ -206,6 +207,15 @@ class HiredisConnection {
     /// Undoes `add_failover_listener()`, and waits for a call of `listener` that is in progress.
     KUNCI_INLINE void remove_failover_listener(FailoverListener& listener) noexcept;
 
+    /// See `HeartbeatConnection`.
+    static constexpr bool allows_heartbeat = true;
+    /// Returns a number for the master of a cluster that has `key`. Without a cluster it is 0.
+    [[nodiscard]] KUNCI_INLINE std::size_t shard_of(std::string_view key) const;
+    /// Returns how many masters of a cluster are known to have slots. Without a cluster it is 1.
+    [[nodiscard]] KUNCI_INLINE std::size_t shards() const;
+    /// Returns the `down-after-milliseconds` of the sentinels. It is zero until they have told it, and without Sentinel.
+    [[nodiscard]] KUNCI_INLINE Duration failover_delay() const;
+
   private:
     struct State;
     std::unique_ptr<State> state_;
@@ -218,6 +228,7 @@ static_assert(SubmittingConnection<HiredisConnection>);
 static_assert(ReconnectingConnection<HiredisConnection>);
 static_assert(SubscribingConnection<HiredisConnection>);
 static_assert(FailoverConnection<HiredisConnection>);
+static_assert(HeartbeatConnection<HiredisConnection>);
 static_assert(PollableConnection<HiredisConnection>);
 
 template <Connection C>

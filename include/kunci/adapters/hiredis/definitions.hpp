@@ -8,6 +8,7 @@
 #include <kunci/engine/redis/server.hpp>
 #include <kunci/engine/redis/subscription.hpp>
 
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -56,6 +57,21 @@ KUNCI_INLINE void HiredisConnection::add_failover_listener(FailoverListener& lis
 
 KUNCI_INLINE void HiredisConnection::remove_failover_listener(FailoverListener& listener) noexcept {
     if (detail::redis::Server* server = state_->find()) server->listeners.remove(listener);
+}
+
+KUNCI_INLINE std::size_t HiredisConnection::shard_of(std::string_view key) const {
+    const auto& cluster = state_->get().cluster;
+    return cluster ? cluster->place_of(key) : 0;
+}
+
+KUNCI_INLINE std::size_t HiredisConnection::shards() const {
+    const auto& cluster = state_->get().cluster;
+    return cluster ? cluster->count_masters() : 1;
+}
+
+KUNCI_INLINE Duration HiredisConnection::failover_delay() const {
+    const auto& sentinels = state_->get().sentinels;
+    return sentinels ? sentinels->down_after() : Duration::zero();
 }
 
 struct HiredisConnection::Calls::State : detail::PerProcess<detail::redis::Calls> {};

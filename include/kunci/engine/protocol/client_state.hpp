@@ -98,6 +98,7 @@ class ClientState {
                 bool can_subscribe = false)
         : drift_factor_{options.drift_factor},
           operation_timeout_{options.operation_timeout},
+          fencing_retention_{options.fencing_retention},
           nodes_{addresses.size()},
           nodes_id_{id_of_nodes(addresses)},
           wants_hand_off_{options.hand_off && can_subscribe},
@@ -112,6 +113,8 @@ class ClientState {
         LeaseTerms terms = terms_for(checked_ttl(options.ttl, drift_factor_));
         terms.auto_refresh = options.auto_refresh;
         terms.fencing = options.fencing;
+        if (options.fencing)
+            terms.fencing_retention = std::chrono::ceil<std::chrono::milliseconds>(fencing_retention_);
         terms.lacks_messages = lacks_messages_ && may_use_queue_.load(std::memory_order_relaxed);
         terms.hold_at_least = options.hold_at_least;
         if (options.lock_delay != TimeSpan{})
@@ -269,6 +272,7 @@ class ClientState {
 
     const double drift_factor_;
     const Duration operation_timeout_;
+    const Duration fencing_retention_;
     const std::size_t nodes_;
     const std::uint64_t nodes_id_;
     const bool wants_hand_off_;

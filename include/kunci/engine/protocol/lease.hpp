@@ -681,11 +681,11 @@ class Lease {
         switch (verb) {
             case Verb::claim:
                 if (is_shared())
-                    return commands.shared_claim(
-                        form, terms_.key_ttl(),
-                        {manner_on(node), terms_.fencing, verbs_.may_be_reserved(), !terms_.has_shared});
+                    return commands.shared_claim(form, terms_.key_ttl(),
+                                                 {manner_on(node), terms_.fencing, verbs_.may_be_reserved(),
+                                                  !terms_.has_shared, terms_.fencing_retention});
                 return claims_are_fenced()
-                           ? fencing_.command(commands, form, terms_.key_ttl(), vote().fencing_tolerance())
+                           ? fencing_.command(commands, form, terms_, vote().fencing_tolerance())
                            : commands.claim(form, terms_.key_ttl());
             case Verb::refresh:
                 return commands.refresh(form, terms_.key_ttl(), expected_end(node), terms_.has_one_ttl);
@@ -696,7 +696,7 @@ class Lease {
             case Verb::probe:
                 return commands.probe(hands_over(node));
             case Verb::number:
-                return commands.next_number(form, terms_.key_ttl());
+                return commands.next_number(form, terms_.key_ttl(), terms_.fencing_retention);
             case Verb::set:
                 break;
         }

@@ -2,6 +2,7 @@
 
 #include <kunci/connection/command.hpp>
 #include <kunci/detail/assert.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/fencing_token.hpp>
@@ -33,12 +34,14 @@ class FencingClaim {
     }
 
     /// The claim to send. `tolerance`: see `Vote::fencing_tolerance`.
-    [[nodiscard]] Command command(const LockCommands& commands, scripts::Form form, Duration ttl,
+    [[nodiscard]] Command command(const LockCommands& commands, scripts::Form form, const LeaseTerms& terms,
                                   Duration tolerance) const {
         KUNCI_ASSERT(proposal_.has_value());
         // Once a number is chosen, every node gets it, even a node that has lost the key meanwhile.
-        if (number_ != 0) return commands.fenced_claim(form, ttl, number_, std::nullopt);
-        return commands.fenced_claim(form, ttl, *proposal_, tolerance);
+        if (number_ != 0)
+            return commands.fenced_claim(form, terms.key_ttl(), number_, std::nullopt,
+                                         terms.fencing_retention);
+        return commands.fenced_claim(form, terms.key_ttl(), *proposal_, tolerance, terms.fencing_retention);
     }
 
     /// Call after a reply. Bases later proposals on the node's clock, because this machine's may be hours

@@ -40,6 +40,9 @@ inline constexpr Duration granularity = std::chrono::milliseconds{2};
     return std::min<Duration>(operation_timeout, std::chrono::seconds{5});
 }
 
+/// See `ClientOptions::fencing_retention`.
+inline constexpr Duration default_fencing_retention = std::chrono::hours{24};
+
 /// The parameters of a lease. The code that creates them must validate them.
 struct LeaseTerms {
     std::size_t nodes = 1;
@@ -80,6 +83,8 @@ struct LeaseTerms {
     std::int64_t limit = 1;
     /// How much longer than `ttl` the key lives. Whole milliseconds.
     Duration lock_delay{0};
+    /// How much longer than the key its fencing counter lives. Whole milliseconds.
+    Duration fencing_retention = default_fencing_retention;
 
     /// Whether this is a shared acquire that lets those in the queue go first.
     [[nodiscard]] bool heeds_queue() const { return limit > 1 && hand_off; }

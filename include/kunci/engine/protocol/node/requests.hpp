@@ -4,6 +4,7 @@
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/companion_key.hpp>
 #include <kunci/detail/token_kind.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/scripts/fencing_scripts.hpp>
 #include <kunci/scripts/lock_scripts.hpp>
@@ -67,6 +68,7 @@ struct SharedTerms {
     bool is_fenced;
     bool has_queued;
     bool tests_server;
+    Duration fencing_retention = default_fencing_retention;
 };
 
 /// Builds the commands that acquire, refresh and release a lock. The token says whether the lock is shared.
@@ -98,14 +100,17 @@ class LockCommands {
     }
 
     /// A claim that also gives the tenure a fencing number of at least `least`. If `most_off` is set, the
-    /// server first clamps `least` to within `most_off` of its own time since 1970.
+    /// server first clamps `least` to within `most_off` of its own time since 1970. `retention`: of the counter.
     [[nodiscard]] Command fenced_claim(scripts::Form form, Duration ttl, std::integral auto least,
-                                       std::optional<Duration> most_off) const {
+                                       std::optional<Duration> most_off,
+                                       Duration retention = default_fencing_retention) const {
         KUNCI_ASSERT(is_whole_ms(ttl));
         Command command = scripts::call(scripts::fenced_claim, form);
         command.add_key(key_).add_key(kunci::detail::fencing_counter(key_).view());
         command.set_grant_test(&grants_claim).add(token_).add(in_ms(ttl)).add(least);
         if (most_off) command.add(*most_off / std::chrono::microseconds{1});
+        if (!most_off && retention != default_fencing_retention) command.add("");
+        add_retention(command, retention);
         return command;
     }
 
@@ -122,15 +127,17 @@ class LockCommands {
                     : terms.manner == Manner::hurries ? "hurries"
                                                       : "tries");
         command.add(terms.has_queued ? "1" : "0").add(terms.tests_server ? "1" : "0");
+        if (terms.is_fenced) add_retention(command, terms.fencing_retention);
         return command;
     }
 
-    [[nodiscard]] Command next_number(scripts::Form form, Duration ttl) const {
+    [[nodiscard]] Command next_number(scripts::Form form, Duration ttl, Duration retention) const {
         KUNCI_ASSERT(is_whole_ms(ttl));
         Command command = scripts::call(scripts::next_number, form);
         command.set_grant_test(&is_sound_number)
             .add_key(kunci::detail::fencing_counter(key_).view())
             .add(in_ms(ttl));
+        add_retention(command, retention);
         return command;
     }
 
@@ -201,6 +208,13 @@ class LockCommands {
     /// A fraction would be cut off, and the key would then expire before the lease.
     [[nodiscard]] static bool is_whole_ms(Duration time) {
         return time > Duration::zero() && time % std::chrono::milliseconds{1} == Duration::zero();
+    }
+
+    /// The scripts know the default, so it costs no bytes.
+    static void add_retention(Command& command, Duration retention) {
+        static_assert(default_fencing_retention == std::chrono::milliseconds{scripts::constant(
+                                                       scripts::counter_functions, "RETENTION_MS")});
+        if (retention != default_fencing_retention) command.add(in_ms(retention));
     }
 
     [[nodiscard]] bool is_shared() const { return kunci::detail::is_shared(token_); }

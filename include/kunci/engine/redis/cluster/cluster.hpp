@@ -18,11 +18,13 @@
 
 #include <array>
 #include <atomic>
+#include <cstddef>
 #include <cstdint>
 #include <list>
 #include <mutex>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace kunci::detail::redis {
@@ -95,6 +97,9 @@ class Cluster {
             if (each != nullptr) each->client.reconnect();
         }
     }
+
+    [[nodiscard]] Place place_of(std::string_view key) const { return map_.place_of(hash_slot_of(key)); }
+    [[nodiscard]] std::size_t count_masters() const { return map_.count_masters(); }
 
     // ---- for subscriptions ----------------------------------------------------------------------------
 

@@ -80,6 +80,11 @@ class ClusterMap {
         return table_.place_of(slot);
     }
 
+    [[nodiscard]] std::size_t count_masters() const {
+        const std::lock_guard lock{mutex_};
+        return table_.masters().size();
+    }
+
     /// Learns from the MOVED or ASK that the master at `from` has replied. Sets `to` unless it returns nothing.
     [[nodiscard]] std::optional<cluster::Redirect> follow(std::string_view error, Place from, Place& to) {
         const std::lock_guard lock{mutex_};

@@ -3,6 +3,7 @@
 #include <kunci/connection/host_and_port.hpp>
 #include <kunci/engine/redis/net/url_hosts.hpp>
 #include <kunci/errc.hpp>
+#include <kunci/time.hpp>
 
 #include <cstdint>
 #include <optional>
@@ -29,6 +30,7 @@ struct Report {
     std::vector<HostAndPort> replicas = {};  ///< Also those that are down, such as former masters.
     std::vector<Peer> peers = {};
     std::string run_id = {};  ///< Of the master.
+    Duration down_after{0};   ///< Its `down-after-milliseconds`.
 };
 
 using kunci::detail::Trouble;

@@ -35,6 +35,8 @@ class MasterChoice {
 
     /// Null until the first choice, and while the sentinels disagree.
     [[nodiscard]] const HostAndPort* master() const { return chosen_ ? &chosen_->master : nullptr; }
+    /// The longest `down-after-milliseconds` among the sentinels of the master, as last heard. Zero if it is unknown.
+    [[nodiscard]] Duration down_after() const { return chosen_ ? chosen_->down_after : Duration::zero(); }
     [[nodiscard]] const SentinelRoster& roster() const { return roster_; }
 
     void note_hosts(UrlHosts hosts) { roster_.note_hosts(std::move(hosts)); }
@@ -70,6 +72,7 @@ class MasterChoice {
             if (each.master != known.master) continue;
             if (!each.run_id.empty()) known.run_id = each.run_id;
             known.epoch = (std::max)(known.epoch, each.epoch);
+            known.down_after = (std::max)(known.down_after, each.down_after);
             for (const HostAndPort& replica : each.replicas) known.replicas.push_back(replica);
             for (const Peer& peer : each.peers) {
                 known.peers.push_back(peer);

@@ -40,7 +40,7 @@ class SentinelQuery {
         answer_.reset();
         has_news_ = false;
         for (const std::string_view each : events) add(Part::other, Command{"UNSUBSCRIBE"}.add(each));
-        // Only the epoch is taken from SENTINEL MASTER. The leader of a failover shows the old address there for
+        // The address is not taken from SENTINEL MASTER. The leader of a failover shows the old one there for
         // another second. The epoch is asked for first, so that a new epoch is never paired with an old address.
         add_sentinel(Part::description, "MASTER");
         add_sentinel(Part::address, "GET-MASTER-ADDR-BY-NAME");
@@ -111,6 +111,7 @@ class SentinelQuery {
         // The leader of a failover gives the run ID of the old master with the address of the new one.
         const bool is_leader = field_in(reply, "flags").find("failover_in_progress") != std::string::npos;
         report_.run_id = is_leader ? std::string{} : field_in(reply, "runid");
+        report_.down_after = down_after_in(reply);
         std::string summary;
         for (const char* each : {"ip", "port", "num-slaves", "num-other-sentinels"})
             summary += field_in(reply, each) + ' ';

@@ -5,7 +5,9 @@
 #include <kunci/detail/whole_number.hpp>
 #include <kunci/engine/redis/net/reply_parts.hpp>
 #include <kunci/engine/redis/sentinel/answer.hpp>
+#include <kunci/time.hpp>
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -42,6 +44,12 @@ using kunci::detail::field_in;
     const std::string epoch = field_in(description, "config-epoch");
     report.epoch = detail::whole_number<std::uint64_t>(epoch);
     return report.epoch || epoch.empty();
+}
+
+/// Reads the reply to SENTINEL MASTER. Zero if it does not tell.
+[[nodiscard]] inline Duration down_after_in(const Reply& description) {
+    const std::string time = field_in(description, "down-after-milliseconds");
+    return std::chrono::milliseconds{detail::whole_number<std::uint32_t>(time).value_or(0)};
 }
 
 /// Reads the reply to SENTINEL MYID. Empty for an error.

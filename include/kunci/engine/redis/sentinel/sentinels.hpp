@@ -93,6 +93,11 @@ class Sentinels final : public MasterFinder, SentinelLink::Owner {
         return (master != nullptr ? url_at(target_.url, *master) : target_.url).address();
     }
 
+    [[nodiscard]] Duration down_after() const {
+        const std::lock_guard lock{mutex_};
+        return choice_.down_after();
+    }
+
   private:
     using Lock = std::unique_lock<std::mutex>;
 
