@@ -199,6 +199,15 @@ class Lease {
         return any;
     }
 
+    /// The same with an extra request, which leaves the schedule alone. See `RefreshPlan`.
+    bool send_heartbeat_if_older(TimePoint since, TimePoint now) {
+        if (phase_ != Phase::held || !refreshes_.allows_refresh(terms_, now)) return false;
+        bool any = false;
+        for (LeaseNode& node : nodes_) any |= node.ask_extra_if_older(since, now);
+        KUNCI_ASSERT(check_invariants());
+        return any;
+    }
+
     /// Lets refreshes shorten the key on a node whose clock was set back. `time_of_day` is the expected clock
     /// offset, as in `LeaseTerms`. If it is empty, refreshes never shorten the key.
     void mend_clock_steps(std::optional<Duration> time_of_day) { usual_time_of_day_ = time_of_day; }
@@ -277,6 +286,9 @@ class Lease {
 
     /// Until this time the lock is certainly ours.
     [[nodiscard]] TimePoint valid_until() const { return vote().valid_until(nodes_); }
+
+    /// Until this time `node` certainly holds our token.
+    [[nodiscard]] TimePoint certain_until(NodeIndex node) const { return nodes_[node].key.certain_until(); }
 
     [[nodiscard]] bool release_has_begun() const {
         return phase_ == Phase::releasing || phase_ == Phase::over;
@@ -562,7 +574,7 @@ class Lease {
     }
 
     /// Applies the node's verdict. Returns false if there is nothing to report, because the request is
-    /// repeated at once, or because the vote says so.
+    /// repeated at once, or because the refresh plan or the vote says so.
     bool apply(LeaseNode& node, std::uint64_t origin, TimePoint now) {
         if (node.exchange.is_acquire()) {
             fencing_.learn_time(node.exchange.verdict(), now);
@@ -588,8 +600,7 @@ class Lease {
             apply_to_release(node, now);
             return true;
         }
-        if (phase_ == Phase::held) apply_while_held(node, now);
-        return vote().follow_up(node, nodes_, phase_, refreshes_, terms_, now);
+        return phase_ == Phase::held ? apply_while_held(node, now) : vote().is_news(node, phase_);
     }
 
     /// In a Redlock, a node whose slot is being moved has no vote. The number of a group is drawn only with its key.
@@ -621,7 +632,7 @@ class Lease {
         end_try(Try::granted);
         refreshes_.begin(terms_, now);
         release_.keep_taken_until(terms_.taken_until(now));
-        for (auto& node : nodes_) refreshes_.plan_next(node, terms_, now);
+        for (auto& node : nodes_) refreshes_.plan_first(node, terms_, now);
     }
 
     void too_late() {
@@ -644,13 +655,16 @@ class Lease {
         if (phase_ == Phase::resuming && result == Try::refused) phase_ = Phase::lost;
     }
 
-    void apply_while_held(LeaseNode& node, TimePoint now) {
+    [[nodiscard]] bool apply_while_held(LeaseNode& node, TimePoint now) {
         if (node.exchange.said(Verdict::Answer::yes)) {
             node.progress = LeaseNode::Progress::open;
             node.extend(terms_.validity());
         }
-        refreshes_.plan_next(node, terms_, now);
+        const bool is_reported = refreshes_.plan_next(node, terms_, now);
         if (now >= valid_until()) lose();
+        const bool is_news = is_reported && vote().is_news(node, phase_);
+        if (phase_ == Phase::held) vote().heal(node, nodes_, refreshes_, terms_, now);
+        return is_news;
     }
 
     void lose() {

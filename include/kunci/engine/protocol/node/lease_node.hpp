@@ -73,9 +73,13 @@ struct LeaseNode {
     KeyRecord key;
     Progress progress = Progress::open;
     std::optional<TimePoint> due;  ///< When to send the next request.
+    /// Set while the request that is due or in flight is an extra one: a heartbeat, or an early claim. It is then the
+    /// time of the next regular refresh, or `TimePoint::max()` if none is planned.
+    std::optional<TimePoint> regular_due;
     ReleaseBackoff pace;
     bool had_it_last = false;  ///< The node certainly held our token when the release began.
     HandOver hand_over = HandOver::possible;
+    std::uint8_t early_claims = 0;  ///< How many have been planned in a row. See `RefreshPlan`.
     // Set only by a `QuorumVote`:
     bool in_trouble = false;             ///< The last refresh on this node failed.
     std::uint64_t server = 0;            ///< `Outcome::origin()` of the last yes that counted; 0 if unknown.
@@ -108,6 +112,20 @@ struct LeaseNode {
         return is_older;
     }
 
+    /// Makes an extra request due at `at`, and keeps the time of the regular one.
+    void ask_extra(TimePoint at) {
+        if (!regular_due) regular_due = due.value_or((TimePoint::max)());
+        due = at;
+    }
+
+    /// Like `ask_now_if_older`, but with an extra request. A key that is missing must wait for its quorum.
+    bool ask_extra_if_older(TimePoint since, TimePoint now) {
+        const bool is_idle = !exchange.in_flight() && !(due && *due <= now) && !missed_at;
+        if (!is_idle || exchange.sent_at() >= since) return false;
+        ask_extra(now);
+        return true;
+    }
+
     /// What is known about the key if the request in flight never gets an outcome.
     [[nodiscard]] KeyRecord key_without_answer() const {
         KeyRecord known = key;
@@ -122,7 +140,7 @@ struct LeaseNode {
 
     /// Whether `key` and `due` are all the state that must be kept.
     [[nodiscard]] bool is_compact() const {
-        return !exchange.in_flight() && exchange.said(Verdict::Answer::yes);
+        return !exchange.in_flight() && exchange.said(Verdict::Answer::yes) && !regular_due;
     }
 
     /// Whether a release found no key of ours here, or was not needed.

@@ -1,14 +1,18 @@
 #pragma once
 
 #include <kunci/detail/jitter.hpp>
+#include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/lease_node.hpp>
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/errc.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
+#include <chrono>
 #include <cstdint>
 #include <optional>
+#include <utility>
 
 namespace kunci::protocol {
 
@@ -16,6 +20,12 @@ namespace kunci::protocol {
 /// after the last successful request was sent, or up to a tenth sooner. A failed refresh is retried soon, for
 /// as long as the lease lasts. Retries are less frequent if the error is permanent or the refresh is not
 /// urgent.
+///
+/// Between these regular requests, a node may get extra ones. They leave the schedule alone, and the observer does not
+/// hear of them, unless they find that the key has gone or is back:
+/// - A **heartbeat** is an extra refresh. See heartbeat_plan.hpp.
+/// - An **early claim** gives the key to a node of a Redlock that lacks it. A rival's failed round may be in the way for
+///   a moment, so a refused one is repeated with a pause that doubles, until the regular retry is due.
 class RefreshPlan {
   public:
     explicit RefreshPlan(std::uint64_t seed) : jitter_{seed} {}
@@ -30,11 +40,40 @@ class RefreshPlan {
     /// No refresh is sent from then on.
     [[nodiscard]] TimePoint until() const { return until_; }
 
-    /// Schedules the node's next refresh, based on its last outcome.
-    void plan_next(LeaseNode& node, const LeaseTerms& terms, TimePoint now) {
+    /// A lock that is released sooner than this pays for no early claim.
+    static constexpr Duration first_claim_pause = std::chrono::milliseconds{50};
+
+    /// Schedules the node's first request after the grant.
+    void plan_first(LeaseNode& node, const LeaseTerms& terms, TimePoint now) {
+        plan_regular(node, terms, now);
+        if (was_skipped(node)) plan_early_claim(node, terms, now + first_claim_pause);
+    }
+
+    /// Schedules the node's next request, based on its last outcome. Returns whether that outcome is worth reporting.
+    [[nodiscard]] bool plan_next(LeaseNode& node, const LeaseTerms& terms, TimePoint now) {
+        const std::optional<TimePoint> regular_due = std::exchange(node.regular_due, std::nullopt);
+        const int early_claims = std::exchange(node.early_claims, 0);
         const Exchange& last = node.exchange;
-        node.due = last.said(Verdict::Answer::yes) ? after_success(terms, last.sent_at())
-                                                   : after_failure(terms, node, now);
+        const bool has_gone = last.verb() == Verb::refresh && last.said(Verdict::Answer::no);
+        const bool has_come = last.is_acquire() && last.said(Verdict::Answer::yes);
+        if (!regular_due || has_gone || has_come) {
+            plan_regular(node, terms, now);
+            return !regular_due || has_gone || node.in_trouble;
+        }
+        node.due = if_allowed(*regular_due);
+        if (early_claims != 0 && was_skipped(node))
+            plan_early_claim(node, terms, now + first_claim_pause * (1 << (early_claims - 1)), early_claims);
+        return false;
+    }
+
+    /// Has the missing key of `node` created again at once.
+    void plan_restore(LeaseNode& node, const LeaseTerms& terms, TimePoint now) {
+        plan_regular(node, terms, now);
+        plan_early_claim(node, terms, now);
+    }
+
+    [[nodiscard]] bool allows_refresh(const LeaseTerms& terms, TimePoint at) const {
+        return terms.auto_refresh && at < until_;
     }
 
     /// When the next refresh is due, after the request that was sent at `sent_at` has succeeded. Empty: never.
@@ -54,6 +93,29 @@ class RefreshPlan {
 
   private:
     static constexpr int ticks_per_interval = 100;
+    static constexpr int most_early_claims = 8;
+
+    /// Whether the node lacks the key though it has not failed: it has refused, or the acquire has not waited for it.
+    [[nodiscard]] static bool was_skipped(const LeaseNode& node) {
+        const Exchange& last = node.exchange;
+        if (node.key.is(KeyRecord::KeyState::ours)) return false;
+        return last.in_flight() || !node.key.touched() || last.said(Verdict::Answer::no) ||
+               last.verdict().code == Errc::not_sent_in_time;
+    }
+
+    void plan_regular(LeaseNode& node, const LeaseTerms& terms, TimePoint now) {
+        const Exchange& last = node.exchange;
+        node.due = last.said(Verdict::Answer::yes) ? after_success(terms, last.sent_at())
+                                                   : after_failure(terms, node, now);
+    }
+
+    /// `before`: how many have been planned in a row.
+    void plan_early_claim(LeaseNode& node, const LeaseTerms& terms, TimePoint at, int before = 0) const {
+        const bool is_early = !node.due || at < *node.due;
+        if (!is_early || before == most_early_claims || !allows_refresh(terms, at)) return;
+        node.early_claims = static_cast<std::uint8_t>(before + 1);
+        node.ask_extra(at);
+    }
 
     [[nodiscard]] std::optional<TimePoint> if_allowed(TimePoint due) const {
         return due < until_ ? std::optional{due} : std::nullopt;

@@ -67,12 +67,12 @@ class Vote {
     /// Called with each reply before it counts, and may overrule it. `origin`: see `Outcome::origin`.
     virtual void check_reply(LeaseNode& /*node*/, const LeaseNodes& /*nodes*/, std::uint64_t /*origin*/,
                              TimePoint /*now*/) {}
-    /// Called after a reply that belongs to no try and no release. Returns whether it is worth reporting.
-    [[nodiscard]] virtual bool follow_up(LeaseNode& /*node*/, LeaseNodes& /*nodes*/, LeasePhase /*phase*/,
-                                         RefreshPlan& /*refreshes*/, const LeaseTerms& /*terms*/,
-                                         TimePoint /*now*/) {
-        return true;
-    }
+    /// Called after a reply that belongs to no try and no release, and that the `RefreshPlan` would report. Returns
+    /// whether it is worth that.
+    [[nodiscard]] virtual bool is_news(LeaseNode& /*node*/, LeasePhase /*phase*/) { return true; }
+    /// Called after each reply, if the lease is still held.
+    virtual void heal(LeaseNode& /*node*/, LeaseNodes& /*nodes*/, RefreshPlan& /*refreshes*/,
+                      const LeaseTerms& /*terms*/, TimePoint /*now*/) {}
     /// Called when a try was not granted, the lease is lost, or a release has ended.
     virtual void sum_up(const LeaseNodes& /*nodes*/) noexcept {}
     /// When a pending result must be asked for again, even if no reply comes.

@@ -57,37 +57,9 @@ class EarlierRounds {
     std::size_t count_ = 0;
 };
 
-// While a quorum holds the lease, the key is created again on a node that lacks it ("healing"). That keeps
-// the number of votes from shrinking, and does not extend the lease by itself.
-
 /// Refreshes that are due within this time are sent together, so that the thread wakes once for all nodes.
 [[nodiscard]] inline Duration refresh_batch_window(const LeaseTerms& terms) {
     return terms.refresh_interval() / 10;
-}
-
-/// Delays the healing of a missing key until it is safe. Call after a reply of `node`, one of `nodes`.
-///
-/// Another owner of the token may have released the key on all nodes. So a missing key is created again only
-/// after a quorum has confirmed that it still has the key. A request that was sent at about the same time as
-/// the refused one counts.
-inline void ask_the_others_before_healing(LeaseNode& node, LeaseNodes& nodes, RefreshPlan& refreshes,
-                                          const LeaseTerms& terms, TimePoint now) {
-    if (node.exchange.verb() == Verb::refresh && node.exchange.said(Verdict::Answer::no)) {
-        node.missed_at = node.exchange.sent_at() - refresh_batch_window(terms);
-        for (LeaseNode& other : nodes) {
-            const bool is_to_be_asked = other.due && other.key.is(KeyRecord::KeyState::ours) &&
-                                        other.exchange.sent_at() < *node.missed_at;
-            if (is_to_be_asked) other.due = now;
-        }
-    }
-    const TimePoint confirmed_at = certain_until(nodes, terms.quorum()) - terms.validity();  // by send time
-    for (LeaseNode& each : nodes) {
-        if (!each.missed_at) continue;
-        each.due.reset();
-        if (confirmed_at < *each.missed_at) continue;
-        each.missed_at.reset();
-        refreshes.plan_next(each, terms, now);
-    }
 }
 
 /// The `Vote` of a Redlock: a result needs a quorum of the nodes.
@@ -198,13 +170,35 @@ class QuorumVote final : public Vote {
     }
 
     /// A reply is not worth reporting if its node was failing already, or if the lease is not held.
-    [[nodiscard]] bool follow_up(LeaseNode& node, LeaseNodes& nodes, LeasePhase phase, RefreshPlan& refreshes,
-                                 const LeaseTerms& terms, TimePoint now) override {
+    [[nodiscard]] bool is_news(LeaseNode& node, LeasePhase phase) override {
         if (phase != LeasePhase::held) return false;
         const bool failed = !node.exchange.said(Verdict::Answer::yes);
         const bool known_trouble = std::exchange(node.in_trouble, failed) && failed;
-        ask_the_others_before_healing(node, nodes, refreshes, terms, now);
         return !known_trouble;
+    }
+
+    /// Creates a missing key again. That keeps the number of votes from shrinking, and does not extend the lease by
+    /// itself.
+    ///
+    /// Another owner of the token may have released the key on all nodes. So a quorum must first confirm that it still
+    /// has the key, in reply to requests that are no older than the refused one.
+    void heal(LeaseNode& node, LeaseNodes& nodes, RefreshPlan& refreshes, const LeaseTerms& terms,
+              TimePoint now) override {
+        if (node.exchange.verb() == Verb::refresh && node.exchange.said(Verdict::Answer::no))
+            node.missed_at = node.exchange.sent_at();
+        const TimePoint confirmed_at = valid_until(nodes) - validity_;  // by send time
+        for (LeaseNode& each : nodes) {
+            if (!each.missed_at) continue;
+            if (confirmed_at >= *each.missed_at) {
+                each.missed_at.reset();
+                refreshes.plan_restore(each, terms, now);
+                continue;
+            }
+            each.due.reset();
+            for (LeaseNode& other : nodes) {
+                if (other.key.is(KeyRecord::KeyState::ours)) other.ask_now_if_older(*each.missed_at, now);
+            }
+        }
     }
 
     void sum_up(const LeaseNodes& nodes) noexcept override {
