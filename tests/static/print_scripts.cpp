@@ -35,6 +35,7 @@ constexpr std::array all{
     Named{"shared_release", scripts::shared_release},
     Named{"shared_queue_up", scripts::shared_queue_up},
     Named{"holders", scripts::holders},
+    Named{"eviction_policy", scripts::eviction_policy},
 };
 static_assert(all.size() == kunci::testing::detail::script_twins.size(), "each script needs a name here");
 

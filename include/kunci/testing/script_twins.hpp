@@ -6,6 +6,7 @@
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/scripts/script.hpp>
+#include <kunci/scripts/settings_script.hpp>
 #include <kunci/scripts/shared_scripts.hpp>
 #include <kunci/testing/fencing_script_twins.hpp>
 #include <kunci/testing/holders_twin.hpp>
@@ -67,12 +68,17 @@ inline Reply release_twin(const ScriptWorld& lua) {
     return lua.call("pexpire", {lua.key(1), lua.argument(2)});
 }
 
+/// The model has no memory limit.
+inline Reply eviction_policy_twin(const ScriptWorld& /*lua*/) {
+    return Reply::string("");
+}
+
 struct ScriptTwin {
     scripts::Script script;
     Reply (*run)(const ScriptWorld&);
 };
 
-inline constexpr std::array<ScriptTwin, 14> script_twins{{
+inline constexpr std::array<ScriptTwin, 15> script_twins{{
     {scripts::claim, claim_twin},
     {scripts::refresh, refresh_twin},
     {scripts::release, release_twin},
@@ -87,6 +93,7 @@ inline constexpr std::array<ScriptTwin, 14> script_twins{{
     {scripts::shared_release, shared_release_twin},
     {scripts::shared_queue_up, shared_queue_up_twin},
     {scripts::holders, holders_twin},
+    {scripts::eviction_policy, eviction_policy_twin},
 }};
 
 [[nodiscard]] inline const ScriptTwin* find_twin_by_text(std::string_view text) {

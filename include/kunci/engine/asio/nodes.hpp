@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/connection/connection.hpp>
 #include <kunci/detail/process_mark.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/time.hpp>
@@ -11,6 +12,7 @@
 #include <memory>
 #include <mutex>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -128,6 +130,15 @@ class NodesOf : public Nodes {
     void reconnect([[maybe_unused]] std::size_t node) final {
         if (connections_.empty()) return;
         if constexpr (requires(C & c) { c.reconnect(); }) connections_[node].reconnect();
+    }
+
+    bool allows_heartbeat() const noexcept final { return HeartbeatConnection<C>; }
+    std::size_t shard_of(std::string_view key) final {
+        return connections_.empty() ? 0 : detail::shard_of(connections_.front(), key);
+    }
+    std::size_t shards() final { return connections_.empty() ? 1 : detail::shards_of(connections_.front()); }
+    Duration failover_delay() final {
+        return connections_.empty() ? Duration::zero() : detail::failover_delay_of(connections_.front());
     }
 
   protected:

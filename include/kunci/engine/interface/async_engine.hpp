@@ -46,6 +46,12 @@ class AsyncNodes {
     /// when that has happened.
     [[nodiscard]] virtual bool take_failover() { return false; }
 
+    /// See `HeartbeatConnection`. They are about the first node.
+    [[nodiscard]] virtual bool allows_heartbeat() const noexcept { return false; }
+    [[nodiscard]] virtual std::size_t shard_of(std::string_view /*key*/) { return 0; }
+    [[nodiscard]] virtual std::size_t shards() { return 1; }
+    [[nodiscard]] virtual Duration failover_delay() { return Duration::zero(); }
+
     /// Whether this is a forked child of a process that has used the nodes. Thread-safe.
     [[nodiscard]] virtual bool is_inherited() const noexcept { return false; }
 

@@ -5,6 +5,7 @@
 #include <kunci/engine/interface/transport.hpp>
 
 #include <array>
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -77,6 +78,13 @@ class Connections : public Transport {
             for (C& each : connections_) each.remove_failover_listener(listener);
         }
     }
+
+    [[nodiscard]] bool allows_heartbeat() const noexcept final { return HeartbeatConnection<C>; }
+    [[nodiscard]] std::size_t shard_of(std::string_view key) final {
+        return detail::shard_of(connections_[0], key);
+    }
+    [[nodiscard]] std::size_t shards() final { return shards_of(connections_[0]); }
+    [[nodiscard]] Duration failover_delay() final { return failover_delay_of(connections_[0]); }
 
   private:
     template <SubmittingConnection S>

@@ -2,6 +2,7 @@
 
 #include <kunci/clock.hpp>
 #include <kunci/connection/connection.hpp>
+#include <kunci/time.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -87,6 +88,12 @@ class Transport {
     /// Both apply to every node. See FailoverConnection. They do nothing for other connection types.
     virtual void add_failover_listener(FailoverListener& /*listener*/) {}
     virtual void remove_failover_listener(FailoverListener& /*listener*/) noexcept {}
+
+    /// See HeartbeatConnection. Several nodes have one shard and no failover delay, since they outlast one of them.
+    [[nodiscard]] virtual bool allows_heartbeat() const noexcept { return false; }
+    [[nodiscard]] virtual std::size_t shard_of(std::string_view /*key*/) { return 0; }
+    [[nodiscard]] virtual std::size_t shards() { return 1; }
+    [[nodiscard]] virtual Duration failover_delay() { return Duration::zero(); }
 
     /// If the nodes are known to be unable to form a quorum, returns the reason. Otherwise returns "".
     [[nodiscard]] virtual std::string why_no_quorum() { return {}; }

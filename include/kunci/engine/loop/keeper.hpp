@@ -185,8 +185,7 @@ class LoopKeeper final : public AsyncTenure, public tasks::TenureKeeper {
     [[nodiscard]] std::string cause_of_loss() const {
         const Locked locked = tenure();
         if (client_.stall.explains_loss(grant().ttl, locked->valid_until())) return client_.stall.words();
-        const protocol::Verdict* last = locked->verdict();
-        return last != nullptr ? protocol::words_of(*last, client_.address_of()) : std::string{};
+        return describe_last_refresh(locked);
     }
 
     // ---- refreshing ------------------------------------------------------------------------------------

@@ -4,12 +4,15 @@
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/engine/interface/transport.hpp>
 #include <kunci/errc.hpp>
+#include <kunci/time.hpp>
 
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>
 #include <stop_token>
 #include <string>
+#include <string_view>
 
 namespace kunci::detail::loop {
 
@@ -30,6 +33,10 @@ class NodeTransport final : public Transport {
     [[nodiscard]] bool can_subscribe() const noexcept override { return nodes_.can_subscribe(); }
     [[nodiscard]] std::string address(NodeIndex node) override { return nodes_.address(node); }
     void reconnect(NodeIndex node) override { nodes_.reconnect(node); }
+    [[nodiscard]] bool allows_heartbeat() const noexcept override { return nodes_.allows_heartbeat(); }
+    [[nodiscard]] std::size_t shard_of(std::string_view key) override { return nodes_.shard_of(key); }
+    [[nodiscard]] std::size_t shards() override { return nodes_.shards(); }
+    [[nodiscard]] Duration failover_delay() override { return nodes_.failover_delay(); }
 
   private:
     class NodeCalls final : public Calls {

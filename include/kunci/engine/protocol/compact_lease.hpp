@@ -77,6 +77,11 @@ struct Grant {
     [[nodiscard]] Duration key_ttl() const { return ttl + name.lock_delay(); }
     [[nodiscard]] bool auto_refresh() const { return refresh_until != (TimePoint::min)(); }
 
+    /// When the request was sent whose reply has made the key certain until `certain_until`.
+    [[nodiscard]] TimePoint confirmed_at(TimePoint certain_until) const {
+        return certain_until - validity(ttl, drift_factor);
+    }
+
     /// The terms of a lease on one node. Terms that matter only for acquiring keep their defaults.
     [[nodiscard]] LeaseTerms terms() const {
         return {.ttl = ttl,

@@ -92,6 +92,12 @@ struct Result {
     return verdict.answer == Verdict::Answer::yes ? std::string{} : words_of(verdict, address_of);
 }
 
+/// Adds `cause` to the description of a failed refresh. Both may be empty.
+[[nodiscard]] inline std::string with_likely_cause(const std::string& words, const std::string& cause) {
+    if (cause.empty()) return words;
+    return (words.empty() ? "" : kunci::detail::without_full_stop(words) + "; ") + "likely cause: " + cause;
+}
+
 /// The message of a `LeaseLost` for work that has outlasted its lock. `cause` may be empty.
 [[nodiscard]] inline std::string words_of_loss(std::string_view key, const std::string& cause) {
     return "kunci: lost " + kunci::detail::printable(key) + " before the work was done" +

@@ -107,11 +107,20 @@ class Tenure {
     bool refresh_if_older(TimePoint since, TimePoint now) noexcept {
         if (!is_held()) return false;
         if (lease_) return lease_->refresh_if_older(since, now);
-        const TimePoint sent_at = compact_.key.certain_until() - validity(grant_.ttl, grant_.drift_factor);
         const bool is_planned = compact_.refresh_at > now && compact_.refresh_at != (TimePoint::max)();
-        if (!is_planned || sent_at >= since) return false;
+        if (!is_planned || grant_.confirmed_at(certain_until()) >= since) return false;
         compact_.refresh_at = now;
         return true;
+    }
+
+    /// Like `Lease::send_heartbeat_if_older`. Returns false if memory has run out.
+    bool send_heartbeat_if_older(TimePoint since, TimePoint now) noexcept try {
+        if (!is_held() || now >= grant_.refresh_until) return false;
+        if (!lease_ && (compact_.refresh_at <= now || is_refreshing_)) return false;
+        if (!lease_ && grant_.confirmed_at(certain_until()) >= since) return false;
+        return expanded().send_heartbeat_if_older(since, now);
+    } catch (const std::bad_alloc&) {
+        return false;
     }
 
     /// Whether a new guard's grant may be older than `since`. If not, it can skip `refresh_if_older`.
@@ -123,14 +132,17 @@ class Tenure {
     struct Watch {
         bool is_held;
         bool refresh_is_late;    ///< The refresher may have overslept, as after a suspension.
-        bool refresh_is_sooner;  ///< The next refresh was moved forward.
+        bool refresh_is_sooner;  ///< The next refresh was moved forward, or a heartbeat is due.
         TimePoint again_at;      ///< See `watch_at`.
     };
-    /// Notices a loss. `new_server_at`: see `refresh_if_older`.
-    [[nodiscard]] Watch watch(TimePoint now, TimePoint new_server_at) noexcept {
+    /// Notices a loss. `new_server_at`: see `refresh_if_older`. `heartbeat_since`: see `send_heartbeat_if_older`.
+    [[nodiscard]] Watch watch(TimePoint now, TimePoint new_server_at,
+                              std::optional<TimePoint> heartbeat_since = std::nullopt) noexcept {
         const bool is_held = held(now);
         const bool is_late = wake_at() <= now;
-        return {is_held, is_late, refresh_if_older(new_server_at, now), watch_at(now)};
+        bool is_sooner = refresh_if_older(new_server_at, now);
+        if (heartbeat_since) is_sooner |= send_heartbeat_if_older(*heartbeat_since, now);
+        return {is_held, is_late, is_sooner, watch_at(now)};
     }
 
     /// When to call `watch` next: at the last tick before the lease expires, and only then at the expiry itself.
@@ -291,6 +303,11 @@ class Tenure {
     /// Like `valid_until()` while the tenure is held. Afterwards `TimePoint::min()`.
     [[nodiscard]] TimePoint held_until() const noexcept {
         return is_held() ? certain_until() : (TimePoint::min)();
+    }
+
+    /// Until when `node` certainly holds our token. `TimePoint::min()` once it has replied that it does not.
+    [[nodiscard]] TimePoint certain_until(NodeIndex node) const noexcept {
+        return lease_ ? lease_->certain_until(node) : compact_.key.certain_until();
     }
 
     /// Whether the holder has nothing left to release.

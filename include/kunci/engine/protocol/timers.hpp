@@ -86,6 +86,14 @@ class Timers {
         for (const Due& each : heap_) use(*each.item);
     }
 
+    /// Like `for_each`, until `use` returns false. Early items tend to come first.
+    template <typename Use>
+    void for_each_while(Use use) const {
+        for (const Due& each : heap_) {
+            if (!use(*each.item)) return;
+        }
+    }
+
     /// Whether `matches(item)` is true for any item.
     template <typename Predicate>
     [[nodiscard]] bool has_any(Predicate matches) const {

@@ -94,6 +94,11 @@ class Client {
         kunci::validate(options);
     }
     ~Client() = default;
+
+    /// For the `LossTimer`.
+    [[nodiscard]] Transport* nodes_with_heartbeat() const {
+        return options.heartbeat && nodes->unwatched().allows_heartbeat() ? &nodes->unwatched() : nullptr;
+    }
 };
 
 /// Call when a connection has switched to another server.

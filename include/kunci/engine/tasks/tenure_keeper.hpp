@@ -6,14 +6,18 @@
 #include <kunci/engine/protocol/compact_lease.hpp>
 #include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
+#include <kunci/engine/protocol/heartbeat_plan.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/refresh_queue.hpp>
 #include <kunci/engine/protocol/tenure.hpp>
 #include <kunci/engine/tasks/client.hpp>
+#include <kunci/engine/tasks/heartbeat.hpp>
 #include <kunci/engine/tasks/loss_timer.hpp>
 #include <kunci/engine/tasks/refresher.hpp>
+#include <kunci/engine/tasks/transport/settings_check.hpp>
+#include <kunci/engine/tasks/watched.hpp>
 #include <kunci/impl/traces.hpp>
 #include <kunci/time.hpp>
 
@@ -22,6 +26,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <utility>
 
@@ -70,6 +75,8 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
 
     /// `client`: that of the tenure. It is an argument, so that a lock without an observer pays no virtual call.
     void notify_released(Client& client, const protocol::Result& result) const noexcept {
+        if (!result.was_ours && !result.failure) [[unlikely]]
+            note_missing_at_release(client);
         if (!client.has_observer()) return;
         const bool is_last = tenure()->take_end();
         client.notify(protocol::event_of_release(key(), result, client.clock.now() - acquired_at_, is_last));
@@ -93,9 +100,11 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
         KUNCI_ASSERT(self.use_count() > 1);  // the caller keeps another reference
         Client& client = this->client();
         const auto [refresh_at, watch_at] = first_polls(*tenure());
-        client.loss_timer().add(self, watch_at);
+        LossTimer& loss_timer = client.loss_timer();
+        loss_timer.add(self, watch_at);
         if (!grant().auto_refresh()) return;
         refresher().add(std::move(self), refresh_at);
+        if (Heartbeat* heartbeat = loss_timer.heartbeat()) heartbeat->note_guard(acquired_at_, grant().ttl);
         // The loss timer has missed this guard if the server changed between the grant and now.
         const TimePoint new_server_at = client.nodes->new_server_at();
         if (!protocol::Tenure::may_be_older(new_server_at, held_until_, grant().ttl)) return;
@@ -107,18 +116,41 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
     template <typename OnDemand>
     void take_outcome(protocol::NodeIndex node, std::uint64_t id, const Outcome& outcome,
                       TimePoint now) noexcept {
-        const Locked locked = tenure();
-        try {
-            const bool was_held = locked->is_held();
-            const protocol::Verdict* settled = locked->on_outcome<OnDemand>(node, id, outcome, now);
-            locked.publish();  // before the observer hears of it
-            if (was_held && settled != nullptr && client().has_observer())
-                report_refresh(locked, *settled, now);
-        } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; a refresh or its event is missed
+        Client& client = this->client();
+        TimePoint certain_before;
+        TimePoint certain_after;
+        {
+            const Locked locked = tenure();
+            certain_before = locked->certain_until(node);
+            try {
+                const bool was_held = locked->is_held();
+                const protocol::Verdict* settled = locked->on_outcome<OnDemand>(node, id, outcome, now);
+                locked.publish();  // before the observer hears of it
+                if (was_held && client.has_observer()) {
+                    if (SettingsCheck* settings = client.nodes->settings()) settings->note_ttl(grant().ttl);
+                    if (settled != nullptr) report_refresh(locked, *settled, now);
+                }
+            } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; a refresh or its event is missed
+            }
+            certain_after = locked->certain_until(node);
+            // The reply may have come from the old server.
+            locked->refresh_if_older(client.nodes->new_server_at(), now);
+            locked->compact();
         }
-        // The reply may have come from the old server.
-        locked->refresh_if_older(client().nodes->new_server_at(), now);
-        locked->compact();
+        Heartbeat* heartbeat = client.loss_timer().heartbeat();
+        if (heartbeat == nullptr || certain_after == certain_before) return;
+        if (certain_after > certain_before) return heartbeat->note_refresh(*this, now);
+        heartbeat->note_missing(*this, grant().confirmed_at(certain_before));
+    }
+
+    /// Says why the last refresh of a lost tenure has failed. Empty if it has not.
+    [[nodiscard]] std::string describe_last_refresh(const Locked& locked) const {
+        const protocol::Verdict* last = locked->verdict();
+        if (last == nullptr) return {};
+        SettingsCheck* settings = client().nodes->settings();
+        return protocol::with_likely_cause(
+            protocol::words_of(*last, client().address_of()),
+            settings != nullptr ? settings->likely_cause_of_loss(*last, grant().ttl) : "");
     }
 
   private:
@@ -135,7 +167,9 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
 
     std::optional<TimePoint> poll(TimePoint now) final {
         const TimePoint new_server_at = client().nodes->new_server_at();
-        if (const auto watch = tenure()->watch(now, new_server_at); watch.is_held) {
+        Heartbeat* heartbeat = client().loss_timer().heartbeat();
+        const auto heartbeat_since = heartbeat != nullptr ? heartbeat->take(*this, now) : std::nullopt;
+        if (const auto watch = tenure()->watch(now, new_server_at, heartbeat_since); watch.is_held) {
             if (watch.refresh_is_late) refresher().wake();
             if (watch.refresh_is_sooner) refresher().poll_now(*this);
             return watch.again_at;
@@ -143,6 +177,18 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
         queue_loss();
         give_back();
         return std::nullopt;
+    }
+
+    std::optional<protocol::HeartbeatPlan::Guard> for_heartbeat(TimePoint now) const final {
+        const TimePoint end = held_until_.load(std::memory_order_acquire);
+        if (end <= now || now >= grant().refresh_until) return std::nullopt;
+        return {{.ttl = grant().ttl, .acquired_at = acquired_at_, .confirmed_at = grant().confirmed_at(end)}};
+    }
+
+    /// The heartbeat of this guard may have come too late to tell the others.
+    [[gnu::cold]] void note_missing_at_release(Client& client) const noexcept {
+        Heartbeat* heartbeat = client.loss_timer().heartbeat();
+        if (heartbeat != nullptr && !tenure()->was_lost()) heartbeat->note_missing(*this, client.clock.now());
     }
 
     std::optional<protocol::Request> next_refresh(TimePoint now, NodeSet busy, std::uint64_t id) final {

@@ -108,6 +108,13 @@ class TimerQueue {
         timers_.spread_from(now);
     }
 
+    /// Calls `change(timers)` with the mutex held. It may move items, but not add or remove any.
+    template <typename Change>
+    void rearrange(Change change) {
+        const std::lock_guard lock{mutex_};
+        change(timers_);
+    }
+
     [[nodiscard]] std::shared_ptr<Item> begin_poll(TimePoint now) {
         const std::lock_guard lock{mutex_};
         std::shared_ptr<Item> item = is_stopped_ ? nullptr : timers_.begin_poll(now);

@@ -80,7 +80,7 @@ class ThreadClient final : public tasks::Client, tasks::WatchedNodes::Listener {
     /// The refresher shared by all guards that have none of their own.
     [[nodiscard]] AwaitedRefresher& refresher() { return *helpers_.get().refresher; }
     [[nodiscard]] std::unique_ptr<RefreshThread> make_refresher() const {
-        return std::make_unique<RefreshThread>(nodes, clock_, nodes->nodes());
+        return std::make_unique<RefreshThread>(nodes, clock_, nodes->nodes(), nodes.get());
     }
     // For stop callbacks, for the event `lost`, and for the events of refreshes. None of them waits for another.
     [[nodiscard]] CallbackExecutor& stop_executor() { return helpers_.get().stop_executor; }
@@ -101,8 +101,9 @@ class ThreadClient final : public tasks::Client, tasks::WatchedNodes::Listener {
                              loss_executor.start_worker_if_needed();
                              // Must be last: it may run a callback that destroys the client.
                              stop_executor.start_worker_if_needed();
-                         }},
-              refresher{client.nodes, client.clock_, nodes.nodes()},
+                         },
+                         client.nodes_with_heartbeat()},
+              refresher{client.nodes, client.clock_, nodes.nodes(), &nodes},
               releaser{client.nodes, client.clock_, client.room, nodes.nodes(), client.background_timeout()} {
             try {
                 nodes.unwatched().add_failover_listener(*this);

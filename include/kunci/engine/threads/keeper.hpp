@@ -387,7 +387,7 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
         const Locked locked = tenure();
         if (!locked->take_loss()) return;
         LossNotifier& notifier = extras(locked).notifier;
-        notifier.note(client_->clock.now() - acquired_at(), locked->verdict());
+        notifier.note(client_->clock.now() - acquired_at(), [&] { return describe_last_refresh(locked); });
         notifier.start(this->shared_from_this());
     } catch (...) {  // Out of memory. Without extras, nobody has a stop token.
         const AsBackgroundThread as_on_a_worker;

@@ -3,8 +3,6 @@
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/stop_at_fork.hpp>
 #include <kunci/engine/protocol/events.hpp>
-#include <kunci/engine/protocol/failure.hpp>
-#include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/threads/background_thread.hpp>
 #include <kunci/engine/threads/callback_executor.hpp>
 #include <kunci/engine/threads/client.hpp>
@@ -44,13 +42,11 @@ class LossNotifier {
     /// Stops the source, so that `stop_token` returns stopped tokens from now on.
     void stop() noexcept { lost_.request_stop(); }
 
-    /// Records the details for the event. `last` is the verdict of the last refresh, or null if there is none
-    /// to report.
-    void note(Duration held_for, const protocol::Verdict* last) noexcept {
+    /// Records the details for the event. `describe_cause()` returns a string, which may be empty.
+    void note(Duration held_for, const auto& describe_cause) noexcept {
         held_for_ = held_for;
         try {
-            if (last != nullptr)
-                cause_ = protocol::words_of(*last, client_.address_of());  // empty after a success
+            cause_ = describe_cause();
         } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; the event lacks the cause
         }
         owes_event_ = client_.has_observer();

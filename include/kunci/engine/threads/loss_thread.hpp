@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/clock.hpp>
+#include <kunci/engine/interface/transport.hpp>
 #include <kunci/engine/tasks/loss_timer.hpp>
 #include <kunci/engine/tasks/pump.hpp>
 #include <kunci/engine/threads/background_thread.hpp>
@@ -20,9 +21,10 @@ namespace kunci::detail::threads {
 class LossThread {
   public:
     /// `on_wake` is called on the thread once it has started, and after each `wake()` of the timer. It must not throw.
+    /// `with_heartbeat`: see `tasks::LossTimer`.
     explicit LossThread(
-        Clock& clock, std::function<void()> on_wake = [] {})
-        : state_{std::make_shared<State>(clock, std::move(on_wake))} {}
+        Clock& clock, std::function<void()> on_wake = [] {}, Transport* with_heartbeat = nullptr)
+        : state_{std::make_shared<State>(clock, std::move(on_wake), with_heartbeat)} {}
     LossThread(const LossThread&) = delete;
     LossThread& operator=(const LossThread&) = delete;
     ~LossThread() {
@@ -36,7 +38,8 @@ class LossThread {
   private:
     // Shared with the thread, which outlives the `LossThread` if it destroys that itself.
     struct State final : tasks::Waker, std::enable_shared_from_this<State> {
-        State(Clock& c, std::function<void()> f) : clock{c}, on_wake{std::move(f)} {}
+        State(Clock& c, std::function<void()> f, Transport* with_heartbeat)
+            : clock{c}, on_wake{std::move(f)}, timer{*this, c, with_heartbeat} {}
         State(const State&) = delete;
         State& operator=(const State&) = delete;
 
@@ -61,7 +64,7 @@ class LossThread {
         Clock& clock;
         const std::function<void()> on_wake;
         Wakeup wakeup;
-        tasks::LossTimer timer{*this, clock};
+        tasks::LossTimer timer;
         BackgroundThread thread;  // guarded by the timer's mutex until the destructor
     };
 

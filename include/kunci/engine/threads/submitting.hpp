@@ -13,6 +13,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <cstddef>
 #include <cstdint>
 #include <list>
 #include <memory>
@@ -20,6 +21,7 @@
 #include <optional>
 #include <stop_token>
 #include <string>
+#include <string_view>
 #include <system_error>
 #include <utility>
 #include <vector>
@@ -73,6 +75,11 @@ class Submitting {
     void remove_failover_listener(FailoverListener& listener) noexcept requires FailoverConnection<C> {
         node_->remove_failover_listener(listener);
     }
+
+    static constexpr bool allows_heartbeat = HeartbeatConnection<C>;
+    [[nodiscard]] std::size_t shard_of(std::string_view key) { return node_->shard_of(key); }
+    [[nodiscard]] std::size_t shards() { return node_->shards(); }
+    [[nodiscard]] Duration failover_delay() { return node_->failover_delay(); }
 
   private:
     using Workers = PerProcess<Worker, std::shared_ptr<Transport>>;

@@ -7,6 +7,7 @@
 #include <kunci/scripts/lock_scripts.hpp>
 #include <kunci/scripts/queue_scripts.hpp>
 #include <kunci/scripts/script.hpp>
+#include <kunci/scripts/settings_script.hpp>
 #include <kunci/scripts/shared_scripts.hpp>
 #include <kunci/testing/simulation/timeline.hpp>
 
@@ -50,7 +51,8 @@ class Trace {
         const scripts::Script& script;
         std::string_view name;
     };
-    static constexpr std::array<Name, 11> names{{{scripts::claim, "claim"},
+    static constexpr std::array<Name, 12> names{{{scripts::claim, "claim"},
+                                                 {scripts::eviction_policy, "eviction_policy"},
                                                  {scripts::refresh, "refresh"},
                                                  {scripts::release, "release"},
                                                  {scripts::fenced_claim, "fenced_claim"},

@@ -56,6 +56,8 @@ class ManyNodes final : public Transport {
         servers_->remove_failover_listener(listener);
     }
 
+    [[nodiscard]] bool allows_heartbeat() const noexcept override { return servers_->allows_heartbeat(); }
+
     [[nodiscard]] std::string why_no_quorum() override {
         SharedIdentities& shared = identities_.get();
         const std::lock_guard lock{shared.mutex};

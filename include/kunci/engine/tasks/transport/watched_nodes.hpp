@@ -9,6 +9,7 @@
 #include <kunci/engine/protocol/node/translation.hpp>
 #include <kunci/engine/tasks/transport/addresses.hpp>
 #include <kunci/engine/tasks/transport/server_events.hpp>
+#include <kunci/engine/tasks/transport/settings_check.hpp>
 #include <kunci/engine/tasks/transport/translated_calls.hpp>
 #include <kunci/impl/traces.hpp>
 #include <kunci/observer.hpp>
@@ -44,6 +45,9 @@ class WatchedNodes final : public Transport {
     WatchedNodes(std::shared_ptr<Transport> nodes, const Clock& clock, Observer* observer)
         : Transport{nodes->nodes()}, inner_{std::move(nodes)}, clock_{clock}, observer_{observer} {
         if (observer != nullptr && inner_->nodes() > 1) events_ = std::make_unique<Events>();
+        // One command at a time would make the refresh wait for the question.
+        if (inner_->allows_heartbeat() && inner_->can_submit())
+            settings_ = std::make_unique<Settings>(*inner_);
         // A connection without an address may lead to a test's model server, which counts commands.
         for (protocol::NodeIndex node = 0; node < inner_->nodes(); ++node) {
             if (inner_->address(node).empty()) known_[node].dialect().prefer_scripts();
@@ -65,10 +69,18 @@ class WatchedNodes final : public Transport {
     /// The nodes themselves, for commands whose failure says nothing about the locks.
     [[nodiscard]] Transport& unwatched() const noexcept { return *inner_; }
 
-    /// Notifies the observer of servers that are missed or back.
+    /// Null if the nodes must not be asked for their settings. It may throw `std::bad_alloc` in a forked child.
+    [[nodiscard]] SettingsCheck* settings() const { return settings_ ? &settings_->get() : nullptr; }
+
+    [[nodiscard]] bool refuses_scripts(protocol::NodeIndex node) noexcept {
+        return known_[node].dialect().is_refused(protocol::Means::script);
+    }
+
+    /// Notifies the observer of servers that are missed or back, and of unsafe settings.
     void notify_server_events() noexcept {
         try {
             if (events_) events_->get().notify(*observer_, *this, clock_.now());
+            if (settings_ && observer_ != nullptr) settings_->get().notify(*observer_);
         } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch)
                                            // Out of memory: the observer misses the event.
         }
@@ -93,6 +105,7 @@ class WatchedNodes final : public Transport {
 
   private:
     using Events = PerProcess<ServerEvents>;
+    using Settings = PerProcess<SettingsCheck, Transport&>;
 
     class WatchedCalls final : public Calls {
       public:
@@ -138,7 +151,7 @@ class WatchedNodes final : public Transport {
     }
 
     void note(protocol::NodeIndex node, const Outcome& outcome) noexcept {
-        if (known_[node].note(outcome)) note_new_server();
+        if (known_[node].note(outcome, nodes() > 1)) note_new_server();
         if (events_) note_event(node, outcome);
     }
 
@@ -154,6 +167,7 @@ class WatchedNodes final : public Transport {
     const Clock& clock_;
     Observer* observer_;
     std::unique_ptr<Events> events_;  // null with one server, or without an observer
+    std::unique_ptr<Settings> settings_;
     std::atomic<Listener*> listener_{nullptr};
     std::atomic<TimePoint> new_server_at_{(TimePoint::min)()};
     std::array<protocol::ServerFacts, NodeSet::capacity> known_;

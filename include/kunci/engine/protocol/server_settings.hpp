@@ -1,0 +1,139 @@
+#pragma once
+
+#include <kunci/connection/command.hpp>
+#include <kunci/connection/outcome.hpp>
+#include <kunci/connection/reply.hpp>
+#include <kunci/detail/assert.hpp>
+#include <kunci/detail/printable.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/scripts/script.hpp>
+#include <kunci/scripts/settings_script.hpp>
+#include <kunci/time.hpp>
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace kunci::protocol {
+
+/// What a client knows of the settings of its servers that cost locks. Decides when to ask for them, and what to say.
+/// It uses no clock, thread or socket. Not thread-safe.
+///
+/// A server is a node of a Redlock, or a master of a cluster. Each is asked once, and again after a reconnect.
+class ServerSettings {
+  public:
+    struct Warning {
+        std::string address;
+        std::string words;
+    };
+
+    /// The question to send just before `refresh`. Its answer is then known if that finds the key missing.
+    [[nodiscard]] static Request question(const Request& refresh, std::uint64_t id) {
+        const auto make = [&] {
+            Command command = scripts::call(scripts::eviction_policy, scripts::Form::text);
+            command.add_key(refresh.command.routing_key()).make_urgent();
+            return command;
+        };
+        return {refresh.node, id, Verb::probe, make, refresh.deadline, false};
+    }
+
+    /// Returns true if the caller must ask `server` now. `new_server_at`: when a node may last have changed.
+    [[nodiscard]] bool begin_asking(std::size_t server, TimePoint new_server_at) {
+        if (server >= servers_.size()) servers_.resize(server + 1);
+        std::optional<TimePoint>& known_at = servers_[server].known_at;
+        if (known_at && *known_at >= new_server_at) return false;
+        known_at = (TimePoint::max)();
+        return true;
+    }
+
+    /// A question that was sent and got no reply is never repeated, in case it has broken the connection.
+    void note_answer(std::size_t server, std::string address, const Outcome& outcome, TimePoint now) {
+        Server& asked = servers_.at(server);
+        asked.address = std::move(address);
+        if (!outcome.has_reply()) {
+            if (outcome.fault().delivery == Fault::Delivery::not_sent) asked.known_at.reset();
+            return;
+        }
+        asked.known_at = now;
+        const Reply& reply = outcome.reply();
+        const bool evicts =
+            reply.is(Reply::Kind::string) && !reply.text().empty() && reply.text() != "noeviction";
+        asked.evicting_policy = evicts ? kunci::detail::printable(reply.text()) : std::string{};
+        if (!evicts || std::exchange(has_warned_of_eviction_, true)) return;
+        warnings_.push_back(
+            {asked.address, "the server may evict locks that are held: " + words_of_eviction(asked) +
+                                "; set it to noeviction, or keep locks on a server that is no cache"});
+    }
+
+    /// `delay`: see `HeartbeatConnection`. Zero keeps what was known.
+    void note_failover_delay(Duration delay) {
+        if (delay > Duration::zero()) failover_delay_ = delay;
+    }
+
+    /// A guard with a shorter ttl must be passed to `warn_of_failover`.
+    [[nodiscard]] Duration least_ttl_without_warning() const {
+        return has_warned_of_failover_ ? Duration::zero() : least_ttl();
+    }
+    /// REQUIRES: the server was asked.
+    void warn_of_failover(Duration ttl) {
+        if (ttl >= least_ttl_without_warning()) return;
+        KUNCI_ASSERT(!servers_.empty());
+        warnings_.push_back({servers_.front().address,
+                             "a failover may cost locks that are held: " + words_of_failover(ttl) +
+                                 "; lower that setting, or use a ttl of " + in_ms(least_ttl()) + " or more"});
+        has_warned_of_failover_ = true;
+    }
+
+    /// Returns each warning once.
+    [[nodiscard]] std::vector<Warning> take_warnings() { return std::exchange(warnings_, {}); }
+
+    /// Returns the setting that may have caused a loss, or "". `last`: the verdict on the last refresh.
+    [[nodiscard]] std::string likely_cause_of_loss(const Verdict& last, Duration ttl) const {
+        if (last.answer == Verdict::Answer::no) {
+            for (const Server& each : servers_) {
+                if (!each.evicting_policy.empty()) return "eviction, since " + words_of_eviction(each);
+            }
+        }
+        return !last.is_definite() && ttl < least_ttl() ? words_of_failover(ttl) : "";
+    }
+
+  private:
+    struct Server {
+        std::optional<TimePoint> known_at;  // max: it was asked, and has not replied
+        std::string address;
+        std::string evicting_policy;
+    };
+
+    /// The master may die just before a refresh, which leaves two thirds of the ttl. The sentinels take about a second
+    /// to elect and promote.
+    [[nodiscard]] Duration least_ttl() const {
+        if (failover_delay_ == Duration::zero()) return Duration::zero();
+        return (failover_delay_ + std::chrono::seconds{1}) / 2 * 3;
+    }
+
+    [[nodiscard]] static std::string in_ms(Duration time) {
+        return std::to_string(std::chrono::ceil<std::chrono::milliseconds>(time).count()) + " ms";
+    }
+    [[nodiscard]] static std::string words_of_eviction(const Server& server) {
+        return "maxmemory is set, and maxmemory-policy is " + server.evicting_policy;
+    }
+    [[nodiscard]] std::string words_of_failover(Duration ttl) const {
+        return "the sentinels wait " + in_ms(failover_delay_) +
+               " (down-after-milliseconds) before they replace a master, which is too long for a ttl of " +
+               in_ms(ttl);
+    }
+
+    std::vector<Server> servers_;
+    Duration failover_delay_{0};
+    std::vector<Warning> warnings_;
+    bool has_warned_of_eviction_ = false;
+    bool has_warned_of_failover_ = false;
+};
+
+}  // namespace kunci::protocol

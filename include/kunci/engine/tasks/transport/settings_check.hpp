@@ -1,0 +1,88 @@
+#pragma once
+
+#include <kunci/connection/outcome.hpp>
+#include <kunci/engine/interface/transport.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/server_settings.hpp>
+#include <kunci/engine/tasks/notify.hpp>
+#include <kunci/observer.hpp>
+#include <kunci/time.hpp>
+
+#include <atomic>
+#include <cstddef>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace kunci::detail::tasks {
+
+/// Shares a `protocol::ServerSettings` between the refreshers, which ask, and the threads that may call the observer.
+/// Thread-safe. Each function may throw `std::bad_alloc`.
+class SettingsCheck {
+  public:
+    /// `nodes` must outlive this.
+    explicit SettingsCheck(Transport& nodes) : nodes_{nodes} {}
+    void leave_to_parent() noexcept {}
+
+    /// Returns the number of the server of `refresh` if the caller must send it the question first.
+    [[nodiscard]] std::optional<std::size_t> begin_asking(const protocol::Request& refresh,
+                                                          TimePoint new_server_at) {
+        const std::size_t server =
+            nodes_.nodes() > 1 ? refresh.node : nodes_.shard_of(refresh.command.routing_key());
+        const std::lock_guard lock{mutex_};
+        return settings_.begin_asking(server, new_server_at) ? std::optional{server} : std::nullopt;
+    }
+
+    void note_answer(protocol::NodeIndex node, std::size_t server, const Outcome& outcome, TimePoint now) {
+        const Duration delay = nodes_.failover_delay();
+        const std::string address = nodes_.address(node);
+        change([&] {
+            settings_.note_failover_delay(delay);
+            settings_.note_answer(server, address, outcome, now);
+        });
+    }
+
+    /// Call when a guard is refreshed.
+    void note_ttl(Duration ttl) {
+        if (ttl < least_ttl_without_warning_.load()) change([&] { settings_.warn_of_failover(ttl); });
+    }
+
+    [[nodiscard]] std::string likely_cause_of_loss(const protocol::Verdict& last, Duration ttl) {
+        const std::lock_guard lock{mutex_};
+        return settings_.likely_cause_of_loss(last, ttl);
+    }
+
+    /// Notifies the observer of the warnings since the last call.
+    void notify(Observer& observer) {
+        if (!may_have_warnings_) return;
+        std::unique_lock lock{mutex_};
+        may_have_warnings_ = false;
+        const std::vector<protocol::ServerSettings::Warning> warnings = settings_.take_warnings();
+        lock.unlock();
+        for (const auto& each : warnings) {
+            tasks::notify(
+                &observer,
+                {.kind = Event::Kind::unsafe_setting, .detail = each.words, .server = each.address});
+        }
+    }
+
+  private:
+    template <typename Change>
+    void change(Change apply) {
+        const std::lock_guard lock{mutex_};
+        may_have_warnings_ = true;
+        apply();
+        least_ttl_without_warning_ = settings_.least_ttl_without_warning();
+    }
+
+    Transport& nodes_;
+    // These two spare each refresh and each event the mutex.
+    std::atomic<Duration> least_ttl_without_warning_{Duration::zero()};
+    std::atomic<bool> may_have_warnings_{false};
+    std::mutex mutex_;
+    protocol::ServerSettings settings_;  // guarded by mutex_
+};
+
+}  // namespace kunci::detail::tasks
