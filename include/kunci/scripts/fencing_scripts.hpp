@@ -78,7 +78,7 @@ return {1, left, number, now}
 ///
 /// A repeated claim passes the token that the tenure already has, without the limit `reach`. So does a
 /// claim that restores the key on a node that lost it. The counter is then raised to at least that token.
-inline constexpr Script fenced_claim{fenced_claim_text, "adb4719804a83407c43464f037670ed06cb3d725", 2};
+inline constexpr Script fenced_claim{fenced_claim_text, "7d5cced4f9fc1039b682202d003a768d36b96e3b", 2};
 
 inline constexpr auto next_number_text = joined(R"lua(-- KEYS: the fencing counter of a lock
 -- ARGV: the lock's ttl in ms; then, or missing, the counter's retention in ms

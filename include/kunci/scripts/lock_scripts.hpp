@@ -62,7 +62,7 @@ end
 
 -- Fails only on a server whose scripts are not atomic, if a rival has come since owner_for.
 local function take(claimant, span, is_reserved)
-  return redis.call('set', KEYS[1], claimant, 'px', span, is_reserved and 'xx' or 'nx')
+  return redis.call('set', KEYS[1], claimant, is_reserved and 'xx' or 'nx', 'px', span)
 end
 
 local function refusal(owner)
@@ -94,7 +94,7 @@ return {1, left}
 ///
 /// A lock that is reserved for the waiter with this token counts as free: see queue_functions.hpp. A shared lock
 /// gives WRONGTYPE, and keeps the knock: see group_functions.hpp.
-inline constexpr Script claim{claim_text, "7b33c8c8b774dea91e8e46c5292543004e019228", 1};
+inline constexpr Script claim{claim_text, "94987bf62df5cb8023cd49922c07585c6c98ca5d", 1};
 
 /// Returns the digest that `claim` reports for a holder with this token. The digest distinguishes holders
 /// without revealing their tokens.

@@ -229,7 +229,7 @@ local function pass_on(queue, caller)
     span = math.min(span, math.max(SHORTEST_RESERVATION_MS, span + queue.gap_left))
   end
   if queue.gap ~= 'due' then plan_gap(queue) end
-  redis.call('set', queue.lock, name, 'px', span, 'nx') -- NX is for servers whose scripts are not atomic
+  redis.call('set', queue.lock, name, 'nx', 'px', span) -- NX is for servers whose scripts are not atomic
   if kind == 'tells' then redis.call('hset', queue.alive, 'teller', name) end
   drop(queue, name)
   if not call_first(queue, caller, 'first') then return name, true, false end

@@ -240,7 +240,7 @@ return reply_to(queue, me, not is_shared and owner or '', redis.call('pttl', KEY
 ///
 /// KEYS 3 and 4 are named only for the server to see them. In a half-moved slot, the script would otherwise make
 /// them on the target while the source has them, and MIGRATE would fail.
-inline constexpr Script queue_up{queue_up_text, "faa9884d7f999f6469315f7719e75a2eaf2b4308", 4};
+inline constexpr Script queue_up{queue_up_text, "aa56b3ea2c016c0a2fbe38c0b110b62e90286681", 4};
 
 inline constexpr auto hand_over_text = joined(
     R"lua(-- KEYS: the lock, and its mark of waiters; then, or both missing, the other keys of its queue
@@ -308,6 +308,6 @@ return is_passed_on == true and 2 or 1
 ///
 /// With a waiter's name for a token, it takes that waiter out of the queue, and passes on its reservation. So a
 /// waiter may give up in the instant of its turn.
-inline constexpr Script hand_over{hand_over_text, "843ebf53af81320fe898f1e6909d8143f1ad4bef", 2};
+inline constexpr Script hand_over{hand_over_text, "1582c56d9743d96c60c5e934656498495ca9c84a", 2};
 
 }  // namespace kunci::scripts

@@ -130,7 +130,7 @@ return {1, time_left or -2, number, now, room}
 /// - All members get the fencing token of their group. The first that asks for one draws it.
 /// - SET NX changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks. The counter
 ///   is written after it, so that this refusal leaves no key.
-inline constexpr Script shared_claim{shared_claim_text, "201b6253b61d5aeb803dea8125a878c18b877a7d", 1};
+inline constexpr Script shared_claim{shared_claim_text, "ea48973c895e29f5b42758e0e3f9caf170a3c16f", 1};
 
 inline constexpr auto shared_refresh_text = joined(R"lua(-- KEYS: the lock
 -- ARGV: the token, and the ttl in ms
@@ -211,7 +211,7 @@ return not has_held and 0 or has_moved and 2 or 1
 )lua");
 
 /// Removes a holder, a waiter or its reservation, and lets the next waiters in.
-inline constexpr Script shared_release{shared_release_text, "2bfe9320e9bd37dbdf544098590ef6b75df562ef", 1};
+inline constexpr Script shared_release{shared_release_text, "6c8ae90c9ed0831523c4cbbff085735be5195c62", 1};
 
 inline constexpr auto shared_queue_up_text =
     joined(queue_up_arguments, clock_function, name_constants, digest_function, knock_constants,
@@ -239,6 +239,6 @@ return reply_to(waiters, me, holders.owner or '', look_in)
 )lua");
 
 /// `queue_up` for a waiter that will share the lock. Both kinds wait in one queue.
-inline constexpr Script shared_queue_up{shared_queue_up_text, "575cf25b1ca04a42070215d74b9533a7af76c42e", 4};
+inline constexpr Script shared_queue_up{shared_queue_up_text, "3082fd6f1f8628c2eeabdb531538db741528f6f2", 4};
 
 }  // namespace kunci::scripts
