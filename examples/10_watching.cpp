@@ -18,6 +18,7 @@ class Counter final : public kunci::Observer {
         ++counts_[event.kind];
         std::cout << event.key << ": " << kunci::to_string(event.kind) << '\n';
         if (event.is_error()) std::cerr << event.error_name() << ": " << event.detail << '\n';
+        if (event.kind == kunci::Event::Kind::unsafe_setting) std::cerr << event.detail << '\n';
     }
     [[nodiscard]] int count(kunci::Event::Kind kind) {
         const std::lock_guard lock{mutex_};

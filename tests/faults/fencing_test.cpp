@@ -132,6 +132,27 @@ TEST(Fencing, acquire_is_one_command_and_its_counter_outlives_the_lock_by_a_day)
     EXPECT_EQ(to_text(server.command({"GET", counter})), std::to_string(guard.fencing_token().value()));
 }
 
+TEST(Fencing, counter_outlives_the_lock_by_the_retention_of_its_client) {
+    const RedisServer server;
+    auto locks = client(server, {.operation_timeout = 10s, .fencing_retention = 1min});
+    for (const bool shared : {false, true}) {
+        server.command({"DEL", counter});
+        const auto guard = locks.lock("k", {.ttl = 10s, .fencing = true, .shared = shared});
+        const std::chrono::milliseconds life{server.command({"PTTL", counter}).integer()};
+        EXPECT_GT(life, 70s - slack);
+        EXPECT_LE(life, 70s);
+    }
+}
+
+TEST(Fencing, tokens_rise_though_the_counter_has_expired_without_retention) {
+    const RedisServer server;
+    auto locks = client(server, {.operation_timeout = 10s, .fencing_retention = 0s});
+    const LockOptions options{.ttl = 50ms, .wait_timeout = 10s, .fencing = true};
+    const FencingToken first = locks.acquire("k", options).fencing_token();
+    ASSERT_TRUE(gone(server, counter, 50ms + slack));
+    EXPECT_GT(locks.acquire("k", options).fencing_token(), first);
+}
+
 TEST(Fencing, refresh_leaves_the_number_as_it_is) {
     const RedisServer server;
     RecordingObserver observer;

@@ -226,7 +226,7 @@ class FailoverListener {
 ///     void remove_failover_listener(FailoverListener& listener) noexcept;
 ///
 /// The new server may lack the latest locks. So a lock client listens, and then refreshes all its guards at
-/// once. Without this, a holder learns of such a loss at its next refresh.
+/// once. Without this, a holder learns of such a loss at its next heartbeat or refresh.
 ///
 /// The connection must follow these rules:
 /// - It calls each listener after a switch. From then on, no command goes to the old server.

@@ -149,6 +149,8 @@ TEST(DistributedLock, refuses_client_options_that_make_no_sense) {
     EXPECT_THROW(make({.label = std::string(201, 'a')}), std::invalid_argument);
     EXPECT_THROW(make({.label = "a\nb"}), std::invalid_argument);
     EXPECT_NO_THROW(make({.label = "wörker 3"}));
+    EXPECT_THROW(make({.fencing_retention = -1ms}), std::invalid_argument);
+    EXPECT_THROW(make({.fencing_retention = kunci::TimeSpan::max()}), std::invalid_argument);
 }
 
 // ---- three outcomes ----

@@ -31,6 +31,18 @@ TEST_F(ServerFactsTest, learn_no_session_from_a_fault_an_error_or_an_unknown_ori
     EXPECT_TRUE(is_news(2));
 }
 
+TEST_F(ServerFactsTest, report_the_first_session_of_one_of_several_nodes_that_was_down) {
+    EXPECT_FALSE(facts_.note(Fault::not_sent(Errc::unreachable, "Connection refused"), true));
+    EXPECT_TRUE(is_news(1));
+    EXPECT_FALSE(facts_.note(Fault::not_sent(Errc::unreachable, "Connection refused"), true));
+    EXPECT_FALSE(is_news(1));
+}
+
+TEST_F(ServerFactsTest, take_a_withdrawn_command_for_no_outage) {
+    EXPECT_FALSE(facts_.note(Fault::not_sent(Errc::not_sent_in_time, "not needed any more"), true));
+    EXPECT_FALSE(is_news(1));
+}
+
 TEST_F(ServerFactsTest, need_the_text_of_scripts_once_evalsha_is_refused) {
     EXPECT_FALSE(needs_text_after("NOSCRIPT No matching script. Please use EVAL."));
     EXPECT_TRUE(needs_text_after("ERR unknown command 'EVALSHA'"));

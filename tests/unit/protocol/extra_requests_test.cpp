@@ -1,0 +1,163 @@
+// Heartbeats and early claims: the requests of a held lease between its regular refreshes.
+#include <kunci/engine/protocol/lease.hpp>
+#include <kunci/engine/protocol/tenure.hpp>
+
+#include "support/lease_script.hpp"
+
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <utility>
+#include <vector>
+
+namespace kunci::protocol::extra_requests_test {
+
+using namespace std::chrono_literals;
+using test::LeaseScript;
+
+[[nodiscard]] Outcome extended() {
+    return LeaseScript::integer(1000);
+}
+[[nodiscard]] Outcome missing() {
+    return LeaseScript::integer(no_key);
+}
+
+class LeaseHeartbeat : public ::testing::Test {
+  protected:
+    LeaseHeartbeat() {
+        s_.acquire();
+        regular_at_ = s_.lease.wake_at();
+        s_.now += 1s;
+    }
+
+    Request heartbeat() {
+        EXPECT_TRUE(s_.lease.send_heartbeat_if_older(s_.now, s_.now));
+        return s_.request();
+    }
+
+    LeaseScript s_;
+    TimePoint regular_at_;
+};
+
+TEST_F(LeaseHeartbeat, extends_the_lease_silently_and_leaves_the_schedule_alone) {
+    const TimePoint end = s_.lease.valid_until();
+    EXPECT_EQ(s_.answer(heartbeat(), extended()), nullptr);
+    EXPECT_EQ(s_.lease.valid_until(), end + 1s);
+    EXPECT_EQ(s_.lease.wake_at(), regular_at_);
+    EXPECT_TRUE(s_.lease.compact());
+    s_.now = regular_at_;
+    EXPECT_NE(s_.answer(s_.request(), extended()), nullptr);
+}
+
+TEST_F(LeaseHeartbeat, that_fails_changes_nothing) {
+    EXPECT_EQ(s_.answer(heartbeat(), LeaseScript::unreachable()), nullptr);
+    EXPECT_EQ(s_.lease.wake_at(), regular_at_);
+}
+
+TEST_F(LeaseHeartbeat, stays_one_through_a_second_attempt) {
+    EXPECT_EQ(s_.answer(heartbeat(), LeaseScript::no_script()), nullptr);
+    EXPECT_EQ(s_.answer(s_.request(), LeaseScript::maybe_executed()), nullptr);
+    EXPECT_EQ(s_.answer(s_.request(), extended()), nullptr);
+    EXPECT_EQ(s_.lease.wake_at(), regular_at_);
+}
+
+TEST_F(LeaseHeartbeat, that_finds_no_key_is_reported_and_ends_the_lease) {
+    EXPECT_NE(s_.answer(heartbeat(), missing()), nullptr);
+    EXPECT_EQ(s_.lease.phase(), LeasePhase::lost);
+}
+
+TEST_F(LeaseHeartbeat, is_left_out_beside_another_request) {
+    EXPECT_FALSE(s_.lease.send_heartbeat_if_older(s_.now - 1s, s_.now)) << "the acquire is new enough";
+    s_.now = regular_at_;
+    EXPECT_FALSE(s_.lease.send_heartbeat_if_older(s_.now, s_.now));
+    static_cast<void>(s_.request());
+    s_.now += 1ms;
+    EXPECT_FALSE(s_.lease.send_heartbeat_if_older(s_.now, s_.now));
+}
+
+TEST(TenureHeartbeat, goes_on_until_max_hold_though_no_regular_refresh_is_planned) {
+    LeaseScript s{{.max_hold = 2s}};
+    s.acquire();
+    Tenure tenure{std::move(s.lease)};
+    s.now += 1s;
+    ASSERT_TRUE(tenure.send_heartbeat_if_older(s.now, s.now));
+    const Request request = tenure.next_request(s.now).value();
+    EXPECT_EQ(tenure.on_outcome(0, request.id, extended(), s.now), nullptr);
+    tenure.compact();
+    EXPECT_EQ(tenure.wake_at(), tenure.valid_until());
+    s.now += 1s;
+    EXPECT_FALSE(tenure.send_heartbeat_if_older(s.now, s.now));
+}
+
+class EarlyClaim : public ::testing::Test {
+  protected:
+    /// The first two nodes grant the lock. Returns the request to the third.
+    Request acquire_bare_quorum() {
+        s_.lease.begin(TimePoint::max(), false);
+        std::vector<Request> requests = s_.requests();
+        s_.answer(requests[0], LeaseScript::ok());
+        s_.answer(requests[1], LeaseScript::ok());
+        granted_at_ = s_.now;
+        return std::move(requests[2]);
+    }
+
+    Request next() {
+        s_.now = s_.lease.wake_at();
+        return s_.request();
+    }
+
+    LeaseScript s_{{.nodes = 3}};
+    TimePoint granted_at_;
+};
+
+TEST_F(EarlyClaim, goes_to_a_node_whose_reply_was_not_awaited) {
+    static_cast<void>(acquire_bare_quorum());
+    s_.lease.forget_requests();
+    const Request claim = next();
+    EXPECT_EQ(s_.now, granted_at_ + 50ms);
+    EXPECT_EQ(claim.node, 2U);
+    EXPECT_EQ(s_.answer(claim, LeaseScript::claimed()), nullptr) << "it is no news";
+    EXPECT_GT(s_.lease.certain_until(2), s_.now);
+    EXPECT_GT(s_.lease.wake_at(), granted_at_ + 8s);
+}
+
+TEST_F(EarlyClaim, goes_to_a_node_whose_request_was_withdrawn) {
+    s_.answer(acquire_bare_quorum(), Fault::not_sent(Errc::not_sent_in_time, "not needed any more"));
+    EXPECT_EQ(next().node, 2U);
+    EXPECT_EQ(s_.now, granted_at_ + 50ms);
+}
+
+TEST_F(EarlyClaim, spares_a_node_that_is_down) {
+    s_.answer(acquire_bare_quorum(), LeaseScript::unreachable());
+    EXPECT_EQ(s_.lease.wake_at(), granted_at_ + 1500ms);
+}
+
+TEST_F(EarlyClaim, backs_off_until_the_regular_retry_which_is_reported) {
+    s_.answer(acquire_bare_quorum(), LeaseScript::taken());
+    for (const auto at : {50ms, 150ms, 350ms, 750ms}) {
+        const Request claim = next();
+        EXPECT_EQ(s_.now, granted_at_ + at);
+        EXPECT_EQ(s_.answer(claim, LeaseScript::claim_refused(1000)), nullptr);
+    }
+    const Request claim = next();
+    EXPECT_EQ(s_.now, granted_at_ + 1500ms);
+    EXPECT_NE(s_.answer(claim, LeaseScript::claim_refused(1000)), nullptr);
+    EXPECT_EQ(s_.lease.wake_at(), s_.now + 5s);
+}
+
+TEST_F(EarlyClaim, restores_a_key_as_soon_as_a_quorum_has_confirmed_the_lock) {
+    s_.acquire();
+    s_.now += 1s;
+    ASSERT_TRUE(s_.lease.send_heartbeat_if_older(s_.now, s_.now));
+    const std::vector<Request> heartbeats = s_.requests();
+    ASSERT_EQ(heartbeats.size(), 3U);
+    EXPECT_NE(s_.answer(heartbeats[0], missing()), nullptr);
+    s_.answer(heartbeats[1], extended());
+    EXPECT_TRUE(s_.idle()) << "the token may have been released on the third node, too";
+    s_.answer(heartbeats[2], extended());
+    s_.answer(s_.request(), LeaseScript::claim_refused(1000));
+    EXPECT_EQ(s_.lease.wake_at(), s_.now + 100ms) << "a rival's failed round may be in the way";
+    EXPECT_NE(s_.answer(next(), LeaseScript::claimed()), nullptr);
+}
+
+}  // namespace kunci::protocol::extra_requests_test
