@@ -3,12 +3,15 @@
 #include <kunci/engine/redis/connect/connector.hpp>
 #include <kunci/hiredis.hpp>
 
+#include "support/kernel_sockets.hpp"
+#include "support/other_kernels.hpp"
 #include "support/outcomes.hpp"
 #include "support/process_facts.hpp"
 #include "support/scripted_server.hpp"
 
 #include <gtest/gtest.h>
 #include <netdb.h>
+#include <netinet/in.h>
 #include <signal.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -16,11 +19,10 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
-#include <fstream>
 #include <future>
 #include <memory>
+#include <optional>
 #include <set>
-#include <sstream>
 #include <string>
 
 namespace kunci::test::lost_packets {
@@ -49,19 +51,7 @@ class End {
         ScriptedServer::write(fd_, reply);
     }
 
-    void drop_packets() const {
-        // As in <linux/filter.h>, which a system with musl may lack.
-        const struct {
-            std::uint16_t code = 6;  // return a constant
-            std::uint16_t jumps = 0;
-            std::uint32_t kept_bytes = 0;
-        } instruction{};
-        const struct {
-            std::uint16_t length;
-            const void* instructions;
-        } program{1, &instruction};
-        EXPECT_EQ(::setsockopt(fd_, SOL_SOCKET, SO_ATTACH_FILTER, &program, sizeof program), 0);
-    }
+    void drop_packets() const { EXPECT_TRUE(drop_packets_at(fd_)); }
     void heal() const {
         const int unused = 0;
         EXPECT_EQ(::setsockopt(fd_, SOL_SOCKET, SO_DETACH_FILTER, &unused, sizeof unused), 0);
@@ -77,24 +67,31 @@ class LostPackets : public ::testing::Test {
         return "redis://127.0.0.1:" + std::to_string(port_) + "/" + database;
     }
 
-    /// The local addresses of the kernel's sockets that try to deliver something to the server, also of closed ones.
-    [[nodiscard]] std::set<std::string> senders() const {
-        std::set<std::string> found;
-        std::ifstream table{"/proc/net/tcp"};
-        std::string line;
-        std::getline(table, line);  // the heading
-        while (std::getline(table, line)) {
-            std::string number;
-            std::string local;
-            std::string remote;
-            std::string state;
-            std::string queues;
-            std::istringstream{line} >> number >> local >> remote >> state >> queues;
-            const int port = std::stoi(remote.substr(remote.find(':') + 1), nullptr, 16);
-            const unsigned long of_fin = state == "04" ? 1 : 0;  // in FIN_WAIT1; its ACK may be delayed
-            if (port == port_ && std::stoul(queues, nullptr, 16) > of_fin) found.insert(local);
+    [[nodiscard]] std::set<std::string> senders() const { return senders_to(port_); }
+
+    /// Connects so slowly that the session is kept after a short call has timed out. `connection` selects a database.
+    void log_in_slowly(HiredisConnection& connection, std::optional<End>& server) const {
+        auto ping = start(connection, "PING");
+        server.emplace(::accept4(listener_.fd(), nullptr, nullptr, SOCK_CLOEXEC));
+        let_pass(400ms);
+        server->answer("SELECT", "+OK\r\n");
+        server->answer("PING", "+PONG\r\n");
+        ASSERT_EQ(text(ping.get()), "PONG");
+    }
+
+    /// Whether the client's socket would be reset if its process ended now.
+    [[nodiscard]] bool would_be_reset() const {
+        for (int fd = 0; fd < 1024; ++fd) {
+            sockaddr_in peer{};
+            socklen_t size = sizeof peer;
+            if (::getpeername(fd, reinterpret_cast<sockaddr*>(&peer), &size) != 0) continue;
+            if (peer.sin_family != AF_INET || ntohs(peer.sin_port) != port_) continue;
+            linger option{};
+            size = sizeof option;
+            return ::getsockopt(fd, SOL_SOCKET, SO_LINGER, &option, &size) == 0 && option.l_onoff != 0;
         }
-        return found;
+        ADD_FAILURE() << "the client has no connection";
+        return false;
     }
 
     [[nodiscard]] static std::future<Outcome> start(HiredisConnection& connection, const std::string& name,
@@ -171,6 +168,53 @@ TEST_F(LostPackets, of_a_recall_are_sent_again_if_the_server_has_its_command) {
     EXPECT_TRUE(contains(ScriptedServer::read(server.fd()), "RECALL") || stood_still(500ms));
 }
 
+TEST_F(LostPackets, of_a_command_are_not_sent_again_where_the_kernel_does_not_tell_of_them) {
+    for (const Kernel kernel : {Kernel::gvisor, Kernel::wsl1}) {
+        const AsOnKernel as_on{kernel};
+        auto connection = std::make_unique<HiredisConnection>(url());
+        auto ping = start(*connection, "PING");
+        const End server = listener_.accept();
+        server.answer("PING", "+PONG\r\n");
+        ASSERT_EQ(text(ping.get()), "PONG");
+        server.drop_packets();
+        const Outcome outcome = connection->execute(Command{"LATE"}, within(50ms), Command{"RECALL"});
+        connection.reset();
+        EXPECT_TRUE(senders().empty() || !is_maybe_executed(outcome));
+    }
+}
+
+TEST_F(LostPackets, of_a_release_are_sent_again_if_all_before_it_is_answered) {
+    for (const Kernel kernel : {Kernel::native, Kernel::gvisor}) {
+        const AsOnKernel as_on{kernel};
+        auto connection = std::make_unique<HiredisConnection>(url());
+        auto ping = start(*connection, "PING");
+        const End server = listener_.accept();
+        server.answer("PING", "+PONG\r\n");
+        ASSERT_EQ(text(ping.get()), "PONG");
+        server.drop_packets();
+        const Outcome outcome = connection->execute(Command{"RELEASE"}.make_urgent(), within(50ms));
+        connection.reset();
+        server.heal();
+        EXPECT_TRUE(contains(ScriptedServer::read(server.fd()), "RELEASE") || !is_maybe_executed(outcome));
+    }
+}
+
+// The end of a session takes its commands out of the pipeline, as if they had been answered.
+TEST_F(LostPackets, of_a_command_are_not_sent_again_once_its_session_is_broken) {
+    auto connection = std::make_unique<HiredisConnection>(url());
+    auto ping = start(*connection, "PING");
+    const End server = listener_.accept();
+    server.answer("PING", "+PONG\r\n");
+    ASSERT_EQ(text(ping.get()), "PONG");
+    server.drop_packets();
+    auto late = start(*connection, "LATE");
+    EXPECT_TRUE(poll_until([&] { return !senders().empty(); }, patience));
+    ScriptedServer::write(server.fd(), "?\r\n");
+    EXPECT_TRUE(is_maybe_executed(late.get()));
+    connection.reset();
+    EXPECT_TRUE(senders().empty());
+}
+
 TEST_F(LostPackets, end_a_session_whose_login_was_slow_as_soon_as_any_other) {
     HiredisConnection connection{url("1")};
     auto ping = start(connection, "PING");
@@ -187,6 +231,50 @@ TEST_F(LostPackets, end_a_session_whose_login_was_slow_as_soon_as_any_other) {
     second.answer("SELECT", "+OK\r\n");
     second.answer("PING", "+PONG\r\n");
     EXPECT_EQ(text(ping.get()), "PONG");
+}
+
+// ---- the reset, at a server that has stalled --------------------------------------------------------------
+
+using ResetAtClose = LostPackets;
+
+TEST_F(ResetAtClose, is_lifted_for_a_recall_and_returns_with_the_next_acquire) {
+    HiredisConnection connection{url("1")};
+    std::optional<End> server;
+    log_in_slowly(connection, server);
+    EXPECT_TRUE(would_be_reset());
+    static_cast<void>(connection.execute(Command{"LATE"}, within(250ms), Command{"RECALL"}));
+    if (stood_still(100ms)) return;
+    EXPECT_FALSE(would_be_reset());
+
+    auto leave = start(connection, "LEAVE");
+    ScriptedServer::read(server->fd(), "LEAVE");
+    EXPECT_FALSE(would_be_reset());
+
+    auto acquire = std::async(std::launch::async, [&] {
+        const auto grants = [](const Reply&) { return true; };
+        return connection.execute(Command{"ACQUIRE"}.set_grant_test(grants), within(patience));
+    });
+    ScriptedServer::read(server->fd(), "ACQUIRE");
+    EXPECT_TRUE(would_be_reset());
+    ScriptedServer::write(server->fd(), "+1\r\n+2\r\n+3\r\n+4\r\n");
+    EXPECT_EQ(text(acquire.get()), "4");
+}
+
+// As on a Redlock, whose other servers have granted the lock.
+TEST_F(ResetAtClose, is_lifted_for_a_release_behind_an_awaited_acquire) {
+    HiredisConnection connection{url()};
+    auto acquire = start(connection, "ACQUIRE");
+    const End server = listener_.accept();
+    ScriptedServer::read(server.fd(), "ACQUIRE");
+    EXPECT_TRUE(poll_until([&] { return senders().empty(); }, patience));
+    let_pass(20ms);  // the server has stalled
+    auto release = std::async(std::launch::async, [&] {
+        return connection.execute(Command{"RELEASE"}.make_urgent(), within(patience));
+    });
+    ScriptedServer::read(server.fd(), "RELEASE");
+    EXPECT_FALSE(would_be_reset());
+    ScriptedServer::write(server.fd(), "+1\r\n+2\r\n");
+    EXPECT_EQ(text(release.get()), "2");
 }
 
 // ---- connecting ---------------------------------------------------------------------------------------------

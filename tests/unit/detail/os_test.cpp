@@ -36,6 +36,13 @@ bool closes_on_exec(int fd) {
     return ::fcntl(fd, F_GETFD) == FD_CLOEXEC;
 }
 
+bool resets_at_close(int fd) {
+    linger option{};
+    socklen_t size = sizeof option;
+    EXPECT_EQ(::getsockopt(fd, SOL_SOCKET, SO_LINGER, &option, &size), 0);
+    return option.l_onoff != 0 && option.l_linger == 0;
+}
+
 /// A socket from `open_socket`, and its peer on 127.0.0.1.
 struct TcpPair {
     TcpPair() {
@@ -198,7 +205,7 @@ TEST(OsTcp, keepalive_gives_unacknowledged_data_as_long_as_an_idle_link) {
 
 TEST(OsTcp, counts_bytes_that_wait_for_room_at_the_peer_as_unacknowledged) {
     const TcpPair tcp;
-    EXPECT_FALSE(link_state(tcp.ours).has_unacknowledged);
+    EXPECT_EQ(link_state(tcp.ours).acknowledged, Acknowledged::all);
     const std::string bytes(100'000, 'x');
     const auto nothing_is_in_flight = [&] {
         while (send_bytes(tcp.ours, bytes.data(), bytes.size()) > 0) {
@@ -208,7 +215,30 @@ TEST(OsTcp, counts_bytes_that_wait_for_room_at_the_peer_as_unacknowledged) {
         return ::getsockopt(tcp.ours, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 && info.tcpi_unacked == 0;
     };
     ASSERT_TRUE(test::poll_until(nothing_is_in_flight, 10s));
-    EXPECT_TRUE(link_state(tcp.ours).has_unacknowledged);
+    EXPECT_EQ(link_state(tcp.ours).acknowledged, Acknowledged::not_all);
+}
+
+TEST(OsTcp, keeps_the_reset_of_a_socket_that_knows_neither_acknowledgements_nor_a_limit) {
+    const int fd = open_socket(AF_UNIX);
+    EXPECT_EQ(link_state(fd).acknowledged, Acknowledged::unknown);
+    prepare_tcp(fd);
+    close_gracefully_if_delivered(fd);
+    EXPECT_TRUE(resets_at_close(fd));
+    set_closing(fd, Closing::impatient);
+    EXPECT_TRUE(resets_at_close(fd));
+    close_descriptor(fd);
+}
+
+TEST(OsTcp, retransmits_for_a_minute_again_once_it_is_no_longer_impatient) {
+    const TcpPair tcp;
+    for (const Closing closing : {Closing::reset, Closing::graceful}) {
+        set_closing(tcp.ours, Closing::impatient);
+        EXPECT_FALSE(resets_at_close(tcp.ours));
+        EXPECT_EQ(tcp.option(IPPROTO_TCP, TCP_USER_TIMEOUT), 1);
+        set_closing(tcp.ours, closing);
+        EXPECT_EQ(resets_at_close(tcp.ours), closing == Closing::reset);
+        EXPECT_EQ(tcp.option(IPPROTO_TCP, TCP_USER_TIMEOUT), 60'000);
+    }
 }
 
 TEST(OsTcp, times_no_reply_on_a_unix_socket) {

@@ -14,25 +14,34 @@
 
 namespace kunci::detail::os {
 
-inline void set_option(int fd, int level, int option, long long number) noexcept {
+/// Returns whether the system has accepted the option.
+inline bool set_option(int fd, int level, int option, long long number) noexcept {
     const auto value = static_cast<int>(number);
-    ::setsockopt(fd, level, option, &value, sizeof value);
+    return ::setsockopt(fd, level, option, &value, sizeof value) == 0;
 }
 
-/// Prepares a new TCP socket. Closing it then resets the connection, unless `close_gracefully_if_delivered` is called.
+inline void reset_at_close(int fd, bool resets) noexcept {
+    const linger option{resets ? 1 : 0, 0};
+    ::setsockopt(fd, SOL_SOCKET, SO_LINGER, &option, sizeof option);
+}
+
+/// Prepares a new TCP socket. Closing it then resets the connection, until `set_closing` says otherwise.
 /// After a graceful close the kernel would retransmit for a minute, and might deliver an acquire that nobody awaits.
 /// The option is set from the start, because a process that is killed runs no code.
 inline void prepare_tcp(int fd) noexcept {
-    const linger reset{1, 0};
-    ::setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
+    reset_at_close(fd, true);
     set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
 }
 
-/// What the kernel knows about a TCP connection. All is zero for another socket.
+/// How much of what was written the peer has acknowledged. Bytes that have not left yet count as written.
+enum class Acknowledged { unknown, not_all, all };
+
+/// What the kernel tells about a TCP connection. That is nothing on WSL 1 or for another socket, and only the round
+/// trip on gVisor.
 struct LinkState {
     std::chrono::microseconds round_trip{};
     bool is_retransmitting = false;
-    bool has_unacknowledged = false;  ///< It includes the bytes that have not left yet.
+    Acknowledged acknowledged = Acknowledged::unknown;
 };
 
 [[nodiscard, gnu::cold]] inline LinkState link_state(int fd) noexcept {
@@ -41,7 +50,7 @@ struct LinkState {
     socklen_t size = sizeof info;
     if (::getsockopt(fd, IPPROTO_TCP, TCP_CONNECTION_INFO, &info, &size) != 0) return {};
     return {std::chrono::milliseconds{info.tcpi_srtt}, (info.tcpi_flags & TCPCI_FLAG_LOSSRECOVERY) != 0,
-            info.tcpi_snd_sbbytes != 0};
+            info.tcpi_snd_sbbytes != 0 ? Acknowledged::not_all : Acknowledged::all};
 #else
     constexpr std::size_t unsent_at = 144;  // tcpi_notsent_bytes, which the struct of glibc lacks
     struct Longer : tcp_info {
@@ -51,8 +60,16 @@ struct LinkState {
     if (::getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return {};
     std::uint32_t unsent = 0;
     std::memcpy(&unsent, reinterpret_cast<const char*>(&info) + unsent_at, sizeof unsent);
-    return {std::chrono::microseconds{info.tcpi_rtt}, info.tcpi_retransmits != 0,
-            info.tcpi_unacked != 0 || unsent != 0};
+    LinkState state{std::chrono::microseconds{info.tcpi_rtt}, info.tcpi_retransmits != 0};
+    // A zero counts only if the kernel has filled it in. qemu returns too few bytes. gVisor leaves most fields at zero,
+    // among them the size of a segment, which is never zero on Linux.
+    const bool is_filled_in = size >= unsent_at + sizeof unsent && info.tcpi_snd_mss != 0;
+    if (info.tcpi_unacked != 0 || unsent != 0) {
+        state.acknowledged = Acknowledged::not_all;
+    } else if (is_filled_in) {
+        state.acknowledged = Acknowledged::all;
+    }
+    return state;
 #endif
 }
 
@@ -68,21 +85,38 @@ inline void retransmit_often([[maybe_unused]] int fd,
 }
 
 /// Makes the kernel end the connection if bytes stay unacknowledged for this long. It retransmits at least once.
-inline void limit_retransmitting(int fd, std::chrono::milliseconds longest) noexcept {
+/// Returns whether the system has accepted the limit.
+inline bool limit_retransmitting(int fd, std::chrono::milliseconds longest) noexcept {
 #ifdef __APPLE__
-    set_option(fd, IPPROTO_TCP, TCP_RXT_CONNDROPTIME,
-               std::chrono::ceil<std::chrono::seconds>(longest).count());
+    return set_option(fd, IPPROTO_TCP, TCP_RXT_CONNDROPTIME,
+                      std::chrono::ceil<std::chrono::seconds>(longest).count());
 #else
-    set_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, longest.count());
+    return set_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, longest.count());
 #endif
 }
 
-/// Undoes `prepare_tcp`'s reset and `limit_retransmitting`, if the peer has acknowledged every byte so far.
+/// What the kernel does when a socket is closed, also by the end of its process.
+enum class Closing {
+    reset,     ///< It drops the unacknowledged bytes, and the peer's next write fails.
+    graceful,  ///< It retransmits them for a minute.
+    /// It sends no reset, but gives the connection up as soon as it can if a packet is lost, even before the close.
+    /// A system that cannot do so resets it.
+    impatient,
+};
+
+/// Replaces what `prepare_tcp` and `limit_retransmitting` have set.
+inline void set_closing(int fd, Closing closing) noexcept {
+    if (closing == Closing::impatient) {
+        reset_at_close(fd, !limit_retransmitting(fd, std::chrono::milliseconds{1}));
+    } else {
+        reset_at_close(fd, closing == Closing::reset);
+        limit_retransmitting(fd, std::chrono::minutes{1});
+    }
+}
+
+/// Changes nothing unless the kernel tells that the peer has acknowledged every byte so far.
 inline void close_gracefully_if_delivered(int fd) noexcept {
-    if (link_state(fd).has_unacknowledged) return;
-    const linger graceful{0, 0};
-    ::setsockopt(fd, SOL_SOCKET, SO_LINGER, &graceful, sizeof graceful);
-    limit_retransmitting(fd, std::chrono::minutes{1});
+    if (link_state(fd).acknowledged == Acknowledged::all) set_closing(fd, Closing::graceful);
 }
 
 struct Keepalive {

@@ -41,11 +41,10 @@ class Pipeline {
         : session_{std::move(session)}, connecting_{connecting}, made_at_{now}, used_at_{now} {}
     Pipeline(const Pipeline&) = delete;
     Pipeline& operator=(const Pipeline&) = delete;
-    /// Sends the remaining commands as far as the socket has room, and closes the session. So a recall is
-    /// retransmitted only if the server has the command before it.
+    /// Sends the remaining commands as far as the socket has room, and closes the session.
     ~Pipeline() {
         const os::CancellationDeferred deferred;
-        os::close_gracefully_if_delivered(session_->fd());
+        review_closing();
         try {
             // Two rounds: the rest of the last write, then the commands added since.
             for (int i = 0; i < 2 && !is_broken() && has_unsent(); ++i) {
@@ -83,6 +82,8 @@ class Pipeline {
             maybe_dead_ = unused > sound_for &&
                           is_idle_link(session_->fd(), unused, quiet_since_ - used_at_, sound_for);
             quiet_since_ = now;
+        } else if (now - quiet_since_ > shortest_stall) {
+            is_closing_in_review_ = true;  // a release may follow an acquire that is still awaited
         }
         used_at_ = now;
         last_batch_ = 0;
@@ -94,6 +95,7 @@ class Pipeline {
         KUNCI_ASSERT(!retired);
         KUNCI_ASSERT(call.pipeline() == nullptr);
         call.command().offered_digest() == nullptr ? append(call.command(), &call) : append_script(call);
+        note_risk(call.command());
         ++awaited_;
         ++last_batch_;
         call.enter(*this, first_number_ + pending_.size() - 1,
@@ -101,7 +103,7 @@ class Pipeline {
         KUNCI_ASSERT(check_invariants());
     }
 
-    /// Appends a command whose reply is discarded.
+    /// Appends a command whose reply is discarded. It must do no harm if it arrives late.
     void add(const Command& command) {
         append(command, nullptr);
         KUNCI_ASSERT(check_invariants());
@@ -116,6 +118,7 @@ class Pipeline {
             pending_[call.number() - first_number_].call = nullptr;
         }
         --awaited_;
+        review_closing();
         KUNCI_ASSERT(check_invariants());
     }
 
@@ -236,17 +239,17 @@ class Pipeline {
     /// only after a missed deadline.
     [[nodiscard]] bool is_overdue(TimePoint now) const noexcept {
         if (!has_abandoned() || polling) return false;
-        constexpr Duration shortest = std::chrono::milliseconds{10};
         constexpr Duration usual = std::chrono::milliseconds{250};
         const Duration silence = now - quiet_since_;
-        if (silence < (missed_deadline_at_ >= quiet_since_ ? shortest : usual)) return false;
+        if (silence < (missed_deadline_at_ >= quiet_since_ ? shortest_stall : usual)) return false;
         const Duration connecting = reconnecting();
         return silence >= std::clamp(usual, 2 * connecting, 4 * connecting);
     }
     /// Makes the kernel end the session instead of retransmitting a command that was given up. Other callers may
     /// keep a retired session open for long.
     void drop_abandoned() const noexcept {
-        if (has_abandoned()) os::limit_retransmitting(session_->fd(), std::chrono::milliseconds{1});
+        if (has_abandoned() && closing_ != os::Closing::graceful)
+            os::limit_retransmitting(session_->fd(), std::chrono::milliseconds{1});
     }
     void note_missed_deadline(TimePoint now) noexcept {
         missed_deadline_at_ = now;
@@ -293,6 +296,8 @@ class Pipeline {
 
     /// Prepares the bytes for `send()`.
     void load() noexcept {
+        if (is_closing_in_review_) [[unlikely]]
+            review_closing();
         if (!unsent_) {
             out_.swap(fresh_);
             fresh_.clear();
@@ -374,6 +379,8 @@ class Pipeline {
 
     /// A send buffer with a larger capacity is freed once it has been sent.
     static constexpr std::size_t most_kept = 1U << 16U;
+    /// A shorter silence says nothing about the server.
+    static constexpr Duration shortest_stall = std::chrono::milliseconds{10};
     static constexpr const char* cut_short = "a thread was stopped while it used the connection";
 
     /// Takes constant time, so it looks only at the oldest and the newest command in flight. It reads nothing that
@@ -389,6 +396,8 @@ class Pipeline {
                          pending_[*wait - first_number_].call == nullptr);
         }
         KUNCI_ASSERT(sent_ + fresh_.size() <= accepted_);
+        KUNCI_ASSERT(risky_until_ <= accepted_ && grants_until_ <= accepted_);
+        KUNCI_ASSERT(closing_ == os::Closing::reset || is_closing_in_review_);
         KUNCI_ASSERT(!blocked_ || unsent_);
         KUNCI_ASSERT(!is_cut_ || broken_);
         return true;
@@ -413,6 +422,46 @@ class Pipeline {
         if (!replica_wait_.number()) [[likely]]
             return in_flight() != awaited_;
         return in_flight() - 1 != awaited_ - replica_wait_.held().size();
+    }
+
+    /// A command is "risky" if it may do harm when it arrives late. That is any but a release, which is urgent and
+    /// grants nothing. Call it after the command was appended.
+    void note_risk(const Command& command) noexcept {
+        if (command.grant_test() != nullptr) {
+            risky_until_ = grants_until_ = accepted_;
+        } else if (!command.is_urgent()) {
+            risky_until_ = accepted_;
+        }
+    }
+
+    /// Decides how the socket closes. That cannot wait for the destructor, because the process may end at any moment.
+    ///
+    /// A reset keeps the kernel from delivering a risky command after a partition. But it makes the first reply of a
+    /// stalled server fail, and Redis then drops what it has not read: with TLS, all but the first write. So the socket
+    /// keeps its reset only while a risky command may be undelivered.
+    [[gnu::cold, gnu::noinline]] void review_closing() noexcept {
+        const os::Closing closing = best_closing();
+        if (closing != std::exchange(closing_, closing)) os::set_closing(session_->fd(), closing);
+        is_closing_in_review_ = closing != os::Closing::reset || has_abandoned();
+    }
+
+    [[nodiscard]] os::Closing best_closing() noexcept {
+        // A broken pipeline removes its commands without their replies.
+        if (!broken_ && (in_flight() == 0 || pending_[answered_].begins_at >= risky_until_)) risky_until_ = 0;
+        if (risky_until_ == 0) return os::Closing::graceful;
+        if (risky_until_ > sent_) {
+            // What takes no lock, such as leaving a queue, is not worth the loss of a recall while it is awaited.
+            return has_abandoned() && grants_until_ <= sent_ ? closing_ : os::Closing::reset;
+        }
+        if (writing) return closing_;  // the kernel may not have it yet
+        const os::Acknowledged acknowledged = os::link_state(session_->fd()).acknowledged;
+        if (acknowledged == os::Acknowledged::all) {
+            risky_until_ = 0;  // so that the releases behind it need no acknowledgement
+            return os::Closing::graceful;
+        }
+        // This may be a stall or a partition. Without TLS, a reset is right for both: Redis reads 16 KB at once.
+        const bool must_suit_both = acknowledged == os::Acknowledged::unknown && session_->is_tls();
+        return must_suit_both && has_abandoned() ? os::Closing::impatient : os::Closing::reset;
     }
 
     /// How long a new session would take. The last connect may have been slow only for a passing reason. If packets get
@@ -506,6 +555,14 @@ class Pipeline {
     bool is_cut_ = false;   // Invariant: implies broken_.
     bool sending_ = false;  // owned by the writer
     std::string write_error_;
+
+    // Offsets among all bytes ever added. Invariant: at most accepted_.
+    std::uint64_t risky_until_ =
+        0;  // the end of the last risky command; 0 once the server is known to have it
+    std::uint64_t grants_until_ = 0;  // the end of the last command that may grant or extend a lock
+    os::Closing closing_ = os::Closing::reset;
+    // The next write calls review_closing(). A healthy session is spared that. Invariant: set unless closing_ is reset.
+    bool is_closing_in_review_ = false;
 
     std::vector<Reply> replies_;  // owned by the reader, as is error_
     std::optional<SessionError> error_;

@@ -34,6 +34,7 @@ class Session {
     ~Session() = default;
 
     [[nodiscard]] int fd() const noexcept { return stream_.fd(); }
+    [[nodiscard]] bool is_tls() const noexcept { return stream_.is_tls(); }
 
     /// Whether no byte has been received yet.
     [[nodiscard]] bool is_silent() const noexcept { return silent_; }

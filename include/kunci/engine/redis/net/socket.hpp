@@ -70,6 +70,7 @@ inline constexpr std::chrono::milliseconds brief_wait{10};
 /// One thread may send while another receives. Neither is a cancellation point.
 ///
 /// Closing drops what the peer has not acknowledged, also if the process is killed: see `os::prepare_tcp`.
+/// Only a `Pipeline` chooses otherwise.
 ///
 /// A forked child closes its copy before fork() returns, and sends nothing. The server would otherwise take a dead
 /// parent for a listener.
@@ -96,6 +97,8 @@ class Socket {
 
     /// Whether input is buffered outside the kernel, where poll() cannot see it.
     [[nodiscard]] static constexpr bool has_more() noexcept { return false; }
+
+    [[nodiscard]] static constexpr bool is_tls() noexcept { return false; }
 
     /// Enables `Blocking::briefly`. Without this call, or if the system cannot do it, `receive()` never waits.
     void allow_brief_waits() const { os::let_receive_wait(fd(), brief_wait); }

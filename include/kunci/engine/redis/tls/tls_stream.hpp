@@ -49,6 +49,7 @@ class Stream {
         return plain_.receive(buffer, size, blocking);
     }
     [[nodiscard]] bool has_more() const noexcept { return tls_ && tls_->has_more(); }
+    [[nodiscard]] bool is_tls() const noexcept { return tls_ != nullptr; }
     void finish() { tls_ ? tls_->finish() : plain_.finish(); }
 
   private:
