@@ -557,8 +557,7 @@ class Pipeline {
     std::string write_error_;
 
     // Offsets among all bytes ever added. Invariant: at most accepted_.
-    std::uint64_t risky_until_ =
-        0;  // the end of the last risky command; 0 once the server is known to have it
+    std::uint64_t risky_until_ = 0;   // the end of the last risky command; 0 once the server has it
     std::uint64_t grants_until_ = 0;  // the end of the last command that may grant or extend a lock
     os::Closing closing_ = os::Closing::reset;
     // The next write calls review_closing(). A healthy session is spared that. Invariant: set unless closing_ is reset.
