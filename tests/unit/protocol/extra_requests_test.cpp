@@ -142,7 +142,7 @@ TEST_F(EarlyClaim, backs_off_until_the_regular_retry_which_is_reported) {
     const Request claim = next();
     EXPECT_EQ(s_.now, granted_at_ + 1500ms);
     EXPECT_NE(s_.answer(claim, LeaseScript::claim_refused(1000)), nullptr);
-    EXPECT_EQ(s_.lease.wake_at(), s_.now + 5s);
+    EXPECT_EQ(s_.lease.wake_at(), s_.now + 1500ms);
 }
 
 TEST_F(EarlyClaim, restores_a_key_as_soon_as_a_quorum_has_confirmed_the_lock) {
@@ -156,7 +156,7 @@ TEST_F(EarlyClaim, restores_a_key_as_soon_as_a_quorum_has_confirmed_the_lock) {
     EXPECT_TRUE(s_.idle()) << "the token may have been released on the third node, too";
     s_.answer(heartbeats[2], extended());
     s_.answer(s_.request(), LeaseScript::claim_refused(1000));
-    EXPECT_EQ(s_.lease.wake_at(), s_.now + 100ms) << "a rival's failed round may be in the way";
+    EXPECT_EQ(s_.lease.wake_at(), s_.now + 50ms) << "a rival's failed round may be in the way";
     EXPECT_NE(s_.answer(next(), LeaseScript::claimed()), nullptr);
 }
 
