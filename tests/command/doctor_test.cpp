@@ -294,6 +294,15 @@ TEST(Doctor, calls_a_server_by_its_own_name_and_version) {
         "Valkey 9.1.0");
 }
 
+TEST(Doctor, warns_that_the_scripts_of_garnet_are_not_atomic_by_default) {
+    const Diagnosis diagnosis = diagnose_by_info("redis_version:7.4.3 garnet_version:2.1.4");
+    EXPECT_EQ(diagnosis.exit_code, 0);
+    EXPECT_EQ(diagnosis.found("version"), "Garnet 2.1.4");
+    EXPECT_EQ(diagnosis.grade("atomicity"), "warn");
+    EXPECT_PRED2(contains, diagnosis.advice("atomicity"), "--lua-transaction-mode");
+    EXPECT_EQ(diagnose_by_info("redis_version:7.4.3").grade("atomicity"), "");
+}
+
 TEST(Doctor, tries_fencing_tokens_whatever_the_version_is) {
     const Diagnosis kvrocks = diagnose_by_info("redis_version:4.0.0 kvrocks_version:2.14.0");
     EXPECT_EQ(kvrocks.exit_code, 0) << kvrocks.text;

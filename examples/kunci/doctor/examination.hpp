@@ -64,6 +64,7 @@ class Examination {
         if (info) {
             diagnosis_.run_id = (*info)["run_id"];
             add(check_version(*info));
+            add(check_atomicity(*info));
             if (info->is_sentinel()) return add(check_sentinel_role(patient_, *info));
             check_replication(*info);
             add(check_eviction(*info));

@@ -66,6 +66,16 @@ class Info {
     return {Grade::ok, "version", info["redis_version"]};
 }
 
+/// Garnet runs a script beside the commands of other clients, unless it was started with an option. INFO does not tell
+/// whether it was, and a race is too rare to test for.
+[[nodiscard]] inline std::optional<Finding> check_atomicity(const Info& info) {
+    if (info["garnet_version"].empty()) return std::nullopt;
+    return Finding{Grade::warn, "atomicity",
+                   "not known: Garnet's scripts are atomic only with --lua-transaction-mode, which is off by "
+                   "default; without it, a lock can get two holders",
+                   "start the server with --lua --lua-transaction-mode"};
+}
+
 /// `failover_is_checked`: other findings tell what a failover does to locks. REQUIRES: it is not a sentinel.
 [[nodiscard]] inline Finding check_role(const Info& info, bool failover_is_checked) {
     if (info.is_replica()) {
