@@ -1,8 +1,9 @@
-// `kunci release`: releases a lock by its token. `kunci break`: takes a lock away from its holders.
+// `kunci release`: releases a lock by its token. `kunci break`: shows a lock, asks, and lets breaking.hpp take it away.
 
 #include <kunci/lock_token.hpp>
 
 #include "answers.hpp"
+#include "breaking.hpp"
 #include "copies.hpp"
 #include "last_runs.hpp"
 #include "lock_state.hpp"
@@ -12,18 +13,13 @@
 #include "patience.hpp"
 #include "record.hpp"
 #include "server_set.hpp"
-#include "shared_connection.hpp"
 
 #include <unistd.h>
 
-#include <algorithm>
 #include <iostream>
 #include <optional>
 #include <stdexcept>
 #include <string>
-#include <string_view>
-#include <system_error>
-#include <vector>
 
 namespace kunci::command {
 
@@ -38,29 +34,18 @@ struct Ending {
     return {exit_code::failure, "not broken: it has ended or changed hands in the meantime"};
 }
 
-/// `answers`: whether each server has deleted the key.
-[[nodiscard]] Ending ending_of(const std::vector<Answer<bool>>& answers, const LockState& lock) {
-    const auto silent = std::ranges::count_if(answers, [](const auto& answer) { return !answer.value; });
-    const auto deleted =
-        std::ranges::count_if(answers, [](const auto& answer) { return answer.value == true; });
-    if (2 * silent > std::ssize(answers))
+[[nodiscard]] Ending ending_of(BreakResult result, const LockState& lock) {
+    if (result == BreakResult::unknown)
         return {exit_code::trouble, "too few servers answer; it may be broken or not"};
-    if (deleted == 0) return changed_hands();
-    if (lock.state != State::held) return {0, "broken"};
-    return {0, std::string{lock.is_shared() ? "broken; each holder" : "broken; its holder"} +
-                   " notices at the next refresh, at most a third of the ttl later"};
-}
-
-/// Deletes the key only where it still holds the token `seen`. A client that has acquired the lock since then
-/// keeps it.
-[[nodiscard]] Ending remove(const LockToken& seen, const LockState& lock, const ServerSet& servers,
-                            const ClientOptions& client) {
-    const auto release_on = [&](const SharedConnection& server) -> Answer<bool> {
-        std::error_code error;
-        const bool was_there = DistributedLock{server, client}.release(seen, error);
-        return {error ? std::nullopt : std::optional{was_there}};
-    };
-    return ending_of(concurrently(servers.connections(), release_on), lock);
+    if (result == BreakResult::changed_hands) return changed_hands();
+    if (lock.state != State::held || lock.is_reserved()) return {0, "broken"};
+    const std::string late = "notices at the next refresh, at most a third of the ttl later";
+    if (result == BreakResult::at_once)
+        return {0, (lock.is_shared() ? "broken; each holder " : "broken; its holder ") + late};
+    return {0,
+            "broken; a holder with default options has had time to notice\n"
+            "one with a longer ttl, no heartbeat, an older kunci or further locks " +
+                late};
 }
 
 [[nodiscard]] bool is_confirmed(const BreakOptions& options) {
@@ -73,38 +58,15 @@ struct Ending {
     return answer == "y" || answer == "Y";
 }
 
-/// Returns a command that deletes a shared lock, with all its holders, for as long as one of the present members
-/// stays. So those that come after all of them keep the lock. The lowest scores are those of the oldest members.
-[[nodiscard]] Command removal_of_group(ServerSet& servers, std::string_view key) {
-    constexpr std::string_view script = R"lua(if redis.call('type', KEYS[1]).ok ~= 'zset' then return 0 end
-for member in ARGV[1]:gmatch('[^\n]+') do
-  if redis.call('zscore', KEYS[1], member) then return redis.call('del', KEYS[1]) end
-end
-return 0
-)lua";
-    std::string members;  // one on each line, because a command has room for few arguments
-    const Replies replies = servers.ask_quorum(Command{"ZRANGE"}.add_key(key).add(0).add(99), {true});
-    for (const Reply& reply : replies.good) {
-        for (const Reply& member : reply.elements()) members += member.text() + '\n';
-    }
-    return Command{"EVAL"}.add(script).add(1).add_key(key).add(members);
-}
-
-[[nodiscard]] Ending break_group(ServerSet& servers, const LockState& lock, const BreakOptions& options) {
-    std::vector<Command> removal;
+[[nodiscard]] Ending ask_and_break(ServerSet& servers, const LockState& lock, const BreakOptions& options) {
+    std::optional<Breaker> breaker;
     try {
-        removal.push_back(removal_of_group(servers, servers.key_prefix() + lock.key));
+        breaker.emplace(servers, options.servers.client, lock);
     } catch (const Error& error) {
         return {exit_code::trouble, "not broken: " + text_of(error)};
     }
     if (!is_confirmed(options)) return {exit_code::failure, "not broken"};
-    std::vector<Answer<bool>> answers;
-    for (const Outcomes& each : servers.ask(removal, {})) {
-        const Outcome& outcome = each.of_commands.front();
-        const bool has_failed = servers.error_in(answers.size(), outcome).has_value();
-        answers.push_back({has_failed ? std::nullopt : std::optional{outcome.reply().integer() == 1}});
-    }
-    return ending_of(answers, lock);
+    return ending_of(breaker->run(), lock);
 }
 
 /// Writes an empty record. A deleted one would come back from a server that is down now.
@@ -134,7 +96,7 @@ return 0
 [[nodiscard]] Ending try_to_break(ServerSet& servers, const LockState& lock, const BreakOptions& options) {
     if (lock.on_servers == 0 && lock.state == State::free) return {0, "nothing to do"};
     if (lock.on_servers == 0) return {exit_code::trouble, "not broken"};
-    if (lock.has_other_type() && lock.is_shared()) return break_group(servers, lock, options);
+    if (lock.has_other_type() && lock.is_shared()) return ask_and_break(servers, lock, options);
     if (lock.may_be_shared()) return {exit_code::trouble, "not broken, since its holders cannot be read"};
     if (lock.has_other_type() && lock.state == State::held) return changed_hands();
     const std::string value = lock.value.value_or("");
@@ -143,9 +105,7 @@ return 0
     if (value.empty()) {  // there is no token to compare it with
         return {exit_code::failure, "not broken, since it is no lock; if it has to go, use redis-cli del"};
     }
-    if (!is_confirmed(options)) return {exit_code::failure, "not broken"};
-    return remove({LockKey{options.servers.client.key_prefix, lock.key}.view(), value}, lock, servers,
-                  options.servers.client);
+    return ask_and_break(servers, lock, options);
 }
 
 }  // namespace

@@ -61,10 +61,10 @@ TEST(CommandWithSentinel, every_subcommand_finds_the_master_although_a_sentinel_
 
     EXPECT_EQ(kunci_on("", run_arguments("job", {"--redis", url}, {"echo", "ran"})).out, "ran\n");
     master.command({"SET", "lock:a", "token-a", "PX", "600000"});
-    master.command({"SET", "lock:b", "token-b", "PX", "600000"});
+    master.command({"SET", "lock:b", std::string(32, 'b'), "PX", "600000"});
     EXPECT_EQ(kunci_on(url, {"status", "--json"}).document()["locks"].size(), 2U);
     EXPECT_EQ(kunci_on(url, {"release", "a", "--token", "token-a"}).exit_code, 0);
-    EXPECT_EQ(kunci_on(url, {"break", "b", "--yes"}).exit_code, 0);
+    EXPECT_PRED2(contains, kunci_on(url, {"break", "b", "--yes"}).out, "has had time to notice");
     EXPECT_EQ(master.command({"EXISTS", "lock:a", "lock:b"}).integer(), 0);
 }
 

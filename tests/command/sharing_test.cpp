@@ -236,6 +236,18 @@ TEST_F(Sharing, break_spares_those_that_came_after_all_that_it_has_shown) {
     }
 }
 
+TEST_F(Sharing, break_does_not_take_the_knock_of_a_writer_for_a_holder) {
+    LockToken token = place_of("a");
+    EXPECT_EQ(fire({}).exit_code, 75);
+    const auto change_hands = [&] {
+        server_.command({"DEL", "lock:k"});
+        token = place_of("b");
+        EXPECT_EQ(fire({}).exit_code, 75);
+    };
+    EXPECT_EQ(break_after(change_hands), 1);
+    EXPECT_TRUE(locks_.refresh(token, 1h));
+}
+
 TEST(SharingOnSeveralServers, has_readers_without_a_fencing_token_and_no_limit) {
     ThreeServers servers;
     auto locks = servers.locks({.operation_timeout = 10s, .label = "a"});
