@@ -73,11 +73,11 @@ void add_servers(CLI::App& app, ServerOptions& servers) {
     app.add_option("--key-prefix", servers.client.key_prefix,
                    "Prefix of the lock keys in Redis [default: lock:]")
         ->type_name("TEXT");
-    add_time(app, "--operation-timeout", "Timeout of each Redis command [default: 1s, with retries for 10s]",
+    add_time(app, "--operation-timeout",
+             "Timeout of each Redis command, without retries [default: 1s, with retries for 10s]",
              [&servers](kunci::TimeSpan time) {
                  servers.client.operation_timeout = time;
-                 if (time <= kunci::ClientOptions{}.operation_timeout)
-                     servers.patience = {};  // the user is in a hurry
+                 servers.patience = {};  // the user has said how long to wait for an answer
              });
     kunci::HiredisOptions& connection = servers.connection;
     add_time(

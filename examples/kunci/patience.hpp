@@ -62,7 +62,7 @@ namespace kunci::command {
                       : *std::ranges::find_if(errors, is_silent);
 }
 
-/// The time within which a try is repeated after silence. Value type.
+/// The time within which a try is repeated after silence. The last one may end later. Value type.
 class Patience {
   public:
     /// Repeats nothing.
@@ -71,11 +71,11 @@ class Patience {
     explicit Patience(TimeSpan time, std::stop_token cancel = {})
         : until_{saturating_add(SteadyClock::now(), time)}, cancel_{std::move(cancel)} {}
 
-    /// Returns true if time is left for another try. It then pauses first, in case a try fails at once.
+    /// Returns true if another try may begin now. It pauses first, in case a try fails at once.
     [[nodiscard]] bool tries_again() const {
-        if (SteadyClock::now() >= until_ || cancel_.stop_requested()) return false;
+        if (is_over()) return false;
         std::this_thread::sleep_for(std::chrono::milliseconds{50});
-        return true;
+        return !is_over();
     }
     [[nodiscard]] bool tries_again_after(const Error& error) const {
         return is_silence(error) && tries_again();
@@ -126,6 +126,8 @@ class Patience {
     }
 
   private:
+    [[nodiscard]] bool is_over() const { return SteadyClock::now() >= until_ || cancel_.stop_requested(); }
+
     TimePoint until_ = (TimePoint::min)();
     std::stop_token cancel_;
 };

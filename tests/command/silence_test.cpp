@@ -83,9 +83,34 @@ TEST_F(Silence, after_a_lost_acquire_does_not_cost_the_job) {
     expect_run(after_loss(Relay::Way::to_server, echo));
 }
 
-TEST_F(Silence, does_not_cost_the_job_of_a_user_who_has_given_a_longer_timeout) {
-    expect_run(after_loss(Relay::Way::both,
-                          run_arguments("job", {"--operation-timeout", "1500ms"}, {"echo", "ran"})));
+TEST_F(Silence, well_within_hold_at_least_does_not_cost_the_job) {
+    const Result result =
+        after_loss(Relay::Way::both, run_arguments("job", {"--hold-at-least", "1m"}, {"echo", "ran"}));
+    EXPECT_EQ(result.out + result.err, "ran\n");
+}
+
+TEST_F(Silence, that_outlasts_hold_at_least_does_not_run_the_job_again) {
+    const Arguments job = run_arguments("job", {"--hold-at-least", "3500ms"}, {"echo", "ran"});
+    lose(Relay::Way::both);
+    Program cut_off = start(job);
+    await_connections(1);
+    EXPECT_EQ(kunci_on(server, job).out, "ran\n");
+    ASSERT_TRUE(poll_until([&] { return server.command({"EXISTS", "lock:job"}).integer() == 0; }, 30s));
+    relay.heal();
+    EXPECT_EQ(cut_off.exit_code(), 69);
+    EXPECT_EQ(cut_off.out(), "");
+}
+
+TEST_F(Silence, that_outlasts_the_period_of_once_per_does_not_run_the_job_again) {
+    const Arguments job = run_arguments("job", {"--once-per", "1s"}, {"echo", "ran"});
+    lose(Relay::Way::both);
+    Program cut_off = start(job);
+    await_connections(1);
+    EXPECT_EQ(kunci_on(server, job).out, "ran\n");
+    await_connections(2);
+    relay.heal();
+    EXPECT_EQ(cut_off.exit_code(), 75);
+    EXPECT_EQ(cut_off.out(), "");
 }
 
 TEST_F(Silence, after_a_lost_grant_does_not_cost_the_job) {
@@ -188,6 +213,16 @@ TEST_F(Silence, is_not_outlasted_against_a_short_timeout) {
     lose(Relay::Way::both);
     for (const char* option : {"--operation-timeout", "--wait-timeout"})
         EXPECT_EQ(fire({option, "200ms"}).exit_code(sooner), 69) << option;
+}
+
+TEST_F(Silence, is_not_outlasted_against_a_long_operation_timeout) {
+    lose(Relay::Way::both);
+    const std::string timeout = "--operation-timeout=1100ms";
+    Program running = fire({timeout});
+    Program showing = start({"status", timeout});
+    Program releasing = start({"release", "job", "--token", "any", timeout});
+    Program breaking = start({"break", "job", "--yes", timeout});
+    for (Program* each : {&running, &showing, &releasing, &breaking}) EXPECT_EQ(each->exit_code(sooner), 69);
 }
 
 TEST_F(Silence, is_not_outlasted_against_a_signal) {

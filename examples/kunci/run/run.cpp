@@ -65,6 +65,20 @@ using namespace std::chrono_literals;
     return "; --no-fencing works without scripts on Valkey 8.1, Redis 8.4 or later, but waiters then poll";
 }
 
+/// A wait tries again by itself, for as long as the user has chosen.
+[[nodiscard]] TimeSpan patience_before_job(const RunOptions& options) {
+    return options.lock.wait_timeout > TimeSpan{} ? TimeSpan{} : options.servers.patience;
+}
+
+/// Another machine may have run the job meanwhile. A try that is granted after that one's `hold_at_least` would run it
+/// again, so the last try must end before. Half of the time that is to spare stays for a machine that fires late.
+[[nodiscard]] TimeSpan patience_for_lock(const RunOptions& options) {
+    const Duration hold = options.lock.hold_at_least.value();
+    if (hold <= Duration::zero()) return patience_before_job(options);
+    const Duration to_spare = hold - options.servers.client.operation_timeout.value();
+    return std::clamp(to_spare / 2, Duration::zero(), patience_before_job(options).value());
+}
+
 class Run final : public Observer {
   public:
     explicit Run(const RunOptions& options)
@@ -159,17 +173,16 @@ class Run final : public Observer {
 
     LockGuard acquire(LockOperations& locks, OncePer* once_per, const std::stop_token& cancel) {
         const TimePoint until = saturating_add(SteadyClock::now(), options_.lock.wait_timeout);
-        // A wait tries again by itself, for as long as the user has chosen.
-        const Patience patience{options_.lock.wait_timeout > TimeSpan{} ? TimeSpan{}
-                                                                        : options_.servers.patience};
+        const Patience for_lock{patience_for_lock(options_)};
+        const Patience for_record{patience_before_job(options_)};
         refuse_own_lock(outer_, options_, servers_, {true, cancel});
         if (once_per != nullptr) once_per->check(cancel);
         has_complained_ = false;
         for (TimeSpan wait = options_.lock.wait_timeout;;
              wait = saturating_until(SteadyClock::now(), until)) {
-            LockGuard guard = wait_for_lock(locks, once_per, wait, patience, cancel);
+            LockGuard guard = wait_for_lock(locks, once_per, wait, for_lock, cancel);
             try {
-                if (once_per != nullptr) once_per->begin(guard, until, patience, cancel);
+                if (once_per != nullptr) once_per->begin(guard, until, for_record, cancel);
                 return guard;
             } catch (const LeaseLost&) {
                 give_back(guard, locks, once_per);
