@@ -102,10 +102,10 @@ class Bell {
         constexpr uint64_t once = 1;
         [[maybe_unused]] const ssize_t written = ::write(descriptor(), &once, sizeof once);
     }
-    /// Whether it has rung since the last call.
-    [[nodiscard]] bool take() const {
+    /// Makes the descriptor unreadable until it next rings.
+    void silence() const {
         uint64_t count = 0;
-        return ::read(descriptor(), &count, sizeof count) == sizeof count;
+        [[maybe_unused]] const ssize_t got = ::read(descriptor(), &count, sizeof count);
     }
     [[nodiscard]] int descriptor() const { return descriptor_.value(); }
 

@@ -62,19 +62,22 @@ Supervisor::Supervisor(const RunOptions& options, OuterRuns around_job)
 
 Supervisor::Result Supervisor::run_command(const LockGuard& guard) {
     result_ = {};
+    refresh_has_failed("");  // not at the end: the event of a loss may come after that
     const std::stop_callback wake_at_loss{guard.stop_token(), [this] { bell_.ring(); }};
     if (options_.lock.max_hold) end_ = saturating_add(SteadyClock::now(), *options_.lock.max_hold);
     const auto end_of_lease = [&] { return (std::min)(guard.valid_until(), saturating_add(end_, grace_)); };
-    watchdog_.extend(end_of_lease());
+    TimePoint known_end = end_of_lease();
+    watchdog_.extend(known_end);
     watchdog_.set_holder(scripts::holder_digest(guard.token().token()));
     // With --restart, Ctrl-C has to reach kunci. The command gets the terminal only when it reads from it.
     watchdog_.start(guard.fencing_token(),
                     !options_.restart && terminal_.is_of(::getpgrp()) && has_only_terminals());
     for (is_running_ = true; is_running_ && !watchdog_.has_ended();) {
-        if (await(until_leftovers_are_reported())) {
-            // A lease that the server has denied ends at that moment. It would leave the command no time to exit.
-            const TimePoint end = end_of_lease();
-            if (guard.held()) watchdog_.extend(end);
+        await((std::min)(until_leftovers_are_reported(), until_next_look_at_lease(known_end)));
+        // A lease that the server has denied ends at that moment. It would leave the command no time to exit.
+        if (const TimePoint end = end_of_lease(); end != known_end && guard.held()) {
+            known_end = end;
+            watchdog_.extend(end);
         }
         if (guard.stop_token().stop_requested()) watchdog_.lose();
     }
@@ -82,7 +85,6 @@ Supervisor::Result Supervisor::run_command(const LockGuard& guard) {
     is_running_ = false;
     report_leftovers_at_.reset();
     leftover_ = 0;
-    refresh_has_failed("");
     terminal_.take_if_abandoned();
     return result_;
 }
@@ -105,8 +107,8 @@ void Supervisor::die_if_interrupted(int code) const {
         Signals::send_and_receive(SIGINT, result_.had_terminal ? 0 : ::getpid());
 }
 
-/// Waits for a signal, a message or the bell, and handles the first two. Returns true if the bell has rung.
-bool Supervisor::await(Duration longest) {
+/// Waits for a signal, a message or the bell, and handles the first two.
+void Supervisor::await(Duration longest) {
     std::array<pollfd, 4> interests{{{signals_.descriptor(), POLLIN, 0},
                                      {watchdog_.descriptor(), POLLIN, 0},
                                      {manager_.descriptor(), POLLIN, 0},
@@ -118,7 +120,14 @@ bool Supervisor::await(Duration longest) {
     if (const auto signal = signals_.next()) take(*signal);
     manager_.relay();
     while (const auto report = watchdog_.next()) take(*report);
-    return bell_.take();
+    bell_.silence();
+}
+
+/// A heartbeat extends the lease without an event. The watchdog must hear of that before it ends the command. With the
+/// default grace, the event of a refresh comes sooner than this look.
+Duration Supervisor::until_next_look_at_lease(TimePoint known_end) const {
+    const Duration left = saturating_until(SteadyClock::now(), saturating_add(known_end, -grace_));
+    return left > Duration::zero() ? std::max<Duration>(left / 2, 50ms) : (Duration::max)();
 }
 
 /// Prints the notice when its time has come, and returns the time until then.
@@ -247,7 +256,7 @@ void Supervisor::replace_watchdog() {
     for (auto left = job.scan(result_.group); !left.are_over; left = job.scan(result_.group)) {
         job.pin(left.sessions);
         for (const pid_t group : left.groups) ::kill(-group, SIGKILL);
-        static_cast<void>(await(10ms));  // reaps them
+        await(10ms);  // reaps them
     }
     if (!result_.status) result_.status = SIGKILL;
     terminal_.hand_over(result_.group, ::getpgrp());

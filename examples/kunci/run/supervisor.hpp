@@ -56,7 +56,7 @@ class Supervisor {
             const std::unique_ptr<std::atomic<bool>, decltype(announce)> at_the_end{&is_done, announce};
             return work(cancel_.get_token());
         });
-        while (!is_done) static_cast<void>(await(manager_.keep_alive()));
+        while (!is_done) await(manager_.keep_alive());
         return result.get();
     }
 
@@ -83,7 +83,8 @@ class Supervisor {
     [[nodiscard]] const ServiceManager& manager() const { return manager_; }
 
   private:
-    [[nodiscard]] bool await(Duration longest);
+    void await(Duration longest);
+    [[nodiscard]] Duration until_next_look_at_lease(TimePoint known_end) const;
     [[nodiscard]] Duration until_leftovers_are_reported();
     [[nodiscard]] bool ends_kunci(int signal) const;
     void take(const signalfd_siginfo& signal);
