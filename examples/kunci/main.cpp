@@ -196,6 +196,12 @@ void add_run(CLI::App& app, RunOptions& options) {
     app.add_flag_callback(
         "--no-fencing", [&options] { options.lock.fencing = false; },
         "Do not request a fencing token; the command gets no $KUNCI_FENCING_TOKEN");
+    add_time(app, "--fencing-retention",
+             "How much longer than the lock the server keeps its last fencing token [default: 1d]",
+             options.servers.client.fencing_retention);
+    app.add_flag_callback(
+        "--no-heartbeat", [&options] { options.servers.client.heartbeat = false; },
+        "Do not check the lock between refreshes; saves Redis commands, but a loss is noticed later");
     app.add_option("--label", options.servers.client.label,
                    "Name of this holder, as shown by kunci status [default: HOST:PID]")
         ->type_name("TEXT");

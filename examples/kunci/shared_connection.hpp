@@ -2,9 +2,11 @@
 
 #include <kunci/hiredis.hpp>
 
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <utility>
 
 namespace kunci::command {
@@ -31,6 +33,11 @@ class SharedConnection {
         connection_->remove_failover_listener(listener);
     }
 
+    static constexpr bool allows_heartbeat = true;
+    [[nodiscard]] std::size_t shard_of(std::string_view key) const { return connection_->shard_of(key); }
+    [[nodiscard]] std::size_t shards() const { return connection_->shards(); }
+    [[nodiscard]] Duration failover_delay() const { return connection_->failover_delay(); }
+
     class Calls : public HiredisConnection::Calls {
       public:
         void submit(const SharedConnection& to, const Command& command, Deadline deadline,
@@ -51,6 +58,6 @@ class SharedConnection {
 static_assert(RecallingConnection<SharedConnection> && CancellableConnection<SharedConnection> &&
               SubmittingConnection<SharedConnection> && AddressedConnection<SharedConnection> &&
               ReconnectingConnection<SharedConnection> && SubscribingConnection<SharedConnection> &&
-              FailoverConnection<SharedConnection>);
+              FailoverConnection<SharedConnection> && HeartbeatConnection<SharedConnection>);
 
 }  // namespace kunci::command

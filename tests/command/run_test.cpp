@@ -49,6 +49,17 @@ TEST(Run, ends_as_the_command_does) {
     EXPECT_EQ(server.cli({"EXISTS", "lock:k"}), "0");
 }
 
+TEST(Run, keeps_the_last_fencing_token_for_as_long_as_it_is_told) {
+    const RedisServer server;
+    const auto fire = [&](const std::string& time) {
+        return Program{server, run_arguments("k", {"--fencing-retention", time}, {"true"})}.exit_code();
+    };
+    EXPECT_EQ(fire("1h"), 0);
+    const std::chrono::seconds left{server.command({"TTL", "fence:{lock:k}"}).integer()};
+    EXPECT_TRUE(left > 50min && left < 70min) << left.count();
+    EXPECT_EQ(fire("unlimited"), 64);
+}
+
 // hashicorp/consul#1063
 TEST(Run, leaves_the_arguments_of_the_command_alone) {
     const RedisServer server;

@@ -29,12 +29,14 @@
 #include <atomic>
 #include <chrono>
 #include <exception>
+#include <mutex>
 #include <optional>
 #include <stop_token>
 #include <string>
 #include <system_error>
 #include <thread>
 #include <utility>
+#include <vector>
 
 namespace kunci::command {
 
@@ -92,6 +94,7 @@ class Run final : public Observer {
             locks.validate(options_.key, lock_options());
             return options_.restart ? lead(locks) : run_once(locks);
         });
+        if (result_.lost) tell_unsafe_settings();
         supervisor_.die_if_interrupted(code);
         return code;
     }
@@ -111,12 +114,31 @@ class Run final : public Observer {
             case Event::Kind::refresh_failed:
                 supervisor_.refresh_has_failed(reason_of(event));
                 break;
+            case Event::Kind::lost:
+                if (!event.detail.empty()) supervisor_.refresh_has_failed(reason_of(event));
+                break;
+            case Event::Kind::unsafe_setting:
+                note_unsafe_setting("redis at " + std::string{event.server} + ": " +
+                                    std::string{event.detail});
+                break;
             default:
                 break;
         }
     }
 
   private:
+    /// Under cron, each run would become a mail. There the warning waits for a loss, which it may explain.
+    void note_unsafe_setting(const std::string& warning) {
+        if (is_watched() || options_.restart) return say(warning);
+        const std::lock_guard lock{mutex_};
+        untold_settings_.push_back(warning);
+    }
+
+    void tell_unsafe_settings() {
+        const std::lock_guard lock{mutex_};
+        for (const std::string& warning : untold_settings_) say(warning);
+    }
+
     /// The readers of several servers get no fencing token, because those would not agree on it.
     [[nodiscard]] LockOptions lock_options() const {
         LockOptions wanted = options_.lock;
@@ -351,6 +373,8 @@ class Run final : public Observer {
     Supervisor::Result result_;
     Duration ran_for_{};
     std::atomic<bool> has_complained_ = false;  // during this wait
+    std::mutex mutex_;
+    std::vector<std::string> untold_settings_;  // guarded by mutex_
 };
 
 }  // namespace
