@@ -75,7 +75,7 @@ TEST(Refreshing, wakes_no_thread_that_has_nothing_to_do) {
     auto locks = client(server);
     const auto before = sleeps_of_threads();
     std::vector<LockGuard> guards;
-    for (int i = 0; i < 20; ++i) guards.push_back(locks.lock(std::to_string(i), {.ttl = 60s}));
+    for (int i = 0; i < 20; ++i) guards.push_back(locks.lock(std::to_string(i), {.ttl = 10min}));
     const auto ours = [&](const auto& thread) { return !before.contains(thread.first); };
     const auto all_sleep = [&] {
         return std::ranges::all_of(sleeps_of_threads(),

@@ -102,7 +102,7 @@ TEST(Event, has_a_name_of_its_own_for_every_kind) {
     std::set<std::string_view> names;
     for (int kind = 0; kind < 100; ++kind) names.insert(to_string(static_cast<Event::Kind>(kind)));
     EXPECT_EQ(names.erase("unknown"), 1U);
-    EXPECT_EQ(names.size(), 13U);
+    EXPECT_EQ(names.size(), 14U);
     static_assert(to_string(Event::Kind::refresh_failed) == "refresh_failed");
 }
 

@@ -5,7 +5,6 @@
 #include <chrono>
 #include <cstddef>
 #include <deque>
-#include <optional>
 #include <vector>
 
 namespace kunci::protocol::heartbeat_plan_test {
@@ -37,7 +36,12 @@ class HeartbeatPlanTest : public ::testing::Test {
         }
         Chosen chosen;
         result_ = plan_.end_review(now_, [&](const void* id) { chosen.push_back(id); });
+        if (result_.sweeps) plan_.note_end_of_sweep(now_);
         return chosen;
+    }
+
+    bool starts_sweep(TimePoint confirmed_at, TimePoint new_server_at = TimePoint::min()) {
+        return plan_.note_missing(0, confirmed_at, new_server_at, now_);
     }
 
     TimePoint now_{1h};
@@ -69,7 +73,7 @@ TEST_F(HeartbeatPlanTest, spares_a_young_guard) {
     now_ = result_.next_review_at;
     EXPECT_EQ(review(), Chosen{&guard});
     EXPECT_EQ(plan_.take_heartbeat(&guard, 0, now_), now_);
-    EXPECT_EQ(plan_.take_heartbeat(&guard, 0, now_), std::nullopt);
+    EXPECT_EQ(plan_.take_heartbeat(&guard, 0, now_), TimePoint::min());
 }
 
 TEST_F(HeartbeatPlanTest, takes_the_guards_in_turn_once_a_second) {
@@ -132,20 +136,29 @@ TEST_F(HeartbeatPlanTest, sweeps_the_shard_of_a_missing_key_once) {
     const Guard& neighbour = add();
     const Guard& elsewhere = add(30s, 1);
     now_ += 10ms;
-    EXPECT_TRUE(plan_.note_missing(0, lost.confirmed_at));
+    EXPECT_TRUE(starts_sweep(lost.confirmed_at));
     static_cast<void>(review(2));
     EXPECT_TRUE(result_.sweeps);
     EXPECT_EQ(plan_.take_heartbeat(&neighbour, 0, now_ + 5ms), now_);
-    EXPECT_EQ(plan_.take_heartbeat(&elsewhere, 1, now_ + 5ms), std::nullopt);
-    EXPECT_FALSE(plan_.note_missing(0, neighbour.confirmed_at)) << "the sweep has found that";
+    EXPECT_EQ(plan_.take_heartbeat(&elsewhere, 1, now_ + 5ms), TimePoint::min());
+    EXPECT_FALSE(starts_sweep(neighbour.confirmed_at)) << "the sweep has found that";
+    now_ += 1s;
+    EXPECT_TRUE(starts_sweep(neighbour.confirmed_at)) << "its request was in flight when the sweep began";
+}
+
+TEST_F(HeartbeatPlanTest, leaves_a_new_server_to_the_refreshes_that_it_causes) {
+    const TimePoint new_server_at = now_;
+    now_ += 10ms;
+    EXPECT_FALSE(starts_sweep(new_server_at - 1s, new_server_at));
+    EXPECT_TRUE(starts_sweep(new_server_at + 1ms, new_server_at));
 }
 
 TEST_F(HeartbeatPlanTest, puts_a_second_sweep_off_for_a_second) {
-    ASSERT_TRUE(plan_.note_missing(0, now_));
+    ASSERT_TRUE(starts_sweep(now_));
     static_cast<void>(review());
     const TimePoint swept_at = now_;
     now_ += 100ms;
-    ASSERT_TRUE(plan_.note_missing(0, now_));
+    ASSERT_TRUE(starts_sweep(now_));
     static_cast<void>(review());
     EXPECT_FALSE(result_.sweeps);
     now_ = result_.next_review_at;

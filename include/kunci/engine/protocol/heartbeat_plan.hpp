@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
-#include <optional>
+#include <utility>
 #include <vector>
 
 namespace kunci::protocol {
@@ -45,14 +45,23 @@ class HeartbeatPlan {
             shard.checked_at = (std::max)(shard.checked_at, guard.confirmed_at);
     }
 
-    /// Call when a key is missing that was last confirmed at `confirmed_at`. Returns true if a review is due now. The
-    /// keys that a sweep finds missing cause no further one.
-    [[nodiscard]] bool note_missing(std::size_t index, TimePoint confirmed_at) {
+    /// Call when a key is missing that was last confirmed at `confirmed_at`. Returns true if a review is due now.
+    ///
+    /// What a sweep finds causes no further one. Nor does what is found right after `new_server_at`, since a new server
+    /// makes the client refresh all its guards anyway.
+    [[nodiscard]] bool note_missing(std::size_t index, TimePoint confirmed_at, TimePoint new_server_at,
+                                    TimePoint now) {
         Shard& shard = shard_at(index);
-        if (shard.wants_sweep || confirmed_at < shard.swept_at) return false;
-        shard.wants_sweep = true;
-        return true;
+        const auto is_found_by = [&](TimePoint began_at, TimePoint ended_at) {
+            return confirmed_at < began_at && now < saturating_add(ended_at, time_for_replies);
+        };
+        if (is_found_by(shard.swept_at, last_sweep_ends_at_) || is_found_by(new_server_at, new_server_at))
+            return false;
+        return !std::exchange(shard.wants_sweep, true);
     }
+
+    /// Call when a sweep has begun, with the time of its last poll.
+    void note_end_of_sweep(TimePoint at) { last_sweep_ends_at_ = at; }
 
     // ---- a review: `begin_review`, `consider` for the guards, and `end_review` --------------------------
 
@@ -112,14 +121,14 @@ class HeartbeatPlan {
     }
 
     /// Call when a guard is polled. It gets a heartbeat if its last request was sent before the returned time.
-    [[nodiscard]] std::optional<TimePoint> take_heartbeat(const void* id, std::size_t index, TimePoint now) {
-        if (index >= shards_.size()) return std::nullopt;
+    [[nodiscard]] TimePoint take_heartbeat(const void* id, std::size_t index, TimePoint now) {
+        if (index >= shards_.size()) return (TimePoint::min)();
         Shard& shard = shards_[index];
         if (shard.chosen == id) {
             shard.chosen = nullptr;
             return now;
         }
-        return shard.swept_at != (TimePoint::min)() ? std::optional{shard.swept_at} : std::nullopt;
+        return shard.swept_at;
     }
 
     /// A heartbeat may be this late. Otherwise each guard that is almost old enough for one could cost a review.
@@ -128,6 +137,9 @@ class HeartbeatPlan {
   private:
     /// A review of very many guards ends after this many, once each shard has one that is old enough.
     static constexpr std::size_t enough_guards = 256;
+
+    /// After its last poll, a sweep is over by then. It is less than a heartbeat, so that the next one can start a sweep.
+    static constexpr Duration time_for_replies = std::chrono::milliseconds{500};
 
     /// What a review has found among the guards of one shard.
     struct Review {
@@ -152,6 +164,7 @@ class HeartbeatPlan {
     }
 
     std::vector<Shard> shards_;
+    TimePoint last_sweep_ends_at_ = (TimePoint::min)();
     std::size_t considered_ = 0;
     std::size_t shards_without_old_key_ = 0;
 };

@@ -135,13 +135,16 @@ class Tenure {
         bool refresh_is_sooner;  ///< The next refresh was moved forward, or a heartbeat is due.
         TimePoint again_at;      ///< See `watch_at`.
     };
-    /// Notices a loss. `new_server_at`: see `refresh_if_older`. `heartbeat_since`: see `send_heartbeat_if_older`.
+    /// Notices a loss. `new_server_at`: see `refresh_if_older`. `heartbeat_since`: see `send_heartbeat_if_older`; empty
+    /// if the client has no heartbeat.
     [[nodiscard]] Watch watch(TimePoint now, TimePoint new_server_at,
                               std::optional<TimePoint> heartbeat_since = std::nullopt) noexcept {
         const bool is_held = held(now);
         const bool is_late = wake_at() <= now;
         bool is_sooner = refresh_if_older(new_server_at, now);
-        if (heartbeat_since) is_sooner |= send_heartbeat_if_older(*heartbeat_since, now);
+        // Shortly before `max_hold`, no refresh is planned that a new server could bring forward.
+        if (heartbeat_since)
+            is_sooner |= send_heartbeat_if_older((std::max)(*heartbeat_since, new_server_at), now);
         return {is_held, is_late, is_sooner, watch_at(now)};
     }
 

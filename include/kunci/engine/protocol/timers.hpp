@@ -69,8 +69,8 @@ class Timers {
     }
 
     /// Makes all items due soon, 25 000 a second. The rate is limited because a poll may trigger a refresh,
-    /// and refreshes that are due must not queue behind many others.
-    void spread_from(TimePoint now) {
+    /// and refreshes that are due must not queue behind many others. Returns when the last one is due at the latest.
+    TimePoint spread_from(TimePoint now) {
         constexpr std::size_t batch = 250;
         constexpr Duration pause = std::chrono::milliseconds{10};
         // The limit grows with the index, so no parent in the heap becomes later than its children.
@@ -78,6 +78,7 @@ class Timers {
             heap_[index].at =
                 (std::min)(heap_[index].at, now + pause * static_cast<Duration::rep>(index / batch));
         }
+        return now + pause * static_cast<Duration::rep>(heap_.size() / batch);
     }
 
     /// `use` must not change this object.

@@ -39,22 +39,23 @@ class Heartbeat {
     }
 
     /// See `protocol::HeartbeatPlan::note_missing`.
-    void note_missing(const Watched& guard, TimePoint confirmed_at) noexcept try {
+    void note_missing(const Watched& guard, TimePoint confirmed_at, TimePoint new_server_at,
+                      TimePoint now) noexcept try {
         const std::size_t shard = nodes_.shard_of(guard.key());
         std::unique_lock lock{mutex_};
-        if (!plan_.note_missing(shard, confirmed_at)) return;
+        if (!plan_.note_missing(shard, confirmed_at, new_server_at, now)) return;
         lock.unlock();
         if (review_by((TimePoint::min)())) guards_.wake();
     } catch (...) {  // NOLINT(bugprone-empty-catch): see the class
     }
 
     /// See `protocol::HeartbeatPlan::take_heartbeat`.
-    [[nodiscard]] std::optional<TimePoint> take(const Watched& guard, TimePoint now) noexcept try {
+    [[nodiscard]] TimePoint take(const Watched& guard, TimePoint now) noexcept try {
         const std::size_t shard = nodes_.shard_of(guard.key());
         const std::lock_guard lock{mutex_};
         return plan_.take_heartbeat(&guard, shard, now);
     } catch (...) {
-        return std::nullopt;
+        return (TimePoint::min)();
     }
 
     // ---- for the loss timer -----------------------------------------------------------------------------
@@ -75,7 +76,7 @@ class Heartbeat {
             const auto result = plan_.end_review(now, [&](const void* id) {
                 static_cast<void>(timers.bring_forward(*static_cast<const Watched*>(id)));
             });
-            if (result.sweeps) timers.spread_from(now);
+            if (result.sweeps) plan_.note_end_of_sweep(timers.spread_from(now));
             review_by(result.next_review_at);
         });
     } catch (...) {

@@ -140,7 +140,8 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
         Heartbeat* heartbeat = client.loss_timer().heartbeat();
         if (heartbeat == nullptr || certain_after == certain_before) return;
         if (certain_after > certain_before) return heartbeat->note_refresh(*this, now);
-        heartbeat->note_missing(*this, grant().confirmed_at(certain_before));
+        heartbeat->note_missing(*this, grant().confirmed_at(certain_before), client.nodes->new_server_at(),
+                                now);
     }
 
     /// Says why the last refresh of a lost tenure has failed. Empty if it has not.
@@ -168,7 +169,8 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
     std::optional<TimePoint> poll(TimePoint now) final {
         const TimePoint new_server_at = client().nodes->new_server_at();
         Heartbeat* heartbeat = client().loss_timer().heartbeat();
-        const auto heartbeat_since = heartbeat != nullptr ? heartbeat->take(*this, now) : std::nullopt;
+        const auto heartbeat_since =
+            heartbeat != nullptr ? std::optional{heartbeat->take(*this, now)} : std::nullopt;
         if (const auto watch = tenure()->watch(now, new_server_at, heartbeat_since); watch.is_held) {
             if (watch.refresh_is_late) refresher().wake();
             if (watch.refresh_is_sooner) refresher().poll_now(*this);
@@ -188,7 +190,9 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
     /// The heartbeat of this guard may have come too late to tell the others.
     [[gnu::cold]] void note_missing_at_release(Client& client) const noexcept {
         Heartbeat* heartbeat = client.loss_timer().heartbeat();
-        if (heartbeat != nullptr && !tenure()->was_lost()) heartbeat->note_missing(*this, client.clock.now());
+        if (heartbeat == nullptr || tenure()->was_lost()) return;
+        const TimePoint now = client.clock.now();
+        heartbeat->note_missing(*this, now, client.nodes->new_server_at(), now);
     }
 
     std::optional<protocol::Request> next_refresh(TimePoint now, NodeSet busy, std::uint64_t id) final {
