@@ -130,7 +130,7 @@ SCENARIO("another server takes the place of one that has failed, and does not kn
         auto& first = world.client(0);
         auto& second = world.client(1);
         kunci::FencingGate resource;
-        world.at(1s, [&] {
+        world.at(1100ms, [&] {  // just after a heartbeat
             world.server(0).stop();
             world.server(0).start(false);
         });

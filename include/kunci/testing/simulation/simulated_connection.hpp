@@ -24,12 +24,15 @@
 namespace kunci::testing {
 
 /// The connection from a simulated client to one simulated server. Meets the RecallingConnection,
-/// SubmittingConnection, AddressedConnection, SubscribingConnection and FailoverConnection requirements. Use
-/// it only from threads of that simulation.
+/// SubmittingConnection, AddressedConnection, SubscribingConnection, FailoverConnection and HeartbeatConnection
+/// requirements. Use it only from threads of that simulation.
 class SimulatedConnection {
   public:
     class Calls;
     class Subscription;
+
+    /// See HeartbeatConnection.
+    static constexpr bool allows_heartbeat = true;
 
     /// Used by `SimulatedClient`, which creates one connection for each server.
     SimulatedConnection(detail::Network& network, detail::Network::Link& link, detail::Threads& threads,
@@ -211,6 +214,6 @@ class SimulatedConnection::Subscription final : detail::Network::Inbox {
 
 static_assert(RecallingConnection<SimulatedConnection> && SubmittingConnection<SimulatedConnection> &&
               AddressedConnection<SimulatedConnection> && SubscribingConnection<SimulatedConnection> &&
-              FailoverConnection<SimulatedConnection>);
+              FailoverConnection<SimulatedConnection> && HeartbeatConnection<SimulatedConnection>);
 
 }  // namespace kunci::testing

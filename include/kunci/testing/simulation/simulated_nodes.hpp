@@ -54,6 +54,7 @@ class SimulatedNodes final : public kunci::detail::AsyncNodes, FailoverListener 
     std::string address(std::size_t node) override { return connections_[node].address(); }
     void reconnect(std::size_t /*node*/) override {}
     bool take_failover() override { return std::exchange(has_failover_, false); }
+    bool allows_heartbeat() const noexcept override { return SimulatedConnection::allows_heartbeat; }
 
     void send(std::size_t node, const Command& command, Deadline deadline, std::uint64_t tag) override {
         calls_.submit(connections_[node], command, deadline, tag);
