@@ -40,6 +40,22 @@ add_simulation(failovers 1500 --failovers --servers 1)
 add_simulation(failovers_with_own_refreshers 500 --failovers --own-refresher --servers 1 --threads 2)
 add_simulation(event_loop_failovers 1000 --event-loop --failovers --servers 1 --threads 2)
 
+add_simulation(wipes 1000 --wipes --servers 1)
+add_simulation(wipes_with_the_default_ttl 100 --wipes --default-ttl --kinds --servers 1)
+add_simulation(event_loop_wipes_on_three_servers 100 --event-loop --wipes --default-ttl --servers 3)
+add_simulation(guards 300 --guards --servers 1)
+add_simulation(guards_without_a_heartbeat 100 --guards --no-heartbeat --servers 1)
+# Seed 186: a regular refresh on two servers took the place of the heartbeat on the third.
+add_simulation(guards_on_three_servers 200 --guards --servers 3)
+add_simulation(guards_on_five_servers 100 --guards --own-refresher --servers 5)
+# Seed 296: a guard that could not restore its key got every heartbeat, and sent none to that server.
+add_simulation(guards_far_away 50 --guards --far --servers 3 --seed 290)
+# Seed 3: a key that was confirmed just before a sweep started no other one when it was missing.
+add_simulation(event_loop_guards 300 --event-loop --guards --servers 1)
+# Seed 68: the heartbeat claimed a key on a server that had been flushed, and took that for a good sign.
+add_simulation(event_loop_guards_on_three_servers 200 --event-loop --guards --servers 3 --seed 60)
+add_simulation(upkeep_without_a_heartbeat 200 --upkeep --no-heartbeat --servers 1)
+
 add_simulation(kinds 1000 --kinds --servers 1 --threads 2)
 add_simulation(kinds_on_three_servers 500 --kinds --servers 3)
 add_simulation(kinds_in_a_storm 1000 --kinds --storm --servers 1 --threads 2)

@@ -2,6 +2,7 @@
 #include <kunci/testing/simulation.hpp>
 
 #include "simulation/burst.hpp"
+#include "simulation/guards.hpp"
 #include "simulation/ledger.hpp"
 #include "simulation/lone_caller.hpp"
 #include "simulation/service.hpp"
@@ -36,9 +37,10 @@ namespace {
 
 constexpr std::string_view usage =
     R"(usage: kunci_simulate [--servers N] [--clients N] [--threads N] [--seed N] [--schedules N | --seconds N]
-                      [--storm] [--plain] [--far] [--long-holds] [--moving-names | --failovers]
-                      [--event-loop] [--own-refresher] [--kinds] [--lock-delay]
-                      [--burst | --ledger | --lone-caller | --service | --sharers | --turns | --unequal | --upkeep]
+                      [--storm] [--plain] [--far] [--long-holds] [--moving-names | --failovers | --wipes]
+                      [--event-loop] [--own-refresher] [--kinds] [--lock-delay] [--default-ttl] [--no-heartbeat]
+                      [--burst | --guards | --ledger | --lone-caller | --service | --sharers | --turns | --unequal |
+                       --upkeep]
                       [--trace | --digest | --brief]
 
 Simulates clients that contend for a lock while much goes wrong, one schedule for each seed from N on (1), and looks after
@@ -55,6 +57,9 @@ test that shows the same; and exits with 1. If an assertion fails, prints that c
 --long-holds  a holder needs several refreshes, and cuts and crashes are more frequent
 --moving-names  now and then the name of one server leads to another
 --failovers  now and then a replica takes the place of a server, and may lack its latest writes
+--wipes      now and then a server loses all its keys, by FLUSHALL or a quick restart
+--default-ttl  the ttl and the operation timeout are the defaults, and a hold outlasts several heartbeats
+--no-heartbeat  the clients send none
 --own-refresher  each guard has a refresher of its own
 --kinds      writers, readers and, on one server, holders with a limit of 2 or 3, in shorter breaks
 --lock-delay  a key outlives its lease by a second
@@ -65,6 +70,7 @@ test that shows the same; and exits with 1. If an assertion fails, prints that c
 
 Other workloads, with further rules:
 --burst      one client has thousands of locks on a server that takes its time, and nothing goes wrong
+--guards     each client has guards of many ages and ttls, and servers lose all their keys
 --ledger     holders add to a value in a fenced store, and some are paused between read and write
 --lone-caller  one client asks for a free lock while many commands go wrong
 --service    clients with many callers keep a lock or a semaphore busy, and one is cut off for a while
@@ -124,6 +130,13 @@ void prepare_for_failovers(testing::World& world) {
     if (world.servers > 1) world.lock.fencing = false;
 }
 
+/// With a TTL of 2 s, the regular refreshes leave no room for a heartbeat.
+void use_default_ttl(testing::World& world) {
+    world.lock.ttl = LockOptions{}.ttl;
+    world.client.operation_timeout = ClientOptions{}.operation_timeout;
+    world.longest_hold = std::chrono::seconds{6};
+}
+
 /// The breaks are so short that groups form. A Redlock has no limits, and no fencing tokens for readers.
 void mix_kinds(testing::World& world) {
     world.longest_break /= 4;
@@ -159,11 +172,15 @@ std::vector<Option> options_of_world(Settings& settings) {
             {"--long-holds", [&](auto) { hold_for_long(world); }},
             {"--moving-names", [&](auto) { world.likelihoods.moved_name = 1; }},
             {"--failovers", [&](auto) { world.likelihoods.failover = 4; }},
+            {"--wipes", [&](auto) { world.likelihoods.flush = world.likelihoods.empty_restart = 2; }},
+            {"--default-ttl", [&](auto) { use_default_ttl(world); }},
+            {"--no-heartbeat", [&](auto) { world.client.heartbeat = false; }},
             {"--own-refresher", [&](auto) { world.lock.own_refresher = true; }},
             {"--event-loop", [&](auto) { world.event_loop = true; }},
             {"--kinds", [&](auto) { settings.mixes_kinds = true; }},
             {"--lock-delay", [&](auto) { world.lock.lock_delay = std::chrono::seconds{1}; }},
             {"--burst", [&](auto) { settings.simulate = simulate_other<Burst>; }},
+            {"--guards", [&](auto) { settings.simulate = simulate_other<Guards>; }},
             {"--ledger", [&](auto) { settings.simulate = simulate_other<Ledger>; }},
             {"--lone-caller", [&](auto) { settings.simulate = simulate_other<LoneCaller>; }},
             {"--service", [&](auto) { settings.simulate = simulate_other<Service>; }},
@@ -203,6 +220,9 @@ Settings parse(std::string_view program, std::span<const std::string_view> argum
         arguments = arguments.subspan(taken);
     }
     if (settings.world.likelihoods.failover > 0) prepare_for_failovers(settings.world);
+    // A Redlock whose nodes lose data promises no growing tokens.
+    if (settings.world.likelihoods.flush > 0 && settings.world.servers > 1)
+        settings.world.lock.fencing = false;
     if (settings.mixes_kinds) mix_kinds(settings.world);
     return settings;
 }

@@ -109,6 +109,70 @@ TEST_CASE("a watched holder is found to have lost its lock before it knows") {
     if (is_taken_away) CHECK(simulation.broken()->at == 1s);
 }
 
+TEST_CASE("a guard is told of a flush by its heartbeat, or else by its next refresh") {
+    const bool heartbeat = GENERATE(true, false);
+    const bool event_loop = GENERATE(false, true);
+    Simulation simulation{{.lock = {},
+                           .client = {.heartbeat = heartbeat},
+                           .likelihoods = Likelihoods::none(),
+                           .event_loop = event_loop}};
+    auto& client = simulation.client(0);
+    client.start([&] {
+        const auto guard = client.locks().lock("stock");
+        const auto watch = simulation.watch(client, guard);
+        client.sleep(2500ms);
+        simulation.flush(0);
+        client.sleep(1200ms);
+        CHECK(guard.held() == !heartbeat);
+        client.sleep(7s);
+        CHECK_FALSE(guard.held());
+    });
+    simulation.run();
+    CHECK_FALSE(simulation.broken());
+}
+
+TEST_CASE("the rules do not allow for keys that a server loses behind their back") {
+    Simulation simulation{{.likelihoods = Likelihoods::none()}};
+    auto& client = simulation.client(0);
+    client.start([&] {
+        const auto guard = client.locks().lock("stock", simulation.world().lock);
+        const auto watch = simulation.watch(client, guard);
+        simulation.server(0).command({"FLUSHALL"});
+        client.sleep(1s);
+    });
+    simulation.run();
+    REQUIRE(simulation.broken());
+    CHECK(simulation.broken()->name == "containment");
+}
+
+TEST_CASE("the guards of a Redlock outlast empty restarts with 2.5 s between the servers") {
+    const auto seed = GENERATE(range(0U, 12U));
+    CAPTURE(seed);
+    const std::size_t servers = 3 + seed % 2 * 2;
+    Simulation simulation{{.servers = servers,
+                           .lock = {},
+                           .client = {},
+                           .likelihoods = Likelihoods::none(),
+                           .event_loop = seed % 4 < 2},
+                          seed};
+    for (std::size_t i = 0; i < servers; ++i) {
+        const auto at = 1s + 90ms * seed + 2500ms * static_cast<int>(i);
+        simulation.at(at, [&simulation, i] { simulation.restart_empty(i, 200ms); });
+    }
+    auto& client = simulation.client(0);
+    for (int i = 0; i < 3; ++i) {
+        client.start([&, i] {
+            client.sleep(200ms * i);
+            const auto guard = client.locks().lock("stock:" + std::to_string(i));
+            const auto watch = simulation.watch(client, guard);
+            client.sleep(25s);
+            CHECK(guard.held());
+        });
+    }
+    simulation.run();
+    CHECK_FALSE(simulation.broken());
+}
+
 TEST_CASE("a planned action happens even if no client is running") {
     Simulation simulation{{}};
     kunci::Duration at{0};
@@ -164,6 +228,7 @@ TEST_CASE("a world that makes no sense is refused") {
     CHECK_THROWS_AS(Simulation({.duration = -1s}), std::invalid_argument);
     CHECK_THROWS_AS(Simulation({.shortest_latency = 0s}), std::invalid_argument);
     CHECK_THROWS_AS(Simulation({.longest_latency = 1s}), std::invalid_argument);
+    CHECK_THROWS_AS(Simulation({.likelihoods = {.failover = 1, .flush = 1}}), std::invalid_argument);
 }
 
 TEST_CASE("a link to a server that does not exist is refused") {

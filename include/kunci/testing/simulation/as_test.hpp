@@ -91,6 +91,7 @@ class WorldWriter {
         const ClientOptions plain;
         member("drift_factor", client.drift_factor, plain.drift_factor);
         member("operation_timeout", client.operation_timeout.value(), plain.operation_timeout.value());
+        member("heartbeat", client.heartbeat, plain.heartbeat);
         out_ << '}';
         between_ = line;
     }

@@ -21,24 +21,26 @@ namespace kunci::testing {
 struct Mishap {
     /// The kinds of faults.
     enum class Kind : std::uint8_t {
-        lost_request,  ///< A command never arrives. The client waits until its deadline.
-        lost_reply,    ///< A command is executed, but its reply is lost. The client times out.
-        late_request,  ///< A command arrives up to two TTLs late, possibly after the client timed out.
-        second_copy,   ///< A command is executed twice.
-        broken_link,   ///< The connection breaks with a command in flight, which may still be executed.
-        no_link,       ///< The client cannot connect. The command is not sent.
-        server_error,  ///< The server replies with a LOADING error instead of executing the command.
-        pause,         ///< All threads of a client stop for a while. Time goes on.
-        pause_in_use,  ///< A client pauses between checking the lock and using the resource.
-        cut,           ///< All traffic between a client and a server is dropped for a while.
-        crash,         ///< A server stops, and restarts later.
-        lost_scripts,  ///< A server's script cache is flushed.
-        wrong_time,    ///< A server's time of day jumps.
-        moved_name,    ///< For one client, a server's address leads to the next server for a while.
-        failover,      ///< A replica takes a server's place, and may lack its latest writes. See `Failover`.
+        lost_request,   ///< A command never arrives. The client waits until its deadline.
+        lost_reply,     ///< A command is executed, but its reply is lost. The client times out.
+        late_request,   ///< A command arrives up to two TTLs late, possibly after the client timed out.
+        second_copy,    ///< A command is executed twice.
+        broken_link,    ///< The connection breaks with a command in flight, which may still be executed.
+        no_link,        ///< The client cannot connect. The command is not sent.
+        server_error,   ///< The server replies with a LOADING error instead of executing the command.
+        pause,          ///< All threads of a client stop for a while. Time goes on.
+        pause_in_use,   ///< A client pauses between checking the lock and using the resource.
+        cut,            ///< All traffic between a client and a server is dropped for a while.
+        crash,          ///< A server stops, and restarts later.
+        lost_scripts,   ///< A server's script cache is flushed.
+        wrong_time,     ///< A server's time of day jumps.
+        moved_name,     ///< For one client, a server's address leads to the next server for a while.
+        failover,       ///< A replica takes a server's place, and may lack its latest writes. See `Failover`.
+        flush,          ///< A server loses all its keys, and goes on. See `Simulation::flush`.
+        empty_restart,  ///< A server is soon back without its data. See `Simulation::restart_empty`.
     };
     /// The number of values of `Kind`.
-    static constexpr std::size_t kinds = 15;
+    static constexpr std::size_t kinds = 17;
     /// The value of `client` or `server` if the fault involves none.
     static constexpr std::uint32_t none = static_cast<std::uint32_t>(-1);
 
@@ -54,9 +56,9 @@ struct Mishap {
 /// Returns the name of the enumerator, such as "lost_reply".
 [[nodiscard]] constexpr std::string_view name_of(Mishap::Kind kind) {
     constexpr std::array<std::string_view, Mishap::kinds> names{
-        "lost_request", "lost_reply",   "late_request", "second_copy",  "broken_link",
-        "no_link",      "server_error", "pause",        "pause_in_use", "cut",
-        "crash",        "lost_scripts", "wrong_time",   "moved_name",   "failover"};
+        "lost_request", "lost_reply", "late_request", "second_copy", "broken_link",  "no_link",
+        "server_error", "pause",      "pause_in_use", "cut",         "crash",        "lost_scripts",
+        "wrong_time",   "moved_name", "failover",     "flush",       "empty_restart"};
     return names[static_cast<std::size_t>(kind)];
 }
 

@@ -55,6 +55,8 @@ class Network {
         bool refuses_subscriptions = false;
         std::uint64_t session = 1;  // incremented when the link moves to another server
         Duration troubled_at{0};    // when a fault last hit a command, or a delayed command arrives
+        Duration found_down_at{0};  // when a command last met a server that was down
+        bool has_heartbeat = true;  // see `ClientOptions::heartbeat`
         // For failovers:
         std::optional<std::size_t> old_epoch = std::nullopt;  // set until the client leaves the old master
         std::optional<Duration> switched_at = std::nullopt;
@@ -134,6 +136,7 @@ class Network {
         if (observer_ != nullptr) observer_->on_sent(link, command);
         remember(message);
         const bool is_refused = !message->master().is_up() && refuses_when_down(link, message->master());
+        if (is_refused) link.found_down_at = timeline_.now();
         if (is_refused || befalls(Mishap::Kind::no_link, *message, world_.likelihoods.no_link)) {
             fail_later(message, latency(*message, 3),
                        Fault::not_sent(Errc::unreachable, "simulated: connection refused"));
@@ -306,6 +309,7 @@ class Network {
         Link& link = *message->link;
         SimulatedServer& server = message->master();
         if (!server.is_up()) {
+            link.found_down_at = timeline_.now();
             if (refuses_when_down(link, server))
                 fail_later(message, latency(*message, 1),
                            Fault::maybe_executed("simulated: connection reset"));

@@ -1,16 +1,20 @@
 #pragma once
 
+#include <kunci/engine/protocol/heartbeat_plan.hpp>
+#include <kunci/engine/protocol/node/lease_terms.hpp>
+#include <kunci/engine/protocol/node/refresh_plan.hpp>
 #include <kunci/testing/simulation/network.hpp>
 #include <kunci/testing/simulation/world.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
+#include <chrono>
 #include <cstddef>
 #include <deque>
 
 namespace kunci::testing::detail {
 
-/// Tells the rules how long a client may take to recover from a failover.
+/// Tells the rules how long a client may take to recover from a failover, or from the wipe of a server.
 class Recovery {
   public:
     Recovery(const World& world, const std::deque<Network::Link>& links) : world_{world}, links_{links} {}
@@ -36,8 +40,7 @@ class Recovery {
             {link.troubled_at, link.cut_until, link.machine->paused_until, link.server->restarted_at()});
         const Duration retried_at = fault_at + world_.client.operation_timeout.value() + ttl / 3;
         const bool has_fault = fault_at > Duration::zero() && fault_at >= switched_at;
-        return (std::max)(since, has_fault ? retried_at : switched_at) +
-               round_trips * 2 * world_.longest_latency;
+        return (std::max)(since, has_fault ? retried_at : switched_at) + few_round_trips();
     }
 
     /// The same for all servers.
@@ -54,9 +57,83 @@ class Recovery {
         return 2 * world_.client.operation_timeout.value();
     }
 
+    // ---- after a wipe -----------------------------------------------------------------------------------
+
+    /// Returns the time by which a guard of `client` with this `ttl` must know that `server` has lacked its key from
+    /// `since` on. That takes a heartbeat and a few round trips. After a fault, the next heartbeat must do.
+    [[nodiscard]] Duration noticed_by(std::size_t client, std::size_t server, Duration since,
+                                      Duration ttl) const {
+        const Network::Link& link = link_of(client, server);
+        if (!link.server->is_up()) return (Duration::max)();
+        const Duration fault_at = (std::max)({link.troubled_at, link.cut_until, link.found_down_at});
+        return (std::max)({since, link.machine->paused_until, timed_out_by(fault_at)}) +
+               longest_silence(link, ttl) + few_round_trips();
+    }
+
+    /// The same for the time by which the guard of a Redlock must have that key again. A quorum must confirm the lock,
+    /// and then the key is claimed.
+    [[nodiscard]] Duration restored_by(std::size_t client, std::size_t server, Duration since,
+                                       Duration ttl) const {
+        const Duration noticed = noticed_by(client, server, since, ttl);
+        return noticed == (Duration::max)() ? noticed : noticed + few_round_trips();
+    }
+
+    /// Returns the time by which a guard that was granted at `since` must have claimed the servers that its acquire
+    /// has skipped.
+    [[nodiscard]] Duration completed_by(Duration since) const {
+        return since + in_true_time(first_claim_pause) + few_round_trips();
+    }
+
+    /// Returns the time by which a guard must have repeated what a fault has kept from `server`. After an empty restart
+    /// it must not wait for its retry: the client's first reply shows a new server.
+    [[nodiscard]] Duration retried_by(std::size_t client, std::size_t server, Duration ttl) const {
+        const Network::Link& link = link_of(client, server);
+        if (!link.server->is_up()) return (Duration::max)();
+        const auto retry_after = [&](Duration failed_at, Duration pause) {
+            return failed_at == Duration::zero() ? failed_at : failed_at + pause + few_round_trips();
+        };
+        const Duration slow = slowest_retry(ttl);
+        const Duration after_outage = link.server->has_restarted_empty() ? longest_silence(link, ttl) : slow;
+        const Duration fault_at = (std::max)({link.troubled_at, link.cut_until, link.machine->paused_until});
+        return (std::max)(retry_after(timed_out_by(fault_at), slow),
+                          retry_after(timed_out_by(link.found_down_at), after_outage));
+    }
+
+    /// Returns the time by which a guard must have claimed a key again that another one has had from `first` to
+    /// `last`. The pause between its claims doubles, until it gives way to the regular retries.
+    [[nodiscard]] Duration claimed_again_by(Duration first, Duration last, Duration ttl) const {
+        const Duration doubled = 2 * (last - first + first_claim_pause);
+        return last + (doubled < ttl / 20 ? in_true_time(doubled) : slowest_retry(ttl)) + few_round_trips();
+    }
+
   private:
+    static constexpr Duration first_claim_pause = protocol::RefreshPlan::first_claim_pause;
+
     /// The old master's last reply, the script's digest, its text, and a Redlock's check of the server.
     static constexpr int round_trips = 4;
+
+    [[nodiscard]] Duration few_round_trips() const { return round_trips * 2 * world_.longest_latency; }
+
+    /// The longest that `span` takes on a client's clock.
+    [[nodiscard]] Duration in_true_time(Duration span) const {
+        return std::chrono::ceil<Duration>(span / (1 - world_.clock_error));
+    }
+
+    /// When a command has ended that a fault has hit at `fault_at`. Zero stands for no fault.
+    [[nodiscard]] Duration timed_out_by(Duration fault_at) const {
+        if (fault_at == Duration::zero()) return fault_at;
+        return fault_at + in_true_time(protocol::background_timeout(world_.client.operation_timeout.value()));
+    }
+
+    [[nodiscard]] Duration slowest_retry(Duration ttl) const { return in_true_time(ttl / 6); }
+
+    /// For how long a guard may leave its server unasked. The interval is that of the promise, and not taken from the
+    /// engine, so that a wrong one there breaks a rule.
+    [[nodiscard]] Duration longest_silence(const Network::Link& link, Duration ttl) const {
+        if (!link.has_heartbeat) return in_true_time(ttl / 3);
+        return in_true_time(std::max<Duration>(ttl / 30, std::chrono::seconds{1}) +
+                            protocol::HeartbeatPlan::shortest_review_pause);
+    }
 
     [[nodiscard]] const Network::Link& link_of(std::size_t client, std::size_t server) const {
         return links_[client * world_.servers + server];

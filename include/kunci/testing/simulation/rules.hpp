@@ -7,6 +7,7 @@
 #include <kunci/lock_options.hpp>
 #include <kunci/lock_token.hpp>
 #include <kunci/testing/group_twin.hpp>
+#include <kunci/testing/simulation/exposure.hpp>
 #include <kunci/testing/simulation/recovery.hpp>
 #include <kunci/testing/simulation/simulated_clock.hpp>
 #include <kunci/testing/simulation/simulated_server.hpp>
@@ -49,6 +50,11 @@ namespace detail {
 /// - "failover_survival": it is not told of a loss if the new master has its lock, and answers in time.
 /// - "failover_wait": a thread that waits for a lock that is free on the new master gets it in time.
 ///
+/// In a **wipe**, a server loses all its keys and soon grants locks again. That too excuses only what it has really
+/// lost, and adds two rules:
+/// - "wipe_notice": a guard that refreshes is told in time that wipes have taken its lock.
+/// - "wipe_survival": the guard of a Redlock outlasts the wipe of a minority. See `Exposure`.
+///
 /// `Recovery` says what is in time.
 class Rules {
   public:
@@ -59,7 +65,11 @@ class Rules {
               const LockGuard& guard, const LockOptions& options)
             : Watch{rules, machine, clock, guard.token(), options, [&guard] { return guard.valid_until(); }} {
             lost_ = guard.stop_token();
-            if (options.auto_refresh && !options.max_hold) refreshed_ttl_ = options.ttl.value();
+            if (!options.auto_refresh || options.max_hold) return;
+            refreshed_ttl_ = options.ttl.value();
+            if (rules.servers_.size() == 1) return;
+            exposure_.emplace(rules.servers_, rules.recovery_,
+                              Exposure::Guard{machine.number, key_, token_, since_, *refreshed_ttl_});
         }
         /// For a token without a guard. Its holder gets no notice of a loss, and must check the clock itself.
         Watch(Rules& rules, const Threads::Machine& machine, const SimulatedClock& clock,
@@ -73,7 +83,7 @@ class Rules {
 
         /// Returns the number of this tenure, counting from 1 in order of their start. Tenures with the fencing
         /// token of one group have one number. Returns 0 if the lease had already expired when the watch began, or
-        /// a failover had lost it or brought its group back.
+        /// a failover or a wipe had lost it, or a failover had brought its group back.
         [[nodiscard]] std::uint64_t tenure() const { return tenure_; }
 
       private:
@@ -90,8 +100,7 @@ class Rules {
               lock_delay_{options.lock_delay.value()},
               valid_until_{std::move(valid_until)} {
             if (options.limit) limit_ = (std::min)(limit_, static_cast<double>(*options.limit));
-            if (valid_until_() > clock_.now() && !rules_.is_lost_by_failover(*this))
-                rules_.note_tenure(*this);
+            if (valid_until_() > clock_.now() && !rules_.is_lost_by_servers(*this)) rules_.note_tenure(*this);
             rules_.watches_.push_back(this);
         }
 
@@ -108,6 +117,7 @@ class Rules {
         std::uint64_t tenure_ = 0;
         Duration since_ = rules_.timeline_.now();
         std::optional<Duration> refreshed_ttl_;  // set for a guard that refreshes without end
+        std::optional<Exposure> exposure_;       // set for such a guard of a Redlock
         bool has_ended_ = false;                 // set for a guard whose lease was seen to be over
         bool is_loss_checked_ = false;
         // The values at the last containment check:
@@ -166,12 +176,15 @@ class Rules {
         for (Watch* each : watches_) {
             const TimePoint until = each->valid_until_();
             const TimePoint now = each->clock_.now();
+            if (each->exposure_) each->exposure_->update(timeline_.now());
             if (until <= now) {
                 each->has_ended_ = each->lost_.stop_possible();
                 // In the instant of `until`, the notice may be pending. A fast clock can skip that reading.
                 if (until < now - Duration{1}) check_notified(*each);
-                if (each->lost_.stop_requested() && !std::exchange(each->is_loss_checked_, true))
+                if (each->lost_.stop_requested() && !std::exchange(each->is_loss_checked_, true)) {
                     check_survival(*each, until);
+                    check_survival_of_wipes(*each);
+                }
                 continue;
             }
             if (each->has_ended_ || each->lost_.stop_requested())
@@ -212,11 +225,17 @@ class Rules {
     /// this check fails no later than the moment when there are two holders.
     void check_containment(Watch& watch, Duration until) {
         const std::size_t keeping = count_keeping(watch, until);
-        watch.is_excused_ = !is_quorum(keeping) && is_quorum(keeping + count_losses(watch, until, false));
+        watch.is_excused_ = !is_quorum(keeping);
         if (is_quorum(keeping)) return;
-        if (watch.is_excused_) {
+        const std::size_t but_for_failovers = keeping + count_losses(watch, until, false);
+        if (is_quorum(but_for_failovers)) {
             if (is_quorum(keeping + count_losses(watch, until, true))) return;
             return breaks("failover_notice", who(watch) + " still relies on what only an old master knows");
+        }
+        if (const Wiped wiped = find_wiped(watch, until); is_quorum(but_for_failovers + wiped.servers)) {
+            if (timeline_.now() <= wiped.noticed_by) return;
+            return breaks("wipe_notice",
+                          who(watch) + " still relies on " + watch.key_ + ", which a wipe has taken");
         }
         breaks("containment", who(watch) + " is certain of the lock until " +
                                   std::to_string(until / std::chrono::microseconds{1}) + " us, and " +
@@ -243,11 +262,18 @@ class Rules {
                 breaks("limit", who(*each) + " is holder " + lua_whole(group.holders) +
                                     " of a lock with the limit " + lua_whole(group.limit));
             }
-            if (!each->fencing_token_ || each->tenure_ == 0) continue;
+            if (!each->fencing_token_ || each->tenure_ == 0 || was_wiped(*each)) continue;
             if (group.token && group.token.value() != each->fencing_token_.value())
                 breaks("fencing", who(*each) + " has another fencing token than the rest of its group");
             group.token = each->fencing_token_;
         }
+    }
+
+    /// A second copy of its claim may then put the holder into a new group, whose fencing token it does not have.
+    [[nodiscard]] bool was_wiped(const Watch& watch) const {
+        return std::ranges::any_of(servers_, [&](const SimulatedServer& server) {
+            return server.wiped_at(watch.key_, watch.token_, Duration::zero()).has_value();
+        });
     }
 
     [[nodiscard]] bool is_quorum(std::size_t count) const { return count > servers_.size() / 2; }
@@ -276,10 +302,38 @@ class Rules {
         return count;
     }
 
-    /// Such a tenure has no place in the order of fencing tokens: two masters have granted the lock at once.
-    [[nodiscard]] bool is_lost_by_failover(const Watch& watch) const {
+    struct Wiped {
+        std::size_t servers = 0;
+        Duration noticed_by{0};  // when the holder must know of all of them
+    };
+    /// Finds the servers that would keep the token until `until`, but for a wipe.
+    [[nodiscard]] Wiped find_wiped(const Watch& watch, Duration until) const {
+        Wiped wiped;
+        for (std::size_t i = 0; i < servers_.size(); ++i) {
+            const std::optional<Duration> at = servers_[i].wiped_at(watch.key_, watch.token_, until);
+            if (!at || servers_[i].keeps(watch.key_, watch.token_, until)) continue;
+            ++wiped.servers;
+            const Duration since = (std::max)(*at, watch.since_);
+            const Duration noticed_by =
+                watch.refreshed_ttl_
+                    ? recovery_.noticed_by(watch.machine_.number, i, since, *watch.refreshed_ttl_)
+                    : (Duration::max)();
+            wiped.noticed_by = (std::max)(wiped.noticed_by, noticed_by);
+        }
+        return wiped;
+    }
+
+    /// Such a tenure has no place in the order of fencing tokens: the lock may have been granted again meanwhile.
+    [[nodiscard]] bool is_lost_by_servers(const Watch& watch) const {
         const Duration now = timeline_.now();
-        return !is_quorum(count_keeping(watch, now)) && count_losses(watch, now, false) > 0;
+        return !is_quorum(count_keeping(watch, now)) &&
+               count_losses(watch, now, false) + find_wiped(watch, now).servers > 0;
+    }
+
+    /// Checks a guard that was just told that it has lost the lock.
+    void check_survival_of_wipes(const Watch& watch) {
+        if (watch.exposure_ && watch.exposure_->must_survive(timeline_.now()))
+            breaks("wipe_survival", who(watch) + " has lost " + watch.key_ + " to the wipe of a minority");
     }
 
     /// Checks a guard that was just told that it has lost the lock at `lost_at`.

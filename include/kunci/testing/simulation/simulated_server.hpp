@@ -149,7 +149,33 @@ class SimulatedServer {
         });
     }
 
+    /// \private
+    /// Call just before the server loses all its keys in a way that the rules must allow for.
+    void note_wipe() { wipes_.push_back({timeline_.now(), redis_}); }
+    /// \private
+    [[nodiscard]] std::size_t wipes() const { return wipes_.size(); }
+    /// \private
+    /// Returns true if the last call of `start` was a wipe.
+    [[nodiscard]] bool has_restarted_empty() const {
+        return std::ranges::find(wipes_, restarted_at_, &Wipe::at) != wipes_.end();
+    }
+    /// \private
+    /// Returns the time of the last wipe without which `token` would be under `key` until `true_time`.
+    [[nodiscard]] std::optional<Duration> wiped_at(std::string_view key, std::string_view token,
+                                                   Duration true_time) const {
+        std::optional<Duration> last;
+        for (const Wipe& each : wipes_) {
+            if (keeps(each.before.find(key), token, (std::max)(true_time, each.at))) last = each.at;
+        }
+        return last;
+    }
+
   private:
+    struct Wipe {
+        Duration at;
+        ModelRedis before;
+    };
+
     struct Succession {
         std::shared_ptr<SimulatedServer> old;
         ModelRedis replica;  // what the new master began with
@@ -211,6 +237,7 @@ class SimulatedServer {
     Duration restarted_at_{0};
     ModelRedis redis_;
     std::vector<Succession> successions_;  // by epoch
+    std::vector<Wipe> wipes_;
 };
 
 }  // namespace kunci::testing

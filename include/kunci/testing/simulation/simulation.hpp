@@ -112,6 +112,7 @@ class Simulation {
         KUNCI_ASSERT(!has_run_);
         std::vector<detail::Network::Link*> links;
         for (std::size_t i = 0; i < world_.servers; ++i) links.push_back(&link(number, i));
+        for (detail::Network::Link* each : links) each->has_heartbeat = options.heartbeat;
         client(number).connect(network_, links, options, world_.event_loop);
     }
 
@@ -125,6 +126,29 @@ class Simulation {
     ///     simulation.fail_over(0, {.at = 5s, .lag = 100ms, .outage = 2s});
     void fail_over(std::size_t server, Failover failover) {
         failovers_.plan(servers_.at(server), std::move(failover));
+    }
+
+    /// Makes `server` lose all its keys now, as by FLUSHALL. Its connections stay open. Does nothing if it is down.
+    ///
+    /// The rules allow for this loss, unlike for one that a test causes through `server`. See `watch`.
+    void flush(std::size_t server) {
+        SimulatedServer& flushed = servers_.at(server);
+        if (!flushed.is_up()) return;
+        flushed.note_wipe();
+        flushed.command({"FLUSHALL"});
+    }
+    /// Stops `server` now, and starts it without its data after `outage`. Does nothing if it is down. The rules allow for
+    /// this loss as for that of `flush`.
+    void restart_empty(std::size_t server, TimeSpan outage) {
+        SimulatedServer& stopped = servers_.at(server);
+        if (!stopped.is_up()) return;
+        stopped.stop();
+        timeline_.plan(timeline_.after(outage), [this, &stopped, server] {
+            if (stopped.is_up()) return;  // a replica has taken its place, or it was started by hand
+            trace_.note([&](auto& out) { out << "server " << server << "  is back, empty"; });
+            stopped.note_wipe();
+            stopped.start(false);
+        });
     }
 
     /// Runs the simulation until all started threads have ended, then shuts down the clients. A thread that
@@ -148,6 +172,9 @@ class Simulation {
     ///
     /// A lock that a failover has lost may have a second holder. For a guard that refreshes, that must end a
     /// few round trips after its client's switch. `World::lock` says whether it refreshes.
+    ///
+    /// So may a lock that `flush` or `restart_empty` has taken, for a heartbeat and a few round trips. The guard of a
+    /// Redlock must outlast such a loss on a minority of the servers, once it has had the time to claim them all.
     template <typename Tenure>
     [[nodiscard]] Watch watch(const SimulatedClient& client, const Tenure& tenure) {
         return watch(client, tenure, world_.lock);
@@ -201,6 +228,9 @@ class Simulation {
             "needs latencies above 0, the shortest first");
         refuse_if(world.likelihoods.failover > 0 && world.likelihoods.moved_name > 0,
                   "cannot have both failovers and moved names");
+        refuse_if(world.likelihoods.flush + world.likelihoods.empty_restart > 0 &&
+                      world.likelihoods.failover + world.likelihoods.moved_name > 0,
+                  "cannot have flushes or empty restarts beside failovers or moved names");
         const Duration patience = (std::min)(world.lock.ttl, world.client.operation_timeout);
         refuse_if(
             patience <= 2 * world.longest_latency,
@@ -269,6 +299,10 @@ class Simulation {
                  });
             plan({Mishap::Kind::failover, Mishap::none, j}, likely.failover,
                  [this](const Mishap& mishap) { replace(mishap); });
+            plan({Mishap::Kind::flush, Mishap::none, j}, likely.flush,
+                 [this](const Mishap& mishap) { flush(mishap.server); });
+            plan({Mishap::Kind::empty_restart, Mishap::none, j}, likely.empty_restart,
+                 [this](const Mishap& mishap) { restart_empty(mishap.server, length_of(mishap, 1) / 10); });
         }
     }
 

@@ -32,10 +32,12 @@ struct Likelihoods {
     double wrong_time = 0;        ///< Expected number per server.
     double moved_name = 0;        ///< Expected number per pair of client and server.
     double failover = 0;          ///< Expected number per server. Cannot be combined with `moved_name`.
+    double flush = 0;             ///< Expected number per server. Excludes `moved_name` and `failover`.
+    double empty_restart = 0;     ///< Expected number per server. Excludes `moved_name` and `failover`.
 
     /// Returns likelihoods of zero: no random fault happens.
     [[nodiscard]] static constexpr Likelihoods none() {
-        return {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0};
+        return {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0};
     }
 };
 
@@ -82,7 +84,7 @@ struct World {
     /// The largest offset of a server's or client's time of day from the true time. If there are several
     /// servers and they may lose their data, fencing tokens require `2 * time_of_day_error < ttl - 1 s`.
     Duration time_of_day_error = std::chrono::milliseconds{450};
-    /// If true, a server that has lost its data stays down until all its earlier leases have expired. Real
+    /// If true, a server that has lost its data in a crash stays down until all its earlier leases have expired. Real
     /// servers must do the same: see `HiredisOptions::min_uptime`.
     bool late_restart = true;
     /// If true, a server keeps its data when it crashes.
