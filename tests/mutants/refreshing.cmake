@@ -39,7 +39,9 @@ mutant(late_reply_that_revives "a loss is final" ORACLE no_revival WITHIN 5000 W
 change(${tenure} "on_time(now);\n        if (std::exchange(is_refreshing_, false)"
     "if (!MUTANT) ORIGINAL")
 
-mutant(refresh_at_two_thirds "a refresh is due after a third of the TTL" ORACLE upkeep WITHIN 10 WORLD --upkeep)
+# A heartbeat would extend the lease in time.
+mutant(refresh_at_two_thirds "a refresh is due after a third of the TTL" ORACLE upkeep WITHIN 10
+    WORLD --upkeep --no-heartbeat)
 change(${node}/lease_terms.hpp "(std::min)(ttl / 3, validity() / 2)" "MUTANT ? ttl * 2 / 3 : ORIGINAL")
 
 mutant(refresh_without_a_deadline "each refresh has a short deadline" ORACLE upkeep WITHIN 10 WORLD --upkeep)

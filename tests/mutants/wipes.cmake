@@ -1,0 +1,21 @@
+# Mutants of what a client does about servers that lose all their keys. mutants.cmake says how they are written.
+
+set(heartbeat_plan engine/protocol/heartbeat_plan.hpp)
+set(unnoticed ORACLE wipe_notice WORLD --guards)
+set(lost ORACLE wipe_survival WORLD --guards --servers 3)
+
+mutant(no_heartbeat "an idle guard asks its server" ${unnoticed} WITHIN 30)
+change(${heartbeat_plan} "if (next <= now) {" "if (!MUTANT) ORIGINAL")
+
+mutant(no_sweep "a missing key has all guards checked" ${unnoticed} WITHIN 30)
+change(${heartbeat_plan} "shard.wants_sweep = true;" "if (MUTANT) return false; ORIGINAL")
+
+mutant(heartbeat_of_the_youngest "the oldest key gets the heartbeat" ${unnoticed} WITHIN 100)
+change(${heartbeat_plan} "guard.confirmed_at < review.confirmed_at"
+    "MUTANT ? review.oldest == nullptr || guard.confirmed_at > review.confirmed_at : ORIGINAL")
+
+mutant(no_early_claim "a guard soon claims the skipped servers" ${lost} WITHIN 300)
+change(${node}/refresh_plan.hpp "if (was_skipped(node))" "if (!MUTANT) ORIGINAL")
+
+mutant(late_restore "a missing key is restored at once" ${lost} WITHIN 300)
+change(${node}/refresh_plan.hpp "plan_early_claim(node, terms, now);" "if (!MUTANT) ORIGINAL")
