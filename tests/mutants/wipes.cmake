@@ -8,11 +8,11 @@ mutant(no_heartbeat "an idle guard asks its server" ${unnoticed} WITHIN 30)
 change(${heartbeat_plan} "if (next <= now) {" "if (!MUTANT) ORIGINAL")
 
 mutant(no_sweep "a missing key has all guards checked" ${unnoticed} WITHIN 30)
-change(${heartbeat_plan} "shard.wants_sweep = true;" "if (MUTANT) return false; ORIGINAL")
+change(${heartbeat_plan} "return !std::exchange(server.wants_sweep, true);" "if (MUTANT) return false; ORIGINAL")
 
 mutant(heartbeat_of_the_youngest "the oldest key gets the heartbeat" ${unnoticed} WITHIN 100)
-change(${heartbeat_plan} "guard.confirmed_at < review.confirmed_at"
-    "MUTANT ? review.oldest == nullptr || guard.confirmed_at > review.confirmed_at : ORIGINAL")
+change(${heartbeat_plan} "key.confirmed_at < other.confirmed_at"
+    "MUTANT ? key.confirmed_at > other.confirmed_at : ORIGINAL")
 
 mutant(no_early_claim "a guard soon claims the skipped servers" ${lost} WITHIN 300)
 change(${node}/refresh_plan.hpp "if (was_skipped(node))" "if (!MUTANT) ORIGINAL")

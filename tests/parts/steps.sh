@@ -205,7 +205,8 @@ test_for_long() {
         ;;
     simulation) # half an hour of worlds that nobody has seen
         for servers in 1 3 5; do
-            aloud "$programs/kunci_simulate" --servers "$servers" --seconds 600 --seed "$(date +%s)000000"
+            aloud "$programs/kunci_simulate" --servers "$servers" --seconds 500 --seed "$(date +%s)000000"
+            aloud "$programs/kunci_simulate" --guards --servers "$servers" --seconds 100 --seed "$(date +%s)000000"
         done
         ;;
     stories) aloud "$programs/kunci_fencing_search" --tries 211 ;; # one more client: some 18 million states

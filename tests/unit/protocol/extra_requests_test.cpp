@@ -31,7 +31,7 @@ class LeaseHeartbeat : public ::testing::Test {
     }
 
     Request heartbeat() {
-        EXPECT_TRUE(s_.lease.send_heartbeat_if_older(s_.now, s_.now));
+        EXPECT_TRUE(s_.lease.send_heartbeat_if_older(0, s_.now, s_.now));
         return s_.request();
     }
 
@@ -67,12 +67,12 @@ TEST_F(LeaseHeartbeat, that_finds_no_key_is_reported_and_ends_the_lease) {
 }
 
 TEST_F(LeaseHeartbeat, is_left_out_beside_another_request) {
-    EXPECT_FALSE(s_.lease.send_heartbeat_if_older(s_.now - 1s, s_.now)) << "the acquire is new enough";
+    EXPECT_FALSE(s_.lease.send_heartbeat_if_older(0, s_.now - 1s, s_.now)) << "the acquire is new enough";
     s_.now = regular_at_;
-    EXPECT_FALSE(s_.lease.send_heartbeat_if_older(s_.now, s_.now));
+    EXPECT_FALSE(s_.lease.send_heartbeat_if_older(0, s_.now, s_.now));
     static_cast<void>(s_.request());
     s_.now += 1ms;
-    EXPECT_FALSE(s_.lease.send_heartbeat_if_older(s_.now, s_.now));
+    EXPECT_FALSE(s_.lease.send_heartbeat_if_older(0, s_.now, s_.now));
 }
 
 TEST(TenureHeartbeat, goes_on_until_max_hold_though_no_regular_refresh_is_planned) {
@@ -80,13 +80,13 @@ TEST(TenureHeartbeat, goes_on_until_max_hold_though_no_regular_refresh_is_planne
     s.acquire();
     Tenure tenure{std::move(s.lease)};
     s.now += 1s;
-    ASSERT_TRUE(tenure.send_heartbeat_if_older(s.now, s.now));
+    ASSERT_TRUE(tenure.send_heartbeat_if_older(0, s.now, s.now));
     const Request request = tenure.next_request(s.now).value();
     EXPECT_EQ(tenure.on_outcome(0, request.id, extended(), s.now), nullptr);
     tenure.compact();
     EXPECT_EQ(tenure.wake_at(), tenure.valid_until());
     s.now += 1s;
-    EXPECT_FALSE(tenure.send_heartbeat_if_older(s.now, s.now));
+    EXPECT_FALSE(tenure.send_heartbeat_if_older(0, s.now, s.now));
 }
 
 class EarlyClaim : public ::testing::Test {
@@ -148,7 +148,8 @@ TEST_F(EarlyClaim, backs_off_until_the_regular_retry_which_is_reported) {
 TEST_F(EarlyClaim, restores_a_key_as_soon_as_a_quorum_has_confirmed_the_lock) {
     s_.acquire();
     s_.now += 1s;
-    ASSERT_TRUE(s_.lease.send_heartbeat_if_older(s_.now, s_.now));
+    for (const NodeIndex node : {0U, 1U, 2U})
+        ASSERT_TRUE(s_.lease.send_heartbeat_if_older(node, s_.now, s_.now));
     const std::vector<Request> heartbeats = s_.requests();
     ASSERT_EQ(heartbeats.size(), 3U);
     EXPECT_NE(s_.answer(heartbeats[0], missing()), nullptr);
@@ -158,6 +159,26 @@ TEST_F(EarlyClaim, restores_a_key_as_soon_as_a_quorum_has_confirmed_the_lock) {
     s_.answer(s_.request(), LeaseScript::claim_refused(1000));
     EXPECT_EQ(s_.lease.wake_at(), s_.now + 50ms) << "a rival's failed round may be in the way";
     EXPECT_NE(s_.answer(next(), LeaseScript::claimed()), nullptr);
+}
+
+TEST_F(EarlyClaim, restores_no_key_on_the_word_of_older_requests) {
+    s_.acquire();
+    s_.now += 1ms;
+    ASSERT_TRUE(s_.lease.send_heartbeat_if_older(0, s_.now, s_.now));
+    s_.answer(s_.request(), missing());
+    const std::vector<Request> questions = s_.requests();
+    ASSERT_EQ(questions.size(), 2U);
+    for (const Request& each : questions) EXPECT_EQ(each.verb, Verb::refresh);
+    s_.answer(questions[0], missing());
+    EXPECT_EQ(s_.lease.phase(), LeasePhase::lost);
+}
+
+TEST(QuorumHeartbeat, draws_no_regular_refresh_forward) {
+    LeaseScript s{{.nodes = 3}};
+    s.acquire();
+    s.now = s.lease.wake_at() - 1ms;
+    ASSERT_TRUE(s.lease.send_heartbeat_if_older(0, s.now, s.now));
+    EXPECT_EQ(s.requests().size(), 1U);
 }
 
 }  // namespace kunci::protocol::extra_requests_test

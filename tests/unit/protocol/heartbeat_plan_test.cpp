@@ -5,38 +5,39 @@
 #include <chrono>
 #include <cstddef>
 #include <deque>
+#include <utility>
 #include <vector>
 
 namespace kunci::protocol::heartbeat_plan_test {
 
 using namespace std::chrono_literals;
-using Guard = HeartbeatPlan::Guard;
+using Key = HeartbeatPlan::Key;
 using Chosen = std::vector<const void*>;
+using Servers = std::vector<std::size_t>;
 
 class HeartbeatPlanTest : public ::testing::Test {
   protected:
-    Guard& add(Duration ttl = 30s, std::size_t shard = 0) {
-        Guard& guard = guards_.emplace_back(
-            Guard{.shard = shard, .ttl = ttl, .acquired_at = now_, .confirmed_at = now_});
-        guard.id = &guard;
-        return guard;
+    /// Each key stands for its own guard.
+    Key& add(Duration ttl = 30s, std::size_t server = 0) {
+        Key& key = keys_.emplace_back(Key{.server = server, .ttl = ttl, .confirmed_at = now_});
+        key.guard = &key;
+        return key;
     }
 
-    void refresh(Guard& guard) {
-        guard.confirmed_at = now_;
-        plan_.note_refresh(guard);
-    }
+    void refresh(Key& key) { plan_.note_refresh(key.server, std::exchange(key.confirmed_at, now_), now_); }
 
-    Chosen review(std::size_t shards = 1) {
-        plan_.begin_review(shards);
-        considered_ = 0;
-        for (const Guard& each : guards_) {
-            ++considered_;
-            if (!plan_.consider(each)) break;
-        }
+    Chosen review(std::size_t servers = 1) {
+        plan_.begin_review(servers);
+        for (considered_ = 0; considered_ < keys_.size() && !plan_.has_seen_enough(); ++considered_)
+            plan_.consider(keys_[considered_]);
         Chosen chosen;
-        result_ = plan_.end_review(now_, [&](const void* id) { chosen.push_back(id); });
-        if (result_.sweeps) plan_.note_end_of_sweep(now_);
+        swept_.clear();
+        const auto sweep = [&](std::size_t server) {
+            swept_.push_back(server);
+            return now_;
+        };
+        next_review_at_ = plan_.end_review(
+            now_, [&](const Key& key) { chosen.push_back(key.guard); }, sweep);
         return chosen;
     }
 
@@ -46,8 +47,10 @@ class HeartbeatPlanTest : public ::testing::Test {
 
     TimePoint now_{1h};
     HeartbeatPlan plan_;
-    std::deque<Guard> guards_;
-    HeartbeatPlan::Result result_;
+    std::deque<Key> keys_;
+    // Of the last review:
+    TimePoint next_review_at_;
+    Servers swept_;
     std::size_t considered_ = 0;
 };
 
@@ -59,21 +62,19 @@ TEST(HeartbeatInterval, is_a_thirtieth_of_the_ttl_and_at_least_a_second) {
 
 TEST_F(HeartbeatPlanTest, plans_nothing_without_guards) {
     add();
-    static_cast<void>(review());
-    guards_.clear();
+    review();
+    keys_.clear();
     EXPECT_EQ(review(), Chosen{});
-    EXPECT_EQ(result_.next_review_at, TimePoint::max());
+    EXPECT_EQ(next_review_at_, TimePoint::max());
 }
 
 TEST_F(HeartbeatPlanTest, spares_a_young_guard) {
-    const Guard& guard = add();
+    const Key& key = add();
     now_ += 900ms;
     EXPECT_EQ(review(), Chosen{});
-    EXPECT_EQ(result_.next_review_at, guard.acquired_at + 1s);
-    now_ = result_.next_review_at;
-    EXPECT_EQ(review(), Chosen{&guard});
-    EXPECT_EQ(plan_.take_heartbeat(&guard, 0, now_), now_);
-    EXPECT_EQ(plan_.take_heartbeat(&guard, 0, now_), TimePoint::min());
+    EXPECT_EQ(next_review_at_, key.confirmed_at + 1s);
+    now_ = next_review_at_;
+    EXPECT_EQ(review(), Chosen{&key});
 }
 
 TEST_F(HeartbeatPlanTest, takes_the_guards_in_turn_once_a_second) {
@@ -83,9 +84,9 @@ TEST_F(HeartbeatPlanTest, takes_the_guards_in_turn_once_a_second) {
     }
     now_ += 1s;
     for (std::size_t i = 0; i < 7; ++i) {
-        ASSERT_EQ(review(), Chosen{&guards_[i % 3]});
-        ASSERT_EQ(result_.next_review_at, now_ + 1s);
-        refresh(guards_[i % 3]);
+        ASSERT_EQ(review(), Chosen{&keys_[i % 3]});
+        ASSERT_EQ(next_review_at_, now_ + 1s);
+        refresh(keys_[i % 3]);
         now_ += 999ms;
         ASSERT_EQ(review(), Chosen{});
         now_ += 1ms;
@@ -93,7 +94,7 @@ TEST_F(HeartbeatPlanTest, takes_the_guards_in_turn_once_a_second) {
 }
 
 TEST_F(HeartbeatPlanTest, keeps_the_pace_of_the_shortest_ttl_but_asks_the_oldest_key) {
-    const Guard& slow = add(1h);
+    const Key& slow = add(1h);
     now_ += 5s;
     EXPECT_EQ(review(), Chosen{});
     add();
@@ -102,15 +103,15 @@ TEST_F(HeartbeatPlanTest, keeps_the_pace_of_the_shortest_ttl_but_asks_the_oldest
 }
 
 TEST_F(HeartbeatPlanTest, counts_the_refresh_of_an_old_key_as_a_heartbeat_but_not_that_of_a_young_one) {
-    Guard& first = add();
-    Guard& second = add();
+    Key& first = add();
+    Key& second = add();
     now_ += 1s;
     ASSERT_EQ(review(), Chosen{&first});
     refresh(first);
     now_ += 600ms;
     refresh(second);
     now_ += 100ms;
-    Guard& young = add(1s);
+    Key& young = add(1s);
     now_ += 300ms;
     refresh(young);
     EXPECT_EQ(review(), Chosen{});
@@ -118,32 +119,39 @@ TEST_F(HeartbeatPlanTest, counts_the_refresh_of_an_old_key_as_a_heartbeat_but_no
     EXPECT_EQ(review(), Chosen{&first});
 }
 
-TEST_F(HeartbeatPlanTest, looks_at_few_of_very_many_guards_but_finds_the_only_one_of_a_shard) {
+TEST_F(HeartbeatPlanTest, claims_a_lacking_key_only_if_the_server_has_no_other) {
+    Key& lacking = add();
+    lacking.is_lacking = true;
+    now_ += 1s;
+    EXPECT_EQ(review(), Chosen{&lacking});
+    const Key& held = add();
+    now_ += 1s;
+    EXPECT_EQ(review(), Chosen{&held});
+}
+
+TEST_F(HeartbeatPlanTest, looks_at_few_of_very_many_keys_but_finds_the_only_one_of_a_server) {
     for (int i = 0; i < 10'000; ++i) add();
-    const Guard& lonely = add(30s, 2);
+    const Key& lonely = add(30s, 2);
     now_ += 1s;
-    EXPECT_EQ(review(2), (Chosen{&guards_.front(), &lonely}));
+    EXPECT_EQ(review(2), (Chosen{&keys_.front(), &lonely}));
     now_ += 1s;
-    EXPECT_EQ(review(2), (Chosen{&guards_.front(), &lonely}));
-    guards_.pop_back();
+    EXPECT_EQ(review(2), (Chosen{&keys_.front(), &lonely}));
+    keys_.pop_back();
     now_ += 1s;
-    EXPECT_EQ(review(1), Chosen{&guards_.front()});
+    EXPECT_EQ(review(1), Chosen{&keys_.front()});
     EXPECT_LT(considered_, 300U);
 }
 
-TEST_F(HeartbeatPlanTest, sweeps_the_shard_of_a_missing_key_once) {
-    const Guard& lost = add();
-    const Guard& neighbour = add();
-    const Guard& elsewhere = add(30s, 1);
+TEST_F(HeartbeatPlanTest, sweeps_the_server_of_a_missing_key_once) {
+    const TimePoint confirmed_at = add().confirmed_at;
+    add(30s, 1);
     now_ += 10ms;
-    EXPECT_TRUE(starts_sweep(lost.confirmed_at));
-    static_cast<void>(review(2));
-    EXPECT_TRUE(result_.sweeps);
-    EXPECT_EQ(plan_.take_heartbeat(&neighbour, 0, now_ + 5ms), now_);
-    EXPECT_EQ(plan_.take_heartbeat(&elsewhere, 1, now_ + 5ms), TimePoint::min());
-    EXPECT_FALSE(starts_sweep(neighbour.confirmed_at)) << "the sweep has found that";
+    EXPECT_TRUE(starts_sweep(confirmed_at));
+    review(2);
+    EXPECT_EQ(swept_, Servers{0});
+    EXPECT_FALSE(starts_sweep(confirmed_at)) << "the sweep has found that";
     now_ += 1s;
-    EXPECT_TRUE(starts_sweep(neighbour.confirmed_at)) << "its request was in flight when the sweep began";
+    EXPECT_TRUE(starts_sweep(confirmed_at)) << "its request was in flight when the sweep began";
 }
 
 TEST_F(HeartbeatPlanTest, leaves_a_new_server_to_the_refreshes_that_it_causes) {
@@ -155,16 +163,16 @@ TEST_F(HeartbeatPlanTest, leaves_a_new_server_to_the_refreshes_that_it_causes) {
 
 TEST_F(HeartbeatPlanTest, puts_a_second_sweep_off_for_a_second) {
     ASSERT_TRUE(starts_sweep(now_));
-    static_cast<void>(review());
+    review();
     const TimePoint swept_at = now_;
     now_ += 100ms;
     ASSERT_TRUE(starts_sweep(now_));
-    static_cast<void>(review());
-    EXPECT_FALSE(result_.sweeps);
-    now_ = result_.next_review_at;
+    review();
+    EXPECT_EQ(swept_, Servers{});
+    now_ = next_review_at_;
     EXPECT_EQ(now_, swept_at + 1s);
-    static_cast<void>(review());
-    EXPECT_TRUE(result_.sweeps);
+    review();
+    EXPECT_EQ(swept_, Servers{0});
 }
 
 }  // namespace kunci::protocol::heartbeat_plan_test

@@ -27,6 +27,8 @@ class ServerSettingsTest : public ::testing::Test {
 TEST_F(ServerSettingsTest, are_asked_for_once_and_again_after_a_reconnect) {
     answer(Reply::string(""));
     EXPECT_FALSE(settings_.begin_asking(0, now_));
+    EXPECT_EQ(settings_.all_known_at(1), now_);
+    EXPECT_EQ(settings_.all_known_at(2), TimePoint::min());
     EXPECT_TRUE(settings_.begin_asking(1, now_));
     EXPECT_FALSE(settings_.begin_asking(1, now_)) << "that question is in flight";
     EXPECT_TRUE(settings_.begin_asking(0, now_ + 1ms));

@@ -199,13 +199,12 @@ class Lease {
         return any;
     }
 
-    /// The same with an extra request, which leaves the schedule alone. See `RefreshPlan`.
-    bool send_heartbeat_if_older(TimePoint since, TimePoint now) {
+    /// The same for one node, but with an extra request, which leaves the schedule alone. See `RefreshPlan`.
+    bool send_heartbeat_if_older(NodeIndex node, TimePoint since, TimePoint now) {
         if (phase_ != Phase::held || !refreshes_.allows_refresh(terms_, now)) return false;
-        bool any = false;
-        for (LeaseNode& node : nodes_) any |= node.ask_extra_if_older(since, now);
+        const bool is_due = nodes_[node].ask_extra_if_older(since, now);
         KUNCI_ASSERT(check_invariants());
-        return any;
+        return is_due;
     }
 
     /// Lets refreshes shorten the key on a node whose clock was set back. `time_of_day` is the expected clock
@@ -537,7 +536,8 @@ class Lease {
         node.due.reset();
         last_id_ = id;
         node.exchange.begin(id, verb, now, request->deadline);
-        vote().note_request(phase_, now);
+        // An extra request must not draw the regular refreshes of other nodes into its batch.
+        if (phase_ != Phase::held || !node.regular_due) vote().note_request(phase_, now);
         KUNCI_ASSERT(check_invariants());
         return request;
     }

@@ -11,6 +11,7 @@
 #include <kunci/scripts/settings_script.hpp>
 #include <kunci/time.hpp>
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -46,18 +47,31 @@ class ServerSettings {
     /// Returns true if the caller must ask `server` now. `new_server_at`: when a node may last have changed.
     [[nodiscard]] bool begin_asking(std::size_t server, TimePoint new_server_at) {
         if (server >= servers_.size()) servers_.resize(server + 1);
-        std::optional<TimePoint>& known_at = servers_[server].known_at;
-        if (known_at && *known_at >= new_server_at) return false;
-        known_at = (TimePoint::max)();
+        Server& asked = servers_[server];
+        if (asked.is_being_asked || (asked.known_at && *asked.known_at >= new_server_at)) return false;
+        asked.is_being_asked = true;
         return true;
+    }
+
+    /// Of a client with so many `servers`, none must be asked unless a node changes at or after the returned time.
+    [[nodiscard]] TimePoint all_known_at(std::size_t servers) const {
+        TimePoint earliest = (TimePoint::max)();
+        std::size_t known = 0;
+        for (const Server& each : servers_) {
+            if (!each.known_at) continue;
+            earliest = (std::min)(earliest, *each.known_at);
+            ++known;
+        }
+        return known >= servers ? earliest : (TimePoint::min)();
     }
 
     /// A question that was sent and got no reply is never repeated, in case it has broken the connection.
     void note_answer(std::size_t server, std::string address, const Outcome& outcome, TimePoint now) {
         Server& asked = servers_.at(server);
         asked.address = std::move(address);
+        asked.is_being_asked = false;
         if (!outcome.has_reply()) {
-            if (outcome.fault().delivery == Fault::Delivery::not_sent) asked.known_at.reset();
+            if (outcome.fault().delivery != Fault::Delivery::not_sent) asked.known_at = (TimePoint::max)();
             return;
         }
         asked.known_at = now;
@@ -105,7 +119,8 @@ class ServerSettings {
 
   private:
     struct Server {
-        std::optional<TimePoint> known_at;  // max: it was asked, and has not replied
+        std::optional<TimePoint> known_at;  // max: it is never asked again
+        bool is_being_asked = false;
         std::string address;
         std::string evicting_policy;
     };

@@ -114,11 +114,11 @@ class Tenure {
     }
 
     /// Like `Lease::send_heartbeat_if_older`. Returns false if memory has run out.
-    bool send_heartbeat_if_older(TimePoint since, TimePoint now) noexcept try {
+    bool send_heartbeat_if_older(NodeIndex node, TimePoint since, TimePoint now) noexcept try {
         if (!is_held() || now >= grant_.refresh_until) return false;
         if (!lease_ && (compact_.refresh_at <= now || is_refreshing_)) return false;
         if (!lease_ && grant_.confirmed_at(certain_until()) >= since) return false;
-        return expanded().send_heartbeat_if_older(since, now);
+        return expanded().send_heartbeat_if_older(node, since, now);
     } catch (const std::bad_alloc&) {
         return false;
     }
@@ -132,20 +132,14 @@ class Tenure {
     struct Watch {
         bool is_held;
         bool refresh_is_late;    ///< The refresher may have overslept, as after a suspension.
-        bool refresh_is_sooner;  ///< The next refresh was moved forward, or a heartbeat is due.
+        bool refresh_is_sooner;  ///< The next refresh was moved forward.
         TimePoint again_at;      ///< See `watch_at`.
     };
-    /// Notices a loss. `new_server_at`: see `refresh_if_older`. `heartbeat_since`: see `send_heartbeat_if_older`; empty
-    /// if the client has no heartbeat.
-    [[nodiscard]] Watch watch(TimePoint now, TimePoint new_server_at,
-                              std::optional<TimePoint> heartbeat_since = std::nullopt) noexcept {
+    /// Notices a loss. `new_server_at`: see `refresh_if_older`.
+    [[nodiscard]] Watch watch(TimePoint now, TimePoint new_server_at) noexcept {
         const bool is_held = held(now);
         const bool is_late = wake_at() <= now;
-        bool is_sooner = refresh_if_older(new_server_at, now);
-        // Shortly before `max_hold`, no refresh is planned that a new server could bring forward.
-        if (heartbeat_since)
-            is_sooner |= send_heartbeat_if_older((std::max)(*heartbeat_since, new_server_at), now);
-        return {is_held, is_late, is_sooner, watch_at(now)};
+        return {is_held, is_late, refresh_if_older(new_server_at, now), watch_at(now)};
     }
 
     /// When to call `watch` next: at the last tick before the lease expires, and only then at the expiry itself.

@@ -4,61 +4,65 @@
 #include <kunci/engine/protocol/heartbeat_plan.hpp>
 #include <kunci/engine/protocol/timers.hpp>
 #include <kunci/engine/tasks/timer_queue.hpp>
+#include <kunci/engine/tasks/transport/server_numbers.hpp>
 #include <kunci/engine/tasks/watched.hpp>
+#include <kunci/impl/traces.hpp>
 #include <kunci/time.hpp>
 
+#include <array>
 #include <atomic>
 #include <cstddef>
 #include <mutex>
-#include <optional>
+#include <string_view>
+#include <vector>
 
 namespace kunci::detail::tasks {
 
 /// Runs a `protocol::HeartbeatPlan` for the guards of a `LossTimer`, which knows all guards of a client. It sends
-/// nothing: it has a guard polled, and that asks its refresher for the heartbeat. Thread-safe.
+/// nothing: it has a guard polled, and that asks its refresher for the heartbeat.
 ///
 /// If memory runs out, a heartbeat is late. The regular refreshes do not depend on it.
 class Heartbeat {
   public:
     /// Both arguments must outlive this.
-    Heartbeat(TimerQueue<Watched>& guards, Transport& nodes) : guards_{guards}, nodes_{nodes} {}
-
-    // ---- for the guards ---------------------------------------------------------------------------------
-
-    /// Call after a guard has been added. It takes no mutex, because each short lock comes here.
-    void note_guard(TimePoint confirmed_at, Duration ttl) noexcept {
-        if (review_by(saturating_add(confirmed_at, protocol::heartbeat_interval(ttl)))) guards_.wake();
+    Heartbeat(TimerQueue<Watched>& guards, Transport& nodes) : guards_{guards}, nodes_{nodes} {
+        for (auto& each : next_note_at_) each = (TimePoint::min)();
     }
 
-    void note_refresh(const Watched& guard, TimePoint now) noexcept try {
-        const auto seen = describe(guard, now);
-        if (!seen) return;
+    // ---- thread-safe; the caller holds no tenure's mutex ------------------------------------------------
+
+    /// Call after a guard has been added. It takes no mutex, because each short lock comes here.
+    void note_guard(TimePoint acquired_at, Duration ttl) noexcept {
+        if (review_by(saturating_add(acquired_at, protocol::heartbeat_interval(ttl)))) guards_.wake();
+    }
+
+    /// Whether `note_refresh` is worth a call now.
+    [[nodiscard]] bool wants_note(NodeIndex node, TimePoint now) const noexcept {
+        return now >= next_note_at_[node].load();
+    }
+
+    /// See `protocol::HeartbeatPlan::note_refresh`.
+    void note_refresh(NodeIndex node, std::string_view key, TimePoint confirmed_before,
+                      TimePoint confirmed_at, TimePoint now) noexcept try {
+        next_note_at_[node] = now + protocol::HeartbeatPlan::pause_between_notes;
+        const std::size_t server = server_of(nodes_, node, key);
         const std::lock_guard lock{mutex_};
-        plan_.note_refresh(*seen);
+        plan_.note_refresh(server, confirmed_before, confirmed_at);
     } catch (...) {  // NOLINT(bugprone-empty-catch): see the class
     }
 
     /// See `protocol::HeartbeatPlan::note_missing`.
-    void note_missing(const Watched& guard, TimePoint confirmed_at, TimePoint new_server_at,
+    void note_missing(NodeIndex node, std::string_view key, TimePoint confirmed_at, TimePoint new_server_at,
                       TimePoint now) noexcept try {
-        const std::size_t shard = nodes_.shard_of(guard.key());
+        const std::size_t server = server_of(nodes_, node, key);
         std::unique_lock lock{mutex_};
-        if (!plan_.note_missing(shard, confirmed_at, new_server_at, now)) return;
+        if (!plan_.note_missing(server, confirmed_at, new_server_at, now)) return;
         lock.unlock();
         if (review_by((TimePoint::min)())) guards_.wake();
     } catch (...) {  // NOLINT(bugprone-empty-catch): see the class
     }
 
-    /// See `protocol::HeartbeatPlan::take_heartbeat`.
-    [[nodiscard]] TimePoint take(const Watched& guard, TimePoint now) noexcept try {
-        const std::size_t shard = nodes_.shard_of(guard.key());
-        const std::lock_guard lock{mutex_};
-        return plan_.take_heartbeat(&guard, shard, now);
-    } catch (...) {
-        return (TimePoint::min)();
-    }
-
-    // ---- for the loss timer -----------------------------------------------------------------------------
+    // ---- only for the task of the loss timer ------------------------------------------------------------
 
     [[nodiscard]] TimePoint review_at() const noexcept { return review_at_; }
 
@@ -67,30 +71,57 @@ class Heartbeat {
         // First, so that a guard which the review misses sets it again.
         review_at_ = (TimePoint::max)();
         const std::lock_guard lock{mutex_};
-        plan_.begin_review(nodes_.shards());
+        plan_.begin_review(count_servers(nodes_));
         guards_.rearrange([&](protocol::Timers<Watched>& timers) {
-            timers.for_each_while([&](const Watched& each) {
-                const auto seen = describe(each, now);
-                return !seen || plan_.consider(*seen);
+            timers.for_each_while([&](const Watched& guard) {
+                consider(guard, now);
+                return !plan_.has_seen_enough();
             });
-            const auto result = plan_.end_review(now, [&](const void* id) {
-                static_cast<void>(timers.bring_forward(*static_cast<const Watched*>(id)));
-            });
-            if (result.sweeps) plan_.note_end_of_sweep(timers.spread_from(now));
-            review_by(result.next_review_at);
+            const auto choose = [&](const protocol::HeartbeatPlan::Key& key) {
+                const auto* guard = static_cast<const Watched*>(key.guard);
+                order_for(key.server).chosen = guard;
+                static_cast<void>(timers.bring_forward(*guard));
+            };
+            const auto sweep = [&](std::size_t server) {
+                order_for(server).swept_at = now;
+                return timers.spread_from(now);
+            };
+            review_by(plan_.end_review(now, choose, sweep));
         });
     } catch (...) {
         review_by(saturating_add(now, protocol::pause_after_exception));
     }
 
+    /// Call when `guard` is polled. It sends `node` a heartbeat if its last request there is older than the result.
+    [[nodiscard]] TimePoint take_order(const Watched& guard, NodeIndex node, TimePoint now) noexcept try {
+        Order& order = order_for(server_of(nodes_, node, guard.key()));
+        if (order.chosen != &guard) return order.swept_at;
+        order.chosen = nullptr;
+        return now;
+    } catch (...) {
+        return (TimePoint::min)();
+    }
+
   private:
-    [[nodiscard]] std::optional<protocol::HeartbeatPlan::Guard> describe(const Watched& guard,
-                                                                         TimePoint now) const {
-        auto seen = guard.for_heartbeat(now);
-        if (!seen) return seen;
-        seen->id = &guard;
-        seen->shard = nodes_.shard_of(guard.key());
-        return seen;
+    /// What the reviews have decided for one server.
+    struct Order {
+        const Watched* chosen = nullptr;  // only compared, since that guard may be gone
+        TimePoint swept_at = (TimePoint::min)();
+    };
+
+    [[nodiscard]] Order& order_for(std::size_t server) {
+        if (server >= orders_.size()) orders_.resize(server + 1);
+        return orders_[server];
+    }
+
+    void consider(const Watched& guard, TimePoint now) {
+        for (NodeIndex node = 0; node < nodes_.nodes(); ++node) {
+            auto key = guard.key_for_heartbeat(node, now);
+            if (!key) return;
+            key->guard = &guard;
+            key->server = server_of(nodes_, node, guard.key());
+            plan_.consider(*key);
+        }
     }
 
     /// Returns true if that is sooner than planned.
@@ -104,8 +135,10 @@ class Heartbeat {
     TimerQueue<Watched>& guards_;
     Transport& nodes_;
     std::atomic<TimePoint> review_at_{(TimePoint::max)()};
-    std::mutex mutex_;  // taken before that of `guards_`
-    protocol::HeartbeatPlan plan_;
+    std::array<std::atomic<TimePoint>, NodeSet::capacity> next_note_at_;  // by node
+    std::vector<Order> orders_;                                           // by server
+    std::mutex mutex_;              // taken before that of `guards_`, and that before those of the tenures
+    protocol::HeartbeatPlan plan_;  // guarded by mutex_
 };
 
 }  // namespace kunci::detail::tasks

@@ -21,6 +21,7 @@
 #include <kunci/impl/traces.hpp>
 #include <kunci/time.hpp>
 
+#include <algorithm>
 #include <atomic>
 #include <cstdint>
 #include <memory>
@@ -138,10 +139,14 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
             locked->compact();
         }
         Heartbeat* heartbeat = client.loss_timer().heartbeat();
-        if (heartbeat == nullptr || certain_after == certain_before) return;
-        if (certain_after > certain_before) return heartbeat->note_refresh(*this, now);
-        heartbeat->note_missing(*this, grant().confirmed_at(certain_before), client.nodes->new_server_at(),
-                                now);
+        if (heartbeat == nullptr || certain_before == (TimePoint::min)()) return;
+        if (certain_after == (TimePoint::min)()) {
+            heartbeat->note_missing(node, key(), grant().confirmed_at(certain_before),
+                                    client.nodes->new_server_at(), now);
+        } else if (certain_after > certain_before && heartbeat->wants_note(node, now)) {
+            heartbeat->note_refresh(node, key(), grant().confirmed_at(certain_before),
+                                    grant().confirmed_at(certain_after), now);
+        }
     }
 
     /// Says why the last refresh of a lost tenure has failed. Empty if it has not.
@@ -167,13 +172,12 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
     }
 
     std::optional<TimePoint> poll(TimePoint now) final {
-        const TimePoint new_server_at = client().nodes->new_server_at();
-        Heartbeat* heartbeat = client().loss_timer().heartbeat();
-        const auto heartbeat_since =
-            heartbeat != nullptr ? std::optional{heartbeat->take(*this, now)} : std::nullopt;
-        if (const auto watch = tenure()->watch(now, new_server_at, heartbeat_since); watch.is_held) {
+        Client& client = this->client();
+        const TimePoint new_server_at = client.nodes->new_server_at();
+        if (const auto watch = tenure()->watch(now, new_server_at); watch.is_held) {
+            const bool has_heartbeat = plan_heartbeats(client, new_server_at, now);
             if (watch.refresh_is_late) refresher().wake();
-            if (watch.refresh_is_sooner) refresher().poll_now(*this);
+            if (watch.refresh_is_sooner || has_heartbeat) refresher().poll_now(*this);
             return watch.again_at;
         }
         queue_loss();
@@ -181,10 +185,27 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
         return std::nullopt;
     }
 
-    std::optional<protocol::HeartbeatPlan::Guard> for_heartbeat(TimePoint now) const final {
-        const TimePoint end = held_until_.load(std::memory_order_acquire);
-        if (end <= now || now >= grant().refresh_until) return std::nullopt;
-        return {{.ttl = grant().ttl, .acquired_at = acquired_at_, .confirmed_at = grant().confirmed_at(end)}};
+    /// Returns whether any is due now. A new server gets one if no refresh is planned, as shortly before `max_hold`.
+    [[nodiscard]] bool plan_heartbeats(Client& client, TimePoint new_server_at, TimePoint now) {
+        Heartbeat* heartbeat = client.loss_timer().heartbeat();
+        if (heartbeat == nullptr) return false;
+        bool any = false;
+        for (protocol::NodeIndex node = 0; node < client.nodes->nodes(); ++node) {
+            const TimePoint since = (std::max)(heartbeat->take_order(*this, node, now), new_server_at);
+            if (since != (TimePoint::min)()) any |= tenure()->send_heartbeat_if_older(node, since, now);
+        }
+        return any;
+    }
+
+    std::optional<protocol::HeartbeatPlan::Key> key_for_heartbeat(protocol::NodeIndex node,
+                                                                  TimePoint now) const final {
+        const Locked locked = tenure();
+        if (locked->held_until() <= now || now >= grant().refresh_until) return std::nullopt;
+        const TimePoint end = locked->certain_until(node);
+        const bool is_lacking = end == (TimePoint::min)();
+        return {{.ttl = grant().ttl,
+                 .confirmed_at = is_lacking ? acquired_at_ : grant().confirmed_at(end),
+                 .is_lacking = is_lacking}};
     }
 
     /// The heartbeat of this guard may have come too late to tell the others.
@@ -192,7 +213,8 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
         Heartbeat* heartbeat = client.loss_timer().heartbeat();
         if (heartbeat == nullptr || tenure()->was_lost()) return;
         const TimePoint now = client.clock.now();
-        heartbeat->note_missing(*this, now, client.nodes->new_server_at(), now);
+        for (protocol::NodeIndex node = 0; node < client.nodes->nodes(); ++node)
+            heartbeat->note_missing(node, key(), now, client.nodes->new_server_at(), now);
     }
 
     std::optional<protocol::Request> next_refresh(TimePoint now, NodeSet busy, std::uint64_t id) final {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <kunci/engine/protocol/heartbeat_plan.hpp>
+#include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/timers.hpp>
 #include <kunci/time.hpp>
 
@@ -20,12 +21,12 @@ class Watched : public protocol::Timers<Watched>::Entry {
     /// poll, or nothing to end the watch.
     [[nodiscard]] virtual std::optional<TimePoint> poll(TimePoint now) = 0;
 
-    // These take no mutex.
-
+    /// Takes no mutex.
     [[nodiscard]] virtual std::string_view key() const { return {}; }
-    /// Returns the times of the lease, without its id and shard. Empty if it may get no heartbeat at `now`.
-    [[nodiscard]] virtual std::optional<protocol::HeartbeatPlan::Guard> for_heartbeat(
-        TimePoint /*now*/) const {
+
+    /// Describes the key on `node`, without its guard and server. Empty if the lease may get no heartbeat at `now`.
+    [[nodiscard]] virtual std::optional<protocol::HeartbeatPlan::Key> key_for_heartbeat(
+        protocol::NodeIndex /*node*/, TimePoint /*now*/) const {
         return std::nullopt;
     }
 

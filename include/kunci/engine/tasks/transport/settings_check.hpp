@@ -6,6 +6,7 @@
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/engine/protocol/server_settings.hpp>
 #include <kunci/engine/tasks/notify.hpp>
+#include <kunci/engine/tasks/transport/server_numbers.hpp>
 #include <kunci/observer.hpp>
 #include <kunci/time.hpp>
 
@@ -29,8 +30,8 @@ class SettingsCheck {
     /// Returns the number of the server of `refresh` if the caller must send it the question first.
     [[nodiscard]] std::optional<std::size_t> begin_asking(const protocol::Request& refresh,
                                                           TimePoint new_server_at) {
-        const std::size_t server =
-            nodes_.nodes() > 1 ? refresh.node : nodes_.shard_of(refresh.command.routing_key());
+        if (new_server_at < all_known_at_.load()) return std::nullopt;
+        const std::size_t server = server_of(nodes_, refresh.node, refresh.command.routing_key());
         const std::lock_guard lock{mutex_};
         return settings_.begin_asking(server, new_server_at) ? std::optional{server} : std::nullopt;
     }
@@ -38,9 +39,11 @@ class SettingsCheck {
     void note_answer(protocol::NodeIndex node, std::size_t server, const Outcome& outcome, TimePoint now) {
         const Duration delay = nodes_.failover_delay();
         const std::string address = nodes_.address(node);
+        const std::size_t servers = count_servers(nodes_);
         change([&] {
             settings_.note_failover_delay(delay);
             settings_.note_answer(server, address, outcome, now);
+            all_known_at_ = settings_.all_known_at(servers);
         });
     }
 
@@ -78,7 +81,8 @@ class SettingsCheck {
     }
 
     Transport& nodes_;
-    // These two spare each refresh and each event the mutex.
+    // These three spare each refresh and each event the mutex.
+    std::atomic<TimePoint> all_known_at_{(TimePoint::min)()};
     std::atomic<Duration> least_ttl_without_warning_{Duration::zero()};
     std::atomic<bool> may_have_warnings_{false};
     std::mutex mutex_;
