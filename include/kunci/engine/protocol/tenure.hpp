@@ -105,7 +105,7 @@ class Tenure {
 
     /// Like `Lease::refresh_if_older`. For a server that may have changed at `since`.
     bool refresh_if_older(TimePoint since, TimePoint now) noexcept {
-        if (!is_held()) return false;
+        if (!is_held() || since == (TimePoint::min)()) return false;
         if (lease_) return lease_->refresh_if_older(since, now);
         const bool is_planned = compact_.refresh_at > now && compact_.refresh_at != (TimePoint::max)();
         if (!is_planned || grant_.confirmed_at(certain_until()) >= since) return false;

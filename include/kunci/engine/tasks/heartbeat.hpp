@@ -1,5 +1,6 @@
 #pragma once
 
+#include <kunci/detail/algo.hpp>
 #include <kunci/engine/interface/transport.hpp>
 #include <kunci/engine/protocol/heartbeat_plan.hpp>
 #include <kunci/engine/protocol/timers.hpp>
@@ -90,6 +91,13 @@ class Heartbeat {
         });
     } catch (...) {
         review_by(saturating_add(now, protocol::pause_after_exception));
+    }
+
+    /// If not, `take_order` has nothing for any guard.
+    [[nodiscard]] bool has_orders() const noexcept {
+        return algo::any_of(orders_, [](const Order& each) {
+            return each.chosen != nullptr || each.swept_at != (TimePoint::min)();
+        });
     }
 
     /// Call when `guard` is polled. It sends `node` a heartbeat if its last request there is older than the result.

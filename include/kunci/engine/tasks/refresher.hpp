@@ -47,7 +47,8 @@ class Refresher : public TimerQueue<protocol::Refreshable> {
     [[nodiscard]] std::optional<protocol::Request> next_request(TimePoint now) {
         std::optional<protocol::Request> request =
             held_back_ ? std::exchange(held_back_, std::nullopt) : queue_.next_request(now);
-        if (request && watched_ != nullptr) put_question_first(request);
+        if (request && watched_ != nullptr && watched_->new_server_at() >= all_known_at_) [[unlikely]]
+            put_question_first(request);
         return request;
     }
 
@@ -62,8 +63,9 @@ class Refresher : public TimerQueue<protocol::Refreshable> {
     [[nodiscard]] static bool is_question(std::uint64_t id) { return id >= first_question_id; }
 
     /// Replaces `refresh` by the question if its server must be asked. The refresh then follows at once.
-    void put_question_first(std::optional<protocol::Request>& refresh) noexcept try {
+    [[gnu::noinline]] void put_question_first(std::optional<protocol::Request>& refresh) noexcept try {
         SettingsCheck* settings = watched_->settings();
+        all_known_at_ = settings != nullptr ? settings->all_known_at() : (TimePoint::max)();
         if (settings == nullptr || watched_->refuses_scripts(refresh->node)) return;
         const auto server = settings->begin_asking(*refresh, watched_->new_server_at());
         if (!server) return;
@@ -78,6 +80,7 @@ class Refresher : public TimerQueue<protocol::Refreshable> {
     WatchedNodes* const watched_;
     protocol::RefreshQueue<TimerQueue> queue_;
     std::optional<protocol::Request> held_back_;
+    TimePoint all_known_at_ = (TimePoint::min)();  // an earlier `SettingsCheck::all_known_at()`
 };
 
 }  // namespace kunci::detail::tasks

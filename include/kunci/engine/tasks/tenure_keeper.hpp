@@ -188,7 +188,8 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
     /// Returns whether any is due now. A new server gets one if no refresh is planned, as shortly before `max_hold`.
     [[nodiscard]] bool plan_heartbeats(Client& client, TimePoint new_server_at, TimePoint now) {
         Heartbeat* heartbeat = client.loss_timer().heartbeat();
-        if (heartbeat == nullptr) return false;
+        if (heartbeat == nullptr || (new_server_at == (TimePoint::min)() && !heartbeat->has_orders()))
+            return false;
         bool any = false;
         for (protocol::NodeIndex node = 0; node < client.nodes->nodes(); ++node) {
             const TimePoint since = (std::max)(heartbeat->take_order(*this, node, now), new_server_at);

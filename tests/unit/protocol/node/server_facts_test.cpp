@@ -32,14 +32,14 @@ TEST_F(ServerFactsTest, learn_no_session_from_a_fault_an_error_or_an_unknown_ori
 }
 
 TEST_F(ServerFactsTest, report_the_first_session_of_one_of_several_nodes_that_was_down) {
-    EXPECT_FALSE(facts_.note(Fault::not_sent(Errc::unreachable, "Connection refused"), true));
+    facts_.note_fault(Fault::not_sent(Errc::unreachable, "Connection refused"));
     EXPECT_TRUE(is_news(1));
-    EXPECT_FALSE(facts_.note(Fault::not_sent(Errc::unreachable, "Connection refused"), true));
+    facts_.note_fault(Fault::not_sent(Errc::unreachable, "Connection refused"));
     EXPECT_FALSE(is_news(1));
 }
 
 TEST_F(ServerFactsTest, take_a_withdrawn_command_for_no_outage) {
-    EXPECT_FALSE(facts_.note(Fault::not_sent(Errc::not_sent_in_time, "not needed any more"), true));
+    facts_.note_fault(Fault::not_sent(Errc::not_sent_in_time, "not needed any more"));
     EXPECT_FALSE(is_news(1));
 }
 

@@ -40,15 +40,10 @@ class ServerFacts {
     }
 
     /// Records an outcome. Returns true for the first reply with a new origin: the node may now be another
-    /// server, which lacks our locks. `is_one_of_several`: locks are granted without this node. So it also lacks them at its
-    /// very first reply, if it was down until then.
-    [[nodiscard]] bool note(const Outcome& outcome, bool is_one_of_several = false) noexcept {
+    /// server, which lacks our locks.
+    [[nodiscard]] bool note(const Outcome& outcome) noexcept {
         if (detail::is_error(outcome)) [[unlikely]] {
             note_error(outcome.reply().text());
-            return false;
-        }
-        if (is_one_of_several && !outcome.has_reply()) [[unlikely]] {
-            note_fault(outcome.fault());
             return false;
         }
         const std::uint64_t origin = outcome.origin();
@@ -60,17 +55,19 @@ class ServerFacts {
         return true;
     }
 
+    /// For a node of a Redlock. Locks are granted without it, so if it is down from the start, even its first reply counts
+    /// as that of a new server.
+    void note_fault(const Fault& fault) noexcept {
+        const bool was_withdrawn = fault.code == Errc::not_sent_in_time || fault.code == Errc::cancelled;
+        std::uint64_t none = 0;
+        if (!was_withdrawn) origin_.compare_exchange_strong(none, origin_of_outage);
+    }
+
   private:
     static constexpr std::uint64_t origin_of_outage = ~std::uint64_t{0};  // differs from that of any reply
 
     [[nodiscard]] static bool is_text(const Command& command) noexcept {
         return command.body().starts_with("$4\r\nEVAL");
-    }
-
-    [[gnu::cold]] void note_fault(const Fault& fault) noexcept {
-        const bool was_withdrawn = fault.code == Errc::not_sent_in_time || fault.code == Errc::cancelled;
-        std::uint64_t none = 0;
-        if (!was_withdrawn) origin_.compare_exchange_strong(none, origin_of_outage);
     }
 
     /// If EVAL is refused too, the ACL may have changed. EVALSHA then gets another try.

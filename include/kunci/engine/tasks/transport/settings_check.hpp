@@ -30,11 +30,13 @@ class SettingsCheck {
     /// Returns the number of the server of `refresh` if the caller must send it the question first.
     [[nodiscard]] std::optional<std::size_t> begin_asking(const protocol::Request& refresh,
                                                           TimePoint new_server_at) {
-        if (new_server_at < all_known_at_.load()) return std::nullopt;
         const std::size_t server = server_of(nodes_, refresh.node, refresh.command.routing_key());
         const std::lock_guard lock{mutex_};
         return settings_.begin_asking(server, new_server_at) ? std::optional{server} : std::nullopt;
     }
+
+    /// See `protocol::ServerSettings::all_known_at`.
+    [[nodiscard]] TimePoint all_known_at() const noexcept { return all_known_at_; }
 
     void note_answer(protocol::NodeIndex node, std::size_t server, const Outcome& outcome, TimePoint now) {
         const Duration delay = nodes_.failover_delay();

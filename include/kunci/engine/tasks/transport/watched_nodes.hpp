@@ -151,13 +151,14 @@ class WatchedNodes final : public Transport {
     }
 
     void note(protocol::NodeIndex node, const Outcome& outcome) noexcept {
-        if (known_[node].note(outcome, nodes() > 1)) note_new_server();
-        if (events_) note_event(node, outcome);
+        if (known_[node].note(outcome)) note_new_server();
+        if (nodes() > 1) note_one_of_several(node, outcome);
     }
 
-    [[gnu::noinline]] void note_event(protocol::NodeIndex node, const Outcome& outcome) noexcept {
+    [[gnu::noinline]] void note_one_of_several(protocol::NodeIndex node, const Outcome& outcome) noexcept {
+        if (!outcome.has_reply()) known_[node].note_fault(outcome.fault());
         try {
-            events_->get().note(node, outcome, clock_.now());
+            if (events_) events_->get().note(node, outcome, clock_.now());
         } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch)
                                            // Out of memory: the next outcome will show the same.
         }
