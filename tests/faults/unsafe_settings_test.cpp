@@ -86,6 +86,7 @@ TEST_F(UnsafeSettings, are_found_on_any_master_of_a_cluster) {
     hold(locks, cluster.key_of_second());
     ASSERT_EQ(observer_.count(Kind::unsafe_setting), 1U);
     EXPECT_TRUE(mentions(details_of(Kind::unsafe_setting)[0], "allkeys-lfu"));
+    EXPECT_TRUE(mentions(details_of(Kind::unsafe_setting)[0], "lock:" + cluster.key_of_second()));
 }
 
 TEST_F(UnsafeSettings, include_sentinels_that_wait_too_long_for_the_ttl) {

@@ -25,7 +25,7 @@ mutant(refresh_that_shortens "a refresh never shortens the key" ORACLE containme
 change(${twins} "left < ttl || set_back" "MUTANT || ORIGINAL")
 
 mutant(refusal_that_is_ignored "'not mine' is a loss at once" ORACLE failover_notice WITHIN 100 WORLD --failovers)
-change(${lease} "if (node.exchange.verb() == Verb::refresh) node.key.note_refresh(node.exchange.verdict());"
+change(${lease} "if (node.exchange.verb() == Verb::refresh) note_refresh(node, now);"
     "if (!MUTANT) ORIGINAL")
 
 # The timer does nothing, and the refresher learns of the end of the lease from its next outcome.

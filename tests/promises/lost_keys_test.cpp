@@ -91,6 +91,16 @@ TEST_P(LostMinority, is_restored_at_once_on_one_server_after_the_other) {
     for (const Guard& each : guards) EXPECT_TRUE(each.held());
 }
 
+TEST_P(LostMinority, is_told_as_a_loss_if_the_guard_had_only_a_bare_quorum) {
+    Client locks = client();
+    servers_[0].server.command({"SET", "lock:k", "stranger"});
+    const Guard guard = locks.lock("k", {.wait_timeout = 10s});
+    StopTime told{guard.stop_token()};
+    // From now on a rival could have had these two. To claim the first one again must not hide that.
+    for (const std::size_t i : {1U, 0U}) servers_[i].server.command({"DEL", "lock:k"});
+    EXPECT_TRUE(told.await());
+}
+
 TEST_P(LostMinority, gets_all_keys_soon_if_it_was_down_from_the_start) {
     servers_[0].server.kill();
     Client locks = new_client();

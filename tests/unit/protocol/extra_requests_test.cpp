@@ -49,6 +49,12 @@ TEST_F(LeaseHeartbeat, extends_the_lease_silently_and_leaves_the_schedule_alone)
     EXPECT_NE(s_.answer(s_.request(), extended()), nullptr);
 }
 
+TEST_F(LeaseHeartbeat, is_the_regular_refresh_if_that_is_about_due) {
+    s_.now = regular_at_ - 1ms;
+    EXPECT_NE(s_.answer(heartbeat(), extended()), nullptr);
+    EXPECT_GE(s_.lease.wake_at(), s_.now + 9s);
+}
+
 TEST_F(LeaseHeartbeat, that_fails_changes_nothing) {
     EXPECT_EQ(s_.answer(heartbeat(), LeaseScript::unreachable()), nullptr);
     EXPECT_EQ(s_.lease.wake_at(), regular_at_);
@@ -118,7 +124,53 @@ TEST_F(EarlyClaim, goes_to_a_node_whose_reply_was_not_awaited) {
     EXPECT_EQ(claim.node, 2U);
     EXPECT_EQ(s_.answer(claim, LeaseScript::claimed()), nullptr) << "it is no news";
     EXPECT_GT(s_.lease.certain_until(2), s_.now);
-    EXPECT_GT(s_.lease.wake_at(), granted_at_ + 8s);
+    const std::vector<Request> confirmations = s_.requests();
+    ASSERT_EQ(confirmations.size(), 2U);
+    for (const Request& each : confirmations) EXPECT_EQ(s_.answer(each, extended()), nullptr);
+    EXPECT_EQ(s_.lease.wake_at(), granted_at_ + 1500ms)
+        << "the observer hears of that node when it always did";
+}
+
+TEST_F(EarlyClaim, needs_no_confirmation_if_the_acquire_has_made_the_key) {
+    static_cast<void>(acquire_bare_quorum());
+    s_.lease.forget_requests();
+    s_.answer(next(), Reply::array({Reply::integer(1), Reply::integer(29'950)}));
+    EXPECT_TRUE(s_.idle());
+    ASSERT_TRUE(s_.lease.send_heartbeat_if_older(0, s_.now, s_.now));
+    s_.answer(s_.request(), missing());
+    EXPECT_EQ(s_.lease.phase(), LeasePhase::held);
+}
+
+TEST_F(EarlyClaim, does_not_hide_that_the_quorum_had_gone_before_it) {
+    s_.answer(acquire_bare_quorum(), LeaseScript::taken());
+    s_.answer(next(), LeaseScript::claimed());
+    const std::vector<Request> confirmations = s_.requests();
+    ASSERT_EQ(confirmations.size(), 2U);
+    s_.answer(confirmations[0], extended());
+    s_.answer(confirmations[1], missing());
+    EXPECT_EQ(s_.lease.phase(), LeasePhase::lost) << "a rival may have had the last two nodes meanwhile";
+    s_.lease.release(s_.now, s_.now + 1s, false);
+    for (const Request& each : s_.requests()) s_.answer(each, LeaseScript::integer(each.node == 1 ? 0 : 1));
+    EXPECT_EQ(s_.lease.release_state(), LeaseRelease::not_ours);
+}
+
+TEST_F(EarlyClaim, counts_once_the_others_have_confirmed_after_it) {
+    s_.answer(acquire_bare_quorum(), LeaseScript::taken());
+    s_.answer(next(), LeaseScript::claimed());
+    for (const Request& each : s_.requests()) s_.answer(each, extended());
+    s_.now += 1ms;
+    ASSERT_TRUE(s_.lease.send_heartbeat_if_older(1, s_.now, s_.now));
+    s_.answer(s_.request(), missing());
+    EXPECT_EQ(s_.lease.phase(), LeasePhase::held);
+}
+
+TEST_F(EarlyClaim, does_not_back_off_among_the_failed_rounds_of_rivals) {
+    s_.answer(acquire_bare_quorum(), LeaseScript::taken());
+    s_.answer(next(), LeaseScript::claim_refused(1000, 100));
+    for (int rival = 101; rival < 400; ++rival) {
+        s_.answer(next(), LeaseScript::claim_refused(1000, rival));
+        ASSERT_LE(s_.lease.wake_at(), s_.now + 10ms);
+    }
 }
 
 TEST_F(EarlyClaim, goes_to_a_node_whose_request_was_withdrawn) {
@@ -176,7 +228,7 @@ TEST_F(EarlyClaim, restores_no_key_on_the_word_of_older_requests) {
 TEST(QuorumHeartbeat, draws_no_regular_refresh_forward) {
     LeaseScript s{{.nodes = 3}};
     s.acquire();
-    s.now = s.lease.wake_at() - 1ms;
+    s.now += 8900ms;
     ASSERT_TRUE(s.lease.send_heartbeat_if_older(0, s.now, s.now));
     EXPECT_EQ(s.requests().size(), 1U);
 }

@@ -5,7 +5,6 @@
 #include <chrono>
 #include <cstddef>
 #include <deque>
-#include <utility>
 #include <vector>
 
 namespace kunci::protocol::heartbeat_plan_test {
@@ -23,8 +22,6 @@ class HeartbeatPlanTest : public ::testing::Test {
         key.guard = &key;
         return key;
     }
-
-    void refresh(Key& key) { plan_.note_refresh(key.server, std::exchange(key.confirmed_at, now_), now_); }
 
     Chosen review(std::size_t servers = 1) {
         plan_.begin_review(servers);
@@ -86,7 +83,7 @@ TEST_F(HeartbeatPlanTest, takes_the_guards_in_turn_once_a_second) {
     for (std::size_t i = 0; i < 7; ++i) {
         ASSERT_EQ(review(), Chosen{&keys_[i % 3]});
         ASSERT_EQ(next_review_at_, now_ + 1s);
-        refresh(keys_[i % 3]);
+        keys_[i % 3].confirmed_at = now_;
         now_ += 999ms;
         ASSERT_EQ(review(), Chosen{});
         now_ += 1ms;
@@ -102,21 +99,14 @@ TEST_F(HeartbeatPlanTest, keeps_the_pace_of_the_shortest_ttl_but_asks_the_oldest
     EXPECT_EQ(review(), Chosen{&slow});
 }
 
-TEST_F(HeartbeatPlanTest, counts_the_refresh_of_an_old_key_as_a_heartbeat_but_not_that_of_a_young_one) {
-    Key& first = add();
-    Key& second = add();
-    now_ += 1s;
-    ASSERT_EQ(review(), Chosen{&first});
-    refresh(first);
-    now_ += 600ms;
-    refresh(second);
-    now_ += 100ms;
-    Key& young = add(1s);
-    now_ += 300ms;
-    refresh(young);
-    EXPECT_EQ(review(), Chosen{});
-    now_ += 600ms;
-    EXPECT_EQ(review(), Chosen{&first});
+TEST_F(HeartbeatPlanTest, takes_the_refreshes_of_a_short_ttl_for_no_heartbeat_of_the_others) {
+    const Key& usual = add();
+    Key& quick = add(2s);
+    for (int i = 0; i < 3; ++i) {
+        quick.confirmed_at = now_ + 700ms;
+        now_ += 1s;
+        EXPECT_EQ(review(), Chosen{&usual});
+    }
 }
 
 TEST_F(HeartbeatPlanTest, claims_a_lacking_key_only_if_the_server_has_no_other) {

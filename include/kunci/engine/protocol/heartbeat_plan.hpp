@@ -21,8 +21,8 @@ inline constexpr Duration shortest_heartbeat_interval = std::chrono::seconds{1};
 /// Decides which guards of a client get a heartbeat, and when. It uses no clock, thread or socket. Not thread-safe.
 ///
 /// A server that loses its data loses all keys that it had then. So one guard can test it for all, if its key is old
-/// enough. The heartbeat goes to the key that was confirmed longest ago: if any key has gone that way, that one has. A
-/// regular refresh of an old key does as well, so a client with many guards needs few heartbeats.
+/// enough. The heartbeat goes to the key that was confirmed longest ago: if any key has gone that way, that one has.
+/// Among many guards, that key's regular refresh is about due, and is sent in place of an extra one.
 ///
 /// When a key is missing, all guards of its server get a heartbeat. That is a **sweep**.
 ///
@@ -43,15 +43,6 @@ class HeartbeatPlan {
 
     /// A heartbeat may be this late. Otherwise each guard that is almost old enough for one could cost a review.
     static constexpr Duration shortest_review_pause = std::chrono::milliseconds{50};
-    /// `note_refresh` may be left out for this long after a call, because refreshes come in bursts.
-    static constexpr Duration pause_between_notes = std::chrono::milliseconds{20};
-
-    /// Call when a refresh has confirmed a key at `confirmed_at`, which was last confirmed at `confirmed_before`.
-    void note_refresh(std::size_t index, TimePoint confirmed_before, TimePoint confirmed_at) {
-        Server& server = server_at(index);
-        if (confirmed_before <= server.checked_at)
-            server.checked_at = (std::max)(server.checked_at, confirmed_at);
-    }
 
     /// Call when a key is missing that was last confirmed at `confirmed_at`. Returns true if a review is due now.
     ///
@@ -114,7 +105,7 @@ class HeartbeatPlan {
             const TimePoint may_sweep_at = saturating_add(server.swept_at, shortest_heartbeat_interval);
             if (server.wants_sweep && now >= may_sweep_at) {
                 server.sweep_ends_at = sweep(index);
-                server.swept_at = now;
+                server.swept_at = server.checked_at = now;
                 server.wants_sweep = false;
             }
             if (server.wants_sweep) next = (std::min)(next, may_sweep_at);
@@ -138,8 +129,7 @@ class HeartbeatPlan {
     };
 
     struct Server {
-        TimePoint checked_at =
-            (TimePoint::min)();  // a loss of all keys before then is known, or being asked for
+        TimePoint checked_at = (TimePoint::min)();  // of the last heartbeat or sweep
         TimePoint swept_at = (TimePoint::min)();
         TimePoint sweep_ends_at = (TimePoint::min)();
         bool wants_sweep = false;

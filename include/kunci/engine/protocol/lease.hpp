@@ -200,9 +200,12 @@ class Lease {
     }
 
     /// The same for one node, but with an extra request, which leaves the schedule alone. See `RefreshPlan`.
-    bool send_heartbeat_if_older(NodeIndex node, TimePoint since, TimePoint now) {
+    bool send_heartbeat_if_older(NodeIndex index, TimePoint since, TimePoint now) {
         if (phase_ != Phase::held || !refreshes_.allows_refresh(terms_, now)) return false;
-        const bool is_due = nodes_[node].ask_extra_if_older(since, now);
+        LeaseNode& node = nodes_[index];
+        const bool is_due = RefreshPlan::may_refresh_now(node, terms_, now)
+                                ? node.ask_now_if_older(since, now)
+                                : node.ask_extra_if_older(since, now);
         KUNCI_ASSERT(check_invariants());
         return is_due;
     }
@@ -533,6 +536,7 @@ class Lease {
                                        last_ && phase_ == Phase::acquiring && verb != Verb::probe};
         if (verb == Verb::release) node.key.give_up_certainty();
         if (verb != Verb::probe) node.key.note_sent();
+        if (phase_ == Phase::held && verb != Verb::refresh) node.count_claim();
         node.due.reset();
         last_id_ = id;
         node.exchange.begin(id, verb, now, request->deadline);
@@ -580,7 +584,7 @@ class Lease {
             fencing_.learn_time(node.exchange.verdict(), now);
             node.key.note_acquire(node.exchange.verdict());
         }
-        if (node.exchange.verb() == Verb::refresh) node.key.note_refresh(node.exchange.verdict());
+        if (node.exchange.verb() == Verb::refresh) note_refresh(node, now);
         if (node.exchange.verb() == Verb::release) release_.note_answer(node);
         vote().check_reply(node, nodes_, origin, now);
         if (may_need_steps() && fencing_steps_.go_on(node.exchange, terms_.validity(), now)) {
@@ -601,6 +605,13 @@ class Lease {
             return true;
         }
         return phase_ == Phase::held ? apply_while_held(node, now) : vote().is_news(node, phase_);
+    }
+
+    void note_refresh(LeaseNode& node, TimePoint now) {
+        const TimePoint certain_before = node.key.certain_until();
+        node.key.note_refresh(node.exchange.verdict());
+        if (phase_ == Phase::held && node.exchange.said(Verdict::Answer::no))
+            vote().note_missing(nodes_, certain_before, now);
     }
 
     /// In a Redlock, a node whose slot is being moved has no vote. The number of a group is drawn only with its key.

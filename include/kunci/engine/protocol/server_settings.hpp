@@ -44,11 +44,12 @@ class ServerSettings {
         return {refresh.node, id, Verb::probe, make, refresh.deadline, false};
     }
 
-    /// Returns true if the caller must ask `server` now. `new_server_at`: when a node may last have changed.
-    [[nodiscard]] bool begin_asking(std::size_t server, TimePoint new_server_at) {
+    /// Returns true if the caller must ask `server`, which has `key`, now. `new_server_at`: when a node may last have changed.
+    [[nodiscard]] bool begin_asking(std::size_t server, std::string_view key, TimePoint new_server_at) {
         if (server >= servers_.size()) servers_.resize(server + 1);
         Server& asked = servers_[server];
         if (asked.is_being_asked || (asked.known_at && *asked.known_at >= new_server_at)) return false;
+        asked.key = kunci::detail::printable(key);
         asked.is_being_asked = true;
         return true;
     }
@@ -74,14 +75,17 @@ class ServerSettings {
             if (outcome.fault().delivery != Fault::Delivery::not_sent) asked.known_at = (TimePoint::max)();
             return;
         }
-        asked.known_at = now;
         const Reply& reply = outcome.reply();
+        if (reply.is(Reply::Kind::error) && !detail::interpret_any_error(reply.text()).permanent)
+            return;  // as LOADING
+        asked.known_at = now;
         const bool evicts =
             reply.is(Reply::Kind::string) && !reply.text().empty() && reply.text() != "noeviction";
         asked.evicting_policy = evicts ? kunci::detail::printable(reply.text()) : std::string{};
         if (!evicts || std::exchange(has_warned_of_eviction_, true)) return;
         warnings_.push_back(
-            {asked.address, "the server may evict locks that are held: " + words_of_eviction(asked) +
+            {asked.address, "the server of " + asked.key +
+                                " may evict locks that are held: " + words_of_eviction(asked) +
                                 "; set it to noeviction, or keep locks on a server that is no cache"});
     }
 
@@ -98,23 +102,26 @@ class ServerSettings {
     void warn_of_failover(Duration ttl) {
         if (ttl >= least_ttl_without_warning()) return;
         KUNCI_ASSERT(!servers_.empty());
-        warnings_.push_back({servers_.front().address,
-                             "a failover may cost locks that are held: " + words_of_failover(ttl) +
-                                 "; lower that setting, or use a ttl of " + in_ms(least_ttl()) + " or more"});
+        warnings_.push_back(
+            {servers_.front().address, "a failover may cost locks that are held: " + words_of_failover(ttl) +
+                                           "; lower that setting, or use a ttl of " +
+                                           in_ms(3 * length_of_failover()) + " or more"});
         has_warned_of_failover_ = true;
     }
 
     /// Returns each warning once.
     [[nodiscard]] std::vector<Warning> take_warnings() { return std::exchange(warnings_, {}); }
 
-    /// Returns the setting that may have caused a loss, or "". `last`: the verdict on the last refresh.
-    [[nodiscard]] std::string likely_cause_of_loss(const Verdict& last, Duration ttl) const {
-        if (last.answer == Verdict::Answer::no) {
-            for (const Server& each : servers_) {
-                if (!each.evicting_policy.empty()) return "eviction, since " + words_of_eviction(each);
-            }
+    /// Returns the setting that may have caused a loss, or "". `server`: that of the lock; empty for all. `last`: the
+    /// verdict on the last refresh.
+    [[nodiscard]] std::string likely_cause_of_loss(std::optional<std::size_t> server, const Verdict& last,
+                                                   Duration ttl) const {
+        if (!last.is_definite()) return ttl < least_ttl() ? words_of_failover(ttl) : "";
+        for (std::size_t i = 0; i < servers_.size() && last.answer == Verdict::Answer::no; ++i) {
+            if (server.value_or(i) == i && !servers_[i].evicting_policy.empty())
+                return "eviction, since " + words_of_eviction(servers_[i]);
         }
-        return !last.is_definite() && ttl < least_ttl() ? words_of_failover(ttl) : "";
+        return {};
     }
 
   private:
@@ -122,14 +129,16 @@ class ServerSettings {
         std::optional<TimePoint> known_at;  // max: it is never asked again
         bool is_being_asked = false;
         std::string address;
+        std::string key;  // it tells the masters of a cluster apart, which have one address
         std::string evicting_policy;
     };
 
-    /// The master may die just before a refresh, which leaves two thirds of the ttl. The sentinels take about a second
-    /// to elect and promote.
+    /// The sentinels take up to 3 s to elect and promote. The guide advises a ttl of three times the result.
+    [[nodiscard]] Duration length_of_failover() const { return failover_delay_ + std::chrono::seconds{3}; }
+
+    /// The master may die just before a refresh, which leaves two thirds of the ttl.
     [[nodiscard]] Duration least_ttl() const {
-        if (failover_delay_ == Duration::zero()) return Duration::zero();
-        return (failover_delay_ + std::chrono::seconds{1}) / 2 * 3;
+        return failover_delay_ > Duration::zero() ? length_of_failover() / 2 * 3 : Duration::zero();
     }
 
     [[nodiscard]] static std::string in_ms(Duration time) {

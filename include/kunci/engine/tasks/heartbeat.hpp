@@ -7,10 +7,8 @@
 #include <kunci/engine/tasks/timer_queue.hpp>
 #include <kunci/engine/tasks/transport/server_numbers.hpp>
 #include <kunci/engine/tasks/watched.hpp>
-#include <kunci/impl/traces.hpp>
 #include <kunci/time.hpp>
 
-#include <array>
 #include <atomic>
 #include <cstddef>
 #include <mutex>
@@ -26,30 +24,13 @@ namespace kunci::detail::tasks {
 class Heartbeat {
   public:
     /// Both arguments must outlive this.
-    Heartbeat(TimerQueue<Watched>& guards, Transport& nodes) : guards_{guards}, nodes_{nodes} {
-        for (auto& each : next_note_at_) each = (TimePoint::min)();
-    }
+    Heartbeat(TimerQueue<Watched>& guards, Transport& nodes) : guards_{guards}, nodes_{nodes} {}
 
     // ---- thread-safe; the caller holds no tenure's mutex ------------------------------------------------
 
     /// Call after a guard has been added. It takes no mutex, because each short lock comes here.
     void note_guard(TimePoint acquired_at, Duration ttl) noexcept {
         if (review_by(saturating_add(acquired_at, protocol::heartbeat_interval(ttl)))) guards_.wake();
-    }
-
-    /// Whether `note_refresh` is worth a call now.
-    [[nodiscard]] bool wants_note(NodeIndex node, TimePoint now) const noexcept {
-        return now >= next_note_at_[node].load();
-    }
-
-    /// See `protocol::HeartbeatPlan::note_refresh`.
-    void note_refresh(NodeIndex node, std::string_view key, TimePoint confirmed_before,
-                      TimePoint confirmed_at, TimePoint now) noexcept try {
-        next_note_at_[node] = now + protocol::HeartbeatPlan::pause_between_notes;
-        const std::size_t server = server_of(nodes_, node, key);
-        const std::lock_guard lock{mutex_};
-        plan_.note_refresh(server, confirmed_before, confirmed_at);
-    } catch (...) {  // NOLINT(bugprone-empty-catch): see the class
     }
 
     /// See `protocol::HeartbeatPlan::note_missing`.
@@ -100,7 +81,8 @@ class Heartbeat {
         });
     }
 
-    /// Call when `guard` is polled. It sends `node` a heartbeat if its last request there is older than the result.
+    /// Call when `guard` is polled. It sends `node` a heartbeat if its last request there is older than the result. That
+    /// is `now` for a guard that was chosen, and for any other the start of the last sweep.
     [[nodiscard]] TimePoint take_order(const Watched& guard, NodeIndex node, TimePoint now) noexcept try {
         Order& order = order_for(server_of(nodes_, node, guard.key()));
         if (order.chosen != &guard) return order.swept_at;
@@ -143,8 +125,7 @@ class Heartbeat {
     TimerQueue<Watched>& guards_;
     Transport& nodes_;
     std::atomic<TimePoint> review_at_{(TimePoint::max)()};
-    std::array<std::atomic<TimePoint>, NodeSet::capacity> next_note_at_;  // by node
-    std::vector<Order> orders_;                                           // by server
+    std::vector<Order> orders_;     // by server
     std::mutex mutex_;              // taken before that of `guards_`, and that before those of the tenures
     protocol::HeartbeatPlan plan_;  // guarded by mutex_
 };

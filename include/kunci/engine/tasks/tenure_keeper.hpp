@@ -119,7 +119,7 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
                       TimePoint now) noexcept {
         Client& client = this->client();
         TimePoint certain_before;
-        TimePoint certain_after;
+        bool is_missing = false;
         {
             const Locked locked = tenure();
             certain_before = locked->certain_until(node);
@@ -133,30 +133,26 @@ class TenureKeeper : public Watched, public protocol::Refreshable {
                 }
             } catch (...) {  // NOLINT(bugprone-empty-catch): out of memory; a refresh or its event is missed
             }
-            certain_after = locked->certain_until(node);
+            is_missing =
+                certain_before != (TimePoint::min)() && locked->certain_until(node) == (TimePoint::min)();
             // The reply may have come from the old server.
             locked->refresh_if_older(client.nodes->new_server_at(), now);
             locked->compact();
         }
-        Heartbeat* heartbeat = client.loss_timer().heartbeat();
-        if (heartbeat == nullptr || certain_before == (TimePoint::min)()) return;
-        if (certain_after == (TimePoint::min)()) {
+        if (!is_missing) return;
+        if (Heartbeat* heartbeat = client.loss_timer().heartbeat())
             heartbeat->note_missing(node, key(), grant().confirmed_at(certain_before),
                                     client.nodes->new_server_at(), now);
-        } else if (certain_after > certain_before && heartbeat->wants_note(node, now)) {
-            heartbeat->note_refresh(node, key(), grant().confirmed_at(certain_before),
-                                    grant().confirmed_at(certain_after), now);
-        }
     }
 
     /// Says why the last refresh of a lost tenure has failed. Empty if it has not.
     [[nodiscard]] std::string describe_last_refresh(const Locked& locked) const {
         const protocol::Verdict* last = locked->verdict();
         if (last == nullptr) return {};
+        std::string words = protocol::words_of(*last, client().address_of());
         SettingsCheck* settings = client().nodes->settings();
-        return protocol::with_likely_cause(
-            protocol::words_of(*last, client().address_of()),
-            settings != nullptr ? settings->likely_cause_of_loss(*last, grant().ttl) : "");
+        if (settings == nullptr) return words;
+        return protocol::with_likely_cause(words, settings->likely_cause_of_loss(key(), *last, grant().ttl));
     }
 
   private:

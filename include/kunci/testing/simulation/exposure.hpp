@@ -37,7 +37,7 @@ class Exposure {
     /// Call after each event.
     void update(Duration now) {
         for (std::size_t i = 0; i < servers_.size(); ++i) look_at(servers_[i], states_[i], now);
-        if (!wiped_at_) return;
+        // Also before a wipe: a server that is down may have lost its data already.
         std::size_t settled = 0;
         for (std::size_t i = 0; i < servers_.size(); ++i) settled += now > settled_by(i) ? 1U : 0U;
         if (settled <= servers_.size() / 2) excuse(now);

@@ -53,10 +53,11 @@ class Network {
         Duration last_reply{0};
         Duration cut_until{0};
         bool refuses_subscriptions = false;
-        std::uint64_t session = 1;  // incremented when the link moves to another server
-        Duration troubled_at{0};    // when a fault last hit a command, or a delayed command arrives
-        Duration found_down_at{0};  // when a command last met a server that was down
-        bool has_heartbeat = true;  // see `ClientOptions::heartbeat`
+        std::uint64_t session = 1;    // incremented when the link moves to another server
+        Duration troubled_at{0};      // when a fault last hit a command, or a delayed command arrives
+        Duration found_down_at{0};    // when a command last met a server that was down
+        Duration copy_arrived_at{0};  // when a command was last executed for the second time
+        bool has_heartbeat = true;    // see `ClientOptions::heartbeat`
         // For failovers:
         std::optional<std::size_t> old_epoch = std::nullopt;  // set until the client leaves the old master
         std::optional<Duration> switched_at = std::nullopt;
@@ -297,8 +298,10 @@ class Network {
             const auto copy = std::make_shared<Message>(*message);
             copy->inbox = nullptr;
             copy->is_copy = true;
-            timeline_.plan(message->arrives + lateness(*message, Mishap::Kind::second_copy),
-                           [this, copy] { arrive(copy); });
+            timeline_.plan(message->arrives + lateness(*message, Mishap::Kind::second_copy), [this, copy] {
+                copy->link->copy_arrived_at = timeline_.now();
+                arrive(copy);
+            });
         }
     }
     [[nodiscard]] Duration lateness(const Message& message, Mishap::Kind kind) const {

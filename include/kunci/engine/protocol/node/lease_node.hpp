@@ -79,11 +79,17 @@ struct LeaseNode {
     ReleaseBackoff pace;
     bool had_it_last = false;  ///< The node certainly held our token when the release began.
     HandOver hand_over = HandOver::possible;
-    std::uint8_t early_claims = 0;  ///< How many have been planned in a row. See `RefreshPlan`.
-    // Set only by a `QuorumVote`:
-    bool in_trouble = false;             ///< The last refresh on this node failed.
-    std::uint64_t server = 0;            ///< `Outcome::origin()` of the last yes that counted; 0 if unknown.
-    std::optional<TimePoint> missed_at;  ///< The key was found missing, and the cause is not known yet.
+    // Only a Redlock needs the rest. For these, see `RefreshPlan`:
+    std::uint8_t early_claims = 0;  ///< How many have been planned in a row.
+    std::int64_t obstacle = 0;      ///< `Verdict::holder` of the last claim that was refused.
+    // For these, see `QuorumVote`:
+    bool in_trouble = false;              ///< The last refresh on this node failed.
+    std::uint8_t claims_since_grant = 0;  ///< How many were sent, up to 2.
+    std::uint64_t server = 0;             ///< `Outcome::origin()` of the last yes that counted; 0 if unknown.
+    std::optional<TimePoint> missed_at;   ///< The key was found missing, and the cause is not known yet.
+    TimePoint has_key_since = (TimePoint::min)();  ///< At the latest. `min()`: since the acquire.
+    /// Whether the key has come after the lock may have been lost. See `QuorumVote::note_missing`.
+    bool has_key_too_late = false;
 
     /// Forgets the last round. A refusal of the queue stays, or each round would ask for it again.
     void renew() {
@@ -110,6 +116,10 @@ struct LeaseNode {
         const bool is_older = due && *due > now && exchange.sent_at() < since;
         if (is_older) due = now;
         return is_older;
+    }
+
+    void count_claim() {
+        if (claims_since_grant < 2) ++claims_since_grant;
     }
 
     /// Makes an extra request due at `at`, and keeps the time of the regular one.

@@ -24,8 +24,9 @@ namespace kunci::protocol {
 /// Between these regular requests, a node may get extra ones. They leave the schedule alone, and the observer does not
 /// hear of them, unless they find that the key has gone or is back:
 /// - A **heartbeat** is an extra refresh. See heartbeat_plan.hpp.
-/// - An **early claim** gives the key to a node of a Redlock that lacks it. A rival's failed round may be in the way for
-///   a moment, so a refused one is repeated with a pause that doubles, until the regular retry is due.
+/// - An **early claim** gives the key to a node of a Redlock that lacks it. A refused one is repeated with a pause that
+///   doubles, until the regular retry is due. But if a different key is in the way each time, those are the failed rounds
+///   of rivals. Only frequent claims get in between them.
 class RefreshPlan {
   public:
     explicit RefreshPlan(std::uint64_t seed) : jitter_{seed} {}
@@ -55,15 +56,27 @@ class RefreshPlan {
         const int early_claims = std::exchange(node.early_claims, 0);
         const Exchange& last = node.exchange;
         const bool has_gone = last.verb() == Verb::refresh && last.said(Verdict::Answer::no);
-        const bool has_come = last.is_acquire() && last.said(Verdict::Answer::yes);
-        if (!regular_due || has_gone || has_come) {
+        const bool is_granted = last.is_acquire() && last.said(Verdict::Answer::yes);
+        const bool is_regular = !regular_due || has_gone || (is_granted && node.in_trouble);
+        const bool is_late_vote = is_granted && node.claims_since_grant == 0;
+        if (is_regular || is_late_vote) {
             plan_regular(node, terms, now);
-            return !regular_due || has_gone || node.in_trouble;
+        } else {
+            node.due = if_allowed(*regular_due);
         }
-        node.due = if_allowed(*regular_due);
-        if (early_claims != 0 && was_skipped(node))
+        if (meets_another_obstacle(node)) {
+            plan_early_claim(node, terms, now + pause_among_rivals);
+        } else if (!is_regular && early_claims != 0 && was_skipped(node)) {
             plan_early_claim(node, terms, now + first_claim_pause * (1 << (early_claims - 1)), early_claims);
-        return false;
+        }
+        return is_regular;
+    }
+
+    /// Whether the node's regular refresh could be due by now, with other jitter. It can then serve as a heartbeat.
+    [[nodiscard]] static bool may_refresh_now(const LeaseNode& node, const LeaseTerms& terms, TimePoint now) {
+        const Duration interval = terms.refresh_interval();
+        return node.is_compact() && node.due &&
+               now >= node.key.certain_until() - terms.validity() + (interval - interval / 10);
     }
 
     /// Has the missing key of `node` created again at once.
@@ -94,6 +107,15 @@ class RefreshPlan {
   private:
     static constexpr int ticks_per_interval = 100;
     static constexpr int most_early_claims = 8;
+    static constexpr Duration pause_among_rivals = std::chrono::milliseconds{10};
+
+    /// Records the key that has refused the node's claim. Returns true if another one has refused the claim before.
+    [[nodiscard]] static bool meets_another_obstacle(LeaseNode& node) {
+        const Exchange& last = node.exchange;
+        const bool is_refused = last.is_acquire() && last.said(Verdict::Answer::no);
+        const std::int64_t before = std::exchange(node.obstacle, is_refused ? last.verdict().holder : 0);
+        return before != 0 && node.obstacle != 0 && before != node.obstacle;
+    }
 
     /// Whether the node lacks the key though it has not failed: it has refused, or the acquire has not waited for it.
     [[nodiscard]] static bool was_skipped(const LeaseNode& node) {

@@ -70,6 +70,8 @@ class Vote {
     /// Called after a reply that belongs to no try and no release, and that the `RefreshPlan` would report. Returns
     /// whether it is worth that.
     [[nodiscard]] virtual bool is_news(LeaseNode& /*node*/, LeasePhase /*phase*/) { return true; }
+    /// Called when a node has replied that it lacks the key, which was certain there until `certain_before`.
+    virtual void note_missing(LeaseNodes& /*nodes*/, TimePoint /*certain_before*/, TimePoint /*now*/) {}
     /// Called after each reply, if the lease is still held.
     virtual void heal(LeaseNode& /*node*/, LeaseNodes& /*nodes*/, RefreshPlan& /*refreshes*/,
                       const LeaseTerms& /*terms*/, TimePoint /*now*/) {}

@@ -177,17 +177,39 @@ class QuorumVote final : public Vote {
         return !known_trouble;
     }
 
+    /// The key may have gone right after its last confirmation. If the other nodes have had no quorum of our keys ever
+    /// since, a rival may have held the lock in between. The keys that have come later then prove nothing.
+    void note_missing(LeaseNodes& nodes, TimePoint certain_before, TimePoint now) override {
+        if (certain_before <= now) return;  // that key has not counted any more
+        const TimePoint confirmed_at = certain_before - validity_;
+        const auto counts = [now](const LeaseNode& node) { return node.key.certain_until() > now; };
+        const auto is_old = [&](const LeaseNode& node) {
+            return counts(node) && node.has_key_since <= confirmed_at;
+        };
+        if (algo::count_if(nodes, is_old) >= quorum_) return;
+        for (LeaseNode& node : nodes) {
+            if (!counts(node) || is_old(node)) continue;
+            node.key.give_up_certainty();
+            node.has_key_too_late = true;
+            node.exchange.overrule(came_too_late(node));
+        }
+    }
+
     /// Creates a missing key again. That keeps the number of votes from shrinking, and does not extend the lease by
     /// itself.
     ///
     /// Another owner of the token may have released the key on all nodes. So a quorum must first confirm that it still
     /// has the key, in reply to requests that are no older than the refused one.
+    ///
+    /// The others are asked again once the key is there. Until they confirm, `note_missing` would not count it.
     void heal(LeaseNode& node, LeaseNodes& nodes, RefreshPlan& refreshes, const LeaseTerms& terms,
               TimePoint now) override {
         if (node.exchange.verb() == Verb::refresh && node.exchange.said(Verdict::Answer::no))
             node.missed_at = node.exchange.sent_at();
+        if (has_made_key(node)) node.has_key_since = now;
         const TimePoint confirmed_at = valid_until(nodes) - validity_;  // by send time
         for (LeaseNode& each : nodes) {
+            if (refreshes.allows_refresh(terms, now)) confirm_after(each, nodes, now);
             if (!each.missed_at) continue;
             if (confirmed_at >= *each.missed_at) {
                 each.missed_at.reset();
@@ -232,6 +254,35 @@ class QuorumVote final : public Vote {
     [[nodiscard]] Duration fencing_tolerance() const override { return fencing_tolerance_of_quorum; }
 
   private:
+    /// Whether a claim after the grant may have made the key. If the first one finds it there, the acquire has made it.
+    [[nodiscard]] static bool has_made_key(const LeaseNode& node) {
+        const Exchange& last = node.exchange;
+        if (!last.is_acquire() || !last.said(Verdict::Answer::yes) || node.claims_since_grant == 0)
+            return false;
+        return node.claims_since_grant > 1 || !last.verdict().was_ours;
+    }
+
+    /// Asks the other nodes that have the key, unless they were asked since `node` has got it.
+    static void confirm_after(const LeaseNode& node, LeaseNodes& nodes, TimePoint now) {
+        for (LeaseNode& other : nodes) {
+            if (&other != &node && other.key.is(KeyRecord::KeyState::ours))
+                other.ask_extra_if_older(node.has_key_since, now);
+        }
+    }
+
+    [[nodiscard]] static Verdict came_too_late(const LeaseNode& node) noexcept {
+        Verdict verdict{.answer = Verdict::Answer::no,
+                        .code = Errc::lease_lost,
+                        .node = node.exchange.verdict().node,
+                        .in_reply = true};
+        try {
+            verdict.detail =
+                "it got the key only when another server may have lost it, so a rival may have come between";
+        } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): the error code is enough
+        }
+        return verdict;
+    }
+
     /// Another node may have the queue by now, and then says that others wait.
     [[nodiscard]] bool has_veto(const LeaseNodes& nodes) const {
         if (!queue_node_ || looks_past_queue_) return false;

@@ -91,9 +91,12 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
 /// silent node that certainly had our token counts as still having it. Its key blocks no other client once a
 /// quorum is free.
 [[nodiscard]] inline LeaseRelease count_releases(const LeaseNodes& nodes, std::size_t quorum) {
-    const auto released = [](const LeaseNode& node) { return node.key.is(KeyRecord::KeyState::released); };
+    const auto released = [](const LeaseNode& node) {
+        return node.key.is(KeyRecord::KeyState::released) && !node.has_key_too_late;
+    };
     const auto absent = [&](const LeaseNode& node) {
-        return !released(node) && node.answered() && node.lacked_the_key();
+        return !released(node) && node.answered() &&
+               (node.has_key_too_late ? node.exchange.is_definite() : node.lacked_the_key());
     };
     const auto silent = [&](const LeaseNode& node) {
         return node.had_it_last && !released(node) && !absent(node);

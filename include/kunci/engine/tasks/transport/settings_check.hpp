@@ -15,6 +15,7 @@
 #include <mutex>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace kunci::detail::tasks {
@@ -30,9 +31,10 @@ class SettingsCheck {
     /// Returns the number of the server of `refresh` if the caller must send it the question first.
     [[nodiscard]] std::optional<std::size_t> begin_asking(const protocol::Request& refresh,
                                                           TimePoint new_server_at) {
-        const std::size_t server = server_of(nodes_, refresh.node, refresh.command.routing_key());
+        const std::string_view key = refresh.command.routing_key();
+        const std::size_t server = server_of(nodes_, refresh.node, key);
         const std::lock_guard lock{mutex_};
-        return settings_.begin_asking(server, new_server_at) ? std::optional{server} : std::nullopt;
+        return settings_.begin_asking(server, key, new_server_at) ? std::optional{server} : std::nullopt;
     }
 
     /// See `protocol::ServerSettings::all_known_at`.
@@ -54,9 +56,11 @@ class SettingsCheck {
         if (ttl < least_ttl_without_warning_.load()) change([&] { settings_.warn_of_failover(ttl); });
     }
 
-    [[nodiscard]] std::string likely_cause_of_loss(const protocol::Verdict& last, Duration ttl) {
+    [[nodiscard]] std::string likely_cause_of_loss(std::string_view key, const protocol::Verdict& last,
+                                                   Duration ttl) {
+        const auto server = nodes_.nodes() == 1 ? std::optional{server_of(nodes_, 0, key)} : std::nullopt;
         const std::lock_guard lock{mutex_};
-        return settings_.likely_cause_of_loss(last, ttl);
+        return settings_.likely_cause_of_loss(server, last, ttl);
     }
 
     /// Notifies the observer of the warnings since the last call.
