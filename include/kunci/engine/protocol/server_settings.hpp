@@ -112,16 +112,13 @@ class ServerSettings {
     /// Returns each warning once.
     [[nodiscard]] std::vector<Warning> take_warnings() { return std::exchange(warnings_, {}); }
 
-    /// Returns the setting that may have caused a loss, or "". `server`: that of the lock; empty for all. `last`: the
-    /// verdict on the last refresh.
-    [[nodiscard]] std::string likely_cause_of_loss(std::optional<std::size_t> server, const Verdict& last,
+    /// Returns the setting of `server` that may have caused a loss, or "". `last`: the verdict on the last refresh.
+    [[nodiscard]] std::string likely_cause_of_loss(std::size_t server, const Verdict& last,
                                                    Duration ttl) const {
         if (!last.is_definite()) return ttl < least_ttl() ? words_of_failover(ttl) : "";
-        for (std::size_t i = 0; i < servers_.size() && last.answer == Verdict::Answer::no; ++i) {
-            if (server.value_or(i) == i && !servers_[i].evicting_policy.empty())
-                return "eviction, since " + words_of_eviction(servers_[i]);
-        }
-        return {};
+        const bool evicts = server < servers_.size() && !servers_[server].evicting_policy.empty();
+        if (!evicts || last.answer != Verdict::Answer::no) return {};
+        return "eviction, since " + words_of_eviction(servers_[server]);
     }
 
   private:

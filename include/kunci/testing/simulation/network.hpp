@@ -56,7 +56,7 @@ class Network {
         std::uint64_t session = 1;    // incremented when the link moves to another server
         Duration troubled_at{0};      // when a fault last hit a command, or a delayed command arrives
         Duration found_down_at{0};    // when a command last met a server that was down
-        Duration copy_arrived_at{0};  // when a command was last executed for the second time
+        Duration late_arrival_at{0};  // when a command last arrived late, or for the second time
         bool has_heartbeat = true;    // see `ClientOptions::heartbeat`
         // For failovers:
         std::optional<std::size_t> old_epoch = std::nullopt;  // set until the client leaves the old master
@@ -79,6 +79,7 @@ class Network {
         Duration arrives{0};
         bool arrives_ever = true;
         bool is_copy = false;
+        bool is_late = false;
         std::optional<Reply> reply = std::nullopt;
         std::uint64_t origin = 0;  // the reply's Outcome::origin()
         // The state of the link when the command was sent:
@@ -286,6 +287,7 @@ class Network {
         }
         if (befalls(Mishap::Kind::late_request, *message, world_.likelihoods.late_request)) {
             message->arrives = timeline_.now() + lateness(*message, Mishap::Kind::late_request);
+            message->is_late = true;
         } else {
             message->arrives =
                 (std::max)(timeline_.now() + link.delay + latency(*message, 0), link.last_arrival);
@@ -298,10 +300,8 @@ class Network {
             const auto copy = std::make_shared<Message>(*message);
             copy->inbox = nullptr;
             copy->is_copy = true;
-            timeline_.plan(message->arrives + lateness(*message, Mishap::Kind::second_copy), [this, copy] {
-                copy->link->copy_arrived_at = timeline_.now();
-                arrive(copy);
-            });
+            timeline_.plan(message->arrives + lateness(*message, Mishap::Kind::second_copy),
+                           [this, copy] { arrive(copy); });
         }
     }
     [[nodiscard]] Duration lateness(const Message& message, Mishap::Kind kind) const {
@@ -319,6 +319,7 @@ class Network {
             return;
         }
         if (timeline_.now() < link.cut_until) return;
+        if (message->is_copy || message->is_late) link.late_arrival_at = timeline_.now();
         const bool in_trouble =
             befalls(Mishap::Kind::server_error, *message, world_.likelihoods.server_error);
         AudienceOf audience{*this, server};

@@ -65,9 +65,9 @@ class Recovery {
                                       Duration ttl) const {
         const Network::Link& link = link_of(client, server);
         if (!link.server->is_up()) return (Duration::max)();
-        // The copy of a claim can bring back the very key that the heartbeat asks for.
+        // A claim that is late or doubled can bring back the very key that the heartbeat asks for.
         const Duration fault_at =
-            (std::max)({link.troubled_at, link.cut_until, link.found_down_at, link.copy_arrived_at});
+            (std::max)({link.troubled_at, link.cut_until, link.found_down_at, link.late_arrival_at});
         return (std::max)({since, link.machine->paused_until, timed_out_by(fault_at)}) +
                longest_silence(link, ttl) + few_round_trips();
     }

@@ -58,9 +58,13 @@ class SettingsCheck {
 
     [[nodiscard]] std::string likely_cause_of_loss(std::string_view key, const protocol::Verdict& last,
                                                    Duration ttl) {
-        const auto server = nodes_.nodes() == 1 ? std::optional{server_of(nodes_, 0, key)} : std::nullopt;
-        const std::lock_guard lock{mutex_};
-        return settings_.likely_cause_of_loss(server, last, ttl);
+        std::string cause;
+        for (NodeIndex node = 0; node < nodes_.nodes() && cause.empty(); ++node) {
+            const std::size_t server = server_of(nodes_, node, key);
+            const std::lock_guard lock{mutex_};
+            cause = settings_.likely_cause_of_loss(server, last, ttl);
+        }
+        return cause;
     }
 
     /// Notifies the observer of the warnings since the last call.
