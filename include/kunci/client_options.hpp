@@ -55,16 +55,16 @@ struct ClientOptions {
     /// about `ttl / 30`, or a second if that is longer, that its server has lost all keys: by a restart, FLUSHALL or
     /// eviction. Otherwise it learns that at its next refresh, up to `ttl / 3` later.
     ///
-    /// A heartbeat is an extra refresh of one guard. It costs each server at most one command a second, and only while a
+    /// A heartbeat is an extra refresh of one guard. It costs each server at most one command a second, while a
     /// guard is older than that. It is no event for the observer. It needs a `HeartbeatConnection`, such as
     /// `HiredisConnection`. Turn it off if you pay for each command.
     bool heartbeat = true;
 
-    /// How much longer than a lock the server keeps its last fencing token. That takes about 130 bytes for each name. It
-    /// may be from 0 to 100 years.
+    /// How much longer than a lock the server keeps its last fencing token. That takes about 130 bytes for each name.
+    /// It may be from 0 to 100 years.
     ///
-    /// After this time, the next token comes from the server's clock alone. It is too small if that clock was set back by
-    /// more than this time, or if a failover or a `Redlock` leads to a server whose clock lags by more.
+    /// After this time, the next token comes from the server's clock alone. It is too small if that clock was set back
+    /// by more than this time, or if a failover or a `Redlock` leads to a server whose clock lags by more.
     TimeSpan fencing_retention = std::chrono::hours{24};
 };
 

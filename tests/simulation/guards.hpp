@@ -15,9 +15,9 @@
 
 namespace kunci::test {
 
-/// Each client has several guards of different ages and TTLs, with short locks beside them, while servers lose all their
-/// keys. All guards of a client share one heartbeat, so it matters which of them gets it. The clients are rivals for
-/// some of the locks.
+/// Each client has several guards of different ages and TTLs, with short locks beside them, while servers lose all
+/// their keys. All guards of a client share one heartbeat, so it matters which of them gets it. The clients are rivals
+/// for some of the locks.
 ///
 /// The rules are those of the simulation, "wipe_notice" and "wipe_survival". The seed chooses the `Weather`.
 class Guards : Workload {

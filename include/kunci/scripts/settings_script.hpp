@@ -4,8 +4,9 @@
 
 namespace kunci::scripts {
 
-/// Reads the server's settings for eviction. A plain INFO would not do: a proxy may close the connection at it, and it has
-/// no key by which a cluster could find the master. It asks for the right first, to keep the server's ACL LOG clean.
+/// Reads the server's settings for eviction. A plain INFO would not do: a proxy may close the connection at it, and it
+/// has no key by which a cluster could find the master. It asks for the right first, to keep the server's ACL LOG
+/// clean.
 inline constexpr Script eviction_policy{
     R"lua(-- KEYS: a lock, which only leads to its server
 -- returns the maxmemory-policy if the server has a memory limit and tells it, else ''

@@ -213,7 +213,8 @@ class HiredisConnection {
     [[nodiscard]] KUNCI_INLINE std::size_t shard_of(std::string_view key) const;
     /// Returns how many masters of a cluster are known to have slots. Without a cluster it is 1.
     [[nodiscard]] KUNCI_INLINE std::size_t shards() const;
-    /// Returns the `down-after-milliseconds` of the sentinels. It is zero until they have told it, and without Sentinel.
+    /// Returns the `down-after-milliseconds` of the sentinels. It is zero until they have told it, and without
+    /// Sentinel.
     [[nodiscard]] KUNCI_INLINE Duration failover_delay() const;
 
   private:

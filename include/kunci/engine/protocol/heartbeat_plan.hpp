@@ -34,10 +34,10 @@ class HeartbeatPlan {
         const void* guard = nullptr;
         std::size_t server = 0;
         Duration ttl{0};
-        TimePoint
-            confirmed_at;  ///< When the last successful request for it was sent; without one, the time of the grant.
-        /// The guard of a Redlock may lack its key on a server. Its heartbeat is then a claim. That proves nothing about
-        /// the other keys, but finds out when the server is back.
+        /// When the last successful request for it was sent. Without one, the time of the grant.
+        TimePoint confirmed_at;
+        /// The guard of a Redlock may lack its key on a server. Its heartbeat is then a claim. That proves nothing
+        /// about the other keys, but finds out when the server is back.
         bool is_lacking = false;
     };
 

@@ -44,7 +44,8 @@ class ServerSettings {
         return {refresh.node, id, Verb::probe, make, refresh.deadline, false};
     }
 
-    /// Returns true if the caller must ask `server`, which has `key`, now. `new_server_at`: when a node may last have changed.
+    /// Returns true if the caller must ask `server`, which has `key`, now. `new_server_at`: when a node may last have
+    /// changed.
     [[nodiscard]] bool begin_asking(std::size_t server, std::string_view key, TimePoint new_server_at) {
         if (server >= servers_.size()) servers_.resize(server + 1);
         Server& asked = servers_[server];

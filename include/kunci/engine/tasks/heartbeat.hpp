@@ -81,8 +81,8 @@ class Heartbeat {
         });
     }
 
-    /// Call when `guard` is polled. It sends `node` a heartbeat if its last request there is older than the result. That
-    /// is `now` for a guard that was chosen, and for any other the start of the last sweep.
+    /// Call when `guard` is polled. It sends `node` a heartbeat if its last request there is older than the result.
+    /// That is `now` for a guard that was chosen, and for any other the start of the last sweep.
     [[nodiscard]] TimePoint take_order(const Watched& guard, NodeIndex node, TimePoint now) noexcept try {
         Order& order = order_for(server_of(nodes_, node, guard.key()));
         if (order.chosen != &guard) return order.swept_at;

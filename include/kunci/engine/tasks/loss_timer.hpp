@@ -20,7 +20,8 @@ namespace kunci::detail::tasks {
 /// The task that notices in time that a lease has ended. It knows every guard of a client that holds its lock.
 ///
 /// It sends no command and takes no mutex that is held during I/O, so nothing that hangs can delay it. A lease is
-/// polled at the time that its last poll has returned. A refresh does not touch the timer. It also times the `Heartbeat`.
+/// polled at the time that its last poll has returned. A refresh does not touch the timer. It also times the
+/// `Heartbeat`.
 class LossTimer final : public TimerQueue<Watched> {
   public:
     /// All arguments must outlive this. `with_heartbeat`: the nodes, or null if they get no heartbeat.

@@ -58,8 +58,8 @@ class Refresher : public TimerQueue<protocol::Refreshable> {
     }
 
   private:
-    // The id of a question is this plus the number of its server, which has one in flight at most. It lies above the ids
-    // of the queue, and below those of the wrappers.
+    // The id of a question is this plus the number of its server, which has one in flight at most. It lies above the
+    // ids of the queue, and below those of the wrappers.
     static constexpr std::uint64_t first_question_id = Transport::Calls::first_identity_id / 2;
     [[nodiscard]] static bool is_question(std::uint64_t id) { return id >= first_question_id; }
 

@@ -137,8 +137,8 @@ class Simulation {
         flushed.note_wipe();
         flushed.command({"FLUSHALL"});
     }
-    /// Stops `server` now, and starts it without its data after `outage`. Does nothing if it is down. The rules allow for
-    /// this loss as for that of `flush`.
+    /// Stops `server` now, and starts it without its data after `outage`. Does nothing if it is down. The rules allow
+    /// for this loss as for that of `flush`.
     void restart_empty(std::size_t server, TimeSpan outage) {
         SimulatedServer& stopped = servers_.at(server);
         if (!stopped.is_up()) return;

@@ -84,12 +84,11 @@ struct LeaseNode {
     std::int64_t obstacle = 0;      ///< `Verdict::holder` of the last claim that was refused.
     // For these, see `QuorumVote`:
     bool in_trouble = false;              ///< The last refresh on this node failed.
+    bool has_key_too_late = false;        ///< It has come when the lock may have been lost already.
     std::uint8_t claims_since_grant = 0;  ///< How many were sent, up to 2.
     std::uint64_t server = 0;             ///< `Outcome::origin()` of the last yes that counted; 0 if unknown.
     std::optional<TimePoint> missed_at;   ///< The key was found missing, and the cause is not known yet.
     TimePoint has_key_since = (TimePoint::min)();  ///< At the latest. `min()`: since the acquire.
-    /// Whether the key has come after the lock may have been lost. See `QuorumVote::note_missing`.
-    bool has_key_too_late = false;
 
     /// Forgets the last round. A refusal of the queue stays, or each round would ask for it again.
     void renew() {

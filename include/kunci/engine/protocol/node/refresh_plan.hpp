@@ -25,8 +25,8 @@ namespace kunci::protocol {
 /// hear of them, unless they find that the key has gone or is back:
 /// - A **heartbeat** is an extra refresh. See heartbeat_plan.hpp.
 /// - An **early claim** gives the key to a node of a Redlock that lacks it. A refused one is repeated with a pause that
-///   doubles, until the regular retry is due. But if a different key is in the way each time, those are the failed rounds
-///   of rivals. Only frequent claims get in between them.
+///   doubles, until the regular retry is due. But if a different key is in the way each time, those are the failed
+///   rounds of rivals. Only frequent claims get in between them.
 class RefreshPlan {
   public:
     explicit RefreshPlan(std::uint64_t seed) : jitter_{seed} {}

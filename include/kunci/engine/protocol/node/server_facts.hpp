@@ -55,8 +55,8 @@ class ServerFacts {
         return true;
     }
 
-    /// For a node of a Redlock. Locks are granted without it, so if it is down from the start, even its first reply counts
-    /// as that of a new server.
+    /// For a node of a Redlock. Locks are granted without it, so if it is down from the start, even its first reply
+    /// counts as that of a new server.
     void note_fault(const Fault& fault) noexcept {
         const bool was_withdrawn = fault.code == Errc::not_sent_in_time || fault.code == Errc::cancelled;
         std::uint64_t none = 0;
