@@ -39,6 +39,8 @@ inline thread_local Caller this_caller;
 /// A connection that writes down what it was asked to send, and what became of it.
 class RecordingConnection {
   public:
+    static constexpr bool allows_heartbeat = true;
+
     RecordingConnection(HiredisConnection connection, int process, int server, Log& log)
         : connection_{std::move(connection)}, process_{process}, server_{server}, log_{&log} {}
 
@@ -116,6 +118,7 @@ class RecordingConnection {
         if (command.name() == "SET") return Asked::set;
         if (command.name() == "DELEX" || command.name() == "DELIFEQ") return Asked::release;
         if (command.name() != "EVALSHA" && command.name() != "EVAL") return Asked::other;
+        if (place_of_token(command) >= command.size()) return Asked::other;  // the question of settings
         const auto is = [&](const scripts::Script& script) {
             return command[1] == script.sha1 || command[1] == script.text;
         };
