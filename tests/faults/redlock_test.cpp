@@ -174,8 +174,10 @@ TEST_P(RedlockOnFive, does_not_acquire_without_a_quorum_and_leaves_nothing) {
 TEST_P(RedlockOnFive, keeps_a_lock_while_a_minority_is_in_trouble_and_loses_it_in_time_with_a_majority) {
     for (const std::size_t how_many : {2U, 3U}) {
         auto guard = locks_.lock("k", {.ttl = 3s, .wait_timeout = 10s});
-        // A server that the acquire has missed gets the key with a refresh.
+        // A server that the acquire has missed is claimed soon. It counts once the others have confirmed the lock.
         ASSERT_TRUE(poll_until([&] { return servers_.count("lock:k") == 5; }, 10s));
+        const TimePoint end_of_later_refresh = within(3s);
+        ASSERT_TRUE(poll_until([&] { return guard.valid_until() > end_of_later_refresh; }, 10s));
         auto lasting = trouble(how_many);
         const TimePoint first_validity = guard.valid_until();
         if (how_many < 3 || GetParam().lets_refresh) {

@@ -125,6 +125,12 @@ class Stage : public ::testing::Test {
         if (!poll_until(reaches_all, in_the_end)) throw std::runtime_error("no connection to some server");
     }
 
+    /// A key that a Redlock's guard has just claimed counts once the other servers have confirmed the lock. That takes
+    /// a round trip, and shows nowhere.
+    void let_claims_count() const {
+        if (is_redlock()) let_pass(200ms + standstill.now());
+    }
+
     /// Whether a guard that has just been destroyed has given its lock back. Only a blocking guard waits for that, and
     /// only for a quorum.
     [[nodiscard]] bool is_given_back(const std::string& key = "k") const {

@@ -180,6 +180,7 @@ TEST_P(LastEvent, comes_when_the_client_ends_on_a_hung_server) {
 TEST_P(LastEvent, is_the_only_error_if_the_key_is_gone_and_there_is_none_while_a_quorum_has_it) {
     const Guard guard = locks_->lock("k", {.ttl = 3s, .wait_timeout = 10s});
     ASSERT_TRUE(servers_.all_get());
+    let_claims_count();
     servers_[0].server.command({"DEL", "lock:k"});
     ASSERT_TRUE(is_redlock() ? servers_.all_get() : ends());  // a refresh gives the key back to that server
     EXPECT_EQ(guard.held(), is_redlock());

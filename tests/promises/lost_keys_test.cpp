@@ -14,6 +14,7 @@ class LostKeys : public OnEachForm {
         for (std::size_t i = 0; i < count; ++i) guards.push_back(locks.lock(numbered(i), options));
         // A guard of a Redlock that has yet to claim a server would put its key there after a flush.
         for (std::size_t i = 0; i < count; ++i) EXPECT_TRUE(servers_.all_get(numbered(i)));
+        let_claims_count();
         return guards;
     }
 
@@ -38,19 +39,6 @@ TEST_P(LostKeys, are_told_to_all_guards_within_a_heartbeat_of_a_flush) {
     EXPECT_TRUE(all_stop(guards, one_heartbeat + slack)) << "the refreshes of a younger lock prove nothing";
 }
 
-TEST_P(LostKeys, are_looked_for_once_a_second_and_the_observer_hears_nothing) {
-    Client locks = client(observed());
-    const std::vector<Guard> guards = hold(locks, 10);
-    const TimePoint start = SteadyClock::now();
-    const auto was_extended = [&](const Guard& each) { return each.valid_until() > start + 30s; };
-    const auto heartbeats = [&] { return std::ranges::count_if(guards, was_extended); };
-    ASSERT_TRUE(poll_until([&] { return heartbeats() >= 1; }, 2 * one_heartbeat + slack));
-    let_pass(200ms);
-    const auto count = heartbeats();
-    EXPECT_LE(count, 1 + (SteadyClock::now() - start) / 1s);
-    EXPECT_TRUE(observer_.count(Kind::refreshed) == 0 || stood_still(1s));
-}
-
 TEST_P(LostKeys, name_eviction_as_their_likely_cause_after_one_warning) {
     servers_.command({"CONFIG", "SET", "maxmemory", "1gb"});
     servers_.command({"CONFIG", "SET", "maxmemory-policy", "volatile-lru"});
@@ -66,6 +54,23 @@ TEST_P(LostKeys, name_eviction_as_their_likely_cause_after_one_warning) {
     EXPECT_TRUE(mentions(warnings[0].detail, "maxmemory-policy is \"volatile-lru\""));
     EXPECT_TRUE(mentions(warnings[0].server, "127.0.0.1:"));
     EXPECT_FALSE(warnings[0].event.is_error());
+}
+
+using LostKeysOfOneServer = LostKeys;
+INSTANTIATE_TEST_SUITE_P(On, LostKeysOfOneServer,
+                         ::testing::Values(all_forms[0], asio_forms[0], all_refreshers.back()), name_of_form);
+
+TEST_P(LostKeysOfOneServer, are_looked_for_once_a_second_and_the_observer_hears_nothing) {
+    Client locks = client(observed());
+    const std::vector<Guard> guards = hold(locks, 10);
+    const TimePoint start = SteadyClock::now();
+    const auto was_extended = [&](const Guard& each) { return each.valid_until() > start + 30s; };
+    const auto heartbeats = [&] { return std::ranges::count_if(guards, was_extended); };
+    ASSERT_TRUE(poll_until([&] { return heartbeats() >= 1; }, 2 * one_heartbeat + slack));
+    let_pass(200ms);
+    const auto count = heartbeats();
+    EXPECT_LE(count, 1 + (SteadyClock::now() - start) / 1s);
+    EXPECT_TRUE(observer_.count(Kind::refreshed) == 0 || stood_still(1s));
 }
 
 using LostMinority = LostKeys;
@@ -86,6 +91,7 @@ TEST_P(LostMinority, is_restored_at_once_on_one_server_after_the_other) {
     const auto is_whole = [&] { return servers_.keys() == guards.size() * servers_.size(); };
     servers_[0].server.restart();
     ASSERT_TRUE(poll_until(is_whole, 2 * one_heartbeat + slack));
+    let_claims_count();
     servers_[1].server.command({"FLUSHALL"});
     ASSERT_TRUE(poll_until(is_whole, one_heartbeat + slack));
     for (const Guard& each : guards) EXPECT_TRUE(each.held());

@@ -68,6 +68,7 @@ TEST_P(Quorum, gives_its_key_back_to_servers_that_restart_empty_one_after_the_ot
     const std::string token{guard.token().token()};
     ASSERT_TRUE(servers_.all_get());
     for (const std::size_t i : {0U, 1U, 2U}) {
+        let_claims_count();
         servers_[i].server.restart();
         EXPECT_TRUE(servers_.all_get()) << i;
         EXPECT_TRUE(guard.held());
@@ -93,6 +94,7 @@ TEST_P(Quorum, refreshes_its_locks_at_once_when_one_server_is_new) {
     const Guard guard = locks.lock("k", {.ttl = 10min});
     servers_[2].server.resume();
     ASSERT_TRUE(servers_.all_get());
+    let_claims_count();
     const TimePoint before = guard.valid_until();
     servers_[2].server.kill();
     servers_[2].server.restart();
