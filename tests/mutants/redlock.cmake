@@ -22,7 +22,8 @@ mutant(second_vote_of_one_server "a server has one vote" ORACLE containment fenc
     WORLD --servers 3 --moving-names)
 change(${votes} "other.server == server" "(!MUTANT && ORIGINAL)")
 
-mutant(token_reused_after_release "each round has a new token" ORACLE containment WITHIN 10 WORLD --servers 3 --plain)
+mutant(token_reused_after_release "each round has a new token" ORACLE containment ghost WITHIN 10
+    WORLD --servers 3 --plain)
 change(${lease} "token_ = kunci::detail::SmallBytes<40>{token};" "if (!MUTANT) ORIGINAL")
 
 # The delay is the operator's job, or that of `min_uptime`. So this mutant changes the world.
