@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <deque>
@@ -24,7 +25,9 @@ class HeartbeatPlanTest : public ::testing::Test {
     }
 
     Chosen review(std::size_t servers = 1) {
-        plan_.begin_review(servers);
+        Duration shortest_ttl = Duration::max();
+        for (const Key& each : keys_) shortest_ttl = std::min(shortest_ttl, each.ttl);
+        plan_.begin_review(servers, shortest_ttl);
         for (considered_ = 0; considered_ < keys_.size() && !plan_.has_seen_enough(); ++considered_)
             plan_.consider(keys_[considered_]);
         Chosen chosen;
@@ -130,6 +133,21 @@ TEST_F(HeartbeatPlanTest, looks_at_few_of_very_many_keys_but_finds_the_only_one_
     now_ += 1s;
     EXPECT_EQ(review(1), Chosen{&keys_.front()});
     EXPECT_LT(considered_, 300U);
+}
+
+TEST_F(HeartbeatPlanTest, keeps_the_pace_of_a_guard_that_it_does_not_look_at) {
+    for (int i = 0; i < 1000; ++i) add(2min);
+    now_ += 4s;
+    review();
+    EXPECT_EQ(next_review_at_, now_ + 4s);
+    now_ = next_review_at_;
+    review();
+    EXPECT_EQ(next_review_at_, now_ + 4s) << "there is no such guard yet";
+    add();
+    now_ += 1s;
+    EXPECT_EQ(review(), Chosen{&keys_.front()});
+    EXPECT_LT(considered_, 300U);
+    EXPECT_EQ(next_review_at_, now_ + 1s);
 }
 
 TEST_F(HeartbeatPlanTest, sweeps_the_server_of_a_missing_key_once) {

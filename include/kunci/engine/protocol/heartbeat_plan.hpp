@@ -61,9 +61,10 @@ class HeartbeatPlan {
 
     // ---- a review: `begin_review`, `consider` for the keys, and `end_review` ----------------------------
 
-    /// `servers`: how many there are.
-    void begin_review(std::size_t servers) {
+    /// `servers`: how many there are. `shortest_ttl`: no guard has a shorter one.
+    void begin_review(std::size_t servers, Duration shortest_ttl) {
         for (Server& each : servers_) each.review = {};
+        shortest_interval_ = heartbeat_interval(shortest_ttl);
         considered_ = 0;
         undecided_servers_ = servers;
     }
@@ -95,6 +96,7 @@ class HeartbeatPlan {
         TimePoint next_review_at = (TimePoint::max)();
         for (std::size_t index = 0; index < servers_.size(); ++index) {
             Server& server = servers_[index];
+            if (has_seen_enough()) allow_for_unseen_keys(server);
             TimePoint next = server.review.due_at;
             if (next <= now) {
                 choose(server.review.oldest);
@@ -141,12 +143,22 @@ class HeartbeatPlan {
         return key.confirmed_at < other.confirmed_at;
     }
 
+    /// A review that has ended early may have missed the guard with the shortest ttl.
+    void allow_for_unseen_keys(Server& server) const {
+        Review& review = server.review;
+        if (!review.has_old_key) return;  // a server that has gone
+        review.interval = (std::min)(review.interval, shortest_interval_);
+        review.due_at = (std::min)(review.due_at, saturating_add(server.checked_at, shortest_interval_));
+    }
+
     [[nodiscard]] Server& server_at(std::size_t index) {
         if (index >= servers_.size()) servers_.resize(index + 1);
         return servers_[index];
     }
 
     std::vector<Server> servers_;
+    // Of the current review:
+    Duration shortest_interval_ = shortest_heartbeat_interval;
     std::size_t considered_ = 0;
     std::size_t undecided_servers_ = 0;  // those without an old key so far
 };
