@@ -221,6 +221,27 @@ TEST_P(RedlockOnFive, releases_what_it_can_reach_at_once_and_the_rest_later) {
     }
 }
 
+TEST(Redlock, keeps_a_lock_through_a_rolling_restart_in_which_one_server_is_slow_to_return) {
+    Servers<5> servers;
+    Quorum locks = servers.client();
+    const auto guard = locks.lock("k", {.wait_timeout = 10s});
+    // A claimed key counts once the others have confirmed the lock after it.
+    const auto counts_on = [&](std::size_t i) {
+        const auto has_key = [&] { return servers[i].server.command({"EXISTS", "lock:k"}).integer() == 1; };
+        if (!poll_until(has_key, 10s)) return false;
+        const TimePoint end_of_later_refresh = within(30s);
+        return poll_until([&] { return guard.valid_until() > end_of_later_refresh; }, 10s);
+    };
+    ASSERT_TRUE(poll_until([&] { return servers.count("lock:k") == 5; }, 10s));
+    ASSERT_TRUE(counts_on(0));
+    servers[0].server.kill();
+    for (const std::size_t i : {1U, 2U, 0U}) {
+        servers[i].server.restart();
+        ASSERT_TRUE(counts_on(i)) << i;
+    }
+    EXPECT_TRUE(guard.held());
+}
+
 // ---- what else is reported of such locks ----------------------------------------------------------------
 
 TEST(Redlock, refuses_servers_that_make_no_quorum) {

@@ -225,6 +225,59 @@ TEST_F(EarlyClaim, restores_no_key_on_the_word_of_older_requests) {
     EXPECT_EQ(s_.lease.phase(), LeasePhase::lost);
 }
 
+/// Of five nodes, the first answers nothing until a test says so.
+class RestoredKey : public ::testing::Test {
+  protected:
+    /// `node` is found without the key, and gets it back. Returns the requests that ask the others after that.
+    std::vector<Request> restore(NodeIndex node) {
+        find_missing(node);
+        confirm(s_.requests());
+        s_.now += 1ms;
+        s_.answer(s_.request(), LeaseScript::claimed());
+        return s_.requests();
+    }
+
+    void find_missing(NodeIndex node) {
+        s_.now += 1s;
+        EXPECT_TRUE(s_.lease.send_heartbeat_if_older(node, s_.now, s_.now));
+        s_.answer(s_.request(), missing());
+    }
+
+    void confirm(const std::vector<Request>& requests) {
+        for (const Request& each : requests)
+            s_.answer(each, each.node == 0 ? LeaseScript::unreachable() : extended());
+    }
+
+    LeaseScript s_{{.nodes = 5}};
+};
+
+TEST_F(RestoredKey, counts_like_an_old_one_once_a_quorum_has_confirmed_after_it) {
+    s_.acquire();
+    confirm(restore(1));
+    confirm(restore(2));
+    find_missing(0);
+    EXPECT_EQ(s_.lease.phase(), LeasePhase::held) << "three nodes have had the key at each moment";
+}
+
+TEST(LateKeys, do_not_vouch_for_each_other) {
+    LeaseScript s{{.nodes = 5}};
+    s.lease.begin(TimePoint::max(), false);
+    for (const Request& each : s.requests())
+        s.answer(each, each.node < 3 ? LeaseScript::ok() : LeaseScript::taken());
+    s.now = s.lease.wake_at();
+    for (const Request& claim : s.requests()) {
+        s.now += 1ms;
+        s.answer(claim, LeaseScript::claimed());
+    }
+    s.now += 1ms;
+    const std::vector<Request> confirmations = s.requests();
+    ASSERT_EQ(confirmations.size(), 5U);
+    for (const NodeIndex node : {1U, 2U, 3U}) s.answer(confirmations[node], extended());
+    s.answer(confirmations[0], missing());
+    EXPECT_EQ(s.lease.phase(), LeasePhase::lost) << "a rival may have had the first node and the last two";
+    EXPECT_EQ(s.lease.verdict().answer, Verdict::Answer::no) << "the last node's reply could change nothing";
+}
+
 TEST(QuorumHeartbeat, draws_no_regular_refresh_forward) {
     LeaseScript s{{.nodes = 3}};
     s.acquire();

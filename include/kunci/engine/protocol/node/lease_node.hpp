@@ -88,7 +88,8 @@ struct LeaseNode {
     std::uint8_t claims_since_grant = 0;  ///< How many were sent, up to 2.
     std::uint64_t server = 0;             ///< `Outcome::origin()` of the last yes that counted; 0 if unknown.
     std::optional<TimePoint> missed_at;   ///< The key was found missing, and the cause is not known yet.
-    TimePoint has_key_since = (TimePoint::min)();  ///< At the latest. `min()`: since the acquire.
+    /// At the latest. `min()`: the acquire has made the key, or a quorum has confirmed the lock since it came.
+    TimePoint has_key_since = (TimePoint::min)();
 
     /// Forgets the last round. A refusal of the queue stays, or each round would ask for it again.
     void renew() {

@@ -209,6 +209,8 @@ class QuorumVote final : public Vote {
         if (has_made_key(node)) node.has_key_since = now;
         const TimePoint confirmed_at = valid_until(nodes) - validity_;  // by send time
         for (LeaseNode& each : nodes) {
+            if (has_later_key(each) && is_unbroken_until(each.has_key_since, nodes))
+                each.has_key_since = (TimePoint::min)();
             if (refreshes.allows_refresh(terms, now)) confirm_after(each, nodes, now);
             if (!each.missed_at) continue;
             if (confirmed_at >= *each.missed_at) {
@@ -260,6 +262,19 @@ class QuorumVote final : public Vote {
         if (!last.is_acquire() || !last.said(Verdict::Answer::yes) || node.claims_since_grant == 0)
             return false;
         return node.claims_since_grant > 1 || !last.verdict().was_ours;
+    }
+
+    [[nodiscard]] static bool has_later_key(const LeaseNode& node) {
+        return node.has_key_since != (TimePoint::min)();
+    }
+
+    /// Whether a quorum has certainly had our keys from the grant until `time`. A key that has come by then hides no
+    /// rival, and so is as good as one of the acquire.
+    [[nodiscard]] bool is_unbroken_until(TimePoint time, const LeaseNodes& nodes) const {
+        const auto proves_it = [&](const LeaseNode& node) {
+            return !has_later_key(node) && node.key.certain_until() >= saturating_add(time, validity_);
+        };
+        return algo::count_if(nodes, proves_it) >= quorum_;
     }
 
     /// Asks the other nodes that have the key, unless they were asked since `node` has got it.

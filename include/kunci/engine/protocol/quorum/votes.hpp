@@ -169,8 +169,8 @@ namespace detail {
 [[nodiscard]] inline Verdict common_verdict(const LeaseNodes& nodes, std::size_t quorum) {
     std::vector<Verdict> all;
     for (const LeaseNode& node : nodes) {
-        all.push_back(node.exchange.in_flight() ? Verdict{.detail = "no answer yet"}
-                                                : node.exchange.verdict());
+        const bool is_open = node.exchange.in_flight() && !node.has_key_too_late;
+        all.push_back(is_open ? Verdict{.detail = "no answer yet"} : node.exchange.verdict());
         all.back().node = all.size() - 1;
     }
     const auto refused = [](const Verdict& each) { return each.answer == Verdict::Answer::no; };
