@@ -134,7 +134,8 @@ TEST_F(EarlyClaim, goes_to_a_node_whose_reply_was_not_awaited) {
 TEST_F(EarlyClaim, needs_no_confirmation_if_the_acquire_has_made_the_key) {
     static_cast<void>(acquire_bare_quorum());
     s_.lease.forget_requests();
-    s_.answer(next(), Reply::array({Reply::integer(1), Reply::integer(29'950)}));
+    s_.answer(next(), LeaseScript::no_script());
+    s_.answer(s_.request(), Reply::array({Reply::integer(1), Reply::integer(29'950)}));
     EXPECT_TRUE(s_.idle());
     ASSERT_TRUE(s_.lease.send_heartbeat_if_older(0, s_.now, s_.now));
     s_.answer(s_.request(), missing());

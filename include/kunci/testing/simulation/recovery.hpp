@@ -81,9 +81,9 @@ class Recovery {
     }
 
     /// Returns the time by which a guard that was granted at `since` must have claimed the servers that its acquire
-    /// has skipped.
+    /// has skipped, and have had the others confirm the lock after that.
     [[nodiscard]] Duration completed_by(Duration since) const {
-        return since + in_true_time(first_claim_pause) + few_round_trips();
+        return since + in_true_time(first_claim_pause) + 2 * few_round_trips();
     }
 
     /// Returns the time by which a guard must have repeated what a fault has kept from `server`. After an empty restart

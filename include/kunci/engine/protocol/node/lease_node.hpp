@@ -5,6 +5,7 @@
 #include <kunci/engine/protocol/node/key_record.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
 #include <kunci/error.hpp>
+#include <kunci/scripts/script.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -118,8 +119,10 @@ struct LeaseNode {
         return is_older;
     }
 
+    /// A claim that is sent again after NOSCRIPT counts once, since its first form has not run.
     void count_claim() {
-        if (claims_since_grant < 2) ++claims_since_grant;
+        const bool is_counted = claims_since_grant != 0 && exchange.form() == scripts::Form::text;
+        if (!is_counted && claims_since_grant < 2) ++claims_since_grant;
     }
 
     /// Makes an extra request due at `at`, and keeps the time of the regular one.
