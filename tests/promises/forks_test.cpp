@@ -89,6 +89,7 @@ TEST_P(ForkedChild, that_only_leaves_its_scope_sends_nothing_and_keeps_no_connec
     const LockOptions without_script{.ttl = lasting.ttl, .limit = 1};
     locks->acquire("probe", without_script);  // the first such lock of a client does send one
     ASSERT_TRUE(servers_.all_get("probe"));
+    let_claims_count();  // the parent sends scripts for that
     const std::size_t before = scripts();
     EXPECT_TRUE(runtime_->holds_in_child([&] {
         guard.reset();
