@@ -191,7 +191,9 @@ class QuorumVote final : public Vote {
             if (!counts(node) || is_old(node)) continue;
             node.key.give_up_certainty();
             node.has_key_too_late = true;
-            node.exchange.overrule(came_too_late(node));
+            annul_vote(node, Verdict::Answer::no, Errc::lease_lost,
+                       "it got the key only when another server may have lost it, "
+                       "so a rival may have come between");
         }
     }
 
@@ -283,19 +285,6 @@ class QuorumVote final : public Vote {
             if (&other != &node && other.key.is(KeyRecord::KeyState::ours))
                 other.ask_extra_if_older(node.has_key_since, now);
         }
-    }
-
-    [[nodiscard]] static Verdict came_too_late(const LeaseNode& node) noexcept {
-        Verdict verdict{.answer = Verdict::Answer::no,
-                        .code = Errc::lease_lost,
-                        .node = node.exchange.verdict().node,
-                        .in_reply = true};
-        try {
-            verdict.detail =
-                "it got the key only when another server may have lost it, so a rival may have come between";
-        } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): the error code is enough
-        }
-        return verdict;
     }
 
     /// Another node may have the queue by now, and then says that others wait.

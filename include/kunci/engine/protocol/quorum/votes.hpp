@@ -48,6 +48,16 @@ inline constexpr std::size_t most_nodes = kunci::detail::NodeSet::capacity - 1;
     return *nth;
 }
 
+/// Replaces the verdict on `node`, whose yes must not count. That must happen also without memory for `detail`.
+inline void annul_vote(LeaseNode& node, Verdict::Answer answer, Errc code, const char* detail) {
+    Verdict verdict{.answer = answer, .code = code, .node = node.exchange.verdict().node, .in_reply = true};
+    try {
+        verdict.detail = detail;
+    } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): the error code is enough
+    }
+    node.exchange.overrule(std::move(verdict));
+}
+
 /// Gives each server only one vote. Call after a reply of `node` that came from `server`. A yes becomes a
 /// failure if the lease still relies on the same server under another address.
 inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::uint64_t server,
@@ -60,15 +70,8 @@ inline void refuse_second_vote(LeaseNode& node, const LeaseNodes& nodes, std::ui
         node.server = server;
         return;
     }
-    Verdict refusal{.answer = Verdict::Answer::failed,
-                    .code = Errc::misconfigured,
-                    .node = node.exchange.verdict().node,
-                    .in_reply = true};
-    try {
-        refusal.detail = "this server has voted under another address already";
-    } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch): the error code is enough
-    }
-    node.exchange.overrule(std::move(refusal));
+    annul_vote(node, Verdict::Answer::failed, Errc::misconfigured,
+               "this server has voted under another address already");
 }
 
 /// The state of a try, given the replies so far.
