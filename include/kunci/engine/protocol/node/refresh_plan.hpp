@@ -76,7 +76,7 @@ class RefreshPlan {
     [[nodiscard]] static bool may_refresh_now(const LeaseNode& node, const LeaseTerms& terms, TimePoint now) {
         const Duration interval = terms.refresh_interval();
         return node.is_compact() && node.due &&
-               now >= node.key.certain_until() - terms.validity() + (interval - interval / 10);
+               now >= node.key.certain_until() - terms.validity() + (interval - longest_lead(interval));
     }
 
     /// Has the missing key of `node` created again at once.
@@ -93,7 +93,7 @@ class RefreshPlan {
     [[nodiscard]] std::optional<TimePoint> after_success(const LeaseTerms& terms, TimePoint sent_at) {
         if (!terms.auto_refresh) return std::nullopt;
         const Duration interval = terms.refresh_interval();
-        const Duration jitter = jitter_.up_to(interval / 10 - interval / ticks_per_interval);
+        const Duration jitter = jitter_.up_to(longest_lead(interval) - interval / ticks_per_interval);
         return if_allowed(last_tick(interval, saturating_add(sent_at, interval) - jitter));
     }
 
@@ -108,6 +108,9 @@ class RefreshPlan {
     static constexpr int ticks_per_interval = 100;
     static constexpr int most_early_claims = 8;
     static constexpr Duration pause_among_rivals = std::chrono::milliseconds{10};
+
+    /// How much jitter and rounding to a tick together may bring a regular refresh forward.
+    [[nodiscard]] static Duration longest_lead(Duration interval) { return interval / 10; }
 
     /// Records the key that has refused the node's claim. Returns true if another one has refused the claim before.
     [[nodiscard]] static bool meets_another_obstacle(LeaseNode& node) {
