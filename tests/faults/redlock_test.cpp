@@ -35,6 +35,12 @@ using Quorum = Redlock<HiredisConnection>;
 /// No test needs so long, unless the lock was left to its TTL.
 constexpr auto cleaned_up = 20s;
 
+/// Waits until a quorum has confirmed the lock by requests from after this call. Only then does a claimed key count.
+bool is_confirmed_again(const LockGuard& guard, Duration ttl) {
+    const TimePoint end_of_later_refresh = within(ttl);
+    return poll_until([&] { return guard.valid_until() > end_of_later_refresh; }, 10s);
+}
+
 /// Several servers, each with a relay before it, and a lock over all of them.
 template <std::size_t N>
 class Servers {
@@ -174,10 +180,9 @@ TEST_P(RedlockOnFive, does_not_acquire_without_a_quorum_and_leaves_nothing) {
 TEST_P(RedlockOnFive, keeps_a_lock_while_a_minority_is_in_trouble_and_loses_it_in_time_with_a_majority) {
     for (const std::size_t how_many : {2U, 3U}) {
         auto guard = locks_.lock("k", {.ttl = 3s, .wait_timeout = 10s});
-        // A server that the acquire has missed is claimed soon. It counts once the others have confirmed the lock.
+        // A server that the acquire has missed is claimed soon.
         ASSERT_TRUE(poll_until([&] { return servers_.count("lock:k") == 5; }, 10s));
-        const TimePoint end_of_later_refresh = within(3s);
-        ASSERT_TRUE(poll_until([&] { return guard.valid_until() > end_of_later_refresh; }, 10s));
+        ASSERT_TRUE(is_confirmed_again(guard, 3s));
         auto lasting = trouble(how_many);
         const TimePoint first_validity = guard.valid_until();
         if (how_many < 3 || GetParam().lets_refresh) {
@@ -225,12 +230,9 @@ TEST(Redlock, keeps_a_lock_through_a_rolling_restart_in_which_one_server_is_slow
     Servers<5> servers;
     Quorum locks = servers.client();
     const auto guard = locks.lock("k", {.wait_timeout = 10s});
-    // A claimed key counts once the others have confirmed the lock after it.
     const auto counts_on = [&](std::size_t i) {
         const auto has_key = [&] { return servers[i].server.command({"EXISTS", "lock:k"}).integer() == 1; };
-        if (!poll_until(has_key, 10s)) return false;
-        const TimePoint end_of_later_refresh = within(30s);
-        return poll_until([&] { return guard.valid_until() > end_of_later_refresh; }, 10s);
+        return poll_until(has_key, 10s) && is_confirmed_again(guard, 30s);
     };
     ASSERT_TRUE(poll_until([&] { return servers.count("lock:k") == 5; }, 10s));
     ASSERT_TRUE(counts_on(0));
