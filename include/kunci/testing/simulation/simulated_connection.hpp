@@ -5,6 +5,8 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
+#include <kunci/detail/assert.hpp>
+#include <kunci/errc.hpp>
 #include <kunci/testing/immediate_calls.hpp>
 #include <kunci/testing/simulation/network.hpp>
 #include <kunci/testing/simulation/simulated_clock.hpp>
@@ -16,6 +18,7 @@
 #include <deque>
 #include <memory>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -24,8 +27,8 @@
 namespace kunci::testing {
 
 /// The connection from a simulated client to one simulated server. Meets the RecallingConnection,
-/// SubmittingConnection, AddressedConnection, SubscribingConnection, FailoverConnection and HeartbeatConnection
-/// requirements. Use it only from threads of that simulation.
+/// CancellableConnection, SubmittingConnection, AddressedConnection, SubscribingConnection, FailoverConnection and
+/// HeartbeatConnection requirements. Use it only from threads of that simulation.
 class SimulatedConnection {
   public:
     class Calls;
@@ -40,11 +43,16 @@ class SimulatedConnection {
         : network_{&network}, link_{&link}, threads_{&threads}, clock_{&clock} {}
 
     /// Sends `command` over the simulated network, and waits for its reply until `deadline`.
-    Outcome execute(const Command& command, Deadline deadline) { return execute(command, deadline, nullptr); }
+    Outcome execute(const Command& command, Deadline deadline) {
+        return execute(command, deadline, nullptr, {});
+    }
     /// Same as the overload without a recall, but sends `recall` behind the command if it times out.
     Outcome execute(const Command& command, Deadline deadline, const Recall& recall) {
-        return execute(command, deadline, &recall);
+        return execute(command, deadline, &recall, {});
     }
+    /// Same as the overload with a recall, which may be null. A request on `stop` ends the wait as the deadline would.
+    Outcome execute(const Command& command, Deadline deadline, const Recall* recall,
+                    const std::stop_token& stop);
 
     /// Returns "server-N:6379", where N is the server's number.
     [[nodiscard]] std::string address() const {
@@ -59,8 +67,6 @@ class SimulatedConnection {
     }
 
   private:
-    [[nodiscard]] Outcome execute(const Command& command, Deadline deadline, const Recall* recall);
-
     detail::Network* network_;
     detail::Network::Link* link_;
     detail::Threads* threads_;
@@ -93,7 +99,8 @@ class SimulatedConnection::Calls final : detail::Network::Inbox {
             if (in_flight_.empty()) return std::nullopt;
             const auto earliest = std::ranges::min_element(in_flight_, {}, &InFlight::deadline);
             const TimePoint now = clock_->now();
-            if (now >= earliest->deadline) return give_up(earliest);
+            if (now >= earliest->deadline)
+                return give_up(earliest, Fault::maybe_executed("simulated: no answer in time"));
             if (std::exchange(woken_, false) || now >= until) {
                 threads_->note_spin();
                 return std::nullopt;
@@ -115,6 +122,13 @@ class SimulatedConnection::Calls final : detail::Network::Inbox {
         if (sleeper_ != nullptr) threads_->wake(*sleeper_);
     }
 
+    /// \private
+    /// Gives up the command in flight. REQUIRES: there is exactly one.
+    [[nodiscard]] Completion cancel() {
+        KUNCI_ASSERT(in_flight_.size() == 1);
+        return give_up(in_flight_.begin(), Fault::maybe_executed("simulated: cancelled", Errc::cancelled));
+    }
+
     /// Returns the last command that timed out, or null if none has.
     [[nodiscard]] const detail::Network::Message* given_up() const { return given_up_.get(); }
 
@@ -130,11 +144,11 @@ class SimulatedConnection::Calls final : detail::Network::Inbox {
         if (sleeper_ != nullptr) threads_->wake(*sleeper_);
     }
 
-    [[nodiscard]] Completion give_up(std::vector<InFlight>::iterator late) {
+    [[nodiscard]] Completion give_up(std::vector<InFlight>::iterator late, Fault why) {
         given_up_ = std::move(late->message);
         given_up_->inbox = nullptr;
         in_flight_.erase(late);
-        return {given_up_->tag, Fault::maybe_executed("simulated: no answer in time")};
+        return {given_up_->tag, std::move(why)};
     }
 
     std::vector<InFlight> in_flight_;
@@ -146,11 +160,13 @@ class SimulatedConnection::Calls final : detail::Network::Inbox {
     bool woken_ = false;
 };
 
-inline Outcome SimulatedConnection::execute(const Command& command, Deadline deadline, const Recall* recall) {
+inline Outcome SimulatedConnection::execute(const Command& command, Deadline deadline, const Recall* recall,
+                                            const std::stop_token& stop) {
     Calls calls;
     calls.submit(*this, command, deadline, 0);
+    const std::stop_callback wake_on_stop{stop, [&calls] { calls.wake(); }};
     std::optional<Completion> end = calls.next(deadline);
-    while (!end) end = calls.next(deadline);
+    while (!end) end = stop.stop_requested() ? calls.cancel() : calls.next(deadline);
     const detail::Network::Message* late = calls.given_up();
     if (late != nullptr && recall != nullptr) network_->send_behind(*late, recall->command());
     return std::move(end->outcome);
@@ -212,8 +228,9 @@ class SimulatedConnection::Subscription final : detail::Network::Inbox {
     bool is_closed_ = false;
 };
 
-static_assert(RecallingConnection<SimulatedConnection> && SubmittingConnection<SimulatedConnection> &&
-              AddressedConnection<SimulatedConnection> && SubscribingConnection<SimulatedConnection> &&
-              FailoverConnection<SimulatedConnection> && HeartbeatConnection<SimulatedConnection>);
+static_assert(RecallingConnection<SimulatedConnection> && CancellableConnection<SimulatedConnection> &&
+              SubmittingConnection<SimulatedConnection> && AddressedConnection<SimulatedConnection> &&
+              SubscribingConnection<SimulatedConnection> && FailoverConnection<SimulatedConnection> &&
+              HeartbeatConnection<SimulatedConnection>);
 
 }  // namespace kunci::testing

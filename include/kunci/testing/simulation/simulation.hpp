@@ -120,6 +120,15 @@ class Simulation {
     void delay(std::size_t client, std::size_t server, TimeSpan span) {
         link(client, server).delay = timeline_.after(span) - now();
     }
+    /// Makes `server` execute no command for `span`, from now on. It then executes all that were sent meanwhile, as a
+    /// process does that was stopped, or busy with a slow command.
+    void stall(std::size_t server, TimeSpan span) {
+        for (std::size_t client = 0; client < world_.clients; ++client) {
+            detail::Network::Link& stalled = link(client, server);
+            stalled.last_arrival = (std::max)(stalled.last_arrival, timeline_.after(span));
+            stalled.troubled_at = (std::max)(stalled.troubled_at, stalled.last_arrival);
+        }
+    }
     /// Schedules `failover` for `server`. Throws `std::invalid_argument` if its lag would begin in the past, if
     /// one of its spans is negative, or if it overlaps another failover of that server.
     ///
