@@ -5,6 +5,9 @@
 #include "simulation/guards.hpp"
 #include "simulation/ledger.hpp"
 #include "simulation/lone_caller.hpp"
+#include "simulation/scenarios/draw.hpp"
+#include "simulation/scenarios/run.hpp"
+#include "simulation/scenarios/shrink.hpp"
 #include "simulation/service.hpp"
 #include "simulation/sharers.hpp"
 #include "simulation/turns.hpp"
@@ -40,7 +43,7 @@ constexpr std::string_view usage =
                       [--storm] [--plain] [--far] [--long-holds] [--moving-names | --failovers | --wipes]
                       [--event-loop] [--own-refresher] [--kinds] [--lock-delay] [--default-ttl] [--no-heartbeat]
                       [--burst | --guards | --ledger | --lone-caller | --service | --sharers | --turns | --unequal |
-                       --upkeep]
+                       --upkeep | --scenarios [--simplest]]
                       [--trace | --digest | --brief]
 
 Simulates clients that contend for a lock while much goes wrong, one schedule for each seed from N on (1), and looks after
@@ -78,6 +81,9 @@ Other workloads, with further rules:
 --turns      five waiters queue up, and one dies, freezes, gives up or misses a message
 --unequal    beside a queue that never empties, a client tries once, polls, is slow or needs two keys
 --upkeep     one client keeps a lock through short outages
+--scenarios  the seed draws the whole workload, and the rules are the promises about time and order; of the flags
+             above, only --event-loop counts
+--simplest   if the seed's scenario breaks a rule, the simplest one that does so takes its place
 )";
 
 enum class Mode { search, trace, digest, brief };
@@ -87,6 +93,24 @@ using Simulate = testing::Schedule (*)(const testing::World&, std::uint64_t seed
 template <typename Other>
 testing::Schedule simulate_other(const testing::World& world, std::uint64_t seed, std::ostream* trace) {
     return Other{world, seed, trace}.run();
+}
+
+scenarios::Scenario scenario_of(const testing::World& world, std::uint64_t seed) {
+    scenarios::Scenario scenario = scenarios::Draw::of(seed);
+    if (!world.event_loop) return scenario;
+    scenario.event_loop = true;
+    for (scenarios::Client& each : scenario.clients) each.observer_takes = {};
+    return scenario;
+}
+
+testing::Schedule simulate_scenario(const testing::World& world, std::uint64_t seed, std::ostream* trace) {
+    return scenarios::Run{scenario_of(world, seed), seed, trace}.run();
+}
+
+testing::Schedule simulate_simplest(const testing::World& world, std::uint64_t seed, std::ostream* trace) {
+    const auto simplest = scenarios::Shrink::of(scenario_of(world, seed), seed);
+    return simplest ? scenarios::Run{simplest->scenario, simplest->seed, trace}.run()
+                    : simulate_scenario(world, seed, trace);
 }
 
 struct Settings {
@@ -183,6 +207,8 @@ std::vector<Option> options_of_world(Settings& settings) {
             {"--guards", [&](auto) { settings.simulate = simulate_other<Guards>; }},
             {"--ledger", [&](auto) { settings.simulate = simulate_other<Ledger>; }},
             {"--lone-caller", [&](auto) { settings.simulate = simulate_other<LoneCaller>; }},
+            {"--scenarios", [&](auto) { settings.simulate = simulate_scenario; }},
+            {"--simplest", [&](auto) { settings.simulate = simulate_simplest; }},
             {"--service", [&](auto) { settings.simulate = simulate_other<Service>; }},
             {"--sharers", [&](auto) { settings.simulate = simulate_other<Sharers>; }},
             {"--turns", [&](auto) { settings.simulate = simulate_other<Turns>; }},
@@ -285,8 +311,13 @@ void tell(const Settings& settings, std::uint64_t seed, const testing::BrokenRul
     std::cout << "seed " << seed << ": " << broken.name << ": " << broken.what << '\n';
     if (settings.mode == Mode::brief) return;
     std::cout << how_to_replay(settings, seed) << std::flush;  // an assertion may end the shrinking
-    if (settings.simulate != testing::simulate) return;
-    if (const auto simplest = testing::shrink(settings.world, seed)) write_as_test(std::cout, *simplest);
+    if (settings.simulate == testing::simulate) {
+        if (const auto simplest = testing::shrink(settings.world, seed)) write_as_test(std::cout, *simplest);
+    } else if (settings.simulate == simulate_scenario) {
+        if (const auto simplest = scenarios::Shrink::of(scenario_of(settings.world, seed), seed))
+            std::cout << "With --simplest, it is\n"
+                      << simplest->scenario << "and " << simplest->broken.what << '\n';
+    }
 }
 
 /// Returns true if all rules have held.

@@ -1,7 +1,8 @@
 #pragma once
 
-#include <kunci/detail/split_mix.hpp>
 #include <kunci/testing/simulation.hpp>
+
+#include "simulation/dice.hpp"
 
 #include <chrono>
 #include <cstddef>
@@ -12,22 +13,6 @@
 #include <utility>
 
 namespace kunci::test {
-
-/// The random choices of a workload. A seed gives the same ones with every compiler.
-class Dice {
-  public:
-    explicit Dice(std::uint64_t seed) : state_{seed} {}
-
-    [[nodiscard]] std::size_t below(std::size_t count) { return kunci::detail::split_mix(state_) % count; }
-    [[nodiscard]] bool toss() { return below(2) == 0; }
-    [[nodiscard]] Duration between(Duration least, Duration most) {
-        const auto choices = static_cast<std::size_t>((most - least).count()) + 1;
-        return least + Duration{static_cast<Duration::rep>(below(choices))};
-    }
-
-  private:
-    std::uint64_t state_;
-};
 
 /// The base of a workload that knows which faults it causes. It can therefore check promises about time and
 /// order, which the random faults of `testing::simulate` would excuse.

@@ -1,0 +1,76 @@
+#pragma once
+
+#include <kunci/client_options.hpp>
+#include <kunci/testing/simulation.hpp>
+
+#include "simulation/scenarios/history.hpp"
+#include "simulation/scenarios/scenario.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <optional>
+
+// Each call and each destructor returns within its stated time, whatever the servers do.
+
+namespace kunci::test::scenarios {
+
+using Verdict = std::optional<testing::BrokenRule>;
+
+inline constexpr Duration operation_timeout = ClientOptions{}.operation_timeout.value();
+
+/// The time for which servers have stalled during `span`. Each stall counts for at most `most`.
+[[nodiscard]] inline Duration stalled_during(const Scenario& scenario, Span span, Duration most) {
+    Duration sum{0};
+    for (const Stall& each : scenario.stalls) sum += std::min(span.overlap({each.at, each.end()}), most);
+    return sum;
+}
+
+/// Up to 8 keys go one by one, and more in a few batches. Either may need a script's text, or a fencing token.
+[[nodiscard]] inline Duration time_for_all_keys(const Scenario& scenario) {
+    return (scenario.fencing ? 24 : 12) * scenario.longest_round_trip();
+}
+
+/// See `LockOptions::wait_timeout` and `LockOperations::lock_all`.
+[[nodiscard]] inline Duration longest_call(const Scenario& scenario, const Call& call) {
+    using namespace std::chrono_literals;
+    const Callers& callers = *call.of;
+    Duration longest = std::clamp<Duration>(callers.wait_timeout, 100ms, 1000h);
+    // An event loop first awaits its own releases of that key.
+    if (scenario.event_loop) longest += 100ms;
+    if (callers.only_tries()) {
+        // It may await a release of its own client, and try again. On a Redlock, it repeats a split vote.
+        const int tries = scenario.servers == 1 ? 3 : 16;
+        longest = tries * (2 * scenario.longest_round_trip() + (scenario.servers == 1 ? 0ms : 50ms)) +
+                  stalled_during(scenario, call.call, (scenario.event_loop ? 2 : 1) * operation_timeout);
+    }
+    if (callers.cancel_after) longest = std::min(longest, *callers.cancel_after);
+    if (callers.keys > 1)
+        longest +=
+            2 * time_for_all_keys(scenario) + stalled_during(scenario, call.call, 3 * operation_timeout);
+    return longest + call.in_observer.value_or(Span{}).length();
+}
+
+/// See promise 6.
+[[nodiscard]] inline Duration longest_destructor(const Scenario& scenario, const Call& call, Span release) {
+    const Duration for_refresh = std::min(operation_timeout, scenario.ttl / 6);
+    const Duration usual =
+        call.of->keys > 1 ? time_for_all_keys(scenario) : 3 * scenario.longest_round_trip();
+    return usual + stalled_during(scenario, release, for_refresh + operation_timeout);
+}
+
+[[nodiscard]] inline Verdict check_deadlines(const Scenario& scenario, const History& history) {
+    for (const Call& call : history) {
+        if (call.call.length() > longest_call(scenario, call))
+            return {
+                {"deadline", in_words(call) + " has taken " + in_words(call.call.length()), call.call.to}};
+        if (call.release && call.release->length() > longest_destructor(scenario, call, *call.release)) {
+            return {
+                {"destructor",
+                 "the destructor after " + in_words(call) + " has taken " + in_words(call.release->length()),
+                 call.release->to}};
+        }
+    }
+    return std::nullopt;
+}
+
+}  // namespace kunci::test::scenarios

@@ -1,0 +1,117 @@
+#pragma once
+
+#include "simulation/scenarios/history.hpp"
+#include "simulation/scenarios/scenario.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <utility>
+#include <vector>
+
+namespace kunci::test::scenarios {
+
+/// The callers of one client that wait with one limit. They have one position in the queue.
+using LineName = std::pair<std::size_t, std::int64_t>;
+
+[[nodiscard]] inline LineName line_of(const Call& call) {
+    return {call.of->client, call.of->limit};
+}
+
+/// Joins those of `spans` that are at most `bridge` apart. REQUIRES: they are in the order of their start.
+[[nodiscard]] inline std::vector<Span> joined(const std::vector<Span>& spans, Duration bridge = {}) {
+    std::vector<Span> result;
+    for (const Span& each : spans) {
+        if (result.empty() || result.back().to + bridge < each.from) result.push_back(each);
+        result.back().to = std::max(result.back().to, each.to);
+    }
+    return result;
+}
+
+/// Returns the parts of `spans` between the `cuts`, which must be in order.
+[[nodiscard]] inline std::vector<Span> cut_at(const std::vector<Span>& spans,
+                                              const std::vector<Duration>& cuts) {
+    std::vector<Span> parts;
+    for (Span rest : spans) {
+        for (auto cut = std::ranges::upper_bound(cuts, rest.from); cut != cuts.end() && *cut < rest.to; ++cut)
+            parts.push_back({std::exchange(rest.from, *cut), *cut});
+        parts.push_back(rest);
+    }
+    return parts;
+}
+
+/// The calls for one lock during a time without stalls, and the terms in which promise 7 speaks of them.
+struct LockHistory {
+    LockHistory(const Scenario& its_scenario, const History& history, std::size_t lock, Span its_calm)
+        : scenario{its_scenario}, calm{its_calm} {
+        for (const Callers& each : scenario.callers) {
+            if (each.wants(lock)) callers.push_back(&each);
+        }
+        for (const Call& each : history) {
+            if (!each.of->wants(lock) || !calm.meets({each.call.from, each.end()})) continue;
+            calls.push_back(&each);
+            if (each.is_granted()) grants.push_back(&each);
+        }
+        std::ranges::stable_sort(grants, {}, granted_at);
+    }
+
+    [[nodiscard]] static Duration granted_at(const Call* call) { return call->call.to; }
+    [[nodiscard]] auto first_grant_after(Duration time) const {
+        return std::ranges::upper_bound(grants, time, {}, granted_at);
+    }
+    [[nodiscard]] Span within_calm(Span span) const {
+        return {std::max(span.from, calm.from), std::min(span.to, calm.to)};
+    }
+
+    [[nodiscard]] bool any_callers(const auto& is_so) const {
+        return std::ranges::any_of(callers, [&](const Callers* each) { return is_so(*each); });
+    }
+    [[nodiscard]] bool has_shared_holders() const {
+        return any_callers([](const Callers& each) { return each.limit > 1; });
+    }
+    /// It keeps some keys while it waits for others, and a user cannot see which.
+    [[nodiscard]] bool has_lock_all() const {
+        return any_callers([](const Callers& each) { return each.keys > 1; });
+    }
+    [[nodiscard]] bool all_get_messages() const {
+        return !any_callers(
+            [this](const Callers& each) { return !scenario.clients[each.client].gets_messages(); });
+    }
+    [[nodiscard]] Duration longest_hold() const {
+        Duration longest{0};
+        for (const Callers* each : callers) longest = std::max(longest, each->hold);
+        return longest;
+    }
+
+    /// Whether such calls begin with a try of their own, whoever waits already. A try is the shortest wait of all.
+    [[nodiscard]] static bool has_short_waits(const Callers& callers) {
+        using namespace std::chrono_literals;
+        return callers.wait_timeout < (callers.limit == 1         ? 200ms
+                                       : callers.limit == readers ? 1200ms
+                                                                  : 480ms);
+    }
+    /// Whether the call may have got the lock by its first try. That takes a probe, and the text of a script.
+    [[nodiscard]] bool may_be_first_try(const Call& call) const {
+        return call.call.length() <= 4 * round_trip;
+    }
+
+    /// While the caller can take a turn. One that is about to give up is passed over, because its claim would be cut off.
+    [[nodiscard]] Span time_for_turn(const Call& call) const {
+        const Duration margin = std::chrono::milliseconds{12} + 4 * round_trip;
+        Span span{call.call.from, std::min(call.call.to, call.deadline() - margin)};
+        if (call.in_observer) span.from = call.in_observer->to;
+        return within_calm(span);
+    }
+
+    const Scenario& scenario;
+    const Span calm;
+    const Duration round_trip = scenario.longest_round_trip();
+    /// For a client to be refused, to subscribe, and to join the queue. After a grant it waits for a moment first.
+    const Duration time_to_join = std::chrono::milliseconds{50} + 8 * round_trip;
+    std::vector<const Callers*> callers;
+    std::vector<const Call*> calls;   ///< In the order of their start.
+    std::vector<const Call*> grants;  ///< In the order of their return.
+};
+
+}  // namespace kunci::test::scenarios

@@ -1,0 +1,160 @@
+#pragma once
+
+#include "simulation/scenarios/deadline_rules.hpp"
+#include "simulation/scenarios/history.hpp"
+#include "simulation/scenarios/lock_history.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+// Those who wait are served in order, and nobody starves.
+
+namespace kunci::test::scenarios {
+
+/// Returns the spans in which `line` has waited without a turn. Waits count as one if they are at most `bridge` apart.
+[[nodiscard]] inline std::vector<Span> unserved_spans(const LockHistory& lock, LineName line,
+                                                      Duration bridge = {}) {
+    std::vector<Span> waits;
+    for (const Call* call : lock.calls) {
+        const Span span = lock.time_for_turn(*call);
+        if (line_of(*call) == line && call->of->keys == 1 && span.length() > 4 * bridge)
+            waits.push_back(span);
+    }
+    std::ranges::sort(waits, {}, &Span::from);
+    std::vector<Duration> turns;
+    for (const Call* call : lock.grants) {
+        if (line_of(*call) == line) turns.push_back(call->call.to);
+    }
+    return cut_at(joined(waits, bridge), turns);
+}
+
+/// The lines that have a position in the queue. A waiter that gets no messages may have none.
+[[nodiscard]] inline std::set<LineName> queued_lines(const LockHistory& lock) {
+    std::set<LineName> lines;
+    for (const Callers* each : lock.callers) {
+        if (!each->only_tries() && lock.scenario.clients[each->client].gets_messages())
+            lines.insert({each->client, each->limit});
+    }
+    return lines;
+}
+
+/// While a client is in the queue, no other one has two turns. The readers that wait in a client share one turn.
+[[nodiscard]] inline Verdict check_order_of_clients(const LockHistory& lock) {
+    if (lock.scenario.servers > 1 || lock.has_lock_all()) return std::nullopt;
+    const std::set<LineName> lines = queued_lines(lock);
+    for (const LineName& line : lines) {
+        for (const Span& span : unserved_spans(lock, line)) {
+            std::map<LineName, Duration> turn_at;
+            auto grant = lock.first_grant_after(span.from + lock.time_to_join);
+            for (; grant != lock.grants.end() && (*grant)->call.to < span.to - 2 * lock.round_trip; ++grant) {
+                const Call& other = **grant;
+                if (!lines.contains(line_of(other)) || lock.may_be_first_try(other)) continue;
+                const auto [turn, is_first] = turn_at.try_emplace(line_of(other), other.call.to);
+                if (is_first || (other.of->limit == readers && other.call.from <= turn->second)) continue;
+                return {{"order",
+                         "client " + std::to_string(line.first) + " has waited since " + in_words(span.from) +
+                             ", and " + in_words(other) + " is the second of its client to pass",
+                         other.call.to}};
+            }
+        }
+    }
+    return std::nullopt;
+}
+
+/// The writers of a client get the lock in the order of their calls, unless timers cancel some of them.
+[[nodiscard]] inline Verdict check_order_of_threads(const LockHistory& lock) {
+    std::map<LineName, const Call*> youngest_served;
+    for (const Call* call : lock.grants) {
+        const auto is_irregular = [&](const Callers& each) {
+            return each.client == call->of->client && (each.cancel_after || each.keys > 1);
+        };
+        if (call->of->limit > 1 || lock.may_be_first_try(*call) || lock.any_callers(is_irregular)) continue;
+        if (call->of->only_tries() || call->call.from < lock.calm.from || call->call.to > lock.calm.to)
+            continue;
+        const Call*& youngest = youngest_served[line_of(*call)];
+        const Span waiting = lock.time_for_turn(*call);
+        if (youngest != nullptr && youngest->call.from > waiting.from + lock.time_to_join &&
+            youngest->call.to < waiting.to)
+            return {{"order", in_words(*youngest) + " has passed " + in_words(*call), youngest->call.to}};
+        if (youngest == nullptr || youngest->call.from < call->call.from) youngest = call;
+    }
+    return std::nullopt;
+}
+
+/// A client in the queue is served once the others have had a turn or two. That holds for short waits in a loop too,
+/// and on a Redlock. A holder without `hand_off` can keep the lock from the queue.
+[[nodiscard]] inline Verdict check_waiters_are_served(const LockHistory& lock) {
+    using namespace std::chrono_literals;
+    if (lock.has_lock_all() || !lock.all_get_messages()) return std::nullopt;
+    const Duration turn = lock.longest_hold() + 8 * lock.round_trip;
+    const Duration longest = 1s + 4 * static_cast<int>(lock.callers.size()) * turn;
+    for (const LineName& line : queued_lines(lock)) {
+        for (const Span& span : unserved_spans(lock, line, 20ms + 5 * lock.round_trip)) {
+            if (span.length() <= longest) continue;
+            return {{"served",
+                     "client " + std::to_string(line.first) + " has waited from " + in_words(span.from) +
+                         " to " + in_words(span.to),
+                     span.to}};
+        }
+    }
+    return std::nullopt;
+}
+
+/// Whether those who share the lock let their group empty for a gap, and all holders leave soon enough.
+[[nodiscard]] inline bool is_gap_promised(const LockHistory& lock) {
+    using namespace std::chrono_literals;
+    const bool has_semaphore =
+        lock.any_callers([](const Callers& each) { return each.limit > 1 && each.limit != readers; });
+    const auto prevents_gaps = [&](const Callers& each) {
+        const bool shares = each.limit > 1;
+        return each.hold > (shares && has_semaphore ? 100ms : 900ms) ||
+               (shares && LockHistory::has_short_waits(each));
+    };
+    return !lock.any_callers(prevents_gaps) && !lock.has_lock_all() && lock.all_get_messages();
+}
+
+/// Returns the spans in which the lock is in demand without a break, by others than `loop`. A writer that merely holds
+/// it is no demand, since it may lock again at once without ever queueing.
+[[nodiscard]] inline std::vector<Span> spans_of_demand(const LockHistory& lock, const Callers& loop) {
+    std::vector<Span> spans;
+    for (const Call* call : lock.calls) {
+        if (call->of == &loop) continue;
+        const bool shares = call->of->limit > 1 && call->release;
+        const Span waiting = lock.time_for_turn(*call);
+        if (waiting.length() > lock.round_trip) spans.push_back({waiting.from + lock.round_trip, waiting.to});
+        if (shares) spans.push_back(lock.within_calm({call->call.to, call->release->from}));
+    }
+    std::ranges::sort(spans, {}, &Span::from);
+    return joined(spans);
+}
+
+/// A writer that tries every 50 ms finds the lock free in time, unless another first try takes it before.
+[[nodiscard]] inline Verdict check_try_loops_are_served(const LockHistory& lock) {
+    using namespace std::chrono_literals;
+    if (!is_gap_promised(lock) || lock.round_trip > try_interval / 2) return std::nullopt;
+    for (const Callers* loop : lock.callers) {
+        if (!loop->only_tries() || loop->limit > 1 || loop->pause > try_interval || loop->cancel_after)
+            continue;
+        std::vector<Duration> gaps;
+        for (const Call* call : lock.grants) {
+            const bool may_take_gap = call->of->limit == 1 && lock.may_be_first_try(*call);
+            if (call->of == loop || may_take_gap) gaps.push_back(call->call.to);
+        }
+        for (const Span& span : cut_at(spans_of_demand(lock, *loop), gaps)) {
+            if (std::min(span.to, lock.scenario.duration) - span.from <= 2s + loop->hold + lock.time_to_join)
+                continue;
+            return {{"gap",
+                     "the tries of client " + std::to_string(loop->client) + " were in vain from " +
+                         in_words(span.from) + " to " + in_words(span.to),
+                     span.to}};
+        }
+    }
+    return std::nullopt;
+}
+
+}  // namespace kunci::test::scenarios

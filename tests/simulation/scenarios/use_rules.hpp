@@ -1,0 +1,113 @@
+#pragma once
+
+#include <kunci/lock_options.hpp>
+
+#include "simulation/scenarios/deadline_rules.hpp"
+#include "simulation/scenarios/history.hpp"
+#include "simulation/scenarios/lock_history.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <string>
+#include <vector>
+
+// A lock that is wanted is used.
+
+namespace kunci::test::scenarios {
+
+/// By how much the numbers of holders and of waiters change at some time.
+struct Change {
+    std::int64_t holders = 0;
+    std::int64_t waiters = 0;
+};
+
+[[nodiscard]] inline std::map<Duration, Change> changes_of(const LockHistory& lock) {
+    std::map<Duration, Change> changes;
+    const auto count = [&](std::int64_t Change::*number, Span span) {
+        if (span.length() <= Duration::zero()) return;
+        ++(changes[span.from].*number);
+        --(changes[span.to].*number);
+    };
+    for (const Call* call : lock.calls) {
+        if (call->of->keys > 1) {
+            count(&Change::holders, {call->call.from, call->end() + time_for_all_keys(lock.scenario)});
+            continue;
+        }
+        if (call->release) count(&Change::holders, {call->call.to, call->release->from});
+        count(&Change::waiters, lock.time_for_turn(*call));
+    }
+    return changes;
+}
+
+/// How many permits the rule can count on. With mixed kinds, the first waiter may keep out others that would fit.
+[[nodiscard]] inline std::int64_t permits_of(const LockHistory& lock) {
+    const std::int64_t limit = lock.callers.front()->limit;
+    const auto differs = [&](const Callers& each) {
+        return each.limit != limit || each.keys > 1 || each.patience() < std::chrono::seconds{2};
+    };
+    return lock.any_callers(differs) ? 1 : limit;
+}
+
+/// A free permit reaches a waiter within a few round trips, except in a gap.
+[[nodiscard]] inline Verdict check_nothing_idles(const LockHistory& lock) {
+    using namespace std::chrono_literals;
+    if (lock.callers.empty()) return std::nullopt;
+    // A turn may have been on its way to a call that has given up.
+    std::vector<Duration> progress;
+    for (const Call* call : lock.calls) {
+        if (call->is_granted() || !call->of->only_tries() || call->of->cancel_after)
+            progress.push_back(call->call.to);
+    }
+    std::ranges::sort(progress);
+
+    const bool polls = !lock.all_get_messages() || lock.scenario.servers > 1;
+    const Duration usual = 8 * lock.round_trip + (polls ? LockOptions{}.retry_interval.value() : 0ms);
+    const Duration with_gap = usual + (lock.has_shared_holders() ? 257ms : 57ms);
+    const std::int64_t permits = permits_of(lock);
+    Change now;
+    for (const auto& [at, change] : changes_of(lock)) {
+        now = {now.holders + change.holders, now.waiters + change.waiters};
+        const std::int64_t due = std::min(permits - now.holders, now.waiters);
+        if (due <= 0 || at + with_gap > lock.calm.to) continue;
+        const auto next = std::ranges::upper_bound(progress, at);
+        const Duration served_at = progress.end() - next >= due ? next[due - 1] : lock.calm.to;
+        if (served_at - at <= with_gap) continue;
+        return {{"idle",
+                 "at " + in_words(at) + ", " + std::to_string(now.waiters) + " waited beside " +
+                     std::to_string(now.holders) + " holders, and a permit stood idle for " +
+                     in_words(served_at - at),
+                 served_at}};
+    }
+    return std::nullopt;
+}
+
+/// After the stalls, the locks are granted about as often as before, or held for about as long.
+[[nodiscard]] inline Verdict check_recovery(const History& history, Span before, Span after) {
+    struct Use {
+        std::size_t grants = 0;
+        Duration held{0};
+    };
+    const auto use_in = [&](Span span) {
+        Use use;
+        for (const Call& call : history) {
+            if (!call.release || !span.meets({call.call.to, call.release->from})) continue;
+            ++use.grants;
+            use.held += span.overlap({call.call.to, call.release->from});
+        }
+        return use;
+    };
+    constexpr std::size_t enough_to_compare = 50;
+    const Use was = use_in(before);
+    const Use is = use_in(after);
+    if (was.grants < enough_to_compare || 10 * is.grants >= 7 * was.grants || 10 * is.held >= 7 * was.held)
+        return std::nullopt;
+    return {{"recovery",
+             std::to_string(was.grants) + " grants in " + in_words(before.length()) +
+                 " before the stalls, and " + std::to_string(is.grants) + " after them",
+             after.to}};
+}
+
+}  // namespace kunci::test::scenarios
