@@ -89,13 +89,14 @@ class Breaker {
     }
 
     /// Returns one member on each line, because a command has room for few arguments. The group is broken for as long
-    /// as one of them stays. The lowest scores are those of the oldest members. Any group may have the same knock.
+    /// as one of them stays. The lowest scores are those of the oldest members. Any group may have the same writer intent.
     [[nodiscard]] std::string oldest_members() const {
         std::string members;
         const Replies replies = servers_.ask_quorum(Command{"ZRANGE"}.add_key(key_).add(0).add(99), haste());
         for (const Reply& reply : replies.good) {
             for (const Reply& member : reply.elements()) {
-                if (!member.text().starts_with('!')) members += member.text() + '\n';  // not the knock
+                if (!member.text().starts_with('!'))
+                    members += member.text() + '\n';  // not the writer intent
             }
         }
         return members;

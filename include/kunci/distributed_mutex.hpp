@@ -237,7 +237,7 @@ class DistributedMutex {
         const LockOptions options = options_of(mode, longest_wait(rounds));
         if (options.wait_timeout <= TimeSpan{} || !rounds.has_waited_for(this) || !is_in_order(rounds))
             return false;
-        locks_.engine_->give_first_place(key_);
+        locks_.engine_->give_first_position(key_);
         std::error_code error;  // the next round reports a failure that lasts
         auto guard = locks_.try_lock(key_, options, error);
         if (guard) keep(tenure_of(std::move(*guard), options), rounds);

@@ -93,7 +93,7 @@ struct Extent {
     std::vector<std::size_t> group_sizes{1, 40, 100, 10'000};
     Scale cycles{.runs = 11, .cycles = 500};
     std::size_t contenders = 12;
-    bool writer_knocks = false;  ///< As one of kunci does, so that it need not wait for a rare gap.
+    bool writer_shows_intent = false;  ///< As one of kunci does, so that it need not wait for a rare gap.
 };
 
 Extent quick_extent() {
@@ -156,7 +156,7 @@ void print_writer(Limit limit, std::chrono::milliseconds hold, const Extent& ext
     double first = 0;
     for (int i = 0; i <= extent.rounds; ++i) {
         std::this_thread::sleep_for(100ms + i * 70ms);  // arrives at another point between two gaps each time
-        if (extent.writer_knocks)
+        if (extent.writer_shows_intent)
             sharers.server().command({"EVAL", scripts::claim.text, "1", "lock:k", "writer", "5"});
         const double wait = write_by_polling(writer).count();
         if (i == 0) first = wait;

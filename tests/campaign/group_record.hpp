@@ -24,7 +24,7 @@ class GroupReader {
     explicit GroupReader(ServerRecord& record) : record_{record} {}
 
     /// ZADD key end member start @member, and any limit, for a member; ZADD key XX end member, for a refresh;
-    /// ZADD key score name, for a knock, a fencing token, or a limit of 0.3.0.
+    /// ZADD key score name, for a writer intent, a fencing token, or a limit of 0.3.0.
     void add(const std::vector<std::string>& write) {
         const std::string& key = write.at(1);
         if (write.size() == 5) return extend(key, write[4], number_in(write[3]));
@@ -32,14 +32,14 @@ class GroupReader {
             return admit(key, write[3], number_in(write[2]), number_in(write[4]) + start_offset);
         if (write.size() != 4) return odd("an unexpected ZADD", key);
         Group& group = groups_[key];
-        group.has_knock |= write[3] == knock;
-        if (write[3].starts_with('#') || write[3] == knock) return;
+        group.has_intent |= write[3] == writer_intent;
+        if (write[3].starts_with('#') || write[3] == writer_intent) return;
         if (std::exchange(group.has_number, true)) odd("a second fencing token in a group", key);
     }
 
-    /// ZREM key member #member @member, or ZREM key knock
+    /// ZREM key member #member @member, or ZREM key writer intent
     void remove(const std::vector<std::string>& write) {
-        if (write.at(2) == knock && std::exchange(groups_[write[1]].has_knock, false)) return;
+        if (write.at(2) == writer_intent && std::exchange(groups_[write[1]].has_intent, false)) return;
         Member* member = find(write.at(1), write.at(2));
         if (member == nullptr) return odd("an end of what is not there", write[1] + ' ' + write[2]);
         if (is_holder(write[2])) {
@@ -48,7 +48,7 @@ class GroupReader {
         }
         Group& group = groups_.at(write[1]);
         group.members.erase(write[2]);
-        if (group.members.empty() && !group.has_number && !group.has_knock) groups_.erase(write[1]);
+        if (group.members.empty() && !group.has_number && !group.has_intent) groups_.erase(write[1]);
     }
 
     /// PEXPIREAT key ms. Returns false if the key is no group, as does the next one.
@@ -88,7 +88,7 @@ class GroupReader {
   private:
     static constexpr std::int64_t start_offset = std::int64_t{1} << 43U;
     static constexpr std::size_t digits = 32;
-    static constexpr std::string_view knock = "!writer";
+    static constexpr std::string_view writer_intent = "!writer";
 
     struct Member {
         std::int64_t end = 0;
@@ -98,7 +98,7 @@ class GroupReader {
     struct Group {
         std::map<std::string, Member> members;  ///< Holders and reservations.
         bool has_number = false;
-        bool has_knock = false;
+        bool has_intent = false;
         bool has_new_member = false;  ///< From this script.
         std::int64_t expiry = 0;
         std::int64_t last_end = 0;    ///< After the script before this one.

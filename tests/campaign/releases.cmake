@@ -49,6 +49,6 @@ add_campaign_with(ab1d898 kinds-everything)  # both versions are members of one 
 add_campaign_with(ab1d898 waiters)  # and hand a lock to each other
 
 add_released_worker(9e9e210)
-add_campaign_with(9e9e210 kinds-everything)  # each version reads the other's knocks and plans of gaps
+add_campaign_with(9e9e210 kinds-everything)  # each version reads the other's writer intents and plans of gaps
 add_campaign_with(9e9e210 waiters)  # and relies on the sign in the other's tokens
 add_campaign_with(9e9e210 unequal)  # its waiter is served beside clients that poll, only try, or are far away

@@ -236,7 +236,7 @@ TEST_F(Sharing, break_spares_those_that_came_after_all_that_it_has_shown) {
     }
 }
 
-TEST_F(Sharing, break_does_not_take_the_knock_of_a_writer_for_a_holder) {
+TEST_F(Sharing, break_does_not_take_a_writer_intent_for_a_holder) {
     LockToken token = place_of("a");
     EXPECT_EQ(fire({}).exit_code, 75);
     const auto change_hands = [&] {

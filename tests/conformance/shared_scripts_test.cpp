@@ -32,7 +32,7 @@ using Numbers = std::vector<std::int64_t>;
     return numbers;
 }
 
-[[nodiscard]] Numbers without_room(const Reply& reply) {
+[[nodiscard]] Numbers without_permits(const Reply& reply) {
     Numbers numbers = numbers_in(reply);
     if (numbers.size() == 3) numbers.pop_back();
     return numbers;
@@ -51,11 +51,11 @@ const Numbers granted{1, -2};
 class SharedScripts : public ::testing::Test {
   protected:
     Numbers claim(const std::string& token, const std::string& ttl = "10000") {
-        return without_room(bench_.run(scripts::shared_claim, queue_keys, {token, ttl, "waits"}));
+        return without_permits(bench_.run(scripts::shared_claim, queue_keys, {token, ttl, "waits"}));
     }
     /// The claim of a caller that cannot wait for a gap.
     Numbers try_once(const std::string& token, const std::string& ttl = "10000") {
-        return without_room(bench_.run(scripts::shared_claim, queue_keys, {token, ttl, "tries"}));
+        return without_permits(bench_.run(scripts::shared_claim, queue_keys, {token, ttl, "tries"}));
     }
     Reply claim_fenced(const std::string& token) {
         return bench_.run(scripts::shared_claim, all_keys, {token, "10000", "tries"});
@@ -91,7 +91,7 @@ class SharedScripts : public ::testing::Test {
     }
 
     /// The claim of a writer that a group refuses.
-    void knock() {
+    void show_writer_intent() {
         // Redis 6.0 puts other words in front.
         ASSERT_TRUE(mentions(bench_.run(scripts::claim, {lock_key}, {writer, "10000"}).text(), "WRONGTYPE"));
     }
@@ -122,7 +122,7 @@ class SharedScripts : public ::testing::Test {
     /// Leaves a group whose gap is wanted and due, and whose only member is number 3 and has stayed for `age`.
     void reach_gap(std::string (*token)(int), std::chrono::milliseconds age) {
         ASSERT_EQ(claim(token(1)), granted);
-        knock();
+        show_writer_intent();
         ASSERT_EQ(claim(token(2)), granted);
         ASSERT_EQ(release(token(1)), 1);
         const std::string plan = bench_.stored(alive_key).content.at("gap");
@@ -216,9 +216,9 @@ TEST_F(SharedScripts, leave_a_gap_each_second_for_a_writer_that_has_used_one) {
     }
 }
 
-TEST_F(SharedScripts, answer_a_knock_at_once_and_are_quiet_again_after_5_s) {
+TEST_F(SharedScripts, answer_a_writer_intent_at_once_and_are_quiet_again_after_5_s) {
     ASSERT_EQ(time_until_reader_waits(2s), 2s);
-    knock();
+    show_writer_intent();
     for (int i = 0; i < 5; ++i) {
         ASSERT_LE(time_until_reader_waits(), i == 0 ? 0s : 1s);
         EXPECT_FALSE(lock().content.contains("!writer"));
@@ -260,7 +260,7 @@ TEST_F(SharedScripts, leave_the_gaps_between_writers_alone) {
 TEST_F(SharedScripts, keep_the_plan_after_a_group_for_as_long_as_a_gap_or_as_gaps_are_wanted) {
     for (const bool is_wanted : {false, true}) {
         ASSERT_EQ(claim(reader(1)), granted);
-        if (is_wanted) knock();
+        if (is_wanted) show_writer_intent();
         ASSERT_EQ(claim(reader(2)), granted);
         for (const int i : {1, 2}) ASSERT_EQ(release(reader(i)), 1);
         EXPECT_EQ(bench_.stored(alive_key).ttl, is_wanted ? 5000 : 57);
@@ -284,9 +284,9 @@ TEST_F(SharedScripts, leave_a_free_lock_free_for_a_gap_that_is_wanted_and_due) {
     EXPECT_EQ(claim(reader(4)), granted);
 }
 
-TEST_F(SharedScripts, end_a_knock_with_its_group) {
+TEST_F(SharedScripts, end_a_writer_intent_with_its_group) {
     ASSERT_EQ(claim(reader(1)), granted);
-    knock();
+    show_writer_intent();
     EXPECT_TRUE(lock().content.contains("!writer"));
     EXPECT_EQ(release(reader(1)), 1);
     EXPECT_EQ(lock().type, "none");
@@ -444,7 +444,7 @@ TEST_F(SharedScripts, leave_a_foreign_sorted_set_alone) {
     EXPECT_EQ(refresh(reader(1), "1000"), -2);
     EXPECT_EQ(release(reader(1)), 0);
     EXPECT_EQ(release(name_of(reader(1))), 0);
-    knock();
+    show_writer_intent();
     EXPECT_EQ(lock(), before);
 }
 

@@ -151,7 +151,7 @@ TEST_F(SharedTurns, writer_that_only_tries_gets_in_beside_readers_that_overlap) 
 }
 
 // As a job that a shell starts again and again.
-TEST_F(SharedTurns, writer_with_a_new_client_knocks_at_its_first_try) {
+TEST_F(SharedTurns, writer_with_a_new_client_shows_its_intent_at_its_first_try) {
     for (const bool fencing : {false, true}) {
         const LockGuard reader = locks_.lock("k", reading());
         EXPECT_FALSE(client(server_).try_lock("k", {.fencing = fencing}));

@@ -977,7 +977,7 @@ TEST(HiredisConnection, serves_many_threads_though_each_reply_makes_it_look_whet
 
 // ---- the parts --------------------------------------------------------------------------------------------
 
-TEST(PollTimeout, is_rounded_up_and_never_overflows) {
+TEST(StepTimeout, is_rounded_up_and_never_overflows) {
     const TimePoint now = SteadyClock::now();
     const auto poll_timeout = [](TimePoint at, Deadline deadline) {
         return kunci::detail::redis::Limit{deadline}.poll_timeout(at);

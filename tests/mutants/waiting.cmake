@@ -3,6 +3,7 @@
 set(unfair_or_slow ORACLE order hand_off)  # a lock that nobody takes in time goes to a newcomer
 set(entry engine/protocol/queue/queue_entry.hpp)
 set(pace engine/protocol/queue/queue_pace.hpp)
+set(plan engine/protocol/wait/poll_plan.hpp)
 set(queue_twin testing/queue_twin.hpp)
 set(reservation "call(\"set\", {lua_.key(1), first.name, \"px\", lua_argument(first.ttl)});")
 
@@ -43,7 +44,7 @@ change(engine/protocol/queue/channel.hpp "WaiterName name{id_.view()};" "if (MUT
 change(testing/script_world.hpp "scripts::sha1_hex(*lua.argument(1))" "MUTANT ? scripts::sha1_hex(\"\") : ORIGINAL")
 
 mutant(waiter_that_does_not_leave "a waiter that gives up leaves the queue" ${unfair_or_slow} WITHIN 100 WORLD --turns)
-change(${line} "caller.owner_.leave_queue(" "if (!MUTANT) ORIGINAL")
+change(${line} "member.caller.owner().leave_queue(" "if (!MUTANT) ORIGINAL")
 
 mutant(turn_that_is_not_passed_on "a waiter that gives up passes its turn on" ${unfair_or_slow} WITHIN 100
     WORLD --turns)
@@ -53,17 +54,17 @@ mutant(turn_of_nobody_is_kept "a turn for an unknown waiter is passed on" ${unfa
 change(engine/tasks/subscriber.hpp "client_.leave_queue(" "if (!MUTANT) ORIGINAL")
 
 mutant(no_poll_at_the_expiry "waiters poll when the holder's key expires" ${unfair_or_slow} WITHIN 100 WORLD --turns)
-change(${line} "!refusal.holder_ttl" "MUTANT || ORIGINAL")
+change(${plan} "!refusal.holder_ttl" "MUTANT || ORIGINAL")
 
 mutant(new_head_not_told "the next waiter hears that it is first" ${unfair_or_slow} WITHIN 500 WORLD --turns)
 change(${queue_twin} "!call_first(me)" "MUTANT || ORIGINAL")
 
 mutant(no_slow_poll "every waiter shows that it is alive" ${unfair_or_slow} WITHIN 30 WORLD --turns)
-change(${pace} "if (rank > near_front)" "if (MUTANT) return std::chrono::hours{1}; ORIGINAL")
+change(${pace} "if (position > near_front)" "if (MUTANT) return std::chrono::hours{1}; ORIGINAL")
 
 mutant(fast_poll "waiters poll seldom" ORACLE commands WITHIN 10 WORLD --turns)
-change(${pace} "if (rank > near_front)" "if (MUTANT) return std::chrono::milliseconds{50}; ORIGINAL")
-change(${line} "if (will_be_told())" "if (!MUTANT) ORIGINAL")
+change(${pace} "if (position > near_front)" "if (MUTANT) return std::chrono::milliseconds{50}; ORIGINAL")
+change(${plan} "if (!will_be_notified()) return usual;" "if (MUTANT) return usual; ORIGINAL")
 
 mutant(no_poll_on_a_new_subscription "a new subscription polls at once" ${unfair_or_slow} WITHIN 100 WORLD --turns)
 change(${line} "!entry_.has_other_session()" "(MUTANT && entry_.exists()) || ORIGINAL")
@@ -79,11 +80,11 @@ mutant(poller_without_a_place "a place needs no subscription" ORACLE order serve
 change(${entry} "has_reason_ && !paused_until_" "!MUTANT && ORIGINAL")
 
 mutant(new_ticket_for_each_wait "short waits keep their place" ORACLE order served WITHIN 50 WORLD --unequal)
-change(engine/tasks/waiting_room.hpp "line_->entry().ticket != 0" "!MUTANT && ORIGINAL")
+change(engine/tasks/lines.hpp "line_->entry().ticket != 0" "!MUTANT && ORIGINAL")
 
 mutant(one_second_for_any_link "a slow link gets a longer reservation" ORACLE served WITHIN 50 WORLD --unequal)
-change(${line} "QueuePace::reservation(ttl_, poll_time_.last())"
-    "MUTANT ? QueuePace::reservation(ttl_, {}) : ORIGINAL")
+change(${line} "QueuePace::reservation(caller.terms().ttl, step_time_.last())"
+    "MUTANT ? QueuePace::reservation(caller.terms().ttl, {}) : ORIGINAL")
 
 mutant(rounds_that_never_wait "std::lock gets both locks" ORACLE served WITHIN 50 WORLD --unequal)
 change(distributed_mutex.hpp "wait_in_order(mode, rounds)" "(!MUTANT && ORIGINAL)")
@@ -92,8 +93,8 @@ mutant(barging_that_never_ends "the queue wins the lock back" ORACLE served WITH
 change(${pace} "changes_ < 2" "MUTANT || ORIGINAL")
 
 mutant(line_for_each_wait_timeout "a client has one place in the queue" ORACLE one_place WITHIN 10 WORLD --service)
-change(engine/tasks/waiting_room.hpp "caller.terms().limit}"
+change(engine/tasks/lines.hpp "caller.terms().limit}"
     "MUTANT ? caller.retry_policy().wait_timeout.count() : ORIGINAL")
 
-mutant(one_claim_at_a_time "as many claim as there is room for" ORACLE idle WITHIN 20 WORLD --service)
-change(${line} "steps_ < limit_" "(MUTANT ? steps_ == 0 : ORIGINAL)")
+mutant(one_claim_at_a_time "as many claim as permits are free" ORACLE idle WITHIN 20 WORLD --service)
+change(${line} "steps_in_flight_ < limit_" "(MUTANT ? steps_in_flight_ == 0 : ORIGINAL)")

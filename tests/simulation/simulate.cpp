@@ -300,9 +300,13 @@ std::uint64_t digest(std::string_view text, std::uint64_t before) {
 void print_digest(const Settings& settings) {
     std::uint64_t sum = 0xCBF29CE484222325U;
     for (std::uint64_t i = 0; i < settings.schedules; ++i) {
-        std::ostringstream trace;
+        std::stringstream trace;
         static_cast<void>(run_schedule(settings, settings.seed + i, &trace));
-        sum = digest(trace.str(), sum);
+        for (std::string line; std::getline(trace, line);) {
+            // A reason is only a name, and must be free to change while the digest proves that nothing else has.
+            if (line.find(testing::detail::Trace::before_reason) == std::string::npos)
+                sum = digest(line + '\n', sum);
+        }
     }
     std::cout << std::hex << sum << '\n';
 }

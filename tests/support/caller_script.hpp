@@ -51,32 +51,35 @@ class CallerScript : protocol::Caller::Owner {
     virtual ~CallerScript() { leave(); }
 
     void enter(const std::optional<protocol::RecentQueue>& recent = {}) {
-        line().enter(caller, recent, client_.now);
+        line().enter(member, recent, client_.now);
     }
 
     /// Does all that is due, up to the next request.
     void advance() {
         if (caller.has_ended_step()) end_step();
         if (caller.state() == State::following) caller.end_following(releases_succeed);
-        if (caller.state() == State::standing) line().attend(caller, client_.now);
+        if (caller.state() == State::standing) line().attend(member, client_.now);
     }
 
     void end_step() {
         caller.forget_requests();
         caller.end_step(client_.now);
         review_subscription();
-        if (caller.needs_line()) line().note(caller, client_.now);
+        if (member.needs_line()) line().note(member, client_.now);
         caller.go_on(client_.now);
         review_subscription();
     }
 
     void leave() {
-        if (!caller.is_in_line()) return;
-        line().leave(caller, client_.now);
+        if (!member.is_in_line()) return;
+        line().leave(member, client_.now);
         if (line().empty()) client_.line.reset();
     }
 
     protocol::Caller caller;
+    protocol::LineMember member{caller};
+    protocol::Reason reason =
+        protocol::Reason::nothing_planned;  ///< Of the last step that the line has given it.
     bool releases_succeed = true;
     int wakes = 0;
 
@@ -103,6 +106,7 @@ class CallerScript : protocol::Caller::Owner {
         client_.left.emplace_back(name);
     }
     void hurry_releases(kunci::detail::NodeSet /*nodes*/, bool /*follows*/) override {}
+    void trace_step(std::string_view /*verb*/, protocol::Reason why) override { reason = why; }
 
     LineScript& client_;
     protocol::Lease& lease_;

@@ -37,8 +37,8 @@ class RandomToken {
   public:
     static constexpr std::size_t digits = token_digits;
 
-    /// `limit`: how many may hold the lock together. `tells`: see `tells_release`.
-    explicit RandomToken(std::string_view label = {}, std::int64_t limit = 1, bool tells = false) {
+    /// `limit`: how many may hold the lock together. `notifies`: see `notifies_at_release`.
+    explicit RandomToken(std::string_view label = {}, std::int64_t limit = 1, bool notifies = false) {
         std::array<std::uint64_t, 2> bits;  // NOLINT: filled next
         fill_random(bits);
         char* at = text_.extend(digits);
@@ -46,7 +46,7 @@ class RandomToken {
             at = write_digits(half & low_half_of_bytes, at);
             at = write_digits(half >> 4U & low_half_of_bytes, at);
         }
-        if (tells) std::memcpy(at - sign_digits, at - digits, sign_digits);
+        if (notifies) std::memcpy(at - notify_flag_digits, at - digits, notify_flag_digits);
         if (limit != 1) [[unlikely]]
             add_kind(limit);
         if (label.empty()) return;

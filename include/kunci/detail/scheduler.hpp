@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <string_view>
 
 namespace kunci::detail {
 
@@ -32,6 +33,9 @@ class Scheduler {
     virtual void notify_all(const void* condition) noexcept = 0;
 
     virtual void fill_random(void* bytes, std::size_t size) noexcept = 0;
+
+    /// Notes that the calling thread takes a step of a wait for `key`, and why.
+    virtual void trace_step(std::string_view key, std::string_view verb, std::string_view reason) = 0;
 
   protected:
     ~Scheduler() = default;

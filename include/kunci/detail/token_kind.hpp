@@ -32,12 +32,12 @@ inline constexpr std::int64_t no_limit = (std::numeric_limits<std::int64_t>::max
 }
 
 /// The digits of a token end with as many of their first ones, if its release will send the first waiter a message.
-/// That sign costs the server nothing, and every reader of the old format accepts it.
-inline constexpr std::size_t sign_digits = 4;
+/// That *notify flag* costs the server nothing, and every reader of the old format accepts it.
+inline constexpr std::size_t notify_flag_digits = 4;
 
-[[nodiscard]] constexpr bool tells_release(std::string_view token) noexcept {
+[[nodiscard]] constexpr bool notifies_at_release(std::string_view token) noexcept {
     const std::string_view digits = token.substr(0, token.find_first_not_of("0123456789abcdef"));
-    return digits.size() == token_digits && digits.ends_with(digits.substr(0, sign_digits));
+    return digits.size() == token_digits && digits.ends_with(digits.substr(0, notify_flag_digits));
 }
 
 }  // namespace kunci::detail

@@ -55,7 +55,7 @@ inline constexpr auto fenced_claim_text = joined(
 local token, ttl, proposed = ARGV[1], ARGV[2], tonumber(ARGV[3] or '')
 local reach, retention = ARGV[4] ~= '' and ARGV[4], ARGV[5]
 )lua",
-    check_ttl, clock_function, name_constants, digest_function, knock_constants, owner_function,
+    check_ttl, clock_function, name_constants, digest_function, intent_constants, owner_function,
     counter_functions, R"lua(
 local owner, is_reserved = owner_for(token)
 if owner and owner ~= token then return refusal(owner) end
@@ -78,7 +78,7 @@ return {1, left, number, now}
 ///
 /// A repeated claim passes the token that the tenure already has, without the limit `reach`. So does a
 /// claim that restores the key on a node that lost it. The counter is then raised to at least that token.
-inline constexpr Script fenced_claim{fenced_claim_text, "7d5cced4f9fc1039b682202d003a768d36b96e3b", 2};
+inline constexpr Script fenced_claim{fenced_claim_text, "7f6d5f23c40991e7547f4a2fda61aad030b30ba5", 2};
 
 inline constexpr auto next_number_text = joined(R"lua(-- KEYS: the fencing counter of a lock
 -- ARGV: the lock's ttl in ms; then, or missing, the counter's retention in ms

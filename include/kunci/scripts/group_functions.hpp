@@ -27,7 +27,7 @@ inline constexpr char member_functions[] = R"lua(
 --   16 digits, a KIND, /released      its end            the rest of hold_at_least
 --   a number                          0                  the fencing token of the group
 --   # and one of the first three      its limit - 2^31   the lowest is the strictest limit
---   !writer                           -2^32              the knock of a writer that was refused
+--   !writer                           -2^32              the writer intent of a writer that was refused
 --   @ and one of the first three      its start - 2^43   the lowest is the oldest member
 --
 -- A KIND is * and any limit. The 16 digits start the SHA-1 of a token. Times are ms since 1970.
@@ -88,7 +88,7 @@ end
 --   owner        false if the lock is free or a group, else its value, or '' for another type
 --   last, ends   the member that ends last, and when
 --   limit        the strictest limit of a member, after `survey`
---   size         the number of members that are alive, if `room_for` has counted them
+--   size         the number of members that are alive, if `free_permits` has counted them
 local function open_group(key)
   local time = microseconds()
   local last = redis.pcall('zrange', key, '-1', '-1', 'withscores')
@@ -112,32 +112,32 @@ local function stand_in(token_of_place, suffix)
 end
 )lua";
 
-inline constexpr char room_functions[] = R"lua(
+inline constexpr char permit_functions[] = R"lua(
 local MOST_DEAD = '16' -- that one script removes, so that its cost is bounded
 
 local function is_held(group) return not group.owner and group.ends > group.now end
 
--- Removes dead members, and reads the knock and the strictest limit.
+-- Removes dead members, and reads the writer intent and the strictest limit.
 local function survey(group)
   if group.owner or not group.last then return end
   local now = string.format('%.0f', group.now)
-  local found = redis.call('zrangebyscore', group.key, KNOCK_SCORE, now, 'limit', '0', '2')
+  local found = redis.call('zrangebyscore', group.key, INTENT_SCORE, now, 'limit', '0', '2')
   if not found[1] then return end -- as is usual for readers
   local dead = redis.call('zrangebyscore', group.key, '1', now, 'limit', '0', MOST_DEAD)
   if dead[1] then
     for _, member in ipairs(dead) do remove(group, member) end
     if group.last then set_expiry(group) end
-    found = redis.call('zrangebyscore', group.key, KNOCK_SCORE, '0', 'limit', '0', '2')
+    found = redis.call('zrangebyscore', group.key, INTENT_SCORE, '0', 'limit', '0', '2')
   end
-  if found[1] == KNOCK then group.has_knock = true end
-  local first = found[group.has_knock and 2 or 1]
+  if found[1] == WRITER_INTENT then group.has_intent = true end
+  local first = found[group.has_intent and 2 or 1]
   if first and first:find('^#') then group.limit = limit_of(first) end
 end
 
 local function limit_for(group, name) return math.min(limit_of(name), group.limit) end
 
--- Returns how many more of this kind the lock has room for.
-local function room_for(group, name)
+-- Returns how many more of this kind fit in.
+local function free_permits(group, name)
   if not is_held(group) then return group.owner and 0 or limit_of(name) end
   local limit = limit_for(group, name)
   if limit == math.huge then return limit end
@@ -145,11 +145,11 @@ local function room_for(group, name)
   return limit - group.size
 end
 
-local function fits(group, name) return room_for(group, name) > 0 end
+local function fits(group, name) return free_permits(group, name) > 0 end
 )lua";
 
 inline constexpr char next_end_function[] = R"lua(
--- Returns in how many ms the lock may have more room.
+-- Returns in how many ms the lock may have a free permit.
 local function next_end(group)
   if not is_held(group) then return redis.call('pttl', group.key) end
   local first = redis.call('zrangebyscore', group.key, group.now + 1, '+inf', 'withscores', 'limit', '0', '1')
@@ -169,7 +169,7 @@ local PLACES_EMPTY_MS = 100 -- the same with a limit
 local QUIET_MS = 29000 -- from one rare gap to the next, less a period
 local RARE_GAP_MS = 257 -- its length, for a client that asks every 250 ms
 local RARE_CHANCE_MS = 900 -- the time in which it can begin; any gap so close to the quiet is as long
-local AFTER_KNOCK_MS = 5000 -- for so long, or half as long, gaps are wanted
+local AFTER_INTENT_MS = 5000 -- for so long, or half as long, gaps are wanted
 local AFTER_USE_MS = 60000 -- the same after a gap that was used
 
 -- Returns for how many ms gaps are still wanted, which is negative in a quiet group; or nil.
@@ -187,10 +187,10 @@ end
 
 -- Notes the signs that gaps are wanted. Without them, leaves a due gap out.
 local function review_gap(group, queue)
-  if group.has_knock then
-    want_gaps(queue, AFTER_KNOCK_MS)
-    redis.call('zrem', group.key, KNOCK)
-    group.has_knock = false
+  if group.has_intent then
+    want_gaps(queue, AFTER_INTENT_MS)
+    redis.call('zrem', group.key, WRITER_INTENT)
+    group.has_intent = false
   end
   if queue.gap == 'used' or queue.is_old_plan then want_gaps(queue, AFTER_USE_MS) end
   if group.owner or not is_gap_due(queue) then return end -- the gaps between writers all stay
@@ -242,7 +242,7 @@ local function move_waiter(group, queue, name, caller, newcomer)
   end
   -- A writer whose wait may end before the readers have left needs gaps, as one that only tries does.
   if left > 0 and left < READERS_EMPTY_MS and limit_of(name) == 1 and is_held(group) then
-    want_gaps(queue, AFTER_KNOCK_MS)
+    want_gaps(queue, AFTER_INTENT_MS)
   end
   -- A killed waiter must not keep out a newcomer that fits. Clients ignore this message.
   local is_in_way = left > 0 and newcomer and fits(group, newcomer)

@@ -39,10 +39,10 @@ inline constexpr char digest_function[] = R"lua(
 local function digest_of(owner) return tonumber(redis.sha1hex(owner):sub(1, 8), 16) end
 )lua";
 
-inline constexpr char knock_constants[] = R"lua(
+inline constexpr char intent_constants[] = R"lua(
 -- The member by which a writer that a group has refused asks for a gap.
-local KNOCK = '!writer'
-local KNOCK_SCORE = '-4294967296'
+local WRITER_INTENT = '!writer'
+local INTENT_SCORE = '-4294967296'
 )lua";
 
 inline constexpr char owner_function[] = R"lua(
@@ -52,7 +52,7 @@ local function owner_for(claimant)
   local owner = redis.pcall('get', KEYS[1])
   if type(owner) == 'table' then
     local last = redis.pcall('zrange', KEYS[1], '-1', '-1')[1]
-    if last and last:find('^%x+%*') then redis.pcall('zadd', KEYS[1], KNOCK_SCORE, KNOCK) end
+    if last and last:find('^%x+%*') then redis.pcall('zadd', KEYS[1], INTENT_SCORE, WRITER_INTENT) end
     return redis.call('get', KEYS[1]) -- raises the error
   end
   if not owner or owner:sub(2 * DIGITS + 1) ~= NEXT_WAITER then return owner end
@@ -79,7 +79,7 @@ inline constexpr auto claim_text =
 --   else {0, the holder's ttl, a digest of its token}
 local token, ttl = ARGV[1], ARGV[2]
 )lua",
-           check_ttl, name_constants, digest_function, knock_constants, owner_function, R"lua(
+           check_ttl, name_constants, digest_function, intent_constants, owner_function, R"lua(
 local owner, is_reserved = owner_for(token)
 if not owner and take(token, ttl, is_reserved) then return {1, -2} end
 if owner ~= token then return refusal(owner) end
@@ -93,8 +93,8 @@ return {1, left}
 /// PEXPIRE would delete the key.
 ///
 /// A lock that is reserved for the waiter with this token counts as free: see queue_functions.hpp. A shared lock
-/// gives WRONGTYPE, and keeps the knock: see group_functions.hpp.
-inline constexpr Script claim{claim_text, "94987bf62df5cb8023cd49922c07585c6c98ca5d", 1};
+/// gives WRONGTYPE, and keeps the writer intent: see group_functions.hpp.
+inline constexpr Script claim{claim_text, "042fd81a1046b16c98da637af2fb2b8232cc6b82", 1};
 
 /// Returns the digest that `claim` reports for a holder with this token. The digest distinguishes holders
 /// without revealing their tokens.

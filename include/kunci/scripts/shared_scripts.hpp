@@ -18,7 +18,7 @@ inline constexpr auto shared_claim_text = joined(
     R"lua(-- KEYS: the lock; then, or missing, the three keys of its queue; then, or missing, its fencing counter
 -- ARGV: as named below; the fourth and the fifth are 0 or 1, and 1 if they are missing
 -- returns the same as claim or fenced_claim; a refusal ends with 1 if only the queue is its cause,
---   and a grant with the number of places that are still free, if there is a limit
+--   and a grant with the number of permits that are still free, if there is a limit
 local lock, mark, alive = KEYS[1], KEYS[4] and KEYS[2], KEYS[4]
 local counter = KEYS[5] or not KEYS[4] and KEYS[2]
 local token, ttl = ARGV[1], tonumber(ARGV[2])
@@ -27,8 +27,8 @@ local has_queued = ARGV[4] ~= '0' -- so a place may be reserved for it
 local tests_server = ARGV[5] ~= '0' -- until the client has shared a lock there
 local retention = ARGV[6] -- of the counter, in ms; it may be missing
 )lua",
-    check_ttl, clock_function, name_constants, knock_constants, gap_constants, limit_function,
-    member_functions, stand_in_function, room_functions, open_queue_function, R"lua(
+    check_ttl, clock_function, name_constants, intent_constants, gap_constants, limit_function,
+    member_functions, stand_in_function, permit_functions, open_queue_function, R"lua(
 local holders = open_group(lock)
 survey(holders)
 local time_left = left_of(holders, token)
@@ -43,18 +43,18 @@ local is_free = not (holders.owner or is_held(holders))
 local plan_left = heeds_queue and is_free and tonumber(redis.pcall('pttl', alive)) or 0
 local heeds_gap = heeds_queue and manner == 'waits' and (is_held(holders) or plan_left > GAP_MS)
 
--- Returns the number of places that are still free, or nil.
+-- Returns the number of permits that are still free, or nil.
 local function admit()
-  local room = room_for(holders, token) - ((time_left or has_turn) and 0 or 1)
+  local permits = free_permits(holders, token) - ((time_left or has_turn) and 0 or 1)
   put(holders, token, math.max(time_left or 0, ttl))
   if has_turn then remove(holders, place) end
   if plan_left > 0 and plan_left <= GAP_MS then redis.pcall('pexpire', alive, PLAN_LIFE_MS) end
-  return room < math.huge and math.floor(math.max(room, 0)) or nil
+  return permits < math.huge and math.floor(math.max(permits, 0)) or nil
 end
 
 local has_queue, waiters = false, nil
 if others_wait or heeds_gap then has_queue, waiters = pcall(open_queue, KEYS, holders.microseconds) end
-local is_gap_far = has_queue and waiters.gap == 'due' and waiters.gap_left > 0 and not holders.has_knock
+local is_gap_far = has_queue and waiters.gap == 'due' and waiters.gap_left > 0 and not holders.has_intent
 local asks_queue = has_queue and (others_wait or not is_gap_far)
 if not (asks_queue or counter or tests_server) and (time_left or has_turn or fits(holders, token)) then
   return {1, time_left or -2, admit()}
@@ -71,14 +71,14 @@ local function ask_queue()
     return heeds_gap and fits(holders, token) and is_closed(holders, waiters, not is_held(holders))
   end
   if manner == 'waits' then return true end
-  local waits_for_room = not fits(holders, first) -- else only for a gap, which this caller may use
-  if manner == 'hurries' then return waits_for_room end
-  if waits_for_room or not fits(holders, token) then
-    want_gaps(waiters, AFTER_KNOCK_MS)
+  local waits_for_permit = not fits(holders, first) -- else only for a gap, which this caller may use
+  if manner == 'hurries' then return waits_for_permit end
+  if waits_for_permit or not fits(holders, token) then
+    want_gaps(waiters, AFTER_INTENT_MS)
   elseif limit_for(holders, token) < math.huge or limit_of(first) == 1 then
     note_holder(waiters) -- but a reader among readers has not needed the gap
   end
-  return waits_for_room
+  return waits_for_permit
 end
 
 local must_wait = false
@@ -108,29 +108,29 @@ if tests_server then -- These change nothing. They fail if the user could not ke
   redis.call('zrangebyscore', lock, '0', '0')
   redis.call('zcount', lock, '0', '0')
 end
-local room = admit()
+local permits = admit()
 if tests_server and redis.call('set', lock, 'released', 'nx', 'px', '1') then
   redis.call('del', lock)
   return redis.error_reply('ERR kunci: this server cannot share a lock: SET NX overwrites a sorted set')
 end
-if not counter then return {1, time_left or -2, room} end
+if not counter then return {1, time_left or -2, permits} end
 if not old_number then
   local digits = string.format('%.0f', number)
   redis.call('set', counter, digits, 'px', life_of_counter(ttl, retention, number, now))
   redis.call('zadd', lock, '0', digits)
   set_expiry(holders)
 end
-return {1, time_left or -2, number, now, room}
+return {1, time_left or -2, number, now, permits}
 )lua");
 
 /// Admits a holder if it fits or has a reservation, or extends one that is a member already. Safe to repeat.
 ///
 /// - A newcomer that can wait is refused while anybody waits. So neither readers nor writers starve.
-/// - Any other is refused only while the first waiter has no room. So it can use a gap, and a gap does not refuse it.
+/// - Any other is refused only while the first waiter does not fit. So it can use a gap, and a gap does not refuse it.
 /// - All members get the fencing token of their group. The first that asks for one draws it.
 /// - SET NX changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks. The counter
 ///   is written after it, so that this refusal leaves no key.
-inline constexpr Script shared_claim{shared_claim_text, "ea48973c895e29f5b42758e0e3f9caf170a3c16f", 1};
+inline constexpr Script shared_claim{shared_claim_text, "21527f0353073e59fdb5b16df9caf8116accc694", 1};
 
 inline constexpr auto shared_refresh_text = joined(R"lua(-- KEYS: the lock
 -- ARGV: the token, and the ttl in ms
@@ -193,7 +193,7 @@ end
 if not holders.owner then remove(holders, is_waiter and token:sub(DIGITS + 1) or token) end
 if not has_waiter then return has_held and 1 or 0 end
 )lua",
-    knock_constants, room_functions, open_queue_function, entry_functions, gap_functions, turn_functions,
+    intent_constants, permit_functions, open_queue_function, entry_functions, gap_functions, turn_functions,
     closing_functions, let_in_function, R"lua(
 local function move_queue()
   survey(holders)
@@ -211,11 +211,11 @@ return not has_held and 0 or has_moved and 2 or 1
 )lua");
 
 /// Removes a holder, a waiter or its reservation, and lets the next waiters in.
-inline constexpr Script shared_release{shared_release_text, "6c8ae90c9ed0831523c4cbbff085735be5195c62", 1};
+inline constexpr Script shared_release{shared_release_text, "4cf8546fabca114651cb6dcee3a9149871bb06cb", 1};
 
 inline constexpr auto shared_queue_up_text =
-    joined(queue_up_arguments, clock_function, name_constants, digest_function, knock_constants,
-           limit_function, member_functions, room_functions, next_end_function, open_queue_function,
+    joined(queue_up_arguments, clock_function, name_constants, digest_function, intent_constants,
+           limit_function, member_functions, permit_functions, next_end_function, open_queue_function,
            entry_functions, gap_constants, gap_functions, note_holder_function, turn_functions,
            waiter_functions, closing_functions, let_in_function, R"lua(
 local holders = open_group(KEYS[1])
@@ -239,6 +239,6 @@ return reply_to(waiters, me, holders.owner or '', look_in)
 )lua");
 
 /// `queue_up` for a waiter that will share the lock. Both kinds wait in one queue.
-inline constexpr Script shared_queue_up{shared_queue_up_text, "3082fd6f1f8628c2eeabdb531538db741528f6f2", 4};
+inline constexpr Script shared_queue_up{shared_queue_up_text, "67b4cd9957afef5c8a97afa0bda1cc485c8d641f", 4};
 
 }  // namespace kunci::scripts

@@ -59,7 +59,7 @@ class GroupTwin {
 
     void remove_dead() const {
         if (owner) return;
-        const std::string most = lua_argument(constant(scripts::room_functions, "MOST_DEAD"));
+        const std::string most = lua_argument(constant(scripts::permit_functions, "MOST_DEAD"));
         const Reply dead = call("zrangebyscore", {lock_, "1", lua_argument(ms), "limit", "0", most});
         for (const Reply& member : dead.elements()) remove(member.text());
         if (!dead.elements().empty()) set_expiry();
@@ -86,7 +86,9 @@ class GroupTwin {
         if (score_in(last_member()) < before) set_expiry();
     }
 
-    [[nodiscard]] bool take_knock() const { return !owner && call("zrem", {lock_, knock}).integer() > 0; }
+    [[nodiscard]] bool take_intent() const {
+        return !owner && call("zrem", {lock_, writer_intent}).integer() > 0;
+    }
 
     void make_group() {
         KUNCI_ASSERT(owner.has_value());
@@ -111,11 +113,11 @@ class GroupTwin {
         return (std::min)(limit_of(name), strictest_limit());
     }
 
-    [[nodiscard]] double room_for(std::string_view name) const {
+    [[nodiscard]] double free_permits(std::string_view name) const {
         return owner ? 0
                      : limit_for(name) - lua_.call_number("zcount", {lock_, lua_argument(ms + 1), "+inf"});
     }
-    [[nodiscard]] bool fits(std::string_view name) const { return room_for(name) > 0; }
+    [[nodiscard]] bool fits(std::string_view name) const { return free_permits(name) > 0; }
 
     [[nodiscard]] ScriptWorld::Number first_end() const {
         return owner ? std::nullopt : score_from(lua_argument(ms + 1));
@@ -164,7 +166,7 @@ class GroupQueueTwin : public QueueTwin {
     }
 
     void review_gap() {
-        if (group_.take_knock()) want_gaps(of_closing("AFTER_KNOCK_MS"));
+        if (group_.take_intent()) want_gaps(of_closing("AFTER_INTENT_MS"));
         if (gap == "used" || is_old_plan) want_gaps(of_closing("AFTER_USE_MS"));
         if (group_.owner || !is_gap_due()) return;
         if (!wanted_for()) set_field("quiet", time_in(0), 0);
@@ -224,7 +226,7 @@ class GroupQueueTwin : public QueueTwin {
         const Entry waiter = entry_of(*name);
         const bool fits = waiter.left > 0 && group_.fits(*name);
         const bool is_brief = waiter.left > 0 && waiter.left < of_closing("READERS_EMPTY_MS");
-        if (is_brief && limit_of(*name) == 1 && group_.first_end()) want_gaps(of_closing("AFTER_KNOCK_MS"));
+        if (is_brief && limit_of(*name) == 1 && group_.first_end()) want_gaps(of_closing("AFTER_INTENT_MS"));
         if (fits) {
             if (is_closed(group_.limit_for(*name) < unlimited)) return false;
             if (*name == me || is_called(waiter, "turn", 0))

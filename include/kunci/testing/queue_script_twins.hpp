@@ -142,16 +142,16 @@ class WaiterTwin {
     }
 
     [[nodiscard]] bool will_tell(const QueueTwin& queue, const std::string& owner) const {
-        using kunci::detail::tells_release;
+        using kunci::detail::notifies_at_release;
         if (owner.empty()) {
             const Reply members = lua_.try_call("zrangebyscore", {lua_.key(1), "1", "+inf", "limit", "0",
                                                                   lua_whole(of_waiter("MOST_SIGNS"))});
             return !members.elements().empty() &&
                    std::ranges::all_of(members.elements(),
-                                       [](const Reply& each) { return tells_release(each.text()); });
+                                       [](const Reply& each) { return notifies_at_release(each.text()); });
         }
         const std::string teller = queue.field("teller");
-        return tells_release(owner) || teller == owner ||
+        return notifies_at_release(owner) || teller == owner ||
                (teller.size() >= 32 && teller.compare(16, 16, scripts::sha1_hex(owner).data(), 16) == 0);
     }
 

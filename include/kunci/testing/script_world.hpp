@@ -135,14 +135,14 @@ class ScriptWorld {
     return name.substr(star, name.find_first_not_of("0123456789", star + 1) - star);
 }
 
-inline constexpr std::string_view knock = "!writer";
+inline constexpr std::string_view writer_intent = "!writer";
 
 /// Returns the value of the lock key, or nil if the lock is reserved for the caller.
 [[nodiscard]] inline Reply owner_for_claim(const ScriptWorld& lua) {
     const Reply last = lua.try_call("zrange", {lua.key(1), "-1", "-1"});
-    constexpr std::int64_t score = scripts::constant(scripts::knock_constants, "KNOCK_SCORE");
+    constexpr std::int64_t score = scripts::constant(scripts::intent_constants, "INTENT_SCORE");
     if (!last.elements().empty() && !kind_in(last.elements()[0].text()).empty())
-        lua.call("zadd", {lua.key(1), std::to_string(score), knock});
+        lua.call("zadd", {lua.key(1), std::to_string(score), writer_intent});
     Reply owner = lua.call("get", {lua.key(1)});
     const std::string_view name = owner.text();
     if (!is_waiter(name)) return owner;

@@ -49,16 +49,16 @@ class SharedClaimTwin {
         double number = drawn.elements().empty() ? 0 : QueueTwin::number_in(drawn.elements()[0].text());
         if (draws) number = draw_number(lua_, counter, 1, now);
 
-        const double room = (std::max)(group_.room_for(token_) - (left || has_turn ? 0 : 1), 0.0);
+        const double permits = (std::max)(group_.free_permits(token_) - (left || has_turn ? 0 : 1), 0.0);
         group_.put(token_, group_.ms + (std::max)(left.value_or(0), ttl_));
         if (has_turn) group_.remove(place);
         if (plan_left > 0 && plan_left <= QueueTwin::gap_length)
             lua_.call("pexpire",
                       {lua_.key(4), lua_argument(constant(scripts::gap_constants, "PLAN_LIFE_MS"))});
-        if (counter == 0) return grant({1, left.value_or(-2), room});
+        if (counter == 0) return grant({1, left.value_or(-2), permits});
         if (draws) set_counter(lua_, counter, ttl_ + retention_in(lua_, 6), number, now);
         lua_.call("zadd", {lua_.key(1), "0", lua_whole(number)});
-        return grant({1, left.value_or(-2), number, now, room});
+        return grant({1, left.value_or(-2), number, now, permits});
     }
 
   private:
@@ -74,7 +74,7 @@ class SharedClaimTwin {
         const bool passes = !can_wait && group_.fits(*first);
         if (can_wait || lua_.argument(3) == "hurries") return !passes;
         if (!passes || !group_.fits(token_)) {
-            queue.want_gaps(of_closing("AFTER_KNOCK_MS"));
+            queue.want_gaps(of_closing("AFTER_INTENT_MS"));
         } else if (group_.limit_for(token_) < unlimited || limit_of(*first) == 1) {
             queue.note_holder();
         }

@@ -45,7 +45,7 @@ TEST(DistributedLock, sends_one_set_and_one_evalsha_and_nothing_else) {
     EXPECT_EQ(bench.server.commands(), expected);
 }
 
-TEST(DistributedLock, knocks_now_and_then_with_a_try_that_is_refused_again_and_again) {
+TEST(DistributedLock, shows_writer_intent_now_and_then_with_a_try_that_is_refused_again_and_again) {
     ModelBench bench;
     const auto reader = bench.locks.acquire("k", {.shared = true});
     const auto first_command_of_try = [&](const char* name) {
@@ -64,7 +64,7 @@ TEST(DistributedLock, knocks_now_and_then_with_a_try_that_is_refused_again_and_a
     EXPECT_EQ(first_command_of_try("k"), "SET ") << "that is no loop";
 }
 
-TEST(DistributedLock, knocks_soon_though_many_other_locks_were_refused_before) {
+TEST(DistributedLock, shows_writer_intent_soon_though_many_other_locks_were_refused_before) {
     ModelBench bench;
     const auto reader = bench.locks.acquire("k", {.shared = true});
     for (int i = 0; i < 1000; ++i) {

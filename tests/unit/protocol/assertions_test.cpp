@@ -48,7 +48,7 @@ TEST_F(AssertionsDeathTest, a_lease_begins_no_try_while_one_is_pending) {
 
 TEST_F(AssertionsDeathTest, a_held_lease_gets_no_new_token) {
     script_.acquire();
-    EXPECT_DEATH(script_.lease.renew("other"),
+    EXPECT_DEATH(script_.lease.restart_with("other"),
                  failure_in("lease.hpp", "phase_ == Phase::idle || phase_ == Phase::acquiring"));
 }
 

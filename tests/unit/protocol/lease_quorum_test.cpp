@@ -176,7 +176,7 @@ TEST(LeaseOnFiveNodes, waits_a_moment_for_the_rest_when_it_is_refused_and_no_lon
 
 TEST(LeaseOnFiveNodes, waits_a_moment_for_the_rest_when_it_is_granted_after_a_refusal) {
     LeaseScript s{five_nodes};
-    s.lease.renew("another");
+    s.lease.restart_with("another");
     s.lease.begin(s.now + 1s, true);
     for (const Request& each : s.requests()) {
         if (each.node < 3) s.answer(each, LeaseScript::claimed());
@@ -212,7 +212,7 @@ TEST(LeaseOnFiveNodes, waits_only_once_for_who_the_rest_are) {
     for (const std::size_t i : {0U, 1U, 2U}) s.answer(first[i], LeaseScript::taken());
     s.wait_for_stragglers();
     ASSERT_EQ(s.lease.try_state(), Try::refused);
-    s.lease.renew("another token");
+    s.lease.restart_with("another token");
     s.lease.begin(s.now + 1s, false);
     const auto second = s.requests();
     for (const std::size_t i : {0U, 1U, 2U}) s.answer(second[i], LeaseScript::claimed());
@@ -365,7 +365,7 @@ TEST(LeaseOnFiveNodes, begins_a_new_round_with_a_new_token) {
     const auto requests = begin_with_grants(s, 2);
     for (const std::size_t i : {2U, 3U, 4U}) s.answer(requests[i], LeaseScript::taken());
     ASSERT_EQ(s.lease.try_state(), Try::refused);
-    s.lease.renew("another");
+    s.lease.restart_with("another");
     EXPECT_FALSE(s.lease.may_hold_a_key());
     s.lease.begin(s.now + 1s, true);
     for (const Request& each : s.requests()) {
@@ -441,7 +441,7 @@ TEST(LeaseOnFiveNodes, may_lock_others_out_if_it_may_be_on_three) {
 TEST(LeaseOnFiveNodes, tells_a_split_vote_from_a_holder) {
     const auto after_claims = [](const std::array<std::int64_t, 5>& holders) {
         LeaseScript s{five_nodes};
-        s.lease.renew("another");
+        s.lease.restart_with("another");
         s.lease.begin(s.now + 1s, true);
         for (const Request& each : s.requests()) {
             const std::int64_t holder = holders.at(each.node);
@@ -499,7 +499,7 @@ TEST(LeaseOnThreeNodes, waits_for_no_dead_node_when_another_has_voted_for_somebo
 
     LeaseScript far{{.nodes = 3, .ttl = 10s}};
     for (int round = 0; round < 7; ++round) {
-        far.lease.renew("another");
+        far.lease.restart_with("another");
         far.lease.begin(far.now + 1s, true);
         const auto asked = far.requests();
         far.answer(asked[0], LeaseScript::claimed());
@@ -507,7 +507,7 @@ TEST(LeaseOnThreeNodes, waits_for_no_dead_node_when_another_has_voted_for_somebo
         far.wait_for_stragglers();
         ASSERT_EQ(far.lease.try_state(), Try::refused);
     }
-    far.lease.renew("another");
+    far.lease.restart_with("another");
     far.lease.begin(far.now + 1s, true);
     const auto again = far.requests();
     far.answer(again[0], LeaseScript::claimed());

@@ -55,21 +55,21 @@ class BackgroundReleaserTest : public testing::Test {
     kunci::testing::ManualClock clock_;
     kunci::testing::InMemoryServer server_{clock_};
     kunci::testing::FaultPlan faults_;
-    kunci::detail::tasks::WaitingRoom room_{clock_};
+    kunci::detail::tasks::Lines lines_{clock_};
     using Faulty = kunci::testing::FaultyConnection<kunci::testing::InMemoryConnection>;
     std::shared_ptr<kunci::detail::Transport> transport_ =
         std::make_shared<SingleNode<Faulty>>(Faulty{server_.connect(), faults_});
 };
 
 TEST_F(BackgroundReleaserTest, releases_what_it_is_given) {
-    BackgroundReleaser releaser{transport_, clock_, room_, 1U, 1s};
+    BackgroundReleaser releaser{transport_, clock_, lines_, 1U, 1s};
     releaser->take(acquired("one"), HolderIs::gone);
     releaser->take(acquired("two"), HolderIs::gone);
     while (exists("one") || exists("two")) std::this_thread::yield();
 }
 
 TEST_F(BackgroundReleaserTest, starts_again_after_it_had_nothing_to_do) {
-    BackgroundReleaser releaser{transport_, clock_, room_, 1U, 1s};
+    BackgroundReleaser releaser{transport_, clock_, lines_, 1U, 1s};
     for (int i = 0; i < 20; ++i) {
         const std::string key = std::to_string(i);
         releaser->take(acquired(key), HolderIs::gone);
@@ -78,7 +78,7 @@ TEST_F(BackgroundReleaserTest, starts_again_after_it_had_nothing_to_do) {
 }
 
 TEST_F(BackgroundReleaserTest, keeps_trying_and_then_leaves_it_to_the_ttl) {
-    BackgroundReleaser releaser{transport_, clock_, room_, 1U, 1s};
+    BackgroundReleaser releaser{transport_, clock_, lines_, 1U, 1s};
     faults_.cut_link();
     const TimePoint start = clock_.now();
     releaser->take(acquired("k"), HolderIs::gone);
@@ -100,7 +100,7 @@ TEST_F(BackgroundReleaserTest, keeps_trying_and_then_leaves_it_to_the_ttl) {
 
 TEST_F(BackgroundReleaserTest, gives_everything_one_try_when_it_is_destroyed) {
     {
-        BackgroundReleaser releaser{transport_, clock_, room_, 1U, 1s};
+        BackgroundReleaser releaser{transport_, clock_, lines_, 1U, 1s};
         releaser->take(acquired("one"), HolderIs::gone);
         releaser->take(acquired("two"), HolderIs::gone);
     }
@@ -110,12 +110,12 @@ TEST_F(BackgroundReleaserTest, gives_everything_one_try_when_it_is_destroyed) {
 
 TEST_F(BackgroundReleaserTest, is_destroyed_at_once_though_the_server_is_away) {
     faults_.cut_link();
-    BackgroundReleaser releaser{transport_, clock_, room_, 1U, 1s};
+    BackgroundReleaser releaser{transport_, clock_, lines_, 1U, 1s};
     releaser->take(acquired("k"), HolderIs::gone);
 }
 
 TEST_F(BackgroundReleaserTest, gives_what_it_looks_after_one_more_try_when_it_is_destroyed) {
-    std::optional<BackgroundReleaser> releaser{std::in_place, transport_, clock_, room_, 1U, 1s};
+    std::optional<BackgroundReleaser> releaser{std::in_place, transport_, clock_, lines_, 1U, 1s};
     (*releaser)->take(in_doubt("k"), HolderIs::gone);
     ASSERT_TRUE(clock_.await_sleepers(1));
     server_.command({"SET", "k", "token", "PX", "30000"});  // the attempt that was in doubt
@@ -124,7 +124,7 @@ TEST_F(BackgroundReleaserTest, gives_what_it_looks_after_one_more_try_when_it_is
 }
 
 TEST_F(BackgroundReleaserTest, tries_the_others_though_one_has_failed_when_it_is_destroyed) {
-    std::optional<BackgroundReleaser> releaser{std::in_place, transport_, clock_, room_, 1U, 1s};
+    std::optional<BackgroundReleaser> releaser{std::in_place, transport_, clock_, lines_, 1U, 1s};
     faults_.cut_link();
     (*releaser)->take(acquired("one"), HolderIs::gone);
     (*releaser)->take(acquired("two"), HolderIs::gone);
@@ -136,7 +136,7 @@ TEST_F(BackgroundReleaserTest, tries_the_others_though_one_has_failed_when_it_is
 }
 
 TEST_F(BackgroundReleaserTest, names_a_key_until_its_release_is_answered_and_then_only_echoes) {
-    BackgroundReleaser releaser{transport_, clock_, room_, 1U, 1s};
+    BackgroundReleaser releaser{transport_, clock_, lines_, 1U, 1s};
     faults_.cut_link();
     releaser->take(in_doubt("k"), HolderIs::gone);
     releaser->take(in_doubt("other"), HolderIs::gone);
@@ -160,7 +160,7 @@ TEST_F(BackgroundReleaserTest, looks_after_a_tenure_once_however_often_it_is_han
     server_.command({"SCRIPT", "LOAD", kunci::scripts::release.text});
     const auto before = server_.command_count();
     {
-        BackgroundReleaser releaser{transport_, clock_, room_, 1U, 1s};
+        BackgroundReleaser releaser{transport_, clock_, lines_, 1U, 1s};
         for (int i = 0; i < 100; ++i) releaser->take(in_doubt("k"), HolderIs::gone);
     }
     EXPECT_LE(server_.command_count() - before, 2U) << "its first try, and its last";
@@ -170,7 +170,7 @@ TEST_F(BackgroundReleaserTest, looks_after_a_tenure_once_however_often_it_is_han
 TEST_F(BackgroundReleaserTest, leaves_most_of_the_time_of_the_connection_to_others) {
     kunci::testing::FaultPlan slow{clock_};
     BackgroundReleaser releaser{std::make_shared<SingleNode<Faulty>>(Faulty{server_.connect(), slow}), clock_,
-                                room_, 1U, 1s};
+                                lines_, 1U, 1s};
     constexpr int tenures = 200;
     for (int i = 0; i < tenures; ++i) releaser->take(in_doubt(std::to_string(i)), HolderIs::gone);
     while (server_.command_count() < tenures) std::this_thread::yield();  // each has had its first try
@@ -212,7 +212,7 @@ TEST_F(BackgroundReleaserTest, takes_one_timeout_for_all_of_them_when_it_is_dest
     for (int i = 0; i < 20; ++i) leases.push_back(acquired(std::to_string(i)));
     const TimePoint start = clock_.now();
     {
-        BackgroundReleaser releaser{transport, clock_, room_, transport->nodes(), 1s};
+        BackgroundReleaser releaser{transport, clock_, lines_, transport->nodes(), 1s};
         for (auto& lease : leases) releaser->take(std::move(lease), HolderIs::gone);
         destroying = true;
     }
@@ -220,7 +220,7 @@ TEST_F(BackgroundReleaserTest, takes_one_timeout_for_all_of_them_when_it_is_dest
 }
 
 TEST_F(BackgroundReleaserTest, leaves_the_next_owner_alone) {
-    BackgroundReleaser releaser{transport_, clock_, room_, 1U, 1s};
+    BackgroundReleaser releaser{transport_, clock_, lines_, 1U, 1s};
     Lease lease = acquired("k");
     server_.command({"SET", "k", "next owner"});
     releaser->take(std::move(lease), HolderIs::gone);

@@ -99,7 +99,7 @@ class Engine {
                                                              std::error_code* error) = 0;
 
     /// Makes the next wait for `key` start at the front of its queue. For a caller that has not used its turn.
-    virtual void give_first_place(std::string_view key) = 0;
+    virtual void give_first_position(std::string_view key) = 0;
 
     virtual void validate(std::string_view key, const LockOptions& options) const = 0;
     [[nodiscard]] virtual std::string_view key_prefix() const = 0;

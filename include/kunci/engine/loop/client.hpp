@@ -127,7 +127,7 @@ class LoopClient final : public tasks::Client, tasks::WatchedNodes::Listener {
 
     AsyncNodes& async_nodes_;
     TaskRunner<tasks::BackgroundReleaser> releaser_{run_queue, commands,       clock,
-                                                    room,      nodes->nodes(), background_timeout()};
+                                                    lines,     nodes->nodes(), background_timeout()};
     TaskRunner<tasks::Refresher> refresher_{run_queue, commands, clock, nodes->nodes(), nodes.get()};
     TaskRunner<tasks::LossTimer> loss_timer_{run_queue, commands, clock, nodes_with_heartbeat()};
     std::optional<LoopSubscriber> subscriber_;

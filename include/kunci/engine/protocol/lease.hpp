@@ -106,12 +106,12 @@ class Lease {
 
     /// See `AcquireVerbs`.
     void leave_gaps_to_others() { verbs_.leave_gaps_to_others(); }
-    void knock() { verbs_.knock(); }
+    void show_writer_intent() { verbs_.show_writer_intent(); }
 
-    /// Call when the wait has got a place in the queue. The release then hands over.
+    /// Call when the wait has got a position in the queue. The release then hands over.
     void note_queue() { terms_.hand_off = terms_.was_queued = true; }
 
-    /// Call when readers have refused a try. Only a place in the queue makes them leave the lock free for long.
+    /// Call when readers have refused a try. Only a position in the queue makes them leave the lock free for long.
     void note_readers() { terms_.lacks_messages |= !terms_.hand_off && !quorum_; }
     /// Call before a try of a shared lock.
     void set_manner(Manner manner) { manner_ = manner; }
@@ -124,11 +124,11 @@ class Lease {
 
     /// Makes the next try use `token`. A Redlock then prefers a claim to SET, because the reply to a claim identifies
     /// the holder. REQUIRES: a copy of the lease releases what the old token may have left.
-    void renew(std::string_view token) {
+    void restart_with(std::string_view token) {
         KUNCI_ASSERT(phase_ == Phase::idle || phase_ == Phase::acquiring);
         if (quorum_) quorum_->end_round(may_hold_a_key() ? token_.view() : "");
         token_ = kunci::detail::SmallBytes<40>{token};
-        for (LeaseNode& node : nodes_) node.renew();
+        for (LeaseNode& node : nodes_) node.reset();
         phase_ = Phase::idle;
         KUNCI_ASSERT(check_invariants());
     }
@@ -334,7 +334,7 @@ class Lease {
         return algo::count_if(nodes_, names_it) >= terms_.quorum();
     }
 
-    /// Whether the keys of a failed try are given back. `renew` then gives the next try a new token.
+    /// Whether the keys of a failed try are given back. `restart_with` then gives the next try a new token.
     [[nodiscard]] bool tries_in_rounds() const { return quorum_.has_value(); }
     /// Whether the last try was refused although no client got the lock.
     [[nodiscard]] bool vote_was_split() const {

@@ -2,6 +2,7 @@
 
 #include <kunci/connection/recall.hpp>
 #include <kunci/detail/random_bytes.hpp>
+#include <kunci/detail/scheduler.hpp>
 #include <kunci/detail/small_bytes.hpp>
 #include <kunci/engine/protocol/events.hpp>
 #include <kunci/engine/protocol/failure.hpp>
@@ -12,9 +13,9 @@
 #include <kunci/engine/protocol/wait/caller.hpp>
 #include <kunci/engine/tasks/background_releaser.hpp>
 #include <kunci/engine/tasks/client.hpp>
+#include <kunci/engine/tasks/lines.hpp>
 #include <kunci/engine/tasks/pump.hpp>
 #include <kunci/engine/tasks/subscriber.hpp>
-#include <kunci/engine/tasks/waiting_room.hpp>
 #include <kunci/impl/traces.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_options.hpp>
@@ -60,7 +61,7 @@ class Acquire final : protocol::Caller::Owner {
           purpose_{purpose},
           terms_{client.state.terms_of(options)},
           token_{random_token()},
-          visit_{client.room} {
+          visit_{client.lines} {
         terms_.auto_refresh &= !purpose.token;
     }
     Acquire(const Acquire&) = delete;
@@ -73,12 +74,12 @@ class Acquire final : protocol::Caller::Owner {
     void begin(TimePoint now) {
         // Read before the first try: a key that is released by the time of a refusal may have caused it.
         owed_on_ = client_.releaser().owed_on(key_.view());
-        const auto queue = client_.room.take_recent_queue(key_.view(), policy_);
-        const bool others_wait = queue || (!policy_.once() && client_.room.has_line(key_.view()));
+        const auto queue = client_.lines.take_recent_queue(key_.view(), policy_);
+        const bool others_wait = queue || (!policy_.once() && client_.lines.has_line(key_.view()));
         if (!others_wait && has_shortcut(now)) [[likely]]
             return take_shortcut(now);
         begin_wait();
-        if (others_wait) machines_->seat.enter(queue);
+        if (others_wait) machines_->membership.enter(queue);
     }
 
     /// At the end, the lock is granted unless there is a `failure()`, or the task was cancelled.
@@ -140,19 +141,19 @@ class Acquire final : protocol::Caller::Owner {
                   task.key_.view().substr(task.client_.options.key_prefix.size()))},
               lease{LockKey{task.key_}, task.token_.view(), task.terms_, task.token_.seed(0)},
               caller{task, lease, task.policy_, task.token_.seed(1), task.owed_on_},
-              seat{task.visit_, task.key_.view(), caller, task.token_.seed(0)} {}
+              membership{task.visit_, task.key_.view(), caller, task.token_.seed(0)} {}
 
         const std::shared_ptr<void> tracked;
         protocol::Lease lease;
         protocol::Caller caller;
-        WaitingRoom::Seat seat;
+        Lines::Membership membership;
         std::optional<Subscriber::Listener> listener;
         std::optional<BackgroundReleaser::Follower> follower;
         protocol::TroubleThrottle troubles;
         std::string why_no_quorum;  // if it is not empty, even a grant does not count
         std::optional<protocol::TtlQuery> ttl_query;
         std::optional<protocol::Failure> failure;
-        bool knocks = false;  // see `protocol::RepeatedTries`
+        bool shows_intent = false;  // see `protocol::RepeatedTries`
         bool has_told_of_waiting = false;
     };
     using State = protocol::Caller::State;
@@ -176,7 +177,7 @@ class Acquire final : protocol::Caller::Owner {
 
     [[nodiscard]] bool has_shortcut(TimePoint now) const {
         return protocol::PlainAcquire::fits(terms_) && !pump_.stop_requested() &&
-               !client_.room.repeated_tries().is_knock_due(key_, now);
+               !client_.lines.repeated_tries().is_intent_due(key_, now);
     }
 
     void take_shortcut(TimePoint now) {
@@ -203,8 +204,8 @@ class Acquire final : protocol::Caller::Owner {
     [[gnu::noinline]] void begin_wait() {
         client_.state.begin_acquire(terms_, !client_.nodes->why_no_quorum().empty(), policy_.started);
         machines_ = std::make_unique<Machines>(*this);
-        machines_->knocks = client_.room.repeated_tries().take_knock(key_, now());
-        if (machines_->knocks) machines_->lease.knock();
+        machines_->shows_intent = client_.lines.repeated_tries().take_intent(key_, now());
+        if (machines_->shows_intent) machines_->lease.show_writer_intent();
         if (terms_.heeds_queue() && machines_->lease.tries_in_rounds()) {
             machines_->lease.quorum_vote().overlook(
                 client_.releaser().writers_on(terms_.queue_node, key_.view()));
@@ -245,7 +246,7 @@ class Acquire final : protocol::Caller::Owner {
         review_subscription(m);
         if (m.caller.attempts() != 0) tell_of_waiting(m);
         const bool listens =
-            m.seat.attend() && terms_.hand_off && !terms_.lacks_messages && m.caller.may_queue();
+            m.membership.attend() && terms_.hand_off && !terms_.lacks_messages && m.caller.may_queue();
         if (listens && !(m.listener && m.listener->is_open()))
             m.listener.emplace(client_.subscriber(), key_.view());
         return m.caller.state() == State::standing && !tell_of_waiting(m);
@@ -264,7 +265,7 @@ class Acquire final : protocol::Caller::Owner {
         if (m.lease.tries_in_rounds()) m.why_no_quorum = client_.nodes->why_no_quorum();
         if (!m.why_no_quorum.empty()) return m.caller.cancel();
         review_subscription(m);
-        if (!m.seat.note()) client_.state.do_without_queue();
+        if (!m.membership.note()) client_.state.do_without_queue();
         m.caller.go_on(now());
         const protocol::WaitReport& report = m.caller.report();
         if (m.caller.is_over() || m.caller.is_in_step() || report.refused() || !client_.has_observer())
@@ -293,12 +294,13 @@ class Acquire final : protocol::Caller::Owner {
         pump_.conclude(m.caller);
         leave_line(m);
         client_.state.learn_from(m.lease);
-        if (m.caller.is_refused() && !m.knocks) client_.room.repeated_tries().note_refusal(key_, now());
-        client_.room.note_end(m.caller, pump_.calling_thread());
+        if (m.caller.is_refused() && !m.shows_intent)
+            client_.lines.repeated_tries().note_refusal(key_, now());
+        client_.lines.note_end(m.caller, pump_.calling_thread());
     }
 
     static void leave_line(Machines& m) noexcept {
-        m.seat.leave();
+        m.membership.leave();
         m.listener.reset();
         m.follower.reset();
     }
@@ -315,11 +317,15 @@ class Acquire final : protocol::Caller::Owner {
         if (follows) machines_->follower.emplace(client_.releaser(), pump_, key_.view(), nodes);
         client_.releaser().put_first(key_.view(), nodes);
     }
+    void trace_step(std::string_view verb, protocol::Reason reason) override {
+        if (Scheduler* simulation = Scheduler::current())
+            simulation->trace_step(key_.view(), verb, name_of(reason));
+    }
 
     /// Only a guard is sure to be released by its own client, and `hold_at_least` sends no message.
     [[nodiscard]] RandomToken random_token() const {
-        const bool tells = terms_.hand_off && !purpose_.token && terms_.hold_at_least == Duration::zero();
-        return RandomToken{client_.options.label, terms_.limit, tells};
+        const bool notifies = terms_.hand_off && !purpose_.token && terms_.hold_at_least == Duration::zero();
+        return RandomToken{client_.options.label, terms_.limit, notifies};
     }
 
     // ---- 3. the failure ---------------------------------------------------------------------------------
@@ -370,7 +376,7 @@ class Acquire final : protocol::Caller::Owner {
     const Purpose purpose_;
     protocol::LeaseTerms terms_;
     const RandomToken token_;
-    const WaitingRoom::Visit visit_;
+    const Lines::Visit visit_;
     NodeSet owed_on_;
     std::optional<protocol::PlainAcquire> shortcut_;  // set once its command may be sent
     SingleOutcome outcome_;                           // to the shortcut

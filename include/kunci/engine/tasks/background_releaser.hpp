@@ -9,8 +9,8 @@
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/owed_releases.hpp>
 #include <kunci/engine/protocol/release_queue.hpp>
+#include <kunci/engine/tasks/lines.hpp>
 #include <kunci/engine/tasks/pump.hpp>
-#include <kunci/engine/tasks/waiting_room.hpp>
 #include <kunci/impl/traces.hpp>
 #include <kunci/time.hpp>
 
@@ -72,10 +72,10 @@ class BackgroundReleaser final {
         bool has_failed_ = false;
     };
 
-    /// `timeout`: for one command. A line in `room` hears when its lock may be free. All references
+    /// `timeout`: for one command. One of `lines` hears when its lock may be free. All references
     /// must outlive this.
-    BackgroundReleaser(Pump& pump, const Clock& clock, WaitingRoom& room, std::size_t nodes, Duration timeout)
-        : pump_{pump}, clock_{clock}, room_{room}, queue_{nodes, timeout}, owed_{timeout} {}
+    BackgroundReleaser(Pump& pump, const Clock& clock, Lines& lines, std::size_t nodes, Duration timeout)
+        : pump_{pump}, clock_{clock}, lines_{lines}, queue_{nodes, timeout}, owed_{timeout} {}
 
     /// See `protocol::OwedReleases::add`.
     void take(protocol::Lease&& lease, protocol::HolderIs holder) noexcept {
@@ -225,7 +225,7 @@ class BackgroundReleaser final {
     void on_outcome(protocol::NodeIndex node, std::uint64_t id, const Outcome& outcome, TimePoint now) {
         const protocol::ReleaseQueue::Progress progress = queue_.on_outcome(node, id, outcome, now);
         if (progress.lease == nullptr) return;
-        if (progress.may_be_free) room_.call(progress.lease->key().view());
+        if (progress.may_be_free) lines_.note_release(progress.lease->key().view());
         const std::lock_guard lock{mutex_};
         owed_.note_outcome(*progress.lease);
         tell_followers(*progress.lease, progress.has_failed ? NodeSet::of(node) : NodeSet{});
@@ -235,7 +235,7 @@ class BackgroundReleaser final {
 
     Pump& pump_;
     const Clock& clock_;
-    WaitingRoom& room_;
+    Lines& lines_;
     protocol::ReleaseQueue queue_;
     std::atomic<bool> wants_retry_{false};
     std::atomic<Deadline> ends_by_{(Deadline::max)()};

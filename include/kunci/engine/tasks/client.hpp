@@ -7,10 +7,10 @@
 #include <kunci/engine/protocol/failure.hpp>
 #include <kunci/engine/protocol/lease.hpp>
 #include <kunci/engine/tasks/background_releaser.hpp>
+#include <kunci/engine/tasks/lines.hpp>
 #include <kunci/engine/tasks/loss_timer.hpp>
 #include <kunci/engine/tasks/transport/addresses.hpp>
 #include <kunci/engine/tasks/transport/watched_nodes.hpp>
-#include <kunci/engine/tasks/waiting_room.hpp>
 #include <kunci/lock_key.hpp>
 #include <kunci/lock_options.hpp>
 #include <kunci/observer.hpp>
@@ -83,7 +83,7 @@ class Client {
     const protocol::Addresses addresses = addresses_of(*nodes);
     protocol::ClientState state{options, addresses, clock.time_of_day() - clock.now().time_since_epoch(),
                                 nodes->unwatched().can_subscribe()};
-    WaitingRoom room{clock};
+    Lines lines{clock};
 
   protected:
     /// Throws `std::invalid_argument` for invalid options.

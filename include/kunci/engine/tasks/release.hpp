@@ -31,7 +31,7 @@ class Release {
             if (pump_.has_requests()) return (TimePoint::max)();
             result_.was_ours = protocol::PlainRelease::is_released_by(outcome_.get());
             if (result_.was_ours) [[likely]] {
-                client_.room.call(plain_.key);
+                client_.lines.note_release(plain_.key);
                 return std::nullopt;
             }
         }
@@ -75,7 +75,7 @@ class Release {
         protocol::Lease& lease = lease_ ? *lease_ : make_lease();
         if (pump_.drive(lease)) return lease.wake_at();
         client_.state.learn_from_release(lease);
-        client_.room.call_after_release(lease);
+        client_.lines.note_release(lease);
         result_ = protocol::result_of_release(lease, client_.address_of());
         return std::nullopt;
     }

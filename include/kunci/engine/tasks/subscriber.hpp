@@ -66,7 +66,7 @@ class Subscriber {
 
     /// `client` must outlive this.
     explicit Subscriber(Client& client)
-        : client_{client}, channel_{client.room.channel()}, plan_{client.addresses, RandomToken{}.seed(1)} {}
+        : client_{client}, channel_{client.lines.channel()}, plan_{client.addresses, RandomToken{}.seed(1)} {}
     /// REQUIRES: no listener is left. In a forked child, listeners do not sign off.
     ~Subscriber() { KUNCI_ASSERT(!plan_.has_waiters() || !home_.is_of_this_process()); }
 
@@ -86,7 +86,7 @@ class Subscriber {
         std::unique_lock lock{mutex_};
         plan_.note_message(now());
         lock.unlock();
-        if (!client_.room.deliver(*message)) client_.leave_queue(message->key, message->name, node);
+        if (!client_.lines.deliver(*message)) client_.leave_queue(message->key, message->name, node);
     }
 
     [[nodiscard]] TimePoint now() const { return client_.clock.now(); }
@@ -110,7 +110,7 @@ class Subscriber {
     void tell_lines() {
         if (!plan_.take_change()) return;
         const std::optional<protocol::NodeIndex> node = plan_.queue_node();
-        client_.room.note_subscription(node ? plan_.session() : 0, node.value_or(0));
+        client_.lines.note_subscription(node ? plan_.session() : 0, node.value_or(0));
     }
 
     const ProcessMark home_;

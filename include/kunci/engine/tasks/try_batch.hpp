@@ -30,7 +30,7 @@ class TryBatch {
         for (const std::string& name : walk.batch()) {
             LockKey key{client.options.key_prefix, name};
             // A try stands in no line, so it could overtake the earlier callers of this client.
-            if (pump.stop_requested() || (waits && client.room.has_line(key.view()))) break;
+            if (pump.stop_requested() || (waits && client.lines.has_line(key.view()))) break;
             tries_.emplace_back(*this, client, std::move(key), options);
         }
     }

@@ -104,7 +104,8 @@ class ThreadClient final : public tasks::Client, tasks::WatchedNodes::Listener {
                          },
                          client.nodes_with_heartbeat()},
               refresher{client.nodes, client.clock_, nodes.nodes(), &nodes},
-              releaser{client.nodes, client.clock_, client.room, nodes.nodes(), client.background_timeout()} {
+              releaser{client.nodes, client.clock_, client.lines, nodes.nodes(),
+                       client.background_timeout()} {
             try {
                 nodes.unwatched().add_failover_listener(*this);
             } catch (...) {

@@ -94,8 +94,8 @@ class LockEngine final : public Engine {
         return std::move(task.holders);
     }
 
-    void give_first_place(std::string_view key) override {
-        client_->room.give_first_place(LockKey{key_prefix(), key}.view());
+    void give_first_position(std::string_view key) override {
+        client_->lines.give_first_position(LockKey{key_prefix(), key}.view());
     }
 
     void validate(std::string_view key, const LockOptions& options) const override {

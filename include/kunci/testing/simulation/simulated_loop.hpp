@@ -87,7 +87,7 @@ class SimulatedLoop final : public kunci::detail::Engine, public std::enable_sha
     }
 
     /// The asynchronous clients have no mutex, and so no way to the front.
-    void give_first_place(std::string_view /*key*/) override {}
+    void give_first_position(std::string_view /*key*/) override {}
 
     void validate(std::string_view key, const LockOptions& options) const override {
         engine_->validate(key, options);

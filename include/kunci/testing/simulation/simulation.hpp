@@ -398,7 +398,7 @@ class Simulation {
     detail::Timeline timeline_;
     detail::Chance chance_;
     detail::Trace trace_;
-    detail::Threads threads_{timeline_, chance_, stacks()};
+    detail::Threads threads_{timeline_, chance_, trace_, stacks()};
     detail::Threads::Machine elsewhere_{.number = Mishap::none};
     bool has_run_ = false;
     detail::Network network_{timeline_, chance_, world_, trace_};

@@ -5,6 +5,7 @@
 #include <kunci/testing/simulation/chance.hpp>
 #include <kunci/testing/simulation/fiber.hpp>
 #include <kunci/testing/simulation/timeline.hpp>
+#include <kunci/testing/simulation/trace.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -17,6 +18,7 @@
 #include <functional>
 #include <memory>
 #include <stdexcept>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -67,8 +69,8 @@ class Threads final : public kunci::detail::Scheduler {
         bool on_background_thread = false;
     };
 
-    Threads(Timeline& timeline, Chance& chance, Stacks& stacks)
-        : timeline_{timeline}, chance_{chance}, stacks_{stacks} {}
+    Threads(Timeline& timeline, Chance& chance, Trace& trace, Stacks& stacks)
+        : timeline_{timeline}, chance_{chance}, trace_{trace}, stacks_{stacks} {}
 
     /// Starts a user thread: one that the test starts, not the library. May be called from inside or outside
     /// the simulation.
@@ -175,6 +177,12 @@ class Threads final : public kunci::detail::Scheduler {
             size -= part;
         }
     }
+    void trace_step(std::string_view key, std::string_view verb, std::string_view reason) override {
+        trace_.note([&](auto& out) {
+            out << "client " << running_->machine.number << "  " << verb << ' ' << key << Trace::before_reason
+                << reason;
+        });
+    }
 
   private:
     Task& add(Machine& machine, std::function<void()> body) {
@@ -214,6 +222,7 @@ class Threads final : public kunci::detail::Scheduler {
 
     Timeline& timeline_;
     Chance& chance_;
+    Trace& trace_;
     Stacks& stacks_;
     Fiber world_;  // the fiber that calls run()
     std::vector<std::unique_ptr<Task>> tasks_;

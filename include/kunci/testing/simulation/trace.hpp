@@ -25,6 +25,9 @@ namespace kunci::testing::detail {
 /// Costs almost nothing when it is disabled.
 class Trace {
   public:
+    /// Marks the lines that say why a client takes a step of a wait.
+    static constexpr std::string_view before_reason = "; reason: ";
+
     /// A null `out` disables the trace.
     Trace(const Timeline& timeline, std::ostream* out) : timeline_{timeline}, out_{out} {}
 

@@ -46,7 +46,7 @@ TEST(AcquireVerbs, remember_a_refusing_node_from_round_to_round) {
     LeaseScript s{{.nodes = 3}};
     s.lease.begin(s.now + 1s, false);
     for (const auto& each : s.requests()) s.answer(each, each.node == 1 ? no_replicas : LeaseScript::taken());
-    s.lease.renew("second");
+    s.lease.restart_with("second");
     s.lease.begin(s.now + 1s, false);
     const auto second = s.requests();
     ASSERT_EQ(second.size(), 3U);

@@ -50,7 +50,7 @@ TEST_F(QueueEntryTest, sends_one_request_for_each_poll_with_the_ticket_of_the_la
 TEST_F(QueueEntryTest, polls_as_often_as_its_rank_and_the_holder_call_for) {
     waiter_.queue_up(queued(3));
     EXPECT_TRUE(waiter_.pause() >= 200ms && waiter_.pause() <= 400ms);
-    waiter_.poll({queued(0, 77, 9000, true, QueueReply::holder_tells)});
+    waiter_.poll({queued(0, 77, 9000, true, QueueReply::holder_notifies)});
     EXPECT_TRUE(waiter_.pause() >= 800ms && waiter_.pause() <= 900ms);
     waiter_.poll({queued(0)});
     EXPECT_LE(waiter_.pause(), 50ms);

@@ -9,8 +9,8 @@ namespace kunci::protocol::queue_pace_test {
 
 using namespace std::chrono_literals;
 
-Duration pause_at(std::int64_t rank, Duration retry_interval = 50ms) {
-    return QueuePace{rank}.pause_of_listener(retry_interval);
+Duration pause_at(std::int64_t position, Duration retry_interval = 50ms) {
+    return QueuePace{position}.pause_of_listener(retry_interval);
 }
 
 TEST(QueuePaceTest, lets_the_first_poll_at_its_interval) {
@@ -29,7 +29,8 @@ TEST(QueuePaceTest, lets_those_near_the_front_poll_once_a_second_whatever_their_
 TEST(QueuePaceTest, lets_ten_times_the_waiters_poll_about_twice_as_much) {
     const auto polls_a_second = [](int waiters) {
         double sum = 0;
-        for (int rank = 0; rank < waiters; ++rank) sum += std::chrono::duration<double>{1} / pause_at(rank);
+        for (int position = 0; position < waiters; ++position)
+            sum += std::chrono::duration<double>{1} / pause_at(position);
         return sum;
     };
     EXPECT_LT(polls_a_second(1280), 2.1 * polls_a_second(128));
@@ -41,7 +42,7 @@ TEST(QueuePaceTest, lets_a_waiter_without_messages_find_its_reservation) {
     const QueuePace later{.polls = INT64_MAX};
     EXPECT_EQ(later.pause_of_poller(50ms, 30s), 50ms);
     EXPECT_EQ(later.pause_of_poller(1h, 30s), 500ms);
-    EXPECT_EQ(QueuePace{.rank = 40}.pause_of_poller(50ms, 30s), 200ms);
+    EXPECT_EQ(QueuePace{.position = 40}.pause_of_poller(50ms, 30s), 200ms);
     EXPECT_EQ(later.pause_of_poller(1h, 100ms), 50ms);
 }
 

@@ -20,11 +20,11 @@ using test::queued;
 using test::scripted::Waiter;
 using test::scripted::Words;
 
-constexpr LeaseTerms places{.hand_off = true, .limit = 50};
+constexpr LeaseTerms semaphore{.hand_off = true, .limit = 50};
 constexpr LeaseTerms readers{.hand_off = true, .limit = kunci::detail::no_limit};
 
-Outcome claimed_with_room(std::int64_t room) {
-    return Reply::array({Reply::integer(1), Reply::integer(-2), Reply::integer(room)});
+Outcome claimed_leaving(std::int64_t permits) {
+    return Reply::array({Reply::integer(1), Reply::integer(-2), Reply::integer(permits)});
 }
 
 class LineTest : public ::testing::Test {
@@ -145,63 +145,63 @@ TEST_F(LineTest, without_an_entry_tries_after_a_release_and_joins_the_queue_afte
     EXPECT_EQ(states(), "--p");
 }
 
-// ---- room --------------------------------------------------------------------------------------------------
+// ---- permits -----------------------------------------------------------------------------------------------
 
-TEST_F(LineTest, lets_as_many_claim_as_there_is_room_for) {
-    line_up(7, places);
+TEST_F(LineTest, lets_as_many_claim_as_permits_are_free) {
+    line_up(7, semaphore);
     client_.tell("turn");
     EXPECT_EQ(states(), "cssssss");
-    all_[0].poll({claimed_with_room(3)});
+    all_[0].poll({claimed_leaving(3)});
     EXPECT_EQ(states(), "-cccsss");
-    all_[1].poll({claimed_with_room(2)});
+    all_[1].poll({claimed_leaving(2)});
     EXPECT_EQ(states(), "--ccsss") << "those two places are being claimed";
     client_.line->note_release(false, client_.now);
     EXPECT_EQ(states(), "--cccss");
 }
 
 TEST_F(LineTest, does_not_take_back_the_places_of_its_client_while_others_want_them) {
-    line_up(3, places);
+    line_up(3, semaphore);
     client_.tell("turn");
-    all_[0].poll({claimed_with_room(1)});
+    all_[0].poll({claimed_leaving(1)});
     client_.line->note_release(true, client_.now);
     client_.line->note_release(false, client_.now);
     EXPECT_EQ(states(), "-cs");
 }
 
 TEST_F(LineTest, believes_the_least_room_of_claims_that_overlap) {
-    line_up(6, places);
+    line_up(6, semaphore);
     client_.tell("turn");
-    all_[0].poll({claimed_with_room(3)}, 30ms);
+    all_[0].poll({claimed_leaving(3)}, 30ms);
     EXPECT_EQ(states(), "-cccss");
-    all_[3].poll({claimed_with_room(0)}, 30ms);
-    all_[2].poll({claimed_with_room(1)});
-    all_[1].poll({claimed_with_room(2)});
+    all_[3].poll({claimed_leaving(0)}, 30ms);
+    all_[2].poll({claimed_leaving(1)});
+    all_[1].poll({claimed_leaving(2)});
     EXPECT_EQ(states(), "----ps");
 }
 
 TEST_F(LineTest,
        begins_a_turn_with_its_share_if_its_releases_have_served_others_and_then_takes_what_is_left) {
-    line_up(9, places);
+    line_up(9, semaphore);
     for (int i = 0; i < 3; ++i) client_.line->note_release(true, client_.now);
     for (int i = 0; i < 4; ++i) client_.line->note_release(false, client_.now);
-    all_[0].poll({test::reserved(), claimed_with_room(6)}, 30ms);
+    all_[0].poll({test::reserved(), claimed_leaving(6)}, 30ms);
     EXPECT_EQ(states(), "-ccssssss");
-    all_[1].poll({claimed_with_room(5)}, 30ms);
+    all_[1].poll({claimed_leaving(5)}, 30ms);
     EXPECT_EQ(states(), "--cccccss");
 }
 
 TEST_F(LineTest, does_not_take_its_own_entry_for_a_rival) {
-    line_up(8, places);
+    line_up(8, semaphore);
     client_.line->note_release(true, client_.now);
     client_.tell("turn");
-    all_[0].poll({claimed_with_room(6)});
+    all_[0].poll({claimed_leaving(6)});
     EXPECT_EQ(states(), "-ccccccs");
 }
 
 TEST_F(LineTest, puts_refused_callers_back_in_their_order_and_then_joins_the_queue) {
-    line_up(4, places);
+    line_up(4, semaphore);
     client_.tell("turn");
-    all_[0].poll({claimed_with_room(2)});
+    all_[0].poll({claimed_leaving(2)});
     EXPECT_EQ(states(), "-ccs");
     all_[1].poll({LeaseScript::claim_refused(9000)});
     EXPECT_EQ(states(), "-scs");
@@ -277,8 +277,8 @@ TEST_F(LineTest, serves_its_callers_in_order_again_when_two_slow_replies_prove_t
     EXPECT_EQ(states(), "css");
 }
 
-TEST(PollTime, hopes_for_its_fastest_step_until_one_is_cut_off) {
-    wait::PollTime time;
+TEST(StepTime, hopes_for_its_fastest_step_until_one_is_cut_off) {
+    wait::StepTime time;
     TimePoint now{};
     for (const Duration each : {5ms, 600ms, 600ms}) {
         time.note(each, now, now + each);
@@ -299,7 +299,7 @@ TEST_F(LineTest, does_not_take_a_quick_failure_for_a_quick_link) {
 }
 
 TEST_F(LineTest, polls_once_more_before_a_wait_ends_in_a_quiet_pause) {
-    const Outcome quiet = queued(0, 77, 9000, true, QueueReply::holder_tells);
+    const Outcome quiet = queued(0, 77, 9000, true, QueueReply::holder_notifies);
     all_.emplace_back(client_, Waiter::one_node, 700ms).queue_up(quiet);
     EXPECT_GT(all_[0].pause(), 650ms);
     EXPECT_EQ(all_[0].poll({quiet}), Words{"queue_up"});

@@ -27,7 +27,7 @@ class AcquireVerbs {
     [[nodiscard]] Verb next(std::size_t node, const KeyRecord& key, bool first) const {
         if (key.may_exist()) return Verb::claim;
         if (unprobed_.has(node)) return Verb::probe;
-        return (first && !is_reserved_ && !knocks_) || refusing_.has(node) ? Verb::set : Verb::claim;
+        return (first && !is_reserved_ && !shows_intent_) || refusing_.has(node) ? Verb::set : Verb::claim;
     }
 
     /// Call when the lock may be reserved for this waiter. SET would be refused then.
@@ -35,7 +35,7 @@ class AcquireVerbs {
     [[nodiscard]] bool may_be_reserved() const { return is_reserved_; }
 
     /// Call if readers may hold the lock. A claim asks them for a gap, and SET would leave no trace.
-    void knock() { knocks_ = true; }
+    void show_writer_intent() { shows_intent_ = true; }
 
     /// Call if the caller can wait in the queue. A probe that finds a gap then counts as a refusal. Otherwise
     /// short-lived processes that follow each other would take every gap.
@@ -50,7 +50,7 @@ class AcquireVerbs {
     void note(std::size_t node, const Exchange& exchange) {
         if (exchange.verb() == Verb::probe) {
             if (exchange.is_definite()) unprobed_.remove(node);
-            if (exchange.verdict().holder == holder_of_other_type) knock();
+            if (exchange.verdict().holder == holder_of_other_type) show_writer_intent();
         } else if (exchange.is_definite()) {
             refusing_.remove(node);
         } else if (exchange.said(Verdict::Answer::failed) && exchange.verdict().in_reply) {
@@ -64,7 +64,7 @@ class AcquireVerbs {
     kunci::detail::NodeSet unprobed_;
     kunci::detail::NodeSet refusing_;
     bool is_reserved_ = false;
-    bool knocks_ = false;
+    bool shows_intent_ = false;
     bool leaves_gaps_ = false;
 };
 

@@ -93,7 +93,7 @@ struct LeaseNode {
     TimePoint has_key_since = (TimePoint::min)();
 
     /// Forgets the last round. A refusal of the queue stays, or each round would ask for it again.
-    void renew() {
+    void reset() {
         const bool is_refused = hand_over == HandOver::refused;
         *this = LeaseNode{};
         if (is_refused) hand_over = HandOver::refused;

@@ -69,9 +69,9 @@ struct LeaseTerms {
     kunci::detail::NodeSet unprobed = {};
     /// Whether the client takes part in the queue of waiters: it waits there, and its release hands over.
     bool hand_off = false;
-    /// Whether this lease has had a place in that queue. In a Redlock, only if it had to wait there.
+    /// Whether this lease has had a position in that queue. In a Redlock, only if it had to wait there.
     bool was_queued = false;
-    /// Whether the client would take part, but has no subscription. It does so once it has had a `PollersPlace`.
+    /// Whether the client would take part, but has no subscription. It does so once it has had a position as a `Poller`.
     bool lacks_messages = false;
     /// False for a refresh that must not shorten the key, because the tenure may have had another ttl.
     bool has_one_ttl = true;

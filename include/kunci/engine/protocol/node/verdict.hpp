@@ -57,14 +57,14 @@ struct Verdict {
     std::int64_t holder = 0;
     /// With `no` to a claim: the key is left over from an earlier round of the same acquire.
     bool holder_is_earlier_round = false;
-    /// With `no` to a shared claim: the lock has room, but others wait for it.
+    /// With `no` to a shared claim: the lock has a free permit, but others wait for it.
     bool others_wait = false;
     /// With `yes` to a fenced claim or to `Verb::number`: the number that the node has for this tenure.
     std::uint64_t number = 0;
     /// With `yes` to a fenced claim: the time since 1970 by the node's clock.
     std::optional<Duration> time_of_day = std::nullopt;
     /// With `yes` to a shared claim: how many more fit in.
-    std::int64_t room = kunci::detail::no_limit;
+    std::int64_t free_permits = kunci::detail::no_limit;
     /// With `yes` to a claim: the key was ours already.
     bool was_ours = false;
     /// With `yes` to a release: the lock goes to a waiter, now or after a gap.
@@ -195,9 +195,9 @@ namespace detail {
     if (parts.size() < 2 || !parts[0].is(Reply::Kind::integer)) return unexpected_reply();
     if (grants_claim(reply)) {
         Verdict verdict{.answer = Verdict::Answer::yes, .was_ours = parts[1].integer() != no_key};
-        const bool has_room = parts.size() % 2 == 1;
-        if (has_room) verdict.room = std::max<std::int64_t>(parts.back().integer(), 0);
-        const std::size_t size = parts.size() - (has_room ? 1 : 0);
+        const bool has_permits = parts.size() % 2 == 1;
+        if (has_permits) verdict.free_permits = std::max<std::int64_t>(parts.back().integer(), 0);
+        const std::size_t size = parts.size() - (has_permits ? 1 : 0);
         if (size == 2 && !is_fenced) return verdict;
         if (size != 4 || !is_sound_number(parts[2]) || !is_sound_number(parts[3])) return unexpected_reply();
         verdict.number = static_cast<std::uint64_t>(parts[2].integer());

@@ -22,12 +22,12 @@
 
 namespace kunci::protocol {
 
-/// Decides whether a waiter without a subscription asks for a place in the queue. It uses no clock, thread or
+/// Decides whether a waiter without a subscription asks for a position in the queue. It uses no clock, thread or
 /// socket. Not thread-safe.
 ///
 /// It asks once it knows of a queue, has seen the lock go to somebody else, or finds it shared. Until then it only
 /// tries the lock. So a waiter that nobody passes over writes nothing, and needs no right to the queue.
-class PollersPlace {
+class Poller {
   public:
     [[nodiscard]] bool is_wanted() const { return has_reason_ && !paused_until_; }
 
@@ -41,7 +41,7 @@ class PollersPlace {
         has_reason_ |= (before != 0 && before != holder) || holder == holder_of_other_type;
     }
 
-    /// Call when the server has given no place, because nobody in the queue listens.
+    /// Call when the server has given no position, because nobody in the queue listens.
     void note_refusal(TimePoint now) {
         has_reason_ = false;
         paused_until_ = saturating_add(now, std::chrono::milliseconds{500});
@@ -80,7 +80,7 @@ class QueueEntry {
     };
 
     /// `news` must outlive this. `sees_whole_lock`: the queue is on the lock's only node. Then the entry keeps its
-    /// place without a subscription, and through a change of master.
+    /// position without a subscription, and through a change of master.
     QueueEntry(const QueueNews& news, bool sees_whole_lock)
         : news_{&news}, sees_whole_lock_{sees_whole_lock} {}
 
@@ -88,14 +88,14 @@ class QueueEntry {
     [[nodiscard]] bool exists() const { return state_ == State::present || state_ == State::lent; }
     [[nodiscard]] bool listens() const { return news_->session != 0; }
     [[nodiscard]] bool can_poll() const {
-        return state_ != State::unsupported && (listens() || (sees_whole_lock_ && pollers_place.is_wanted()));
+        return state_ != State::unsupported && (listens() || (sees_whole_lock_ && poller.is_wanted()));
     }
     [[nodiscard]] bool is_queued() const { return exists() && can_poll(); }
-    /// Whether it has a place that it keeps without a subscription.
-    [[nodiscard]] bool has_place() const { return sees_whole_lock_ && ticket != 0; }
+    /// Whether it has a position that it keeps without a subscription.
+    [[nodiscard]] bool has_position() const { return sees_whole_lock_ && ticket != 0; }
     /// Whether the release of its caller must expect others in the queue.
     [[nodiscard]] bool has_waited() const {
-        return has_place() || waited_at_ || (sees_whole_lock_ && has_turn_);
+        return has_position() || waited_at_ || (sees_whole_lock_ && has_turn_);
     }
     [[nodiscard]] bool has_turn() const { return has_turn_ && state_ == State::present; }
     /// Whether the subscription is another than at the last poll.
@@ -105,7 +105,7 @@ class QueueEntry {
         return node_;
     }
     [[nodiscard]] std::string_view name() const { return name_.view(); }
-    [[nodiscard]] bool tells() const { return kunci::detail::tells_release(token_.view()); }
+    [[nodiscard]] bool notifies() const { return kunci::detail::notifies_at_release(token_.view()); }
 
     /// Call before the first poll of an entry that is absent.
     void make(std::string_view token) {
@@ -128,7 +128,7 @@ class QueueEntry {
         KUNCI_ASSERT(state_ == State::present);
         if (std::exchange(has_turn_, false)) session_ = 0;
         state_ = State::lent;
-        pace.rank = 0;
+        pace.position = 0;
         return token_.view();
     }
     /// REQUIRES: no key has the token, and no command can still give it one.
@@ -142,11 +142,12 @@ class QueueEntry {
         if (std::exchange(session_, news_->session) == 0 && waited_at_) waited_at_ = (TimePoint::min)();
         ++pace.polls;
         node_ = news_->node;
-        // Older releases read no sign in a token. They poll less often only if the entry announces a message.
-        const bool is_teller = sees_whole_lock_ && tells() && !kunci::detail::is_shared(token_.view());
-        terms.kind = !listens() ? "polls" : is_teller ? "tells" : "listens";
+        // Older releases read no notify flag in a token. They poll less often only if the entry announces a message.
+        const bool announces_message =
+            sees_whole_lock_ && notifies() && !kunci::detail::is_shared(token_.view());
+        terms.kind = !listens() ? "polls" : announces_message ? "tells" : "listens";
         terms.ticket = ticket;
-        terms.was_first = pace.rank == 0;
+        terms.was_first = pace.position == 0;
         terms.master_may_be_new = master_may_be_new_;
         return {node_, name_, terms};
     }
@@ -158,7 +159,7 @@ class QueueEntry {
         const QueueReply& reply = *poll.reply;
         if (reply.ahead < 0 && session_ == 0) {
             forget();
-            pollers_place.note_refusal(now);
+            poller.note_refusal(now);
             return Next::claim;
         }
         if (session_ != 0 && !reply.was_queued && waited_at_ > (TimePoint::min)())
@@ -167,10 +168,10 @@ class QueueEntry {
         master_may_be_new_ = false;
         has_turn_ |= reply.is_turn;
         ticket = reply.ticket;
-        pollers_place.note_queue();
+        poller.note_queue();
         pace.note(reply);
         const bool can_be_barged =
-            sees_whole_lock_ && pace.rank == 0 && reply.outlook == QueueReply::no_message;
+            sees_whole_lock_ && pace.position == 0 && reply.outlook == QueueReply::no_message;
         barging.note(can_be_barged ? reply.holder : 0, now);
         return has_turn_ ? Next::claim : Next::pause;
     }
@@ -178,24 +179,24 @@ class QueueEntry {
     std::int64_t ticket = 0;  ///< 0 if it has none.
     QueuePace pace;
     Barging barging;
-    PollersPlace pollers_place;
+    Poller poller;
 
   private:
     [[nodiscard]] Next note_failure(QueuePoll& poll, TimePoint now, std::optional<QueueTrouble>& trouble) {
         const Verdict& verdict = poll.verdict;
-        if (has_place() && pauses_writes(verdict)) {
+        if (has_position() && pauses_writes(verdict)) {
             master_may_be_new_ = true;  // entries may have expired, as they do in a failover
             return Next::pause;
         }
         if (session_ != 0) trouble = QueueTrouble{std::exchange(session_, 0)};
-        if (has_place() && has_lost_master(verdict)) {
+        if (has_position() && has_lost_master(verdict)) {
             poll.terms.kind = "polls";
             poll.terms.master_may_be_new = true;
             return std::exchange(master_may_be_new_, true) ? Next::pause : Next::poll;
         }
         const bool is_refused = verdict.in_reply && verdict.answer == Verdict::Answer::failed;
         if (is_refused && verdict.code == Errc::misconfigured) state_ = State::unsupported;
-        pollers_place.note_failure(now);
+        poller.note_failure(now);
         return Next::claim;
     }
 

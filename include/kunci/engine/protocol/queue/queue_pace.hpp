@@ -29,15 +29,15 @@ struct QueuePace {
     static constexpr Duration longest_pause_near_front =
         std::chrono::milliseconds{scripts::constant(scripts::waiter_functions, "PAUSE_MS")};
 
-    std::int64_t rank = 0;      ///< How many waiters were ahead at the last poll.
-    bool holder_tells = false;  ///< The holder's release will send a message.
-    std::int64_t polls = 0;     ///< Of the queue, in this wait.
+    std::int64_t position = 0;     ///< How many waiters were ahead at the last poll.
+    bool holder_notifies = false;  ///< The holder's release will send a message.
+    std::int64_t polls = 0;        ///< Of the queue, in this wait.
     /// The digest of the reservation that this waiter's own poll has made for another, or 0 for such a gap.
     std::optional<std::int64_t> own_move = std::nullopt;
 
     void note(const QueueReply& reply) {
-        rank = std::max<std::int64_t>(reply.ahead, 0);
-        holder_tells = reply.outlook == QueueReply::holder_tells;
+        position = std::max<std::int64_t>(reply.ahead, 0);
+        holder_notifies = reply.outlook == QueueReply::holder_notifies;
         if (reply.outlook == QueueReply::passed_on) own_move = reply.holder;
         if (own_move != reply.holder) own_move.reset();
     }
@@ -49,9 +49,10 @@ struct QueuePace {
     }
 
     [[nodiscard]] Duration pause_of_listener(Duration retry_interval) const {
-        if (rank > near_front) return longest_pause_near_front * (std::min)(rank, far_back) / near_front;
+        if (position > near_front)
+            return longest_pause_near_front * (std::min)(position, far_back) / near_front;
         const Duration of_first = (std::min)(retry_interval, longest_pause);
-        return rank == 0 ? of_first : doubled(of_first, rank, longest_pause_near_front);
+        return position == 0 ? of_first : doubled(of_first, position, longest_pause_near_front);
     }
 
     /// The lock stands idle from the reservation to the next poll. Growing pauses keep that short in a fast queue.
@@ -64,7 +65,7 @@ struct QueuePace {
     /// How much later than the first waiter this one polls when the holder's key expires. It must poll too,
     /// because the waiters ahead may have died with the holder. Once it had to act for them, they get no head start.
     [[nodiscard]] Duration head_start_of_others() const {
-        return own_move ? Duration::zero() : (std::min)(rank, 4 * far_back) * head_start;
+        return own_move ? Duration::zero() : (std::min)(position, 4 * far_back) * head_start;
     }
 
     /// How long an entry counts. `time_for_poll`: two round trips.

@@ -38,7 +38,10 @@ struct QueuePoll {
         state = verdict.asks_for_text() && scripts::fall_back_to_text(form) ? State::unsent : State::ended;
     }
 
-    void repeat() { state = State::unsent; }
+    void repeat(const QueueTerms& new_terms) {
+        terms = new_terms;
+        state = State::unsent;
+    }
 
     NodeIndex node;
     WaiterName name;

@@ -18,7 +18,7 @@ inline constexpr std::int64_t first_ticket = 1;
 
 /// What a wait knows of the queue in which it starts.
 struct RecentQueue {
-    std::int64_t ticket;  ///< The place that an earlier wait has not used, or 0.
+    std::int64_t ticket;  ///< The position that an earlier wait has not used, or 0.
     Duration away_for;    ///< Since the client has left the queue.
     Duration pause{0};    ///< The longest before the first poll. See `BackOffs`.
 };
@@ -26,7 +26,7 @@ struct RecentQueue {
 /// Remembers the locks whose queue a client has just left, by a hand-over or at the end of a wait. The next wait
 /// for such a lock starts in the queue. A try would be refused, or would overtake the others in a gap. Thread-safe.
 ///
-/// The memory is fixed. A lock that is forgotten, or mistaken for another, costs one command or one place.
+/// The memory is fixed. A lock that is forgotten, or mistaken for another, costs one command or one position.
 class RecentQueues {
   public:
     /// `ticket`: see `RecentQueue`.

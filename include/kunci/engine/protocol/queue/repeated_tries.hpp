@@ -12,29 +12,29 @@
 
 namespace kunci::protocol {
 
-/// Finds the locks that a client asks for again and again. Such an acquire knocks now and then, because readers
-/// leave their gaps only for a writer that has shown itself. See `AcquireVerbs::knock`. Thread-safe.
+/// Finds the locks that a client asks for again and again. Such an acquire shows its writer intent now and
+/// then, because readers leave their gaps only for a writer that they know of. See `AcquireVerbs::show_writer_intent`. Thread-safe.
 ///
-/// The memory is fixed, so several locks may hash to one note. A knock frees that note for the next of them.
+/// The memory is fixed, so several locks may hash to one note. Showing the intent frees that note for the next of them.
 class RepeatedTries {
   public:
-    /// Call after a refused acquire that has not knocked.
+    /// Call after a refused acquire that has shown no intent.
     void note_refusal(const LockKey& key, TimePoint now) {
         const std::size_t hash = hash_of(key);
         Note& note = notes_[hash % notes_.size()];
-        // Another lock gets the note once this one has had time to knock.
+        // Another lock gets the note once this one has had time to show its intent.
         const Duration kept_for = note.hash == hash ? recent_for : 2 * pause;
         if (saturating_add(now, recent_for - kept_for) < note.until.load()) return;
         note.hash = hash;
         until_ = note.until = saturating_add(now, recent_for);
     }
 
-    /// Whether the acquire that begins `now` knocks.
-    [[nodiscard]] bool is_knock_due(const LockKey& key, TimePoint now) {
+    /// Whether the acquire that begins `now` shows it.
+    [[nodiscard]] bool is_intent_due(const LockKey& key, TimePoint now) {
         return now < until_.load() && due_note(key, now) != nullptr;
     }
     /// The same, for the acquire that then does so.
-    [[nodiscard]] bool take_knock(const LockKey& key, TimePoint now) {
+    [[nodiscard]] bool take_intent(const LockKey& key, TimePoint now) {
         Note* note = due_note(key, now);
         if (note != nullptr) note->until = (TimePoint::min)();
         return note != nullptr;

@@ -23,7 +23,7 @@ namespace kunci::protocol {
 ///
 /// The waiters count on messages from the first subscription that works, until something fails. Then they poll
 /// like a client that cannot subscribe. A subscription that the server has closed is no failure yet: the
-/// waiters keep their places while it is made again.
+/// waiters keep their positions while it is made again.
 ///
 /// A Redlock has its queue on one node. That is the working node with the lowest address, so that all clients
 /// choose the same. Clients that choose differently still exclude each other.
@@ -85,7 +85,7 @@ class SubscriptionPlan {
     [[nodiscard]] Step next(TimePoint now) {
         const bool is_idle = waiters_ == 0 && now >= saturating_add(waited_at_, linger);
         if (state_ == State::listening && now >= hear_by_) replace(now);
-        if (state_ == State::listening && position_ != 0 && now - opened_at_ >= longest_stay) start_over();
+        if (state_ == State::listening && choice_ != 0 && now - opened_at_ >= longest_stay) start_over();
         if (state_ == State::closing || (is_idle && state_ != State::closed)) {
             state_ = State::closed;
             return Step::close;
@@ -107,7 +107,7 @@ class SubscriptionPlan {
         return std::exchange(announced_, session) != session;
     }
 
-    [[nodiscard]] NodeIndex node() const { return nodes_[position_]; }
+    [[nodiscard]] NodeIndex node() const { return nodes_[choice_]; }
     /// The lock of the newest waiter, for the check.
     [[nodiscard]] std::string_view last_key() const { return last_key_; }
     [[nodiscard]] TimePoint wake_at(TimePoint now) const {
@@ -158,9 +158,9 @@ class SubscriptionPlan {
     static constexpr Duration sound_after = std::chrono::seconds{4};
 
     void fail(TimePoint now) {
-        if (++position_ == nodes_.size()) {
+        if (++choice_ == nodes_.size()) {
             back_off(now, longest_pause_after_failure);
-            position_ = 0;
+            choice_ = 0;
         }
         stop_using();
     }
@@ -172,7 +172,7 @@ class SubscriptionPlan {
     }
 
     void start_over() {
-        position_ = 0;
+        choice_ = 0;
         stop_using();
     }
 
@@ -190,7 +190,7 @@ class SubscriptionPlan {
     }
 
     std::vector<NodeIndex> nodes_;  // by address
-    std::size_t position_ = 0;      // in nodes_
+    std::size_t choice_ = 0;        // in nodes_
     kunci::detail::Jitter jitter_;
     State state_ = State::closed;
     bool is_usable_ = false;

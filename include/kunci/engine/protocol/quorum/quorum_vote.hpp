@@ -88,14 +88,14 @@ class QuorumVote final : public Vote {
         common_verdict_.reset();
     }
 
-    /// For the next try, with which the first waiter finds out whether the key on the queue's node is a leftover.
+    /// For the next try, with which the first waiter finds out whether the key on the queue's node is an orphan.
     /// That node has no veto then. And the try waits longer for refusals, because a node that has not replied
     /// would be owed a release.
     void look_past_queue() { looks_past_queue_ = true; }
 
     /// `digests`: of the tokens that this client has released, and that the queue's node may still have. They have no
     /// veto, because a release returns with a quorum and may reach that node after the next try.
-    void overlook(std::vector<std::int64_t> digests) { own_leftovers_ = std::move(digests); }
+    void overlook(std::vector<std::int64_t> digests) { own_orphans_ = std::move(digests); }
 
     /// Whether the last try was refused by a veto.
     [[nodiscard]] bool was_vetoed() const { return was_vetoed_; }
@@ -294,8 +294,7 @@ class QuorumVote final : public Vote {
             return node.voted_no() && node.exchange.verdict().others_wait;
         };
         const LeaseNode& node = nodes[*queue_node_];
-        const bool refuses =
-            node.voted_no() && !algo::contains(own_leftovers_, node.exchange.verdict().holder);
+        const bool refuses = node.voted_no() && !algo::contains(own_orphans_, node.exchange.verdict().holder);
         return refuses || algo::any_of(nodes, has_waiters);
     }
 
@@ -344,7 +343,7 @@ class QuorumVote final : public Vote {
     Stragglers stragglers_;
     std::shared_ptr<const Verdict> common_verdict_;
     std::optional<std::size_t> queue_node_;  // set if it has a veto
-    std::vector<std::int64_t> own_leftovers_;
+    std::vector<std::int64_t> own_orphans_;
     bool fencing_;
     bool first_contact_;
     bool looks_past_queue_ = false;

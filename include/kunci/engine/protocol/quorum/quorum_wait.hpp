@@ -18,8 +18,8 @@ namespace kunci::protocol {
 ///
 /// The queue sees only one node. That has three consequences:
 /// - That node may hang while a quorum works. So a poll gets little time, and a try of all nodes follows its failure.
-/// - A leftover key there may keep the queue from moving, though a quorum is free. So the first waiter also tries all
-///   nodes. It asks the queue first, or it would take a free lock in place of a gap.
+/// - An orphan there, which is a key that nobody holds, may keep the queue from moving, though a quorum is free. So the
+///   first waiter also tries all nodes. It asks the queue first, or it would take a free lock in place of a gap.
 /// - A turn may come before the release has reached the other nodes. So the waiter keeps its keys for a few more tries.
 ///   Otherwise the turn would go from waiter to waiter, and fail for each.
 class QuorumWait {
@@ -51,18 +51,18 @@ class QuorumWait {
     /// A digest of the token on the node of the queue.
     [[nodiscard]] std::int64_t holder() const { return holder_; }
 
-    /// Call when such a try has failed. Those tries get rarer while they show that the key is no leftover, if they
-    /// leave keys to give back (`is_costly`), or if that holder `tells` of its release.
-    void note_try(bool holder_has_quorum, bool is_costly, bool tells, TimePoint now) {
+    /// Call when such a try has failed. Those tries get rarer while they show that the key is no orphan, if they
+    /// leave keys to give back (`is_costly`), or if that holder `notifies` at its release.
+    void note_try(bool holder_has_quorum, bool is_costly, bool notifies, TimePoint now) {
         const Duration longest =
             is_costly ? longest_pause : static_cast<int>(nodes_) * quiet_pause_for_each_node;
-        const bool gets_rarer = holder_has_quorum && (is_costly || tells);
+        const bool gets_rarer = holder_has_quorum && (is_costly || notifies);
         pause_ = gets_rarer ? std::clamp(2 * pause_, shortest_pause, longest) : Duration::zero();
         due_at_ = saturating_add(now, pause_);
     }
 
-    /// Whether the key on the node of the queue may be a leftover, of whose end no message tells.
-    [[nodiscard]] bool suspects_leftover() const { return has_other_nodes() && pause_ == Duration::zero(); }
+    /// Whether the key on the node of the queue may be an orphan, whose end sends no message.
+    [[nodiscard]] bool suspects_orphan() const { return has_other_nodes() && pause_ == Duration::zero(); }
 
     /// Call when only other nodes have refused a turn. Returns the pause before the next try, if the turn is kept.
     [[nodiscard]] std::optional<Duration> keep_turn(Duration retry_interval) {

@@ -14,8 +14,8 @@ namespace kunci::protocol {
 /// cancelled. It does that from the second lost step on, for as long as somebody is cancelled between any two grants.
 class Cancellations {
   public:
-    /// `called_at`: when the cancelled call began, as in its rank.
-    void note(Duration called_at, bool was_in_step) {
+    /// `called_at`: when the cancelled call began.
+    void note(TimePoint called_at, bool was_in_step) {
         last_called_at_ = called_at;
         ++since_grant_;
         if (was_in_step) ++lost_steps_;
@@ -27,12 +27,12 @@ class Cancellations {
 
     /// Returns the earliest call that is likely to last for `time`. A call that is older than a cancelled one has no
     /// such timer, or that would have fired.
-    [[nodiscard]] Duration earliest_to_last(Duration oldest_call, Duration time) const {
+    [[nodiscard]] TimePoint earliest_to_last(TimePoint oldest_call, Duration time) const {
         return lost_steps_ < 2 || oldest_call < last_called_at_ ? oldest_call : last_called_at_ + time;
     }
 
   private:
-    Duration last_called_at_{0};
+    TimePoint last_called_at_;
     std::size_t since_grant_ = 0;
     std::size_t lost_steps_ = 0;
 };

@@ -24,14 +24,14 @@ inline constexpr Duration longest_rest = std::chrono::seconds{1};
 /// A gap must not make a wait fail. So a wait needs the time in which a group lets nobody in, and a third more.
 inline constexpr Duration time_for_gap_of_readers =
     std::chrono::milliseconds{scripts::constant(scripts::closing_functions, "READERS_EMPTY_MS") * 4 / 3};
-inline constexpr Duration time_for_gap_of_places =
+inline constexpr Duration time_for_gap_of_semaphore =
     std::chrono::milliseconds{(scripts::constant(scripts::closing_functions, "PLACES_EMPTY_MS") +
                                scripts::constant(scripts::closing_functions, "RARE_GAP_MS")) *
                               4 / 3};
 
 [[nodiscard]] inline bool must_pass_gap(const RetryPolicy& policy, std::int64_t limit) {
     const bool reads = limit == kunci::detail::no_limit;
-    return limit > 1 && policy.wait_timeout < (reads ? time_for_gap_of_readers : time_for_gap_of_places);
+    return limit > 1 && policy.wait_timeout < (reads ? time_for_gap_of_readers : time_for_gap_of_semaphore);
 }
 
 /// Whether a wait is too short to stand behind others without a try: their next poll may come too late, or they may
@@ -61,7 +61,7 @@ inline constexpr Duration time_for_gap_of_places =
 }
 
 /// How long a line expects a poll and a claim to take. Value type.
-class PollTime {
+class StepTime {
   public:
     static constexpr Duration margin = std::chrono::milliseconds{1};
 
@@ -84,7 +84,7 @@ class PollTime {
     [[nodiscard]] Duration last() const { return last_; }
     /// The smaller of the last two estimates. One slow step must not end the polling long before the wait.
     [[nodiscard]] Duration least() const { return (std::min)(last_, before_); }
-    /// The same with room for jitter. A step that is cut off costs the turn, and the client's connection.
+    /// The same with a margin for jitter. A step that is cut off costs the turn, and the client's connection.
     [[nodiscard]] Duration ample() const { return least() + (std::min)(least(), moment) + 10 * margin; }
     /// The least that is still possible. Slow steps may have met stalls, and only a further step can show that.
     [[nodiscard]] Duration fastest() const { return (std::min)(fastest_, least()); }

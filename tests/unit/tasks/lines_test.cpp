@@ -87,9 +87,9 @@ class Waiting {
     std::future<WaitEnd> ending_;
 };
 
-class WaitingRoom : public ::testing::Test {
+class Lines : public ::testing::Test {
   protected:
-    WaitingRoom() {
+    Lines() {
         for (const auto& script : {kunci::scripts::claim, kunci::scripts::refresh, kunci::scripts::release}) {
             bench_.server.command({"SCRIPT", "LOAD", script.text});
         }
@@ -151,7 +151,7 @@ class WaitingRoom : public ::testing::Test {
 
 // ---- which waiter polls ----
 
-TEST_F(WaitingRoom, sends_no_more_commands_for_many_waiters_than_for_one) {
+TEST_F(Lines, sends_no_more_commands_for_many_waiters_than_for_one) {
     take("a");
     take("b");
     for (int i = 0; i < 20; ++i) {
@@ -168,7 +168,7 @@ TEST_F(WaitingRoom, sends_no_more_commands_for_many_waiters_than_for_one) {
     EXPECT_EQ(bench_.observer.count(Event::Kind::waiting), 40U);
 }
 
-TEST_F(WaitingRoom, polls_at_the_pace_of_the_most_urgent_waiter) {
+TEST_F(Lines, polls_at_the_pace_of_the_most_urgent_waiter) {
     take();
     wait({.wait_timeout = 1h, .retry_interval = 400ms});
     Waiting& often = wait({.wait_timeout = 1h, .retry_interval = 50ms});
@@ -188,7 +188,7 @@ TEST_F(WaitingRoom, polls_at_the_pace_of_the_most_urgent_waiter) {
     expect_pace(200ms);
 }
 
-TEST_F(WaitingRoom, lets_a_waiter_poll_if_it_cannot_wait_for_the_poll_of_another) {
+TEST_F(Lines, lets_a_waiter_poll_if_it_cannot_wait_for_the_poll_of_another) {
     take();
     wait();
     static_cast<void>(looks());
@@ -204,7 +204,7 @@ TEST_F(WaitingRoom, lets_a_waiter_poll_if_it_cannot_wait_for_the_poll_of_another
 
 // ---- which waiter is next ----
 
-TEST_F(WaitingRoom, hands_a_released_lock_on_at_once_in_the_order_of_arrival) {
+TEST_F(Lines, hands_a_released_lock_on_at_once_in_the_order_of_arrival) {
     const auto held = bench_.locks.acquire("k", {.ttl = 1h});
     std::mutex mutex;
     std::vector<int> order;  // guarded by mutex
@@ -228,7 +228,7 @@ TEST_F(WaitingRoom, hands_a_released_lock_on_at_once_in_the_order_of_arrival) {
     EXPECT_EQ(bench_.server.command_count(), 1U + 2U * 8U) << "one look and one release for each";
 }
 
-TEST_F(WaitingRoom, hands_on_what_a_guard_releases) {
+TEST_F(Lines, hands_on_what_a_guard_releases) {
     auto guard = std::make_optional(bench_.locks.lock("k", {.auto_refresh = false}));
     expect_asleep(1);  // the loss timer
     Waiting& next = wait();
@@ -236,7 +236,7 @@ TEST_F(WaitingRoom, hands_on_what_a_guard_releases) {
     EXPECT_TRUE(next.ending().token);
 }
 
-TEST_F(WaitingRoom, does_not_let_a_thread_jump_the_line_by_releasing_and_locking_again) {
+TEST_F(Lines, does_not_let_a_thread_jump_the_line_by_releasing_and_locking_again) {
     auto token = bench_.locks.acquire("k", {.ttl = 1h});
     for (int round = 0; round < 20; ++round) {
         std::atomic<bool> had_it = false;
@@ -252,7 +252,7 @@ TEST_F(WaitingRoom, does_not_let_a_thread_jump_the_line_by_releasing_and_locking
     }
 }
 
-TEST_F(WaitingRoom, wakes_the_next_waiter_if_the_woken_one_does_not_poll_any_more) {
+TEST_F(Lines, wakes_the_next_waiter_if_the_woken_one_does_not_poll_any_more) {
     const auto held = bench_.locks.acquire("k", {.ttl = 1h});
     // Neither waiter would poll again unless it is woken.
     Waiting& late = wait({.wait_timeout = 500ms, .retry_interval = 1h});
@@ -285,7 +285,7 @@ class UnreliableClock final : public kunci::Clock {
 };
 
 /// The first of two waiters has just gone, right after a poll. The second one sleeps.
-class AfterTheLooker : public WaitingRoom {
+class AfterTheLooker : public Lines {
   protected:
     void expect_that_the_next_goes_on(Waiting& next) {
         expect_asleep(1);
@@ -358,7 +358,7 @@ TEST_F(AfterTheLooker, was_thrown_out_by_an_exception) {
 // ---- waiters that cannot be relied on ----
 
 // The second waiter's SET is executed, but no reply gets through. That key then refuses the polling waiter.
-TEST_F(WaitingRoom, lets_a_waiter_poll_if_it_may_own_the_lock_without_knowing_it) {
+TEST_F(Lines, lets_a_waiter_poll_if_it_may_own_the_lock_without_knowing_it) {
     take();
     kunci::testing::FaultPlan breaks;  // without a clock: no time passes by that
     kunci::DistributedLock locks{kunci::testing::FaultyConnection{bench_.server.connect(), breaks},
@@ -375,7 +375,7 @@ TEST_F(WaitingRoom, lets_a_waiter_poll_if_it_may_own_the_lock_without_knowing_it
     EXPECT_TRUE(owner.ending().token);
 }
 
-TEST_F(WaitingRoom, looks_for_a_newcomer_unless_somebody_has_just_done_so) {
+TEST_F(Lines, looks_for_a_newcomer_unless_somebody_has_just_done_so) {
     take();
     const LockOptions seldom{.wait_timeout = 1h, .retry_interval = 1min};
     Waiting& oldest = wait(seldom);
@@ -390,7 +390,7 @@ TEST_F(WaitingRoom, looks_for_a_newcomer_unless_somebody_has_just_done_so) {
     EXPECT_TRUE(oldest.ending().token);  // and the clock stands still
 }
 
-TEST_F(WaitingRoom, looks_again_within_a_second_after_a_failure) {
+TEST_F(Lines, looks_again_within_a_second_after_a_failure) {
     bench_.server.command({"SET", "lock:k", "stranger", "PX", "30000"});
     const LockOptions seldom{.wait_timeout = 10h, .retry_interval = 1h};
     Waiting& first = wait(seldom);
@@ -427,7 +427,7 @@ class HangingConnection {
     Switch* switch_;
 };
 
-TEST_F(WaitingRoom, ends_each_wait_on_time_while_a_look_hangs_and_goes_on_after_its_timeout) {
+TEST_F(Lines, ends_each_wait_on_time_while_a_look_hangs_and_goes_on_after_its_timeout) {
     HangingConnection::Switch hang;
     kunci::DistributedLock locks{HangingConnection{bench_.server.connect(), bench_.clock, hang},
                                  bench_.clock,
@@ -447,7 +447,7 @@ TEST_F(WaitingRoom, ends_each_wait_on_time_while_a_look_hangs_and_goes_on_after_
     EXPECT_TRUE(first.ending().token);
 }
 
-TEST_F(WaitingRoom, sends_nothing_just_before_the_end_of_a_wait) {
+TEST_F(Lines, sends_nothing_just_before_the_end_of_a_wait) {
     const auto held = bench_.locks.acquire("k", {.ttl = 1h});
     Waiting& first = wait();
     Waiting& late = wait({.wait_timeout = 1s});
@@ -467,7 +467,7 @@ TEST_F(WaitingRoom, sends_nothing_just_before_the_end_of_a_wait) {
 
 // ---- releases that nobody waits for ----
 
-TEST_F(WaitingRoom, hands_on_what_was_released_without_an_answer) {
+TEST_F(Lines, hands_on_what_was_released_without_an_answer) {
     const auto held = bench_.locks.acquire("k", {.ttl = 1h});
     Waiting& next = wait({.wait_timeout = 10h, .retry_interval = 1h});
     let_pass(100ms);
@@ -478,7 +478,7 @@ TEST_F(WaitingRoom, hands_on_what_was_released_without_an_answer) {
     EXPECT_TRUE(next.ending().token);
 }
 
-TEST_F(WaitingRoom, hands_on_what_is_released_in_the_background) {
+TEST_F(Lines, hands_on_what_is_released_in_the_background) {
     auto guard = std::make_optional(bench_.locks.lock("k", {.ttl = 1h, .auto_refresh = false}));
     expect_asleep(1);  // the loss timer
     Waiting& next = wait({.wait_timeout = 10h, .retry_interval = 1h});
@@ -488,7 +488,7 @@ TEST_F(WaitingRoom, hands_on_what_is_released_in_the_background) {
     let_pass_until_over(next, 1min);
 }
 
-TEST_F(WaitingRoom, hands_on_what_a_newcomer_gives_back) {
+TEST_F(Lines, hands_on_what_a_newcomer_gives_back) {
     take();
     const LockOptions seldom{.wait_timeout = 10h, .retry_interval = 1h};
     Waiting& oldest = wait(seldom);
@@ -507,7 +507,7 @@ TEST_F(WaitingRoom, hands_on_what_a_newcomer_gives_back) {
 
 // ---- what they tell ----
 
-TEST_F(WaitingRoom, counts_the_looks_that_a_waiter_has_heard_of) {
+TEST_F(Lines, counts_the_looks_that_a_waiter_has_heard_of) {
     take();
     wait();
     let_pass(100ms);
@@ -524,7 +524,7 @@ TEST_F(WaitingRoom, counts_the_looks_that_a_waiter_has_heard_of) {
     EXPECT_LE(ending.attempts, static_cast<std::size_t>(looked[0]) + 1) << "one may be at the very end";
 }
 
-TEST_F(WaitingRoom, tells_a_waiter_at_the_end_that_the_server_has_broken_meanwhile) {
+TEST_F(Lines, tells_a_waiter_at_the_end_that_the_server_has_broken_meanwhile) {
     take();
     wait();
     Waiting& waiting = wait({.wait_timeout = 1s});
@@ -537,7 +537,7 @@ TEST_F(WaitingRoom, tells_a_waiter_at_the_end_that_the_server_has_broken_meanwhi
     EXPECT_NE(ending.what.find("the link is cut"), std::string::npos) << ending.what;
 }
 
-TEST_F(WaitingRoom, tells_a_waiter_at_the_end_that_the_lock_is_taken_though_the_server_was_away) {
+TEST_F(Lines, tells_a_waiter_at_the_end_that_the_lock_is_taken_though_the_server_was_away) {
     take();
     bench_.faults.cut_link();
     wait();
@@ -549,7 +549,7 @@ TEST_F(WaitingRoom, tells_a_waiter_at_the_end_that_the_lock_is_taken_though_the_
     EXPECT_EQ(waiting.ending().error, Errc::lock_held);
 }
 
-TEST_F(WaitingRoom, ends_all_waits_at_once_by_what_waiting_cannot_mend) {
+TEST_F(Lines, ends_all_waits_at_once_by_what_waiting_cannot_mend) {
     take();
     for (int i = 0; i < 5; ++i) wait();
     bench_.faults.reply(kunci::Reply::error("WRONGPASS invalid username-password pair or user is disabled."));
@@ -562,7 +562,7 @@ TEST_F(WaitingRoom, ends_all_waits_at_once_by_what_waiting_cannot_mend) {
     EXPECT_TRUE(bench_.faults.used_up());
 }
 
-TEST_F(WaitingRoom, keeps_an_error_of_fencing_from_a_waiter_that_wants_no_fencing_token) {
+TEST_F(Lines, keeps_an_error_of_fencing_from_a_waiter_that_wants_no_fencing_token) {
     take();
     bench_.server.command({"SET", kunci::fencing_counter_key("lock:k"), "no number"});
     Waiting& fenced = wait({.wait_timeout = 1h, .fencing = true});
@@ -575,7 +575,7 @@ TEST_F(WaitingRoom, keeps_an_error_of_fencing_from_a_waiter_that_wants_no_fencin
     EXPECT_TRUE(ending.token) << ending.what;
 }
 
-TEST_F(WaitingRoom, lets_a_cancelled_waiter_go_at_once) {
+TEST_F(Lines, lets_a_cancelled_waiter_go_at_once) {
     take();
     wait();
     Waiting& waiting = wait();
@@ -587,7 +587,7 @@ TEST_F(WaitingRoom, lets_a_cancelled_waiter_go_at_once) {
 
 // ---- after a fork ----
 
-TEST_F(WaitingRoom, is_empty_in_a_forked_child) {
+TEST_F(Lines, is_empty_in_a_forked_child) {
     take();
     wait();
     const pid_t child = ::fork();
@@ -621,7 +621,7 @@ class ForkingObserver final : public kunci::Observer {
     std::function<void()> in_child_;
 };
 
-TEST_F(WaitingRoom, is_left_by_a_child_that_is_forked_from_within_a_wait) {
+TEST_F(Lines, is_left_by_a_child_that_is_forked_from_within_a_wait) {
     take();
     ForkingObserver observer{[&] { free(); }};
     kunci::DistributedLock locks{bench_.server.connect(), bench_.clock, {.observer = &observer}};

@@ -11,6 +11,7 @@
 #include <kunci/engine/protocol/queue/repeated_tries.hpp>
 #include <kunci/engine/protocol/wait/caller.hpp>
 #include <kunci/engine/protocol/wait/line.hpp>
+#include <kunci/engine/protocol/wait/line_member.hpp>
 #include <kunci/time.hpp>
 
 #include <atomic>
@@ -28,8 +29,8 @@ namespace kunci::detail::tasks {
 /// Holds the `protocol::Line`s of a client, one for each lock key and limit, and guards them with one mutex. A forked
 /// child has its own lines. Thread-safe.
 ///
-/// The order of the mutexes is: the subscriber's, the room's, the releaser's.
-class WaitingRoom {
+/// The order of the mutexes is: the subscriber's, that of the lines, the releaser's.
+class Lines {
     /// A lock key and a limit.
     using Name = std::pair<std::string_view, std::int64_t>;
     struct ByName {
@@ -37,7 +38,7 @@ class WaitingRoom {
         bool operator()(const Name& a, const Name& b) const { return a < b; }
     };
 
-    struct Lines {
+    struct Table {
         void leave_to_parent() noexcept {}
 
         /// The channel is named late, because most clients never wait.
@@ -55,56 +56,56 @@ class WaitingRoom {
     /// Marks the time that a caller spends in an acquire, from before its first try.
     class Visit {
       public:
-        explicit Visit(WaitingRoom& room) : room_{room} {
-            ++room_.present_;
-            releases_before_ = room_.releases_;
+        explicit Visit(Lines& lines) : lines_{lines} {
+            ++lines_.present_;
+            releases_before_ = lines_.releases_;
         }
         Visit(const Visit&) = delete;
         Visit& operator=(const Visit&) = delete;
-        ~Visit() { --room_.present_; }
+        ~Visit() { --lines_.present_; }
 
-        [[nodiscard]] WaitingRoom& room() const { return room_; }
+        [[nodiscard]] Lines& lines() const { return lines_; }
         /// Whether this client may have released a lock since the visit began.
-        [[nodiscard]] bool has_seen_a_release() const { return room_.releases_ != releases_before_; }
+        [[nodiscard]] bool has_seen_a_release() const { return lines_.releases_ != releases_before_; }
 
       private:
-        WaitingRoom& room_;
+        Lines& lines_;
         std::uint64_t releases_before_ = 0;
     };
 
     /// A caller's way to its line. The destructor leaves the line, however the wait ends. For use by that caller only.
-    class Seat {
+    class Membership {
       public:
-        /// `seed`: for a new line. All other arguments must outlive the seat.
-        Seat(const Visit& visit, std::string_view key, protocol::Caller& caller, std::uint64_t seed)
+        /// `seed`: for a new line. All other arguments must outlive this.
+        Membership(const Visit& visit, std::string_view key, protocol::Caller& caller, std::uint64_t seed)
             : visit_{visit},
-              room_{visit.room()},
+              lines_{visit.lines()},
               name_{key, caller.terms().limit},
-              caller_{caller},
+              member_{caller},
               seed_{seed} {}
-        Seat(const Seat&) = delete;
-        Seat& operator=(const Seat&) = delete;
-        ~Seat() { leave(); }
+        Membership(const Membership&) = delete;
+        Membership& operator=(const Membership&) = delete;
+        ~Membership() { leave(); }
 
         /// See `protocol::Line::enter`. Does nothing if the client knows of nobody else who waits.
         void enter(const std::optional<protocol::RecentQueue>& recent) {
-            Lines& lines = room_.lines_.get();
-            const std::lock_guard lock{lines.mutex};
-            if (!recent && !lines.of_name.contains(name_)) return;
-            with_line(lines, [&](protocol::Line& line) { line.enter(caller_, recent, room_.clock_.now()); });
+            Table& table = lines_.table_.get();
+            const std::lock_guard lock{table.mutex};
+            if (!recent && !table.of_name.contains(name_)) return;
+            with_line(table, [&](protocol::Line& line) { line.enter(member_, recent, lines_.clock_.now()); });
         }
 
         /// See `protocol::Line::note`. Returns false if the server has refused the script of the queue.
         [[nodiscard]] bool note() {
             const bool joins = !is_in_line();
-            if (!caller_.needs_line()) return true;
-            Lines& lines = room_.lines_.get();
-            const std::lock_guard lock{lines.mutex};
-            with_line(lines, [&](protocol::Line& line) {
+            if (!member_.needs_line()) return true;
+            Table& table = lines_.table_.get();
+            const std::lock_guard lock{table.mutex};
+            with_line(table, [&](protocol::Line& line) {
                 const bool is_new = joins && line.empty();
-                line.note(caller_, room_.clock_.now());
+                line.note(member_, lines_.clock_.now());
                 // A release right after the try has found no line. That of another lock costs one needless try.
-                if (is_new && visit_.has_seen_a_release()) line.note_release(false, room_.clock_.now());
+                if (is_new && visit_.has_seen_a_release()) line.note_release(false, lines_.clock_.now());
             });
             return line_->entry().state() != protocol::QueueEntry::State::unsupported;
         }
@@ -112,33 +113,36 @@ class WaitingRoom {
         /// See `protocol::Line::attend`. Returns whether the line needs the messages of the queue.
         [[nodiscard]] bool attend() {
             if (!is_in_line()) return false;
-            const std::lock_guard lock{lines_->mutex};
-            line_->attend(caller_, room_.clock_.now());
+            const std::lock_guard lock{table_->mutex};
+            line_->attend(member_, lines_.clock_.now());
             return line_->is_taken();
         }
 
         void leave() noexcept {
             if (!is_in_line()) return;
-            const std::lock_guard lock{lines_->mutex};
+            const std::lock_guard lock{table_->mutex};
             leave_line();
         }
 
       private:
         /// False in a child that was forked during the wait, because the lines belong to the parent.
         [[nodiscard]] bool is_in_line() {
-            if (caller_.is_in_line() && lines_ != room_.lines_.find()) caller_.forget_line();
-            return caller_.is_in_line();
+            if (member_.is_in_line() && table_ != lines_.table_.find()) {
+                member_.note_left();
+                member_.caller.forget_line();
+            }
+            return member_.is_in_line();
         }
 
         /// Makes the line if necessary. No other thread finds an empty one, even after an exception.
-        void with_line(Lines& lines, const auto& act) {
-            if (!caller_.is_in_line()) {
-                line_ = &lines.of_name
-                             .try_emplace({std::string{name_.first}, name_.second}, lines.news(),
-                                          caller_.terms(), seed_)
+        void with_line(Table& table, const auto& act) {
+            if (!member_.is_in_line()) {
+                line_ = &table.of_name
+                             .try_emplace({std::string{name_.first}, name_.second}, table.news(),
+                                          member_.caller.terms(), seed_)
                              .first->second;
-                lines_ = &lines;
-                room_.size_ = lines.of_name.size();
+                table_ = &table;
+                lines_.size_ = table.of_name.size();
             }
             try {
                 act(*line_);
@@ -149,24 +153,24 @@ class WaitingRoom {
         }
 
         void leave_line() noexcept {
-            const TimePoint now = room_.clock_.now();
-            line_->leave(caller_, now);
+            const TimePoint now = lines_.clock_.now();
+            line_->leave(member_, now);
             if (!line_->empty()) return;
-            if (line_->entry().ticket != 0) room_.recent_.note(name_.first, line_->entry().ticket, now);
-            lines_->of_name.erase(lines_->of_name.find(name_));
-            room_.size_ = lines_->of_name.size();
+            if (line_->entry().ticket != 0) lines_.recent_.note(name_.first, line_->entry().ticket, now);
+            table_->of_name.erase(table_->of_name.find(name_));
+            lines_.size_ = table_->of_name.size();
         }
 
         const Visit& visit_;
-        WaitingRoom& room_;
+        Lines& lines_;
         const Name name_;
-        protocol::Caller& caller_;
+        protocol::LineMember member_;
         const std::uint64_t seed_;
-        Lines* lines_ = nullptr;  // both are valid while the caller is in line
+        Table* table_ = nullptr;  // both are valid while the caller is in line
         protocol::Line* line_ = nullptr;
     };
 
-    explicit WaitingRoom(const Clock& clock) : clock_{clock} {}
+    explicit Lines(const Clock& clock) : clock_{clock} {}
 
     /// Whether anybody waits for this lock. Costs one atomic load if nobody waits for any.
     [[nodiscard]] bool has_line(std::string_view key) {
@@ -185,7 +189,9 @@ class WaitingRoom {
     [[nodiscard]] protocol::RepeatedTries& repeated_tries() { return repeated_tries_; }
 
     /// Makes the next wait for this lock start at the front of its line and of its queue.
-    void give_first_place(std::string_view key) { recent_.note(key, protocol::first_ticket, clock_.now()); }
+    void give_first_position(std::string_view key) {
+        recent_.note(key, protocol::first_ticket, clock_.now());
+    }
 
     /// Call when an acquire has ended, unless by its shortcut. `thread`: the caller's, or 0 on an event loop.
     void note_end(const protocol::Caller& caller, std::uint64_t thread) {
@@ -196,7 +202,7 @@ class WaitingRoom {
     }
 
     /// See `protocol::Line::note_release`. Costs one atomic load if no thread is acquiring any lock of this client.
-    void call(std::string_view key, bool handed_over = false) {
+    void note_release(std::string_view key, bool handed_over = false) {
         if (present_ == 0) return;
         ++releases_;
         if (size_ == 0) return;
@@ -207,32 +213,32 @@ class WaitingRoom {
     }
 
     /// The same, if the release that `lease` has ended may have freed the lock.
-    void call_after_release(const protocol::Lease& lease) {
+    void note_release(const protocol::Lease& lease) {
         if (lease.may_have_handed_over()) {
             const TimePoint now = clock_.now();
             recent_.note(lease.key().view(), 0, now);
             back_offs_.note_hand_over(now);
         }
         if (lease.release_state() != protocol::LeaseRelease::not_ours)
-            call(lease.key().view(), lease.has_handed_over());
+            note_release(lease.key().view(), lease.has_handed_over());
     }
 
     // ---- for the subscriber ------------------------------------------------------------------------------
 
     [[nodiscard]] protocol::Channel channel() {
-        Lines& lines = lines_.get();
-        const std::lock_guard lock{lines.mutex};
-        return lines.news().channel;
+        Table& table = table_.get();
+        const std::lock_guard lock{table.mutex};
+        return table.news().channel;
     }
 
     /// See `protocol::QueueNews`.
     void note_subscription(std::uint64_t session, protocol::NodeIndex node) {
-        Lines* lines = lines_.find();
-        if (lines == nullptr) return;
-        const std::lock_guard lock{lines->mutex};
-        lines->news().session = session;
-        lines->news().node = node;
-        for (auto& [name, line] : lines->of_name) line.note_subscription(clock_.now());
+        Table* table = table_.find();
+        if (table == nullptr) return;
+        const std::lock_guard lock{table->mutex};
+        table->news().session = session;
+        table->news().node = node;
+        for (auto& [name, line] : table->of_name) line.note_subscription(clock_.now());
     }
 
     /// Returns false if no line has the entry that the message names.
@@ -244,11 +250,11 @@ class WaitingRoom {
   private:
     template <typename Predicate>
     [[gnu::noinline]] bool any_line_of(std::string_view key, Predicate is_so) {
-        Lines* lines = lines_.find();
-        if (lines == nullptr) return false;  // a forked child in which no thread has waited yet
-        const std::lock_guard lock{lines->mutex};
-        auto line = lines->of_name.lower_bound(Name{key, 0});
-        for (; line != lines->of_name.end() && line->first.first == key; ++line) {
+        Table* table = table_.find();
+        if (table == nullptr) return false;  // a forked child in which no thread has waited yet
+        const std::lock_guard lock{table->mutex};
+        auto line = table->of_name.lower_bound(Name{key, 0});
+        for (; line != table->of_name.end() && line->first.first == key; ++line) {
             if (is_so(line->second)) return true;
         }
         return false;
@@ -259,7 +265,7 @@ class WaitingRoom {
     std::atomic<std::size_t> present_{0};     // visits
     std::atomic<std::size_t> size_{0};        // lines; written with their mutex held
     std::atomic<std::uint64_t> releases_{0};  // counted only during a visit
-    PerProcess<Lines> lines_;
+    PerProcess<Table> table_;
     protocol::RecentQueues recent_;
     protocol::RepeatedTries repeated_tries_;
     protocol::BackOffs back_offs_;
