@@ -296,7 +296,6 @@ class Acquire final : protocol::Caller::Owner {
         client_.state.learn_from(m.lease);
         if (m.caller.is_refused() && !m.shows_intent)
             client_.lines.repeated_tries().note_refusal(key_, now());
-        client_.lines.note_end(m.caller, pump_.calling_thread());
     }
 
     static void leave_line(Machines& m) noexcept {

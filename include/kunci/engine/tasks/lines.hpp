@@ -4,7 +4,6 @@
 #include <kunci/detail/per_process.hpp>
 #include <kunci/detail/random_bytes.hpp>
 #include <kunci/engine/protocol/lease.hpp>
-#include <kunci/engine/protocol/queue/back_offs.hpp>
 #include <kunci/engine/protocol/queue/channel.hpp>
 #include <kunci/engine/protocol/queue/queue_news.hpp>
 #include <kunci/engine/protocol/queue/recent_queues.hpp>
@@ -180,10 +179,7 @@ class Lines {
     /// Returns nothing unless an acquire with this policy starts in the queue. See `protocol::RecentQueues`.
     [[nodiscard]] std::optional<protocol::RecentQueue> take_recent_queue(
         std::string_view key, const protocol::RetryPolicy& policy) {
-        if (policy.once()) return std::nullopt;
-        std::optional<protocol::RecentQueue> queue = recent_.take(key, policy.started);
-        if (queue) queue->pause = back_offs_.take_pause(policy.started);
-        return queue;
+        return policy.once() ? std::nullopt : recent_.take(key, policy.started);
     }
 
     [[nodiscard]] protocol::RepeatedTries& repeated_tries() { return repeated_tries_; }
@@ -191,14 +187,6 @@ class Lines {
     /// Makes the next wait for this lock start at the front of its line and of its queue.
     void give_first_position(std::string_view key) {
         recent_.note(key, protocol::first_ticket, clock_.now());
-    }
-
-    /// Call when an acquire has ended, unless by its shortcut. `thread`: the caller's, or 0 on an event loop.
-    void note_end(const protocol::Caller& caller, std::uint64_t thread) {
-        if (!caller.retry_policy().once() && caller.state() == protocol::Caller::State::granted)
-            back_offs_.note_grant(thread, clock_.now());
-        if (caller.retry_policy().once() && caller.is_refused())
-            back_offs_.note_refusal(thread, caller.retry_policy().started, clock_.now());
     }
 
     /// See `protocol::Line::note_release`. Costs one atomic load if no thread is acquiring any lock of this client.
@@ -214,11 +202,7 @@ class Lines {
 
     /// The same, if the release that `lease` has ended may have freed the lock.
     void note_release(const protocol::Lease& lease) {
-        if (lease.may_have_handed_over()) {
-            const TimePoint now = clock_.now();
-            recent_.note(lease.key().view(), 0, now);
-            back_offs_.note_hand_over(now);
-        }
+        if (lease.may_have_handed_over()) recent_.note(lease.key().view(), 0, clock_.now());
         if (lease.release_state() != protocol::LeaseRelease::not_ours)
             note_release(lease.key().view(), lease.has_handed_over());
     }
@@ -268,7 +252,6 @@ class Lines {
     PerProcess<Table> table_;
     protocol::RecentQueues recent_;
     protocol::RepeatedTries repeated_tries_;
-    protocol::BackOffs back_offs_;
 };
 
 }  // namespace kunci::detail::tasks

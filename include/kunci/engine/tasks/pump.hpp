@@ -5,7 +5,6 @@
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
 #include <kunci/detail/assert.hpp>
-#include <kunci/detail/this_thread.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/time.hpp>
 
@@ -127,8 +126,6 @@ class Pump : public Waker {
     [[nodiscard]] virtual bool stop_requested() const { return false; }
     /// Called before each poll of a waiter but its first. After false, the task is woken when the poll has room.
     [[nodiscard]] virtual bool may_poll(bool /*is_routine*/) { return true; }
-    /// 0 on an event loop.
-    [[nodiscard]] virtual ThreadId calling_thread() const { return 0; }
     /// See `Clock::track_thread`.
     [[nodiscard]] virtual std::shared_ptr<void> track_thread(std::string_view /*key*/) { return nullptr; }
 

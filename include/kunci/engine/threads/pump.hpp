@@ -4,7 +4,6 @@
 #include <kunci/connection/connection.hpp>
 #include <kunci/connection/outcome.hpp>
 #include <kunci/connection/recall.hpp>
-#include <kunci/detail/this_thread.hpp>
 #include <kunci/engine/interface/transport.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
 #include <kunci/engine/protocol/timers.hpp>
@@ -63,7 +62,6 @@ class ThreadPump : public tasks::Pump {
     }
 
     [[nodiscard]] bool stop_requested() const final { return stop_ != nullptr && stop_->stop_requested(); }
-    [[nodiscard]] ThreadId calling_thread() const final { return this_thread(); }
     [[nodiscard]] std::shared_ptr<void> track_thread(std::string_view key) final {
         return clock_.track_thread(&wakeup_, key);
     }

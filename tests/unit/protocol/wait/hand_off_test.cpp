@@ -83,12 +83,6 @@ TEST_F(HandOffTest, starts_in_the_queue_if_it_expects_others_and_never_sends_set
     EXPECT_EQ(unsubscribed.poll({queued(-1, 0), LeaseScript::ok()}), (Words{"queue_up", "SET"}));
 }
 
-TEST_F(HandOffTest, stays_out_of_the_queue_for_the_pause_after_a_back_off) {
-    waiter_.enter(RecentQueue{.ticket = 0, .away_for = 0s, .pause = 100ms});
-    EXPECT_TRUE(waiter_.pause() >= 50ms && waiter_.pause() <= 100ms);
-    EXPECT_EQ(waiter_.poll({queued(0)}), Words{"queue_up"});
-}
-
 TEST_F(HandOffTest, asks_for_a_place_at_its_second_poll_if_the_subscription_is_late) {
     waiter_.client.subscribe(0);
     waiter_.poll({LeaseScript::taken()});

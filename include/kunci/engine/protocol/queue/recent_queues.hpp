@@ -20,7 +20,6 @@ inline constexpr std::int64_t first_ticket = 1;
 struct RecentQueue {
     std::int64_t ticket;  ///< The position that an earlier wait has not used, or 0.
     Duration away_for;    ///< Since the client has left the queue.
-    Duration pause{0};    ///< The longest before the first poll. See `BackOffs`.
 };
 
 /// Remembers the locks whose queue a client has just left, by a hand-over or at the end of a wait. The next wait

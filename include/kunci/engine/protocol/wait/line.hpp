@@ -53,12 +53,11 @@ class Line {
 
     /// When the line acts next, and why. `first`: the member that would take the step.
     [[nodiscard]] NextStep next_step(const LineMember& first) const {
-        const NextStep back_off{first.not_before, Reason::back_off};
         const bool may_claim = state_ != State::polling && steps_in_flight_ < limit_;
-        if (may_claim && entry_.has_turn()) return later_of({at_once, Reason::turn}, back_off);
-        if (may_claim && permits_.any()) return later_of({at_once, Reason::free_permit}, back_off);
+        if (may_claim && entry_.has_turn()) return {at_once, Reason::turn};
+        if (may_claim && permits_.any()) return {at_once, Reason::free_permit};
         if (state_ != State::pausing) return {never, Reason::step_in_flight};
-        return later_of(plan_.next(first.deadline()), back_off);
+        return plan_.next(first.deadline());
     }
 
     // ---- for the members -------------------------------------------------------------------------------
@@ -73,8 +72,6 @@ class Line {
         if (recent) {
             entry_.poller.note_queue();
             if (empty() && wait::needs_gap(policy, limit_, recent->away_for)) permits_.set(1);
-            member.not_before = wait::after(
-                policy.started, (std::min)(recent->pause, policy.wait_timeout / 4), plan_.jitter());
         }
         join(member, goes_first, now);
         stand(member);

@@ -37,7 +37,6 @@ struct LineMember {
     std::uint64_t number = 0;  ///< Counts those that have joined the line, from 1.
     TimePoint called_at;
     std::size_t results_heard = 0;
-    TimePoint not_before = (TimePoint::min)();
     TimePoint sleeps_until = (TimePoint::min)();  ///< `min()` while it is awake, or has been woken.
     bool notifies = false;                        ///< See `notifies_at_release`.
     bool owes_result = false;                     ///< The line awaits the end of its step.

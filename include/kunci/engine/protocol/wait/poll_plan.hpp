@@ -96,8 +96,6 @@ class PollPlan {
         interval_of_entry_ = retry_interval();
     }
 
-    [[nodiscard]] kunci::detail::Jitter& jitter() { return jitter_; }
-
   private:
     [[nodiscard]] Duration retry_interval() const { return line_.order.retry_interval(); }
 
