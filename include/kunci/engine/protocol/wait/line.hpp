@@ -220,18 +220,15 @@ class Line {
 
     // ---- taking a step ---------------------------------------------------------------------------------
 
-    /// How much of its wait the first member must have left for a step. The margin is smaller if few others could
-    /// take that step.
-    [[nodiscard]] Duration time_needed(TimePoint now) const {
-        if (order_.ready() == 1) return entry_.has_turn() ? wait::StepTime::margin : step_time_.fastest();
-        const bool has_permits_for_all = std::cmp_greater_equal(permits_.count(), order_.ready());
-        const bool one_has_ample_time = saturating_add(now, step_time_.ample()) < order_.latest_deadline();
-        return one_has_ample_time && !has_permits_for_all ? step_time_.ample() : step_time_.least();
+    /// How much of its wait the first member must have left for a step. If no other could take it, any chance is worth it.
+    [[nodiscard]] Duration time_needed() const {
+        if (order_.ready() > 1) return step_time_.least();
+        return entry_.has_turn() ? wait::StepTime::margin : step_time_.fastest();
     }
 
     void offer_step(LineMember& member, Reason reason, TimePoint now) {
         Caller& caller = member.caller;
-        if (!caller.has_time(now, time_needed(now))) {
+        if (!caller.has_time(now, time_needed())) {
             if (order_.pass_over(member)) wake_first();
             return;
         }
