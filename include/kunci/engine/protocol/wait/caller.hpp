@@ -327,7 +327,7 @@ class Caller {
         poll_.reset();
         begin_step(State::trying, (Duration::max)(), now);
         const bool can_wait_for_gap =
-            saturating_until(now, policy_.ends_at()) >= wait::time_for_gap_of_readers;
+            saturating_until(now, policy_.ends_at()) >= wait::time_for_gap(terms().limit);
         lease_.set_manner(claim_ == Claim::shares_turn ? Manner::ignores_queue
                           : policy_.once()             ? Manner::tries
                           : can_wait_for_gap           ? Manner::waits

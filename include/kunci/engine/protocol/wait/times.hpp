@@ -21,17 +21,17 @@ inline constexpr Duration moment = std::chrono::milliseconds{50};
 /// The longest pause after a failure, which does not show when the lock becomes free.
 inline constexpr Duration longest_rest = std::chrono::seconds{1};
 
-/// A gap must not make a wait fail. So a wait needs the time in which a group lets nobody in, and a third more.
-inline constexpr Duration time_for_gap_of_readers =
-    std::chrono::milliseconds{scripts::constant(scripts::closing_functions, "READERS_EMPTY_MS") * 4 / 3};
-inline constexpr Duration time_for_gap_of_semaphore =
-    std::chrono::milliseconds{(scripts::constant(scripts::closing_functions, "PLACES_EMPTY_MS") +
-                               scripts::constant(scripts::closing_functions, "RARE_GAP_MS")) *
-                              4 / 3};
+/// A gap must not make a wait for a shared lock fail. So that needs the time in which its group lets nobody in, and a
+/// third more.
+[[nodiscard]] inline Duration time_for_gap(std::int64_t limit) {
+    constexpr std::int64_t of_readers = scripts::constant(scripts::closing_functions, "READERS_EMPTY_MS");
+    constexpr std::int64_t of_semaphore = scripts::constant(scripts::closing_functions, "PLACES_EMPTY_MS") +
+                                          scripts::constant(scripts::closing_functions, "RARE_GAP_MS");
+    return std::chrono::milliseconds{(limit == kunci::detail::no_limit ? of_readers : of_semaphore) * 4 / 3};
+}
 
 [[nodiscard]] inline bool must_pass_gap(const RetryPolicy& policy, std::int64_t limit) {
-    const bool reads = limit == kunci::detail::no_limit;
-    return limit > 1 && policy.wait_timeout < (reads ? time_for_gap_of_readers : time_for_gap_of_semaphore);
+    return limit > 1 && policy.wait_timeout < time_for_gap(limit);
 }
 
 /// Whether a wait is too short to stand behind others without a try: their next poll may come too late, or they may
