@@ -261,10 +261,9 @@ if owner == token and has_queued then
   redis.call('del', lock)
 elseif owner == token then
   if redis.call('del', lock, mark) == 1 then return 1 end
-elseif not owner and token:find('^probe:') then
-  return redis.pcall('get', mark) == '1' and 2 or 0
 elseif token:sub(2 * DIGITS + 1) ~= NEXT_WAITER then
-  return 0
+  if owner or redis.pcall('get', mark) ~= '1' then return 0 end
+  if token:find('^probe:') then return 2 end
 end
 )lua",
     clock_function, open_queue_function, entry_functions, gap_constants, gap_functions, note_holder_function,
@@ -306,8 +305,11 @@ return is_passed_on == true and 2 or 1
 /// A caller that has been in the queue names the keys of `queue_up`, because some servers refuse a key that is not
 /// named. If the field `gap` has expired during its tenure, a gap is due. If nobody waits, it removes the hash.
 ///
+/// It also passes on a lock that it finds free beside a queue. The key has then expired, or a recall has removed it, and
+/// the first waiter may still count on a message.
+///
 /// With a waiter's name for a token, it takes that waiter out of the queue, and passes on its reservation. So a
 /// waiter may give up in the instant of its turn.
-inline constexpr Script hand_over{hand_over_text, "1582c56d9743d96c60c5e934656498495ca9c84a", 2};
+inline constexpr Script hand_over{hand_over_text, "4ac0b63e00e293761bd4c6feaa24fdf5e019ad74", 2};
 
 }  // namespace kunci::scripts

@@ -231,9 +231,11 @@ inline Reply hand_over_twin(const ScriptWorld& lua) {
     if (is_ours && lua.key(3)) lua.call("del", {lua.key(1)});
     if (is_ours && !lua.key(3) && lua.call("del", {lua.key(1), lua.key(2)}).integer() == 1)
         return Reply::integer(1);
-    if (owner.is(Reply::Kind::nil) && lua.argument(1).value_or("").starts_with("probe:"))
-        return Reply::integer(holds(lua.try_call("get", {lua.key(2)}), "1") ? 2 : 0);
-    if (!is_ours && !is_waiter(lua.argument(1).value_or(""))) return Reply::integer(0);
+    if (!is_ours && !is_waiter(lua.argument(1).value_or(""))) {
+        if (!owner.is(Reply::Kind::nil) || !holds(lua.try_call("get", {lua.key(2)}), "1"))
+            return Reply::integer(0);
+        if (lua.argument(1).value_or("").starts_with("probe:")) return Reply::integer(2);
+    }
     bool has_waiter = false;
     try {
         has_waiter = move_queue(lua, is_ours, owner.is(Reply::Kind::nil));
