@@ -165,6 +165,9 @@ local function has_sign(token)
   return #digits == 2 * DIGITS and digits:sub(1, SIGN_DIGITS) == digits:sub(-SIGN_DIGITS)
 end
 
+-- Dragonfly does not allow that. There, a holder that has not waited cannot move the queue.
+local function may_use_unnamed_keys(queue) return (pcall(redis.call, 'pttl', queue.mark .. '?')) end
+
 -- Returns whether a message will say when the lock is released.
 local function will_tell(queue, owner)
   if owner == '' then
@@ -174,7 +177,7 @@ local function will_tell(queue, owner)
     end
     return members[1] ~= nil
   end
-  if has_sign(owner) then return true end
+  if has_sign(owner) and may_use_unnamed_keys(queue) then return true end
   local teller = redis.call('hget', queue.alive, 'teller') or ''
   return teller == owner or teller:sub(DIGITS + 1, 2 * DIGITS) == redis.sha1hex(owner):sub(1, DIGITS)
 end
@@ -240,7 +243,7 @@ return reply_to(queue, me, not is_shared and owner or '', redis.call('pttl', KEY
 ///
 /// KEYS 3 and 4 are named only for the server to see them. In a half-moved slot, the script would otherwise make
 /// them on the target while the source has them, and MIGRATE would fail.
-inline constexpr Script queue_up{queue_up_text, "aa56b3ea2c016c0a2fbe38c0b110b62e90286681", 4};
+inline constexpr Script queue_up{queue_up_text, "e7ff6c0ac1aa71735d1a9d51629b837b8327c4d3", 4};
 
 inline constexpr auto hand_over_text = joined(
     R"lua(-- KEYS: the lock, and its mark of waiters; then, or both missing, the other keys of its queue

@@ -239,6 +239,6 @@ return reply_to(waiters, me, holders.owner or '', look_in)
 )lua");
 
 /// `queue_up` for a waiter that will share the lock. Both kinds wait in one queue.
-inline constexpr Script shared_queue_up{shared_queue_up_text, "67b4cd9957afef5c8a97afa0bda1cc485c8d641f", 4};
+inline constexpr Script shared_queue_up{shared_queue_up_text, "410eb6a68c10e914b03e94ad299657be265884c3", 4};
 
 }  // namespace kunci::scripts

@@ -141,6 +141,10 @@ class WaiterTwin {
         }
     }
 
+    [[nodiscard]] bool may_use_unnamed_keys() const {
+        return !lua_.try_call("pttl", {std::string{*lua_.key(2)} + '?'}).is(Reply::Kind::error);
+    }
+
     [[nodiscard]] bool will_tell(const QueueTwin& queue, const std::string& owner) const {
         using kunci::detail::notifies_at_release;
         if (owner.empty()) {
@@ -151,7 +155,7 @@ class WaiterTwin {
                                        [](const Reply& each) { return notifies_at_release(each.text()); });
         }
         const std::string teller = queue.field("teller");
-        return notifies_at_release(owner) || teller == owner ||
+        return (notifies_at_release(owner) && may_use_unnamed_keys()) || teller == owner ||
                (teller.size() >= 32 && teller.compare(16, 16, scripts::sha1_hex(owner).data(), 16) == 0);
     }
 
