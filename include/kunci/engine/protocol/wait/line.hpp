@@ -14,6 +14,7 @@
 #include <kunci/engine/protocol/wait/line_member.hpp>
 #include <kunci/engine/protocol/wait/line_result.hpp>
 #include <kunci/engine/protocol/wait/next_step.hpp>
+#include <kunci/engine/protocol/wait/own_gaps.hpp>
 #include <kunci/engine/protocol/wait/poll_plan.hpp>
 #include <kunci/engine/protocol/wait/step.hpp>
 #include <kunci/engine/protocol/wait/times.hpp>
@@ -55,9 +56,12 @@ class Line {
     [[nodiscard]] NextStep next_step(const LineMember& first) const {
         const bool may_claim = state_ != State::polling && steps_in_flight_ < limit_;
         if (may_claim && entry_.has_turn()) return {at_once, Reason::turn};
-        if (may_claim && permits_.any()) return {at_once, Reason::free_permit};
-        if (state_ != State::pausing) return {never, Reason::step_in_flight};
-        return plan_.next(first.deadline());
+        const NextStep next = may_claim && permits_.any() ? NextStep{at_once, Reason::free_permit}
+                              : state_ == State::pausing  ? plan_.next(first.deadline())
+                                                          : NextStep{never, Reason::step_in_flight};
+        // A short wait may take a gap, as its own first try could have done.
+        if (wait::tries_first(first.caller.retry_policy(), limit_)) return next;
+        return later_of(next, {own_gaps_.ends_at(), Reason::own_gap_ends});
     }
 
     // ---- for the members -------------------------------------------------------------------------------
@@ -160,6 +164,8 @@ class Line {
         if (handed_over && is_semaphore()) permits_.note_hand_over(entry_.exists(), now);
         if (handed_over && entry_.exists() && entry_.listens()) return;
         handed_over ? entry_.poller.note_queue() : permits_.note_release(limit_, now);
+        // A group gets its gaps from the server. A client without messages leaves none, as it has no part in the queue.
+        if (!handed_over && limit_ == 1 && entry_.listens()) own_gaps_.note_release(now);
         plan_.plan(Reason::own_release, now);  // also after a refusal that is on its way
         wake_first();
     }
@@ -429,6 +435,7 @@ class Line {
     CallerOrder order_{step_time_};
     LineResult result_;
     PollPlan plan_;
+    OwnGaps own_gaps_;
     FreePermits permits_;  // invariant: at most `limit_`
 
     // Invariant: pausing exactly if no step is in flight. A poll is the only step, and at most `limit_` claims overlap.
