@@ -255,8 +255,12 @@ class Acquire final : protocol::Caller::Owner {
     /// Returns true if the observer has heard of it now. It may have been slow, or may have forked.
     bool tell_of_waiting(Machines& m) const {
         if (!m.caller.report().refused() || std::exchange(m.has_told_of_waiting, true)) return false;
-        client_.notify(protocol::event_of_wait(Event::Kind::waiting, key_.view(), m.caller, now()));
+        notify_in_wait(m, protocol::event_of_wait(Event::Kind::waiting, key_.view(), m.caller, now()));
         return true;
+    }
+
+    void notify_in_wait(Machines& m, const Event& event) const {
+        if (client_.has_observer()) m.membership.run_aside([&] { client_.notify(event); });
     }
 
     void end_step(Machines& m) {
@@ -272,7 +276,7 @@ class Acquire final : protocol::Caller::Owner {
             return;
         if (!m.troubles.is_news(report.verdict().code, now())) return;
         const std::string words = protocol::words_of(report.verdict(), client_.address_of());
-        client_.notify(protocol::event_of_trouble(key_.view(), m.caller, words, now()));
+        notify_in_wait(m, protocol::event_of_trouble(key_.view(), m.caller, words, now()));
     }
 
     static void review_subscription(Machines& m) {

@@ -117,6 +117,18 @@ class Lines {
             return line_->is_taken();
         }
 
+        /// Runs `act`, which may be slow and may fork, without holding up the line. See `protocol::Line::step_aside`.
+        void run_aside(const auto& act) noexcept {
+            if (is_in_line()) {
+                const std::lock_guard lock{table_->mutex};
+                line_->step_aside(member_, lines_.clock_.now());
+            }
+            act();
+            if (!is_in_line()) return;
+            const std::lock_guard lock{table_->mutex};
+            line_->step_back(member_);
+        }
+
         void leave() noexcept {
             if (!is_in_line()) return;
             const std::lock_guard lock{table_->mutex};

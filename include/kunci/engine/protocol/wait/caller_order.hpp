@@ -16,10 +16,11 @@ namespace kunci::protocol {
 
 /// Chooses the member of a `Line` that takes the next step. Not thread-safe.
 ///
-/// That is the oldest call, among those that are *ready*: they stand in the line, and take no step. There are two
-/// exceptions, because a claim that is cut off wastes the turn of the whole line:
-/// - A member whose wait is about to end is *passed over*.
+/// That is the oldest call, among those that are *ready*: they stand in the line, and take no step. There are three
+/// exceptions:
+/// - A member whose wait is about to end is *passed over*, because a claim that is cut off wastes the line's turn.
 /// - So are those that timers are about to cancel. See `Cancellations`.
+/// - A member that is *absent* cannot take a step. The younger ones wait for it, but only for a moment.
 class CallerOrder {
   public:
     /// `step_time` must outlive this.
@@ -47,6 +48,16 @@ class CallerOrder {
         return likely_to_last != ready_.end() ? likely_to_last->second : oldest;
     }
 
+    /// Until when `member` leaves the next step to an older one that is absent.
+    [[nodiscard]] TimePoint awaits_absent_until(const LineMember& member) const {
+        TimePoint until = (TimePoint::min)();
+        for (const auto& [key, absent] : absent_) {
+            if (key < by_call(member))
+                until = (std::max)(until, saturating_add(absent->absent_since, wait::moment));
+        }
+        return until;
+    }
+
     /// The member is not ready yet.
     void add(LineMember& member, bool goes_first) {
         KUNCI_ASSERT(!member.is_in_line());
@@ -58,6 +69,7 @@ class CallerOrder {
 
     void remove(const LineMember& member) noexcept {
         ready_.erase(by_call(member));
+        absent_.erase(by_call(member));
         passed_over_.erase(by_deadline(member));
         all_.erase(by_interval(member));
         KUNCI_ASSERT(check_invariants());
@@ -69,6 +81,13 @@ class CallerOrder {
         KUNCI_ASSERT(check_invariants());
     }
     void make_busy(const LineMember& member) noexcept { ready_.erase(by_call(member)); }
+
+    /// Both do nothing to a member that was not ready.
+    void make_absent(LineMember& member, TimePoint now) noexcept {
+        member.absent_since = now;
+        absent_.insert(ready_.extract(by_call(member)));
+    }
+    void make_present(const LineMember& member) noexcept { ready_.insert(absent_.extract(by_call(member))); }
 
     /// Returns false if it is the only one that is ready. That one stays, because a turn may still come in time.
     [[nodiscard]] bool pass_over(LineMember& member) {
@@ -117,15 +136,16 @@ class CallerOrder {
     }
 
     [[nodiscard]] bool check_invariants() const {
-        KUNCI_ASSERT(ready_.size() + passed_over_.size() <= all_.size());
+        KUNCI_ASSERT(ready_.size() + absent_.size() + passed_over_.size() <= all_.size());
         KUNCI_ASSERT(ready_.empty() || !passed_over_.contains(by_deadline(*ready_.begin()->second)));
         return true;
     }
 
     const wait::StepTime& step_time_;
     std::map<SortKey<Duration>, LineMember*> all_;  // by interval
-    // Invariant: these two have only members of `all_`, and none in common.
+    // Invariant: these three have only members of `all_`, and none in common.
     std::map<SortKey<TimePoint>, LineMember*> ready_;        // by call
+    std::map<SortKey<TimePoint>, LineMember*> absent_;       // by call
     std::map<SortKey<TimePoint>, LineMember*> passed_over_;  // by deadline
     Cancellations cancellations_;
     std::uint64_t last_number_ = 0;

@@ -54,14 +54,17 @@ class Line {
 
     /// When the line acts next, and why. `first`: the member that would take the step.
     [[nodiscard]] NextStep next_step(const LineMember& first) const {
+        const NextStep away{order_.awaits_absent_until(first), Reason::caller_is_away};
         const bool may_claim = state_ != State::polling && steps_in_flight_ < limit_;
-        if (may_claim && entry_.has_turn()) return {at_once, Reason::turn};
-        const NextStep next = may_claim && permits_.any() ? NextStep{at_once, Reason::free_permit}
-                              : state_ == State::pausing  ? plan_.next(first.deadline())
-                                                          : NextStep{never, Reason::step_in_flight};
+        if (may_claim && entry_.has_turn()) return later_of({at_once, Reason::turn}, away);
+
+        NextStep next{never, Reason::step_in_flight};
+        if (state_ == State::pausing) next = plan_.next(first.deadline());
+        if (may_claim && permits_.any()) next = {at_once, Reason::free_permit};
         // A short wait may take a gap, as its own first try could have done.
-        if (wait::tries_first(first.caller.retry_policy(), limit_)) return next;
-        return later_of(next, {own_gaps_.ends_at(), Reason::own_gap_ends});
+        if (!wait::tries_first(first.caller.retry_policy(), limit_))
+            next = later_of(next, {own_gaps_.ends_at(), Reason::own_gap_ends});
+        return later_of(next, away);
     }
 
     // ---- for the members -------------------------------------------------------------------------------
@@ -117,6 +120,18 @@ class Line {
         step.poll != nullptr ? note_poll(member, step, now) : note_claim(member, step, now);
         if (member.caller.state() == Caller::State::standing) stand(member);
         order_.review_passed_over(now);
+        wake_first();
+    }
+
+    /// Call before the member's thread runs code of the application, and `step_back` afterwards. If that takes long, the
+    /// line goes on without it.
+    void step_aside(LineMember& member, TimePoint now) noexcept {
+        order_.make_absent(member, now);
+        wake_first();
+    }
+    /// The member is awake, and goes on with `attend`.
+    void step_back(LineMember& member) noexcept {
+        order_.make_present(member);
         wake_first();
     }
 

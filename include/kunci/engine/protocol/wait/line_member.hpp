@@ -36,6 +36,7 @@ struct LineMember {
     Caller& caller;
     std::uint64_t number = 0;  ///< Counts those that have joined the line, from 1.
     TimePoint called_at;
+    TimePoint absent_since;  ///< See `Line::step_aside`.
     std::size_t results_heard = 0;
     TimePoint sleeps_until = (TimePoint::min)();  ///< `min()` while it is awake, or has been woken.
     bool notifies = false;                        ///< See `notifies_at_release`.

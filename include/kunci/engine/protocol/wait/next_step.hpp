@@ -16,7 +16,8 @@ enum class Reason : std::uint8_t {
     turn,         ///< The server has reserved the lock for the line.
     free_permit,  ///< The line expects a permit to be free. See `FreePermits`.
     // A step was due earlier, and has had to wait:
-    own_gap_ends,  ///< See `OwnGaps`.
+    caller_is_away,  ///< An older member is in the observer, and has not come back in time.
+    own_gap_ends,    ///< See `OwnGaps`.
     // A poll is due, or a try if the line cannot use the queue. Because of a caller:
     new_caller,             ///< One has come, and the last result is old or it goes first.
     awaiting_subscription,  ///< The same in a new line of a Redlock, whose try could pass the queue.
@@ -55,6 +56,8 @@ enum class Reason : std::uint8_t {
             return "turn";
         case Reason::free_permit:
             return "free_permit";
+        case Reason::caller_is_away:
+            return "caller_is_away";
         case Reason::own_gap_ends:
             return "own_gap_ends";
         case Reason::new_caller:
