@@ -280,7 +280,7 @@ class Acquire final : protocol::Caller::Owner {
     }
 
     static void review_subscription(Machines& m) {
-        if (m.listener) m.listener->review(m.caller.take_trouble());
+        if (m.listener) m.listener->review(m.caller.take_trouble(), m.caller.queue_answered_at());
     }
 
     void end_by(TimePoint last_outcomes_by) noexcept {

@@ -44,10 +44,12 @@ class Subscriber {
         /// False in a child that was forked during the wait, because the subscriber belongs to the parent.
         [[nodiscard]] bool is_open() const { return subscriber_.home_.is_of_this_process(); }
 
-        /// Drops a subscription that is of no more use, because of `trouble` or a new server.
-        void review(const std::optional<protocol::QueueTrouble>& trouble) {
+        /// Drops a subscription that is of no more use, because of `trouble` or a new server. `answered_at`: when
+        /// the queue last answered this waiter.
+        void review(const std::optional<protocol::QueueTrouble>& trouble, TimePoint answered_at) {
             if (!is_open()) return;
             const std::lock_guard lock{subscriber_.mutex_};
+            subscriber_.plan_.note_answer(answered_at);
             if ((trouble && subscriber_.plan_.note(*trouble, subscriber_.now())) ||
                 subscriber_.note_new_server())
                 subscriber_.interrupt();

@@ -26,7 +26,8 @@ namespace kunci::protocol {
 /// waiters keep their positions while it is made again.
 ///
 /// A Redlock has its queue on one node. That is the working node with the lowest address, so that all clients
-/// choose the same. Clients that choose differently still exclude each other.
+/// choose the same. Clients that choose differently still exclude each other, but hand over slowly. So a client
+/// leaves a node for timeouts only once they have lasted for a second: a shorter stall would hit only some of them.
 class SubscriptionPlan {
   public:
     enum class Step {
@@ -58,9 +59,18 @@ class SubscriptionPlan {
     }
     [[nodiscard]] std::uint64_t session() const { return session_; }
 
+    /// `at`: when a poll has had a reply.
+    void note_answer(TimePoint at) {
+        if (silent_since_ && at >= *silent_since_) silent_since_.reset();
+    }
+
     /// Returns true if the subscription must be dropped now.
     [[nodiscard]] bool note(const QueueTrouble& trouble, TimePoint now) {
         if (trouble.session != session_ || !is_usable_) return false;
+        if (trouble.silent_node && nodes_.size() > 1) {
+            if (!silent_since_) silent_since_ = now;
+            if (now - *silent_since_ < longest_silence) return false;
+        }
         if (!trouble.unheard_since) {
             fail(now);
             return true;
@@ -127,10 +137,12 @@ class SubscriptionPlan {
         is_usable_ = true;
         opened_at_ = now;
         hear_by_ = (TimePoint::max)();
+        silent_since_.reset();
         ++session_;
     }
 
     void note_message(TimePoint now) {
+        note_answer(now);
         heard_at_ = now;
         hear_by_ = (TimePoint::max)();
     }
@@ -149,6 +161,7 @@ class SubscriptionPlan {
     static constexpr Duration linger = std::chrono::seconds{5};
     static constexpr Duration longest_sleep = std::chrono::seconds{1};
     static constexpr Duration longest_message_delay = std::chrono::seconds{1};
+    static constexpr Duration longest_silence = std::chrono::seconds{1};
     // After this time on a later node, the first one gets another chance.
     static constexpr Duration longest_stay = std::chrono::seconds{10};
     static constexpr Duration shortest_pause = std::chrono::milliseconds{100};
@@ -202,6 +215,8 @@ class SubscriptionPlan {
     TimePoint opened_at_;
     TimePoint heard_at_ = (TimePoint::min)();
     TimePoint hear_by_ = (TimePoint::max)();
+    std::optional<TimePoint>
+        silent_since_;  // the first timeout of a poll that no reply or message has followed
     TimePoint retry_at_ = (TimePoint::min)();
     Duration pause_{0};
 };

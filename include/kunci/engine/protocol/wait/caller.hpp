@@ -114,9 +114,7 @@ class Caller {
         ended_at_ = now;
         if (found() == LeaseTry::failed && verdict().code == Errc::cancelled) return cancel();
         if (poll_) return;
-        // A node that keeps up with the others does not hang. The whole link is slow.
-        if (trouble_ && trouble_->silent_node && lease_.refusing_nodes().has(*trouble_->silent_node))
-            trouble_.reset();
+        if (trouble_ && trouble_->silent_node && !is_left_behind(*trouble_->silent_node)) trouble_.reset();
         if (found() == LeaseTry::granted) return enter(State::granted);
         if (verdict().holder == holder_of_other_type && !lease_.is_shared()) lease_.note_readers();
         split_pause_ =
@@ -173,6 +171,8 @@ class Caller {
     [[nodiscard]] std::optional<QueueTrouble> take_trouble() {
         return state_ == State::trying ? std::nullopt : std::exchange(trouble_, std::nullopt);
     }
+    /// When a poll of this caller last had a reply.
+    [[nodiscard]] TimePoint queue_answered_at() const { return queue_answered_at_; }
 
     // ---- for its line: orders --------------------------------------------------------------------------
 
@@ -216,6 +216,7 @@ class Caller {
     void note_queue(bool has_waited, const std::optional<QueueTrouble>& trouble) {
         KUNCI_ASSERT(state_ == State::polling);
         if (has_waited) lease_.note_queue();
+        if (poll_->reply) queue_answered_at_ = ended_at_;
         if (trouble) trouble_ = trouble;
         if (trouble_ && has_timed_out()) trouble_->silent_node = poll_->node;
     }
@@ -352,6 +353,10 @@ class Caller {
         return poll_->verdict.is_definite() ? LeaseTry::refused : LeaseTry::failed;
     }
     [[nodiscard]] bool is_token_spent() const { return lease_.owes_a_release(HolderIs::unaware); }
+    /// Whether the other nodes have decided the try without `node`. If not, all of them are slow, or the link is.
+    [[nodiscard]] bool is_left_behind(NodeIndex node) const {
+        return found() != LeaseTry::failed && !(lease_.refusing_nodes() | lease_.granting_nodes()).has(node);
+    }
     [[nodiscard]] bool is_late() const { return ended_at_ >= limit_.deadline; }
     [[nodiscard]] bool has_timed_out() const {
         const Errc group = group_of(verdict().code);
@@ -383,6 +388,7 @@ class Caller {
     WaitReport report_;
     SplitVotes split_votes_;
     std::optional<QueueTrouble> trouble_;
+    TimePoint queue_answered_at_ = (TimePoint::min)();
 
     // The current step, or else the last one:
     std::optional<QueuePoll> poll_;  // empty for a try
