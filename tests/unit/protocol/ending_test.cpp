@@ -71,10 +71,11 @@ TEST(EndingTest, is_final_only_if_no_loss_is_reported_and_other_threads_were_awa
 
 TEST(EndingTest, the_last_steps_stop_everything_themselves_and_wait_for_no_server) {
     // Each of these threads can start the report of a loss.
-    for (const EndStep stop : {EndStep::stop_refreshes, EndStep::stop_timer})
+    for (const EndStep stop : {EndStep::drop_refreshes, EndStep::stop_timer})
         EXPECT_TRUE(in_order(Ending::last_steps, stop, EndStep::finish_loss_report));
-    EXPECT_TRUE(in_order(Ending::last_steps, EndStep::stop_refreshes, EndStep::stop_refresh_events));
+    EXPECT_TRUE(in_order(Ending::last_steps, EndStep::drop_refreshes, EndStep::stop_refresh_events));
     EXPECT_FALSE(has(Ending::last_steps, EndStep::release));
+    EXPECT_FALSE(has(Ending::last_steps, EndStep::stop_refreshes));
 }
 
 }  // namespace kunci::protocol::ending_test

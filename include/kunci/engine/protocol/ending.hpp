@@ -13,6 +13,8 @@ enum class EndStep : std::uint8_t {
     queue_loss,
     /// Afterwards no refresh is sent. It comes before the release, so that no refresh can follow that.
     stop_refreshes,
+    /// The same, but it does not wait for the reply to a refresh. With many keys, those waits would add up.
+    drop_refreshes,
     /// Afterwards the loss timer no longer polls the tenure.
     stop_timer,
     /// Releases the lease on the calling thread.
@@ -47,7 +49,7 @@ struct Ending {
     /// failed, thrown, or been left to another thread. So these steps rely on no earlier one. No refresh
     /// starts after `abandon`, and one that is in flight counts as unanswered.
     static constexpr std::array last_steps{EndStep::abandon,        EndStep::give_back,
-                                           EndStep::stop_refreshes, EndStep::stop_refresh_events,
+                                           EndStep::drop_refreshes, EndStep::stop_refresh_events,
                                            EndStep::stop_timer,     EndStep::finish_loss_report};
 
   private:

@@ -127,6 +127,8 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
             if (client_->nodes->can_submit())
                 size = (std::min)(next_batch_size(size, took, time), locks.size());
         }
+        // The rest is left to `abandon`, one by one. None must begin another refresh meanwhile.
+        for (const auto& each : locks) static_cast<void>(static_cast<ThreadKeeper&>(*each).end());
         return sum;
     }
 
@@ -264,9 +266,12 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
             Part& part = parts.emplace_back(all);
             part.keeper = &keeper;
             part.one_at_a_time.swap(one_at_a_time);
-            for (part.rest = ending->steps(); !part.rest.empty() && part.rest[0] != EndStep::release;
-                 part.rest = part.rest.subspan(1))
-                static_cast<void>(keeper.follow(part.rest.first(1), time));
+            part.rest = ending->steps();
+        }
+        // All have ended by now, so none begins another refresh while this waits for that of an earlier one.
+        for (Part& each : parts) {
+            for (; !each.rest.empty() && each.rest[0] != EndStep::release; each.rest = each.rest.subspan(1))
+                static_cast<void>(each.keeper->follow(each.rest.first(1), time));
         }
         for (Part& each : parts) {
             if (parts.size() > 1 && !each.rest.empty())
@@ -319,7 +324,10 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
                     queue_loss();
                     break;
                 case EndStep::stop_refreshes:
-                    stop_refreshes();
+                    stop_refreshes(!on_background_thread);
+                    break;
+                case EndStep::drop_refreshes:
+                    stop_refreshes(false);
                     break;
                 case EndStep::stop_timer:
                     stop_timer();
@@ -368,10 +376,10 @@ class ThreadKeeper final : public std::enable_shared_from_this<ThreadKeeper<OnDe
         on_background_thread ? timer.cancel(*this) : timer.cancel_and_wait(*this);
     }
 
-    void stop_refreshes() {
+    void stop_refreshes(bool awaits_reply) {
         if (!grant().auto_refresh()) return;
         const bool has_requests = tenure()->has_requests();
-        refresher().forget(*this, has_requests, !on_background_thread);
+        refresher().forget(*this, has_requests, awaits_reply);
     }
 
     void stop_refresh_events() {
