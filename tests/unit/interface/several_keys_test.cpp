@@ -154,11 +154,16 @@ TEST_F(LongKeyWalks, keep_a_batch_within_half_a_timeout_on_a_slow_link) {
     EXPECT_EQ(std::ranges::max(steps(0ms, 20ms)), 50U);
 }
 
-TEST_F(LongKeyWalks, make_at_most_twice_as_many_tries_as_they_have_keys) {
+TEST_F(LongKeyWalks, make_at_most_three_times_as_many_tries_as_they_have_keys) {
     for (std::size_t busy = 1; busy < 1000; busy += 1 + busy / 20) {
         const Sizes sizes = steps(1ms, 0ms, busy);
-        EXPECT_LE(std::reduce(sizes.begin(), sizes.end()), 2000U) << busy;
+        EXPECT_LE(std::reduce(sizes.begin(), sizes.end()), 3000U) << busy;
     }
+}
+
+TEST_F(LongKeyWalks, need_few_round_trips_for_each_busy_key) {
+    for (const std::size_t busy : {100U, 200U, 333U})
+        EXPECT_LE(steps(1ms, 0ms, busy).size(), 1000 / busy * 10) << busy;
 }
 
 }  // namespace kunci::test::several_keys

@@ -114,6 +114,7 @@ class KeyWalk {
         const std::size_t next = granted == size_ ? next_batch_size(size_, took, time) : 1;
         index_ += granted;
         spare_tries_ -= size_ - granted;
+        if (keys_.size() > few) spare_tries_ += granted;
         size_ = std::max<std::size_t>((std::min)({next, spare_tries_, keys_.size() - index_}), 1);
         if (index_ < keys_.size()) return Step::acquire;
         index_ = 0;
@@ -140,7 +141,8 @@ class KeyWalk {
     const Duration timeout_;
     TimePoint step_began_;
     std::size_t size_ = 1;  // the first key goes alone, so that it decides between callers with the same keys
-    std::size_t spare_tries_ = keys_.size() > few ? keys_.size() : 0;  // that batches may still make in vain
+    // How many tries batches may still make in vain. Each grant earns one, so that batches never stop growing.
+    std::size_t spare_tries_ = keys_.size() > few ? keys_.size() : 0;
     std::size_t index_ = 0;
     std::size_t lost_ = 0;
 };
