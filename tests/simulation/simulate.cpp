@@ -96,11 +96,7 @@ testing::Schedule simulate_other(const testing::World& world, std::uint64_t seed
 }
 
 scenarios::Scenario scenario_of(const testing::World& world, std::uint64_t seed) {
-    scenarios::Scenario scenario = scenarios::Draw::of(seed);
-    if (!world.event_loop) return scenario;
-    scenario.event_loop = true;
-    for (scenarios::Client& each : scenario.clients) each.observer_takes = {};
-    return scenario;
+    return scenarios::Draw::of(seed, world.event_loop);
 }
 
 testing::Schedule simulate_scenario(const testing::World& world, std::uint64_t seed, std::ostream* trace) {

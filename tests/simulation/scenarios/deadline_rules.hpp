@@ -25,9 +25,22 @@ inline constexpr Duration operation_timeout = ClientOptions{}.operation_timeout.
     return sum;
 }
 
-/// Up to 8 keys go one by one, and more in a few batches. Either may need a script's text, or a fencing token.
-[[nodiscard]] inline Duration time_for_all_keys(const Scenario& scenario) {
-    return (scenario.fencing ? 24 : 12) * scenario.longest_round_trip();
+/// Up to 8 keys go one by one, and more in a few batches. Either may need a script's text, or a fencing token. On a link
+/// that is slow for the `ttl`, the batches are small, or there are none.
+[[nodiscard]] inline Duration time_for_all_keys(const Scenario& scenario, const Callers& callers) {
+    const Duration step = (scenario.fencing ? 2 : 1) * scenario.longest_round_trip();
+    const bool is_slow = 32 * step > std::min(scenario.ttl, 4 * operation_timeout);
+    return (12 + (is_slow ? static_cast<int>(callers.keys) : 0)) * step;
+}
+
+/// A try may await a release of its own client, and then ask again. On a Redlock, it repeats a split vote.
+[[nodiscard]] inline Duration longest_try(const Scenario& scenario, const Call& call) {
+    const Duration of_one = 2 * scenario.longest_round_trip();
+    const Duration usual =
+        scenario.servers == 1 ? 3 * of_one : 16 * (of_one + LockOptions{}.retry_interval.value());
+    const Span since_recently{call.call.from - Scenario::calm_time, call.call.to};
+    const bool is_calm = stalled_during(scenario, since_recently, (Duration::max)()) == Duration::zero();
+    return usual + (is_calm ? Duration::zero() : 3 * operation_timeout);
 }
 
 /// See `LockOptions::wait_timeout` and `LockOperations::lock_all`.
@@ -37,16 +50,11 @@ inline constexpr Duration operation_timeout = ClientOptions{}.operation_timeout.
     Duration longest = std::clamp<Duration>(callers.wait_timeout, 100ms, 1000h);
     // An event loop first awaits its own releases of that key.
     if (scenario.event_loop) longest += 100ms;
-    if (callers.only_tries()) {
-        // It may await a release of its own client, and try again. On a Redlock, it repeats a split vote.
-        const int tries = scenario.servers == 1 ? 3 : 16;
-        longest = tries * (2 * scenario.longest_round_trip() + (scenario.servers == 1 ? 0ms : 50ms)) +
-                  stalled_during(scenario, call.call, (scenario.event_loop ? 2 : 1) * operation_timeout);
-    }
+    if (callers.only_tries()) longest = longest_try(scenario, call);
     if (callers.cancel_after) longest = std::min(longest, *callers.cancel_after);
     if (callers.keys > 1)
-        longest +=
-            2 * time_for_all_keys(scenario) + stalled_during(scenario, call.call, 3 * operation_timeout);
+        longest += 2 * time_for_all_keys(scenario, callers) +
+                   stalled_during(scenario, call.call, 3 * operation_timeout);
     return longest + call.in_observer.value_or(Span{}).length();
 }
 
@@ -54,7 +62,7 @@ inline constexpr Duration operation_timeout = ClientOptions{}.operation_timeout.
 [[nodiscard]] inline Duration longest_destructor(const Scenario& scenario, const Call& call, Span release) {
     const Duration for_refresh = std::min(operation_timeout, scenario.ttl / 6);
     const Duration usual =
-        call.of->keys > 1 ? time_for_all_keys(scenario) : 3 * scenario.longest_round_trip();
+        call.of->keys > 1 ? time_for_all_keys(scenario, *call.of) : 5 * scenario.longest_round_trip();
     return usual + stalled_during(scenario, release, for_refresh + operation_timeout);
 }
 

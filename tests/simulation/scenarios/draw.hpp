@@ -16,14 +16,18 @@ namespace kunci::test::scenarios {
 /// therefore has only a few of the features (Groce et al.: Swarm Testing, 2012).
 class Draw {
   public:
-    [[nodiscard]] static Scenario of(std::uint64_t seed) { return Draw{seed}.scenario_; }
+    [[nodiscard]] static Scenario of(std::uint64_t seed, bool must_have_event_loop = false) {
+        return Draw{seed, must_have_event_loop}.scenario_;
+    }
 
   private:
-    explicit Draw(std::uint64_t seed) : dice_{seed} {
+    Draw(std::uint64_t seed, bool must_have_event_loop) : dice_{seed} {
+        scenario_.event_loop = dice_.toss() || must_have_event_loop;
         draw_setting();
         for (std::size_t count = dice_.of_any_magnitude(1, 7); count > 0; --count) add_client();
         if (dice_.one_in(2)) add_try_loop();
-        if (dice_.one_in(6)) add_lock_all();
+        // The simulated event loop takes several keys one by one, and not as a real one does.
+        if (!scenario_.event_loop && dice_.one_in(3)) add_lock_all();
         if (dice_.one_in(4)) add_stalls();
         limit_the_cost();
     }
@@ -31,7 +35,6 @@ class Draw {
     void draw_setting() {
         using namespace std::chrono_literals;
         scenario_.servers = dice_.one_in(4) ? 3 : 1;
-        scenario_.event_loop = dice_.toss();
         scenario_.round_trip = dice_.of_any_magnitude(200us, 40ms);
         if (dice_.one_in(3)) scenario_.ttl = 1500ms;  // so that refreshes come during a hold
         scenario_.variation = dice_.one_in(4) ? 0 : dice_.toss() ? 30 : 100;

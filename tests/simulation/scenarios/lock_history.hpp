@@ -29,6 +29,10 @@ using LineName = std::pair<std::size_t, std::int64_t>;
     return result;
 }
 
+[[nodiscard]] inline bool meets_any(Span span, const std::vector<Span>& others) {
+    return std::ranges::any_of(others, [&](Span each) { return each.meets(span); });
+}
+
 /// Returns the parts of `spans` between the `cuts`, which must be in order.
 [[nodiscard]] inline std::vector<Span> cut_at(const std::vector<Span>& spans,
                                               const std::vector<Duration>& cuts) {
@@ -70,6 +74,11 @@ struct LockHistory {
     [[nodiscard]] bool has_shared_holders() const {
         return any_callers([](const Callers& each) { return each.limit > 1; });
     }
+    [[nodiscard]] bool has_several_kinds() const {
+        return any_callers([this](const Callers& each) {
+            return !each.only_tries() && each.limit != callers.front()->limit;
+        });
+    }
     /// It keeps some keys while it waits for others, and a user cannot see which.
     [[nodiscard]] bool has_lock_all() const {
         return any_callers([](const Callers& each) { return each.keys > 1; });
@@ -87,13 +96,15 @@ struct LockHistory {
     /// Whether such calls begin with a try of their own, whoever waits already. A try is the shortest wait of all.
     [[nodiscard]] static bool has_short_waits(const Callers& callers) {
         using namespace std::chrono_literals;
-        return callers.wait_timeout < (callers.limit == 1         ? 200ms
-                                       : callers.limit == readers ? 1200ms
-                                                                  : 480ms);
+        return callers.wait_timeout <= (callers.limit == 1         ? 200ms
+                                        : callers.limit == readers ? 1200ms
+                                                                   : 500ms);
     }
-    /// Whether the call may have got the lock by its first try. That takes a probe, and the text of a script.
+    /// Whether the call may have got the lock by its first try. That may need a probe, and the text of a script. A call
+    /// whose line has had no result makes it shortly before its end.
     [[nodiscard]] bool may_be_first_try(const Call& call) const {
-        return call.call.length() <= 4 * round_trip;
+        const Duration for_last_try = std::chrono::milliseconds{100} + 2 * round_trip;
+        return call.call.length() <= 4 * round_trip || call.call.to >= call.deadline() - for_last_try;
     }
 
     /// While the caller can take a turn. One that is about to give up is passed over, because its claim would be cut off.
@@ -102,6 +113,28 @@ struct LockHistory {
         Span span{call.call.from, std::min(call.call.to, call.deadline() - margin)};
         if (call.in_observer) span.from = call.in_observer->to;
         return within_calm(span);
+    }
+
+    /// Returns the spans in which a line may be frozen, because a caller is in a slow observer. Its other callers take
+    /// over after a moment, if it has some all the while.
+    [[nodiscard]] std::vector<Span> frozen_spans() const {
+        std::vector<Span> frozen;
+        for (const Call* absent : calls) {
+            if (!absent->in_observer) continue;
+            std::vector<Span> others;
+            for (const Call* each : calls) {
+                const bool can_take_over =
+                    each != absent && line_of(*each) == line_of(*absent) && !has_short_waits(*each->of);
+                if (can_take_over) others.push_back({each->call.from, each->end()});
+            }
+            const Span away = *absent->in_observer;
+            const auto covers = [&](Span span) {
+                return span.from <= away.from + time_to_join && away.to <= span.to;
+            };
+            frozen.push_back({away.from, (std::ranges::any_of(joined(others), covers) ? away.from : away.to) +
+                                             time_to_join});
+        }
+        return frozen;
     }
 
     const Scenario& scenario;

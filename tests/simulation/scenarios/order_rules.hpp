@@ -16,21 +16,29 @@
 
 namespace kunci::test::scenarios {
 
-/// Returns the spans in which `line` has waited without a turn. Waits count as one if they are at most `bridge` apart.
-[[nodiscard]] inline std::vector<Span> unserved_spans(const LockHistory& lock, LineName line,
-                                                      Duration bridge = {}) {
+/// Returns the spans in which `line` has been ready for a turn. A turn may fall between two short waits, so those count
+/// only with a `bridge`: waits that are at most so far apart are then one.
+[[nodiscard]] inline std::vector<Span> spans_of_waiting(const LockHistory& lock, LineName line,
+                                                        Duration bridge = {}) {
     std::vector<Span> waits;
     for (const Call* call : lock.calls) {
         const Span span = lock.time_for_turn(*call);
-        if (line_of(*call) == line && call->of->keys == 1 && span.length() > 4 * bridge)
-            waits.push_back(span);
+        const bool counts = bridge > Duration::zero() || !LockHistory::has_short_waits(*call->of);
+        if (line_of(*call) == line && counts && span.length() > 4 * bridge) waits.push_back(span);
     }
     std::ranges::sort(waits, {}, &Span::from);
-    std::vector<Duration> turns;
-    for (const Call* call : lock.grants) {
-        if (line_of(*call) == line) turns.push_back(call->call.to);
+    return joined(waits, bridge);
+}
+
+/// Returns the times, in order, at which those calls of `line` have returned for which `is_so` holds.
+[[nodiscard]] inline std::vector<Duration> returns_of(const LockHistory& lock, LineName line,
+                                                      const auto& is_so) {
+    std::vector<Duration> times;
+    for (const Call* call : lock.calls) {
+        if (line_of(*call) == line && is_so(*call)) times.push_back(call->call.to);
     }
-    return cut_at(joined(waits, bridge), turns);
+    std::ranges::sort(times);
+    return times;
 }
 
 /// The lines that have a position in the queue. A waiter that gets no messages may have none.
@@ -47,13 +55,24 @@ namespace kunci::test::scenarios {
 [[nodiscard]] inline Verdict check_order_of_clients(const LockHistory& lock) {
     if (lock.scenario.servers > 1 || lock.has_lock_all()) return std::nullopt;
     const std::set<LineName> lines = queued_lines(lock);
+    const std::vector<Span> frozen = lock.frozen_spans();
+    // One line of a client may take over the position that another has not used.
+    const auto has_several_lines = [&](const Call& call) {
+        return std::ranges::count(lines, call.of->client, &LineName::first) > 1;
+    };
     for (const LineName& line : lines) {
-        for (const Span& span : unserved_spans(lock, line)) {
+        // A call may be cancelled while it takes its turn.
+        const auto turns = returns_of(
+            lock, line, [](const Call& call) { return call.is_granted() || call.of->cancel_after; });
+        for (const Span& span : cut_at(spans_of_waiting(lock, line), turns)) {
+            if (meets_any(span, frozen)) continue;
             std::map<LineName, Duration> turn_at;
             auto grant = lock.first_grant_after(span.from + lock.time_to_join);
             for (; grant != lock.grants.end() && (*grant)->call.to < span.to - 2 * lock.round_trip; ++grant) {
                 const Call& other = **grant;
-                if (!lines.contains(line_of(other)) || lock.may_be_first_try(other)) continue;
+                if (!lines.contains(line_of(other)) || lock.may_be_first_try(other) ||
+                    has_several_lines(other))
+                    continue;
                 const auto [turn, is_first] = turn_at.try_emplace(line_of(other), other.call.to);
                 if (is_first || (other.of->limit == readers && other.call.from <= turn->second)) continue;
                 return {{"order",
@@ -94,7 +113,8 @@ namespace kunci::test::scenarios {
     const Duration turn = lock.longest_hold() + 8 * lock.round_trip;
     const Duration longest = 1s + 4 * static_cast<int>(lock.callers.size()) * turn;
     for (const LineName& line : queued_lines(lock)) {
-        for (const Span& span : unserved_spans(lock, line, 20ms + 5 * lock.round_trip)) {
+        const auto turns = returns_of(lock, line, [](const Call& call) { return call.is_granted(); });
+        for (const Span& span : cut_at(spans_of_waiting(lock, line, 20ms + 5 * lock.round_trip), turns)) {
             if (span.length() <= longest) continue;
             return {{"served",
                      "client " + std::to_string(line.first) + " has waited from " + in_words(span.from) +
@@ -103,6 +123,14 @@ namespace kunci::test::scenarios {
         }
     }
     return std::nullopt;
+}
+
+/// Whether a holder may be done before a distant client is back in the queue. A queue that runs empty forgets its gap.
+[[nodiscard]] inline bool may_run_empty(const LockHistory& lock) {
+    const Duration further = lock.round_trip - lock.scenario.round_trip;
+    return lock.any_callers([&](const Callers& each) {
+        return !each.only_tries() && each.hold - each.hold * lock.scenario.variation / 100 < further;
+    });
 }
 
 /// Whether those who share the lock let their group empty for a gap, and all holders leave soon enough.
@@ -115,7 +143,8 @@ namespace kunci::test::scenarios {
         return each.hold > (shares && has_semaphore ? 100ms : 900ms) ||
                (shares && LockHistory::has_short_waits(each));
     };
-    return !lock.any_callers(prevents_gaps) && !lock.has_lock_all() && lock.all_get_messages();
+    return !lock.any_callers(prevents_gaps) && !may_run_empty(lock) && !lock.has_lock_all() &&
+           lock.all_get_messages();
 }
 
 /// Returns the spans in which the lock is in demand without a break, by others than `loop`. A writer that merely holds
@@ -137,6 +166,8 @@ namespace kunci::test::scenarios {
 [[nodiscard]] inline Verdict check_try_loops_are_served(const LockHistory& lock) {
     using namespace std::chrono_literals;
     if (!is_gap_promised(lock) || lock.round_trip > try_interval / 2) return std::nullopt;
+    // A group leaves gaps out until a try has met it. Where writers come between, that takes luck.
+    const Duration longest = (lock.has_several_kinds() ? 5s : 2s) + lock.longest_hold() + lock.time_to_join;
     for (const Callers* loop : lock.callers) {
         if (!loop->only_tries() || loop->limit > 1 || loop->pause > try_interval || loop->cancel_after)
             continue;
@@ -146,8 +177,7 @@ namespace kunci::test::scenarios {
             if (call->of == loop || may_take_gap) gaps.push_back(call->call.to);
         }
         for (const Span& span : cut_at(spans_of_demand(lock, *loop), gaps)) {
-            if (std::min(span.to, lock.scenario.duration) - span.from <= 2s + loop->hold + lock.time_to_join)
-                continue;
+            if (std::min(span.to, lock.scenario.duration) - span.from <= longest) continue;
             return {{"gap",
                      "the tries of client " + std::to_string(loop->client) + " were in vain from " +
                          in_words(span.from) + " to " + in_words(span.to),

@@ -13,14 +13,22 @@
 
 namespace kunci::test::scenarios {
 
-/// Returns the spans for which promise 7 speaks: before the first stall, and once the clients have recovered from the
-/// last. The clients of a Redlock leave a server that hangs, and need longer than a scenario lasts to gather again.
+/// Whether the clients of a Redlock may turn away from the server of their queue. They stay away for longer than a
+/// scenario lasts. Readers do so sooner than waiters.
+[[nodiscard]] inline bool may_leave_queue(const Scenario& scenario) {
+    const bool has_readers = std::ranges::count(scenario.callers, readers, &Callers::limit) > 0;
+    const auto hangs = [&](const Stall& each) {
+        return has_readers || (each.server && each.length >= std::chrono::seconds{1});
+    };
+    return scenario.servers > 1 && std::ranges::any_of(scenario.stalls, hangs);
+}
+
+/// Returns the spans for which promise 7 speaks: before the first stall, and once the clients have recovered from the last.
 [[nodiscard]] inline std::vector<Span> calm_spans(const Scenario& scenario) {
     constexpr Duration never = std::chrono::hours{1000};
     if (scenario.stalls.empty()) return {{{}, never}};
     std::vector<Span> spans{{{}, scenario.stalls.front().at}};
-    const auto hangs = [](const Stall& each) { return each.server && each.length >= operation_timeout; };
-    if (std::ranges::none_of(scenario.stalls, hangs))
+    if (!may_leave_queue(scenario))
         spans.push_back({scenario.stalls.back().end() + Scenario::calm_time, never});
     return spans;
 }
@@ -32,7 +40,7 @@ namespace kunci::test::scenarios {
     if (calm.size() == 2) {
         const Span before{Scenario::calm_time / 3, Scenario::calm_time};
         const Span after{calm[1].from, calm[1].from + before.length()};
-        if (Verdict broken = check_recovery(history, before, after)) return broken;
+        if (Verdict broken = check_recovery(scenario, history, before, after)) return broken;
     }
     for (const Span& span : calm) {
         for (std::size_t number = 0; number < scenario.locks; ++number) {

@@ -43,6 +43,8 @@ class Run : Workload {
         return result();
     }
 
+    [[nodiscard]] const History& history() const { return history_; }
+
   private:
     class SlowObserver final : public Observer {
       public:

@@ -32,10 +32,6 @@ struct Change {
         --(changes[span.to].*number);
     };
     for (const Call* call : lock.calls) {
-        if (call->of->keys > 1) {
-            count(&Change::holders, {call->call.from, call->end() + time_for_all_keys(lock.scenario)});
-            continue;
-        }
         if (call->release) count(&Change::holders, {call->call.to, call->release->from});
         count(&Change::waiters, lock.time_for_turn(*call));
     }
@@ -51,10 +47,20 @@ struct Change {
     return lock.any_callers(differs) ? 1 : limit;
 }
 
+/// On a Redlock, first tries that come together can take the servers from each other, so that nobody gets a quorum.
+[[nodiscard]] inline bool may_split_votes(const LockHistory& lock) {
+    std::size_t threads = 0;
+    for (const Callers* each : lock.callers) {
+        if (LockHistory::has_short_waits(*each) || !lock.scenario.clients[each->client].gets_messages())
+            threads += each->count;
+    }
+    return lock.scenario.servers > 1 && threads > 1;
+}
+
 /// A free permit reaches a waiter within a few round trips, except in a gap.
 [[nodiscard]] inline Verdict check_nothing_idles(const LockHistory& lock) {
     using namespace std::chrono_literals;
-    if (lock.callers.empty()) return std::nullopt;
+    if (lock.callers.empty() || may_split_votes(lock)) return std::nullopt;
     // A turn may have been on its way to a call that has given up.
     std::vector<Duration> progress;
     for (const Call* call : lock.calls) {
@@ -65,13 +71,19 @@ struct Change {
 
     const bool polls = !lock.all_get_messages() || lock.scenario.servers > 1;
     const Duration usual = 8 * lock.round_trip + (polls ? LockOptions{}.retry_interval.value() : 0ms);
-    const Duration with_gap = usual + (lock.has_shared_holders() ? 257ms : 57ms);
+    const Duration with_gap =
+        usual + (lock.has_shared_holders() ? 257ms : 57ms) + 3ms;  // the server counts in ms
     const std::int64_t permits = permits_of(lock);
+    std::vector<Span> excused = lock.frozen_spans();
+    for (const Call* call : lock.calls) {
+        if (call->of->keys > 1)
+            excused.push_back({call->call.from, call->end() + time_for_all_keys(lock.scenario, *call->of)});
+    }
     Change now;
     for (const auto& [at, change] : changes_of(lock)) {
         now = {now.holders + change.holders, now.waiters + change.waiters};
         const std::int64_t due = std::min(permits - now.holders, now.waiters);
-        if (due <= 0 || at + with_gap > lock.calm.to) continue;
+        if (due <= 0 || at + with_gap > lock.calm.to || meets_any({at, at + with_gap}, excused)) continue;
         const auto next = std::ranges::upper_bound(progress, at);
         const Duration served_at = progress.end() - next >= due ? next[due - 1] : lock.calm.to;
         if (served_at - at <= with_gap) continue;
@@ -85,7 +97,15 @@ struct Change {
 }
 
 /// After the stalls, the locks are granted about as often as before, or held for about as long.
-[[nodiscard]] inline Verdict check_recovery(const History& history, Span before, Span after) {
+[[nodiscard]] inline Verdict check_recovery(const Scenario& scenario, const History& history, Span before,
+                                            Span after) {
+    // A few long tenures or slow events in one span, and none in the other, would look like a change.
+    const auto is_long = [&](const Callers& each) {
+        return each.keys > 1 || 10 * each.hold > before.length();
+    };
+    const auto is_slow = [](const Client& each) { return each.observer_takes != Duration::zero(); };
+    if (std::ranges::any_of(scenario.callers, is_long) || std::ranges::any_of(scenario.clients, is_slow))
+        return std::nullopt;
     struct Use {
         std::size_t grants = 0;
         Duration held{0};
