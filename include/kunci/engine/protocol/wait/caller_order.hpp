@@ -82,9 +82,10 @@ class CallerOrder {
     }
     void make_busy(const LineMember& member) noexcept { ready_.erase(by_call(member)); }
 
-    /// Both do nothing to a member that was not ready.
+    /// Both do nothing to a member that is in a step. One that was passed over is ready when it returns.
     void make_absent(LineMember& member, TimePoint now) noexcept {
         member.absent_since = now;
+        take_back(member);
         absent_.insert(ready_.extract(by_call(member)));
     }
     void make_present(const LineMember& member) noexcept { ready_.insert(absent_.extract(by_call(member))); }
@@ -103,8 +104,7 @@ class CallerOrder {
         while (!passed_over_.empty()) {
             LineMember& latest = *passed_over_.rbegin()->second;
             if (saturating_add(now, step_time_.ample()) >= latest.deadline()) break;
-            ready_.emplace(by_call(latest), &latest);
-            passed_over_.erase(by_deadline(latest));
+            take_back(latest);
         }
         KUNCI_ASSERT(check_invariants());
     }
@@ -133,6 +133,14 @@ class CallerOrder {
     }
     [[nodiscard]] static SortKey<Duration> by_interval(const LineMember& member) {
         return {member.caller.retry_policy().retry_interval, member.number};
+    }
+
+    /// Makes a member ready if it was passed over.
+    void take_back(const LineMember& member) noexcept {
+        auto node = passed_over_.extract(by_deadline(member));
+        if (node.empty()) return;
+        node.key() = by_call(member);
+        ready_.insert(std::move(node));
     }
 
     [[nodiscard]] bool check_invariants() const {
