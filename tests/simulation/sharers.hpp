@@ -43,7 +43,6 @@ class Sharers : Workload {
         tries_once,        // every 50 ms
         waits_briefly,     // the same, each time for up to 40 ms
         set_nx,            // every 50 ms by plain commands, as another library
-        reads,             // the workers are writers, and the guest is a reader
         dies,              // it shares the lock, and is killed
         count
     };
@@ -73,7 +72,7 @@ class Sharers : Workload {
         } else if (way_ == Way::set_nx) {
             way_ = Way::tries_once;
         }
-        longest_hold_ = dice_.between(20ms, sharer_.limit || way_ == Way::reads ? 90ms : 850ms);
+        longest_hold_ = dice_.between(20ms, sharer_.limit ? 90ms : 850ms);
         if (way_ == Way::set_nx) end_ += until_rare_gap;
         if (way_ == Way::dies) sharer_.ttl = short_ttl;
         if (way_ == Way::no_hand_off) simulation_.set_options(guest, {.hand_off = false});
@@ -95,9 +94,8 @@ class Sharers : Workload {
 
     void take_turn(std::size_t number) {
         const Duration asked = simulation_.now();
-        const LockOptions& options = way_ == Way::reads ? writer_ : sharer_;
-        const LockGuard guard = simulation_.client(number).locks().lock(name, options);
-        const auto watch = simulation_.watch(simulation_.client(number), guard, options);
+        const LockGuard guard = simulation_.client(number).locks().lock(name, sharer_);
+        const auto watch = simulation_.watch(simulation_.client(number), guard, sharer_);
         // The threads of a client use one turn together.
         const bool is_in_order =
             world().servers > 1 || world().threads > 1 || !queued_at_ || asked < *queued_at_;
@@ -115,7 +113,7 @@ class Sharers : Workload {
 
     [[nodiscard]] bool hold(Duration asked) {
         testing::SimulatedClient& client = simulation_.client(guest);
-        LockOptions options = way_ == Way::reads || way_ == Way::dies ? sharer_ : writer_;
+        LockOptions options = way_ == Way::dies ? sharer_ : writer_;
         if (way_ == Way::tries_once) options.wait_timeout = {};
         if (way_ == Way::waits_briefly) options.wait_timeout = dice_.between(interval / 5, interval * 4 / 5);
         std::error_code error;

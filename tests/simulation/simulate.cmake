@@ -65,8 +65,13 @@ add_simulation(event_loop_kinds_on_three_servers 500 --event-loop --kinds --serv
 add_simulation(lock_delay 300 --lock-delay --kinds --long-holds --servers 1)
 add_simulation(event_loop_lock_delay_on_three_servers 300 --event-loop --lock-delay --servers 3)
 
+# In parts, so that they run side by side. In CI they take about a minute together.
+foreach(part 1 2 3 4)
+    add_simulation(scenarios_${part} 500 --scenarios --seed ${part}000)
+endforeach()
+
 foreach(servers 1 3)
-    foreach(workload IN ITEMS "ledger;100" "lone-caller;2000" "service;50" "sharers;60" "turns;500"
+    foreach(workload IN ITEMS "ledger;100" "lone-caller;2000" "sharers;60" "turns;500"
             "unequal;80" "upkeep;200")
         list(POP_FRONT workload name schedules)
         add_simulation(${name}_${servers} ${schedules} --${name} --servers ${servers})

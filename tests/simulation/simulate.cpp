@@ -8,7 +8,6 @@
 #include "simulation/scenarios/draw.hpp"
 #include "simulation/scenarios/run.hpp"
 #include "simulation/scenarios/shrink.hpp"
-#include "simulation/service.hpp"
 #include "simulation/sharers.hpp"
 #include "simulation/turns.hpp"
 #include "simulation/unequal.hpp"
@@ -42,8 +41,8 @@ constexpr std::string_view usage =
     R"(usage: kunci_simulate [--servers N] [--clients N] [--threads N] [--seed N] [--schedules N | --seconds N]
                       [--storm] [--plain] [--far] [--long-holds] [--moving-names | --failovers | --wipes]
                       [--event-loop] [--own-refresher] [--kinds] [--lock-delay] [--default-ttl] [--no-heartbeat]
-                      [--burst | --guards | --ledger | --lone-caller | --service | --sharers | --turns | --unequal |
-                       --upkeep | --scenarios [--simplest]]
+                      [--burst | --guards | --ledger | --lone-caller | --scenarios [--simplest] | --sharers | --turns |
+                       --unequal | --upkeep]
                       [--trace | --digest | --brief]
 
 Simulates clients that contend for a lock while much goes wrong, one schedule for each seed from N on (1), and looks after
@@ -76,10 +75,9 @@ Other workloads, with further rules:
 --guards     each client has guards of many ages and ttls, and servers lose all their keys
 --ledger     holders add to a value in a fenced store, and some are paused between read and write
 --lone-caller  one client asks for a free lock while many commands go wrong
---service    clients with many callers keep a lock or a semaphore busy, and one is cut off for a while
 --sharers    beside readers or a semaphore that never leave the lock free, a writer waits or polls
 --turns      five waiters queue up, and one dies, freezes, gives up or misses a message
---unequal    beside a queue that never empties, a client tries once, polls, is slow or needs two keys
+--unequal    beside a queue that never empties, a client is another library, polls, is slow or needs two keys
 --upkeep     one client keeps a lock through short outages
 --scenarios  the seed draws the whole workload, and the rules are the promises about time and order; of the flags
              above, only --event-loop counts
@@ -205,7 +203,6 @@ std::vector<Option> options_of_world(Settings& settings) {
             {"--lone-caller", [&](auto) { settings.simulate = simulate_other<LoneCaller>; }},
             {"--scenarios", [&](auto) { settings.simulate = simulate_scenario; }},
             {"--simplest", [&](auto) { settings.simulate = simulate_simplest; }},
-            {"--service", [&](auto) { settings.simulate = simulate_other<Service>; }},
             {"--sharers", [&](auto) { settings.simulate = simulate_other<Sharers>; }},
             {"--turns", [&](auto) { settings.simulate = simulate_other<Turns>; }},
             {"--unequal", [&](auto) { settings.simulate = simulate_other<Unequal>; }},

@@ -21,7 +21,7 @@ namespace kunci::test {
 
 /// Workers keep the queue of a lock from emptying, and one client asks in another way. The rules:
 /// - "served": nobody waits for longer than its way explains. For most that is 2 s.
-/// - "order": on one server, a client that has a place takes no gap, and is not overtaken again and again.
+/// - "order": on one server, a client that has a position takes no gap, and is not overtaken again and again.
 class Unequal : Workload {
   public:
     Unequal(testing::World world, std::uint64_t seed, std::ostream* trace)
@@ -36,15 +36,12 @@ class Unequal : Workload {
             });
         }
         run_threads();
-        require(way_ != Way::tries_the_other || worked_ >= end / 10, "served",
-                "both locks were held for only " + in_ms(worked_));
         return result();
     }
 
   private:
     enum class Way {
-        tries_once,        // every 50 ms
-        set_nx,            // the same by plain commands, as another library
+        set_nx,            // every 50 ms by plain commands, as another library
         older_release,     // it polls, and its release sends no message
         barges,            // the same, and it asks again right after its release
         cannot_subscribe,  // it polls for its turn
@@ -52,7 +49,6 @@ class Unequal : Workload {
         brief_waits,       // of 5 ms, every 50 ms
         slow_link,         // a round trip takes longer than the usual reservation
         scoped_lock,       // over two keys, each with workers of its own
-        tries_the_other,   // all clients take one of two keys and try the other
         count
     };
 
@@ -85,7 +81,6 @@ class Unequal : Workload {
     void take_turn(std::size_t number) {
         testing::SimulatedClient& client = simulation_.client(number);
         asked_.at(number) = {simulation_.now(), turns_};
-        if (way_ == Way::tries_the_other) return try_both(number);
         if (number != guest) {
             hold(number, options_, names.at(way_ == Way::scoped_lock ? number % 2 : 0));
             return client.sleep(dice_.between({}, longest_hold_ / 4));
@@ -101,7 +96,6 @@ class Unequal : Workload {
         if (way_ == Way::set_nx) return hold_by_hand();
         if (way_ == Way::scoped_lock) return hold_both();
         LockOptions options = options_;
-        if (way_ == Way::tries_once) options.wait_timeout = {};
         if (way_ == Way::short_waits) options.wait_timeout = longest_hold_ + 2 * interval;
         if (way_ == Way::brief_waits) options.wait_timeout = interval / 10;
         return hold(guest, options, name);
@@ -133,15 +127,6 @@ class Unequal : Workload {
         return true;
     }
 
-    /// Chance decides who gets both. Two can even fail in step for a while, as they would without a queue.
-    void try_both(std::size_t number) {
-        LockOperations& locks = simulation_.client(number).locks();
-        const LockGuard one = locks.lock(names.at(number % 2), options_);
-        simulation_.client(number).sleep(dice_.between({}, std::chrono::milliseconds{2}));
-        const auto other = locks.try_lock(names.at(1 - number % 2));
-        if (other) work(number);
-    }
-
     void work(std::size_t number) {
         ++experience_.acquired;
         require_expiries();
@@ -150,15 +135,13 @@ class Unequal : Workload {
             "client " + std::to_string(number) + " in way " + std::to_string(static_cast<int>(way_));
         require(simulation_.now() - asked.at <= longest_wait(number), "served",
                 who + " has waited for " + in_ms(simulation_.now() - asked.at));
-        if (asked.at > warm_up && has_place(number)) {
+        if (asked.at > warm_up && has_position(number)) {
             require(!is_in_gap(), "order", who + " has taken a gap");
             require(turns_ - asked.turns <= most_turns_ahead(number), "order",
                     who + " has waited for " + std::to_string(turns_ - asked.turns) + " turns");
         }
         if (number != guest) ++turns_;
-        const Duration span = dice_.between(longest_hold_ / 2, longest_hold_);
-        worked_ += span;
-        simulation_.client(number).sleep(span);
+        simulation_.client(number).sleep(dice_.between(longest_hold_ / 2, longest_hold_));
     }
 
     /// The slow client needs some round trips to subscribe, to join, to claim and to release. In a Redlock it needs
@@ -169,8 +152,8 @@ class Unequal : Workload {
         return std::chrono::seconds{way_ == Way::barges ? 4 : 2};
     }
 
-    [[nodiscard]] bool has_place(std::size_t number) const {
-        if (world().servers > 1 || way_ == Way::scoped_lock || way_ == Way::tries_the_other) return false;
+    [[nodiscard]] bool has_position(std::size_t number) const {
+        if (world().servers > 1 || way_ == Way::scoped_lock) return false;
         return number != guest || way_ == Way::cannot_subscribe || way_ == Way::short_waits;
     }
 
@@ -190,7 +173,6 @@ class Unequal : Workload {
     LockOptions options_{.wait_timeout = std::chrono::minutes{5}, .fencing = dice_.toss()};
     std::array<Asked, guest + 1> asked_{};
     std::size_t turns_ = 0;  // of the workers
-    Duration worked_{0};
 };
 
 }  // namespace kunci::test
