@@ -14,6 +14,7 @@
 
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <map>
@@ -99,6 +100,34 @@ TEST_F(HandOffFaults, holder_with_plain_set_and_del_is_followed_in_order) {
     EXPECT_LT(time_of([&] { EXPECT_TRUE(waiters[0].gets_it()); }), 50ms + slack);
     EXPECT_TRUE(waiters.are_served_in_order());
     EXPECT_TRUE(becomes_empty(server_));
+}
+
+// As after the recall of a cancelled call, which deletes its key without a message.
+TEST_F(HandOffFaults, release_that_finds_its_key_gone_wakes_the_first_waiter) {
+    Queued waiters{server_, 1, sleepy};
+    server_.command({"DEL", "lock:k"});
+    EXPECT_FALSE(holder_.release(held_));
+    EXPECT_TRUE(waiters.are_served_in_order());
+}
+
+TEST_F(HandOffFaults, caller_in_a_slow_observer_does_not_hold_up_the_next_of_its_client) {
+    struct Stuck final : Observer {
+        void on_event(const Event& event) override {
+            if (event.kind == Event::Kind::waiting && !is_entered.exchange(true)) is_let_go.wait(false);
+        }
+        std::atomic<bool> is_entered{false};
+        std::atomic<bool> is_let_go{false};
+    } observer;
+    auto locks = client(server_, {.operation_timeout = 10s, .observer = &observer});
+    const Contender first{locks};
+    EXPECT_TRUE(poll_until([&] { return observer.is_entered.load(); }, in_the_end));
+    Contender second{locks};
+    EXPECT_TRUE(holder_.release(held_));
+    EXPECT_TRUE(second.gets_it());
+    observer.is_let_go = true;
+    observer.is_let_go.notify_one();
+    second.let_go();
+    EXPECT_TRUE(first.gets_it());
 }
 
 TEST_F(HandOffFaults, holder_without_hand_off_is_followed_in_order) {

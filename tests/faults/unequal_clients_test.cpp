@@ -108,6 +108,25 @@ TEST_F(UnequalClients, one_that_tries_once_gets_the_lock) {
     EXPECT_TRUE(is_served([&] { return locks.try_lock("k").has_value(); }));
 }
 
+TEST_F(UnequalClients, one_that_tries_once_gets_the_lock_beside_the_threads_of_one_client) {
+    auto busy = client(server_);
+    std::atomic<int> turns{0};
+    const auto take_turns = [&](const std::stop_token& stop) {
+        std::error_code error;
+        while (const auto guard = busy.lock("k", {.wait_timeout = 10min, .cancel = stop}, error)) {
+            ++turns;
+            let_pass(20ms);
+        }
+    };
+    const std::array<std::jthread, 4> pool{std::jthread{take_turns}, std::jthread{take_turns},
+                                           std::jthread{take_turns}, std::jthread{take_turns}};
+    auto locks = client(server_);
+    for (int i = 0; i < 3; ++i) {
+        ASSERT_TRUE(poll_until([&, before = turns.load()] { return turns > before + 2; }, in_the_end));
+        EXPECT_TRUE(is_served([&] { return locks.try_lock("k").has_value(); }));
+    }
+}
+
 TEST_F(UnequalClients, another_library_gets_the_lock) {
     start_workers();
     EXPECT_TRUE(is_served([&] {

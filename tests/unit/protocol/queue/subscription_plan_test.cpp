@@ -143,6 +143,22 @@ TEST(SubscriptionPlanTest, returns_to_the_first_node_after_ten_seconds) {
     EXPECT_EQ(rig.plan.next(rig.now + 1h), Step::listen);
 }
 
+TEST(SubscriptionPlanTest, leaves_a_node_of_a_redlock_only_after_a_second_of_timeouts) {
+    Rig rig{{"a", "b", "c"}};
+    rig.open();
+    const auto leaves_after = [&](Duration time) {
+        return rig.plan.note({.session = rig.plan.session(), .silent_node = 0}, rig.now += time);
+    };
+    EXPECT_FALSE(leaves_after(0s) || leaves_after(999ms));
+    rig.plan.note_answer(rig.now);
+    EXPECT_FALSE(leaves_after(1s));
+    rig.plan.note_message(rig.now);
+    EXPECT_FALSE(leaves_after(1s));
+    rig.plan.note_answer(rig.now - 1ms);
+    EXPECT_TRUE(leaves_after(1s));
+    EXPECT_EQ(rig.plan.node(), 1U);
+}
+
 TEST(SubscriptionPlanTest, counts_one_failure_however_many_waiters_report_it) {
     Rig rig{{"a", "b", "c"}};
     rig.open();

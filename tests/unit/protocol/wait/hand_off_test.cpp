@@ -329,6 +329,13 @@ TEST_F(HandOffTest, a_redlock_stays_with_the_node_of_the_queue_if_all_nodes_are_
     EXPECT_EQ(waiter.poll({queued(1)}), Words{"queue_up"});
 }
 
+TEST_F(HandOffTest, a_redlock_stays_with_the_node_of_the_queue_if_no_node_answers) {
+    Waiter waiter{process_, Waiter::three_nodes};
+    waiter.queue_up(queued(1));
+    waiter.poll(std::vector<Outcome>(4, LeaseScript::maybe_executed()), 1s);
+    EXPECT_EQ(process_.troubles.size(), 0U);
+}
+
 // ---- the release -----------------------------------------------------------------------------------------
 
 TEST(HandOverCommandTest, names_the_mark_like_any_companion_of_the_key) {

@@ -145,6 +145,63 @@ TEST_F(LineTest, without_an_entry_tries_after_a_release_and_joins_the_queue_afte
     EXPECT_EQ(states(), "--p");
 }
 
+// ---- gaps of its own ---------------------------------------------------------------------------------------
+
+class BusyLineTest : public LineTest {
+  protected:
+    /// The first caller gets the lock, and its release finds no queue. The second one then holds the lock.
+    void SetUp() override {
+        line_up(3);
+        client_.tell("turn");
+        all_[0].poll({LeaseScript::claimed()});
+        all_[0].leave();
+        release_after(1min);
+        EXPECT_EQ(all_[1].pause(), 0s) << "the first release only starts the clock";
+        all_[1].poll({LeaseScript::ok()});
+        all_[1].leave();
+    }
+
+    void release_after(Duration tenure) {
+        client_.now += tenure;
+        client_.line->note_release(false, client_.now);
+    }
+};
+
+TEST_F(BusyLineTest, passes_the_lock_on_at_once_within_a_period) {
+    release_after(969ms);
+    EXPECT_EQ(all_[2].pause(), 0s);
+    EXPECT_EQ(all_[2].reason, Reason::free_permit);
+}
+
+TEST_F(BusyLineTest, leaves_a_gap_after_a_period) {
+    release_after(970ms);
+    EXPECT_EQ(all_[2].pause(), 57ms);
+    EXPECT_EQ(all_[2].poll({LeaseScript::ok()}), Words{"SET"});
+    EXPECT_EQ(all_[2].reason, Reason::own_gap_ends);
+}
+
+// ---- a caller in the observer ------------------------------------------------------------------------------
+
+TEST_F(LineTest, keeps_its_turn_for_a_caller_that_steps_aside_for_a_moment) {
+    line_up(2);
+    client_.line->step_aside(all_[0].member, client_.now);
+    client_.tell("turn");
+    EXPECT_EQ(all_[1].pause(), 50ms);
+    client_.line->step_back(all_[0].member);
+    EXPECT_EQ(states(), "cs");
+}
+
+TEST_F(LineTest, goes_on_without_a_caller_that_stays_away_and_keeps_its_position) {
+    line_up(3);
+    client_.line->step_aside(all_[0].member, client_.now);
+    client_.tell("turn");
+    EXPECT_EQ(all_[1].poll({LeaseScript::claimed()}), Words{"claim"});
+    EXPECT_EQ(all_[1].reason, Reason::caller_is_away);
+    client_.line->step_back(all_[0].member);
+    client_.line->note_release(false, client_.now);
+    EXPECT_EQ(states(), "c-s");
+}
+
 // ---- permits -----------------------------------------------------------------------------------------------
 
 TEST_F(LineTest, lets_as_many_claim_as_permits_are_free) {
