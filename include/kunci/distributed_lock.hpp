@@ -23,7 +23,7 @@ namespace kunci {
 /// `RedisLock` is this class with the connection that comes with kunci.
 ///
 /// Create one client and share it by reference. It is thread-safe and serves any number of keys. Threads that
-/// wait for the same key share one place in its queue. The client keeps no state for a key that is not in use.
+/// wait for the same key share one position in its queue. The client keeps no state for a key that is not in use.
 ///
 /// A forked child may keep using the client. The child gets its own connection and threads, and holds none of
 /// the parent's locks.

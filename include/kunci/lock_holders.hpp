@@ -27,7 +27,7 @@ struct LockHolders {
     /// The most holders in `list`, and the most waiters that are checked for being overdue.
     static constexpr std::size_t most_listed = 100;
 
-    /// Whether an ordinary lock would find the key taken. That needs no holder: a place may be `reserved` or
+    /// Whether an ordinary lock would find the key taken. That needs no holder: a permit may be `reserved` or
     /// `kept`, or the key may have a foreign value. A `Redlock` is locked unless a quorum says that it is free.
     bool locked = false;
     /// Whether it is taken by readers, or as a semaphore.
@@ -36,14 +36,14 @@ struct LockHolders {
     /// no reader has a limit.
     std::optional<std::int64_t> limit = std::nullopt;
 
-    /// The number of holders. If more than `most_listed` places are taken, it may include some that are reserved or
+    /// The number of holders. If more than `most_listed` permits are taken, it may include some that are reserved or
     /// kept, and on a `Redlock` some holders that lack a quorum.
     std::size_t count = 0;
     /// The holders, by their time left: the shortest first. It has at most `most_listed` of them.
     std::vector<LockHolder> list = {};
-    /// The number of places that are reserved for a waiter whose turn has come.
+    /// The number of permits that are reserved for a waiter whose turn has come.
     std::size_t reserved = 0;
-    /// The number of places that were released, and stay taken for the rest of `LockOptions::hold_at_least`.
+    /// The number of permits that were released, and stay taken for the rest of `LockOptions::hold_at_least`.
     std::size_t kept = 0;
 
     /// The number of waiters in the lock's queue. A waiter that only polls is not there, and neither is one that

@@ -282,7 +282,7 @@ TEST_F(SharedTurns, full_semaphore_says_so) {
     const LockGuard second = locks_.lock("k", {.limit = 2});
     const auto refusal =
         thrown_by<LockAcquisitionFailed>([&] { static_cast<void>(locks_.lock("k", {.limit = 2})); });
-    EXPECT_TRUE(mentions(refusal.what(), "no place is free for a limit of 2"));
+    EXPECT_TRUE(mentions(refusal.what(), "no permit is free for a limit of 2"));
 }
 
 /// Runs with the options of a waiter that the server loses sight of, as if it had been killed.

@@ -44,7 +44,7 @@ namespace kunci::command {
     return kind == "*" ? detail::no_limit : number_or_zero<std::int64_t>(kind.substr(1));
 }
 
-/// Throws `std::invalid_argument` if the outer runs alone leave no place in the lock.
+/// Throws `std::invalid_argument` if the outer runs alone leave no permit in the lock.
 inline void refuse_own_lock(const OuterRuns& outer, const RunOptions& options, ServerSet& servers,
                             const Haste& haste) {
     if (outer.holders.empty()) return;

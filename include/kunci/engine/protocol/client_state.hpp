@@ -85,7 +85,7 @@ inline void check(const LockOptions& options) {
     if (nodes == 1 || *options.limit == 1) return *options.limit;
     throw std::invalid_argument(
         "kunci: a Redlock cannot keep a limit above 1: more holders than that could each get a quorum. "
-        "Use one numbered lock for each place");
+        "Use one numbered lock for each permit");
 }
 
 /// What a client has learnt about its nodes. Each of its leases starts from this. It uses no clock, thread or

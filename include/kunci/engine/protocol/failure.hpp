@@ -215,7 +215,7 @@ struct HolderFacts {
             failure.detail.empty() ? words_of_failure("acquire", key, why) : failure.what + "; " + why;
     };
     if (limit != 1 && limit != kunci::detail::no_limit) {
-        if (!verdict.others_wait) explain("no place is free for a limit of " + std::to_string(limit));
+        if (!verdict.others_wait) explain("no permit is free for a limit of " + std::to_string(limit));
     } else if (holder.is_this_client) {
         explain("held by this process; locks are not reentrant");
     }
