@@ -27,8 +27,10 @@ class Draw {
         for (std::size_t count = dice_.of_any_magnitude(1, 7); count > 0; --count) add_client();
         if (dice_.one_in(2)) add_try_loop();
         // The simulated event loop takes several keys one by one, and not as a real one does.
-        if (!scenario_.event_loop && dice_.one_in(3)) add_lock_all();
-        if (dice_.one_in(4)) add_stalls();
+        const bool has_lock_all = !scenario_.event_loop && dice_.one_in(3);
+        if (has_lock_all) add_lock_all();
+        // These two have most to do when a server stalls.
+        if (dice_.one_in(has_lock_all || scenario_.servers > 1 ? 2 : 5)) add_stalls();
         limit_the_cost();
     }
 
@@ -36,7 +38,7 @@ class Draw {
         using namespace std::chrono_literals;
         scenario_.servers = dice_.one_in(4) ? 3 : 1;
         scenario_.round_trip = dice_.of_any_magnitude(200us, 40ms);
-        if (dice_.one_in(3)) scenario_.ttl = 1500ms;  // so that refreshes come during a hold
+        if (dice_.toss()) scenario_.ttl = 1500ms;  // so that refreshes come during a hold
         scenario_.variation = dice_.one_in(4) ? 0 : dice_.toss() ? 30 : 100;
         scenario_.locks = dice_.one_in(4) ? 2 + dice_.below(2) : 1;
         scenario_.duration = 2 * Scenario::calm_time;
@@ -124,6 +126,7 @@ class Draw {
 
     [[nodiscard]] Duration any_wait() {
         using namespace std::chrono_literals;
+        if (has_equal_waits_) return usual_wait_;
         if (has_tries_ && dice_.one_in(3)) return Duration::zero();
         if (has_short_waits_ && dice_.toss()) return dice_.of_any_magnitude(1ms, 500ms);
         return dice_.toss() ? dice_.of_any_magnitude(500ms, 10s) : (Duration::max)();
@@ -172,6 +175,9 @@ class Draw {
     const bool has_slow_observers_ = dice_.one_in(8);
     const bool has_equal_holds_ = dice_.toss();
     const Duration usual_hold_ = any_hold();
+    const bool has_equal_waits_ = dice_.one_in(4);
+    const Duration usual_wait_ =
+        dice_.of_any_magnitude(std::chrono::milliseconds{250}, std::chrono::seconds{4});
 };
 
 }  // namespace kunci::test::scenarios

@@ -57,6 +57,14 @@ struct Change {
     return lock.scenario.servers > 1 && threads > 1;
 }
 
+/// Among holders of one shared kind, nobody asks for a gap. They leave only the rare one, after half a minute.
+[[nodiscard]] inline Duration longest_gap(const LockHistory& lock, Duration at) {
+    using namespace std::chrono_literals;
+    constexpr Duration rounding = 3ms;  // the server counts in milliseconds
+    if (!lock.has_shared_holders()) return 57ms + rounding;
+    return (permits_of(lock) > 1 && at < 28s ? 0ms : 257ms) + rounding;
+}
+
 /// A free permit reaches a waiter within a few round trips, except in a gap.
 [[nodiscard]] inline Verdict check_nothing_idles(const LockHistory& lock) {
     using namespace std::chrono_literals;
@@ -71,8 +79,6 @@ struct Change {
 
     const bool polls = !lock.all_get_messages() || lock.scenario.servers > 1;
     const Duration usual = 8 * lock.round_trip + (polls ? LockOptions{}.retry_interval.value() : 0ms);
-    const Duration with_gap =
-        usual + (lock.has_shared_holders() ? 257ms : 57ms) + 3ms;  // the server counts in ms
     const std::int64_t permits = permits_of(lock);
     std::vector<Span> excused = lock.frozen_spans();
     for (const Call* call : lock.calls) {
@@ -83,6 +89,7 @@ struct Change {
     for (const auto& [at, change] : changes_of(lock)) {
         now = {now.holders + change.holders, now.waiters + change.waiters};
         const std::int64_t due = std::min(permits - now.holders, now.waiters);
+        const Duration with_gap = usual + longest_gap(lock, at);
         if (due <= 0 || at + with_gap > lock.calm.to || meets_any({at, at + with_gap}, excused)) continue;
         const auto next = std::ranges::upper_bound(progress, at);
         const Duration served_at = progress.end() - next >= due ? next[due - 1] : lock.calm.to;
