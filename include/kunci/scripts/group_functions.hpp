@@ -237,7 +237,7 @@ local function move_waiter(group, queue, name, caller, newcomer)
       put(group, name:sub(DIGITS + 1), math.min(span, left))
     end
     drop(queue, name)
-    tell_near(queue)
+    notify_near(queue)
     return true
   end
   -- A writer whose wait may end before the readers have left needs gaps, as one that only tries does.

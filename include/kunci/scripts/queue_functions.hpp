@@ -97,7 +97,7 @@ local function drop(queue, name)
 end
 
 -- Returns false if the waiter's client does not listen.
-local function tell(queue, word, name)
+local function notify(queue, word, name)
   local channel = 'kunci:' .. name:sub(1, DIGITS)
   return redis.pcall('publish', channel, word .. ' ' .. name .. ' ' .. queue.lock) ~= 0
 end
@@ -116,7 +116,7 @@ end
 
 -- Tells a waiter, and returns whether it counts as alive. `deaf` waiters ahead have not heard.
 local function is_called(queue, name, kind, word, deaf)
-  if (deaf == 0 or tell(queue, 'first', name)) and tell(queue, word, name) then return true end
+  if (deaf == 0 or notify(queue, 'first', name)) and notify(queue, word, name) then return true end
   return kind == 'polls' or has_grace(queue)
 end
 
@@ -134,7 +134,7 @@ local function call_first(queue, caller, word, word_for_old)
     elseif name == caller or is_called(queue, name, kind, its_word, deaf) then
       for _ = 1, deaf do drop(queue, name_at(queue, 0)) end
       local listener = kind == 'polls' and first_listener(queue)
-      if listener and listener ~= caller then tell(queue, 'first', listener) end
+      if listener and listener ~= caller then notify(queue, 'first', listener) end
       return name, math.min(span, left), kind
     else
       deaf = deaf + 1
@@ -210,9 +210,9 @@ inline constexpr char turn_functions[] = R"lua(
 local NEAR_RANK = 64 -- the waiters behind it poll slowly, so each is told when it gets here
 local SHORTEST_RESERVATION_MS = 100
 
-local function tell_near(queue)
+local function notify_near(queue)
   local name = name_at(queue, NEAR_RANK)
-  if name then tell(queue, 'near', name) end
+  if name then notify(queue, 'near', name) end
 end
 
 -- Reserves a free lock for the first waiter, or leaves it free for a gap.
@@ -233,7 +233,7 @@ local function pass_on(queue, caller)
   if kind == 'tells' then redis.call('hset', queue.alive, 'teller', name) end
   drop(queue, name)
   if not call_first(queue, caller, 'first') then return name, true, false end
-  tell_near(queue)
+  notify_near(queue)
   return name, true, true
 end
 )lua";

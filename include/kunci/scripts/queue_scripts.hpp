@@ -48,11 +48,11 @@ local RETURN_MS = 300 -- for the waiters whose entries a new master has lost
 local MOST_DROPS = 100 -- in one call
 local LOOK_MS = 9 -- the first waiter's pause in a gap
 local SHARED_LOOK_MS = 1 -- the same in a group, whose gaps stay rare if it misses a writer
-local SIGN_DIGITS = 4 -- a token whose digits end as they begin is released with a message
-local MOST_SIGNS = 16 -- that are read in a group
+local FLAG_DIGITS = 4 -- a token whose digits end as they begin is released with a message
+local MOST_FLAGS = 16 -- that are read in a group
 -- The outlooks:
 local NO_MESSAGE = 0
-local HOLDER_TELLS = 1 -- its release will send a message
+local HOLDER_NOTIFIES = 1 -- its release will send a message
 local BETWEEN_HOLDERS = 2 -- a gap or a reservation
 local PASSED_ON = 3 -- the same, begun by this call
 
@@ -160,24 +160,24 @@ end
 
 local function reply_of_turn(waiter) return {1, waiter.was_queued, 0, waiter.ticket, -2, 0, 0} end
 
-local function has_sign(token)
+local function has_notify_flag(token)
   local digits = token:match('^%x*')
-  return #digits == 2 * DIGITS and digits:sub(1, SIGN_DIGITS) == digits:sub(-SIGN_DIGITS)
+  return #digits == 2 * DIGITS and digits:sub(1, FLAG_DIGITS) == digits:sub(-FLAG_DIGITS)
 end
 
 -- Dragonfly does not allow that. There, a holder that has not waited cannot move the queue.
 local function may_use_unnamed_keys(queue) return (pcall(redis.call, 'pttl', queue.mark .. '?')) end
 
 -- Returns whether a message will say when the lock is released.
-local function will_tell(queue, owner)
+local function will_notify(queue, owner)
   if owner == '' then
-    local members = redis.pcall('zrangebyscore', queue.lock, '1', '+inf', 'limit', '0', MOST_SIGNS)
+    local members = redis.pcall('zrangebyscore', queue.lock, '1', '+inf', 'limit', '0', MOST_FLAGS)
     for _, member in ipairs(members) do
-      if not has_sign(member) then return false end
+      if not has_notify_flag(member) then return false end
     end
     return members[1] ~= nil
   end
-  if has_sign(owner) and may_use_unnamed_keys(queue) then return true end
+  if has_notify_flag(owner) and may_use_unnamed_keys(queue) then return true end
   local teller = redis.call('hget', queue.alive, 'teller') or ''
   return teller == owner or teller:sub(DIGITS + 1, 2 * DIGITS) == redis.sha1hex(owner):sub(1, DIGITS)
 end
@@ -194,8 +194,8 @@ local function reply_to(queue, waiter, owner, look_in)
     return {0, waiter.was_queued, rank, waiter.ticket, look_in, outlook, 0}
   end
   if not waiter.passes_on then
-    if will_tell(queue, owner) then
-      outlook = HOLDER_TELLS
+    if will_notify(queue, owner) then
+      outlook = HOLDER_NOTIFIES
     elseif owner:sub(-#NEXT_WAITER) ~= NEXT_WAITER then
       outlook = NO_MESSAGE
     end
@@ -243,7 +243,7 @@ return reply_to(queue, me, not is_shared and owner or '', redis.call('pttl', KEY
 ///
 /// KEYS 3 and 4 are named only for the server to see them. In a half-moved slot, the script would otherwise make
 /// them on the target while the source has them, and MIGRATE would fail.
-inline constexpr Script queue_up{queue_up_text, "e7ff6c0ac1aa71735d1a9d51629b837b8327c4d3", 4};
+inline constexpr Script queue_up{queue_up_text, "e3560c697cdb47b0f3fb09b3dc0c61eeb670dc39", 4};
 
 inline constexpr auto hand_over_text = joined(
     R"lua(-- KEYS: the lock, and its mark of waiters; then, or both missing, the other keys of its queue
@@ -313,6 +313,6 @@ return is_passed_on == true and 2 or 1
 ///
 /// With a waiter's name for a token, it takes that waiter out of the queue, and passes on its reservation. So a
 /// waiter may give up in the instant of its turn.
-inline constexpr Script hand_over{hand_over_text, "4ac0b63e00e293761bd4c6feaa24fdf5e019ad74", 2};
+inline constexpr Script hand_over{hand_over_text, "07d637376da52cab2e64158e378121865511a652", 2};
 
 }  // namespace kunci::scripts

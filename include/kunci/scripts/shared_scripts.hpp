@@ -130,7 +130,7 @@ return {1, time_left or -2, number, now, permits}
 /// - All members get the fencing token of their group. The first that asks for one draws it.
 /// - SET NX changes nothing on Redis. It finds a server on which a writer would not be excluded: Kvrocks. The counter
 ///   is written after it, so that this refusal leaves no key.
-inline constexpr Script shared_claim{shared_claim_text, "21527f0353073e59fdb5b16df9caf8116accc694", 1};
+inline constexpr Script shared_claim{shared_claim_text, "ecc2d4eed3319f7f87b41d829f9710b6b356c398", 1};
 
 inline constexpr auto shared_refresh_text = joined(R"lua(-- KEYS: the lock
 -- ARGV: the token, and the ttl in ms
@@ -211,7 +211,7 @@ return not has_held and 0 or has_moved and 2 or 1
 )lua");
 
 /// Removes a holder, a waiter or its reservation, and lets the next waiters in.
-inline constexpr Script shared_release{shared_release_text, "4cf8546fabca114651cb6dcee3a9149871bb06cb", 1};
+inline constexpr Script shared_release{shared_release_text, "d5358cd609816926573ac27a68197df2fb3c67c5", 1};
 
 inline constexpr auto shared_queue_up_text =
     joined(queue_up_arguments, clock_function, name_constants, digest_function, intent_constants,
@@ -239,6 +239,6 @@ return reply_to(waiters, me, holders.owner or '', look_in)
 )lua");
 
 /// `queue_up` for a waiter that will share the lock. Both kinds wait in one queue.
-inline constexpr Script shared_queue_up{shared_queue_up_text, "410eb6a68c10e914b03e94ad299657be265884c3", 4};
+inline constexpr Script shared_queue_up{shared_queue_up_text, "0d4ffa89a5123d522118698dfbe7c27b26e38c3c", 4};
 
 }  // namespace kunci::scripts

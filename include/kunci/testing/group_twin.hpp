@@ -236,7 +236,7 @@ class GroupQueueTwin : public QueueTwin {
             return false;
         }
         drop(*name);
-        if (fits) tell_near();
+        if (fits) notify_near();
         return true;
     }
 

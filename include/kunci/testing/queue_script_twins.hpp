@@ -145,11 +145,11 @@ class WaiterTwin {
         return !lua_.try_call("pttl", {std::string{*lua_.key(2)} + '?'}).is(Reply::Kind::error);
     }
 
-    [[nodiscard]] bool will_tell(const QueueTwin& queue, const std::string& owner) const {
+    [[nodiscard]] bool will_notify(const QueueTwin& queue, const std::string& owner) const {
         using kunci::detail::notifies_at_release;
         if (owner.empty()) {
             const Reply members = lua_.try_call("zrangebyscore", {lua_.key(1), "1", "+inf", "limit", "0",
-                                                                  lua_whole(of_waiter("MOST_SIGNS"))});
+                                                                  lua_whole(of_waiter("MOST_FLAGS"))});
             return !members.elements().empty() &&
                    std::ranges::all_of(members.elements(),
                                        [](const Reply& each) { return notifies_at_release(each.text()); });
@@ -161,7 +161,7 @@ class WaiterTwin {
 
     [[nodiscard]] double outlook_of(const QueueTwin& queue, const std::string& owner) const {
         if (passes_on_) return of_waiter("PASSED_ON");
-        if (will_tell(queue, owner)) return of_waiter("HOLDER_TELLS");
+        if (will_notify(queue, owner)) return of_waiter("HOLDER_NOTIFIES");
         return owner.ends_with(scripts::waiter_suffix) ? of_waiter("BETWEEN_HOLDERS")
                                                        : of_waiter("NO_MESSAGE");
     }

@@ -76,7 +76,7 @@ class QueueTwin {
         call("hdel", {alive, name});
     }
 
-    bool tell(std::string_view word, const std::string& name) const {
+    bool notify(std::string_view word, const std::string& name) const {
         const std::string channel = std::string{scripts::channel_prefix} + name.substr(0, 16);
         const std::string message = std::string{word} + ' ' + name + ' ' + std::string{*lua_.key(1)};
         return call("publish", {channel, message}).integer() > 0;
@@ -97,7 +97,7 @@ class QueueTwin {
     }
 
     [[nodiscard]] bool is_called(const Entry& entry, std::string_view word, std::int64_t deaf) const {
-        if ((deaf == 0 || tell("first", entry.name)) && tell(word, entry.name)) return true;
+        if ((deaf == 0 || notify("first", entry.name)) && notify(word, entry.name)) return true;
         return entry.kind == "polls" || has_grace();
     }
 
@@ -154,8 +154,8 @@ class QueueTwin {
         set_gap("due", period - std::fmod(now, spread));
     }
 
-    void tell_near() const {
-        if (const auto name = name_at(static_cast<std::int64_t>(near_rank))) tell("near", *name);
+    void notify_near() const {
+        if (const auto name = name_at(static_cast<std::int64_t>(near_rank))) notify("near", *name);
     }
 
     std::optional<Entry> pass_on(ScriptWorld::Value me) {
@@ -195,7 +195,7 @@ class QueueTwin {
     }
 
     void tell_first_listener(ScriptWorld::Value me) const {
-        if (const auto name = first_listener(); name && *name != me) tell("first", *name);
+        if (const auto name = first_listener(); name && *name != me) notify("first", *name);
     }
 
     void reserve(Entry& first, ScriptWorld::Value me) {
@@ -208,7 +208,7 @@ class QueueTwin {
         if (first.kind == "tells") call("hset", {alive, "teller", first.name});
         drop(first.name);
         first.was_last = !call_first(me);
-        if (!first.was_last) tell_near();
+        if (!first.was_last) notify_near();
     }
 
     const ScriptWorld& lua_;

@@ -178,6 +178,11 @@ TEST_F(BusyLineTest, leaves_a_gap_after_a_period) {
     EXPECT_EQ(all_[2].pause(), 57ms);
     EXPECT_EQ(all_[2].poll({LeaseScript::ok()}), Words{"SET"});
     EXPECT_EQ(all_[2].reason, Reason::own_gap_ends);
+    Waiter& next = arrive();
+    all_[2].leave();
+    release_after(1ms);
+    EXPECT_EQ(next.pause(), 0s);
+    EXPECT_EQ(next.reason, Reason::free_permit);
 }
 
 // ---- a caller in the observer ------------------------------------------------------------------------------
@@ -341,7 +346,7 @@ TEST(StepTime, hopes_for_its_fastest_step_until_one_is_cut_off) {
         time.note(each, now, now + each);
         now += each;
     }
-    EXPECT_EQ(time.least(), 600ms);
+    EXPECT_EQ(time.typical(), 600ms);
     EXPECT_EQ(time.fastest(), 5ms);
     time.note_cut_off(200ms, now);
     EXPECT_EQ(time.fastest(), 600ms);

@@ -17,7 +17,7 @@ namespace kunci::protocol {
 struct QueueReply {
     enum Outlook : std::uint8_t {
         no_message = scripts::constant(scripts::waiter_functions, "NO_MESSAGE"),
-        holder_notifies = scripts::constant(scripts::waiter_functions, "HOLDER_TELLS"),
+        holder_notifies = scripts::constant(scripts::waiter_functions, "HOLDER_NOTIFIES"),
         between_holders = scripts::constant(scripts::waiter_functions, "BETWEEN_HOLDERS"),
         passed_on = scripts::constant(scripts::waiter_functions, "PASSED_ON"),
     };

@@ -43,7 +43,7 @@ struct QueuePace {
     }
 
     /// The least pause behind a holder whose release sends a message. It is shorter than a reservation, so a lost
-    /// message costs no turn.
+    /// message costs no turn, unless the waiter's `ttl` is under a second.
     [[nodiscard]] static Duration quiet_pause(kunci::detail::Jitter& jitter) {
         return longest_pause_near_front * 9 / 10 - jitter.up_to(longest_pause_near_front / 10);
     }

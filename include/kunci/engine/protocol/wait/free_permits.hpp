@@ -8,8 +8,8 @@
 
 namespace kunci::protocol {
 
-/// Estimates how many callers of a `Line` may claim without a turn. A wrong guess costs a claim or a round trip.
-/// Value type.
+/// Estimates how many callers of a `Line` may claim without a turn. An ordinary lock has one permit, which is free after
+/// a release of this client that has found no queue. A wrong guess costs a claim or a round trip. Value type.
 ///
 /// Permits that were taken together become free together, and the nearest client would get them all again. So a line
 /// that knows of *rivals*, which are other waiting clients, begins each turn with only its share.

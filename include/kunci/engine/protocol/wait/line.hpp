@@ -47,12 +47,13 @@ class Line {
 
     [[nodiscard]] bool empty() const { return order_.empty(); }
     [[nodiscard]] const QueueEntry& entry() const { return entry_; }
-    /// Whether the lock is thought to be taken. A line without any result was made for a `RecentQueue`.
+    /// Whether the lock is thought to be taken, also by a former member. A line without any result was made for a
+    /// `RecentQueue`.
     [[nodiscard]] bool is_taken() const {
         return result_.report().refused() || result_.count() == 0 || entry_.has_position();
     }
 
-    /// When the line acts next, and why. `first`: the member that would take the step.
+    /// When the line acts next, and why. `first`: the member that would take the step. `is_poll_next` says what it is.
     [[nodiscard]] NextStep next_step(const LineMember& first) const {
         const NextStep away{order_.awaits_absent_until(first), Reason::caller_is_away};
         const bool may_claim = state_ != State::polling && steps_in_flight_ < limit_;
@@ -159,7 +160,7 @@ class Line {
             entry_.note_turn();
         } else if (message.word == "near") {
             plan_.plan(Reason::near_front, now);
-        } else {
+        } else {  // "first" or "gap"
             entry_.pace.position = 0;
             plan_.plan(message.word == "gap" ? Reason::gap_began : Reason::first_in_queue, now);
         }
@@ -236,14 +237,14 @@ class Line {
     [[nodiscard]] TimePoint end_of_standing(const LineMember& member) const {
         if (member.caller.attempts() != 0) return member.deadline();
         return saturating_add(member.deadline(),
-                              -(std::max)(RetryPolicy::shortest_first_try, step_time_.least()));
+                              -(std::max)(RetryPolicy::shortest_first_try, step_time_.typical()));
     }
 
     // ---- taking a step ---------------------------------------------------------------------------------
 
     /// How much of its wait the first member must have left for a step. If no other could take it, any chance is worth it.
     [[nodiscard]] Duration time_needed() const {
-        if (order_.ready() > 1) return step_time_.least();
+        if (order_.ready() > 1) return step_time_.typical();
         return entry_.has_turn() ? wait::StepTime::margin : step_time_.fastest();
     }
 
@@ -259,6 +260,7 @@ class Line {
         if (is_taken() && !permits_.any() && caller.terms().hand_off) entry_.poller.note_queue();
         const bool polls = is_poll_next(caller, now);
         caller.owner().trace_step(polls ? "polls" : "claims", reason);
+        own_gaps_.note_step(now);
         caller.begin_attempt(now);
         begin_step(member, polls ? State::polling : State::claiming);
         polls ? poll(member, now) : claim(member, Claim::without_turn, now);
@@ -267,10 +269,13 @@ class Line {
 
     /// Otherwise a claim is next.
     [[nodiscard]] bool is_poll_next(const Caller& caller, TimePoint now) const {
-        if (state_ == State::claiming || entry_.has_turn() || !is_taken() || !can_poll(caller)) return false;
+        if (entry_.has_turn() || state_ == State::claiming) return false;
+        // After a failure, or without a way into the queue, only a try shows the state of the lock.
+        if (!is_taken() || !can_poll(caller)) return false;
+        // A line outside the queue takes a free permit directly. One in the queue asks for its turn.
         if (!entry_.exists()) return !permits_.any();
         // A slow link may leave no time to ask for the turn and then to take it. A claim takes it, if it has come.
-        return !entry_.has_position() || step_time_.least() < RetryPolicy::shortest_first_try ||
+        return !entry_.has_position() || step_time_.typical() < RetryPolicy::shortest_first_try ||
                caller.has_time(now, step_time_.last());
     }
 
@@ -290,10 +295,10 @@ class Line {
         if (moves_up || notify_flag_differs(member)) remove_entry(member);
         if (!entry_.exists()) entry_.make(caller.owner().new_token().view());
         permits_.set(0);
-        plan_.note_poll(caller.terms().ttl);
+        plan_.keep_terms_of_entry(caller.terms().ttl);
         // The entry ends before the last wait does, so that the lock is not reserved for a line that has gone.
         const Duration rest = saturating_until(now, order_.latest_deadline()) -
-                              (std::min)(step_time_.least(), RetryPolicy::shortest_first_try);
+                              (std::min)(step_time_.typical(), RetryPolicy::shortest_first_try);
         const QueueTerms terms{.life = QueuePace::life(order_.retry_interval(), step_time_.last()),
                                .reservation = QueuePace::reservation(caller.terms().ttl, step_time_.last()),
                                .rest_of_wait = std::max<Duration>(rest, std::chrono::milliseconds{1})};

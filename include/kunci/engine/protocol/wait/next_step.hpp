@@ -12,13 +12,13 @@ enum class Reason : std::uint8_t {
     // No step is due:
     nothing_planned,
     step_in_flight,
-    // A claim is due:
+    // A step is due at once:
     turn,         ///< The server has reserved the lock for the line.
     free_permit,  ///< The line expects a permit to be free. See `FreePermits`.
     // A step was due earlier, and has had to wait:
     caller_is_away,  ///< An older member is in the observer, and has not come back in time.
     own_gap_ends,    ///< See `OwnGaps`.
-    // A poll is due, or a try if the line cannot use the queue. Because of a caller:
+    // `PollPlan` has planned a step. Because of a caller:
     new_caller,             ///< One has come, and the last result is old or it goes first.
     awaiting_subscription,  ///< The same in a new line of a Redlock, whose try could pass the queue.
     entry_expires,          ///< One has come whose wait outlasts the entry.

@@ -15,7 +15,7 @@ namespace kunci::protocol {
 /// tries would have to meet the instant between a release and the next claim.
 class OwnGaps {
   public:
-    /// When the last gap ends.
+    /// `TimePoint::min()` unless a gap has begun, and no step has followed its end.
     [[nodiscard]] TimePoint ends_at() const { return ends_at_; }
 
     /// Call when a release of this client has found nobody in the queue. The first one only starts the clock, so that
@@ -24,6 +24,10 @@ class OwnGaps {
         if (due_at_ && now < *due_at_) return;
         if (due_at_) ends_at_ = saturating_add(now, length);
         due_at_ = saturating_add(now, period);
+    }
+
+    void note_step(TimePoint now) {
+        if (now >= ends_at_) ends_at_ = (TimePoint::min)();
     }
 
   private:

@@ -60,8 +60,8 @@ class PollPlan {
             case Reason::subscription_lost:
             case Reason::holder_ttl_unknown:
                 return plan_at({soon_after(now), reason});
-            case Reason::own_grant:  // counts from when the quickest release would end
-                plan_at({soon_after(now + line_.step_time.least() / 2), reason});
+            case Reason::own_grant:  // counts from a round trip later, when a release could have ended
+                plan_at({soon_after(now + line_.step_time.typical() / 2), reason});
                 return plan_expiry(line_.result.report().verdict(), now);
             case Reason::near_front:
                 return plan_at({wait::after(now, QueuePace::longest_pause_near_front, jitter_), reason});
@@ -91,7 +91,7 @@ class PollPlan {
     void clear() { planned_ = {}; }
 
     /// Call when a poll begins. The entry has its life and its reservation from these, whichever members leave later.
-    void note_poll(Duration ttl) {
+    void keep_terms_of_entry(Duration ttl) {
         ttl_of_entry_ = ttl;
         interval_of_entry_ = retry_interval();
     }

@@ -83,11 +83,11 @@ class StepTime {
 
     [[nodiscard]] Duration last() const { return last_; }
     /// The smaller of the last two estimates. One slow step must not end the polling long before the wait.
-    [[nodiscard]] Duration least() const { return (std::min)(last_, before_); }
+    [[nodiscard]] Duration typical() const { return (std::min)(last_, before_); }
     /// The same with a margin for jitter. A step that is cut off costs the turn, and the client's connection.
-    [[nodiscard]] Duration ample() const { return least() + (std::min)(least(), moment) + 10 * margin; }
+    [[nodiscard]] Duration ample() const { return typical() + (std::min)(typical(), moment) + 10 * margin; }
     /// The least that is still possible. Slow steps may have met stalls, and only a further step can show that.
-    [[nodiscard]] Duration fastest() const { return (std::min)(fastest_, least()); }
+    [[nodiscard]] Duration fastest() const { return (std::min)(fastest_, typical()); }
 
   private:
     Duration fastest_ = (Duration::max)();  // since a step was cut off
