@@ -153,7 +153,6 @@ TEST(SubscriptionPlanTest, leaves_a_node_of_a_redlock_only_after_a_second_of_tim
     rig.plan.note_answer(rig.now);
     EXPECT_FALSE(leaves_after(1s));
     rig.plan.note_message(rig.now);
-    EXPECT_FALSE(leaves_after(1s));
     rig.plan.note_answer(rig.now - 1ms);
     EXPECT_TRUE(leaves_after(1s));
     EXPECT_EQ(rig.plan.node(), 1U);

@@ -59,7 +59,7 @@ class SubscriptionPlan {
     }
     [[nodiscard]] std::uint64_t session() const { return session_; }
 
-    /// `at`: when a poll has had a reply.
+    /// `at`: when a poll has had a reply. A message does not count, since a node that is far too slow sends those too.
     void note_answer(TimePoint at) {
         if (silent_since_ && at >= *silent_since_) silent_since_.reset();
     }
@@ -142,7 +142,6 @@ class SubscriptionPlan {
     }
 
     void note_message(TimePoint now) {
-        note_answer(now);
         heard_at_ = now;
         hear_by_ = (TimePoint::max)();
     }
@@ -215,8 +214,7 @@ class SubscriptionPlan {
     TimePoint opened_at_;
     TimePoint heard_at_ = (TimePoint::min)();
     TimePoint hear_by_ = (TimePoint::max)();
-    std::optional<TimePoint>
-        silent_since_;  // the first timeout of a poll that no reply or message has followed
+    std::optional<TimePoint> silent_since_;  // the first timeout of a poll that no reply has followed
     TimePoint retry_at_ = (TimePoint::min)();
     Duration pause_{0};
 };
