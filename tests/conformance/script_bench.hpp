@@ -112,7 +112,7 @@ local function timed(call)
   return function(command, key, ...)
     if command == 'time' then return {micros:sub(1, -7), micros:sub(-6)} end
     if command == 'publish' then return call(command, key, ...) end
-    local is_named = #KEYS == 2 or key:sub(-1) == '?'
+    local is_named = #KEYS == 2 or key:find('.waiters:')
     for _, each in ipairs(KEYS) do is_named = is_named or each == key end
     assert(is_named, 'undeclared key')
     local exists = real.call('exists', key) == 1

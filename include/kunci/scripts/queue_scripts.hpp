@@ -166,7 +166,10 @@ local function has_notify_flag(token)
 end
 
 -- Dragonfly does not allow that. There, a holder that has not waited cannot move the queue.
-local function may_use_unnamed_keys(queue) return (pcall(redis.call, 'pttl', queue.mark .. '?')) end
+-- The name that tests it begins and ends as the mark does, so it has the same slot and ACL pattern.
+local function may_use_unnamed_keys(queue)
+  return (pcall(redis.call, 'pttl', queue.mark .. queue.mark))
+end
 
 -- Returns whether a message will say when the lock is released.
 local function will_notify(queue, owner)
@@ -243,7 +246,7 @@ return reply_to(queue, me, not is_shared and owner or '', redis.call('pttl', KEY
 ///
 /// KEYS 3 and 4 are named only for the server to see them. In a half-moved slot, the script would otherwise make
 /// them on the target while the source has them, and MIGRATE would fail.
-inline constexpr Script queue_up{queue_up_text, "e3560c697cdb47b0f3fb09b3dc0c61eeb670dc39", 4};
+inline constexpr Script queue_up{queue_up_text, "4192649cb65c94bbec9cdbb956b81602e205de45", 4};
 
 inline constexpr auto hand_over_text = joined(
     R"lua(-- KEYS: the lock, and its mark of waiters; then, or both missing, the other keys of its queue

@@ -239,6 +239,6 @@ return reply_to(waiters, me, holders.owner or '', look_in)
 )lua");
 
 /// `queue_up` for a waiter that will share the lock. Both kinds wait in one queue.
-inline constexpr Script shared_queue_up{shared_queue_up_text, "0d4ffa89a5123d522118698dfbe7c27b26e38c3c", 4};
+inline constexpr Script shared_queue_up{shared_queue_up_text, "718b2d0ae8153888d914a22a651325bfcd259987", 4};
 
 }  // namespace kunci::scripts

@@ -142,7 +142,8 @@ class WaiterTwin {
     }
 
     [[nodiscard]] bool may_use_unnamed_keys() const {
-        return !lua_.try_call("pttl", {std::string{*lua_.key(2)} + '?'}).is(Reply::Kind::error);
+        return !lua_.try_call("pttl", {std::string{*lua_.key(2)}.append(*lua_.key(2))})
+                    .is(Reply::Kind::error);
     }
 
     [[nodiscard]] bool will_notify(const QueueTwin& queue, const std::string& owner) const {
