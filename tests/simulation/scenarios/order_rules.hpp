@@ -140,7 +140,7 @@ namespace kunci::test::scenarios {
         lock.any_callers([](const Callers& each) { return each.limit > 1 && each.limit != readers; });
     const auto prevents_gaps = [&](const Callers& each) {
         const bool shares = each.limit > 1;
-        return each.hold > (shares && has_semaphore ? 100ms : 900ms) ||
+        return each.hold + lock.round_trip > (shares && has_semaphore ? 100ms : 900ms) ||
                (shares && LockHistory::has_short_waits(each));
     };
     return !lock.any_callers(prevents_gaps) && !may_run_empty(lock) && !lock.has_lock_all() &&
@@ -162,7 +162,7 @@ namespace kunci::test::scenarios {
     return joined(spans);
 }
 
-/// A writer that tries every 50 ms finds the lock free in time, unless another first try takes it before.
+/// A writer that tries every 50 ms finds the lock free in time, unless another try or a short wait takes it first.
 [[nodiscard]] inline Verdict check_try_loops_are_served(const LockHistory& lock) {
     using namespace std::chrono_literals;
     if (!is_gap_promised(lock) || lock.round_trip > try_interval / 2) return std::nullopt;
@@ -173,7 +173,8 @@ namespace kunci::test::scenarios {
             continue;
         std::vector<Duration> gaps;
         for (const Call* call : lock.grants) {
-            const bool may_take_gap = call->of->limit == 1 && lock.may_be_first_try(*call);
+            const bool may_take_gap = call->of->limit == 1 && (lock.may_be_first_try(*call) ||
+                                                               LockHistory::has_short_waits(*call->of));
             if (call->of == loop || may_take_gap) gaps.push_back(call->call.to);
         }
         for (const Span& span : cut_at(spans_of_demand(lock, *loop), gaps)) {
