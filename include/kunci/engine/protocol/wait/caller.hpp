@@ -115,7 +115,7 @@ class Caller {
         if (found() == LeaseTry::failed && verdict().code == Errc::cancelled) return cancel();
         if (poll_) return;
         if (trouble_ && trouble_->silent_node && !is_left_behind(*trouble_->silent_node)) trouble_.reset();
-        if (found() == LeaseTry::granted) return enter(State::granted);
+        if (found() == LeaseTry::granted) return become(State::granted);
         if (verdict().holder == holder_of_other_type && !lease_.is_shared()) lease_.note_readers();
         split_pause_ =
             split_votes_.note(lease_.vote_was_split(), time_for_step(), policy_.retry_interval, jitter_);
@@ -145,20 +145,20 @@ class Caller {
         claim_ = Claim::alone;
         if (is_refused) owner_.hurry_releases(nodes, follows);
         if (!follows) return end_following(false);
-        enter(State::following);
+        become(State::following);
         wake_at_ = (std::min)(policy_.ends_at(), saturating_add(now, terms().operation_timeout));
     }
 
     /// `are_released`: the client's own keys that it has awaited are gone. Only that or a split vote repeats a single try.
     void end_following(bool are_released) {
-        if (!policy_.once()) return enter(State::standing);
-        enter(are_released || split_pause_ ? State::resting : State::given_up);
+        if (!policy_.once()) return become(State::standing);
+        become(are_released || split_pause_ ? State::resting : State::given_up);
         wake_at_ = saturating_add(ended_at_, split_pause_.value_or(Duration::zero()));
     }
 
     /// Ends the wait now, even in a step.
     void cancel() {
-        if (!is_over()) enter(State::cancelled);
+        if (!is_over()) become(State::cancelled);
     }
 
     /// For a forked child, which has none of the parent's lines.
@@ -178,7 +178,7 @@ class Caller {
 
     [[nodiscard]] Owner& owner() const { return owner_; }
 
-    void stand() { enter(State::standing); }
+    void stand() { become(State::standing); }
     void sleep_until(TimePoint time) {
         KUNCI_ASSERT(state_ == State::standing);
         wake_at_ = time;
@@ -188,12 +188,12 @@ class Caller {
     void hear(const WaitReport& report, std::size_t steps) {
         attempts_ += steps;
         report_.hear(report, steps);
-        if (steps != 0 && report.is_permanent()) enter(State::given_up);
+        if (steps != 0 && report.is_permanent()) become(State::given_up);
     }
 
     /// Gives up if the wait is over. Each wait gets at least one result.
     [[nodiscard]] bool gives_up(TimePoint now) {
-        if (!has_time(now, {})) enter(State::given_up);
+        if (!has_time(now, {})) become(State::given_up);
         return is_over();
     }
 
@@ -241,13 +241,13 @@ class Caller {
     void end_attempt() {
         report_.note(found(), verdict(), was_cut_off());
         const bool is_hopeless = report_.is_permanent() || (policy_.once() && found() == LeaseTry::failed);
-        enter(is_hopeless || ended_at_ >= policy_.ends_at() ? State::given_up : State::standing);
+        become(is_hopeless || ended_at_ >= policy_.ends_at() ? State::given_up : State::standing);
     }
 
     /// Repeats the claim with the same token, if the wait goes on.
     void try_again(TimePoint at) {
         if (is_over()) return;
-        enter(State::resting);
+        become(State::resting);
         wake_at_ = has_time(at, wait::StepTime::margin) ? at : policy_.ends_at();
     }
     /// The same after a failure, but no longer for the line.
@@ -312,14 +312,14 @@ class Caller {
     [[nodiscard]] const WaitReport& report() const { return report_; }
 
   private:
-    void enter(State state) {
+    void become(State state) {
         KUNCI_ASSERT(!is_over() || state == state_);
         state_ = state;
         KUNCI_ASSERT(check_invariants());
     }
 
     void begin_step(State step, Duration timeout, TimePoint now) {
-        enter(step);
+        become(step);
         limit_ = policy_.limit_of_try(now, (std::min)(timeout, terms().try_timeout()), ends_by_);
         began_at_ = now;
     }
