@@ -87,6 +87,15 @@ struct LockHistory {
         return !any_callers(
             [this](const Callers& each) { return !scenario.clients[each.client].gets_messages(); });
     }
+    /// On a Redlock, first tries that overlap or never pause can keep so many servers that nobody gets a quorum.
+    [[nodiscard]] bool may_split_votes() const {
+        std::size_t threads = 0;
+        for (const Callers* each : callers) {
+            if (!has_short_waits(*each) && scenario.clients[each->client].gets_messages()) continue;
+            threads += each->count + (each->pause < 2 * round_trip ? 1 : 0);
+        }
+        return scenario.servers > 1 && threads > 1;
+    }
     [[nodiscard]] Duration longest_hold() const {
         Duration longest{0};
         for (const Callers* each : callers) longest = std::max(longest, each->hold);

@@ -109,7 +109,7 @@ namespace kunci::test::scenarios {
 /// and on a Redlock. A holder without `hand_off` can keep the lock from the queue.
 [[nodiscard]] inline Verdict check_waiters_are_served(const LockHistory& lock) {
     using namespace std::chrono_literals;
-    if (lock.has_lock_all() || !lock.all_get_messages()) return std::nullopt;
+    if (lock.has_lock_all() || !lock.all_get_messages() || lock.may_split_votes()) return std::nullopt;
     const Duration turn = lock.longest_hold() + 8 * lock.round_trip;
     const Duration longest = 1s + 4 * static_cast<int>(lock.callers.size()) * turn;
     for (const LineName& line : queued_lines(lock)) {

@@ -47,16 +47,6 @@ struct Change {
     return lock.any_callers(differs) ? 1 : limit;
 }
 
-/// On a Redlock, first tries that come together can take the servers from each other, so that nobody gets a quorum.
-[[nodiscard]] inline bool may_split_votes(const LockHistory& lock) {
-    std::size_t threads = 0;
-    for (const Callers* each : lock.callers) {
-        if (LockHistory::has_short_waits(*each) || !lock.scenario.clients[each->client].gets_messages())
-            threads += each->count;
-    }
-    return lock.scenario.servers > 1 && threads > 1;
-}
-
 /// Among holders of one shared kind, nobody asks for a gap. They leave only the rare one, after half a minute.
 [[nodiscard]] inline Duration longest_gap(const LockHistory& lock, Duration at) {
     using namespace std::chrono_literals;
@@ -68,7 +58,7 @@ struct Change {
 /// A free permit reaches a waiter within a few round trips, except in a gap.
 [[nodiscard]] inline Verdict check_nothing_idles(const LockHistory& lock) {
     using namespace std::chrono_literals;
-    if (lock.callers.empty() || may_split_votes(lock)) return std::nullopt;
+    if (lock.callers.empty() || lock.may_split_votes()) return std::nullopt;
     // A turn may have been on its way to a call that has given up.
     std::vector<Duration> progress;
     for (const Call* call : lock.calls) {
