@@ -82,5 +82,10 @@ kunci_add_test(mutants.patches_apply LABEL mutants COMMAND bash "${CMAKE_CURRENT
 kunci_add_test(mutants.page LABEL mutants
     COMMAND bash "${CMAKE_CURRENT_LIST_DIR}/page_test.sh" "${mutated}/mutants.txt")
 kunci_add_test(mutants.table_works LABEL mutants COMMAND bash "${CMAKE_CURRENT_LIST_DIR}/table_test.sh")
+kunci_add_test(mutants.scenario_is_shrunk LABEL mutants
+    COMMAND "${CMAKE_COMMAND}" -E env KUNCI_MUTANT=observer_in_the_way
+        $<TARGET_FILE:kunci_mutants> --scenarios --seed 1672 --schedules 1)
+set_tests_properties(mutants.scenario_is_shrunk PROPERTIES PASS_REGULAR_EXPRESSION
+    "With --simplest, it is\n[^\n]*\n +client 0 has an observer[^\n]*\n +2 writers [^\n]*\nand ")
 kunci_add_test(mutants.table LABEL mutants
     COMMAND bash "${CMAKE_CURRENT_LIST_DIR}/table" $<TARGET_FILE:kunci_mutants> "${mutated}/mutants.txt")
