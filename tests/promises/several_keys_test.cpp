@@ -184,23 +184,14 @@ TEST_P(SeveralKeys, do_not_each_delay_the_destructor_while_the_server_hangs) {
     Client locks = client({.operation_timeout = 500ms});
     std::vector<std::string> keys;
     for (std::size_t i = 0; i < 200; ++i) keys.push_back(numbered(i));
-    std::optional all{locks.lock_all(keys, {.ttl = 5min, .wait_timeout = 1min})};
-    servers_.pause();
-    EXPECT_LT(time_of([&] { all.reset(); }), 1s + slack);
-    servers_.resume();
-    EXPECT_TRUE(servers_.become_empty(in_the_end));
-}
-
-TEST_P(SeveralKeys, do_not_each_delay_the_destructor_with_a_refresh_that_hangs) {
-    Client locks = client({.operation_timeout = 500ms});
-    std::vector<std::string> keys;
-    for (std::size_t i = 0; i < 200; ++i) keys.push_back(numbered(i));
-    std::optional all{locks.lock_all(keys, {.ttl = 9s, .wait_timeout = 1min})};
-    servers_.pause();
-    let_pass(3100ms);  // until the first refreshes are in flight
-    EXPECT_LT(time_of([&] { all.reset(); }), 1s + slack);
-    servers_.resume();
-    EXPECT_TRUE(servers_.become_empty(in_the_end));
+    for (const bool is_refreshing : {false, true}) {
+        std::optional all{locks.lock_all(keys, {.ttl = is_refreshing ? 9s : 300s, .wait_timeout = 1min})};
+        servers_.pause();
+        if (is_refreshing) let_pass(3100ms);  // until the first refreshes are in flight
+        EXPECT_LT(time_of([&] { all.reset(); }), 1s + slack) << is_refreshing;
+        servers_.resume();
+        EXPECT_TRUE(servers_.become_empty(in_the_end));
+    }
 }
 
 TEST_P(SeveralKeys, stay_with_the_parent_of_a_fork) {

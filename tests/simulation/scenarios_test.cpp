@@ -66,12 +66,12 @@ TEST_CASE("short stalls leave the queue of a redlock in one piece", "[scenarios]
     Scenario scenario{.servers = 3,
                       .event_loop = GENERATE(false, true),
                       .round_trip = 2ms,
-                      .variation = 30,
+                      .variation = 100,
                       .duration = 12s};
     for (std::size_t i = 0; i < 6; ++i)
         scenario.callers.push_back(
             {.client = i, .count = 2, .hold = 10ms, .pause = 100ms, .wait_timeout = 10s});
-    for (int i = 0; i < 4; ++i) scenario.stalls.push_back({3100ms + i * 700ms, 300ms, 0});
+    for (int i = 0; i < 4; ++i) scenario.stalls.push_back({3100ms + i * 700ms, 300ms});
     CHECK(grants_of(scenario, 0) >= 50);
 }
 
