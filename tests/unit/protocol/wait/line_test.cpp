@@ -356,7 +356,7 @@ TEST_F(LineTest, does_not_take_a_quick_failure_for_a_quick_link) {
     all_.emplace_back(client_, LeaseTerms{}, 1s).poll({LeaseScript::taken()}, 30ms);
     for (int i = 0; i < 2; ++i) all_[0].poll({LeaseScript::unreachable()});
     arrive({});
-    client_.now = all_[0].caller.retry_policy().ends_at() - 70ms;
+    client_.now = all_[0].caller.retry_policy().ends_at() - 50ms;
     EXPECT_EQ(states(), "sc");
 }
 

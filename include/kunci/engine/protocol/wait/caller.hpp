@@ -353,9 +353,10 @@ class Caller {
         return poll_->verdict.is_definite() ? LeaseTry::refused : LeaseTry::failed;
     }
     [[nodiscard]] bool is_token_spent() const { return lease_.owes_a_release(HolderIs::unaware); }
-    /// Whether the other nodes have decided the try without `node`. If not, all of them are slow, or the link is.
+    /// Whether other nodes have voted on the try, and `node` has not. Otherwise all of them are slow, or the link is.
     [[nodiscard]] bool is_left_behind(NodeIndex node) const {
-        return found() != LeaseTry::failed && !(lease_.refusing_nodes() | lease_.granting_nodes()).has(node);
+        const kunci::detail::NodeSet voters = lease_.refusing_nodes() | lease_.granting_nodes();
+        return !voters.empty() && !voters.has(node);
     }
     [[nodiscard]] bool is_late() const { return ended_at_ >= limit_.deadline; }
     [[nodiscard]] bool has_timed_out() const {
