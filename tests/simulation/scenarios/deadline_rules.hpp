@@ -16,7 +16,7 @@ namespace kunci::test::scenarios {
 
 using Verdict = std::optional<testing::BrokenRule>;
 
-inline constexpr Duration operation_timeout = ClientOptions{}.operation_timeout.value();
+inline const Duration operation_timeout = ClientOptions{}.operation_timeout.value();
 
 /// The time for which servers have stalled during `span`. Each stall counts for at most `most`.
 [[nodiscard]] inline Duration stalled_during(const Scenario& scenario, Span span, Duration most) {
