@@ -104,7 +104,7 @@ change(${line} "steps_in_flight_ < limit_" "(MUTANT ? steps_in_flight_ == 0 : OR
 
 mutant(line_without_own_gaps "one busy client leaves gaps" ORACLE gap WITHIN 1
     WORLD --scenarios --seed 2010)
-change(${line} "own_gaps_.note_release(now);" "{ if (!MUTANT) ORIGINAL }")
+change(${line} "limit_ == 1 && entry_.listens()" "(ORIGINAL && !MUTANT)")
 
 mutant(youngest_caller_first "threads are served in order" ORACLE order WITHIN 1
     WORLD --scenarios --seed 2)

@@ -45,6 +45,18 @@ TEST_CASE("one busy client leaves gaps whatever its hold time", "[scenarios]") {
     }
 }
 
+// Its poll after a grant then crosses the release now and then, and each time the server forgets its plan of gaps.
+TEST_CASE("one busy client leaves gaps though it stands in the queue for some turns only", "[scenarios]") {
+    Scenario scenario{.event_loop = GENERATE(false, true),
+                      .round_trip = GENERATE(2ms, 8ms, 20ms),
+                      .variation = GENERATE(0, 30),
+                      .duration = 8s};
+    for (Duration hold = 20ms; hold <= 90ms; hold += 5ms) {
+        scenario.callers = {{.count = 4, .hold = hold, .wait_timeout = 10s}, try_loop(1)};
+        CHECK(grants_of(scenario, 1) >= 4);
+    }
+}
+
 TEST_CASE("semaphore with waits of a second lets a writer in", "[scenarios]") {
     Scenario scenario{
         .event_loop = GENERATE(false, true), .round_trip = 300us, .variation = 30, .duration = 6s};

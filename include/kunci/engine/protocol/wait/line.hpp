@@ -177,11 +177,13 @@ class Line {
 
     /// Call when the client may have freed a permit. `handed_over`: that has gone to the queue.
     void note_release(bool handed_over, TimePoint now) {
+        // A group gets its gaps from the server. A client without messages leaves none, as it has no part in the queue.
+        if (limit_ == 1 && entry_.listens())
+            handed_over ? own_gaps_.note_hand_over(now)
+                        : own_gaps_.note_release(state_ != State::pausing, now);
         if (handed_over && is_semaphore()) permits_.note_hand_over(entry_.exists(), now);
         if (handed_over && entry_.exists() && entry_.listens()) return;
         handed_over ? entry_.poller.note_queue() : permits_.note_release(limit_, now);
-        // A group gets its gaps from the server. A client without messages leaves none, as it has no part in the queue.
-        if (!handed_over && limit_ == 1 && entry_.listens()) own_gaps_.note_release(now);
         plan_.plan(Reason::own_release, now);  // also after a refusal that is on its way
         wake_first();
     }
@@ -356,8 +358,8 @@ class Line {
         caller.note_queue(entry_.has_waited(), trouble);
         if (next == Next::poll) return caller.repeat_poll(ended.terms);
         if (next == Next::claim) return claim(member, Claim::without_turn, now);
-        plan_.plan_expiry(ended.verdict,
-                          now);  // before the claim, because one that a group refuses gets no ttl
+        // This comes before the claim, because one that a group refuses gets no ttl.
+        plan_.plan_expiry(ended.verdict, now);
         if (ended.reply && quorum_.wants_try(*ended.reply, now))
             return claim(member, Claim::past_orphan, now);
         caller.end_attempt();
@@ -384,16 +386,19 @@ class Line {
             entry_ = QueueEntry{news_, !quorum_.has_other_nodes()};
         }
         plan_.clear();
-        plan_.plan(limit_ > 1                ? Reason::shared_grant
-                   : can_poll(member.caller) ? Reason::own_grant
-                                             : Reason::pace,
-                   now);
+        plan_.plan(reason_after_grant(member.caller), now);
         // Only the reader that had the turn lets the other readers of its line pass the queue. If those could do
         // the same for later ones, the readers of one client could keep a writer out for ever.
         if (step.claim == Claim::shares_turn) return;
         const std::int64_t left = (std::min)(step.verdict.free_permits, limit_ - 1);
         permits_.note_grant({left, step.began_at, was_turn}, steps_in_flight_, now);
         if (limit_ == kunci::detail::no_limit) last_reader_of_turn_ = order_.last_number();
+    }
+
+    [[nodiscard]] Reason reason_after_grant(const Caller& caller) const {
+        if (limit_ > 1) return Reason::shared_grant;
+        if (!can_poll(caller)) return Reason::pace;
+        return own_gaps_.was_missed() ? Reason::own_gap_missed : Reason::own_grant;
     }
 
     void note_refusal(LineMember& member, const StepResult& step, TimePoint now) {
@@ -461,8 +466,8 @@ class Line {
     // Invariant: pausing exactly if no step is in flight. A poll is the only step, and at most `limit_` claims overlap.
     State state_ = State::pausing;
     std::int64_t steps_in_flight_ = 0;
-    std::uint64_t last_reader_of_turn_ =
-        0;                     // the readers up to this `LineMember::number` share the last turn
+    // The readers up to this `LineMember::number` share the last turn.
+    std::uint64_t last_reader_of_turn_ = 0;
     Duration longest_ttl_{0};  // of all that have joined
 };
 

@@ -35,6 +35,7 @@ enum class Reason : std::uint8_t {
     // Because of the last step:
     shared_grant,        ///< A caller has got a permit, and the others need a position in the queue.
     own_grant,           ///< A caller has got the lock. If it releases soon, the next one needs no queue.
+    own_gap_missed,      ///< The same, but later, because the last such poll has spoilt a gap. See `OwnGaps`.
     refused,             ///< A try was refused, so the line joins the queue.
     holder_ttl_unknown,  ///< That refusal has not said when the holder's key expires.
     split_vote,          ///< See `SplitVotes`.
@@ -88,6 +89,8 @@ enum class Reason : std::uint8_t {
             return "shared_grant";
         case Reason::own_grant:
             return "own_grant";
+        case Reason::own_gap_missed:
+            return "own_gap_missed";
         case Reason::refused:
             return "refused";
         case Reason::holder_ttl_unknown:

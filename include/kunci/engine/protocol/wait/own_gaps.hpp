@@ -11,18 +11,29 @@ namespace kunci::protocol {
 
 /// The gaps that a `Line` leaves by itself, while its members pass the lock on without the server's queue. Value type.
 ///
-/// With short tenures, a line that has no rival never joins the queue, so the server leaves no gap. A client that only
-/// tries would have to meet the instant between a release and the next claim.
+/// With short tenures, a line that has no rival seldom stands in the queue. The server leaves no gap then, since it
+/// forgets its plan whenever the queue runs empty. A client that only tries would have to meet the instant between a
+/// release and the next claim.
 class OwnGaps {
   public:
     /// `TimePoint::min()` unless a gap has begun, and no step has followed its end.
     [[nodiscard]] TimePoint ends_at() const { return ends_at_; }
+    /// Whether a step has crossed the release that was to begin a gap. The next poll must then let the release go first.
+    [[nodiscard]] bool was_missed() const { return was_missed_; }
 
-    /// Call when a release of this client has found nobody in the queue. The first one only starts the clock, so that
-    /// brief contention never pays for a gap.
-    void note_release(TimePoint now) {
-        if (due_at_ && now < *due_at_) return;
-        if (due_at_) ends_at_ = saturating_add(now, length);
+    /// Call when a release of this client has gone to the queue.
+    void note_hand_over(TimePoint now) {
+        start_clock(now);
+        was_missed_ = false;
+    }
+
+    /// Call when a release of this client has found nobody in the queue. A step that is in flight takes the lock.
+    void note_release(bool is_step_in_flight, TimePoint now) {
+        start_clock(now);
+        if (now < *due_at_) return;
+        was_missed_ = is_step_in_flight;
+        if (was_missed_) return;
+        ends_at_ = saturating_add(now, length);
         due_at_ = saturating_add(now, period);
     }
 
@@ -36,8 +47,14 @@ class OwnGaps {
     static constexpr Duration period =
         std::chrono::milliseconds{scripts::constant(scripts::gap_functions, "GAP_PERIOD_MS")};
 
+    /// The first gap comes a period after the first release, so that brief contention never pays for one.
+    void start_clock(TimePoint now) {
+        if (!due_at_) due_at_ = saturating_add(now, period);
+    }
+
     std::optional<TimePoint> due_at_;
     TimePoint ends_at_ = (TimePoint::min)();
+    bool was_missed_ = false;
 };
 
 }  // namespace kunci::protocol

@@ -63,6 +63,10 @@ class PollPlan {
             case Reason::own_grant:  // counts from a round trip later, when a release could have ended
                 plan_at({soon_after(now + line_.step_time.typical() / 2), reason});
                 return plan_expiry(line_.result.report().verdict(), now);
+            case Reason::
+                own_gap_missed:  // after the end of any release that a poll for `own_grant` could cross
+                plan_at({soon_after(now + wait::moment + 2 * line_.step_time.typical()), reason});
+                return plan_expiry(line_.result.report().verdict(), now);
             case Reason::near_front:
                 return plan_at({wait::after(now, QueuePace::longest_pause_near_front, jitter_), reason});
             case Reason::entry_expires:
