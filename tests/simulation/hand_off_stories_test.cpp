@@ -184,6 +184,29 @@ TEST_CASE("a process keeps its place in the queue when the thread that stood for
     CHECK(stage.run() == Clients{0, 1, 2});
 }
 
+TEST_CASE("a process that was cut off for longer than its commands wait has one entry in the queue again") {
+    Stage stage;
+    const auto entries = [&] {
+        return stage.world.server(0).command({"ZCARD", "waiters-order:{lock:k}"}).integer();
+    };
+    const Duration cut_at = 1s + GENERATE(range(0, 12)) * 5ms;
+    const Duration cut_for = 1300ms;
+    LockOptions hasty = waits(50ms);
+    hasty.wait_timeout = 700ms;
+    for (int thread = 0; thread < 4; ++thread) {
+        for (const std::size_t client : {0U, 1U}) stage.visit(client, 0s, 20ms, waits(50ms), 80);
+        stage.visit(0, 0s, 20ms, hasty, 80);
+    }
+    stage.world.at(cut_at, [&] { stage.world.cut(0, 0, cut_for); });
+    // The cut may have lost the command that removes an old entry, so that is repeated.
+    const Duration has_recovered = cut_at + cut_for + 2 * ClientOptions{}.operation_timeout.value();
+    std::int64_t most = 0;
+    for (Duration at = has_recovered; at < has_recovered + 1s; at += round_trip)
+        stage.world.at(at, [&] { most = std::max(most, entries()); });
+    stage.run();
+    CHECK(most == 2);  // one for each of the two
+}
+
 TEST_CASE("the first waiter gets the lock of a holder that is paused for good as soon as it expires") {
     Stage stage;
     stage.line_up({1, 2}, 1s, waits(10s, 3s));
