@@ -61,7 +61,7 @@ class LoneCaller : Workload {
         ++(guard ? experience_.acquired : experience_.failed);
         const Duration took = simulation_.now() - begun;
         require(took <= longest_call(wait), "deadline",
-                "a wait of " + in_ms(wait) + " has taken " + in_ms(took));
+                "a wait of " + in_words(wait) + " has taken " + in_words(took));
         require(guard || !is_patient, "patience", "the wait has failed: " + error.message());
         require(error != Errc::lock_held || world().servers > 1, "patience", "its own key has refused it");
         if (!guard) return;

@@ -151,14 +151,14 @@ class Sharers : Workload {
         Duration longest = std::chrono::seconds{2} + (way_ == Way::dies ? short_ttl : Duration::zero());
         if (way_ == Way::set_nx && number == guest && asked < until_rare_gap) longest += until_rare_gap;
         const Duration waited = simulation_.now() - asked;
-        const std::string what = who(number) + " has waited for " + in_ms(waited);
+        const std::string what = who(number) + " has waited for " + in_words(waited);
         require(waited <= longest, "served", what);
         require(way_ != Way::dies || sharer_.limit || waited <= time_to_join, "quiet", what);
     }
 
     [[nodiscard]] std::string who(std::size_t number) const {
         return "client " + std::to_string(number) + " in way " + std::to_string(static_cast<int>(way_)) +
-               " with holds of " + in_ms(longest_hold_);
+               " with holds of " + in_words(longest_hold_);
     }
 
     Dice dice_;

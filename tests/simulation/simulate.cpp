@@ -77,7 +77,7 @@ Other workloads, with further rules:
 --lone-caller  one client asks for a free lock while many commands go wrong
 --sharers    beside readers or a semaphore that never leave the lock free, a writer waits or polls
 --turns      five waiters queue up, and one dies, freezes, gives up or misses a message
---unequal    beside a queue that never empties, a client is another library, polls, is slow or needs two keys
+--unequal    beside a queue that never empties, a client polls, barges, is slow or needs two keys
 --upkeep     one client keeps a lock through short outages
 --scenarios  the seed draws the whole workload, and the rules are the promises about time and order; of the flags
              above, only --event-loop counts
@@ -93,16 +93,12 @@ testing::Schedule simulate_other(const testing::World& world, std::uint64_t seed
     return Other{world, seed, trace}.run();
 }
 
-scenarios::Scenario scenario_of(const testing::World& world, std::uint64_t seed) {
-    return scenarios::Draw::of(seed, world.event_loop);
-}
-
 testing::Schedule simulate_scenario(const testing::World& world, std::uint64_t seed, std::ostream* trace) {
-    return scenarios::Run{scenario_of(world, seed), seed, trace}.run();
+    return scenarios::Run{scenarios::Draw::of(seed, world.event_loop), seed, trace}.run();
 }
 
 testing::Schedule simulate_simplest(const testing::World& world, std::uint64_t seed, std::ostream* trace) {
-    const auto simplest = scenarios::Shrink::of(scenario_of(world, seed), seed);
+    const auto simplest = scenarios::Shrink::of(scenarios::Draw::of(seed, world.event_loop), seed);
     return simplest ? scenarios::Run{simplest->scenario, simplest->seed, trace}.run()
                     : simulate_scenario(world, seed, trace);
 }
@@ -311,7 +307,8 @@ void tell(const Settings& settings, std::uint64_t seed, const testing::BrokenRul
     if (settings.simulate == testing::simulate) {
         if (const auto simplest = testing::shrink(settings.world, seed)) write_as_test(std::cout, *simplest);
     } else if (settings.simulate == simulate_scenario) {
-        if (const auto simplest = scenarios::Shrink::of(scenario_of(settings.world, seed), seed))
+        if (const auto simplest =
+                scenarios::Shrink::of(scenarios::Draw::of(seed, settings.world.event_loop), seed))
             std::cout << "With --simplest, it is\n"
                       << simplest->scenario << "and " << simplest->broken.what << '\n';
     }

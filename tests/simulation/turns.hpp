@@ -108,7 +108,7 @@ class Turns : Workload {
         // An unheard turn may lie between two gaps.
         const int gaps = plan_before == plan_of_gap_ ? 0 : excused_until_ > free_since_ ? 2 : 1;
         require(number == 0 || !is_anybody_left || idle <= 8 * round_trip + gaps * gap, "hand_off",
-                "the lock has waited for client " + std::to_string(number) + " for " + in_ms(idle));
+                "the lock has waited for client " + std::to_string(number) + " for " + in_words(idle));
         if (!is_out_of_line(number)) order_.push_back(number);
     }
 
@@ -130,7 +130,7 @@ class Turns : Workload {
             const auto guard = client.locks().try_lock(name, {.ttl = options_.ttl}, error);
             require(!guard || is_in_gap(), "order", "a newcomer has overtaken the queue");
             require(simulation_.now() - begun < world().client.operation_timeout.value() / 2, "prompt",
-                    "a try without a wait has taken " + in_ms(simulation_.now() - begun));
+                    "a try without a wait has taken " + in_words(simulation_.now() - begun));
         });
     }
 

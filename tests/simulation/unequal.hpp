@@ -134,7 +134,7 @@ class Unequal : Workload {
         const std::string who =
             "client " + std::to_string(number) + " in way " + std::to_string(static_cast<int>(way_));
         require(simulation_.now() - asked.at <= longest_wait(number), "served",
-                who + " has waited for " + in_ms(simulation_.now() - asked.at));
+                who + " has waited for " + in_words(simulation_.now() - asked.at));
         if (asked.at > warm_up && has_position(number)) {
             require(!is_in_gap(), "order", who + " has taken a gap");
             require(turns_ - asked.turns <= most_turns_ahead(number), "order",

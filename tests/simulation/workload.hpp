@@ -3,6 +3,7 @@
 #include <kunci/testing/simulation.hpp>
 
 #include "simulation/dice.hpp"
+#include "simulation/in_words.hpp"
 
 #include <chrono>
 #include <cstddef>
@@ -46,12 +47,8 @@ class Workload {
     /// Whether no waiter has had a turn since a gap began.
     [[nodiscard]] bool is_in_gap() { return !plan_of_gap().empty() && !plan_of_gap().starts_with("due"); }
 
-    [[nodiscard]] static std::string in_ms(Duration time) {
-        return std::to_string(time / std::chrono::milliseconds{1}) + " ms";
-    }
-
-    /// Runs the threads that were started.
-    void run_threads() { simulation_.run(std::chrono::minutes{10}); }
+    /// Runs the threads that were started. One that outlasts the `limit` breaks a rule.
+    void run_threads(Duration limit = std::chrono::minutes{10}) { simulation_.run(limit); }
 
     [[nodiscard]] testing::Schedule result() const {
         return {simulation_.broken(), experience_, simulation_.mishaps()};

@@ -1,7 +1,7 @@
 #pragma once
 
 #include <kunci/client_options.hpp>
-#include <kunci/testing/simulation.hpp>
+#include <kunci/lock_options.hpp>
 
 #include "simulation/scenarios/history.hpp"
 #include "simulation/scenarios/scenario.hpp"
@@ -9,12 +9,17 @@
 #include <algorithm>
 #include <chrono>
 #include <optional>
+#include <string>
 
 // Each call and each destructor returns within its stated time, whatever the servers do.
 
 namespace kunci::test::scenarios {
 
-using Verdict = std::optional<testing::BrokenRule>;
+struct Violation {
+    const char* rule;
+    std::string what;
+};
+using Verdict = std::optional<Violation>;
 
 inline const Duration operation_timeout = ClientOptions{}.operation_timeout.value();
 
@@ -47,7 +52,7 @@ inline const Duration operation_timeout = ClientOptions{}.operation_timeout.valu
 [[nodiscard]] inline Duration longest_call(const Scenario& scenario, const Call& call) {
     using namespace std::chrono_literals;
     const Callers& callers = *call.of;
-    Duration longest = std::clamp<Duration>(callers.wait_timeout, 100ms, 1000h);
+    Duration longest = std::clamp<Duration>(callers.wait_timeout, 100ms, never);
     // An event loop first awaits its own releases of that key.
     if (scenario.event_loop) longest += 100ms;
     if (callers.only_tries()) longest = longest_try(scenario, call);
@@ -69,13 +74,10 @@ inline const Duration operation_timeout = ClientOptions{}.operation_timeout.valu
 [[nodiscard]] inline Verdict check_deadlines(const Scenario& scenario, const History& history) {
     for (const Call& call : history) {
         if (call.call.length() > longest_call(scenario, call))
-            return {
-                {"deadline", in_words(call) + " has taken " + in_words(call.call.length()), call.call.to}};
+            return {{"deadline", in_words(call) + " has taken " + in_words(call.call.length())}};
         if (call.release && call.release->length() > longest_destructor(scenario, call, *call.release)) {
-            return {
-                {"destructor",
-                 "the destructor after " + in_words(call) + " has taken " + in_words(call.release->length()),
-                 call.release->to}};
+            return {{"destructor", "the destructor after " + in_words(call) + " has taken " +
+                                       in_words(call.release->length())}};
         }
     }
     return std::nullopt;

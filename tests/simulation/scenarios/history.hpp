@@ -3,6 +3,7 @@
 #include "simulation/scenarios/scenario.hpp"
 
 #include <algorithm>
+#include <chrono>
 #include <deque>
 #include <optional>
 #include <sstream>
@@ -11,6 +12,9 @@
 // What a user could measure of a scenario. The rules see nothing else.
 
 namespace kunci::test::scenarios {
+
+/// Later than any scenario ends, and early enough for sums not to overflow.
+inline constexpr Duration never = std::chrono::hours{1000};
 
 /// A span of the true time.
 struct Span {
@@ -34,13 +38,13 @@ struct Call {
     /// When the caller no longer has or wants the lock.
     [[nodiscard]] Duration end() const { return release ? release->to : call.to; }
     /// When the wait is over at the latest.
-    [[nodiscard]] Duration deadline() const {
-        return call.from + std::min<Duration>(of->patience(), std::chrono::hours{1000});
-    }
+    [[nodiscard]] Duration deadline() const { return call.from + std::min(of->patience(), never); }
 };
 
 /// All calls, in the order of their start.
 using History = std::deque<Call>;
+
+using test::in_words;
 
 [[nodiscard]] inline std::string in_words(const Call& call) {
     std::ostringstream out;

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <kunci/detail/assert.hpp>
+
 #include "simulation/scenarios/history.hpp"
 #include "simulation/scenarios/scenario.hpp"
 
@@ -21,6 +23,7 @@ using LineName = std::pair<std::size_t, std::int64_t>;
 
 /// Joins those of `spans` that are at most `bridge` apart. REQUIRES: they are in the order of their start.
 [[nodiscard]] inline std::vector<Span> joined(const std::vector<Span>& spans, Duration bridge = {}) {
+    KUNCI_ASSERT(std::ranges::is_sorted(spans, {}, &Span::from));
     std::vector<Span> result;
     for (const Span& each : spans) {
         if (result.empty() || result.back().to + bridge < each.from) result.push_back(each);

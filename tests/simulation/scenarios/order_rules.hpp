@@ -75,10 +75,9 @@ namespace kunci::test::scenarios {
                     continue;
                 const auto [turn, is_first] = turn_at.try_emplace(line_of(other), other.call.to);
                 if (is_first || (other.of->limit == readers && other.call.from <= turn->second)) continue;
-                return {{"order",
-                         "client " + std::to_string(line.first) + " has waited since " + in_words(span.from) +
-                             ", and " + in_words(other) + " is the second of its client to pass",
-                         other.call.to}};
+                return {{"order", "client " + std::to_string(line.first) + " has waited since " +
+                                      in_words(span.from) + ", and " + in_words(other) +
+                                      " is the second of its client to pass"}};
             }
         }
     }
@@ -99,7 +98,7 @@ namespace kunci::test::scenarios {
         const Span waiting = lock.time_for_turn(*call);
         if (youngest != nullptr && youngest->call.from > waiting.from + lock.time_to_join &&
             youngest->call.to < waiting.to)
-            return {{"order", in_words(*youngest) + " has passed " + in_words(*call), youngest->call.to}};
+            return {{"order", in_words(*youngest) + " has passed " + in_words(*call)}};
         if (youngest == nullptr || youngest->call.from < call->call.from) youngest = call;
     }
     return std::nullopt;
@@ -116,10 +115,8 @@ namespace kunci::test::scenarios {
         const auto turns = returns_of(lock, line, [](const Call& call) { return call.is_granted(); });
         for (const Span& span : cut_at(spans_of_waiting(lock, line, 20ms + 5 * lock.round_trip), turns)) {
             if (span.length() <= longest) continue;
-            return {{"served",
-                     "client " + std::to_string(line.first) + " has waited from " + in_words(span.from) +
-                         " to " + in_words(span.to),
-                     span.to}};
+            return {{"served", "client " + std::to_string(line.first) + " has waited from " +
+                                   in_words(span.from) + " to " + in_words(span.to)}};
         }
     }
     return std::nullopt;
@@ -179,10 +176,8 @@ namespace kunci::test::scenarios {
         }
         for (const Span& span : cut_at(spans_of_demand(lock, *loop), gaps)) {
             if (std::min(span.to, lock.scenario.duration) - span.from <= longest) continue;
-            return {{"gap",
-                     "the tries of client " + std::to_string(loop->client) + " were in vain from " +
-                         in_words(span.from) + " to " + in_words(span.to),
-                     span.to}};
+            return {{"gap", "the tries of client " + std::to_string(loop->client) + " were in vain from " +
+                                in_words(span.from) + " to " + in_words(span.to)}};
         }
     }
     return std::nullopt;

@@ -25,7 +25,6 @@ namespace kunci::test::scenarios {
 
 /// Returns the spans for which promise 7 speaks: before the first stall, and once the clients have recovered from the last.
 [[nodiscard]] inline std::vector<Span> calm_spans(const Scenario& scenario) {
-    constexpr Duration never = std::chrono::hours{1000};
     if (scenario.stalls.empty()) return {{{}, never}};
     std::vector<Span> spans{{{}, scenario.stalls.front().at}};
     if (!may_leave_queue(scenario))

@@ -37,15 +37,18 @@ class Run : Workload {
         for (std::size_t i = 0; i < scenario_.clients.size(); ++i) set_up_client(i);
         for (const Callers& each : scenario_.callers) start(each);
         for (const Stall& each : scenario_.stalls) simulation_.at(each.at, [this, each] { stall(each); });
-        run_threads();
+        run_threads(scenario_.duration + time_for_last_calls);
         if (const Verdict broken = check(scenario_, history_))
-            simulation_.rules().breaks(broken->name, broken->what);
+            simulation_.rules().breaks(broken->rule, broken->what);
         return result();
     }
 
     [[nodiscard]] const History& history() const { return history_; }
 
   private:
+    /// On the slowest link, 1000 keys are taken one by one, and released in the same way.
+    static constexpr Duration time_for_last_calls = std::chrono::hours{1};
+
     class SlowObserver final : public Observer {
       public:
         SlowObserver(Run& run, std::size_t client) : run_{run}, client_{client} {}

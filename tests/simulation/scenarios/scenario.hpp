@@ -3,6 +3,8 @@
 #include <kunci/lock_options.hpp>
 #include <kunci/time.hpp>
 
+#include "simulation/in_words.hpp"
+
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
@@ -10,7 +12,6 @@
 #include <limits>
 #include <optional>
 #include <ostream>
-#include <sstream>
 #include <string>
 #include <vector>
 
@@ -105,13 +106,6 @@ struct Scenario {
         return keys;
     }
 };
-
-[[nodiscard]] inline std::string in_words(Duration time) {
-    if (time == (Duration::max)()) return "ever";
-    std::ostringstream out;
-    out << static_cast<double>(time / std::chrono::microseconds{10}) / 100 << " ms";
-    return out.str();
-}
 
 inline std::ostream& operator<<(std::ostream& out, const Callers& callers) {
     out << callers.count

@@ -48,11 +48,11 @@ struct Change {
 }
 
 /// Among holders of one shared kind, nobody asks for a gap. They leave only the rare one, after half a minute.
-[[nodiscard]] inline Duration longest_gap(const LockHistory& lock, Duration at) {
+[[nodiscard]] inline Duration longest_gap(const LockHistory& lock, std::int64_t permits, Duration at) {
     using namespace std::chrono_literals;
     constexpr Duration rounding = 3ms;  // the server counts in milliseconds
     if (!lock.has_shared_holders()) return 57ms + rounding;
-    return (permits_of(lock) > 1 && at < 28s ? 0ms : 257ms) + rounding;
+    return (permits > 1 && at < 28s ? 0ms : 257ms) + rounding;
 }
 
 /// A free permit reaches a waiter within a few round trips, except in a gap.
@@ -79,16 +79,14 @@ struct Change {
     for (const auto& [at, change] : changes_of(lock)) {
         now = {now.holders + change.holders, now.waiters + change.waiters};
         const std::int64_t due = std::min(permits - now.holders, now.waiters);
-        const Duration with_gap = usual + longest_gap(lock, at);
+        const Duration with_gap = usual + longest_gap(lock, permits, at);
         if (due <= 0 || at + with_gap > lock.calm.to || meets_any({at, at + with_gap}, excused)) continue;
         const auto next = std::ranges::upper_bound(progress, at);
         const Duration served_at = progress.end() - next >= due ? next[due - 1] : lock.calm.to;
         if (served_at - at <= with_gap) continue;
-        return {{"idle",
-                 "at " + in_words(at) + ", " + std::to_string(now.waiters) + " waited beside " +
-                     std::to_string(now.holders) + " holders, and a permit stood idle for " +
-                     in_words(served_at - at),
-                 served_at}};
+        return {{"idle", "at " + in_words(at) + ", " + std::to_string(now.waiters) + " waited beside " +
+                             std::to_string(now.holders) + " holders, and a permit stood idle for " +
+                             in_words(served_at - at)}};
     }
     return std::nullopt;
 }
@@ -121,10 +119,8 @@ struct Change {
     const Use is = use_in(after);
     if (was.grants < enough_to_compare || 10 * is.grants >= 7 * was.grants || 10 * is.held >= 7 * was.held)
         return std::nullopt;
-    return {{"recovery",
-             std::to_string(was.grants) + " grants in " + in_words(before.length()) +
-                 " before the stalls, and " + std::to_string(is.grants) + " after them",
-             after.to}};
+    return {{"recovery", std::to_string(was.grants) + " grants in " + in_words(before.length()) +
+                             " before the stalls, and " + std::to_string(is.grants) + " after them"}};
 }
 
 }  // namespace kunci::test::scenarios
