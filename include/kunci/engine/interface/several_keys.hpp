@@ -111,10 +111,10 @@ class KeyWalk {
     [[nodiscard]] Step after_grant(TimePoint now, IsHeld is_held, std::size_t granted = 1) {
         const Duration took = now - std::exchange(step_began_, now);
         const Duration time = (std::min)(timeout_, options_.ttl.value() / 4);  // a batch delays refreshes
-        const std::size_t next = granted == size_ ? next_batch_size(size_, took, time) : 1;
+        const bool may_batch = keys_.size() > few && granted == size_;
+        const std::size_t next = may_batch ? next_batch_size(size_, took, time) : 1;
         index_ += granted;
-        spare_tries_ -= size_ - granted;
-        if (keys_.size() > few) spare_tries_ += granted;
+        spare_tries_ = spare_tries_ + granted - (size_ - granted);
         size_ = std::max<std::size_t>((std::min)({next, spare_tries_, keys_.size() - index_}), 1);
         if (index_ < keys_.size()) return Step::acquire;
         index_ = 0;
@@ -142,7 +142,7 @@ class KeyWalk {
     TimePoint step_began_;
     std::size_t size_ = 1;  // the first key goes alone, so that it decides between callers with the same keys
     // How many tries batches may still make in vain. Each grant earns one, so that batches never stop growing.
-    std::size_t spare_tries_ = keys_.size() > few ? keys_.size() : 0;
+    std::size_t spare_tries_ = keys_.size();
     std::size_t index_ = 0;
     std::size_t lost_ = 0;
 };

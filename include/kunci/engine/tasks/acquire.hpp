@@ -255,12 +255,13 @@ class Acquire final : protocol::Caller::Owner {
     /// Returns true if the observer has heard of it now. It may have been slow, or may have forked.
     bool tell_of_waiting(Machines& m) const {
         if (!m.caller.report().refused() || std::exchange(m.has_told_of_waiting, true)) return false;
-        notify_in_wait(m, protocol::event_of_wait(Event::Kind::waiting, key_.view(), m.caller, now()));
+        if (client_.has_observer())
+            notify_in_wait(m, protocol::event_of_wait(Event::Kind::waiting, key_.view(), m.caller, now()));
         return true;
     }
 
     void notify_in_wait(Machines& m, const Event& event) const {
-        if (client_.has_observer()) m.membership.run_aside([&] { client_.notify(event); });
+        m.membership.run_aside([&] { client_.notify(event); });
     }
 
     void end_step(Machines& m) {

@@ -35,8 +35,7 @@ class CallerOrder {
     /// That of the most urgent member.
     [[nodiscard]] Duration retry_interval() const {
         KUNCI_ASSERT(!empty());
-        const auto& [key, member] = *all_.begin();
-        return key.time;
+        return all_.begin()->first.time;
     }
 
     /// The member that gets the next step, or null.
