@@ -57,7 +57,8 @@ struct Waiter final : private LeaseScript, CallerScript {
 
     /// Sleeps, and takes a step, or a poll and its try. Each request gets the next of the `replies`, after `took`.
     /// Returns their names.
-    Words poll(const std::vector<Outcome>& replies, Duration took = {}) {
+    Words poll(const std::vector<Outcome>& replies, Duration took = {}) { return poll(replies, took, took); }
+    Words poll(const std::vector<Outcome>& replies, Duration first_took, Duration others_took) {
         client.now += pause();
         advance();
         Words names;
@@ -65,7 +66,7 @@ struct Waiter final : private LeaseScript, CallerScript {
         do {
             while (auto next = caller.next_request(client.now)) sent.push_back(*std::move(next));
             for (std::size_t i = names.size(); i < sent.size(); ++i) {
-                client.now += took;
+                client.now += i == 0 ? first_took : others_took;
                 caller.on_outcome(sent[i].node, sent[i].id, replies.at(i), client.now);
                 names.push_back(name_of(sent[i].command));
             }

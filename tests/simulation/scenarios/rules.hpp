@@ -18,7 +18,8 @@ namespace kunci::test::scenarios {
 [[nodiscard]] inline bool may_leave_queue(const Scenario& scenario) {
     const bool has_readers = std::ranges::count(scenario.callers, readers, &Callers::limit) > 0;
     const auto hangs = [&](const Stall& each) {
-        return has_readers || (each.server && each.length >= std::chrono::seconds{1});
+        const bool has_recurred = each.end() - scenario.stalls.front().at >= std::chrono::seconds{4};
+        return has_readers || (each.server && (each.length >= std::chrono::seconds{1} || has_recurred));
     };
     return scenario.servers > 1 && std::ranges::any_of(scenario.stalls, hangs);
 }

@@ -143,7 +143,7 @@ TEST(SubscriptionPlanTest, returns_to_the_first_node_after_ten_seconds) {
     EXPECT_EQ(rig.plan.next(rig.now + 1h), Step::listen);
 }
 
-TEST(SubscriptionPlanTest, leaves_a_node_of_a_redlock_only_after_a_second_of_timeouts) {
+TEST(SubscriptionPlanTest, leaves_a_node_of_a_redlock_after_a_second_of_timeouts) {
     Rig rig{{"a", "b", "c"}};
     rig.open();
     const auto leaves_after = [&](Duration time) {
@@ -156,6 +156,37 @@ TEST(SubscriptionPlanTest, leaves_a_node_of_a_redlock_only_after_a_second_of_tim
     rig.plan.note_answer(rig.now - 1ms);
     EXPECT_TRUE(leaves_after(1s));
     EXPECT_EQ(rig.plan.node(), 1U);
+}
+
+/// Whether the client leaves its node at a timeout that comes after `time`. The node answers again at once.
+bool leaves_at_a_stall(Rig& rig, Duration time) {
+    const bool leaves = rig.plan.note({.session = rig.plan.session(), .silent_node = 0}, rig.now += time);
+    rig.plan.note_answer(rig.now);
+    return leaves;
+}
+
+TEST(SubscriptionPlanTest,
+     leaves_a_node_that_answers_between_its_stalls_once_they_have_gone_on_for_four_seconds) {
+    Rig rig{{"a", "b", "c"}};
+    rig.open();
+    for (const Duration time : {0ms, 2000ms, 1999ms, 10'001ms, 3999ms})
+        EXPECT_FALSE(leaves_at_a_stall(rig, time)) << time.count();
+    EXPECT_TRUE(leaves_at_a_stall(rig, 1ms));
+    rig.open();
+    EXPECT_FALSE(leaves_at_a_stall(rig, 1ms)) << "the next node begins anew";
+}
+
+TEST(SubscriptionPlanTest, leaves_a_node_at_its_first_timeout_soon_after_it_has_returned_there) {
+    for (const Duration calm : {10'000ms, 10'001ms}) {
+        Rig rig{{"a", "b", "c"}};
+        rig.open();
+        ASSERT_TRUE(rig.plan.note({.session = 1}, rig.now));
+        rig.open();
+        rig.now += 10s;
+        rig.open();
+        ASSERT_EQ(rig.plan.queue_node(), 0U);
+        EXPECT_EQ(leaves_at_a_stall(rig, calm), calm == 10s);
+    }
 }
 
 TEST(SubscriptionPlanTest, counts_one_failure_however_many_waiters_report_it) {

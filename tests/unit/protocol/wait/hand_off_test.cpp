@@ -313,9 +313,9 @@ TEST_F(HandOffTest, a_redlock_tries_all_nodes_when_that_of_the_queue_is_silent) 
     waiter.queue_up(queued(1));
     const std::string name{waiter.sent.at(0).command[7]};
     const Outcome refusal = LeaseScript::claim_refused(9000);
-    EXPECT_EQ(
-        waiter.poll({LeaseScript::maybe_executed(), LeaseScript::unreachable(), refusal, refusal}, 250ms),
-        (Words{"queue_up", "claim", "claim", "claim"}));
+    EXPECT_EQ(waiter.poll({LeaseScript::maybe_executed(), LeaseScript::unreachable(), refusal, refusal},
+                          250ms, 0ms),
+              (Words{"queue_up", "claim", "claim", "claim"}));
     EXPECT_EQ(process_.troubles.size(), 1U);
     EXPECT_EQ(process_.left.at(0), name);
 }
@@ -327,6 +327,15 @@ TEST_F(HandOffTest, a_redlock_stays_with_the_node_of_the_queue_if_all_nodes_are_
     waiter.poll({LeaseScript::maybe_executed(), refusal, refusal, refusal}, 250ms);
     EXPECT_EQ(process_.troubles.size(), 0U);
     EXPECT_EQ(waiter.poll({queued(1)}), Words{"queue_up"});
+}
+
+TEST_F(HandOffTest,
+       a_redlock_stays_with_the_node_of_the_queue_if_that_is_only_the_last_to_end_a_common_stall) {
+    Waiter waiter{process_, Waiter::three_nodes};
+    waiter.queue_up(queued(1));
+    const Outcome refusal = LeaseScript::claim_refused(9000);
+    waiter.poll({LeaseScript::maybe_executed(), LeaseScript::unreachable(), refusal, refusal}, 250ms, 10ms);
+    EXPECT_EQ(process_.troubles.size(), 0U);
 }
 
 TEST_F(HandOffTest, a_redlock_stays_with_the_node_of_the_queue_if_no_node_answers) {

@@ -2,6 +2,7 @@
 
 #include <kunci/detail/jitter.hpp>
 #include <kunci/engine/protocol/node/requests.hpp>
+#include <kunci/engine/protocol/queue/poll_timeouts.hpp>
 #include <kunci/engine/protocol/queue/queue_news.hpp>
 #include <kunci/engine/protocol/quorum/servers.hpp>
 #include <kunci/time.hpp>
@@ -27,7 +28,7 @@ namespace kunci::protocol {
 ///
 /// A Redlock has its queue on one node. That is the working node with the lowest address, so that all clients
 /// choose the same. Clients that choose differently still exclude each other, but hand over slowly. So a client
-/// leaves a node for timeouts only once they have lasted for a second: a shorter stall would hit only some of them.
+/// bears some `PollTimeouts` before it leaves a node.
 class SubscriptionPlan {
   public:
     enum class Step {
@@ -59,18 +60,13 @@ class SubscriptionPlan {
     }
     [[nodiscard]] std::uint64_t session() const { return session_; }
 
-    /// `at`: when a poll has had a reply. A message does not count, since a node that is far too slow sends those too.
-    void note_answer(TimePoint at) {
-        if (silent_since_ && at >= *silent_since_) silent_since_.reset();
-    }
+    /// See `PollTimeouts`.
+    void note_answer(TimePoint at) { timeouts_.note_answer(at); }
 
     /// Returns true if the subscription must be dropped now.
     [[nodiscard]] bool note(const QueueTrouble& trouble, TimePoint now) {
         if (trouble.session != session_ || !is_usable_) return false;
-        if (trouble.silent_node && nodes_.size() > 1) {
-            if (!silent_since_) silent_since_ = now;
-            if (now - *silent_since_ < longest_silence) return false;
-        }
+        if (trouble.silent_node && nodes_.size() > 1 && !timeouts_.note_timeout(now)) return false;
         if (!trouble.unheard_since) {
             fail(now);
             return true;
@@ -95,7 +91,10 @@ class SubscriptionPlan {
     [[nodiscard]] Step next(TimePoint now) {
         const bool is_idle = waiters_ == 0 && now >= saturating_add(waited_at_, linger);
         if (state_ == State::listening && now >= hear_by_) replace(now);
-        if (state_ == State::listening && choice_ != 0 && now - opened_at_ >= longest_stay) start_over();
+        if (state_ == State::listening && choice_ != 0 && now - opened_at_ >= longest_stay) {
+            start_over();
+            timeouts_ = PollTimeouts::after_return(now);
+        }
         if (state_ == State::closing || (is_idle && state_ != State::closed)) {
             state_ = State::closed;
             return Step::close;
@@ -137,7 +136,6 @@ class SubscriptionPlan {
         is_usable_ = true;
         opened_at_ = now;
         hear_by_ = (TimePoint::max)();
-        silent_since_.reset();
         ++session_;
     }
 
@@ -160,7 +158,6 @@ class SubscriptionPlan {
     static constexpr Duration linger = std::chrono::seconds{5};
     static constexpr Duration longest_sleep = std::chrono::seconds{1};
     static constexpr Duration longest_message_delay = std::chrono::seconds{1};
-    static constexpr Duration longest_silence = std::chrono::seconds{1};
     // After this time on a later node, the first one gets another chance.
     static constexpr Duration longest_stay = std::chrono::seconds{10};
     static constexpr Duration shortest_pause = std::chrono::milliseconds{100};
@@ -174,6 +171,7 @@ class SubscriptionPlan {
             back_off(now, longest_pause_after_failure);
             choice_ = 0;
         }
+        timeouts_ = {};
         stop_using();
     }
 
@@ -185,6 +183,7 @@ class SubscriptionPlan {
 
     void start_over() {
         choice_ = 0;
+        timeouts_ = {};
         stop_using();
     }
 
@@ -214,7 +213,7 @@ class SubscriptionPlan {
     TimePoint opened_at_;
     TimePoint heard_at_ = (TimePoint::min)();
     TimePoint hear_by_ = (TimePoint::max)();
-    std::optional<TimePoint> silent_since_;  // the first timeout of a poll that no reply has followed
+    PollTimeouts timeouts_;  // of `node()`
     TimePoint retry_at_ = (TimePoint::min)();
     Duration pause_{0};
 };

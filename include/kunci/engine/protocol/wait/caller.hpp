@@ -213,8 +213,10 @@ class Caller {
         poll_->repeat(terms);
     }
     /// Call after a poll. `has_waited`: see `QueueEntry`. `trouble` is kept for `take_trouble`.
-    void note_queue(bool has_waited, const std::optional<QueueTrouble>& trouble) {
+    /// `usual_step`: what the line's steps have taken so far.
+    void note_queue(bool has_waited, const std::optional<QueueTrouble>& trouble, Duration usual_step) {
         KUNCI_ASSERT(state_ == State::polling);
+        usual_step_ = usual_step;
         if (has_waited) lease_.note_queue();
         if (poll_->reply) queue_answered_at_ = ended_at_;
         if (trouble) trouble_ = trouble;
@@ -353,10 +355,11 @@ class Caller {
         return poll_->verdict.is_definite() ? LeaseTry::refused : LeaseTry::failed;
     }
     [[nodiscard]] bool is_token_spent() const { return lease_.owes_a_release(HolderIs::unaware); }
-    /// Whether other nodes have voted on the try, and `node` has not. Otherwise all of them are slow, or the link is.
+    /// Whether other nodes have voted on the try as promptly as usual, and `node` has not. Otherwise all of them
+    /// have stalled, or the link has.
     [[nodiscard]] bool is_left_behind(NodeIndex node) const {
         const kunci::detail::NodeSet voters = lease_.refusing_nodes() | lease_.granting_nodes();
-        return !voters.empty() && !voters.has(node);
+        return !voters.empty() && !voters.has(node) && time_for_step() <= 2 * usual_step_;
     }
     [[nodiscard]] bool is_late() const { return ended_at_ >= limit_.deadline; }
     [[nodiscard]] bool has_timed_out() const {
@@ -390,6 +393,7 @@ class Caller {
     SplitVotes split_votes_;
     std::optional<QueueTrouble> trouble_;
     TimePoint queue_answered_at_ = (TimePoint::min)();
+    Duration usual_step_{0};  // before the last poll
 
     // The current step, or else the last one:
     std::optional<QueuePoll> poll_;  // empty for a try

@@ -355,7 +355,7 @@ class Line {
         Next next = step.was_cut_off ? Next::pause : entry_.end_poll(ended, step.began_at, now, trouble);
         if (step.has_timed_out && !quorum_.has_other_nodes())
             next = Next::pause;  // a try would wait as long again
-        caller.note_queue(entry_.has_waited(), trouble);
+        caller.note_queue(entry_.has_waited(), trouble, step_time_.typical());
         if (next == Next::poll) return caller.repeat_poll(ended.terms);
         if (next == Next::claim) return claim(member, Claim::without_turn, now);
         // This comes before the claim, because one that a group refuses gets no ttl.
