@@ -60,6 +60,9 @@ inline const Duration operation_timeout = ClientOptions{}.operation_timeout.valu
     if (callers.keys > 1)
         longest += 2 * time_for_all_keys(scenario, callers) +
                    stalled_during(scenario, call.call, 3 * operation_timeout);
+    // After the wait, each key that others want still gets a try. On a Redlock, that may take many rounds.
+    if (callers.keys > 1 && scenario.servers > 1)
+        longest += static_cast<int>(scenario.locks) * longest_try(scenario, call);
     return longest + call.in_observer.value_or(Span{}).length();
 }
 

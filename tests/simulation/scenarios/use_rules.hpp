@@ -99,7 +99,12 @@ struct Change {
         return each.keys > 1 || 10 * each.hold > before.length();
     };
     const auto is_slow = [](const Client& each) { return each.observer_takes != Duration::zero(); };
-    if (std::ranges::any_of(scenario.callers, is_long) || std::ranges::any_of(scenario.clients, is_slow))
+    // Once its client has a position in the queue, such a call ends between its poll and its claim.
+    const auto is_hopeless = [&](const Callers& each) {
+        return each.cancel_after && *each.cancel_after < 2 * scenario.longest_round_trip();
+    };
+    if (std::ranges::any_of(scenario.callers, is_long) ||
+        std::ranges::any_of(scenario.callers, is_hopeless) || std::ranges::any_of(scenario.clients, is_slow))
         return std::nullopt;
     struct Use {
         std::size_t grants = 0;
