@@ -106,6 +106,10 @@ mutant(line_without_own_gaps "one busy client leaves gaps" ORACLE gap WITHIN 1
     WORLD --scenarios --seed 2010)
 change(${line} "limit_ == 1 && entry_.listens()" "(ORIGINAL && !MUTANT)")
 
+mutant(gap_clock_ends_with_line "a few threads that take turns leave gaps" ORACLE gap WITHIN 1
+    WORLD --scenarios --seed 2550)
+change(engine/tasks/lines.hpp "lines_.gap_clocks_.keep(name_.first, *due_at);" "{ if (!MUTANT) ORIGINAL }")
+
 mutant(youngest_caller_first "threads are served in order" ORACLE order WITHIN 1
     WORLD --scenarios --seed 2)
 change(engine/protocol/wait/caller_order.hpp "if (ready_.empty()) return nullptr;"

@@ -57,6 +57,25 @@ TEST_CASE("one busy client leaves gaps though it stands in the queue for some tu
     }
 }
 
+// Their line ends with each grant, and the next one forms a moment later.
+TEST_CASE("two threads that take turns leave gaps though they work between their locks", "[scenarios]") {
+    Scenario scenario{.event_loop = GENERATE(false, true),
+                      .round_trip = GENERATE(300us, 2000us),
+                      .variation = GENERATE(0, 30),
+                      .duration = 8s};
+    for (const Duration hold : {10ms, 20ms, 25ms, 35ms, 50ms}) {
+        scenario.callers = {{.count = 2, .hold = hold, .pause = 2ms, .wait_timeout = 10s}, try_loop(1)};
+        CHECK(grants_of(scenario, 1) >= 4);
+    }
+}
+
+TEST_CASE("lock that is often free pays for no gap", "[scenarios]") {
+    Scenario scenario{
+        .event_loop = GENERATE(false, true), .round_trip = 300us, .variation = 100, .duration = 20s};
+    scenario.callers = {{.count = 2, .hold = 10ms, .pause = 30ms, .wait_timeout = 10s}};
+    for (const Call& call : history_of(scenario)) REQUIRE(call.call.length() < 50ms);
+}
+
 TEST_CASE("semaphore with waits of a second lets a writer in", "[scenarios]") {
     Scenario scenario{
         .event_loop = GENERATE(false, true), .round_trip = 300us, .variation = 30, .duration = 6s};
@@ -85,6 +104,15 @@ TEST_CASE("short stalls leave the queue of a redlock in one piece", "[scenarios]
             {.client = i, .count = 2, .hold = 10ms, .pause = 100ms, .wait_timeout = 10s});
     for (int i = 0; i < 4; ++i) scenario.stalls.push_back({3100ms + i * 700ms, 300ms});
     CHECK(grants_of(scenario, 0) >= 50);
+}
+
+TEST_CASE("queue of a redlock leaves a node that stalls again and again", "[scenarios]") {
+    Scenario scenario{.servers = 3, .event_loop = GENERATE(false, true), .round_trip = 2ms, .duration = 40s};
+    for (std::size_t i = 0; i < 4; ++i)
+        scenario.callers.push_back({.client = i, .count = 2, .hold = 40ms, .wait_timeout = 10s});
+    const std::ptrdiff_t healthy = grants_of(scenario, 0);
+    for (Duration at = 3s; at < scenario.duration; at += 1s) scenario.stalls.push_back({at, 800ms, 0});
+    CHECK(10 * grants_of(scenario, 0) >= 7 * healthy);
 }
 
 TEST_CASE("slow observer holds up no other caller", "[scenarios]") {

@@ -144,16 +144,25 @@ namespace kunci::test::scenarios {
            lock.all_get_messages();
 }
 
-/// Returns the spans in which the lock is in demand without a break, by others than `loop`. A writer that merely holds
-/// it is no demand, since it may lock again at once without ever queueing.
+/// Returns the spans in which the lock is in demand without a break, by others than `loop`. A writer's tenure counts only
+/// if somebody waits at its end. Otherwise the writer may lock again at once without ever queueing.
 [[nodiscard]] inline std::vector<Span> spans_of_demand(const LockHistory& lock, const Callers& loop) {
-    std::vector<Span> spans;
+    std::vector<Span> waits;
     for (const Call* call : lock.calls) {
-        if (call->of == &loop) continue;
-        const bool shares = call->of->limit > 1 && call->release;
         const Span waiting = lock.time_for_turn(*call);
-        if (waiting.length() > lock.round_trip) spans.push_back({waiting.from + lock.round_trip, waiting.to});
-        if (shares) spans.push_back(lock.within_calm({call->call.to, call->release->from}));
+        if (call->of != &loop && waiting.length() > lock.round_trip)
+            waits.push_back({waiting.from + lock.round_trip, waiting.to});
+    }
+    std::ranges::sort(waits, {}, &Span::from);
+    waits = joined(waits);
+
+    std::vector<Span> spans = waits;
+    for (const Call* call : lock.grants) {
+        if (call->of == &loop) continue;
+        const Span tenure{call->call.to, call->release->from};
+        const auto wait = std::ranges::lower_bound(waits, tenure.to, {}, &Span::to);
+        const bool is_awaited = wait != waits.end() && wait->from + lock.round_trip <= tenure.to;
+        if (call->of->limit > 1 || is_awaited) spans.push_back(lock.within_calm(tenure));
     }
     std::ranges::sort(spans, {}, &Span::from);
     return joined(spans);

@@ -9,6 +9,7 @@
 #include <kunci/engine/protocol/queue/recent_queues.hpp>
 #include <kunci/engine/protocol/queue/repeated_tries.hpp>
 #include <kunci/engine/protocol/wait/caller.hpp>
+#include <kunci/engine/protocol/wait/gap_clocks.hpp>
 #include <kunci/engine/protocol/wait/line.hpp>
 #include <kunci/engine/protocol/wait/line_member.hpp>
 #include <kunci/time.hpp>
@@ -148,9 +149,11 @@ class Lines {
         /// Makes the line if necessary. No other thread finds an empty one, even after an exception.
         void with_line(Table& table, const auto& act) {
             if (!member_.is_in_line()) {
+                const auto gap_due_at =
+                    name_.second == 1 ? lines_.gap_clocks_.take(name_.first) : std::nullopt;
                 line_ = &table.of_name
                              .try_emplace({std::string{name_.first}, name_.second}, table.news(),
-                                          member_.caller.terms(), seed_)
+                                          member_.caller.terms(), seed_, gap_due_at)
                              .first->second;
                 table_ = &table;
                 lines_.size_ = table.of_name.size();
@@ -168,6 +171,9 @@ class Lines {
             line_->leave(member_, now);
             if (!line_->empty()) return;
             if (line_->entry().ticket != 0) lines_.recent_.note(name_.first, line_->entry().ticket, now);
+            const bool is_granted = member_.caller.state() == protocol::Caller::State::granted;
+            if (const auto due_at = line_->gap_due_at(); due_at && is_granted)
+                lines_.gap_clocks_.keep(name_.first, *due_at);
             table_->of_name.erase(table_->of_name.find(name_));
             lines_.size_ = table_->of_name.size();
         }
@@ -201,8 +207,10 @@ class Lines {
         recent_.note(key, protocol::first_ticket, clock_.now());
     }
 
-    /// See `protocol::Line::note_release`. Costs one atomic load if no thread is acquiring any lock of this client.
+    /// See `protocol::Line::note_release`. Costs two atomic loads if no thread is acquiring any lock of this client.
     void note_release(std::string_view key, bool handed_over = false) {
+        // A clock that is still kept shows that nobody has waited behind this holder.
+        gap_clocks_.forget(key);
         if (present_ == 0) return;
         ++releases_;
         if (size_ == 0) return;
@@ -263,6 +271,7 @@ class Lines {
     std::atomic<std::uint64_t> releases_{0};  // counted only during a visit
     PerProcess<Table> table_;
     protocol::RecentQueues recent_;
+    protocol::GapClocks gap_clocks_;
     protocol::RepeatedTries repeated_tries_;
 };
 

@@ -36,17 +36,20 @@ namespace kunci::protocol {
 /// pays for the length of the line.
 class Line {
   public:
-    /// `terms`: of any caller. `news` must outlive the line.
-    Line(const QueueNews& news, const LeaseTerms& terms, std::uint64_t seed)
+    /// `terms`: of any caller. `news` must outlive the line. `gap_due_at`: see `GapClocks`.
+    Line(const QueueNews& news, const LeaseTerms& terms, std::uint64_t seed,
+         std::optional<TimePoint> gap_due_at = std::nullopt)
         : news_{news},
           limit_{terms.limit},
           quorum_{terms},
-          plan_{{entry_, quorum_, order_, result_, step_time_}, seed} {}
+          plan_{{entry_, quorum_, order_, result_, step_time_}, seed},
+          own_gaps_{gap_due_at} {}
     Line(const Line&) = delete;
     Line& operator=(const Line&) = delete;
 
     [[nodiscard]] bool empty() const { return order_.empty(); }
     [[nodiscard]] const QueueEntry& entry() const { return entry_; }
+    [[nodiscard]] std::optional<TimePoint> gap_due_at() const { return own_gaps_.due_at(); }
     /// Whether the lock is thought to be taken, also by a former member. A line without any result was made for a
     /// `RecentQueue`.
     [[nodiscard]] bool is_taken() const {

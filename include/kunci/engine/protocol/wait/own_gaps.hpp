@@ -16,6 +16,11 @@ namespace kunci::protocol {
 /// release and the next claim.
 class OwnGaps {
   public:
+    /// `due_at`: of an earlier line. See `GapClocks`.
+    explicit OwnGaps(std::optional<TimePoint> due_at = std::nullopt) : due_at_{due_at} {}
+
+    /// When the next gap is due. Empty before the first release.
+    [[nodiscard]] std::optional<TimePoint> due_at() const { return due_at_; }
     /// `TimePoint::min()` unless a gap has begun, and no step has followed its end.
     [[nodiscard]] TimePoint ends_at() const { return ends_at_; }
     /// Whether a step has crossed the release that was to begin a gap. The next poll must then let the release go first.
