@@ -115,6 +115,21 @@ TEST_CASE("queue of a redlock leaves a node that stalls again and again", "[scen
     CHECK(10 * grants_of(scenario, 0) >= 7 * healthy);
 }
 
+// A poll that the end of its wait cuts off would be followed by no try, and would blame no node.
+TEST_CASE("queue of a redlock leaves a hung node though all waits are short", "[scenarios]") {
+    Scenario scenario{.servers = 3,
+                      .event_loop = GENERATE(false, true),
+                      .round_trip = 1ms,
+                      .variation = 100,
+                      .duration = 30s};
+    const Duration wait = GENERATE(100ms, 200ms, 250ms, 300ms);
+    for (std::size_t i = 0; i < 3; ++i)
+        scenario.callers.push_back({.client = i, .hold = 20ms, .pause = 200ms, .wait_timeout = wait});
+    scenario.stalls = {{3s, 30s, 0}};
+    const History calls = history_of(scenario);
+    CHECK(std::ranges::count(calls, false, &Call::is_granted) * 50 <= std::ssize(calls));
+}
+
 TEST_CASE("slow observer holds up no other caller", "[scenarios]") {
     Scenario scenario{.round_trip = 1ms, .clients = {{.observer_takes = 2s}}, .duration = 6s};
     scenario.callers = {{.count = 4, .hold = 10ms, .wait_timeout = unlimited},

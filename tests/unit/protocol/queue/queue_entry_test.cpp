@@ -166,11 +166,14 @@ TEST_F(QueueEntryTest, reports_a_missing_message_if_it_has_left_the_queue_withou
 }
 
 TEST_F(QueueEntryTest, waits_only_briefly_for_one_node_of_several) {
-    EXPECT_EQ(QuorumWait{Waiter::one_node}.poll_timeout(1ms, 100ms), Duration::max());
+    EXPECT_EQ(QuorumWait{Waiter::one_node}.poll_timeout(1ms, 100ms, false), Duration::max());
     const QuorumWait three{Waiter::three_nodes};
-    EXPECT_EQ(three.poll_timeout(1ms, 1h), 250ms);
-    EXPECT_EQ(three.poll_timeout(300ms, 1h), 600ms);
-    EXPECT_EQ(three.poll_timeout(1ms, 100ms), 50ms);
+    EXPECT_EQ(three.poll_timeout(1ms, 1h, true), 250ms);
+    EXPECT_EQ(three.poll_timeout(300ms, 1h, true), 600ms);
+    EXPECT_EQ(three.poll_timeout(1ms, 200ms, true), 100ms);
+    EXPECT_EQ(three.poll_timeout(1ms, 20ms, true), 50ms);
+    EXPECT_EQ(three.poll_timeout(60ms, 100ms, true), 120ms);
+    EXPECT_EQ(three.poll_timeout(60ms, 100ms, false), 50ms);
 }
 
 }  // namespace kunci::protocol::queue_entry_test

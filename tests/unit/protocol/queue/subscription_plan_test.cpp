@@ -159,8 +159,10 @@ TEST(SubscriptionPlanTest, leaves_a_node_of_a_redlock_after_a_second_of_timeouts
 }
 
 /// Whether the client leaves its node at a timeout that comes after `time`. The node answers again at once.
-bool leaves_at_a_stall(Rig& rig, Duration time) {
-    const bool leaves = rig.plan.note({.session = rig.plan.session(), .silent_node = 0}, rig.now += time);
+bool leaves_at_a_stall(Rig& rig, Duration time, bool were_others_prompt = true) {
+    const bool leaves = rig.plan.note(
+        {.session = rig.plan.session(), .silent_node = 0, .were_others_prompt = were_others_prompt},
+        rig.now += time);
     rig.plan.note_answer(rig.now);
     return leaves;
 }
@@ -174,6 +176,12 @@ TEST(SubscriptionPlanTest,
     EXPECT_TRUE(leaves_at_a_stall(rig, 1ms));
     rig.open();
     EXPECT_FALSE(leaves_at_a_stall(rig, 1ms)) << "the next node begins anew";
+}
+
+TEST(SubscriptionPlanTest, stays_through_any_number_of_stalls_that_hit_the_other_nodes_too) {
+    Rig rig{{"a", "b", "c"}};
+    rig.open();
+    for (int i = 0; i < 20; ++i) EXPECT_FALSE(leaves_at_a_stall(rig, 1s, false));
 }
 
 TEST(SubscriptionPlanTest, leaves_a_node_at_its_first_timeout_soon_after_it_has_returned_there) {

@@ -329,13 +329,16 @@ TEST_F(HandOffTest, a_redlock_stays_with_the_node_of_the_queue_if_all_nodes_are_
     EXPECT_EQ(waiter.poll({queued(1)}), Words{"queue_up"});
 }
 
-TEST_F(HandOffTest,
-       a_redlock_stays_with_the_node_of_the_queue_if_that_is_only_the_last_to_end_a_common_stall) {
-    Waiter waiter{process_, Waiter::three_nodes};
-    waiter.queue_up(queued(1));
-    const Outcome refusal = LeaseScript::claim_refused(9000);
-    waiter.poll({LeaseScript::maybe_executed(), LeaseScript::unreachable(), refusal, refusal}, 250ms, 10ms);
-    EXPECT_EQ(process_.troubles.size(), 0U);
+TEST_F(HandOffTest, a_redlock_tells_whether_the_other_nodes_were_prompt_beside_a_silent_one) {
+    for (const Duration others_take : {0ms, 10ms}) {
+        Waiter waiter{process_, Waiter::three_nodes};
+        waiter.queue_up(queued(1));
+        const Outcome refusal = LeaseScript::claim_refused(9000);
+        process_.troubles.clear();
+        waiter.poll({LeaseScript::maybe_executed(), LeaseScript::unreachable(), refusal, refusal}, 250ms,
+                    others_take);
+        EXPECT_EQ(process_.troubles.at(0).were_others_prompt, others_take == 0ms);
+    }
 }
 
 TEST_F(HandOffTest, a_redlock_stays_with_the_node_of_the_queue_if_no_node_answers) {

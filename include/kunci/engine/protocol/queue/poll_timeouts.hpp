@@ -25,12 +25,14 @@ class PollTimeouts {
         if (silent_since_ && at >= *silent_since_) silent_since_.reset();
     }
 
-    /// Returns true if the client must leave.
-    [[nodiscard]] bool note_timeout(TimePoint now) {
+    /// Returns true if the client must leave. `were_others_prompt`: see `QueueTrouble`.
+    [[nodiscard]] bool note_timeout(bool were_others_prompt, TimePoint now) {
         if (!silent_since_) silent_since_ = now;
+        if (now - *silent_since_ >= longest_silence) return true;
+        if (!were_others_prompt) return false;  // the node may only be the last to end a stall of all
         if (now > saturating_add(last_at_, time_to_recover)) recur_since_ = now;
         last_at_ = now;
-        return now - *silent_since_ >= longest_silence || now - recur_since_ >= longest_recurrence;
+        return now - recur_since_ >= longest_recurrence;
     }
 
   private:

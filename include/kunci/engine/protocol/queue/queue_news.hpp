@@ -30,6 +30,8 @@ struct QueueTrouble {
     std::optional<TimePoint> unheard_since = std::nullopt;
     /// The node of that poll, if it has timed out.
     std::optional<NodeIndex> silent_node = std::nullopt;
+    /// Whether the other nodes have then answered as quickly as usual. If not, all may have stalled together.
+    bool were_others_prompt = false;
 };
 
 }  // namespace kunci::protocol

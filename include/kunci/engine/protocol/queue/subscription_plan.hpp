@@ -66,7 +66,9 @@ class SubscriptionPlan {
     /// Returns true if the subscription must be dropped now.
     [[nodiscard]] bool note(const QueueTrouble& trouble, TimePoint now) {
         if (trouble.session != session_ || !is_usable_) return false;
-        if (trouble.silent_node && nodes_.size() > 1 && !timeouts_.note_timeout(now)) return false;
+        if (trouble.silent_node && nodes_.size() > 1 &&
+            !timeouts_.note_timeout(trouble.were_others_prompt, now))
+            return false;
         if (!trouble.unheard_since) {
             fail(now);
             return true;

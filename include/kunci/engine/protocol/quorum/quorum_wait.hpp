@@ -3,6 +3,7 @@
 #include <kunci/engine/protocol/node/lease_terms.hpp>
 #include <kunci/engine/protocol/node/queue_reply.hpp>
 #include <kunci/engine/protocol/node/verdict.hpp>
+#include <kunci/engine/protocol/wait/times.hpp>
 #include <kunci/time.hpp>
 
 #include <algorithm>
@@ -29,10 +30,12 @@ class QuorumWait {
     /// Whether a try can succeed without the node of the queue. Only a subscription says which node that is.
     [[nodiscard]] bool has_other_nodes() const { return nodes_ > 1; }
 
-    /// The longest that a poll may take. `time_for_try`: how soon the caller needs the result of a try.
-    [[nodiscard]] Duration poll_timeout(Duration time_for_poll, Duration time_for_try) const {
+    /// The longest that a poll may take. It leaves half of `time_left` to a try, which finds out whether the node of the
+    /// queue hangs. But a caller that `has_result` does not give up a poll for that while it may merely be a little late.
+    [[nodiscard]] Duration poll_timeout(Duration time_for_poll, Duration time_left, bool has_result) const {
         if (!has_other_nodes()) return (Duration::max)();
-        return (std::min)((std::max)(longest_poll, 2 * time_for_poll), time_for_try / 2);
+        const Duration shortest = has_result ? (std::max)(wait::moment, 2 * time_for_poll) : Duration::zero();
+        return std::clamp(time_left / 2, shortest, (std::max)(longest_poll, 2 * time_for_poll));
     }
 
     /// Call with each reply that leaves the waiter in the queue. Returns whether a try of all nodes must confirm it.

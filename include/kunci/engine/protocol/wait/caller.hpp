@@ -114,7 +114,10 @@ class Caller {
         ended_at_ = now;
         if (found() == LeaseTry::failed && verdict().code == Errc::cancelled) return cancel();
         if (poll_) return;
-        if (trouble_ && trouble_->silent_node && !is_left_behind(*trouble_->silent_node)) trouble_.reset();
+        if (trouble_ && trouble_->silent_node) {
+            trouble_->were_others_prompt = time_for_step() <= 2 * usual_step_;
+            if (!is_left_behind(*trouble_->silent_node)) trouble_.reset();
+        }
         if (found() == LeaseTry::granted) return become(State::granted);
         if (verdict().holder == holder_of_other_type && !lease_.is_shared()) lease_.note_readers();
         split_pause_ =
@@ -285,10 +288,8 @@ class Caller {
     [[nodiscard]] bool has_time(TimePoint at, Duration needed) const {
         return attempts_ == 0 || saturating_add(at, needed) < policy_.ends_at();
     }
-    /// What is left of the attempt that has begun, if the caller has had no result before. Otherwise no limit.
-    [[nodiscard]] Duration time_for_first_result(TimePoint now) const {
-        return attempts_ == 1 ? saturating_until(now, ends_by_) : (Duration::max)();
-    }
+    /// What is left of the attempt that has begun.
+    [[nodiscard]] Duration time_for_attempt(TimePoint now) const { return saturating_until(now, ends_by_); }
     [[nodiscard]] bool has_token_of_entry() const { return uses_token_of_entry(claim_); }
     [[nodiscard]] bool notifies_at_release() const {
         return kunci::detail::notifies_at_release(lease_.token());
@@ -355,11 +356,10 @@ class Caller {
         return poll_->verdict.is_definite() ? LeaseTry::refused : LeaseTry::failed;
     }
     [[nodiscard]] bool is_token_spent() const { return lease_.owes_a_release(HolderIs::unaware); }
-    /// Whether other nodes have voted on the try as promptly as usual, and `node` has not. Otherwise all of them
-    /// have stalled, or the link has.
+    /// Whether other nodes have voted on the try, and `node` has not. Otherwise all of them are slow, or the link is.
     [[nodiscard]] bool is_left_behind(NodeIndex node) const {
         const kunci::detail::NodeSet voters = lease_.refusing_nodes() | lease_.granting_nodes();
-        return !voters.empty() && !voters.has(node) && time_for_step() <= 2 * usual_step_;
+        return !voters.empty() && !voters.has(node);
     }
     [[nodiscard]] bool is_late() const { return ended_at_ >= limit_.deadline; }
     [[nodiscard]] bool has_timed_out() const {

@@ -14,7 +14,8 @@ namespace kunci::protocol {
 /// Carries the clock of `OwnGaps` from a line whose last caller has got the lock to the line that forms behind that holder.
 /// Two threads that take turns have a new line for each turn, and would otherwise never leave a gap. Thread-safe.
 ///
-/// The memory is fixed. A clock that is displaced by that of another lock delays a gap.
+/// The memory is fixed. A clock that is displaced by that of another lock delays a gap. One whose holder never releases
+/// costs a later line a needless gap.
 class GapClocks {
   public:
     void keep(std::string_view key, TimePoint due_at) noexcept {

@@ -307,8 +307,9 @@ class Line {
         const QueueTerms terms{.life = QueuePace::life(order_.retry_interval(), step_time_.last()),
                                .reservation = QueuePace::reservation(caller.terms().ttl, step_time_.last()),
                                .rest_of_wait = std::max<Duration>(rest, std::chrono::milliseconds{1})};
-        caller.begin_poll(entry_.begin_poll(terms),
-                          quorum_.poll_timeout(step_time_.last(), caller.time_for_first_result(now)), now);
+        const Duration timeout =
+            quorum_.poll_timeout(step_time_.last(), caller.time_for_attempt(now), caller.attempts() > 1);
+        caller.begin_poll(entry_.begin_poll(terms), timeout, now);
     }
 
     /// `outside_turn`: the kind of the claim if the line has an entry, but no turn.
