@@ -9,7 +9,7 @@ namespace kunci::protocol {
 
 /// Judges whether timeouts are a reason to leave the node of a Redlock's queue. Value type.
 ///
-/// A few short stalls are none. They would hit only some clients, which would then have a queue of their own.
+/// A client stays through a few short stalls. Only some clients meet those, and they would have a queue of their own.
 class PollTimeouts {
   public:
     /// For a node that the client has left before. A first timeout soon after `now` is enough.

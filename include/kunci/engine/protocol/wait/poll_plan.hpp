@@ -63,8 +63,8 @@ class PollPlan {
             case Reason::own_grant:  // counts from a round trip later, when a release could have ended
                 plan_at({soon_after(now + line_.step_time.typical() / 2), reason});
                 return plan_expiry(line_.result.report().verdict(), now);
-            case Reason::
-                own_gap_missed:  // after the end of any release that a poll for `own_grant` could cross
+            case Reason::own_gap_missed:
+                // Any release that a poll for `own_grant` could cross has ended by then.
                 plan_at({soon_after(now + wait::moment + 2 * line_.step_time.typical()), reason});
                 return plan_expiry(line_.result.report().verdict(), now);
             case Reason::near_front:
