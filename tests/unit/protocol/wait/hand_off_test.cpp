@@ -316,7 +316,8 @@ TEST_F(HandOffTest, a_redlock_tries_all_nodes_when_that_of_the_queue_is_silent) 
     EXPECT_EQ(waiter.poll({LeaseScript::maybe_executed(), LeaseScript::unreachable(), refusal, refusal},
                           250ms, 0ms),
               (Words{"queue_up", "claim", "claim", "claim"}));
-    EXPECT_EQ(process_.troubles.size(), 1U);
+    ASSERT_EQ(process_.troubles.size(), 1U);
+    EXPECT_TRUE(process_.troubles[0].were_others_prompt);
     EXPECT_EQ(process_.left.at(0), name);
 }
 
@@ -329,16 +330,12 @@ TEST_F(HandOffTest, a_redlock_stays_with_the_node_of_the_queue_if_all_nodes_are_
     EXPECT_EQ(waiter.poll({queued(1)}), Words{"queue_up"});
 }
 
-TEST_F(HandOffTest, a_redlock_tells_whether_the_other_nodes_were_prompt_beside_a_silent_one) {
-    for (const Duration others_take : {0ms, 10ms}) {
-        Waiter waiter{process_, Waiter::three_nodes};
-        waiter.queue_up(queued(1));
-        const Outcome refusal = LeaseScript::claim_refused(9000);
-        process_.troubles.clear();
-        waiter.poll({LeaseScript::maybe_executed(), LeaseScript::unreachable(), refusal, refusal}, 250ms,
-                    others_take);
-        EXPECT_EQ(process_.troubles.at(0).were_others_prompt, others_take == 0ms);
-    }
+TEST_F(HandOffTest, a_redlock_suspects_a_stall_of_all_nodes_if_the_others_are_slower_than_usual) {
+    Waiter waiter{process_, Waiter::three_nodes};
+    waiter.queue_up(queued(1));
+    const Outcome refusal = LeaseScript::claim_refused(9000);
+    waiter.poll({LeaseScript::maybe_executed(), LeaseScript::unreachable(), refusal, refusal}, 250ms, 10ms);
+    EXPECT_FALSE(process_.troubles.at(0).were_others_prompt);
 }
 
 TEST_F(HandOffTest, a_redlock_stays_with_the_node_of_the_queue_if_no_node_answers) {
