@@ -8,8 +8,8 @@ cd "$1"
 # From the bottom: each layer, the headers in it, and the layers that it may include besides itself. All but the first
 # may also include `detail` and `types`. The first match counts, and * also matches a slash.
 layers='
-detail     | detail/*                                 |
-types      | version.hpp time.hpp parse_time.hpp errc.hpp error.hpp observer.hpp fencing_*.hpp lock_holders.hpp lock_key.hpp lock_token.hpp impl/traces.hpp client_options.hpp lock_options.hpp async_lock_options.hpp |
+detail     | detail/* version.hpp                     |
+types      | time.hpp parse_time.hpp errc.hpp error.hpp observer.hpp fencing_*.hpp lock_holders.hpp lock_key.hpp lock_token.hpp impl/traces.hpp client_options.hpp lock_options.hpp async_lock_options.hpp |
 connection | connection/* scripts/*                   |
 protocol   | engine/protocol/*                        | connection
 interface  | engine/interface/* clock.hpp             | connection
