@@ -28,6 +28,7 @@
 /// |-----------------------|------------------------------------------------------------------------------|
 /// | `KUNCI_TLS`           | Define it for all files, and link OpenSSL, to enable `rediss://`.            |
 /// | `KUNCI_COMPILED`      | Define it for all files if one file includes src.hpp.                        |
+/// | `KUNCI_PREBUILT`      | Define it and `KUNCI_COMPILED` for all files if you link `libkunci.a`.       |
 /// | `KUNCI_NO_HIREDIS`    | Define it to leave kunci::HiredisConnection out of src.hpp.                  |
 /// | `KUNCI_VERSION_MAJOR` | Defined by kunci, as are `KUNCI_VERSION_MINOR` and `KUNCI_VERSION_PATCH`.    |
 ///

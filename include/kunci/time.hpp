@@ -2,6 +2,10 @@
 
 #include <kunci/detail/os/clock.hpp>
 
+#ifdef KUNCI_PREBUILT  // here, because each file that takes or holds a lock includes this header
+#include <kunci/detail/abi_check.hpp>
+#endif
+
 #include <time.h>
 
 #include <chrono>
