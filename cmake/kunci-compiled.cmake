@@ -13,10 +13,11 @@ function(kunci_add_engine target)
     set_target_properties(${target} PROPERTIES POSITION_INDEPENDENT_CODE ON)  # a shared library may link it
     target_compile_definitions(${target} PUBLIC KUNCI_COMPILED)
     target_link_libraries(${target} PUBLIC kunci::kunci)
+    # The Redis client has a source of its own, so that two cores can share the work. A third would add more than it saves.
+    target_compile_definitions(${target} PRIVATE KUNCI_NO_HIREDIS)
     if(TARGET kunci::hiredis)
+        target_sources(${target} PRIVATE "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/kunci-hiredis.cpp")
         target_link_libraries(${target} PRIVATE kunci::hiredis)
-    else()
-        target_compile_definitions(${target} PRIVATE KUNCI_NO_HIREDIS)
     endif()
 endfunction()
 kunci_add_engine(kunci_compiled)

@@ -69,7 +69,8 @@ kunci_install_pc(kunci)
 if(KUNCI_HAS_HIREDIS)
     install(TARGETS kunci_hiredis EXPORT kunci-hiredis-targets FILE_SET HEADERS FILE_SET inner_headers)
     install(EXPORT kunci-hiredis-targets NAMESPACE kunci:: DESTINATION "${kunci_package_dir}")
-    install(FILES "${CMAKE_CURRENT_LIST_DIR}/kunci-find-hiredis.cmake" DESTINATION "${kunci_package_dir}")
+    install(FILES "${CMAKE_CURRENT_LIST_DIR}/kunci-find-hiredis.cmake" "${CMAKE_CURRENT_LIST_DIR}/kunci-hiredis.cpp"
+        DESTINATION "${kunci_package_dir}")
 
     if(KUNCI_HAS_TLS)
         set(kunci_pc_hiredis_requires "hiredis openssl")

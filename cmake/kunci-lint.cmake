@@ -35,8 +35,8 @@ file(GLOB_RECURSE tidied CONFIGURE_DEPENDS RELATIVE "${PROJECT_SOURCE_DIR}" "${P
 if(NOT TARGET kunci_boost_redis)
     list(FILTER tidied EXCLUDE REGEX "^examples/20_")
 endif()
-list(APPEND tidied cmake/kunci.cpp tests/odr/second.cpp tests/odr/plugin.cpp tests/odr/plugin_host.cpp
-    tests/static/unincluded_headers.cpp)
+list(APPEND tidied cmake/kunci.cpp cmake/kunci-hiredis.cpp tests/odr/second.cpp tests/odr/plugin.cpp
+    tests/odr/plugin_host.cpp tests/static/unincluded_headers.cpp)
 foreach(file IN LISTS tidied)
     set(kind program)
     if(file MATCHES "^examples/[0-9]|^cmake/|odr/second|unincluded_headers")
@@ -53,8 +53,8 @@ foreach(file IN LISTS tidied)
     elseif(file MATCHES "examples/(19|20|23)_")
         list(APPEND mode --checks=-clang-analyzer-*)  # Asio is slow to analyse, and 18 shows the same code
     endif()
-    if(file STREQUAL "cmake/kunci.cpp")
-        list(APPEND mode --checks=-misc-definitions-in-headers)  # those definitions are its purpose
+    if(file MATCHES "^cmake/")
+        list(APPEND mode --checks=-misc-definitions-in-headers)  # those definitions are their purpose
     elseif(file MATCHES "odr/second")
         list(APPEND mode --extra-arg=-DKUNCI_OS_PORTABLE)  # the others show the calls for Linux
     endif()

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Follows cmake/README.md in a project that makes warnings errors in both of CMake's ways. The engine is a file that warns.
+# Follows cmake/README.md in a project that makes warnings errors in both of CMake's ways. Each source of the engine only warns.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/page.sh"
 
 copy_checkout
-echo '#warning "of a newer compiler"' >kunci/cmake/kunci.cpp
-printf '%s\n' 'cmake_minimum_required(VERSION 3.24)' 'project(strict CXX)' 'add_subdirectory(kunci)' >CMakeLists.txt
+echo '#warning "of a newer compiler"' | tee kunci/cmake/kunci{,-hiredis}.cpp
+printf '%s\n' 'cmake_minimum_required(VERSION 3.20)' 'project(strict CXX)' 'add_subdirectory(kunci)' >CMakeLists.txt
 cmake -B build -G Ninja -DCMAKE_CXX_FLAGS=-Werror -DCMAKE_COMPILE_WARNING_AS_ERROR=ON
 if cmake --build build --target kunci_compiled; then fail 'the warning stops nothing'; fi
 
