@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.24)
+cmake_minimum_required(VERSION 3.20...3.24)
 
 # The version stands in one place, the header that users see.
 file(STRINGS "${CMAKE_CURRENT_SOURCE_DIR}/include/kunci/version.hpp" kunci_version
@@ -15,18 +15,21 @@ if(CMAKE_SOURCE_DIR STREQUAL CMAKE_BINARY_DIR)
     message(FATAL_ERROR "kunci: build in a folder of its own, for example: cmake -S . -B build")
 endif()
 
-set(kunci_build_tests ${PROJECT_IS_TOP_LEVEL})
+# PROJECT_IS_TOP_LEVEL needs CMake 3.21.
+string(COMPARE EQUAL "${PROJECT_SOURCE_DIR}" "${CMAKE_SOURCE_DIR}" kunci_is_top_level)
+
+set(kunci_build_tests ${kunci_is_top_level})
 if(NOT CMAKE_SYSTEM_NAME STREQUAL "Linux")
     set(kunci_build_tests OFF)  # they watch their servers and threads by means of Linux
 endif()
 option(KUNCI_BUILD_TESTS "Build the tests of kunci" ${kunci_build_tests})
-option(KUNCI_BUILD_EXAMPLES "Build the examples of kunci" ${PROJECT_IS_TOP_LEVEL})
-option(KUNCI_INSTALL "Make install rules for kunci" ${PROJECT_IS_TOP_LEVEL})
+option(KUNCI_BUILD_EXAMPLES "Build the examples of kunci" ${kunci_is_top_level})
+option(KUNCI_INSTALL "Make install rules for kunci" ${kunci_is_top_level})
 set(KUNCI_WITH_HIREDIS AUTO CACHE STRING "Offer kunci::hiredis: AUTO (where hiredis is found), ON, OFF")
 set_property(CACHE KUNCI_WITH_HIREDIS PROPERTY STRINGS AUTO ON OFF)
 set(KUNCI_WITH_TLS AUTO CACHE STRING "Let kunci::hiredis speak TLS, with OpenSSL: AUTO (where that is found), ON, OFF")
 set_property(CACHE KUNCI_WITH_TLS PROPERTY STRINGS AUTO ON OFF)
-if(PROJECT_IS_TOP_LEVEL)
+if(kunci_is_top_level)
     set(kunci_build_command AUTO)
 else()
     set(kunci_build_command OFF)
@@ -35,30 +38,19 @@ set(KUNCI_BUILD_COMMAND ${kunci_build_command} CACHE STRING
     "Build the program kunci: AUTO (where hiredis, CLI11 and nlohmann_json are found), ON, OFF")
 set_property(CACHE KUNCI_BUILD_COMMAND PROPERTY STRINGS AUTO ON OFF)
 
+if(KUNCI_BUILD_TESTS AND CMAKE_VERSION VERSION_LESS 3.22)
+    message(FATAL_ERROR "kunci: the tests need CMake 3.22. For the library alone, add -DKUNCI_BUILD_TESTS=OFF.")
+endif()
+
 include(cmake/kunci-headers.cmake)
 find_package(Threads REQUIRED)
-
-# kunci_add_headers(<target> <header>...). Those that users include must compile alone, which the tests verify.
-function(kunci_add_headers target)
-    set(inner_pattern "/(detail/|impl/|engine/|scripts/|simulation/|src\\.hpp)")
-    set(outer ${ARGN})
-    set(inner ${ARGN})
-    list(FILTER outer EXCLUDE REGEX "${inner_pattern}")
-    list(FILTER inner INCLUDE REGEX "${inner_pattern}")
-    target_sources(${target} INTERFACE
-        FILE_SET HEADERS BASE_DIRS include FILES ${outer}
-        FILE_SET inner_headers TYPE HEADERS BASE_DIRS include FILES ${inner})
-    set_target_properties(${target} PROPERTIES
-        VERIFY_INTERFACE_HEADER_SETS ${KUNCI_BUILD_TESTS} INTERFACE_HEADER_SETS_TO_VERIFY HEADERS)
-endfunction()
 
 # The core: no third party, no compiler flags. A target that links it gets C++20, threads and the include path.
 add_library(kunci INTERFACE)
 add_library(kunci::kunci ALIAS kunci)
 target_compile_features(kunci INTERFACE cxx_std_20)
 target_link_libraries(kunci INTERFACE Threads::Threads)
-kunci_add_headers(kunci ${KUNCI_CORE_HEADERS})
-target_sources(kunci INTERFACE FILE_SET inner_headers FILES ${KUNCI_EVENT_LOOP_HEADERS})  # not verified alone
+target_include_directories(kunci INTERFACE "$<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/include>")
 
 # The adapter for hiredis, only where hiredis is.
 if(KUNCI_WITH_HIREDIS)
@@ -75,7 +67,6 @@ if(TARGET kunci::hiredis_client)
     add_library(kunci_hiredis INTERFACE)
     add_library(kunci::hiredis ALIAS kunci_hiredis)
     target_link_libraries(kunci_hiredis INTERFACE kunci::kunci kunci::hiredis_client)
-    kunci_add_headers(kunci_hiredis ${KUNCI_HIREDIS_HEADERS} ${KUNCI_HIREDIS_TLS_HEADERS})
     set_target_properties(kunci_hiredis PROPERTIES EXPORT_NAME hiredis)
     if(NOT KUNCI_HAS_TLS)
         if(KUNCI_WITH_TLS AND NOT KUNCI_WITH_TLS STREQUAL "AUTO")
@@ -95,7 +86,7 @@ if(KUNCI_INSTALL)
     include(cmake/kunci-install.cmake)
 endif()
 
-if(PROJECT_IS_TOP_LEVEL)
+if(kunci_is_top_level)
     include(cmake/kunci-reference.cmake)
 endif()
 

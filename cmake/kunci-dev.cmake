@@ -122,26 +122,32 @@ function(kunci_add_test_program target)
     endif()
 endfunction()
 
-# kunci_launcher_of(<target> <variable>): the file that starts a program. In a cross build, that is a script for the emulator.
-function(kunci_launcher_of target variable)
-    set(launcher "$<TARGET_FILE:${target}>")
+# kunci_add_launcher(<target> <variable>): in a cross build, a script beside the program starts it in the emulator. The
+# variable gets what that script adds to the program's name, and is empty in other builds.
+function(kunci_add_launcher target variable)
+    set(suffix "")
     if(CMAKE_CROSSCOMPILING AND CMAKE_CROSSCOMPILING_EMULATOR)
+        set(suffix .sh)
+        set(program "$<TARGET_FILE:${target}>")
         list(JOIN CMAKE_CROSSCOMPILING_EMULATOR " " emulator)
-        file(GENERATE OUTPUT "${launcher}.sh" CONTENT "#!/bin/sh\nexec ${emulator} '${launcher}' \"$@\"\n"
+        file(GENERATE OUTPUT "${program}${suffix}" CONTENT "#!/bin/sh\nexec ${emulator} '${program}' \"$@\"\n"
             FILE_PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXECUTE)
-        string(APPEND launcher .sh)
     endif()
-    set(${variable} "${launcher}" PARENT_SCOPE)
+    set(${variable} "${suffix}" PARENT_SCOPE)
 endfunction()
 
-# kunci_needs(<target> <macro> <other target> [<its file>]): the program starts or loads the other one, which it finds by
-# built_file(<macro>). The macro is a relative path, so that ccache hits in another clone.
+# kunci_needs(<target> <macro> <other target> [<suffix of its launcher>]): the program starts or loads the other one, which
+# it finds by built_file(<macro>). Where it can be, the macro is a relative path, so that ccache hits in another clone.
 function(kunci_needs target macro other)
-    set(file "$<TARGET_FILE:${other}>")
-    if(ARGN)
-        set(file "${ARGN}")
+    get_target_property(is_imported ${other} IMPORTED)
+    if(is_imported OR CMAKE_CONFIGURATION_TYPES OR CMAKE_RUNTIME_OUTPUT_DIRECTORY OR CMAKE_LIBRARY_OUTPUT_DIRECTORY)
+        set(file "$<TARGET_FILE:${other}>")
+    else()  # each lies in the build folder of its CMakeLists.txt; $<PATH:RELATIVE_PATH> needs CMake 3.24
+        get_target_property(from ${target} BINARY_DIR)
+        get_target_property(to ${other} BINARY_DIR)
+        file(RELATIVE_PATH file "${from}" "${to}/$<TARGET_FILE_NAME:${other}>")
     endif()
-    target_compile_definitions(${target} PRIVATE "${macro}=\"$<PATH:RELATIVE_PATH,${file},$<TARGET_FILE_DIR:${target}>>\"")
+    target_compile_definitions(${target} PRIVATE "${macro}=\"${file}${ARGN}\"")
     add_dependencies(${target} ${other})
 endfunction()
 

@@ -3,7 +3,7 @@
 include_guard(GLOBAL)
 
 find_path(KUNCI_BOOST_INCLUDE_DIR boost/redis/connection.hpp DOC "The folder with boost/ of Boost 1.90 or newer")
-find_package(OpenSSL QUIET GLOBAL)  # Boost.Redis includes it even if it never speaks TLS
+find_package(OpenSSL QUIET)  # Boost.Redis includes it even if it never speaks TLS
 if(NOT KUNCI_BOOST_INCLUDE_DIR OR NOT OpenSSL_FOUND)
     return()
 endif()

@@ -15,24 +15,39 @@ mark_as_advanced(KUNCI_INSTALLED_WITH_TLS)
 
 # A project that embeds kunci keeps its own install components, and its own folder for documents.
 set(kunci_outer_component "${CMAKE_INSTALL_DEFAULT_COMPONENT_NAME}")
-if(PROJECT_IS_TOP_LEVEL)
+if(kunci_is_top_level)
     set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME library)
     set(kunci_doc_dir "${CMAKE_INSTALL_DOCDIR}")
 else()
     set(kunci_doc_dir "${CMAKE_INSTALL_DATADIR}/doc/kunci")
 endif()
 
+# kunci_install_tree(<folder> <destination> [OPTIONAL] FILES <file>...): the files are named from the project's root, and
+# keep their paths below the folder.
+function(kunci_install_tree folder destination)
+    cmake_parse_arguments(PARSE_ARGV 2 arg "" "" FILES)
+    foreach(file IN LISTS arg_FILES)
+        cmake_path(RELATIVE_PATH file BASE_DIRECTORY "${folder}" OUTPUT_VARIABLE path)
+        cmake_path(GET path PARENT_PATH subfolder)
+        install(FILES "${PROJECT_SOURCE_DIR}/${file}" DESTINATION "${destination}/${subfolder}" ${arg_UNPARSED_ARGUMENTS})
+    endforeach()
+endfunction()
+
 install(FILES "${PROJECT_SOURCE_DIR}/LICENSE" DESTINATION "${kunci_doc_dir}")
 # The pages keep their paths, because the headers and the pages refer to them by those.
 set(kunci_page_patterns cmake/*.md examples/*.md examples/*.svg examples/[0-9]*.cpp include/*.md tests/*.md)
 list(TRANSFORM kunci_page_patterns PREPEND "${kunci_literal_root}/")
 file(GLOB_RECURSE kunci_pages CONFIGURE_DEPENDS RELATIVE "${PROJECT_SOURCE_DIR}" ${kunci_page_patterns})
-foreach(page README.md ${kunci_pages})
-    cmake_path(GET page PARENT_PATH folder)
-    install(FILES "${PROJECT_SOURCE_DIR}/${page}" DESTINATION "${kunci_doc_dir}/${folder}" OPTIONAL)
-endforeach()
+kunci_install_tree(. "${kunci_doc_dir}" OPTIONAL FILES README.md ${kunci_pages})
 install(FILES "${CMAKE_CURRENT_LIST_DIR}/check-guards.sh" DESTINATION "${kunci_package_dir}")
-install(TARGETS kunci EXPORT kunci-targets FILE_SET HEADERS FILE_SET inner_headers)
+
+# No file sets: CMake before 3.23 neither makes them, nor takes an include path from them.
+set(kunci_installed_headers ${KUNCI_CORE_HEADERS} ${KUNCI_EVENT_LOOP_HEADERS})
+if(KUNCI_HAS_HIREDIS)
+    list(APPEND kunci_installed_headers ${KUNCI_HIREDIS_HEADERS} ${KUNCI_HIREDIS_TLS_HEADERS})
+endif()
+kunci_install_tree(include "${CMAKE_INSTALL_INCLUDEDIR}" FILES ${kunci_installed_headers})
+install(TARGETS kunci EXPORT kunci-targets INCLUDES DESTINATION "${CMAKE_INSTALL_INCLUDEDIR}")
 install(EXPORT kunci-targets NAMESPACE kunci:: DESTINATION "${kunci_package_dir}")
 
 configure_package_config_file(
@@ -67,7 +82,7 @@ endfunction()
 kunci_install_pc(kunci)
 
 if(KUNCI_HAS_HIREDIS)
-    install(TARGETS kunci_hiredis EXPORT kunci-hiredis-targets FILE_SET HEADERS FILE_SET inner_headers)
+    install(TARGETS kunci_hiredis EXPORT kunci-hiredis-targets)
     install(EXPORT kunci-hiredis-targets NAMESPACE kunci:: DESTINATION "${kunci_package_dir}")
     install(FILES "${CMAKE_CURRENT_LIST_DIR}/kunci-find-hiredis.cmake" "${CMAKE_CURRENT_LIST_DIR}/kunci-hiredis.cpp"
         DESTINATION "${kunci_package_dir}")
@@ -84,7 +99,7 @@ endif()
 
 set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME "${kunci_outer_component}")
 
-if(PROJECT_IS_TOP_LEVEL)
+if(kunci_is_top_level)
     # Deferred, since it is not known yet whether there is a command to pack.
     cmake_language(DEFER CALL include "${PROJECT_SOURCE_DIR}/cmake/packaging/cpack.cmake")
 endif()

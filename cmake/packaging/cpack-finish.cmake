@@ -1,6 +1,6 @@
 # Finishes the files that cpack has staged, just before it packs them.
 
-cmake_policy(VERSION 3.24)
+cmake_policy(VERSION 3.20...3.24)
 
 # With -n the result has no time stamp, so the same input gives the same package.
 function(kunci_gzip file)
@@ -11,7 +11,7 @@ endfunction()
 # Debian wants a copyright file and a changelog in a folder that has the name of the package.
 function(kunci_write_debian_documents folder)
     file(MAKE_DIRECTORY "${folder}")
-    file(COPY_FILE "${CPACK_RESOURCE_FILE_LICENSE}" "${folder}/copyright")
+    configure_file("${CPACK_RESOURCE_FILE_LICENSE}" "${folder}/copyright" COPYONLY)
     file(CHMOD "${folder}/copyright" PERMISSIONS OWNER_READ OWNER_WRITE GROUP_READ WORLD_READ)
 
     set(version "${CPACK_PACKAGE_VERSION}")

@@ -33,7 +33,7 @@ endif()
 
 if(KUNCI_INSTALL)
     include(GNUInstallDirs)
-    if(PROJECT_IS_TOP_LEVEL)
+    if(kunci_is_top_level)
         set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME command)  # a Debian package of its own
     endif()
     # All of this is optional, so that the headers can be installed without a build.

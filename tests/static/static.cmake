@@ -3,9 +3,28 @@
 # Mostly static_asserts: compiling is the test.
 kunci_add_gtest(static)
 
-# Every header for users compiles alone. Usually built before (tests/run does), so that this has nothing left to do.
+# Every header for users compiles alone, with no more than its target gives.
+add_custom_target(kunci_headers_alone)
+function(kunci_compile_alone library)
+    set(headers ${ARGN})
+    list(FILTER headers EXCLUDE REGEX "/(detail/|impl/|engine/|scripts/|simulation/|src\\.hpp)")
+    list(TRANSFORM headers REPLACE "^include/" "")
+    add_library(${library}_each_header OBJECT EXCLUDE_FROM_ALL)
+    target_link_libraries(${library}_each_header PRIVATE ${library})
+    foreach(header IN LISTS headers)
+        set(source "${CMAKE_CURRENT_BINARY_DIR}/alone/${header}.cxx")  # no .cpp, which clang-tidy would be given
+        file(CONFIGURE OUTPUT "${source}" CONTENT "#include <@header@>\n" @ONLY)
+        target_sources(${library}_each_header PRIVATE "${source}")
+    endforeach()
+    add_dependencies(kunci_headers_alone ${library}_each_header)
+endfunction()
+kunci_compile_alone(kunci ${KUNCI_CORE_HEADERS})
+if(TARGET kunci::hiredis)
+    kunci_compile_alone(kunci_hiredis ${KUNCI_HIREDIS_HEADERS})
+endif()
+# Usually built before (tests/run does), so that this has nothing left to do.
 add_test(NAME static.headers_compile_alone
-    COMMAND "${CMAKE_COMMAND}" --build "${PROJECT_BINARY_DIR}" --target all_verify_interface_header_sets)
+    COMMAND "${CMAKE_COMMAND}" --build "${PROJECT_BINARY_DIR}" --target kunci_headers_alone)
 set_tests_properties(static.headers_compile_alone PROPERTIES LABELS static TIMEOUT ${KUNCI_HANG_LIMIT} COST 2000)
 
 # The whole library in two units, one as C++20 with assertions and after hostile macros, the other as C++23.
