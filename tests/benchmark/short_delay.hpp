@@ -46,7 +46,7 @@ class ShortDelay {
     /// Returns false at the end of the connection.
     [[nodiscard]] static bool forward(int from, int to, std::chrono::microseconds delay) {
         std::array<char, 4096> bytes;  // NOLINT: filled next
-        const ssize_t size = ::recv(from, bytes.data(), bytes.size(), 0);
+        const ssize_t size = ::recv(from, bytes.data(), sizeof bytes, 0);
         if (size <= 0) return false;
         std::this_thread::sleep_for(delay);
         return ::send(to, bytes.data(), static_cast<std::size_t>(size), MSG_NOSIGNAL) == size;

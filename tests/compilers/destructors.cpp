@@ -105,7 +105,7 @@ awaitable<void> a_lambda_that_owns_nothing(Locks& locks) {
     co_await locks.with_lock(key(), {.ttl = 10min}, [&counted] { return job(counted); });
 }
 
-#if GXX_VERSION != 12  // refused there: see owning_lambda.cpp
+#if GXX_VERSION == 0 || GXX_VERSION > 12  // refused there: see owning_lambda.cpp
 awaitable<void> a_lambda_that_owns(Locks& locks) {
     co_await locks.with_lock(key(), {.ttl = 10min}, [counted = Counted{}] { return job(counted); });
 }
@@ -227,7 +227,7 @@ awaitable<void> check_all(Locks& locks) {
     co_await check(locks, "an awaitable that never runs", an_awaitable_that_never_runs);
     co_await check(locks, "a named lambda", a_named_lambda);
     co_await check(locks, "a lambda that owns nothing", a_lambda_that_owns_nothing);
-#if GXX_VERSION != 12
+#if GXX_VERSION == 0 || GXX_VERSION > 12
     co_await check(locks, "a lambda that owns", a_lambda_that_owns);
 #endif
     co_await check(locks, "default arguments of clients", default_arguments_of_clients);

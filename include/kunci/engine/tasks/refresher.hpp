@@ -54,7 +54,8 @@ class Refresher : public TimerQueue<protocol::Refreshable> {
 
     void on_outcome(protocol::NodeIndex node, std::uint64_t id, const Outcome& outcome, TimePoint now) {
         if (!is_question(id)) return queue_.on_outcome(node, id, outcome, now);
-        watched_->settings()->note_answer(node, id - first_question_id, outcome, now);
+        if (SettingsCheck* settings = watched_->settings())
+            settings->note_answer(node, id - first_question_id, outcome, now);
     }
 
   private:
