@@ -1,10 +1,9 @@
 #pragma once
 
-// KUNCI_STANDARD_LIBRARY names the standard library and those of its modes that change the layout of its types.
-// It is a part of an identifier. _GLIBCXX_ASSERTIONS and libc++'s hardening change no layout.
-
 #include <version>
 
+// KUNCI_STANDARD_LIBRARY names the standard library and those of its modes that change the layout of its types.
+// It is a part of an identifier. _GLIBCXX_ASSERTIONS and libc++'s hardening change no layout.
 #if defined(_LIBCPP_VERSION) && _LIBCPP_ABI_VERSION == 1
 #define KUNCI_STANDARD_LIBRARY libcxx
 #elif defined(_LIBCPP_VERSION)
@@ -18,3 +17,14 @@
 #else
 #define KUNCI_STANDARD_LIBRARY libstdcxx_and_GLIBCXX_USE_CXX11_ABI_0_and_GLIBCXX_DEBUG
 #endif
+
+namespace kunci::detail::os {
+
+/// True if `std::lock` starts over with its first mutex after a failed try, and not with the one that failed.
+#if defined(_GLIBCXX_RELEASE) && _GLIBCXX_RELEASE < 12
+inline constexpr bool std_lock_starts_over = true;
+#else
+inline constexpr bool std_lock_starts_over = false;
+#endif
+
+}  // namespace kunci::detail::os
