@@ -25,6 +25,7 @@ endif()
 option(KUNCI_BUILD_TESTS "Build the tests of kunci" ${kunci_build_tests})
 option(KUNCI_BUILD_EXAMPLES "Build the examples of kunci" ${kunci_is_top_level})
 option(KUNCI_INSTALL "Make install rules for kunci" ${kunci_is_top_level})
+option(KUNCI_BUILD_PREBUILT "Build the engine as libkunci.a, and install it as kunci::prebuilt" OFF)
 set(KUNCI_WITH_HIREDIS AUTO CACHE STRING "Offer kunci::hiredis: AUTO (where hiredis is found), ON, OFF")
 set_property(CACHE KUNCI_WITH_HIREDIS PROPERTY STRINGS AUTO ON OFF)
 set(KUNCI_WITH_TLS AUTO CACHE STRING "Let kunci::hiredis speak TLS, with OpenSSL: AUTO (where that is found), ON, OFF")
@@ -84,6 +85,9 @@ include(cmake/kunci-compiled.cmake)
 
 if(KUNCI_INSTALL)
     include(cmake/kunci-install.cmake)
+elseif(KUNCI_BUILD_PREBUILT)
+    message(FATAL_ERROR "kunci: KUNCI_BUILD_PREBUILT is for an installation, but KUNCI_INSTALL is off. "
+                        "A project that embeds kunci links kunci::compiled.")
 endif()
 
 if(kunci_is_top_level)

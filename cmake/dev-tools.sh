@@ -59,6 +59,7 @@ missing_measuring_tools() { # of the benchmarks, which also run without
     has_command gnuplot || echo gnuplot-nox
 }
 missing_clang() { has_command clang++ || echo clang; }
+missing_linkers() { has_command ld.lld || echo lld; } # GNU ld and gold come with the compiler
 missing_lint_tools() {
     has_command clang-tidy || echo clang-tidy
     has_command clang-query || echo clang-tools

@@ -1,8 +1,8 @@
 # kunci::compiled: the engine as a static library, with HiredisConnection where there is kunci::hiredis. Used by kunci's own
 # build and, installed with it, by kunci-config.cmake.
 #
-# It is built from source in the user's build, and only if something links it. No binary is shipped: types of the standard
-# library cross its interface, so the flags must agree.
+# It is built from source in the user's build, and only if something links it. So it has the user's flags, which
+# matters because types of the standard library cross its interface. kunci-prebuilt.cmake is the way with a binary.
 
 if(TARGET kunci::compiled)
     return()

@@ -77,6 +77,17 @@ function(kunci_find_hiredis_headers target folder)
     set(${folder} "${KUNCI_HIREDIS_INCLUDE_DIR}" PARENT_SCOPE)
 endfunction()
 
+# The MAJOR.MINOR of the headers that were found, and the one after it.
+function(kunci_read_hiredis_version version next_version)
+    foreach(part MAJOR MINOR)
+        file(STRINGS "${KUNCI_HIREDIS_INCLUDE_DIR}/hiredis/hiredis.h" line REGEX "^#define HIREDIS_${part} ")
+        string(REGEX MATCH "[0-9]+" number_${part} "${line}")
+    endforeach()
+    math(EXPR next_minor "${number_MINOR} + 1")
+    set(${version} "${number_MAJOR}.${number_MINOR}" PARENT_SCOPE)
+    set(${next_version} "${number_MAJOR}.${next_minor}" PARENT_SCOPE)
+endfunction()
+
 # Finds OpenSSL, and makes it visible where hiredis is.
 macro(kunci_find_openssl)
     if(NOT TARGET OpenSSL::SSL)

@@ -1,5 +1,5 @@
-# Install rules: headers, licence, pages, CMake package and pkg-config files. Nothing here depends on the architecture,
-# so all but the headers goes under share/, and the whole prefix may be moved afterwards.
+# Install rules: headers, licence, pages, CMake package and pkg-config files. Only kunci-prebuilt.cmake depends on the
+# architecture, so all else but the headers goes under share/. The whole prefix may be moved afterwards.
 
 include(GNUInstallDirs)
 include(CMakePackageConfigHelpers)
@@ -50,36 +50,38 @@ kunci_install_tree(include "${CMAKE_INSTALL_INCLUDEDIR}" FILES ${kunci_installed
 install(TARGETS kunci EXPORT kunci-targets INCLUDES DESTINATION "${CMAKE_INSTALL_INCLUDEDIR}")
 install(EXPORT kunci-targets NAMESPACE kunci:: DESTINATION "${kunci_package_dir}")
 
+# The package file is the same for all architectures, so it takes the name of a multiarch folder from the user's build.
+set(kunci_libdir "${CMAKE_INSTALL_LIBDIR}")
+if(CMAKE_LIBRARY_ARCHITECTURE)
+    string(REPLACE "${CMAKE_LIBRARY_ARCHITECTURE}" "\${CMAKE_LIBRARY_ARCHITECTURE}" kunci_libdir "${kunci_libdir}")
+endif()
 configure_package_config_file(
     "${CMAKE_CURRENT_LIST_DIR}/kunci-config.cmake.in" "${PROJECT_BINARY_DIR}/kunci-config.cmake"
-    INSTALL_DESTINATION "${kunci_package_dir}"
+    INSTALL_DESTINATION "${kunci_package_dir}" PATH_VARS CMAKE_INSTALL_INCLUDEDIR kunci_libdir
     NO_SET_AND_CHECK_MACRO NO_CHECK_REQUIRED_COMPONENTS_MACRO)
 # Any newer version will do, since a program that was written for a release keeps compiling and working.
 write_basic_package_version_file(
     "${PROJECT_BINARY_DIR}/kunci-config-version.cmake" COMPATIBILITY AnyNewerVersion ARCH_INDEPENDENT)
 install(FILES
         "${CMAKE_CURRENT_LIST_DIR}/kunci-compiled.cmake"
+        "${CMAKE_CURRENT_LIST_DIR}/kunci-import-prebuilt.cmake"
         "${CMAKE_CURRENT_LIST_DIR}/kunci.cpp"
         "${PROJECT_BINARY_DIR}/kunci-config.cmake"
         "${PROJECT_BINARY_DIR}/kunci-config-version.cmake"
     DESTINATION "${kunci_package_dir}")
 
-# The .pc files find the headers from their own place.
-set(kunci_pc_prefix "/prefix")
-cmake_path(ABSOLUTE_PATH CMAKE_INSTALL_INCLUDEDIR BASE_DIRECTORY "${kunci_pc_prefix}" OUTPUT_VARIABLE kunci_pc_include)
-cmake_path(ABSOLUTE_PATH kunci_pkgconfig_dir BASE_DIRECTORY "${kunci_pc_prefix}" OUTPUT_VARIABLE kunci_pc_place)
-cmake_path(IS_PREFIX kunci_pc_prefix "${kunci_pc_include}" kunci_pc_relocatable)
-if(kunci_pc_relocatable)
-    cmake_path(RELATIVE_PATH kunci_pc_include BASE_DIRECTORY "${kunci_pc_place}")
-    set(kunci_pc_include "\${pcfiledir}/${kunci_pc_include}")
-endif()
-
-function(kunci_install_pc name)
+# kunci_install_pc(<name> <folder>). The file finds the headers from its own place, unless one of the two is absolute.
+function(kunci_install_pc name folder)
+    set(kunci_pc_include "${CMAKE_INSTALL_FULL_INCLUDEDIR}")
+    if(NOT IS_ABSOLUTE "${CMAKE_INSTALL_INCLUDEDIR}" AND NOT IS_ABSOLUTE "${folder}")
+        file(RELATIVE_PATH kunci_pc_include "/prefix/${folder}" "/prefix/${CMAKE_INSTALL_INCLUDEDIR}")
+        string(PREPEND kunci_pc_include "\${pcfiledir}/")
+    endif()
     configure_file("${CMAKE_CURRENT_FUNCTION_LIST_DIR}/${name}.pc.in" "${PROJECT_BINARY_DIR}/${name}.pc" @ONLY)
-    install(FILES "${PROJECT_BINARY_DIR}/${name}.pc" DESTINATION "${kunci_pkgconfig_dir}")
+    install(FILES "${PROJECT_BINARY_DIR}/${name}.pc" DESTINATION "${folder}")
 endfunction()
 
-kunci_install_pc(kunci)
+kunci_install_pc(kunci "${kunci_pkgconfig_dir}")
 
 if(KUNCI_HAS_HIREDIS)
     install(TARGETS kunci_hiredis EXPORT kunci-hiredis-targets)
@@ -94,7 +96,11 @@ if(KUNCI_HAS_HIREDIS)
         set(kunci_pc_hiredis_requires "hiredis")
         set(kunci_pc_hiredis_cflags "")
     endif()
-    kunci_install_pc(kunci-hiredis)
+    kunci_install_pc(kunci-hiredis "${kunci_pkgconfig_dir}")
+endif()
+
+if(KUNCI_BUILD_PREBUILT)
+    include("${CMAKE_CURRENT_LIST_DIR}/kunci-prebuilt.cmake")
 endif()
 
 set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME "${kunci_outer_component}")

@@ -1,4 +1,4 @@
-# What cpack makes: one .tar.gz, and the Debian packages libkunci-dev and kunci. See README.md.
+# What cpack makes: one .tar.gz, and the Debian packages libkunci-dev, libkunci-prebuilt-dev and kunci. See README.md.
 
 # A packager's -DCPACK_... wins.
 function(kunci_cpack_default name value)
@@ -23,12 +23,17 @@ else()
     kunci_cpack_default(GENERATOR TGZ)
 endif()
 
+set(CPACK_COMPONENTS_ALL library)
+if(TARGET kunci_prebuilt)
+    list(APPEND CPACK_COMPONENTS_ALL prebuilt)
+endif()
 if(TARGET kunci_command)
-    set(CPACK_COMPONENTS_ALL library command)
-    kunci_cpack_default(PACKAGE_FILE_NAME "kunci-${PROJECT_VERSION}-${CMAKE_SYSTEM_NAME}-${CMAKE_SYSTEM_PROCESSOR}")
-else()
-    set(CPACK_COMPONENTS_ALL library)
+    list(APPEND CPACK_COMPONENTS_ALL command)
+endif()
+if(CPACK_COMPONENTS_ALL STREQUAL "library")
     kunci_cpack_default(PACKAGE_FILE_NAME "kunci-${PROJECT_VERSION}")
+else()
+    kunci_cpack_default(PACKAGE_FILE_NAME "kunci-${PROJECT_VERSION}-${CMAKE_SYSTEM_NAME}-${CMAKE_SYSTEM_PROCESSOR}")
 endif()
 
 set(CPACK_DEB_COMPONENT_INSTALL ON)
@@ -51,6 +56,22 @@ It keeps a lock alive while its guard lives, and tells in time when the lock
 is lost.
 
 This package has the headers, and the files for CMake and pkg-config.]])
+
+kunci_cpack_default(DEBIAN_PREBUILT_PACKAGE_NAME libkunci-prebuilt-dev)
+kunci_cpack_default(DEBIAN_PREBUILT_PACKAGE_SECTION libdevel)
+# It depends on the very same version of libkunci-dev, and on the hiredis that it was built with.
+set(CPACK_COMPONENT_PREBUILT_DEPENDS library)
+kunci_cpack_default(DEBIAN_ENABLE_COMPONENT_DEPENDS ON)
+if(TARGET kunci_prebuilt AND KUNCI_HAS_HIREDIS)
+    kunci_cpack_default(DEBIAN_PREBUILT_PACKAGE_DEPENDS
+        "libhiredis-dev (>= ${kunci_hiredis_version}), libhiredis-dev (<< ${kunci_next_hiredis_version})")
+endif()
+kunci_cpack_default(DEBIAN_PREBUILT_DESCRIPTION [[
+distributed locks on Redis for C++20 (static library)
+kunci is header-only, and its engine is slow to compile. A program that links
+this library does not compile the engine.
+
+This package has libkunci.a, and its files for CMake and pkg-config.]])
 
 kunci_cpack_default(DEBIAN_COMMAND_PACKAGE_NAME kunci)
 kunci_cpack_default(DEBIAN_COMMAND_PACKAGE_SECTION utils)

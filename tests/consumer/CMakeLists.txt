@@ -3,6 +3,9 @@
 
 set(made "${CMAKE_CURRENT_BINARY_DIR}/made")
 set(prefix "${made}/moved")
+# For the scripts that call CMake or the compiler themselves.
+set(consumer_environment "CXX=${CMAKE_CXX_COMPILER}" "CMAKE_CXX_COMPILER_LAUNCHER=${CMAKE_CXX_COMPILER_LAUNCHER}"
+    "CMAKE_GENERATOR=${CMAKE_GENERATOR}")
 
 add_test(NAME consumer.clean COMMAND "${CMAKE_COMMAND}" -E rm -rf "${made}")
 add_test(NAME consumer.install COMMAND "${CMAKE_COMMAND}" --install "${PROJECT_BINARY_DIR}" --prefix "${made}/prefix")
@@ -31,6 +34,13 @@ function(kunci_add_consumer folder)
     kunci_consumer_properties(consumer.${folder})
 endfunction()
 
+# kunci_add_pkg_config_consumer(<name> <folder of the .pc file> <package>): the same program, built by hand.
+function(kunci_add_pkg_config_consumer name folder package)
+    add_test(NAME consumer.${name} COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/pkg_config/build-and-run.sh"
+        "${CMAKE_CXX_COMPILER}" "${folder}" ${package} "${made}/${name}")
+    kunci_consumer_properties(consumer.${name})
+endfunction()
+
 # kunci_add_refusal(<name> <folder> <expected text> <cmake option>...): configuring must fail and say why.
 function(kunci_add_refusal name folder expected)
     add_test(NAME consumer.${name} COMMAND "${CMAKE_COMMAND}" -S "${folder}" -B "${made}/${name}"
@@ -57,9 +67,7 @@ if(TARGET kunci::hiredis)
     kunci_add_consumer(find_package_compiled -DCMAKE_PREFIX_PATH=${prefix})
     kunci_add_consumer(add_subdirectory -DKUNCI_SOURCE=${PROJECT_SOURCE_DIR} -DKUNCI_WITH_TLS=OFF)
     kunci_add_consumer(fetch_content -DKUNCI_SOURCE=${PROJECT_SOURCE_DIR})
-    add_test(NAME consumer.pkg_config COMMAND bash "${CMAKE_CURRENT_SOURCE_DIR}/pkg_config/build-and-run.sh"
-        "${CMAKE_CXX_COMPILER}" "${prefix}" "${made}/pkg_config")
-    kunci_consumer_properties(consumer.pkg_config)
+    kunci_add_pkg_config_consumer(pkg_config "${prefix}/share/pkgconfig" kunci-hiredis)
     list(APPEND needs_prefix find_package find_package_compiled pkg_config)
 endif()
 
@@ -100,4 +108,10 @@ if(TARGET kunci::hiredis)
     set_tests_properties(consumer.component_lacks_its_library PROPERTIES FIXTURES_REQUIRED kunci_prefix)
 endif()
 
+# An Asio as old as that of Ubuntu 22.04.
+file(WRITE "${CMAKE_CURRENT_BINARY_DIR}/old_asio/asio/version.hpp" "#define ASIO_VERSION 101801 // 1.18.1\n")
+kunci_add_refusal(tests_need_a_newer_asio "${PROJECT_SOURCE_DIR}" "the tests need standalone Asio 1.22 or newer"
+    -DKUNCI_ASIO_INCLUDE_DIR=${CMAKE_CURRENT_BINARY_DIR}/old_asio)
+
+include(prebuilt/prebuilt.cmake)
 include(packages/packages.cmake)

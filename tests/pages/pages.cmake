@@ -6,7 +6,7 @@ function(kunci_add_page_test name)
 endfunction()
 
 kunci_check_list("${CMAKE_CURRENT_LIST_DIR}" "*.sh" contributing.sh crontab.sh exempt_engine.sh fencing_sql.sh
-    fetch_content.sh first_command.sh hello.sh installed.sh packages.sh page.sh reference.sh)
+    fetch_content.sh first_command.sh hello.sh installed.sh packages.sh page.sh prebuilt.sh reference.sh)
 kunci_add_page_test(exempt_engine)
 kunci_add_page_test(fencing_sql)
 kunci_add_page_test(packages)
@@ -15,6 +15,7 @@ if(TARGET kunci::hiredis)
     kunci_add_page_test(hello REDIS)
     kunci_add_page_test(fetch_content REDIS)
     kunci_add_page_test(installed REDIS)
+    kunci_add_page_test(prebuilt REDIS)
     set_tests_properties(pages.hello pages.installed PROPERTIES COST 100)  # they compile without ccache, so start first
 endif()
 # Asio 1.22 has no coroutines with clang++.

@@ -16,7 +16,11 @@ for prefix in "${prefixes[@]}"; do
     "$cmake" -S "$sources" -B "$folder/build" -DCMAKE_PREFIX_PATH="$folder/prefix"
     "$cmake" --build "$folder/build"
 
-    redis-cli -u "$url" flushall # the example's lock outlives it
-    "$folder/build/consumer" "$url"
+    programs=(consumer)
+    if [ -n "$(find "$prefix" -name libkunci.a)" ]; then programs+=(prebuilt_consumer); fi
+    for program in "${programs[@]}"; do
+        redis-cli -u "$url" flushall # the example's lock outlives it
+        "$folder/build/$program" "$url"
+    done
     if [ -e "$folder/prefix/bin/kunci" ]; then "$folder/prefix/bin/kunci" run packaged --redis "$url" -- true; fi
 done

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# make-and-check.sh CPACK BUILD FOLDER VERSION [hiredis] [tls] [command]: makes the packages of the build folder in
-# FOLDER and checks them. They stay unpacked in FOLDER/tgz and, where there is dpkg, in FOLDER/deb/usr.
+# make-and-check.sh CPACK BUILD FOLDER VERSION [hiredis] [tls] [prebuilt] [command]: makes the packages of the build
+# folder in FOLDER and checks them. They stay unpacked in FOLDER/tgz and, where there is dpkg, in FOLDER/deb/usr.
 set -euo pipefail
 cpack=$1 build=$2 folder=$3 version=$4
 features=" ${*:5} "
@@ -48,7 +48,7 @@ check_deb() { # PACKAGE ARCHITECTURE
 }
 
 for feature in "${@:5}"; do
-    [[ $feature =~ ^(hiredis|tls|command)$ ]] || fail "there is no feature '$feature'"
+    [[ $feature =~ ^(hiredis|tls|prebuilt|command)$ ]] || fail "there is no feature '$feature'"
 done
 
 rm -rf "$folder"
@@ -60,7 +60,7 @@ cd "$folder"
 (umask 077 && "$cpack" --config "$build/CPackConfig.cmake" -B "$folder" -D CPACK_CMAKE_GENERATOR=Ninja)
 
 name=kunci-$version
-if has command; then name+=-Linux-$(uname -m); fi
+if has command || has prebuilt; then name+=-Linux-$(uname -m); fi
 sha256sum --check --quiet ./*.sha256
 tar -tvf "$name.tar.gz" | check_modes
 expect "the top of the archive" "$(tar -tf "$name.tar.gz" | cut -d/ -f1 | sort -u)" "$name"
@@ -84,10 +84,23 @@ depends=''
 if has hiredis; then depends='libhiredis-dev (>= 0.14)'; fi
 if has tls; then depends+=', libssl-dev (>= 1.1.1)'; fi
 expect "what libkunci-dev depends on" "$(dpkg-deb --field libkunci-dev_*.deb Depends)" "$depends"
-[ ! -e deb/usr/bin ] || fail 'libkunci-dev is for all architectures, but has a program'
+expect "the top of libkunci-dev, which is for all architectures," "$(cd deb/usr && echo *)" 'include share'
 for part in include share/cmake share/pkgconfig; do diff -r "tgz/$part" "deb/usr/$part"; done
+packages=libkunci-dev
+
+if has prebuilt; then
+    packages+=' libkunci-prebuilt-dev'
+    check_deb libkunci-prebuilt-dev "$(dpkg --print-architecture)"
+    depends=$(dpkg-deb --field libkunci-prebuilt-dev_*.deb Depends)
+    [[ $depends == *"libkunci-dev (= $version)"* ]] || fail "libkunci-prebuilt-dev depends only on '$depends'"
+    if has hiredis; then
+        [[ $depends == *'libhiredis-dev (<< '* ]] || fail "libkunci-prebuilt-dev takes any hiredis: '$depends'"
+    fi
+    cmp "$(find tgz -name libkunci.a)" "$(find deb -name libkunci.a)"
+fi
 
 if has command; then
+    packages="kunci $packages"
     check_deb kunci "$(dpkg --print-architecture)"
     depends=$(dpkg-deb --field kunci_*.deb Depends)
     [[ $depends == *libc6* && $depends == *libhiredis* ]] || fail "kunci depends only on '$depends'"
@@ -95,9 +108,9 @@ if has command; then
     [[ $(LC_ALL=C file deb/usr/bin/kunci) == *', stripped'* ]] || fail 'the command is not stripped'
     gzip -dc deb/usr/share/man/man1/kunci.1.gz | cmp - tgz/share/man/man1/kunci.1
     [ -s deb/usr/share/bash-completion/completions/kunci ] || fail 'kunci has no completion'
-    # dpkg refuses to install two packages that have the same file.
-    expect "what is in both packages" \
-        "$(for file in ./*.deb; do dpkg-deb --contents "$file"; done | awk '/^-/ { print $6 }' | sort | uniq -d)" ''
-else
-    expect "the Debian packages" "$(echo ./*.deb)" "./libkunci-dev_${version}_all.deb"
 fi
+
+expect "the Debian packages" "$(printf '%s\n' *.deb | cut -d_ -f1 | paste -sd ' ')" "$packages"
+# dpkg refuses to install two packages that have the same file.
+expect "what is in two packages" \
+    "$(for file in ./*.deb; do dpkg-deb --contents "$file"; done | awk '/^-/ { print $6 }' | sort | uniq -d)" ''

@@ -46,6 +46,9 @@ if(TARGET kunci::hiredis AND kunci_is_top_level)
     if(KUNCI_HAS_TLS)
         list(APPEND features tls)
     endif()
+    if(TARGET kunci_prebuilt)
+        list(APPEND features prebuilt)
+    endif()
     if(TARGET kunci_command)
         list(APPEND features command)
     endif()
@@ -54,6 +57,6 @@ if(TARGET kunci::hiredis AND kunci_is_top_level)
 
     kunci_add_test(consumer.use_packages LABEL consumer REDIS COMMAND bash "${here}/build-and-run.sh"
         "${CMAKE_COMMAND}" "${made}/pack" "${made}/use_packages")
-    set_tests_properties(consumer.use_packages PROPERTIES COST 1000 FIXTURES_REQUIRED kunci_packages ENVIRONMENT
-        "CXX=${CMAKE_CXX_COMPILER};CMAKE_CXX_COMPILER_LAUNCHER=${CMAKE_CXX_COMPILER_LAUNCHER};CMAKE_GENERATOR=${CMAKE_GENERATOR}")
+    set_tests_properties(consumer.use_packages PROPERTIES COST 1000 FIXTURES_REQUIRED kunci_packages
+        ENVIRONMENT "${consumer_environment}")
 endif()

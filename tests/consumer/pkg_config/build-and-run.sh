@@ -1,14 +1,15 @@
 #!/usr/bin/env bash
-# build-and-run.sh COMPILER PREFIX FOLDER: builds and runs the consumer with what pkg-config says.
+# build-and-run.sh COMPILER PKGCONFIG PACKAGE FOLDER: builds and runs the consumer with what pkg-config says of the
+# package, whose file is in the folder PKGCONFIG.
 set -euo pipefail
-compiler=$1 prefix=$2 folder=$3
+compiler=$1 package=$3 folder=$4
 IFS=';' read -ra launcher <<<"${CMAKE_CXX_COMPILER_LAUNCHER:-}"
 sources=$(dirname "${BASH_SOURCE[0]}")/..
-export PKG_CONFIG_PATH=$prefix/share/pkgconfig${PKG_CONFIG_PATH:+:$PKG_CONFIG_PATH}
+export PKG_CONFIG_PATH=$2${PKG_CONFIG_PATH:+:$PKG_CONFIG_PATH}
 
 mkdir -p "$folder"
-read -ra flags < <(pkg-config --cflags kunci-hiredis)
-read -ra libraries < <(pkg-config --libs kunci-hiredis)
+read -ra flags < <(pkg-config --cflags "$package")
+read -ra libraries < <(pkg-config --libs "$package")
 for unit in main other; do
     "${launcher[@]}" "$compiler" -std=c++20 -Wall -Wextra -Wpedantic -Werror -DCONSUMER_WITH_HIREDIS "${flags[@]}" \
         -c "$sources/$unit.cpp" -o "$folder/$unit.o"

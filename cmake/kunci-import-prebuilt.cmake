@@ -1,0 +1,62 @@
+# kunci::prebuilt: an installed libkunci.a, if it fits the installed headers and the libraries that the project has found.
+# Installed for kunci-config.cmake, whose variables it reads.
+
+# kunci_find_changed_header(<variable> <header=checksum>...): the first installed header with another checksum, or "".
+function(kunci_find_changed_header variable)
+    set(${variable} "" PARENT_SCOPE)
+    foreach(entry IN LISTS ARGN)
+        string(REGEX REPLACE "=.*" "" header "${entry}")
+        set(checksum "")
+        if(EXISTS "${kunci_includedir}/${header}")
+            file(SHA256 "${kunci_includedir}/${header}" checksum)
+        endif()
+        if(NOT entry STREQUAL "${header}=${checksum}")
+            set(${variable} "${header}" PARENT_SCOPE)
+            return()
+        endif()
+    endforeach()
+endfunction()
+
+# kunci_import_prebuilt(<variable>): defines the target. The variable gets the reason if it cannot, and is empty otherwise.
+function(kunci_import_prebuilt variable)
+    set(library "${kunci_libdir}/libkunci.a")
+    set(build_info "${kunci_libdir}/cmake/kunci/kunci-build-info.cmake")
+    set(cure "Build and install kunci with -DKUNCI_BUILD_PREBUILT=ON, or use kunci::compiled")
+    if(NOT EXISTS "${library}" OR NOT EXISTS "${build_info}")
+        string(CONCAT problem "this kunci was installed without its component 'prebuilt', which belongs in "
+                      "${kunci_libdir} (Debian package: libkunci-prebuilt-dev). ${cure}")
+        set(${variable} "${problem}" PARENT_SCOPE)
+        return()
+    endif()
+
+    include("${build_info}")
+    kunci_find_changed_header(changed_header ${built_with_headers})
+    set(hiredis_version "")
+    if(built_with_hiredis AND NOT kunci_hiredis_problem)
+        kunci_read_hiredis_version(hiredis_version next_hiredis_version)
+    endif()
+
+    set(problem "")
+    if(changed_header)
+        set(problem "${library} was built from another ${changed_header} than the installed one. ${cure}")
+    elseif(built_with_hiredis AND kunci_hiredis_problem)
+        set(problem "${kunci_hiredis_problem}")
+    elseif(NOT built_with_hiredis STREQUAL hiredis_version)
+        set(problem "${library} was built with hiredis ${built_with_hiredis}, but this is ${hiredis_version}. ${cure}")
+    elseif(built_with_tls AND NOT KUNCI_HAS_TLS)
+        string(CONCAT problem "${library} was built with TLS, so it needs OpenSSL (Debian and Ubuntu: libssl-dev), and "
+                      "KUNCI_WITH_TLS must not be OFF")
+    elseif(NOT built_with_tls AND KUNCI_WITH_TLS STREQUAL "ON")
+        set(problem "KUNCI_WITH_TLS is ON, but ${library} was built without TLS. ${cure}")
+    elseif(NOT TARGET kunci::prebuilt)
+        add_library(kunci::prebuilt STATIC IMPORTED)
+        set_target_properties(kunci::prebuilt PROPERTIES
+            IMPORTED_LOCATION "${library}" IMPORTED_LINK_INTERFACE_LANGUAGES CXX)
+        target_compile_definitions(kunci::prebuilt INTERFACE KUNCI_COMPILED KUNCI_PREBUILT)
+        target_link_libraries(kunci::prebuilt INTERFACE kunci::kunci)
+        if(built_with_hiredis)
+            target_link_libraries(kunci::prebuilt INTERFACE $<LINK_ONLY:kunci::hiredis_client>)
+        endif()
+    endif()
+    set(${variable} "${problem}" PARENT_SCOPE)
+endfunction()
