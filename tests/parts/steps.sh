@@ -24,7 +24,7 @@ by_labels stories gcc "$waiting" 'simulation own_refresher fencing_search' \
     kunci_{simulation,own_refresher}_tests kunci_fencing_search
 by_labels headers gcc "$computing" 'static compile_fail systems' \
     kunci_{headers_alone,static_tests,odr,core_alone,plugin_host,destructors,portable_tests,ignored_advice}
-by_labels packages gcc "$computing" consumer kunci_command
+by_labels packages gcc "$computing" consumer kunci_command kunci_prebuilt
 by_labels examples gcc "$waiting" 'example usage' examples/all kunci_usage
 by_labels benchmarks gcc "$computing" benchmark kunci_benchmarks
 by_labels boost gcc "$waiting" boost kunci_with_boost
@@ -109,8 +109,8 @@ build_part() {
         find_actionlint
         configure lint
         ;;
-    compilers | systems_*) ;; # their scripts build
-    boost)                    # in build/gcc, so that the engine is built only once
+    compilers | oldest | systems_*) ;; # their scripts build
+    boost)                             # in build/gcc, so that the engine is built only once
         find_boost
         build_by_labels boost
         ;;
@@ -181,6 +181,7 @@ test_part() {
     tidy_tests) ctest_in lint -j "$computing" -L '^lint$' -E '^lint.clang_tidy.examples/' ;;
     matrix) KUNCI_MATRIX_BUILD=$root/build/gcc run_script matrix "${KUNCI_MATRIX_FOLDER:-}" ;;
     compilers) run_script compilers "${KUNCI_COMPILERS_FOLDER:-}" ;;
+    oldest) run_script oldest '' ;;
     systems_*) run_script systems "${KUNCI_SYSTEMS_FOLDER:-}" "${part#systems_}" ;;
     *) test_by_labels ;;
     esac
