@@ -15,5 +15,8 @@ for page in cmake/README.md cmake/packaging/README.md; do
     expect_output 'got the lock' build/hello
 done
 
-PKG_CONFIG_PATH=$prefix/share/pkgconfig run_block cmake/README.md 2
+export PKG_CONFIG_PATH=$prefix/share/pkgconfig
+run_block cmake/README.md 2
+rm kunci.cpp # an edit must not need the engine's source
+run_block cmake/README.md 3
 expect_output 'got the lock' ./hello
