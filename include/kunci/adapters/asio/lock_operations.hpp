@@ -8,7 +8,6 @@
 #include <kunci/engine/asio/call.hpp>
 #include <kunci/engine/asio/client.hpp>
 #include <kunci/engine/asio/operations.hpp>
-#include <kunci/engine/interface/several_keys.hpp>
 #include <kunci/error.hpp>
 #include <kunci/lock_holders.hpp>
 #include <kunci/lock_token.hpp>
@@ -120,16 +119,14 @@ class BasicAsyncLockOperations {
     template <typename Work, typename Token = Throwing>
     auto with_lock_all(const std::vector<std::string>& keys, const AsyncLockOptions& options, Work&& work,
                        Token&& token = {}) {
-        return launch_scope(checked_all(keys, options, {}), std::forward<Work>(work),
-                            std::forward<Token>(token));
+        return launch_scope(checked(keys, options, {}), std::forward<Work>(work), std::forward<Token>(token));
     }
 
     /// Like `try_with_lock()`, for all of `keys`.
     template <typename Work, typename Token = Throwing>
     auto try_with_lock_all(const std::vector<std::string>& keys, const AsyncLockOptions& options, Work&& work,
                            Token&& token = {}) {
-        return asio_detail::launch_optional_scope<Net>(client_,
-                                                       checked_all(keys, options, {.may_be_held = true}),
+        return asio_detail::launch_optional_scope<Net>(client_, checked(keys, options, {.may_be_held = true}),
                                                        std::forward<Work>(work), std::forward<Token>(token));
     }
 
@@ -143,7 +140,7 @@ class BasicAsyncLockOperations {
                   Token&& token = {}) {
         using Value =
             std::conditional_t<asio_detail::sets_error_code<Token>, std::optional<MultiGuard>, MultiGuard>;
-        return launch(AcquireAll<Value>{checked_all(keys, options, {})}, std::forward<Token>(token));
+        return launch(AcquireAll<Value>{checked(keys, options, {})}, std::forward<Token>(token));
     }
 
     /// Like `lock_all()`, but a lock that is still held after the wait is no failure. The result is an optional
@@ -151,9 +148,8 @@ class BasicAsyncLockOperations {
     template <typename Token = Throwing>
     auto try_lock_all(const std::vector<std::string>& keys, const AsyncLockOptions& options = {},
                       Token&& token = {}) {
-        return launch(
-            AcquireAll<std::optional<MultiGuard>>{checked_all(keys, options, {.may_be_held = true})},
-            std::forward<Token>(token));
+        return launch(AcquireAll<std::optional<MultiGuard>>{checked(keys, options, {.may_be_held = true})},
+                      std::forward<Token>(token));
     }
 
     // ---- leader election ------------------------------------------------------------------------------
@@ -289,17 +285,9 @@ class BasicAsyncLockOperations {
     template <typename Value>
     using AcquireAll = asio_detail::AcquireGuard<MultiGuard, Value, asio_detail::AcquireAllArguments>;
 
-    [[nodiscard]] asio_detail::AcquireArguments checked(std::string_view key, const AsyncLockOptions& options,
-                                                        detail::AcquirePurpose purpose) const {
-        validate(key, options);
-        return {std::string{key}, options, purpose};
-    }
-
-    [[nodiscard]] asio_detail::AcquireAllArguments checked_all(const std::vector<std::string>& keys,
-                                                               const AsyncLockOptions& options,
-                                                               detail::AcquirePurpose purpose) const {
-        return {detail::SortedKeys{keys, detail::lock_options_of(options), client_->engine()}, options,
-                purpose};
+    [[nodiscard]] auto checked(const auto& keys, const AsyncLockOptions& options,
+                               detail::AcquirePurpose purpose) const {
+        return asio_detail::checked_arguments(client_->engine(), keys, options, purpose);
     }
 
     template <typename Arguments, typename Work, typename Token>

@@ -93,7 +93,7 @@ class Call final : public detail::AsyncCall,
     Call(const Call&) = delete;
     Call& operator=(const Call&) = delete;
     ~Call() override {
-        if (client_ && has_grant()) give_back();
+        if (client_ && has_grant()) client_->give_back(*this);
     }
 
   private:
@@ -105,7 +105,7 @@ class Call final : public detail::AsyncCall,
 
     [[nodiscard]] auto take_arguments() {
         if (has_grant() && (is_cancelled_ || client_->is_inherited() || client_->engine().is_shut_down())) {
-            give_back();
+            client_->give_back(*this);
             error = make_error_code(Errc::cancelled);
         }
         auto arguments = finish_(*this, operation_.value(*this, client_));
@@ -116,12 +116,6 @@ class Call final : public detail::AsyncCall,
     }
 
     [[nodiscard]] bool has_grant() const { return Operation::is_acquire && (tenure || token); }
-
-    void give_back() noexcept {
-        client_->begin([this](detail::AsyncEngine& engine) { engine.give_back(*this); });
-        tenure = nullptr;
-        token.reset();
-    }
 
     Handle client_;
     Operation operation_;

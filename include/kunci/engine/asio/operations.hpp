@@ -10,8 +10,10 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <type_traits>
 #include <utility>
+#include <vector>
 
 // The operations, as call.hpp wants them described.
 
@@ -58,6 +60,20 @@ struct AcquireAllArguments {
     AsyncLockOptions options;
     detail::AcquirePurpose purpose;
 };
+
+/// Both throw `std::invalid_argument` if a key or an option is invalid.
+[[nodiscard]] inline AcquireArguments checked_arguments(const detail::AsyncEngine& engine,
+                                                        std::string_view key, const AsyncLockOptions& options,
+                                                        detail::AcquirePurpose purpose) {
+    engine.validate(key, detail::lock_options_of(options));
+    return {std::string{key}, options, purpose};
+}
+[[nodiscard]] inline AcquireAllArguments checked_arguments(const detail::AsyncEngine& engine,
+                                                           const std::vector<std::string>& keys,
+                                                           const AsyncLockOptions& options,
+                                                           detail::AcquirePurpose purpose) {
+    return {detail::SortedKeys{keys, detail::lock_options_of(options), engine}, options, purpose};
+}
 
 /// `Value` is a `Guard` or an optional one.
 template <typename Guard, typename Value, typename Arguments = AcquireArguments>
