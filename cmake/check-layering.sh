@@ -18,6 +18,7 @@ threads    | engine/threads/* driver/*                | connection protocol inte
 loop       | engine/loop/*                            | connection protocol interface tasks
 factory    | engine/*factory.hpp engine/*definitions.hpp | interface tasks threads loop
 redis      | engine/redis/* adapters/hiredis/options.hpp adapters/hiredis/*url*.hpp | connection interface
+callback   | callback.hpp adapters/callback/* engine/callback/* | connection interface threads adapters api
 adapters   | adapters/* engine/asio/* asio.hpp boost_*.hpp hiredis.hpp src.hpp | connection interface factory redis api
 testing    | testing/* testing.hpp                    | connection protocol interface threads factory api
 api        | impl/* +([a-z_]).hpp                     | connection interface factory

@@ -24,6 +24,6 @@ function(kunci_take_headers variable pattern)
     set(KUNCI_CORE_HEADERS ${KUNCI_CORE_HEADERS} PARENT_SCOPE)
 endfunction()
 
-kunci_take_headers(KUNCI_EVENT_LOOP_HEADERS "asio\\.hpp|boost_|adapters/asio/net\\.hpp|adapters/boost_")
+kunci_take_headers(KUNCI_EVENT_LOOP_HEADERS "asio\\.hpp|boost_|adapters/asio/net\\.hpp|adapters/boost_|(adapters/|engine/)?callback")
 kunci_take_headers(KUNCI_HIREDIS_TLS_HEADERS "engine/redis/tls/")
 kunci_take_headers(KUNCI_HIREDIS_HEADERS "hiredis\\.hpp|adapters/hiredis/|engine/redis/")

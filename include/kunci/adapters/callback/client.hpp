@@ -1,0 +1,201 @@
+#pragma once
+
+#include <kunci/adapters/asio/clients.hpp>
+#include <kunci/adapters/callback/error.hpp>
+#include <kunci/adapters/callback/guard.hpp>
+#include <kunci/async_lock_options.hpp>
+#include <kunci/client_options.hpp>
+#include <kunci/connection/async_connection.hpp>
+#include <kunci/engine/asio/operations.hpp>
+#include <kunci/engine/callback/launch.hpp>
+#include <kunci/engine/interface/async_engine.hpp>
+#include <kunci/impl/any_options.hpp>
+#include <kunci/lock_holders.hpp>
+#include <kunci/lock_token.hpp>
+#include <kunci/time.hpp>
+
+#include <concepts>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+namespace kunci {
+
+/// A lock client for any event loop, such as that of gRPC, Qt, libuv or Drogon. No call blocks. The functions behave
+/// like those of `LockOperations`.
+///
+///     kunci::CallbackLockClient locks{kunci::HiredisConnection{"redis://127.0.0.1"}};
+///     locks.lock("report", {.wait_timeout = 5s}, [](const kunci::CallbackError& error, kunci::CallbackLockGuard guard) {
+///         if (!error) start_report(std::move(guard));
+///     });
+///
+/// The last arguments of a call choose its form:
+///
+/// | Last arguments             | The call                           | A failure                            |
+/// |----------------------------|------------------------------------|--------------------------------------|
+/// | a callback                 | starts, and returns nothing        | is the callback's `CallbackError`    |
+/// | none                       | is for `co_await` in any coroutine | throws                               |
+///
+/// A `std::stop_token` may stand before the callback, or in its place, except for a release or a refresh. A stop
+/// request ends the call with `Errc::cancelled`, and leaves no lock behind. That holds until the callback begins.
+///
+/// A callback gets a `CallbackError` and the result, exactly once, also after an invalid key or option. A call throws
+/// only `std::bad_alloc`, and has then not started. Callbacks run one after the other on a thread of the client, and
+/// not inside the call. One that blocks delays other callbacks, but no refresh and no stop token. One that throws there
+/// ends the program. With a `Post`, callbacks run and coroutines resume wherever that sends them.
+///
+/// Thread-safe: one object serves all threads and all keys. It has two threads, however many calls wait. In a forked
+/// child each call fails with `Errc::misconfigured`, and its callback runs inside the call.
+class CallbackLockClient {
+  public:
+    /// Hands a function to the application's event loop, which should call it once. It is called on a thread of the
+    /// client, and must not throw. If the loop only destroys the function, the lock in it is released.
+    using Post = std::function<void(std::function<void()>)>;
+
+    /// Creates a client that owns `connection`, and starts its threads. Sends nothing to the server. Throws
+    /// `std::invalid_argument` if an option is invalid, and `std::system_error` if a thread cannot be started.
+    template <PollableConnection C>
+    explicit CallbackLockClient(C connection, ClientOptions options = ClientOptions(), Post post = {})
+        : CallbackLockClient{asio_detail::only(std::move(connection)), std::move(options), std::move(post)} {}
+
+    /// The same for one server or several. It treats several as `Redlock` does, and throws like its constructor.
+    template <PollableConnection C>
+    explicit CallbackLockClient(std::vector<C> servers, ClientOptions options = ClientOptions(),
+                                Post post = {})
+        : owner_{callback_detail::Dispatcher::make(std::move(servers), std::move(options), std::move(post))} {
+    }
+
+    /// \private
+    KUNCI_REFUSED_URLS explicit CallbackLockClient(detail::AnyUrls, detail::AnyOptions = {},
+                                                   detail::Anything = {});
+
+    CallbackLockClient(const CallbackLockClient&) = delete;
+    CallbackLockClient& operator=(const CallbackLockClient&) = delete;
+
+    /// Cancels all calls, and releases each lock that no callback has got yet. When it returns, every callback has run
+    /// or is posted. So it waits for a callback that is running on the client's thread. If that callback is the one that
+    /// destroys the client, the others run inside the destructor. An acquire that one of them starts is cancelled too.
+    ///
+    /// It then waits for the releases: for 5 s at most, and for one `ClientOptions::operation_timeout` if the server
+    /// hangs. Guards that still exist keep their locks and the threads, and the last of them waits instead.
+    ~CallbackLockClient() { owner_->close_client(); }
+
+    /// Acquires the lock `key`. The result is a `CallbackLockGuard`, which holds nothing after a failure.
+    template <typename... Last>
+    auto lock(std::string_view key, const AsyncLockOptions& options = {}, Last&&... last) {
+        return acquire_as<Guarded<CallbackLockGuard>>(key, options, {}, std::forward<Last>(last)...);
+    }
+
+    /// Like `lock()`, but a lock that is still held after the wait is no failure. The result is an optional guard.
+    template <typename... Last>
+    auto try_lock(std::string_view key, const AsyncLockOptions& options = {}, Last&&... last) {
+        return acquire_as<MaybeGuarded<CallbackLockGuard>>(key, options, {.may_be_held = true},
+                                                           std::forward<Last>(last)...);
+    }
+
+    /// Acquires all of `keys` or none. The result is a `CallbackMultiLockGuard`, which holds nothing after a failure.
+    template <typename... Last>
+    auto lock_all(const std::vector<std::string>& keys, const AsyncLockOptions& options = {},
+                  Last&&... last) {
+        return acquire_as<Guarded<CallbackMultiLockGuard, AllKeys>>(keys, options, {},
+                                                                    std::forward<Last>(last)...);
+    }
+
+    /// Like `lock_all()`, but a lock that is still held after the wait is no failure. The result is an optional guard.
+    template <typename... Last>
+    auto try_lock_all(const std::vector<std::string>& keys, const AsyncLockOptions& options = {},
+                      Last&&... last) {
+        return acquire_as<MaybeGuarded<CallbackMultiLockGuard, AllKeys>>(keys, options, {.may_be_held = true},
+                                                                         std::forward<Last>(last)...);
+    }
+
+    /// Acquires the lock `key`, and does not refresh it. The result is a `LockToken`, for a callback an optional one.
+    template <typename... Last>
+    auto acquire(std::string_view key, const AsyncLockOptions& options = {}, Last&&... last) {
+        return acquire_as<asio_detail::AcquireToken, LockToken>(key, options, {.token = true},
+                                                                std::forward<Last>(last)...);
+    }
+
+    /// Like `acquire()`, but a lock that is still held after the wait is no failure. The result is an optional token.
+    template <typename... Last>
+    auto try_acquire(std::string_view key, const AsyncLockOptions& options = {}, Last&&... last) {
+        return acquire_as<asio_detail::AcquireToken>(key, options, {.token = true, .may_be_held = true},
+                                                     std::forward<Last>(last)...);
+    }
+
+    /// Releases the lock of `token`, which is copied. The result is a `bool`: whether the lock was held until now.
+    template <typename... Callback>
+    requires callback_detail::CallbackOrNone<Callback...>
+    auto release(const LockToken& token, Callback&&... callback) {
+        return use_token(token, std::nullopt, std::forward<Callback>(callback)...);
+    }
+    /// The same for `std::ref(token)`, which is updated as by a blocking client. Keep the token, and leave it alone,
+    /// until the callback begins.
+    template <typename... Callback>
+    requires callback_detail::CallbackOrNone<Callback...>
+    auto release(std::reference_wrapper<LockToken> token, Callback&&... callback) {
+        return use_token(token.get(), std::nullopt, std::forward<Callback>(callback)...);
+    }
+
+    /// Extends the lock's remaining TTL to `ttl`. The result is a `bool`: whether the lock is still held. `token` is
+    /// copied, so only the server decides.
+    template <typename... Callback>
+    requires callback_detail::CallbackOrNone<Callback...>
+    auto refresh(const LockToken& token, TimeSpan ttl, Callback&&... callback) {
+        return use_token(token, ttl, std::forward<Callback>(callback)...);
+    }
+    /// The same for `std::ref(token)`, which gets the new lease. See `release()`.
+    template <typename... Callback>
+    requires callback_detail::CallbackOrNone<Callback...>
+    auto refresh(std::reference_wrapper<LockToken> token, TimeSpan ttl, Callback&&... callback) {
+        return use_token(token.get(), ttl, std::forward<Callback>(callback)...);
+    }
+
+    /// Finds out who holds the lock `key`. The result is a `LockHolders`, for a callback an optional one.
+    template <typename... Last>
+    auto holders(std::string_view key, Last&&... last) {
+        const auto make = [&](const Engine& engine) {
+            engine.validate(key, {});
+            return asio_detail::ReadHolders{std::string{key}};
+        };
+        return callback_detail::launch<LockHolders>(callback_detail::make_request(owner_, make),
+                                                    std::forward<Last>(last)...);
+    }
+
+  private:
+    using Engine = detail::AsyncEngine;
+    using AllKeys = asio_detail::AcquireAllArguments;
+    template <typename Guard, typename Arguments = asio_detail::AcquireArguments>
+    using Guarded = asio_detail::AcquireGuard<Guard, Guard, Arguments>;
+    template <typename Guard, typename Arguments = asio_detail::AcquireArguments>
+    using MaybeGuarded = asio_detail::AcquireGuard<Guard, std::optional<Guard>, Arguments>;
+
+    template <typename Operation, typename Result = void, typename Keys, typename... Last>
+    auto acquire_as(const Keys& keys, const AsyncLockOptions& options, detail::AcquirePurpose purpose,
+                    Last&&... last) {
+        const auto make = [&](const Engine& engine) {
+            return Operation{asio_detail::checked_arguments(engine, keys, options, purpose)};
+        };
+        return callback_detail::launch<Result>(callback_detail::make_request(owner_, make),
+                                               std::forward<Last>(last)...);
+    }
+
+    /// Releases the lock, or refreshes it if `ttl` is set. Only a `Token` that is not const is updated.
+    template <typename Token, typename... Callback>
+    auto use_token(Token& token, std::optional<TimeSpan> ttl, Callback&&... callback) {
+        const auto make = [&](const Engine& engine) {
+            if (ttl) engine.validate(*ttl);
+            return asio_detail::UseToken{token, ttl};
+        };
+        return callback_detail::launch(callback_detail::make_request(owner_, make),
+                                       std::forward<Callback>(callback)...);
+    }
+
+    const callback_detail::Handle owner_;
+};
+
+}  // namespace kunci

@@ -1,0 +1,98 @@
+#pragma once
+
+#include <kunci/adapters/asio/guard.hpp>
+#include <kunci/adapters/asio/multi_guard.hpp>
+#include <kunci/engine/asio/operations.hpp>
+#include <kunci/engine/callback/launch.hpp>
+#include <kunci/engine/interface/async_engine.hpp>
+#include <kunci/fencing_token.hpp>
+#include <kunci/lock_token.hpp>
+#include <kunci/time.hpp>
+
+#include <memory>
+#include <stop_token>
+#include <string_view>
+#include <type_traits>
+#include <utility>
+
+namespace kunci {
+
+/// Holds a lock of a `CallbackLockClient`, which refreshes it for as long as the guard lives. Its name in a program is
+/// `CallbackLockGuard`, or `CallbackMultiLockGuard` if it holds several locks.
+///
+/// A guard is move-only. A default-constructed or moved-from guard holds nothing. It may end on any thread, and may
+/// outlive its client. All member functions are thread-safe, except for moving and destruction.
+template <bool IsMulti>
+class BasicCallbackLockGuard {
+  public:
+    /// Creates a guard that holds nothing.
+    BasicCallbackLockGuard() = default;
+    /// Takes over the lock of another guard, which then holds nothing.
+    BasicCallbackLockGuard(BasicCallbackLockGuard&&) noexcept = default;
+    /// Gives up this guard's lock as the destructor would, and takes over the lock of `other`.
+    BasicCallbackLockGuard& operator=(BasicCallbackLockGuard&& other) noexcept {
+        BasicCallbackLockGuard taken{std::move(other)};
+        std::swap(owner_, taken.owner_);
+        std::swap(guard_, taken.guard_);
+        return *this;
+    }
+    BasicCallbackLockGuard(const BasicCallbackLockGuard&) = delete;
+    BasicCallbackLockGuard& operator=(const BasicCallbackLockGuard&) = delete;
+
+    /// Stops refreshing, and leaves the release to the client. It does not wait, so other clients may find the lock
+    /// taken for a moment. Only the last guard of a destroyed client waits, in place of the client's destructor.
+    ~BasicCallbackLockGuard() = default;
+
+    /// See `LockGuard::held()`.
+    [[nodiscard]] bool held() const { return guard_.held(); }
+    /// See `LockGuard::remaining()`.
+    [[nodiscard]] Duration remaining() const { return guard_.remaining(); }
+    /// See `LockGuard::valid_until()`.
+    [[nodiscard]] TimePoint valid_until() const { return guard_.valid_until(); }
+    /// Returns a token that is stopped when the lock is lost. A release does not stop it. Stop callbacks run on a
+    /// thread of the client, and are never posted. They may block, but each one that does takes a thread.
+    [[nodiscard]] std::stop_token stop_token() const { return guard_.stop_token(); }
+    /// See `LockGuard::fencing_token()`.
+    [[nodiscard]] FencingToken fencing_token() const requires(!IsMulti) { return guard_.fencing_token(); }
+    /// See `MultiLockGuard::fencing_token()`.
+    [[nodiscard]] FencingToken fencing_token(std::string_view key) const requires IsMulti {
+        return guard_.fencing_token(key);
+    }
+    /// See `LockGuard::token()`. REQUIRES: the guard was given a lock, and was not moved from.
+    [[nodiscard]] LockToken token() const requires(!IsMulti) { return guard_.token(); }
+
+    /// Releases the lock, as `LockGuard::release()` does. The result is a `bool`: whether the lock was held until now.
+    /// Without a callback, the call is for `co_await`. The guard need not live until the result comes.
+    ///
+    /// A default-constructed or moved-from guard has no client, so its callback runs inside this call.
+    template <typename... Callback>
+    requires callback_detail::CallbackOrNone<Callback...>
+    auto release(Callback&&... callback) {
+        using Release = asio_detail::ReleaseGuard;
+        return callback_detail::launch(
+            callback_detail::Request<Release>{owner_, Release{asio_detail::GuardAccess::tenure_of(guard_)}},
+            std::forward<Callback>(callback)...);
+    }
+
+  private:
+    friend asio_detail::GuardAccess;
+
+    using AsioGuard = std::conditional_t<IsMulti, BasicAsyncMultiLockGuard<callback_detail::Net>,
+                                         BasicAsyncLockGuard<callback_detail::Net>>;
+
+    /// Both arguments are null after a failure.
+    BasicCallbackLockGuard(callback_detail::Handle owner, std::shared_ptr<detail::AsyncTenure> tenure)
+        : owner_{std::move(owner)},
+          guard_{owner_ ? asio_detail::GuardAccess::make<AsioGuard>(owner_->client(), std::move(tenure))
+                        : AsioGuard{}} {}
+
+    callback_detail::Handle owner_;  // ends after `guard_`, so that the last one finds the release begun
+    AsioGuard guard_;
+};
+
+/// See `BasicCallbackLockGuard`.
+using CallbackLockGuard = BasicCallbackLockGuard<false>;
+/// See `BasicCallbackLockGuard`. The locks count as lost as soon as one of them is.
+using CallbackMultiLockGuard = BasicCallbackLockGuard<true>;
+
+}  // namespace kunci

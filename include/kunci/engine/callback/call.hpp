@@ -1,0 +1,127 @@
+#pragma once
+
+#include <kunci/adapters/callback/error.hpp>
+#include <kunci/detail/printable.hpp>
+#include <kunci/engine/callback/dispatcher.hpp>
+#include <kunci/engine/interface/async_engine.hpp>
+#include <kunci/errc.hpp>
+#include <kunci/error.hpp>
+
+#include <exception>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <stdexcept>
+#include <stop_token>
+#include <string>
+#include <system_error>
+#include <utility>
+
+// How an operation of the engine gets a callback. engine/asio/call.hpp says how an operation is described.
+
+namespace kunci::callback_detail {
+
+/// An operation that has not started, or the reason why there is none.
+template <typename Operation>
+struct Request {
+    using Value = decltype(std::declval<Operation&>().value(std::declval<detail::AsyncCall&>(), Handle{}));
+
+    Handle owner;  ///< Null for the release of a guard that never had a lock.
+    std::optional<Operation> operation = std::nullopt;
+    std::exception_ptr invalid_argument = nullptr;
+};
+
+/// `make(engine)` checks the arguments, and returns the operation.
+template <typename Make>
+[[nodiscard]] auto make_request(const Handle& owner, Make make) {
+    Request<decltype(make(owner->client()->engine()))> request{owner};
+    try {
+        request.operation.emplace(make(owner->client()->engine()));
+    } catch (const std::invalid_argument&) {
+        request.invalid_argument = std::current_exception();
+    }
+    return request;
+}
+
+/// An operation in progress, with its callback.
+template <typename Operation, typename Callback>
+class Call final : public PendingCall {
+    using Value = typename Request<Operation>::Value;
+
+  public:
+    /// Call `start()` next. REQUIRES: the request has an owner in this process.
+    Call(Request<Operation>& request, Callback callback)
+        : PendingCall{Operation::is_acquire},
+          dispatcher_{request.owner->shared_from_this()},
+          operation_{std::move(request.operation)},
+          callback_{std::move(callback)} {
+        exception = std::exchange(request.invalid_argument, nullptr);
+        if (exception) error = std::make_error_code(std::errc::invalid_argument);
+    }
+
+    /// REQUIRES: the caller has a `Handle`.
+    static void start(const std::shared_ptr<Call>& call, const std::stop_token& cancel) {
+        // Before the start, because the callback may run at any moment after that.
+        if (cancel.stop_possible()) call->on_stop_.emplace(cancel, Cancel{call.get()});
+        call->dispatcher_->start(call);
+    }
+
+    void discard() noexcept { dispatcher_->discard(*this); }
+
+  private:
+    struct Cancel {
+        void operator()() const noexcept { call->dispatcher_->cancel(*call); }
+
+        Call* call;
+    };
+
+    void start(detail::AsyncEngine& engine, const std::shared_ptr<detail::AsyncCall>& self) override {
+        operation_->start(engine, self);
+    }
+    void complete(bool /*at_once*/) override { dispatcher_->complete(*this); }
+
+    void invoke(Handle owner) override {
+        Callback callback = *std::move(callback_);
+        forget();
+        if (error && !exception) exception = std::make_exception_ptr(WaitCancelled{describe_cancellation()});
+        Value value = operation_ ? operation_->value(*this, owner) : Value{};
+        owner.reset();  // the callback may destroy the client, and then what that has used
+        std::invoke(std::move(callback), CallbackError{error, std::exchange(exception, nullptr)},
+                    std::move(value));
+    }
+
+    void forget() noexcept override {
+        on_stop_.reset();
+        callback_.reset();
+    }
+
+    [[nodiscard]] std::string describe_cancellation() const {
+        std::string text = "kunci: gave up waiting";
+        if constexpr (requires { operation_->key; })
+            text += " for the lock " + detail::printable(operation_->key);
+        text += canceller == Canceller::stop_token ? ", because a stop was requested"
+                                                   : ", because the lock client was destroyed";
+        return operation_->is_release() ? text + "; the release goes on" : text;
+    }
+
+    const std::shared_ptr<Dispatcher> dispatcher_;  // no `Handle`
+    std::optional<Operation> operation_;            // empty after an invalid argument
+    std::optional<Callback> callback_;
+    std::optional<std::stop_callback<Cancel>> on_stop_;
+};
+
+/// Whether no thread of kunci could run the callback: for a guard that never had a lock, and in a forked child.
+[[nodiscard]] inline bool has_no_threads(const Handle& owner) {
+    return !owner || owner->is_inherited();
+}
+
+/// The result of a call that `has_no_threads`. Such a guard holds nothing, so its release is no failure.
+template <typename Operation>
+[[nodiscard]] CallbackError error_without_threads() {
+    if (Operation::is_of_guard) return {};
+    const Error error{Errc::misconfigured,
+                      "kunci: a forked child cannot use its parent's callback client; make a new one"};
+    return {error.code(), std::make_exception_ptr(error)};
+}
+
+}  // namespace kunci::callback_detail

@@ -1,0 +1,268 @@
+#pragma once
+
+#include <kunci/client_options.hpp>
+#include <kunci/detail/assert.hpp>
+#include <kunci/detail/is_locked.hpp>
+#include <kunci/detail/os/cancellation.hpp>
+#include <kunci/detail/process_mark.hpp>
+#include <kunci/detail/start_thread.hpp>
+#include <kunci/engine/callback/private_loop.hpp>
+#include <kunci/engine/interface/async_engine.hpp>
+#include <kunci/errc.hpp>
+
+#include <condition_variable>
+#include <cstdint>
+#include <functional>
+#include <list>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <thread>
+#include <utility>
+#include <vector>
+
+namespace kunci::callback_detail {
+
+class Dispatcher;
+
+/// A reference of the application, through the client or a guard. The threads end when the last one is gone.
+using Handle = std::shared_ptr<Dispatcher>;
+
+enum class Canceller : std::uint8_t { stop_token, destructor };
+
+/// A call, until its callback begins. So long, its grant can be taken back.
+class PendingCall : public detail::AsyncCall {
+  protected:
+    /// `is_acquire`: the call is neither a release nor a refresh. So a tenure or token in it is a grant.
+    explicit PendingCall(bool is_acquire) : AsyncCall{true}, is_acquire_{is_acquire} {}
+
+    std::optional<Canceller> canceller;  ///< The first that has tried. The result may have come before it.
+
+  private:
+    friend Dispatcher;
+
+    enum class Stage : std::uint8_t {
+        created,
+        running,      // in the engine
+        ready,        // it has its result, and waits for the thread of the callbacks
+        handed_over,  // perhaps to the application's event loop
+        done,
+    };
+
+    [[nodiscard]] bool has_grant() const { return is_acquire_ && (tenure || token); }
+
+    virtual void start(detail::AsyncEngine& engine, const std::shared_ptr<detail::AsyncCall>& self) = 0;
+    /// Runs the callback, and destroys it. `owner` is for a guard, and is null without a grant.
+    virtual void invoke(Handle owner) = 0;
+    /// Only destroys the callback.
+    virtual void forget() noexcept = 0;
+
+    const bool is_acquire_;
+    Stage stage_ = Stage::created;                                // guarded by the dispatcher's mutex
+    std::list<std::shared_ptr<PendingCall>>::iterator position_;  // in the list of its stage
+};
+
+/// Starts calls on a `PrivateLoop`, and runs their callbacks one after the other on a second thread, or posts them from
+/// there. Thread-safe. In a forked child, only `is_inherited`, `cancel`, `discard` and `close_client` may be called.
+///
+/// Its mutex comes before that of the `AsioClient`. No code of the application runs with it.
+class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
+    using Call = std::shared_ptr<PendingCall>;
+    using Lock = std::unique_lock<std::mutex>;
+    using Stage = PendingCall::Stage;
+
+  public:
+    using Post = std::function<void(std::function<void()>)>;
+
+    /// Throws `std::invalid_argument` for an invalid argument, and `std::system_error` if a thread cannot be started.
+    template <typename C>
+    [[nodiscard]] static Handle make(std::vector<C> servers, ClientOptions options, Post post) {
+        auto dispatcher = std::make_shared<Dispatcher>(std::move(post));
+        dispatcher->loop_.emplace(std::move(servers), std::move(options)).start();
+        dispatcher->thread_ = detail::start_thread([dispatcher] { dispatcher->run_callbacks(); });
+        Handle handle{dispatcher.get(),
+                      [dispatcher](Dispatcher*) mutable { std::exchange(dispatcher, nullptr)->close(); }};
+        dispatcher->handle_ = handle;
+        return handle;
+    }
+
+    explicit Dispatcher(Post post) : post_{std::move(post)} {}
+
+    [[nodiscard]] bool is_inherited() const { return !home_.is_of_this_process(); }
+    /// REQUIRES: the caller has a `Handle`.
+    [[nodiscard]] const AsioClient::Handle& client() const {
+        KUNCI_ASSERT(loop_.has_value());
+        return loop_->client();
+    }
+
+    /// A call that already has an error goes straight to its callback. REQUIRES: the caller has a `Handle`.
+    void start(const Call& call) {
+        std::list<Call> entry{call};  // allocated first, so that each call in the engine is in a list
+        const Lock lock{mutex_};
+        KUNCI_ASSERT(call->stage_ == Stage::created);
+        if (is_client_closed_ && call->is_acquire_) cancel_locked(*call, Canceller::destructor);
+        const bool has_result = static_cast<bool>(call->error);
+        if (!has_result) client()->begin([&](detail::AsyncEngine& engine) { call->start(engine, call); });
+        call->stage_ = Stage::running;
+        call->position_ = entry.begin();
+        running_.splice(running_.end(), entry);
+        if (has_result) make_ready(*call);
+    }
+
+    /// Call when the engine has delivered the result.
+    void complete(PendingCall& call) noexcept {
+        const Lock lock{mutex_};
+        make_ready(call);
+    }
+
+    /// For the stop token of an acquire, at any stage.
+    void cancel(PendingCall& call) noexcept {
+        if (is_inherited()) return;
+        const Lock lock{mutex_};
+        cancel_locked(call, Canceller::stop_token);
+    }
+
+    /// Cancels a call whose callback will never run. Does nothing if that has begun. REQUIRES: the caller owns `call`.
+    void discard(PendingCall& call) noexcept {
+        if (is_inherited()) return;
+        {
+            const Lock lock{mutex_};
+            if (call.stage_ == Stage::created || call.stage_ == Stage::done) return;
+            cancel_locked(call, Canceller::destructor);
+            remove(call);
+        }
+        call.forget();
+    }
+
+    /// Cancels all calls, and all later acquires. Returns when each callback has run or is posted.
+    void close_client() noexcept {
+        if (is_inherited()) return;
+        const detail::os::CancellationDeferred deferred;
+        Lock lock{mutex_};
+        is_client_closed_ = true;
+        for (const Call& each : handed_over_) cancel_locked(*each, Canceller::destructor);
+        for (const Call& each : ready_) cancel_locked(*each, Canceller::destructor);
+        // A callback may start a release, whose callback must not come later either.
+        while (!running_.empty() || !ready_.empty() || (is_dispatching_ && !is_on_own_thread())) {
+            if (!running_.empty()) {
+                cancel_locked(*running_.front(), Canceller::destructor);
+            } else if (is_on_own_thread()) {
+                dispatch_first(lock);
+            } else {
+                dispatched_.wait(lock);
+            }
+        }
+    }
+
+  private:
+    [[nodiscard]] bool is_on_own_thread() const { return thread_.get_id() == std::this_thread::get_id(); }
+
+    /// It needs no turn of the loop, so no observer can hold it up. A release goes on.
+    void cancel_locked(PendingCall& call, Canceller canceller) noexcept {
+        KUNCI_ASSERT(detail::is_locked(mutex_));
+        if (call.stage_ == Stage::done) return;
+        if (call.stage_ == Stage::running) client()->cancel(call);
+        const bool had_grant = call.has_grant();
+        if (had_grant) client()->give_back(call);
+        if (had_grant || (call.stage_ == Stage::created && !call.error))
+            call.error = make_error_code(Errc::cancelled);
+        if (!call.canceller) call.canceller = canceller;
+        make_ready(call);
+    }
+
+    void make_ready(PendingCall& call) noexcept {
+        KUNCI_ASSERT(detail::is_locked(mutex_));
+        if (call.stage_ != Stage::running) return;
+        call.stage_ = Stage::ready;
+        ready_.splice(ready_.end(), running_, call.position_);
+        has_work_.notify_one();
+    }
+
+    /// REQUIRES: the caller owns `call`.
+    void remove(PendingCall& call) noexcept {
+        KUNCI_ASSERT(detail::is_locked(mutex_));
+        KUNCI_ASSERT(call.stage_ == Stage::ready || call.stage_ == Stage::handed_over);
+        (call.stage_ == Stage::ready ? ready_ : handed_over_).erase(call.position_);
+        call.stage_ = Stage::done;
+        if (is_client_closed_) dispatched_.notify_all();
+    }
+
+    void run_callbacks() noexcept {
+        Lock lock{mutex_};
+        while (true) {
+            has_work_.wait(lock, [this] { return is_closed_ || !ready_.empty(); });
+            if (is_closed_) return;
+            is_dispatching_ = true;
+            dispatch_first(lock);
+            is_dispatching_ = false;
+            dispatched_.notify_all();
+        }
+    }
+
+    /// Unlocks `lock` meanwhile. The callback and its guard are gone before it is locked again.
+    void dispatch_first(Lock& lock) noexcept {
+        Call call = ready_.front();
+        call->stage_ = Stage::handed_over;
+        handed_over_.splice(handed_over_.end(), ready_, call->position_);
+        lock.unlock();
+        if (post_) {
+            post_(posted(call));
+        } else {
+            deliver(*call);
+        }
+        call.reset();
+        lock.lock();
+    }
+
+    /// An event loop that ends may destroy the function, and never call it. The lock is then given back.
+    [[nodiscard]] std::function<void()> posted(const Call& call) {
+        const auto self = shared_from_this();
+        const Call discarding{call.get(), [self, call](PendingCall*) { self->discard(*call); }};
+        return [self, discarding] { self->deliver(*discarding); };
+    }
+
+    void deliver(PendingCall& call) {
+        if (is_inherited()) return;
+        Handle owner;
+        {
+            const Lock lock{mutex_};
+            if (call.stage_ == Stage::done) return;
+            remove(call);
+            if (call.has_grant()) owner = handle_.lock();
+            KUNCI_ASSERT(owner || !call.has_grant());  // the client's destructor takes all grants back
+        }
+        call.invoke(std::move(owner));
+    }
+
+    /// The client and its guards are gone. In a forked child, the thread's reference keeps all this alive.
+    void close() noexcept {
+        if (is_inherited()) return;
+        const detail::os::CancellationDeferred deferred;
+        close_client();  // for the releases of the guards that have outlived the client
+        {
+            const Lock lock{mutex_};
+            is_closed_ = true;
+        }
+        has_work_.notify_one();
+        is_on_own_thread() ? thread_.detach() : thread_.join();
+        loop_.reset();
+    }
+
+    const Post post_;
+    const detail::ProcessMark home_;
+    std::optional<PrivateLoop> loop_;
+    std::thread thread_;
+    std::weak_ptr<Dispatcher> handle_;
+
+    std::mutex mutex_;
+    std::condition_variable has_work_;
+    std::condition_variable dispatched_;
+    std::list<Call> running_;  // guarded by mutex_, as is all below
+    std::list<Call> ready_;
+    std::list<Call> handed_over_;
+    bool is_dispatching_ = false;
+    bool is_client_closed_ = false;
+    bool is_closed_ = false;
+};
+
+}  // namespace kunci::callback_detail

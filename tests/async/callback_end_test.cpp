@@ -1,0 +1,160 @@
+// The end of a callback client, on each thread that can bring it about.
+#include "callback_bench.hpp"
+
+#include <memory>
+#include <stop_token>
+#include <thread>
+
+namespace kunci::test::with_callbacks::ending {
+
+class CallbackEnd : public CallbackBench {
+  protected:
+    CallbackEnd() {
+        std::jthread{[] {}}.join();  // a sanitizer starts a thread of its own with the first one
+        threads_ = threads_of_this_process() - threads_of_a_client;
+    }
+
+    [[nodiscard]] bool threads_end() const {
+        return poll_until([this] { return threads_of_this_process() <= threads_; }, in_the_end);
+    }
+
+  private:
+    static constexpr std::size_t threads_of_a_client = 2;
+    std::size_t threads_ = 0;
+};
+
+TEST_F(CallbackEnd, runs_the_callbacks_of_all_waits_and_finishes_the_releases) {
+    occupy("busy");
+    const Answer<CallbackLockGuard> waits;
+    for (int i = 0; i < 100; ++i) locks_->lock("busy", lasting, waits);
+    ASSERT_TRUE(has_waiters("busy"));
+    static_cast<void>(lock("k"));
+    locks_.reset();
+    EXPECT_EQ(waits.calls(), 100);
+    EXPECT_TRUE(mentions(waits.error().message(), "the lock client was destroyed"));
+    EXPECT_FALSE(is_taken("k"));
+    EXPECT_TRUE(threads_end());
+}
+
+TEST_F(CallbackEnd, cancels_the_wait_for_a_release_but_not_the_release) {
+    CallbackLockGuard guard = lock("k");
+    server_.pause();
+    const Answer<bool> released;
+    guard.release(released);
+    locks_.reset();
+    ASSERT_EQ(released.calls(), 1);
+    EXPECT_EQ(released.error().code(), Errc::cancelled);
+    EXPECT_TRUE(mentions(released.error().message(), "the release goes on"));
+    server_.resume();
+    guard = {};
+    EXPECT_FALSE(is_taken("k"));
+}
+
+TEST_F(CallbackEnd, frees_a_grant_that_is_posted_to_a_loop_that_runs_only_later) {
+    make_client(loop_.post());
+    const Answer<CallbackLockGuard> locked;
+    locks_->lock("k", lasting, locked);
+    const std::function<void()> posted = loop_.take();
+    locks_.reset();
+    EXPECT_FALSE(is_taken("k"));
+    EXPECT_TRUE(threads_end());
+    posted();
+    EXPECT_EQ(locked.error().code(), Errc::cancelled);
+}
+
+TEST_F(CallbackEnd, has_posted_the_callback_of_each_wait) {
+    occupy("busy");
+    make_client(loop_.post());
+    const Answer<CallbackLockGuard> waits;
+    for (int i = 0; i < 3; ++i) locks_->lock("busy", lasting, waits);
+    locks_.reset();
+    EXPECT_EQ(loop_.size(), 3U);
+    EXPECT_EQ(waits.calls(), 0);
+}
+
+TEST_F(CallbackEnd, waits_for_a_running_callback_and_releases_its_guard) {
+    std::atomic<bool> has_returned{false};
+    locks_->lock("k", lasting, [&](const CallbackError&, const CallbackLockGuard&) {
+        gate_.enter();
+        has_returned = true;
+    });
+    ASSERT_TRUE(gate_.is_entered());
+    locks_->lock("queued", lasting, Answer<CallbackLockGuard>{});
+    ASSERT_TRUE(poll_until([this] { return is_taken("queued"); }, in_the_end));
+    const std::jthread opener{[this] {
+        EXPECT_TRUE(is_freed("queued"));  // so the destructor has begun
+        gate_.open();
+    }};
+    locks_.reset();
+    EXPECT_TRUE(has_returned);
+    EXPECT_FALSE(is_taken("k"));
+}
+
+TEST_F(CallbackEnd, ends_the_calls_that_its_callbacks_start) {
+    occupy("busy");
+    CallbackLockClient& locks = *locks_;
+    const Answer<CallbackLockGuard> again;
+    const Answer<bool> released;
+    locks.lock("busy", lasting,
+               [&, held = lock("k")](const CallbackError&, const CallbackLockGuard&) mutable {
+                   locks.lock("free", lasting, again);
+                   held.release(released);
+               });
+    locks_.reset();
+    ASSERT_EQ(again.calls() + released.calls(), 2);
+    EXPECT_EQ(again.error().code(), Errc::cancelled);
+    EXPECT_FALSE(is_taken("k") || is_taken("free"));
+}
+
+TEST_F(CallbackEnd, inside_a_callback_runs_the_others_first) {
+    occupy("busy");
+    const Answer<CallbackLockGuard> other;
+    locks_->lock("busy", lasting, other);
+    const Answer<bool> ended;
+    locks_->lock("k", lasting, [&, ended](const CallbackError&, CallbackLockGuard guard) {
+        gate_.enter();
+        locks_.reset();
+        EXPECT_EQ(other.calls(), 1);
+        EXPECT_TRUE(guard.held());
+        guard = {};
+        ended({}, is_taken("k"));
+    });
+    gate_.open();  // the call has returned
+    EXPECT_FALSE(ended.take());
+    EXPECT_TRUE(threads_end());
+}
+
+TEST_F(CallbackEnd, inside_a_stop_callback_ends_all_threads) {
+    CallbackLockGuard guard = lock("k", {.ttl = 1s, .wait_timeout = 10s});
+    const Answer<bool> ended;
+    const std::stop_callback on_loss{guard.stop_token(), [&] {
+                                         locks_.reset();
+                                         guard = {};
+                                         ended({}, true);
+                                     }};
+    server_.command({"DEL", "lock:k"});
+    EXPECT_TRUE(ended.take());
+    EXPECT_TRUE(threads_end());
+}
+
+TEST_F(CallbackEnd, leaves_a_guard_its_refreshes_and_its_release) {
+    CallbackLockGuard guard = lock("k", {.ttl = 3s, .wait_timeout = 10s});
+    locks_.reset();
+    const TimePoint first_end = guard.valid_until();
+    EXPECT_TRUE(poll_until([&] { return guard.valid_until() > first_end; }, in_the_end) || stood_still(1s));
+    const Answer<bool> released;
+    guard.release(released);
+    EXPECT_TRUE(released.take() || stood_still(1s));
+    guard = {};
+    EXPECT_TRUE(threads_end());
+}
+
+TEST_F(CallbackEnd, of_a_client_with_invalid_arguments_leaves_no_thread) {
+    locks_.reset();
+    EXPECT_THROW(CallbackLockClient(HiredisConnection{server_.url()}, {.drift_factor = -1}),
+                 std::invalid_argument);
+    EXPECT_THROW(CallbackLockClient{std::vector<HiredisConnection>{}}, std::invalid_argument);
+    EXPECT_TRUE(threads_end());
+}
+
+}  // namespace kunci::test::with_callbacks::ending
