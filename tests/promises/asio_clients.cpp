@@ -233,18 +233,6 @@ class AsioClient final : public Client::Any {
     }
 
   private:
-    static AsyncLockOptions options_of(const LockOptions& options) {
-        return {.ttl = options.ttl,
-                .wait_timeout = options.wait_timeout,
-                .retry_interval = options.retry_interval,
-                .auto_refresh = options.auto_refresh,
-                .fencing = options.fencing,
-                .max_hold = options.max_hold,
-                .hold_at_least = options.hold_at_least,
-                .shared = options.shared,
-                .limit = options.limit,
-                .lock_delay = options.lock_delay};
-    }
     template <typename Real>
     std::optional<Guard> wrap(std::optional<Real> guard) {
         if (!guard) return std::nullopt;

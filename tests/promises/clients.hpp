@@ -14,14 +14,14 @@
 #include <vector>
 
 // One face for the blocking and the asynchronous clients, over their public API. Each call returns when its operation
-// has ended. `LockOptions::cancel` works for both.
+// has ended. `LockOptions::cancel` works for all.
 
 namespace kunci::test::promises {
 
 /// Stands for the places of a lock that readers share.
 inline constexpr std::int64_t any_number = 1'000'000;
 
-/// A guard of either client, for one key or for several.
+/// A guard of any client, for one key or for several.
 class Guard {
   public:
     class Any {
@@ -146,7 +146,7 @@ class Client {
         return any_->refresh(token, ttl, &error);
     }
 
-    /// Returns after a cancellation, on both clients.
+    /// Returns after a cancellation. The callback client has no such function.
     void run_as_leader(const std::string& key, const LockOptions& options, const Term& term) {
         any_->run_as_leader(key, of_kind(options), term);
     }
@@ -157,7 +157,7 @@ class Client {
     void start_job(const std::string& key, const LockOptions& options) {
         any_->start_job(key, of_kind(options));
     }
-    /// Tries to take the lock: on Asio by a handler, otherwise on a thread of its own.
+    /// Tries to take the lock: by a handler or a callback, or else on a thread of its own.
     void start_waiter(const std::string& key, const LockOptions& options) {
         any_->start_waiter(key, of_kind(options));
     }
@@ -194,5 +194,14 @@ class Runtime {
 
 [[nodiscard]] std::unique_ptr<Runtime> blocking_runtime(bool own_refresher);
 [[nodiscard]] std::unique_ptr<Runtime> asio_runtime();
+[[nodiscard]] std::unique_ptr<Runtime> callback_runtime();
+
+/// A kind of lock client.
+enum class Api { blocking, asio, callback };
+
+[[nodiscard]] inline std::unique_ptr<Runtime> runtime_of(Api api, bool own_refresher = false) {
+    if (api == Api::blocking) return blocking_runtime(own_refresher);
+    return api == Api::asio ? asio_runtime() : callback_runtime();
+}
 
 }  // namespace kunci::test::promises

@@ -98,12 +98,12 @@ TEST_P(Destructor, of_many_guards_on_a_hung_server_leaves_no_key_thread_or_memor
         if (hangs) servers_.pause();
         std::atomic<Duration> longest{Duration::zero()};
         const Duration all = time_of([&] {
-            share_out(guards, is_asio() ? 2 : 50,
+            share_out(guards, is_async() ? 2 : 50,
                       [&](std::size_t i) { note_longest(longest, time_of([&] { held[i].reset(); })); });
         });
         servers_.resume();
         // On Asio, two threads would need 20 s if a destructor waited. A single one may meet a busy loop.
-        EXPECT_TRUE(is_asio() || longest.load() <= 2 * timeout + slack)
+        EXPECT_TRUE(is_async() || longest.load() <= 2 * timeout + slack)
             << "a destructor took longer than it may";
         EXPECT_LT(all, 3800ms + slack);
         EXPECT_TRUE(servers_.become_empty(in_the_end)) << "keys are left that live for 30 s";

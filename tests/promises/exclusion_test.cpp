@@ -41,7 +41,7 @@ TEST_P(Exclusion, holds_among_many_threads_of_one_client) {
     share_out(share_of_rounds<std::size_t>(200), 8, [&](std::size_t turn) { take_turn(locks, turn); });
     EXPECT_TRUE(is_given_back());
     EXPECT_TRUE(
-        servers_.become_empty(is_asio() || is_redlock() || is_shared() ? Patience{20s} : Patience{0s}));
+        servers_.become_empty(is_async() || is_redlock() || is_shared() ? Patience{20s} : Patience{0s}));
 }
 
 TEST_P(Exclusion, begins_when_all_places_are_taken) {

@@ -38,7 +38,7 @@ inline const Bound in_the_end = 10s + slack;
 /// A kind of client, the number of its servers, and the kind of its locks.
 struct Form {
     const char* name;
-    bool is_asio;
+    Api api;
     std::size_t servers;
     bool own_refresher = false;
     std::int64_t places = 1;  ///< See `Client::share`. A test asks for a writer with `.limit = 1`.
@@ -53,19 +53,26 @@ inline void PrintTo(const Form& form, std::ostream* out) {
     return forms;
 }
 
-inline const std::vector<Form> asio_forms{{"asio", true, 1}, {"asio_redlock", true, 3}};
-inline const std::vector<Form> all_forms{
-    {"blocking", false, 1}, {"blocking_redlock", false, 3}, asio_forms[0], asio_forms[1]};
-inline const std::vector<Form> redlock_forms{all_forms[1], all_forms[3]};
+inline const std::vector<Form> blocking_forms{{"blocking", Api::blocking, 1},
+                                              {"blocking_redlock", Api::blocking, 3}};
+inline const std::vector<Form> asio_forms{{"asio", Api::asio, 1}, {"asio_redlock", Api::asio, 3}};
+inline const std::vector<Form> callback_forms{{"callback", Api::callback, 1},
+                                              {"callback_redlock", Api::callback, 3}};
+/// The callback client is the Asio client inside, so only the tests of a quorum give it a Redlock.
+inline const std::vector<Form> all_forms = joined(joined(blocking_forms, asio_forms), {callback_forms[0]});
+inline const std::vector<Form> one_server_forms{blocking_forms[0], asio_forms[0], callback_forms[0]};
+inline const std::vector<Form> redlock_forms{blocking_forms[1], asio_forms[1], callback_forms[1]};
+inline const Form own_refresher_form{"own_refresher", Api::blocking, 1, true};
 /// For tests of refreshes and losses.
-inline const std::vector<Form> all_refreshers = joined(all_forms, {{"own_refresher", false, 1, true}});
+inline const std::vector<Form> all_refreshers = joined(all_forms, {own_refresher_form});
 /// One form for each kind of shared lock, for tests that are slow or that depend little on the kind.
-inline const std::vector<Form> both_kinds{{"blocking_reader", false, 1, false, any_number},
-                                          {"asio_semaphore", true, 1, false, 2}};
-inline const Form redlock_reader{"blocking_redlock_reader", false, 3, false, any_number};
-inline const std::vector<Form> shared_forms = joined(both_kinds, {{"asio_reader", true, 1, false, any_number},
-                                                                  {"blocking_semaphore", false, 1, false, 2},
-                                                                  redlock_reader});
+inline const std::vector<Form> both_kinds{{"blocking_reader", Api::blocking, 1, false, any_number},
+                                          {"asio_semaphore", Api::asio, 1, false, 2}};
+inline const Form redlock_reader{"blocking_redlock_reader", Api::blocking, 3, false, any_number};
+inline const std::vector<Form> shared_forms =
+    joined(both_kinds, {{"asio_reader", Api::asio, 1, false, any_number},
+                        {"blocking_semaphore", Api::blocking, 1, false, 2},
+                        redlock_reader});
 
 inline std::string name_of_form(const ::testing::TestParamInfo<Form>& each) {
     return each.param.name;
@@ -75,14 +82,12 @@ inline std::string name_of_form(const ::testing::TestParamInfo<Form>& each) {
 class Stage : public ::testing::Test {
   protected:
     explicit Stage(const Form& form)
-        : form_{form},
-          servers_{form.servers},
-          runtime_{form.is_asio ? asio_runtime() : blocking_runtime(form.own_refresher)} {}
+        : form_{form}, servers_{form.servers}, runtime_{runtime_of(form.api, form.own_refresher)} {}
 
     /// The loop ends before the observers of a derived fixture.
     void TearDown() override { runtime_->end(); }
 
-    [[nodiscard]] bool is_asio() const { return form_.is_asio; }
+    [[nodiscard]] bool is_async() const { return form_.api != Api::blocking; }
     [[nodiscard]] bool is_redlock() const { return form_.servers > 1; }
     [[nodiscard]] bool is_shared() const { return form_.places > 1; }
 
@@ -134,7 +139,7 @@ class Stage : public ::testing::Test {
     /// Whether a guard that has just been destroyed has given its lock back. Only a blocking guard waits for that, and
     /// only for a quorum.
     [[nodiscard]] bool is_given_back(const std::string& key = "k") const {
-        return (is_asio() || !servers_.is_taken(key)) && servers_.all_lose(key, in_the_end);
+        return (is_async() || !servers_.is_taken(key)) && servers_.all_lose(key, in_the_end);
     }
 
     /// Ends a service in the usual way: the loop is stopped, and then the client and the loop are destroyed.

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <kunci/async_lock_options.hpp>
+
 #include "clients.hpp"
 #include "support/at_destruction.hpp"
 
@@ -9,7 +11,7 @@
 #include <string_view>
 #include <utility>
 
-// What the two kinds of `Runtime` share.
+// What the kinds of `Runtime` share.
 
 namespace kunci::test::promises {
 
@@ -41,6 +43,19 @@ class GuardOf : public Guard::Any {
 
     Real guard_;
 };
+
+[[nodiscard]] inline AsyncLockOptions options_of(const LockOptions& options) {
+    return {.ttl = options.ttl,
+            .wait_timeout = options.wait_timeout,
+            .retry_interval = options.retry_interval,
+            .auto_refresh = options.auto_refresh,
+            .fencing = options.fencing,
+            .max_hold = options.max_hold,
+            .hold_at_least = options.hold_at_least,
+            .shared = options.shared,
+            .limit = options.limit,
+            .lock_delay = options.lock_delay};
+}
 
 /// An object whose destructor releases `guard`.
 [[nodiscard]] inline std::shared_ptr<void> releasing(Guard guard) {

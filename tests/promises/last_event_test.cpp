@@ -28,7 +28,7 @@ class LastEvent : public OnEachForm {
     /// Destroys the client, so that no further event can come, and checks the gauge. An Asio client must live until
     /// its releases have ended.
     void finish() {
-        if (is_asio()) poll_until([&] { return observer_.held() == 0; }, in_the_end);
+        if (is_async()) poll_until([&] { return observer_.held() == 0; }, in_the_end);
         locks_.reset();
         EXPECT_EQ(observer_.held(), 0);
     }
@@ -144,7 +144,7 @@ TEST_P(LastEvent, comes_for_each_key_of_a_guard_even_if_the_first_release_fails)
     ASSERT_TRUE(ends("a") && ends("b"));
     finish();
     EXPECT_EQ(ends_of("b"), Names{"release_failed"});
-    EXPECT_EQ(ends_of("a"), Names{is_asio() ? "release_failed" : "abandoned"});
+    EXPECT_EQ(ends_of("a"), Names{is_async() ? "release_failed" : "abandoned"});
 }
 
 TEST_P(LastEvent, comes_for_a_key_that_is_given_back_since_another_is_busy) {
@@ -159,7 +159,7 @@ TEST_P(LastEvent, comes_for_a_key_that_is_given_back_since_another_is_busy) {
 TEST_P(LastEvent, comes_for_a_guard_that_outlives_its_client) {
     std::optional guard{locks_->lock("k", lasting)};
     locks_.reset();
-    if (is_asio()) {
+    if (is_async()) {
         EXPECT_TRUE(guard->release());  // the destructor of its last guard silences an Asio client
     }
     guard.reset();

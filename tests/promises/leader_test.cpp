@@ -54,7 +54,7 @@ class Leader : public OnEachForm {
         return poll_until([&] { return observer_.count(Kind::waiting) > 0; }, in_the_end);
     }
 };
-INSTANTIATE_TEST_SUITE_P(On, Leader, ::testing::ValuesIn(all_forms), name_of_form);
+INSTANTIATE_TEST_SUITE_P(On, Leader, ::testing::ValuesIn(joined(blocking_forms, asio_forms)), name_of_form);
 
 TEST_P(Leader, hands_over_at_its_cancellation_to_one_that_has_waited) {
     const LockOptions options{.ttl = 5min, .fencing = true};

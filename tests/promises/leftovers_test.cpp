@@ -77,7 +77,7 @@ TEST_P(Leftovers, none_of_a_thousand_tries_while_the_server_stands_still) {
     const std::size_t descriptors = open_descriptors();
     servers_.pause();
     // On Asio, a try also waits for room.
-    const auto longest = is_asio() ? 6 * 200ms : 200ms;
+    const auto longest = is_async() ? 6 * 200ms : 200ms;
     const TimePoint end = within(1500ms);
     share_out(1000, 100, [&](std::size_t i) {
         if (i > 100 && SteadyClock::now() >= end) return;  // a slow machine still makes over a hundred
@@ -110,7 +110,7 @@ TEST_P(Leftovers, none_of_a_cancelled_wait_which_ends_at_once) {
         ADD_FAILURE() << "granted";
     } catch (const std::system_error& error) {
         EXPECT_EQ(error.code(), Errc::cancelled);
-        EXPECT_EQ(dynamic_cast<const WaitCancelled*>(&error) != nullptr, !is_asio())
+        EXPECT_EQ(dynamic_cast<const WaitCancelled*>(&error) != nullptr, form_.api != Api::asio)
             << "Asio throws its own error";
     }
     EXPECT_LT(SteadyClock::now() - cancelled.load(), slack);

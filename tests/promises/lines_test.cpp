@@ -70,7 +70,7 @@ TEST_P(Lines, keep_their_retry_interval_behind_a_holder_that_sends_no_message) {
 }
 
 using OnOneServer = Lines;
-INSTANTIATE_TEST_SUITE_P(Lines, OnOneServer, ::testing::Values(all_forms[0], asio_forms[0]), name_of_form);
+INSTANTIATE_TEST_SUITE_P(Lines, OnOneServer, ::testing::ValuesIn(one_server_forms), name_of_form);
 
 TEST_P(OnOneServer, claim_all_free_places_at_once) {
     Client writer = client();

@@ -58,7 +58,7 @@ TEST_P(LostKeys, name_eviction_as_their_likely_cause_after_one_warning) {
 
 using LostKeysOfOneServer = LostKeys;
 INSTANTIATE_TEST_SUITE_P(On, LostKeysOfOneServer,
-                         ::testing::Values(all_forms[0], asio_forms[0], all_refreshers.back()), name_of_form);
+                         ::testing::ValuesIn(joined(one_server_forms, {own_refresher_form})), name_of_form);
 
 TEST_P(LostKeysOfOneServer, are_looked_for_once_a_second_and_the_observer_hears_nothing) {
     Client locks = client(observed());

@@ -19,7 +19,7 @@ namespace kunci::test::promises::orphans {
 
 struct Setting {
     const char* name;
-    bool is_asio;
+    Api api;
     Kernel kernel;
     bool is_tls = true;
 };
@@ -30,9 +30,7 @@ inline void PrintTo(const Setting& setting, std::ostream* out) {
 
 class Orphans : public ::testing::TestWithParam<Setting> {
   protected:
-    [[nodiscard]] static std::unique_ptr<Runtime> new_runtime() {
-        return GetParam().is_asio ? asio_runtime() : blocking_runtime(false);
-    }
+    [[nodiscard]] static std::unique_ptr<Runtime> new_runtime() { return runtime_of(GetParam().api); }
     [[nodiscard]] static std::string url_of(int port) {
         return (GetParam().is_tls ? "rediss://:pw@127.0.0.1:" : "redis://:pw@127.0.0.1:") +
                std::to_string(port);
@@ -119,11 +117,12 @@ class Orphans : public ::testing::TestWithParam<Setting> {
     }
 };
 
-const std::vector<Setting> settings{{"blocking", false, Kernel::native},
-                                    {"asio", true, Kernel::native},
-                                    {"blocking_on_gvisor", false, Kernel::gvisor},
-                                    {"asio_on_wsl1", true, Kernel::wsl1},
-                                    {"asio_on_gvisor_without_tls", true, Kernel::gvisor, false}};
+const std::vector<Setting> settings{{"blocking", Api::blocking, Kernel::native},
+                                    {"asio", Api::asio, Kernel::native},
+                                    {"callback", Api::callback, Kernel::native},
+                                    {"blocking_on_gvisor", Api::blocking, Kernel::gvisor},
+                                    {"asio_on_wsl1", Api::asio, Kernel::wsl1},
+                                    {"asio_on_gvisor_without_tls", Api::asio, Kernel::gvisor, false}};
 INSTANTIATE_TEST_SUITE_P(On, Orphans, ::testing::ValuesIn(settings),
                          [](const auto& each) { return std::string{each.param.name}; });
 

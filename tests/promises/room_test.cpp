@@ -8,7 +8,7 @@ INSTANTIATE_TEST_SUITE_P(On, Room, ::testing::ValuesIn(all_forms), name_of_form)
 
 TEST_P(Room, stays_for_release_refresh_and_try_among_many_waiters_on_a_link_that_gets_slow) {
     // A blocking waiter is a thread, of which a sanitizer bears fewer.
-    const std::size_t waiters = is_asio() ? 900 / servers_.size() : 150;
+    const std::size_t waiters = is_async() ? 900 / servers_.size() : 150;
     constexpr auto one_way = 100ms;
     // With a longer timeout, the client would not take this link for slow.
     std::optional locks{relayed_client(observed(2s))};

@@ -56,8 +56,8 @@ TEST_P(ServiceEnd, releases_all_though_its_connections_were_killed) {
 TEST_P(ServiceEnd, is_bounded_on_a_hung_server) {
     constexpr auto timeout = 200ms;
     // Each blocking guard waits by itself. The end of a loop waits once for all.
-    const std::size_t guards = is_asio() ? 100 : 3;
-    const int waits = is_asio() ? 1 : 3;
+    const std::size_t guards = is_async() ? 100 : 3;
+    const int waits = is_async() ? 1 : 3;
     std::optional locks{client({.operation_timeout = timeout})};
     start_jobs(*locks, guards);
     const auto trouble = servers_.suffer(freeze);

@@ -310,7 +310,7 @@ TEST_P(KeysInBatches, keep_only_the_earlier_keys_during_a_wait) {
         return locks.lock_all(keys_, {.ttl = 1h, .wait_timeout = 5min, .hold_at_least = 1h});
     });
     EXPECT_TRUE(observer_.await(Kind::waiting));
-    EXPECT_TRUE(is_asio() ? taken_become(6) : taken() == 6);
+    EXPECT_TRUE(is_async() ? taken_become(6) : taken() == 6);
     servers_.command({"DEL", "lock:" + keys_[5]});
     const Guard all = result.get();
     EXPECT_EQ(taken(), keys_.size());
@@ -324,7 +324,7 @@ TEST_P(KeysInBatches, report_only_the_first_busy_key_and_leave_nothing) {
     servers_.occupy(keys_[9]);
     EXPECT_TRUE(mentions(thrown_by<LockAcquisitionFailed>([&] { locks.lock_all(keys_, {.ttl = 1h}); }).what(),
                          keys_[5]));
-    EXPECT_TRUE(is_asio() ? taken_become(2) : taken() == 2);
+    EXPECT_TRUE(is_async() ? taken_become(2) : taken() == 2);
     EXPECT_EQ(observer_.count(Kind::refused), 1U);
 }
 
@@ -391,7 +391,7 @@ TEST_P(SeveralKeys, succeed_though_the_wait_ends_during_a_try) {
 
 TEST(SeveralKeysInACluster, may_be_on_different_masters_within_a_batch) {
     const Cluster cluster;
-    for (const auto& runtime : {blocking_runtime(false), asio_runtime()}) {
+    for (const auto& runtime : {blocking_runtime(false), asio_runtime(), callback_runtime()}) {
         Client locks = runtime->client({cluster.url()}, unhurried);
         Guard all = locks.lock_all(many_keys(300), {.wait_timeout = 10s, .fencing = true});
         EXPECT_TRUE(all.fencing_token("k1299"));
@@ -403,7 +403,7 @@ TEST(SeveralKeysInACluster, may_be_on_different_masters_within_a_batch) {
 TEST(SeveralKeysInACluster, may_be_on_different_masters) {
     const Cluster cluster;
     const std::vector<std::string> keys{cluster.key_of_first(), cluster.key_of_second()};
-    for (const auto& runtime : {blocking_runtime(false), asio_runtime()}) {
+    for (const auto& runtime : {blocking_runtime(false), asio_runtime(), callback_runtime()}) {
         Client locks = runtime->client({cluster.url()}, unhurried);
         Guard both = locks.lock_all(keys, {.wait_timeout = 10s, .fencing = true});
         EXPECT_EQ(cluster.first().cli({"EXISTS", "lock:" + keys[0]}), "1");
