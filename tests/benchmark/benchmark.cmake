@@ -1,6 +1,6 @@
 # The benchmarks. As tests they only have to run: what they measure, tests/benchmark/run prints.
 add_custom_target(kunci_benchmarks)
-set(benchmarks async cluster distance failover handoff held idle kinds lone quorum release service threads waiting)
+set(benchmarks async callbacks cluster distance failover handoff held idle kinds lone quorum release service threads waiting)
 if(TARGET kunci_command)
     list(APPEND benchmarks command)
 endif()
@@ -11,6 +11,7 @@ foreach(name IN LISTS benchmarks)
 endforeach()
 
 target_link_libraries(kunci_benchmark_async PRIVATE kunci_asio)
+target_link_libraries(kunci_benchmark_callbacks PRIVATE kunci_asio)
 target_link_libraries(kunci_benchmark_service PRIVATE kunci_asio)
 if(TARGET kunci_command)
     kunci_needs(kunci_benchmark_command KUNCI_COMMAND kunci_command)
