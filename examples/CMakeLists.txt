@@ -31,6 +31,8 @@ set(examples
     27_compute_once.cpp
     28_metrics.cpp
     29_configured_service.cpp
+    30_grpc_service.cpp
+    31_own_loop.cpp
     cron_worker.cpp)
 kunci_check_list("${CMAKE_CURRENT_SOURCE_DIR}" "*.cpp" ${examples}
     kunci/doctor/doctor.cpp kunci/main.cpp kunci/release.cpp kunci/run/run.cpp kunci/run/supervisor.cpp
@@ -42,8 +44,8 @@ if(NOT TARGET kunci::hiredis)
 endif()
 
 if(NOT TARGET kunci_asio)
-    message(STATUS "kunci: no examples 18, 19 and 23, which need standalone Asio")
-    list(FILTER examples EXCLUDE REGEX "^(18|19|23)_")
+    message(STATUS "kunci: no examples 18, 19, 23, 30 and 31, which need standalone Asio")
+    list(FILTER examples EXCLUDE REGEX "^(18|19|23|30|31)_")
 endif()
 include("${PROJECT_SOURCE_DIR}/cmake/kunci-find-boost.cmake")
 if(NOT TARGET kunci_boost_redis)
@@ -58,6 +60,15 @@ if(NOT TARGET prometheus-cpp::pull)
     message(STATUS "kunci: no example 28, which needs prometheus-cpp")
     list(FILTER examples EXCLUDE REGEX "^28_")
 endif()
+include("${PROJECT_SOURCE_DIR}/cmake/kunci-find-grpc.cmake")
+if(NOT TARGET kunci_shop_proto)
+    if(KUNCI_BUILD_TESTS AND NOT CMAKE_CROSSCOMPILING)
+        kunci_add_test(example.30_grpc_service LABEL example
+            COMMAND sh -c "echo install libgrpc++-dev libprotobuf-dev protobuf-compiler-grpc && false")
+    endif()
+    message(STATUS "kunci: no example 30, which needs gRPC 1.51 or newer")
+    list(FILTER examples EXCLUDE REGEX "^30_")
+endif()
 
 foreach(file IN LISTS examples)
     cmake_path(GET file STEM name)
@@ -68,8 +79,10 @@ foreach(file IN LISTS examples)
     endif()
     kunci_add_program(${target} 20 ${file})
     set(label example)
-    if(name MATCHES "^(18|19|23)_")
+    if(name MATCHES "^(18|19|23|31)_")
         target_link_libraries(${target} PRIVATE kunci_asio)
+    elseif(name MATCHES "^30_")
+        target_link_libraries(${target} PRIVATE kunci_asio kunci_shop_proto)
     elseif(name MATCHES "^20_")
         target_link_libraries(${target} PRIVATE kunci_boost_redis)
         add_dependencies(kunci_with_boost ${target})
