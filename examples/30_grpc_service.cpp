@@ -46,9 +46,9 @@ class Payment {
 // [status]
 grpc::Status status_of(const kunci::CallbackError& error) {
     grpc::StatusCode code = grpc::UNAVAILABLE;
-    if (error.code() == kunci::Errc::lock_held) code = grpc::ABORTED;
-    if (error.code() == kunci::Errc::cancelled) code = grpc::CANCELLED;
-    if (error.code() == std::errc::invalid_argument) code = grpc::INVALID_ARGUMENT;
+    if (error == kunci::Errc::lock_held) code = grpc::ABORTED;
+    if (error == kunci::Errc::cancelled) code = grpc::CANCELLED;
+    if (error == std::errc::invalid_argument) code = grpc::INVALID_ARGUMENT;
     return {code, error.message()};
 }
 // [/status]

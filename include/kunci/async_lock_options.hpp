@@ -11,7 +11,7 @@
 namespace kunci {
 
 /// The options for acquiring one lock without blocking. They are those of `LockOptions`, with the same
-/// defaults. There is no `cancel`, because a cancellation slot does that, and no `own_refresher`.
+/// defaults. There is no `own_refresher`, and no `cancel`: a cancellation slot or an argument does that.
 struct AsyncLockOptions {
     TimeSpan ttl = std::chrono::seconds{30};                  ///< See `LockOptions::ttl`.
     TimeSpan wait_timeout = std::chrono::nanoseconds{0};      ///< See `LockOptions::wait_timeout`.

@@ -35,7 +35,7 @@ TEST_F(CallbackCalls, report_a_busy_lock_as_an_error_of_lock_and_as_no_guard_of_
     const Answer<CallbackLockGuard> locked;
     locks_->lock("k", {}, locked);
     const CallbackError error = locked.take_error();
-    EXPECT_EQ(error.code(), Errc::lock_held);
+    EXPECT_TRUE(error == Errc::lock_held && error != Errc::cancelled);
     EXPECT_TRUE(mentions(error.message(), "lock:k"));
     EXPECT_GT(thrown_by<LockAcquisitionFailed>([&] { error.rethrow(); }).holder_ttl(), 1min);
     EXPECT_FALSE(locked.take().held());
@@ -119,7 +119,7 @@ TEST_F(CallbackCalls, tell_who_holds_a_lock) {
     EXPECT_EQ(asked.take().value().count, 1U);
 }
 
-TEST_F(CallbackCalls, of_a_guard_that_never_had_a_lock_end_inside_the_call) {
+TEST_F(CallbackCalls, of_an_empty_guard_end_inside_the_call) {
     const Answer<bool> released;
     CallbackLockGuard{}.release(released);
     ASSERT_EQ(released.calls(), 1);
@@ -246,6 +246,27 @@ TEST_F(CallbackPost, runs_the_callback_in_the_loop_and_only_once) {
     EXPECT_EQ(locked.calls(), 1);
     EXPECT_EQ(locked.thread(), std::this_thread::get_id());
     EXPECT_TRUE(locked.take().held());
+}
+
+TEST_F(CallbackPost, gives_no_lock_that_is_lost_or_has_expired_while_it_was_posted) {
+    make_client(loop_.post());
+    const Answer<std::optional<CallbackLockGuard>> expired;
+    locks_->try_lock("expired", {.ttl = 200ms, .wait_timeout = 10s, .auto_refresh = false}, expired);
+    const Answer<std::optional<LockToken>> token;
+    locks_->acquire("token", {.ttl = 200ms, .wait_timeout = 10s}, token);
+    const Answer<CallbackMultiLockGuard> both;
+    locks_->lock_all({"a", "b"}, {.ttl = 200ms, .wait_timeout = 10s, .auto_refresh = false}, both);
+    const std::vector<std::function<void()>> posted{loop_.take(), loop_.take(), loop_.take()};
+    ASSERT_TRUE(is_freed("expired") && is_freed("token") && is_freed("a"));
+    for (const auto& each : posted) each();
+    const auto expect_loss = [](const auto& answer, const char* key) {
+        EXPECT_TRUE(mentions(thrown_by<LeaseLost>([&] { answer.error().rethrow(); }).what(), key));
+        EXPECT_EQ(answer.error().code(), Errc::lease_lost);
+    };
+    expect_loss(expired, "lock:expired");
+    expect_loss(token, "lock:token");
+    expect_loss(both, "lock:");
+    EXPECT_FALSE(expired.take() || token.take() || both.take().held());
 }
 
 TEST_F(CallbackPost, that_drops_the_function_frees_the_lock_and_the_callback) {

@@ -69,6 +69,11 @@ Job hold(CallbackLockClient& locks, std::string key, std::stop_token cancel = {}
     co_await std::suspend_always{};
 }
 
+template <typename Call>
+Job await_later(Call call) {
+    static_cast<void>(co_await std::move(call));
+}
+
 class CallbackCoroutines : public CallbackBench {
   protected:
     CallbackCoroutines() { make_client(loop_.post()); }
@@ -91,6 +96,12 @@ TEST_F(CallbackCoroutines, get_a_failure_as_an_exception) {
     const Job left_behind = hold(*locks_, "k");
     locks_.reset();
     EXPECT_THROW(left_behind.finish_on(loop_), WaitCancelled);
+}
+
+TEST_F(CallbackCoroutines, are_cancelled_if_the_client_ends_between_the_call_and_the_co_await) {
+    auto call = locks_->lock("k");
+    locks_.reset();
+    EXPECT_THROW(await_later(std::move(call)).finish_on(loop_), WaitCancelled);
 }
 
 TEST_F(CallbackCoroutines, that_are_destroyed_leave_the_queue) {

@@ -1,9 +1,10 @@
 // The end of a callback client, on each thread that can bring it about.
 #include "callback_bench.hpp"
 
-#include <memory>
+#include <functional>
 #include <stop_token>
 #include <thread>
+#include <vector>
 
 namespace kunci::test::with_callbacks::ending {
 
@@ -104,6 +105,57 @@ TEST_F(CallbackEnd, ends_the_calls_that_its_callbacks_start) {
     ASSERT_EQ(again.calls() + released.calls(), 2);
     EXPECT_EQ(again.error().code(), Errc::cancelled);
     EXPECT_FALSE(is_taken("k") || is_taken("free"));
+}
+
+TEST_F(CallbackEnd, ends_a_loop_of_retries) {
+    occupy("busy");
+    CallbackLockClient& locks = *locks_;
+    int calls = 0;
+    std::function<void(const CallbackError&, const CallbackLockGuard&)> try_again;
+    try_again = [&](const CallbackError&, const CallbackLockGuard&) {
+        ++calls;
+        locks.lock("busy", lasting, try_again);
+    };
+    locks.lock("busy", lasting, try_again);
+    locks_.reset();
+    EXPECT_EQ(calls, 2);
+}
+
+TEST_F(CallbackEnd, tells_the_observer_of_the_last_releases) {
+    RecordingObserver observer;
+    make_client({}, &observer);
+    {
+        std::vector<CallbackLockGuard> guards;
+        for (int i = 0; i < 20; ++i) guards.push_back(lock(std::to_string(i)));
+    }
+    locks_.reset();
+    EXPECT_EQ(observer.count(Event::Kind::released), 20U);
+}
+
+TEST_F(CallbackEnd, in_the_last_guard_gives_its_release_the_result) {
+    CallbackLockGuard guard = lock("k");
+    locks_.reset();
+    const Answer<bool> released;
+    guard.release(released);
+    guard = {};
+    ASSERT_EQ(released.calls(), 1);
+    EXPECT_TRUE(released.take());
+}
+
+TEST_F(CallbackEnd, inside_a_callback_is_never_left_to_the_call_that_has_not_returned) {
+    for (int round = 0; round < 1000; ++round) {
+        make_client();
+        std::atomic<bool> has_returned{false};
+        const Answer<bool> ended;
+        // The callback of an invalid key comes soonest.
+        locks_->lock("", {}, [&, ended](const CallbackError&, const CallbackLockGuard&) {
+            locks_.reset();
+            ended({}, poll_until([&] { return has_returned.load(); }, in_the_end));
+        });
+        has_returned = true;
+        ASSERT_TRUE(ended.take()) << "the call has waited for its own callback, in round " << round;
+    }
+    EXPECT_TRUE(threads_end());
 }
 
 TEST_F(CallbackEnd, inside_a_callback_runs_the_others_first) {

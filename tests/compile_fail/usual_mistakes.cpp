@@ -1,10 +1,18 @@
 // What users type first. With MISTAKE defined as a number, usual_mistakes_test.sh expects one error, with the words
 // behind that number. Without it, the right forms must compile.
+#define emit  // NOLINT(readability-identifier-naming): as Qt defines it
+#include <kunci/callback.hpp>
+#ifndef emit
+#error "a program with Qt needs its macro back"
+#endif
+#undef emit
+
 #include <kunci/asio.hpp>
 #include <kunci/hiredis.hpp>
 
 #include <chrono>
 #include <initializer_list>
+#include <optional>
 #include <stop_token>
 #include <string>
 #include <vector>
@@ -17,8 +25,12 @@ using namespace std::chrono_literals;
 
 asio::awaitable<void> job();
 
-void use(kunci::LockOperations& locks, kunci::AsyncLockOperations& async, const std::string& url,
-         const std::vector<std::string>& urls) {
+struct Service {
+    std::optional<kunci::CallbackLockClient> locks;  // clang 14 must find out that this cannot be moved
+};
+
+void use(kunci::LockOperations& locks, kunci::AsyncLockOperations& async, Service& service,
+         const std::string& url, const std::vector<std::string>& urls) {
     const auto executor = async.get_executor();
 #if MISTAKE == 1  // an option is in the wrong list
     const kunci::RedisLock mixed{url, {.label = "a", .tls_ca_file = "ca.pem"}};
@@ -54,7 +66,19 @@ void use(kunci::LockOperations& locks, kunci::AsyncLockOperations& async, const 
     const auto other = kunci::make_lock_client(url, {.label = "a", .tls_ca_file = "ca.pem"});
 #elif MISTAKE == 17  // this client takes connections
     const kunci::AsyncRedlock other{executor, urls};
+#elif MISTAKE == 18  // this client takes connections
+    const kunci::CallbackLockClient other{url};
+#elif MISTAKE == 19  // this result is no optional
+    service.locks->lock("k", {},
+                        [](const auto& /*error*/, std::optional<kunci::CallbackLockGuard> /*guard*/) {});
+#elif MISTAKE == 20  // a callback takes a CallbackError and the result
+    service.locks->try_lock("k", {},
+                            [](const kunci::CallbackError& /*error*/, kunci::CallbackLockGuard /*guard*/) {});
+#elif MISTAKE == 21  // or both in this order
+    service.locks->lock(
+        "k", {}, [](const auto& /*error*/, auto /*guard*/) {}, std::stop_token{});
 #else
+    service.locks->lock("k", {}, [](const auto& /*error*/, auto guard) { static_cast<void>(guard.held()); });
     const kunci::DistributedLock one{url, {.tls_ca_file = "ca.pem"}, {.label = "a"}};
     const kunci::Redlock quorum{urls};
     // The overloads that refuse must lose, even if an argument needs a conversion.

@@ -15,6 +15,7 @@ MARKER = "<!-- tests/pages/synopsis.py -->"
 # What the pages use as placeholders.
 PRELUDE = """
 #include <kunci/asio.hpp>
+#include <kunci/callback.hpp>
 #include <kunci/hiredis.hpp>
 #include <kunci/testing.hpp>
 #include <kunci/testing/simulation.hpp>
@@ -27,6 +28,8 @@ using Work = Result (*)(std::stop_token);
 using AsyncWork = awaitable<Result>;
 using Keys = std::vector<std::string>;
 using Options = AsyncLockOptions;
+template <typename T>
+using Callback = std::function<void(CallbackError, T)>;
 """
 
 CLASS = re.compile(r"(template <Connection C> )?(?:class|struct) (\w+)(?: : public (\S+))? \{")

@@ -25,6 +25,14 @@
 
 namespace kunci {
 
+class CallbackLockClient;
+
+namespace callback_detail {
+/// Without the first condition, clang 14 asks whether the client is movable while it finds that out.
+template <typename C>
+concept OneConnection = !std::same_as<C, CallbackLockClient> && PollableConnection<C>;
+}  // namespace callback_detail
+
 /// A lock client for any event loop, such as that of gRPC, Qt, libuv or Drogon. No call blocks. The functions behave
 /// like those of `LockOperations`.
 ///
@@ -41,7 +49,7 @@ namespace kunci {
 /// | none                       | is for `co_await` in any coroutine | throws                               |
 ///
 /// A `std::stop_token` may stand before the callback, or in its place, except for a release or a refresh. A stop
-/// request ends the call with `Errc::cancelled`, and leaves no lock behind. That holds until the callback begins.
+/// request ends the wait with `Errc::cancelled`. Until the callback begins, it also takes a granted lock back.
 ///
 /// A callback gets a `CallbackError` and the result, exactly once, also after an invalid key or option. A call throws
 /// only `std::bad_alloc`, and has then not started. Callbacks run one after the other on a thread of the client, and
@@ -58,7 +66,7 @@ class CallbackLockClient {
 
     /// Creates a client that owns `connection`, and starts its threads. Sends nothing to the server. Throws
     /// `std::invalid_argument` if an option is invalid, and `std::system_error` if a thread cannot be started.
-    template <PollableConnection C>
+    template <callback_detail::OneConnection C>
     explicit CallbackLockClient(C connection, ClientOptions options = ClientOptions(), Post post = {})
         : CallbackLockClient{asio_detail::only(std::move(connection)), std::move(options), std::move(post)} {}
 
@@ -78,7 +86,10 @@ class CallbackLockClient {
 
     /// Cancels all calls, and releases each lock that no callback has got yet. When it returns, every callback has run
     /// or is posted. So it waits for a callback that is running on the client's thread. If that callback is the one that
-    /// destroys the client, the others run inside the destructor. An acquire that one of them starts is cancelled too.
+    /// destroys the client, the others run or are posted inside the destructor.
+    ///
+    /// A call that a callback starts meanwhile is cancelled too. If its callback starts yet another, as a loop of
+    /// retries does, that one is never called back.
     ///
     /// It then waits for the releases: for 5 s at most, and for one `ClientOptions::operation_timeout` if the server
     /// hangs. Guards that still exist keep their locks and the threads, and the last of them waits instead.

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <kunci/errc.hpp>
+
 #include <exception>
 #include <string>
 #include <system_error>
@@ -21,6 +23,11 @@ class CallbackError {
 
     /// Returns an `Errc`, or `std::errc::invalid_argument` for an invalid key or option. Empty after a success.
     [[nodiscard]] std::error_code code() const noexcept { return code_; }
+
+    /// Compares `code()` with a code or a group of codes.
+    [[nodiscard]] bool operator==(Errc other) const noexcept { return code_ == other; }
+    /// Compares `code()` with a code of the standard library.
+    [[nodiscard]] bool operator==(std::errc other) const noexcept { return code_ == other; }
 
     /// Returns the `what()` of the exception, which has the key and the server's words. Empty after a success.
     [[nodiscard]] std::string message() const {

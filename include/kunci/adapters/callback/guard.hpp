@@ -62,16 +62,18 @@ class BasicCallbackLockGuard {
     [[nodiscard]] LockToken token() const requires(!IsMulti) { return guard_.token(); }
 
     /// Releases the lock, as `LockGuard::release()` does. The result is a `bool`: whether the lock was held until now.
-    /// Without a callback, the call is for `co_await`. The guard need not live until the result comes.
+    /// Without a callback, the call is for `co_await`. The guard need not live until the result comes, so do not move it
+    /// into the callback.
     ///
-    /// A default-constructed or moved-from guard has no client, so its callback runs inside this call.
+    /// A guard that is default-constructed, moved from, or the result of a failure has no client. Its callback runs
+    /// inside this call.
     template <typename... Callback>
     requires callback_detail::CallbackOrNone<Callback...>
     auto release(Callback&&... callback) {
         using Release = asio_detail::ReleaseGuard;
-        return callback_detail::launch(
-            callback_detail::Request<Release>{owner_, Release{asio_detail::GuardAccess::tenure_of(guard_)}},
-            std::forward<Callback>(callback)...);
+        callback_detail::Request<Release> request{owner_ ? owner_->shared_from_this() : nullptr,
+                                                  Release{asio_detail::GuardAccess::tenure_of(guard_)}};
+        return callback_detail::launch(std::move(request), std::forward<Callback>(callback)...);
     }
 
   private:

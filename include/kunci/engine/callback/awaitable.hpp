@@ -1,12 +1,12 @@
 #pragma once
 
 #include <kunci/adapters/callback/error.hpp>
-#include <kunci/engine/asio/call.hpp>
 #include <kunci/engine/callback/call.hpp>
+#include <kunci/error.hpp>
 
 #include <coroutine>
 #include <memory>
-#include <optional>
+#include <stdexcept>
 #include <stop_token>
 #include <type_traits>
 #include <utility>
@@ -29,23 +29,23 @@ class [[nodiscard]] Awaitable {
     /// A coroutine that is destroyed while it waits cancels its call. A release happens even if it was never awaited.
     ~Awaitable() {
         if (call_) call_->discard();
-        if (!has_no_threads(request_.owner) && request_.operation && request_.operation->is_release())
-            asio_detail::release_without_handler(*request_.owner->client(), *request_.operation);
+        if (request_.dispatcher && request_.operation)
+            request_.dispatcher->release_without_callback(*request_.operation);
     }
 
     [[nodiscard]] bool await_ready() {
-        if (!has_no_threads(request_.owner)) return false;
+        if (call_) throw std::logic_error("kunci: a call can be awaited only once");
+        if (!has_no_threads(request_)) return false;
         error_ = error_without_threads<Operation>();
         return true;
     }
 
     /// Another thread may resume the coroutine, and so destroy this object, before this function returns.
     void await_suspend(std::coroutine_handle<> coroutine) {
-        Request<Operation> request = std::move(request_);
         const std::stop_token cancel = std::move(cancel_);
-        const auto call = std::make_shared<ResumingCall>(request, Resume{this, coroutine});
+        const auto call = std::make_shared<ResumingCall>(std::move(request_), Resume{this, coroutine});
         call_ = call;
-        ResumingCall::start(call, cancel);
+        if (!ResumingCall::start(call, cancel)) throw WaitCancelled{"kunci: the lock client was destroyed"};
     }
 
     Result await_resume() {
@@ -70,7 +70,7 @@ class [[nodiscard]] Awaitable {
     };
     using ResumingCall = Call<Operation, Resume>;
 
-    Request<Operation> request_;  // without an owner once it has started, or was moved from
+    Request<Operation> request_;  // without a dispatcher once it has started, or was moved from
     std::stop_token cancel_;
     std::shared_ptr<ResumingCall> call_;
     CallbackError error_;

@@ -26,7 +26,7 @@ template <typename Operation>
 struct Request {
     using Value = decltype(std::declval<Operation&>().value(std::declval<detail::AsyncCall&>(), Handle{}));
 
-    Handle owner;  ///< Null for the release of a guard that never had a lock.
+    std::shared_ptr<Dispatcher> dispatcher;  ///< No `Handle`. Null for the release of an empty guard.
     std::optional<Operation> operation = std::nullopt;
     std::exception_ptr invalid_argument = nullptr;
 };
@@ -34,7 +34,7 @@ struct Request {
 /// `make(engine)` checks the arguments, and returns the operation.
 template <typename Make>
 [[nodiscard]] auto make_request(const Handle& owner, Make make) {
-    Request<decltype(make(owner->client()->engine()))> request{owner};
+    Request<decltype(make(owner->client()->engine()))> request{owner->shared_from_this()};
     try {
         request.operation.emplace(make(owner->client()->engine()));
     } catch (const std::invalid_argument&) {
@@ -49,21 +49,23 @@ class Call final : public PendingCall {
     using Value = typename Request<Operation>::Value;
 
   public:
-    /// Call `start()` next. REQUIRES: the request has an owner in this process.
-    Call(Request<Operation>& request, Callback callback)
+    /// Call `start()` next. REQUIRES: the request has a dispatcher in this process.
+    Call(Request<Operation> request, Callback callback)
         : PendingCall{Operation::is_acquire},
-          dispatcher_{request.owner->shared_from_this()},
+          dispatcher_{std::move(request.dispatcher)},
           operation_{std::move(request.operation)},
           callback_{std::move(callback)} {
         exception = std::exchange(request.invalid_argument, nullptr);
         if (exception) error = std::make_error_code(std::errc::invalid_argument);
     }
 
-    /// REQUIRES: the caller has a `Handle`.
-    static void start(const std::shared_ptr<Call>& call, const std::stop_token& cancel) {
+    /// See `Dispatcher::start`. A release happens in either case.
+    [[nodiscard]] static bool start(const std::shared_ptr<Call>& call, const std::stop_token& cancel) {
         // Before the start, because the callback may run at any moment after that.
         if (cancel.stop_possible()) call->on_stop_.emplace(cancel, Cancel{call.get()});
-        call->dispatcher_->start(call);
+        if (call->dispatcher_->start(call)) return true;
+        if (call->operation_) call->dispatcher_->release_without_callback(*call->operation_);
+        return false;
     }
 
     void discard() noexcept { dispatcher_->discard(*this); }
@@ -110,9 +112,10 @@ class Call final : public PendingCall {
     std::optional<std::stop_callback<Cancel>> on_stop_;
 };
 
-/// Whether no thread of kunci could run the callback: for a guard that never had a lock, and in a forked child.
-[[nodiscard]] inline bool has_no_threads(const Handle& owner) {
-    return !owner || owner->is_inherited();
+/// Whether no thread of kunci could run the callback: for an empty guard, and in a forked child.
+template <typename Operation>
+[[nodiscard]] bool has_no_threads(const Request<Operation>& request) {
+    return !request.dispatcher || request.dispatcher->is_inherited();
 }
 
 /// The result of a call that `has_no_threads`. Such a guard holds nothing, so its release is no failure.

@@ -4,14 +4,19 @@
 #include <kunci/detail/assert.hpp>
 #include <kunci/detail/is_locked.hpp>
 #include <kunci/detail/os/cancellation.hpp>
+#include <kunci/detail/printable.hpp>
 #include <kunci/detail/process_mark.hpp>
 #include <kunci/detail/start_thread.hpp>
+#include <kunci/engine/asio/call.hpp>
 #include <kunci/engine/callback/private_loop.hpp>
 #include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/errc.hpp>
+#include <kunci/error.hpp>
+#include <kunci/time.hpp>
 
 #include <condition_variable>
 #include <cstdint>
+#include <exception>
 #include <functional>
 #include <list>
 #include <memory>
@@ -25,7 +30,8 @@ namespace kunci::callback_detail {
 
 class Dispatcher;
 
-/// A reference of the application, through the client or a guard. The threads end when the last one is gone.
+/// A reference of the application, through the client or a guard. The threads end when the last one is gone. No call
+/// has one, because it could be the last, and the call would then wait for its own callback.
 using Handle = std::shared_ptr<Dispatcher>;
 
 enum class Canceller : std::uint8_t { stop_token, destructor };
@@ -52,18 +58,19 @@ class PendingCall : public detail::AsyncCall {
     [[nodiscard]] bool has_grant() const { return is_acquire_ && (tenure || token); }
 
     virtual void start(detail::AsyncEngine& engine, const std::shared_ptr<detail::AsyncCall>& self) = 0;
-    /// Runs the callback, and destroys it. `owner` is for a guard, and is null without a grant.
+    /// Runs the callback, and destroys it. `owner` is for a guard, and is null if there is none.
     virtual void invoke(Handle owner) = 0;
     /// Only destroys the callback.
     virtual void forget() noexcept = 0;
 
     const bool is_acquire_;
-    Stage stage_ = Stage::created;                                // guarded by the dispatcher's mutex
+    bool is_late_ = false;          // it has started while a destructor was waiting for the callbacks
+    Stage stage_ = Stage::created;  // guarded by the dispatcher's mutex
     std::list<std::shared_ptr<PendingCall>>::iterator position_;  // in the list of its stage
 };
 
 /// Starts calls on a `PrivateLoop`, and runs their callbacks one after the other on a second thread, or posts them from
-/// there. Thread-safe. In a forked child, only `is_inherited`, `cancel`, `discard` and `close_client` may be called.
+/// there. Thread-safe. Do not `start` a call in a forked child.
 ///
 /// Its mutex comes before that of the `AsioClient`. No code of the application runs with it.
 class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
@@ -89,17 +96,21 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     explicit Dispatcher(Post post) : post_{std::move(post)} {}
 
     [[nodiscard]] bool is_inherited() const { return !home_.is_of_this_process(); }
-    /// REQUIRES: the caller has a `Handle`.
+    /// REQUIRES: a `Handle` exists, or the mutex is held and the dispatcher is not closed.
     [[nodiscard]] const AsioClient::Handle& client() const {
         KUNCI_ASSERT(loop_.has_value());
         return loop_->client();
     }
 
-    /// A call that already has an error goes straight to its callback. REQUIRES: the caller has a `Handle`.
-    void start(const Call& call) {
+    /// A call that already has an error goes straight to its callback. Returns false if the callback will never run,
+    /// because the threads have ended, or would never end.
+    [[nodiscard]] bool start(const Call& call) {
         std::list<Call> entry{call};  // allocated first, so that each call in the engine is in a list
         const Lock lock{mutex_};
         KUNCI_ASSERT(call->stage_ == Stage::created);
+        // A callback that tries again after each failure must not keep the destructor for ever.
+        if (is_closed_ || (is_dispatching_late_call_ && is_on_own_thread())) return false;
+        call->is_late_ = is_draining_;
         if (is_client_closed_ && call->is_acquire_) cancel_locked(*call, Canceller::destructor);
         const bool has_result = static_cast<bool>(call->error);
         if (!has_result) client()->begin([&](detail::AsyncEngine& engine) { call->start(engine, call); });
@@ -107,6 +118,14 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         call->position_ = entry.begin();
         running_.splice(running_.end(), entry);
         if (has_result) make_ready(*call);
+        return true;
+    }
+
+    /// For an operation that does not start as a call. If it is a release, it happens all the same.
+    void release_without_callback(const auto& operation) noexcept {
+        if (is_inherited() || !operation.is_release()) return;
+        const Lock lock{mutex_};
+        if (!is_closed_) asio_detail::release_without_handler(*client(), operation);
     }
 
     /// Call when the engine has delivered the result.
@@ -142,7 +161,15 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         is_client_closed_ = true;
         for (const Call& each : handed_over_) cancel_locked(*each, Canceller::destructor);
         for (const Call& each : ready_) cancel_locked(*each, Canceller::destructor);
-        // A callback may start a release, whose callback must not come later either.
+        drain(lock);
+    }
+
+  private:
+    [[nodiscard]] bool is_on_own_thread() const { return thread_.get_id() == std::this_thread::get_id(); }
+
+    /// Cancels the calls that run or start, until each callback has run or is posted.
+    void drain(Lock& lock) noexcept {
+        is_draining_ = true;
         while (!running_.empty() || !ready_.empty() || (is_dispatching_ && !is_on_own_thread())) {
             if (!running_.empty()) {
                 cancel_locked(*running_.front(), Canceller::destructor);
@@ -152,10 +179,8 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
                 dispatched_.wait(lock);
             }
         }
+        is_draining_ = false;
     }
-
-  private:
-    [[nodiscard]] bool is_on_own_thread() const { return thread_.get_id() == std::this_thread::get_id(); }
 
     /// It needs no turn of the loop, so no observer can hold it up. A release goes on.
     void cancel_locked(PendingCall& call, Canceller canceller) noexcept {
@@ -184,7 +209,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         KUNCI_ASSERT(call.stage_ == Stage::ready || call.stage_ == Stage::handed_over);
         (call.stage_ == Stage::ready ? ready_ : handed_over_).erase(call.position_);
         call.stage_ = Stage::done;
-        if (is_client_closed_) dispatched_.notify_all();
+        if (is_draining_) dispatched_.notify_all();
     }
 
     void run_callbacks() noexcept {
@@ -204,6 +229,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         Call call = ready_.front();
         call->stage_ = Stage::handed_over;
         handed_over_.splice(handed_over_.end(), ready_, call->position_);
+        const bool was_late = std::exchange(is_dispatching_late_call_, call->is_late_);
         lock.unlock();
         if (post_) {
             post_(posted(call));
@@ -212,6 +238,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         }
         call.reset();
         lock.lock();
+        is_dispatching_late_call_ = was_late;
     }
 
     /// An event loop that ends may destroy the function, and never call it. The lock is then given back.
@@ -227,20 +254,39 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         {
             const Lock lock{mutex_};
             if (call.stage_ == Stage::done) return;
+            if (call.has_grant()) refuse_if_lost(call);
             remove(call);
-            if (call.has_grant()) owner = handle_.lock();
-            KUNCI_ASSERT(owner || !call.has_grant());  // the client's destructor takes all grants back
+            if (call.tenure) owner = handle_.lock();
+            KUNCI_ASSERT(owner || !call.tenure);  // the client's destructor takes all grants back
         }
         call.invoke(std::move(owner));
+    }
+
+    /// A grant may have waited long for its callback, which takes the lack of an error for the lock.
+    void refuse_if_lost(PendingCall& call) {
+        call.exception = client()->read([&](auto& /*engine*/) -> std::exception_ptr {
+            if (call.tenure) {
+                if (call.tenure->remaining() > Duration::zero()) return nullptr;
+                return std::make_exception_ptr(call.tenure->explain_loss());
+            }
+            if (call.token->valid_until() > SteadyClock::now()) return nullptr;
+            return std::make_exception_ptr(LeaseLost{"kunci: the lease of " +
+                                                     detail::printable(call.token->key()) +
+                                                     " has ended before the callback could run"});
+        });
+        if (!call.exception) return;
+        call.error = make_error_code(Errc::lease_lost);
+        client()->give_back(call);
     }
 
     /// The client and its guards are gone. In a forked child, the thread's reference keeps all this alive.
     void close() noexcept {
         if (is_inherited()) return;
         const detail::os::CancellationDeferred deferred;
-        close_client();  // for the releases of the guards that have outlived the client
+        loop_->finish_releases();
         {
-            const Lock lock{mutex_};
+            Lock lock{mutex_};
+            drain(lock);  // the releases of the guards that have outlived the client
             is_closed_ = true;
         }
         has_work_.notify_one();
@@ -261,8 +307,10 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
     std::list<Call> ready_;
     std::list<Call> handed_over_;
     bool is_dispatching_ = false;
-    bool is_client_closed_ = false;
-    bool is_closed_ = false;
+    bool is_dispatching_late_call_ = false;
+    bool is_draining_ = false;
+    bool is_client_closed_ = false;  // the client's destructor has begun
+    bool is_closed_ = false;         // its guards are gone too, and so is the loop
 };
 
 }  // namespace kunci::callback_detail

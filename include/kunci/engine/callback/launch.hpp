@@ -7,6 +7,7 @@
 #include <concepts>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <stop_token>
 #include <type_traits>
 #include <utility>
@@ -16,22 +17,40 @@
 
 namespace kunci::callback_detail {
 
+/// The braces keep a generic lambda from being instantiated for a type that it never gets.
+template <typename Callback>
+concept TakesOptional = requires(Callback callback) {
+    callback(CallbackError{}, {std::nullopt});
+};
+
 template <typename Result = void, typename Operation, typename Callback>
 void launch(Request<Operation> request, const std::stop_token& cancel, Callback callback) {
     using Value = typename Request<Operation>::Value;
     constexpr bool fits = std::invocable<Callback, CallbackError, Value>;
     static_assert(
         fits,
-        "kunci: a callback takes a CallbackError and the result: a CallbackLockGuard for lock(), an "
-        "optional one for try_lock(), a bool for release()");
+        "kunci: a callback takes a CallbackError and the result, such as a CallbackLockGuard for lock(), "
+        "an optional one for try_lock(), or a bool for release(); see reference/callbacks.md");
+    static_assert(std::is_constructible_v<Value, std::nullopt_t> || !TakesOptional<Callback>,
+                  "kunci: this result is no optional, so a callback that takes one would find it set after a "
+                  "failure; take the guard itself, or use try_lock()");
     if constexpr (fits) {
-        if (has_no_threads(request.owner)) {
+        if (has_no_threads(request)) {
             std::invoke(std::move(callback), error_without_threads<Operation>(), Value{});
             return;
         }
         using Started = Call<Operation, Callback>;
-        Started::start(std::make_shared<Started>(request, std::move(callback)), cancel);
+        const auto call = std::make_shared<Started>(std::move(request), std::move(callback));
+        static_cast<void>(Started::start(call, cancel));  // or the destructor ends a loop of retries here
     }
+}
+
+template <typename Result = void, typename Operation, typename First, typename Second, typename... More>
+requires(!std::same_as<First, std::stop_token> ||
+         sizeof...(More) > 0) void launch(const Request<Operation>& /*request*/, const First&, const Second&,
+                                          const More&...) {
+    static_assert(sizeof(First) == 0,
+                  "kunci: the last arguments are a std::stop_token, a callback, or both in this order");
 }
 
 template <typename Result = void, typename Operation, typename Callback>

@@ -4,13 +4,14 @@
 #include <kunci/adapters/asio/net.hpp>
 #include <kunci/client_options.hpp>
 #include <kunci/engine/asio/client.hpp>
+#include <kunci/engine/interface/async_engine.hpp>
 #include <kunci/engine/threads/background_thread.hpp>
 #include <kunci/engine/threads/callback_executor.hpp>
 
+#include <future>
 #include <list>
 #include <memory>
 #include <new>
-#include <optional>
 #include <stop_token>
 #include <utility>
 #include <vector>
@@ -35,7 +36,7 @@ class PrivateLoop {
     PrivateLoop(const PrivateLoop&) = delete;
     PrivateLoop& operator=(const PrivateLoop&) = delete;
 
-    /// Waits for the releases, for a bounded time, and then for the stop callbacks. REQUIRES: no guard is left.
+    /// Waits for the observer and the stop callbacks, and for a bounded time for the releases. REQUIRES: no guard is left.
     ~PrivateLoop() {
         loop_->context.stop();
         threads_.clear();
@@ -50,6 +51,19 @@ class PrivateLoop {
         if (has_observer_) start_thread();
     }
 
+    /// Waits for the releases while the loop still runs, so that their callbacks and the observer hear of them. Where
+    /// that is impossible, it leaves them to the destructor. REQUIRES: the loop has started, and no guard is left.
+    void finish_releases() noexcept {
+        if (loop_->context.get_executor().running_in_this_thread()) return;
+        try {
+            const auto shutdown = std::make_shared<Shutdown>();
+            const std::future<void> ended = shutdown->ended.get_future();
+            client_->begin([&](detail::AsyncEngine& engine) { engine.shut_down(shutdown); });
+            ended.wait();
+        } catch (const std::bad_alloc&) {  // NOLINT(bugprone-empty-catch)
+        }
+    }
+
     [[nodiscard]] const AsioClient::Handle& client() const { return client_; }
 
   private:
@@ -60,6 +74,13 @@ class PrivateLoop {
         ::asio::io_context context;
         ::asio::executor_work_guard<::asio::io_context::executor_type> work{context.get_executor()};
         Net::Strand<::asio::io_context::executor_type> starter_of_workers{context.get_executor()};
+    };
+
+    struct Shutdown final : detail::AsyncCall {
+        Shutdown() : AsyncCall{false} {}
+        void complete(bool /*at_once*/) override { ended.set_value(); }
+
+        std::promise<void> ended;
     };
 
     struct Stop final : Workers::Callback {
