@@ -88,6 +88,16 @@ if(KUNCI_INSTALL)
 elseif(KUNCI_BUILD_PREBUILT)
     message(FATAL_ERROR "kunci: KUNCI_BUILD_PREBUILT is for an installation, but KUNCI_INSTALL is off. "
                         "A project that embeds kunci links kunci::compiled.")
+elseif(CMAKE_VERSION VERSION_GREATER_EQUAL 3.23)
+    # For a project that installs these targets by rules of its own.
+    target_sources(kunci INTERFACE FILE_SET HEADERS BASE_DIRS include
+        FILES ${KUNCI_CORE_HEADERS} ${KUNCI_EVENT_LOOP_HEADERS})
+    set_target_properties(kunci PROPERTIES VERIFY_INTERFACE_HEADER_SETS OFF)
+    if(KUNCI_HAS_HIREDIS)
+        target_sources(kunci_hiredis INTERFACE FILE_SET HEADERS BASE_DIRS include
+            FILES ${KUNCI_HIREDIS_HEADERS} ${KUNCI_HIREDIS_TLS_HEADERS})
+        set_target_properties(kunci_hiredis PROPERTIES VERIFY_INTERFACE_HEADER_SETS OFF)
+    endif()
 endif()
 
 if(kunci_is_top_level)

@@ -15,6 +15,13 @@ add_test(NAME consumer.embedded_install COMMAND "${CMAKE_CTEST_COMMAND}"
 kunci_consumer_properties(consumer.embedded_install)
 set_tests_properties(consumer.embedded_install PROPERTIES FIXTURES_SETUP kunci_prefix_without_tls)
 
+add_test(NAME consumer.own_install COMMAND "${CMAKE_CTEST_COMMAND}"
+    --build-and-test "${CMAKE_CURRENT_SOURCE_DIR}/own_install" "${made}/own_install"
+    --build-generator "${CMAKE_GENERATOR}"
+    --build-options -DCMAKE_CXX_COMPILER=${CMAKE_CXX_COMPILER} -DKUNCI_SOURCE=${PROJECT_SOURCE_DIR}
+    --test-command "${CMAKE_COMMAND}" --install . --prefix "${made}/own_install/prefix")
+kunci_consumer_properties(consumer.own_install)
+
 # kunci_add_tls_choice(<name> <ON|OFF> <cmake option>...): whether a program gets TLS from a package that says no.
 function(kunci_add_tls_choice name expected)
     add_test(NAME consumer.${name} COMMAND "${CMAKE_COMMAND}" -S "${CMAKE_CURRENT_SOURCE_DIR}/tls_choice"
