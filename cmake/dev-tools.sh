@@ -38,6 +38,12 @@ missing_test_needs() {
     has_header catch2/catch_all.hpp || has_header catch2/catch.hpp || echo catch2
     has_header lua5.4/lua.hpp || pkg-config --exists 'lua >= 5.4' 'lua < 5.5' 2>/dev/null || echo liblua5.4-dev
 }
+missing_grpc() { # of one example, and of the linters that check it
+    has_header grpcpp/grpcpp.h || echo libgrpc++-dev
+    has_header google/protobuf/message.h || echo libprotobuf-dev
+    has_command grpc_cpp_plugin || echo protobuf-compiler-grpc
+    has_command protoc || echo protobuf-compiler
+}
 missing_command_needs() { # of the program kunci, and of its tests
     has_header CLI/CLI.hpp || echo libcli11-dev
     has_header nlohmann/json.hpp || echo nlohmann-json3-dev

@@ -35,6 +35,9 @@ file(GLOB_RECURSE tidied CONFIGURE_DEPENDS RELATIVE "${PROJECT_SOURCE_DIR}" "${P
 if(NOT TARGET kunci_boost_redis)
     list(FILTER tidied EXCLUDE REGEX "^examples/20_")
 endif()
+if(NOT KUNCI_GRPC_EXAMPLE)
+    list(FILTER tidied EXCLUDE REGEX "^examples/30_")
+endif()
 list(APPEND tidied cmake/kunci.cpp cmake/kunci-hiredis.cpp tests/odr/second.cpp tests/odr/plugin.cpp
     tests/odr/plugin_host.cpp tests/static/unincluded_headers.cpp)
 foreach(file IN LISTS tidied)
@@ -47,11 +50,11 @@ foreach(file IN LISTS tidied)
     if(file MATCHES "examples/(02|11|18)_")
         set(mode --extra-arg=-UKUNCI_COMPILED)
     endif()
-    if(file MATCHES "examples/18_")
+    if(file MATCHES "examples/(18|31)_")
         # The analyzer of clang 14 takes the promise of a coroutine for uninitialised.
         list(APPEND mode --checks=-clang-analyzer-core.CallAndMessage)
-    elseif(file MATCHES "examples/(19|20|23)_")
-        list(APPEND mode --checks=-clang-analyzer-*)  # Asio is slow to analyse, and 18 shows the same code
+    elseif(file MATCHES "examples/(19|20|23|30)_")
+        list(APPEND mode --checks=-clang-analyzer-*)  # Asio is slow to analyse, and 18 and 31 show the same code
     endif()
     if(file MATCHES "^cmake/")
         list(APPEND mode --checks=-misc-definitions-in-headers)  # those definitions are their purpose

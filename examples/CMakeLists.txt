@@ -60,13 +60,11 @@ if(NOT TARGET prometheus-cpp::pull)
     message(STATUS "kunci: no example 28, which needs prometheus-cpp")
     list(FILTER examples EXCLUDE REGEX "^28_")
 endif()
-include("${PROJECT_SOURCE_DIR}/cmake/kunci-find-grpc.cmake")
-if(NOT TARGET kunci_shop_proto)
-    if(KUNCI_BUILD_TESTS AND NOT CMAKE_CROSSCOMPILING)
-        kunci_add_test(example.30_grpc_service LABEL example
-            COMMAND sh -c "echo install libgrpc++-dev libprotobuf-dev protobuf-compiler-grpc && false")
-    endif()
-    message(STATUS "kunci: no example 30, which needs gRPC 1.51 or newer")
+# Only on request, because the search for a gRPC that is half installed stops the configuration.
+option(KUNCI_GRPC_EXAMPLE "Build example 30, which needs gRPC 1.51 or newer" OFF)
+if(KUNCI_GRPC_EXAMPLE)
+    include("${PROJECT_SOURCE_DIR}/cmake/kunci-find-grpc.cmake")
+else()
     list(FILTER examples EXCLUDE REGEX "^30_")
 endif()
 

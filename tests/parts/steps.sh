@@ -114,6 +114,10 @@ build_part() {
         find_boost
         build_by_labels boost
         ;;
+    examples)
+        further_options=(-DKUNCI_GRPC_EXAMPLE=ON)
+        build_by_labels examples
+        ;;
     peers) # not ioredis 6, which needs a newer Node.js than Debian 12 has
         get_npm_packages "$root/build/peers" ioredis@5.11.1 redlock@4.2.0 || die "cannot get npm's redlock"
         further_options=(-DKUNCI_NODE_MODULES="$root/build/peers/node_modules")
