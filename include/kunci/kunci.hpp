@@ -13,14 +13,15 @@
 ///
 /// ### Which header to include
 ///
-/// | Header      | Include it to                                                                      |
-/// |-------------|------------------------------------------------------------------------------------|
-/// | locks.hpp   | use a lock client that another file creates: guards, mutexes, options and errors   |
-/// | kunci.hpp   | also create a lock client or a fenced store, over any connection                   |
-/// | hiredis.hpp | also create a kunci::HiredisConnection, the connection that comes with kunci       |
-/// | asio.hpp    | lock without blocking, on Asio; boost_asio.hpp and boost_redis.hpp are for Boost   |
-/// | testing.hpp | test code that takes locks, with a model Redis and a manual clock (kunci::testing) |
-/// | src.hpp     | compile the engine once for a whole program                                        |
+/// | Header       | Include it to                                                                      |
+/// |--------------|------------------------------------------------------------------------------------|
+/// | locks.hpp    | use a lock client that another file creates: guards, mutexes, options and errors   |
+/// | kunci.hpp    | also create a lock client or a fenced store, over any connection                   |
+/// | hiredis.hpp  | also create a kunci::HiredisConnection, the connection that comes with kunci       |
+/// | asio.hpp     | lock without blocking, on Asio; boost_asio.hpp and boost_redis.hpp are for Boost   |
+/// | callback.hpp | lock without blocking, on any other event loop                                     |
+/// | testing.hpp  | test code that takes locks, with a model Redis and a manual clock (kunci::testing) |
+/// | src.hpp      | compile the engine once for a whole program                                        |
 ///
 /// ### Macros
 ///

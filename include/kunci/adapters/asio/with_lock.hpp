@@ -34,7 +34,7 @@ constexpr void reject_work_destroyed_twice() {
     static_assert(!destroys_lambdas_twice || std::is_reference_v<Work> ||
                       std::is_trivially_destructible_v<Work> ||
                       !makes_awaitables<Work, GuardFor<Net, Arguments>>,
-                  "kunci: g++ 12 destroys a lambda twice if it owns its captures and stands in a co_await "
+                  "kunci: this g++ destroys a lambda twice if it owns its captures and stands in a co_await "
                   "expression; name it first, and pass the name, or std::ref(name) if it cannot be copied");
 }
 
