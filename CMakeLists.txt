@@ -26,18 +26,27 @@ option(KUNCI_BUILD_TESTS "Build the tests of kunci" ${kunci_build_tests})
 option(KUNCI_BUILD_EXAMPLES "Build the examples of kunci" ${kunci_is_top_level})
 option(KUNCI_INSTALL "Make install rules for kunci" ${kunci_is_top_level})
 option(KUNCI_BUILD_PREBUILT "Build the engine as libkunci.a, and install it as kunci::prebuilt" OFF)
-set(KUNCI_WITH_HIREDIS AUTO CACHE STRING "Offer kunci::hiredis: AUTO (where hiredis is found), ON, OFF")
-set_property(CACHE KUNCI_WITH_HIREDIS PROPERTY STRINGS AUTO ON OFF)
-set(KUNCI_WITH_TLS AUTO CACHE STRING "Let kunci::hiredis speak TLS, with OpenSSL: AUTO (where that is found), ON, OFF")
-set_property(CACHE KUNCI_WITH_TLS PROPERTY STRINGS AUTO ON OFF)
+
+# kunci_choice(<name> <default> <help> <value>...): an option with other values than ON and OFF. A variable of an
+# embedding project wins, which CMake 3.20 would remove when it makes the cache entry.
+function(kunci_choice name default help)
+    if(DEFINED ${name} AND NOT DEFINED CACHE{${name}})
+        return()
+    endif()
+    set(${name} "${default}" CACHE STRING "${help}")
+    set_property(CACHE ${name} PROPERTY STRINGS "${ARGN}")
+endfunction()
+
+kunci_choice(KUNCI_WITH_HIREDIS AUTO "Offer kunci::hiredis: AUTO (where hiredis is found), ON, OFF" AUTO ON OFF)
+kunci_choice(KUNCI_WITH_TLS AUTO "Let kunci::hiredis speak TLS, with OpenSSL: AUTO (where that is found), ON, OFF"
+    AUTO ON OFF)
 if(kunci_is_top_level)
     set(kunci_build_command AUTO)
 else()
     set(kunci_build_command OFF)
 endif()
-set(KUNCI_BUILD_COMMAND ${kunci_build_command} CACHE STRING
-    "Build the program kunci: AUTO (where hiredis, CLI11 and nlohmann_json are found), ON, OFF")
-set_property(CACHE KUNCI_BUILD_COMMAND PROPERTY STRINGS AUTO ON OFF)
+kunci_choice(KUNCI_BUILD_COMMAND ${kunci_build_command}
+    "Build the program kunci: AUTO (where hiredis, CLI11 and nlohmann_json are found), ON, OFF" AUTO ON OFF)
 
 if(KUNCI_BUILD_TESTS AND CMAKE_VERSION VERSION_LESS 3.22)
     message(FATAL_ERROR "kunci: the tests need CMake 3.22. For the library alone, add -DKUNCI_BUILD_TESTS=OFF.")
@@ -81,15 +90,10 @@ else()
     message(STATUS "kunci: no kunci::hiredis target (KUNCI_WITH_HIREDIS is ${KUNCI_WITH_HIREDIS})")
 endif()
 
-include(cmake/kunci-compiled.cmake)
-
-if(KUNCI_INSTALL)
-    include(cmake/kunci-install.cmake)
-elseif(KUNCI_BUILD_PREBUILT)
-    message(FATAL_ERROR "kunci: KUNCI_BUILD_PREBUILT is for an installation, but KUNCI_INSTALL is off. "
-                        "A project that embeds kunci links kunci::compiled.")
-elseif(CMAKE_VERSION VERSION_GREATER_EQUAL 3.23)
-    # For a project that installs these targets by rules of its own.
+# For a project that embeds these targets, and installs them by rules of its own.
+set(kunci_file_sets "")
+if(NOT kunci_is_top_level AND CMAKE_VERSION VERSION_GREATER_EQUAL 3.23)
+    set(kunci_file_sets FILE_SET HEADERS)
     target_sources(kunci INTERFACE FILE_SET HEADERS BASE_DIRS include
         FILES ${KUNCI_CORE_HEADERS} ${KUNCI_EVENT_LOOP_HEADERS})
     set_target_properties(kunci PROPERTIES VERIFY_INTERFACE_HEADER_SETS OFF)
@@ -98,6 +102,15 @@ elseif(CMAKE_VERSION VERSION_GREATER_EQUAL 3.23)
             FILES ${KUNCI_HIREDIS_HEADERS} ${KUNCI_HIREDIS_TLS_HEADERS})
         set_target_properties(kunci_hiredis PROPERTIES VERIFY_INTERFACE_HEADER_SETS OFF)
     endif()
+endif()
+
+include(cmake/kunci-compiled.cmake)
+
+if(KUNCI_INSTALL)
+    include(cmake/kunci-install.cmake)
+elseif(KUNCI_BUILD_PREBUILT)
+    message(FATAL_ERROR "kunci: KUNCI_BUILD_PREBUILT is for an installation, but KUNCI_INSTALL is off. "
+                        "A project that embeds kunci links kunci::compiled.")
 endif()
 
 if(kunci_is_top_level)

@@ -8,9 +8,8 @@ set(kunci_package_dir "${CMAKE_INSTALL_DATADIR}/cmake/kunci")
 set(kunci_pkgconfig_dir "${CMAKE_INSTALL_DATADIR}/pkgconfig")
 
 # A package manager sets this, since it decides whether a program gets OpenSSL.
-set(KUNCI_INSTALLED_WITH_TLS "" CACHE STRING
-    "KUNCI_WITH_TLS for users of the installed kunci who do not set it: empty (where they have OpenSSL), ON, OFF")
-set_property(CACHE KUNCI_INSTALLED_WITH_TLS PROPERTY STRINGS "" ON OFF)
+kunci_choice(KUNCI_INSTALLED_WITH_TLS ""
+    "KUNCI_WITH_TLS for users of the installed kunci who do not set it: empty (where they have OpenSSL), ON, OFF" "" ON OFF)
 mark_as_advanced(KUNCI_INSTALLED_WITH_TLS)
 
 # A project that embeds kunci keeps its own install components, and its own folder for documents.
@@ -41,13 +40,14 @@ file(GLOB_RECURSE kunci_pages CONFIGURE_DEPENDS RELATIVE "${PROJECT_SOURCE_DIR}"
 kunci_install_tree(. "${kunci_doc_dir}" OPTIONAL FILES README.md ${kunci_pages})
 install(FILES "${CMAKE_CURRENT_LIST_DIR}/check-guards.sh" DESTINATION "${kunci_package_dir}")
 
-# No file sets: CMake before 3.23 neither makes them, nor takes an include path from them.
+# Not by file sets: CMake before 3.23 neither makes them, nor takes an include path from them. Where a target has one, an
+# export must name it all the same.
 set(kunci_installed_headers ${KUNCI_CORE_HEADERS} ${KUNCI_EVENT_LOOP_HEADERS})
 if(KUNCI_HAS_HIREDIS)
     list(APPEND kunci_installed_headers ${KUNCI_HIREDIS_HEADERS} ${KUNCI_HIREDIS_TLS_HEADERS})
 endif()
 kunci_install_tree(include "${CMAKE_INSTALL_INCLUDEDIR}" FILES ${kunci_installed_headers})
-install(TARGETS kunci EXPORT kunci-targets INCLUDES DESTINATION "${CMAKE_INSTALL_INCLUDEDIR}")
+install(TARGETS kunci EXPORT kunci-targets ${kunci_file_sets} INCLUDES DESTINATION "${CMAKE_INSTALL_INCLUDEDIR}")
 install(EXPORT kunci-targets NAMESPACE kunci:: DESTINATION "${kunci_package_dir}")
 
 # The package file is the same for all architectures, so it takes the name of a multiarch folder from the user's build.
@@ -84,7 +84,7 @@ endfunction()
 kunci_install_pc(kunci "${kunci_pkgconfig_dir}")
 
 if(KUNCI_HAS_HIREDIS)
-    install(TARGETS kunci_hiredis EXPORT kunci-hiredis-targets)
+    install(TARGETS kunci_hiredis EXPORT kunci-hiredis-targets ${kunci_file_sets})
     install(EXPORT kunci-hiredis-targets NAMESPACE kunci:: DESTINATION "${kunci_package_dir}")
     install(FILES "${CMAKE_CURRENT_LIST_DIR}/kunci-find-hiredis.cmake" "${CMAKE_CURRENT_LIST_DIR}/kunci-hiredis.cpp"
         DESTINATION "${kunci_package_dir}")
