@@ -69,6 +69,16 @@ Job hold(CallbackLockClient& locks, std::string key, std::stop_token cancel = {}
     co_await std::suspend_always{};
 }
 
+Job try_for_ever(CallbackLockClient& locks, int& failures) {
+    while (true) {
+        try {
+            const CallbackLockGuard guard = co_await locks.lock("k", lasting);
+        } catch (const Error&) {
+            ++failures;
+        }
+    }
+}
+
 template <typename Call>
 Job await_later(Call call) {
     static_cast<void>(co_await std::move(call));
@@ -102,6 +112,15 @@ TEST_F(CallbackCoroutines, are_cancelled_if_the_client_ends_between_the_call_and
     auto call = locks_->lock("k");
     locks_.reset();
     EXPECT_THROW(await_later(std::move(call)).finish_on(loop_), WaitCancelled);
+}
+
+TEST_F(CallbackCoroutines, that_always_try_again_do_not_keep_the_destructor) {
+    make_client();
+    occupy("k");
+    int failures = 0;
+    const Job job = try_for_ever(*locks_, failures);
+    locks_.reset();
+    EXPECT_EQ(failures, 2);
 }
 
 TEST_F(CallbackCoroutines, that_are_destroyed_leave_the_queue) {

@@ -96,7 +96,7 @@ class AsioClient final : public Host,
 
     /// Leaves it to `stop` to stop the token of each lost lock. It is called on the executor, and must not throw.
     /// REQUIRES: no operation has begun.
-    void stop_tokens_with(std::function<void(std::stop_source)> stop) { stop_ = std::move(stop); }
+    void stop_tokens_with(std::function<void(std::stop_source&)> stop) { stop_ = std::move(stop); }
 
     /// Returns `read(engine)`. The engine does not run for that. In a forked child, only a tenure may be asked.
     template <typename Read>
@@ -196,7 +196,7 @@ class AsioClient final : public Host,
         while (std::optional<std::stop_source> lost = engine_->take_loss()) {
             if (engine_->has_deliveries() && !is_turn_posted_) post_turn();
             lock.unlock();
-            stop_(*std::move(lost));
+            stop_(*lost);
             if (!resume(lock)) return false;
         }
         return true;
@@ -372,7 +372,7 @@ class AsioClient final : public Host,
     std::optional<typename Net::Timer> timer_;
     std::optional<IdleTimer<Net>> idle_timer_ = IdleTimer<Net>::on(executor_);
     StandIn stand_in_{*nodes_, *engine_};
-    std::function<void(std::stop_source)> stop_ = [](std::stop_source lost) { lost.request_stop(); };
+    std::function<void(std::stop_source&)> stop_ = [](std::stop_source& lost) { lost.request_stop(); };
     std::atomic<Stage> stage_{Stage::running};
     std::atomic<int> visits_{0};
     // The context may destroy the handlers that keep a client with releases alive.

@@ -45,7 +45,8 @@ class [[nodiscard]] Awaitable {
         const std::stop_token cancel = std::move(cancel_);
         const auto call = std::make_shared<ResumingCall>(std::move(request_), Resume{this, coroutine});
         call_ = call;
-        if (!ResumingCall::start(call, cancel)) throw WaitCancelled{"kunci: the lock client was destroyed"};
+        if (ResumingCall::start(call, cancel) == Start::too_late)
+            throw WaitCancelled{"kunci: the lock client was destroyed"};
     }
 
     Result await_resume() {
@@ -59,7 +60,7 @@ class [[nodiscard]] Awaitable {
 
   private:
     struct Resume {
-        void operator()(CallbackError error, Value value) const {
+        void operator()(CallbackError&& error, Value&& value) const {
             awaitable->error_ = std::move(error);
             awaitable->value_ = std::move(value);
             coroutine.resume();

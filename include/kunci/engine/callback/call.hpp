@@ -59,13 +59,14 @@ class Call final : public PendingCall {
         if (exception) error = std::make_error_code(std::errc::invalid_argument);
     }
 
-    /// See `Dispatcher::start`. A release happens in either case.
-    [[nodiscard]] static bool start(const std::shared_ptr<Call>& call, const std::stop_token& cancel) {
+    /// A release happens even if its call has not begun.
+    static Start start(const std::shared_ptr<Call>& call, const std::stop_token& cancel) {
         // Before the start, because the callback may run at any moment after that.
         if (cancel.stop_possible()) call->on_stop_.emplace(cancel, Cancel{call.get()});
-        if (call->dispatcher_->start(call)) return true;
-        if (call->operation_) call->dispatcher_->release_without_callback(*call->operation_);
-        return false;
+        const Start start = call->dispatcher_->start(call);
+        if (start != Start::begun && call->operation_)
+            call->dispatcher_->release_without_callback(*call->operation_);
+        return start;
     }
 
     void discard() noexcept { dispatcher_->discard(*this); }
@@ -101,8 +102,8 @@ class Call final : public PendingCall {
         std::string text = "kunci: gave up waiting";
         if constexpr (requires { operation_->key; })
             text += " for the lock " + detail::printable(operation_->key);
-        text += canceller == Canceller::stop_token ? ", because a stop was requested"
-                                                   : ", because the lock client was destroyed";
+        text += canceller_ == Canceller::stop_token ? ", because a stop was requested"
+                                                    : ", because the lock client was destroyed";
         return operation_->is_release() ? text + "; the release goes on" : text;
     }
 

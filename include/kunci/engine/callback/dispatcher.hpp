@@ -36,13 +36,20 @@ using Handle = std::shared_ptr<Dispatcher>;
 
 enum class Canceller : std::uint8_t { stop_token, destructor };
 
+/// Only the callback of a call that has `begun` will run.
+enum class Start : std::uint8_t {
+    begun,
+    dropped,   // a callback that tries again after each failure must not keep the destructor for ever
+    too_late,  // the threads have ended
+};
+
 /// A call, until its callback begins. So long, its grant can be taken back.
 class PendingCall : public detail::AsyncCall {
   protected:
     /// `is_acquire`: the call is neither a release nor a refresh. So a tenure or token in it is a grant.
     explicit PendingCall(bool is_acquire) : AsyncCall{true}, is_acquire_{is_acquire} {}
 
-    std::optional<Canceller> canceller;  ///< The first that has tried. The result may have come before it.
+    std::optional<Canceller> canceller_;  ///< The first that has tried. The result may have come before it.
 
   private:
     friend Dispatcher;
@@ -102,14 +109,13 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         return loop_->client();
     }
 
-    /// A call that already has an error goes straight to its callback. Returns false if the callback will never run,
-    /// because the threads have ended, or would never end.
-    [[nodiscard]] bool start(const Call& call) {
+    /// A call that already has an error goes straight to its callback.
+    [[nodiscard]] Start start(const Call& call) {
         std::list<Call> entry{call};  // allocated first, so that each call in the engine is in a list
         const Lock lock{mutex_};
         KUNCI_ASSERT(call->stage_ == Stage::created);
-        // A callback that tries again after each failure must not keep the destructor for ever.
-        if (is_closed_ || (is_dispatching_late_call_ && is_on_own_thread())) return false;
+        if (is_closed_) return Start::too_late;
+        if (is_dispatching_late_call_ && is_on_own_thread()) return Start::dropped;
         call->is_late_ = is_draining_;
         if (is_client_closed_ && call->is_acquire_) cancel_locked(*call, Canceller::destructor);
         const bool has_result = static_cast<bool>(call->error);
@@ -118,7 +124,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         call->position_ = entry.begin();
         running_.splice(running_.end(), entry);
         if (has_result) make_ready(*call);
-        return true;
+        return Start::begun;
     }
 
     /// For an operation that does not start as a call. If it is a release, it happens all the same.
@@ -191,7 +197,7 @@ class Dispatcher : public std::enable_shared_from_this<Dispatcher> {
         if (had_grant) client()->give_back(call);
         if (had_grant || (call.stage_ == Stage::created && !call.error))
             call.error = make_error_code(Errc::cancelled);
-        if (!call.canceller) call.canceller = canceller;
+        if (!call.canceller_) call.canceller_ = canceller;
         make_ready(call);
     }
 

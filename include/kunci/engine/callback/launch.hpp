@@ -40,8 +40,7 @@ void launch(Request<Operation> request, const std::stop_token& cancel, Callback 
             return;
         }
         using Started = Call<Operation, Callback>;
-        const auto call = std::make_shared<Started>(std::move(request), std::move(callback));
-        static_cast<void>(Started::start(call, cancel));  // or the destructor ends a loop of retries here
+        Started::start(std::make_shared<Started>(std::move(request), std::move(callback)), cancel);
     }
 }
 

@@ -31,7 +31,7 @@ class PrivateLoop {
         const bool is_quorum = servers.size() != 1;
         client_ = asio_detail::make_client<Net>(loop_->context.get_executor(), std::move(servers), is_quorum,
                                                 std::move(options));
-        client_->stop_tokens_with([this](std::stop_source lost) { stop_on_a_worker(std::move(lost)); });
+        client_->stop_tokens_with([this](std::stop_source& lost) { stop_on_a_worker(lost); });
     }
     PrivateLoop(const PrivateLoop&) = delete;
     PrivateLoop& operator=(const PrivateLoop&) = delete;
@@ -102,7 +102,7 @@ class PrivateLoop {
         });
     }
 
-    void stop_on_a_worker(std::stop_source lost) noexcept {
+    void stop_on_a_worker(std::stop_source& lost) noexcept {
         try {
             workers_.submit(std::make_shared<Stop>(lost));
         } catch (const std::bad_alloc&) {
