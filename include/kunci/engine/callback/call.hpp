@@ -63,10 +63,10 @@ class Call final : public PendingCall {
     static Start start(const std::shared_ptr<Call>& call, const std::stop_token& cancel) {
         // Before the start, because the callback may run at any moment after that.
         if (cancel.stop_possible()) call->on_stop_.emplace(cancel, Cancel{call.get()});
-        const Start start = call->dispatcher_->start(call);
-        if (start != Start::begun && call->operation_)
+        const Start outcome = call->dispatcher_->start(call);
+        if (outcome != Start::begun && call->operation_)
             call->dispatcher_->release_without_callback(*call->operation_);
-        return start;
+        return outcome;
     }
 
     void discard() noexcept { dispatcher_->discard(*this); }

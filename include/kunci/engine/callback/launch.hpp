@@ -44,10 +44,13 @@ void launch(Request<Operation> request, const std::stop_token& cancel, Callback 
     }
 }
 
+template <typename First, typename... More>
+concept InWrongOrder = !std::same_as<First, std::stop_token> || sizeof...(More) > 0;
+
 template <typename Result = void, typename Operation, typename First, typename Second, typename... More>
-requires(!std::same_as<First, std::stop_token> ||
-         sizeof...(More) > 0) void launch(const Request<Operation>& /*request*/, const First&, const Second&,
-                                          const More&...) {
+requires InWrongOrder<First, More...>
+void launch(const Request<Operation>& /*request*/, const First& /*first*/, const Second& /*second*/,
+            const More&... /*more*/) {
     static_assert(sizeof(First) == 0,
                   "kunci: the last arguments are a std::stop_token, a callback, or both in this order");
 }
