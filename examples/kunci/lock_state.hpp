@@ -35,11 +35,6 @@ struct LockState : LockStatus {
     History history = {};  ///< What `history_record` says.
     LastRuns last_runs = {};
 
-    [[nodiscard]] bool is_shared() const { return holders && holders->shared; }
-    /// True if nobody holds the lock, but a waiter whose turn has come is about to.
-    [[nodiscard]] bool is_reserved() const {
-        return state == State::held && holders && holders->count == 0 && holders->reserved > 0;
-    }
     [[nodiscard]] bool may_be_shared() const { return detail::admin::may_be_shared(*this); }
     /// True for a foreign key that expires. Whatever its value or type, that is a lock that is held.
     [[nodiscard]] bool is_of_other_library() const {

@@ -52,8 +52,7 @@ struct Overview {
                       .jobs_are_cut_off = found.jobs.size() > limit};
     std::ranges::copy_if(overview.locks, std::back_inserter(overview.jobs),
                          [](const LockState& lock) { return !lock.last_runs.empty(); });
-    std::erase_if(overview.locks,
-                  [](const LockState& lock) { return lock.state == State::free && !lock.is_stuck; });
+    std::erase_if(overview.locks, [](const LockState& lock) { return lock.is_free(); });
     overview.locks.resize((std::min)(overview.locks.size(), limit));
     overview.jobs.resize((std::min)(overview.jobs.size(), limit));
     return overview;

@@ -46,6 +46,15 @@ struct LockStatus {
     bool has_other_type = false;
     /// The reasons why some servers, or the holders of a shared lock, could not be read.
     std::vector<Error> errors = {};
+
+    /// Returns whether anybody could take the lock: its state is `free`, and it is not stuck.
+    [[nodiscard]] bool is_free() const noexcept { return state == State::free && !is_stuck; }
+    /// Returns whether readers or a semaphore have the lock.
+    [[nodiscard]] bool is_shared() const noexcept { return holders && holders->shared; }
+    /// Returns whether nobody holds the lock, but a waiter whose turn has come is about to.
+    [[nodiscard]] bool is_reserved() const noexcept {
+        return state == State::held && holders && holders->count == 0 && holders->reserved > 0;
+    }
 };
 
 /// The options of `LockAdmin::list()`.

@@ -81,9 +81,8 @@ class Breaker {
     [[nodiscard]] std::chrono::milliseconds notice() const {
         using State = LockStatus::State;
         const LockStatus& lock = seen_.status;
-        const bool is_reserved = lock.holders && lock.holders->count == 0 && lock.holders->reserved > 0;
         const bool may_have_holder = is_group() || lock.state == State::unknown ||
-                                     (lock.state == State::held && !is_reserved) ||
+                                     (lock.state == State::held && !lock.is_reserved()) ||
                                      (lock.state == State::released && lock.time_left <= time_to_notice);
         return may_have_holder ? time_to_notice : std::chrono::milliseconds{0};
     }
@@ -218,10 +217,10 @@ return 0
     const LockStatus& status = lock.status;
     const std::vector<std::string> secrets = secrets_in(lock, tenure.value_or(status.tenure));
     if (!secrets.empty()) return Breaker{servers, lock, secrets}.run();
-    const bool is_unread =
-        status.state == State::unknown || may_be_shared(status) || (lock.is_shared() && lock.secrets.empty());
+    const bool is_unread = status.state == State::unknown || may_be_shared(status) ||
+                           (status.is_shared() && lock.secrets.empty());
     if (is_unread && !status.errors.empty()) fail_to_break(lock, status.errors);
-    if (status.state == State::free && !status.is_stuck) return {BreakResult::Outcome::was_free};
+    if (status.is_free()) return {BreakResult::Outcome::was_free};
     const bool is_foreign = lock.secrets.empty() && (status.state == State::foreign || status.is_stuck);
     return {is_foreign ? BreakResult::Outcome::not_a_lock : BreakResult::Outcome::changed_hands};
 }

@@ -181,17 +181,15 @@ class Listing {
         }
         std::vector<Reading> readings = read_locks(servers_, names, {});
         std::erase_if(readings, [this](const Reading& each) {
-            return is_free(each) || is_window(each) || was_listed(each);
+            return each.status.is_free() || is_window(each) || was_listed(each);
         });
         add_holders(servers_, readings);
         for (Reading& each : readings) {
-            if (!is_free(each)) page_.locks.push_back(std::move(each.status));  // or it has ended meanwhile
+            // A shared lock may have ended since its key was read.
+            if (!each.status.is_free()) page_.locks.push_back(std::move(each.status));
         }
     }
 
-    [[nodiscard]] static bool is_free(const Reading& lock) {
-        return lock.status.state == LockStatus::State::free && !lock.status.is_stuck;
-    }
     /// A user's lock may have such a name too.
     [[nodiscard]] static bool is_window(const Reading& lock) {
         return is_window_key(lock.lock_key) && !lock.secrets.empty() &&

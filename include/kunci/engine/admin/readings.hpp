@@ -40,8 +40,6 @@ struct Reading {
     std::vector<std::string> secrets = {};
     std::vector<std::size_t> servers_with_key = {};
 
-    [[nodiscard]] bool is_shared() const { return status.holders && status.holders->shared; }
-
     static constexpr std::size_t digits_of_digest = 16;
     [[nodiscard]] static std::string digest_of(std::string_view secret) {
         return {scripts::sha1_hex(secret).data(), digits_of_digest};
@@ -200,7 +198,7 @@ inline void add_holders(const Servers& servers, std::span<Reading> readings) {
         std::vector<Reading*> groups;
         for (std::size_t i = 0; i < some.size(); ++i) {
             note_holders(*some[i], queries[i], servers);
-            if (some[i]->status.has_other_type && some[i]->is_shared()) groups.push_back(some[i]);
+            if (some[i]->status.has_other_type && some[i]->status.is_shared()) groups.push_back(some[i]);
         }
         if (!groups.empty()) add_oldest_members(servers, groups);
     });
